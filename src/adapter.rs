@@ -1,4 +1,4 @@
-//! `highwater adapter`: help for whoever writes an adapter for the conformance suite.
+//! `highwater adapter`: tools for writing a conformance suite adapter.
 
 use std::io;
 
@@ -17,7 +17,7 @@ pub(crate) fn run(subcommand: &AdapterSubcommand) -> Result<Exit, Failure> {
 
 fn check(arguments: &AdapterCheckArguments) -> Result<Exit, Failure> {
     let sink = arguments.json.as_deref().map(Sink::open).transpose()?;
-    // Whoever interrupts this must not be left with the adapter's processes.
+    // An interrupt must not leave the adapter's processes running.
     ctrlc::set_handler(|| {
         exec::end_all();
         std::process::exit(130);
@@ -41,7 +41,7 @@ fn serve(target: &str) -> Result<Exit, Failure> {
     let mut builder = target.builder().map_err(Failure::usage)?;
     match exec::serve(&mut *builder, io::stdin().lock(), io::stdout().lock()) {
         Ok(()) => Ok(Exit::Holds),
-        // The suite has heard enough.
+        // The suite has closed its end.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(Exit::Holds),
         Err(error) => Err(Failure { message: error.to_string(), exit: Exit::Violated }),
     }

@@ -1,4 +1,4 @@
-//! `highwater admit`: whether what was seen is a behaviour of the model.
+//! `highwater admit`: checks whether a recorded trace is a behaviour of the model.
 
 use std::fmt::Display;
 use std::fs::File;
@@ -13,12 +13,12 @@ use crate::arguments::AdmitArguments;
 use crate::input;
 use crate::output::{self, Exit, Failure};
 
-/// How much of a file is read to tell its format.
+/// How much of a file is read to detect its format.
 const START_BYTES: u64 = 1 << 16;
 
 enum Source {
     Lines(Lines),
-    /// With its text.
+    /// A whole document, with its text.
     Document(Document, Vec<u8>),
 }
 
@@ -62,7 +62,7 @@ pub(crate) fn run(arguments: &AdmitArguments) -> Result<Exit, Failure> {
     Ok(judged.exit)
 }
 
-/// As [`admit`], but a long trace is not parsed into a [`Trace`], which is slow and has no room for the newer fields.
+/// Like [`admit`], but a long trace is not parsed into a [`Trace`], which is slow and lacks the newer fields.
 fn judge_document(document: &Document, text: &[u8]) -> Judged {
     let (events, verdict) = (document.events.len(), stream::check_document(document));
     if (events <= MODEL_EVENTS_MAX || matches!(verdict, Verdict::Incomplete { .. }))

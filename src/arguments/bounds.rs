@@ -11,7 +11,7 @@ pub(crate) struct BoundArguments {
     pub(crate) given: Vec<(String, i64)>,
 }
 
-/// Every bound's name with what it means, and to which models, in the order of names.
+/// Each bound's name, with its meanings and the models that they apply to, sorted by name.
 fn bound_flags() -> BTreeMap<&'static str, Vec<(&'static str, Vec<&'static str>)>> {
     let mut flags: BTreeMap<&'static str, Vec<(&'static str, Vec<&'static str>)>> = BTreeMap::new();
     for entry in catalogue() {

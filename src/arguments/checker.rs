@@ -59,7 +59,7 @@ pub(crate) struct CheckArguments {
     /// Write a counterexample of kraft as a scenario, for `replay` on any target; `-` is standard output
     #[arg(long, value_name = "FILE", requires = "model")]
     pub(crate) scenario: Option<PathBuf>,
-    // Last, since their headings hold for all that follows.
+    // These come last, because their headings apply to everything after them.
     #[command(flatten)]
     pub(crate) sharing: Sharing,
     #[command(flatten)]

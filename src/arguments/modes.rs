@@ -1,6 +1,8 @@
-//! Subcommands of `conformance` and `simulate` that were flags, such as `conformance list` for `conformance --list`.
+//! Subcommand spellings of the mode flags of `conformance` and `simulate`, such as `conformance list` for
+//! `conformance --list`.
 //!
-//! Each shows and accepts only the options that apply to it. It is then parsed as the flag, so the two spellings cannot differ.
+//! Each shows and accepts only the options that apply to it. It is then parsed as the flag, so the two
+//! spellings cannot differ.
 
 use std::ffi::OsString;
 
@@ -97,7 +99,7 @@ pub(super) fn added(root: Command) -> Command {
     })
 }
 
-/// The command line with the flag in the place of the subcommand, if it has such a subcommand.
+/// Rewrites the command line with the flag in place of the subcommand, if it has such a subcommand.
 pub(super) fn as_flags(root: impl FnOnce() -> Command, matches: &ArgMatches) -> Option<Vec<OsString>> {
     let (parent, matches) = matches.subcommand()?;
     let (name, matches) = matches.subcommand()?;
@@ -149,7 +151,7 @@ impl Mode {
     }
 }
 
-/// `simulate kill-table` also answers to the name that `conformance` uses.
+/// `simulate kill-table` also accepts the name that `conformance` uses.
 fn mode_name(word: &str) -> Option<&'static str> {
     MODES.iter().map(|mode| mode.name).find(|name| *name == word)
 }

@@ -1,4 +1,4 @@
-//! A broker among others: all that it does by ZooKeeper.
+//! Everything that one broker does through ZooKeeper.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -19,26 +19,26 @@ use crate::rules::Rules;
 use crate::subject::Subject;
 use crate::tree;
 
-/// After a failure it is tried again so much later.
+/// The delay before a retry.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// How an agent is set up.
+/// An agent's configuration.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// What the broker's node was told.
+    /// The configuration of the broker's node.
     pub node: NodeConfig,
-    /// The listener at which brokers reach each other.
+    /// The listener that brokers use to reach each other.
     pub inter_broker_listener: String,
 }
 
-/// What an agent has to say, and what it says to itself.
+/// An agent's outgoing effects, and its messages to itself.
 #[derive(Debug, Default)]
 pub(crate) struct Out {
     effects: VecDeque<Effect>,
     number: u64,
-    /// What this broker, as the controller, tells itself.
+    /// Orders that this broker, as the controller, sends to itself.
     pub(crate) own_orders: VecDeque<Order>,
-    /// What it answers itself that wants to stop.
+    /// The response to its own controlled shutdown request.
     own_still_led: Option<StillLed>,
 }
 
@@ -51,14 +51,14 @@ impl Out {
         self.push(Effect::Report(what));
     }
 
-    /// Asks ZooKeeper; the number comes back with the answer.
+    /// Sends a request to ZooKeeper. Returns the number that the response will carry.
     pub(crate) fn ask(&mut self, ask: Ask) -> u64 {
         self.number += 1;
         self.push(Effect::Ask { number: self.number, ask });
         self.number
     }
 
-    /// Answers a broker that wants to stop; without a token, this one.
+    /// Responds to a controlled shutdown request. Without a token, the request is this broker's own.
     pub(crate) fn still_led(&mut self, token: Option<Token>, still_led: StillLed) {
         match token {
             Some(token) => self.push(Effect::Shutdown { token, still_led }),
@@ -67,29 +67,29 @@ impl Out {
     }
 }
 
-/// Why the agent asked ZooKeeper something.
+/// The purpose of a request to ZooKeeper.
 #[derive(Debug)]
 enum Purpose {
-    /// To create this broker's node.
+    /// To create this broker's znode.
     Register(Token),
-    /// To see whose it is.
+    /// To check who owns that znode.
     SeeRegistration(Token),
     /// To become the controller.
     Race,
-    /// To see who is.
+    /// To find the controller.
     SeeController,
-    /// To learn all configuration of this kind.
+    /// To read all configuration of this kind.
     AllConfigs(i8),
-    /// To learn which configuration changed.
+    /// To read the configuration change notifications.
     Notices,
-    /// To learn the configuration of these.
+    /// To read the configuration of these resources.
     Configs(Vec<ConfigKey>),
 }
 
-/// A broker's part in a cluster on ZooKeeper.
+/// A broker's role in a ZooKeeper-mode cluster.
 ///
 /// - `registered` and `elected` belong to `session`.
-/// - An order is obeyed only once the configuration of every topic that it names first is known.
+/// - An order is applied only after the configuration of every new topic in it has been read.
 #[derive(Debug)]
 pub struct Agent {
     config: Config,
@@ -98,25 +98,25 @@ pub struct Agent {
     now: Instant,
     session: Option<i64>,
     asked: BTreeMap<u64, Purpose>,
-    /// What the broker registers as, from its last wish.
+    /// The broker's details, from its last registration request.
     broker: tree::Broker,
     registered: Option<i64>,
     seat: Seat,
     elected: Option<Elected>,
     subject: Subject,
     orders: VecDeque<(Option<Token>, Order)>,
-    /// The first order waits for configuration, or all do for the first.
+    /// Configuration reads in flight that block orders: the initial load, or a read for the first order.
     unread_configs: BTreeSet<u64>,
     last_notice: Option<String>,
     topics: BTreeSet<Uuid>,
-    /// The heartbeat that wants to stop, and waits for the controller.
+    /// The heartbeat that requested shutdown and is waiting for the controller.
     stopping: Option<Token>,
     retry_at: Option<Instant>,
     out: Out,
 }
 
 impl Agent {
-    /// One that has no session yet. `seed` feeds the ids of topics, and where their replicas are.
+    /// Creates an agent without a session. `seed` determines topic ids and replica placement.
     pub fn new(config: Config, rules: Rules, seed: u64, now: Instant) -> Self {
         Self {
             config,
@@ -140,7 +140,7 @@ impl Agent {
         }
     }
 
-    /// Takes an input at the time `now`, which never goes back.
+    /// Handles an input at time `now`, which never goes backwards.
     pub fn handle(&mut self, now: Instant, input: Input) {
         self.now = self.now.max(now);
         match input {
@@ -159,17 +159,17 @@ impl Agent {
         self.settle();
     }
 
-    /// The oldest effect that was not taken yet.
+    /// Takes the oldest pending effect.
     pub fn poll(&mut self) -> Option<Effect> {
         self.out.effects.pop_front()
     }
 
-    /// When [`Agent::elapse`] wants to be called next.
+    /// When [`Agent::elapse`] should be called next.
     pub fn deadline(&self) -> Option<Instant> {
         self.retry_at.into_iter().chain(self.elected.as_ref().and_then(Elected::deadline)).min()
     }
 
-    /// Lets run out what is due.
+    /// Fires the timers that are due.
     pub fn elapse(&mut self, now: Instant) {
         self.now = self.now.max(now);
         if self.retry_at.is_some_and(|at| at <= self.now) {
@@ -206,7 +206,7 @@ impl Agent {
         }
     }
 
-    /// Nothing of a session outlives it (zk-controller/session/2).
+    /// Drops all state that belongs to the session (zk-controller/session/2).
     fn expire(&mut self) {
         for (_, purpose) in std::mem::take(&mut self.asked) {
             if let Purpose::Register(token) | Purpose::SeeRegistration(token) = purpose {
@@ -253,7 +253,7 @@ impl Agent {
         let id = self.config.node.node_id;
         match purpose {
             Purpose::Register(token) => {
-                // Whatever came of it: whose it is counts.
+                // Whatever the result, what counts is who owns the znode.
                 self.ask(Ask::Get(vec![tree::broker(id)]), Purpose::SeeRegistration(token));
             }
             Purpose::SeeRegistration(token) => {
@@ -271,7 +271,7 @@ impl Agent {
             Purpose::SeeController => self.see_controller(session, &answer),
             Purpose::AllConfigs(kind) => {
                 let Answer::Children(nodes) = answer else {
-                    // All orders wait for it.
+                    // Retry, because all orders wait for this read.
                     let path =
                         if kind == ConfigKey::TOPIC { tree::TOPIC_CONFIGS } else { tree::BROKER_CONFIGS };
                     let again = self.ask(Ask::Children(path.to_owned()), Purpose::AllConfigs(kind));
@@ -353,7 +353,7 @@ impl Agent {
         }
     }
 
-    // ---- what the node asks ----
+    // ---- requests from the node ----
 
     fn ask_for_node(&mut self, token: Token, request: ControllerRequest) {
         match request {
@@ -369,7 +369,7 @@ impl Agent {
 
     fn register(&mut self, token: Token, wish: RegisterBroker) {
         if self.session.is_none() {
-            // It asks again soon.
+            // The node will retry soon.
             return self.out.push(Effect::Reply { token, response: None });
         }
         self.broker = tree::Broker { endpoints: wish.listeners, rack: wish.rack };
@@ -377,7 +377,7 @@ impl Agent {
         self.ask(ask, Purpose::Register(token));
     }
 
-    /// A broker is alive while its session is. One that wants to stop has its leaderships moved first.
+    /// A broker is alive as long as its session is. Before it shuts down, its leaderships are moved.
     fn heartbeat(&mut self, token: Token, heartbeat: Heartbeat) {
         if self.registered != Some(heartbeat.broker_epoch) {
             let refusal = not_registered("its ZooKeeper session has ended");
@@ -421,7 +421,7 @@ impl Agent {
 
     // ---- under a controller ----
 
-    /// Does what follows from a step.
+    /// Does the follow-up work after a step.
     fn settle(&mut self) {
         if let Some(still_led) = self.out.own_still_led.take()
             && let Some(token) = self.stopping.take()
@@ -460,7 +460,7 @@ impl Agent {
         }
     }
 
-    /// Topics that an order names and of which this broker has not heard; it has now.
+    /// Returns the order's topics that this broker has not seen before, and marks them as seen.
     fn new_topics(&mut self, order: &Order) -> Vec<ConfigKey> {
         let named: Vec<(Uuid, String)> = match order {
             Order::LeaderAndIsr(request) => request
@@ -510,12 +510,12 @@ impl Agent {
         }
     }
 
-    /// Reads what has changed since the last notice that was read.
+    /// Reads the configuration that changed since the last notification processed.
     fn take_notices(&mut self, answer: Answer) {
         let Answer::Children(mut notices) = answer else { return };
         notices.sort_by(|one, other| one.0.cmp(&other.0));
         let last = notices.last().map(|(name, _)| name.clone());
-        // What is older than this session is in what was read at its beginning.
+        // The initial load covers changes from before this session.
         let Some(seen) = self.last_notice.take() else {
             self.last_notice = Some(last.unwrap_or_default());
             return;
@@ -531,7 +531,7 @@ impl Agent {
                         let name = tree::configured_broker(broker).to_owned();
                         keys.insert(ConfigKey { kind: ConfigKey::BROKER, name });
                     }
-                    // Of users, clients and addresses: quotas.
+                    // Quotas for users, clients and addresses.
                     _ => {}
                 },
                 Err(why) => self.out.report(format!("{}/{name}: {why}", tree::CONFIG_CHANGES)),
@@ -545,7 +545,7 @@ impl Agent {
 }
 
 fn not_registered(why: &str) -> ControllerError {
-    /// Kafka's number of BROKER_ID_NOT_REGISTERED.
+    /// Kafka's error code BROKER_ID_NOT_REGISTERED.
     const NOT_REGISTERED: i16 = 102;
     ControllerError { code: NOT_REGISTERED, message: format!("the broker is not registered: {why}") }
 }

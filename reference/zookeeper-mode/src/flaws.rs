@@ -1,4 +1,4 @@
-//! Historic bugs of brokers on ZooKeeper, each a change to the rules.
+//! Historic bugs of ZooKeeper-mode brokers, each expressed as a change to the rules.
 
 use highwater_core::Flaw;
 

@@ -1,59 +1,70 @@
-//! Kafka in ZooKeeper mode, without I/O: how brokers register, race for `/controller`, write what the winner decides, and obey it.
+//! Kafka's ZooKeeper mode, without I/O: brokers register, race for `/controller`, and write and follow the
+//! winner's decisions.
 //!
-//! Before KRaft, the cluster's metadata were nodes of a tree in ZooKeeper. One broker was the **controller**: whoever had created the ephemeral node
-//! `/controller`. It alone decided who leads which partition, wrote that into the tree, and told the brokers by LeaderAndIsr, UpdateMetadata and
-//! StopReplica.
+//! Before KRaft, cluster metadata lived in a tree of znodes in ZooKeeper. The broker that created the
+//! ephemeral znode `/controller` was the **controller**. It alone chose partition leaders, wrote its
+//! decisions to the tree, and notified the brokers with LeaderAndIsr, UpdateMetadata and StopReplica
+//! requests.
 //!
 //! # The idea
-//! What is decided does not depend on where it is kept. So the controller core of clusters with a quorum ([`highwater_core::controller`]) decides here too, and
-//! everything behind the image of the metadata, on every broker, is the same code. What takes the place of the quorum's log:
+//! Decisions do not depend on where they are stored. So the controller core of quorum clusters
+//! ([`highwater_core::controller`]) makes them here too, and every broker runs the same code downstream of
+//! the metadata image. Only the quorum's log is replaced:
 //!
 //! | with a quorum | on ZooKeeper |
 //! |---|---|
-//! | the leader of the quorum is the active controller, in its epoch | who created `/controller`, in the epoch that it wrote into `/controller_epoch` in the same transaction |
-//! | it has all committed records when it begins | it reads the tree |
-//! | a decision is committed when a majority has its records | when ZooKeeper took the transaction that the records are made into |
-//! | a deposed leader's records are refused by the quorum's epoch | its transactions, by the version of `/controller_epoch` |
-//! | brokers fetch the records | brokers are told what changed, each by its own requests, with the controller's epoch |
-//! | a broker is alive while it sends heartbeats | while its session holds its node in `/brokers/ids` |
-//! | the broker epoch is an offset of the log | the creation id of that node (KIP-380) |
-//! | the partition epoch counts changes | so does the version of the partition's node: the two are one number |
+//! | the quorum's leader is the active controller, in its epoch | the creator of `/controller` is, in the epoch that the same transaction wrote to `/controller_epoch` |
+//! | it starts with all committed records | it reads the tree |
+//! | a decision is committed when a majority has its records | when ZooKeeper accepts the transaction built from the records |
+//! | the quorum's epoch fences a deposed leader's records | the version of `/controller_epoch` fences its transactions |
+//! | brokers fetch the records | each broker is sent the changes in its own requests, which carry the controller's epoch |
+//! | a broker is alive while it sends heartbeats | while its session holds its znode in `/brokers/ids` |
+//! | the broker epoch is a log offset | it is the creation zxid of that znode (KIP-380) |
+//! | the partition epoch counts changes | so does the version of the partition's znode, and the two are the same number |
 //!
 //! # Parts
-//! | part | does |
+//! | part | purpose |
 //! |---|---|
-//! | [`Agent`] | a broker's part in all this: it registers, races, obeys, and is the controller if it won |
-//! | member | registration and race |
-//! | elected | the controller: restores, decides by the core, writes, tells |
-//! | subject | the fence against deposed controllers, and what a request of a controller means |
-//! | [`tree`] | paths and contents of the nodes, as Kafka has them |
-//! | [`Rules`] | what history has got wrong |
+//! | [`Agent`] | one broker's role: it registers, races, follows the controller, and is the controller if it wins |
+//! | member | registration and the race |
+//! | elected | the controller, which restores state, decides with the core, writes and notifies |
+//! | subject | fences deposed controllers, and interprets controller requests |
+//! | [`tree`] | znode paths and contents, as in Kafka |
+//! | [`Rules`] | the rules that historic bugs broke |
 //!
 //! # The contract
-//! An [`Agent`] is a value. [`Input`]s and the time go in ([`Agent::handle`], [`Agent::elapse`]); [`Effect`]s come out ([`Agent::poll`]), to be carried out in
-//! order. What is asked of ZooKeeper is sent in the order in which it comes out, in one session; answers come in that order.
+//! An [`Agent`] is a plain state machine. [`Input`]s and the time go in ([`Agent::handle`],
+//! [`Agent::elapse`]). [`Effect`]s come out ([`Agent::poll`]), and must be carried out in order. Requests to
+//! ZooKeeper are sent in that order on one session, and responses arrive in the same order.
 //!
 //! # Invariants
-//! - **Who owns a node is said by the session that owns it**, never by what stands in it, nor by whether an attempt to create it was answered
-//!   (zk-controller/registration/1, race/2). So an attempt is followed by a look, whatever came of it.
-//! - A controller acts in the epoch of its own win (fence/2), and each of its transactions depends on that (fence/3).
-//! - Brokers are told what ZooKeeper has taken, never what was only decided.
-//! - A transaction of which nobody knows what came of it, or that met what the controller did not expect, is not guessed about: the tree is
-//!   read again, under the same epoch (election/3).
-//! - Nothing of a session outlives it: with a new one, the broker registers anew, and is no controller until it wins again (session/2).
+//! - **A znode's owner is determined by its session**, never by its contents or by the response to an attempt
+//!   to create it (zk-controller/registration/1, race/2). So every attempt is followed by a read, whatever
+//!   its result.
+//! - A controller acts only in the epoch that it won (fence/2), and each of its transactions is conditional
+//!   on that epoch (fence/3).
+//! - Brokers hear only of decisions that ZooKeeper has accepted.
+//! - If a transaction's outcome is unknown or unexpected, the controller does not guess. It reloads the tree
+//!   under the same epoch (election/3).
+//! - No state outlives its session. With a new session the broker registers again, and is not the controller
+//!   until it wins again (session/2).
 //!
 //! # Where it differs from Kafka 3.9
-//! - Decisions are written together, as they queue up: a broker that goes costs a few large transactions, not one for each of its partitions. Each
-//!   is still conditional on the version of every node that it changes.
-//! - A topic is deleted at once, and the replicas of brokers that are away when these are told of all topics again. Kafka waits for them with
-//!   the deletion, so a Kafka broker that was away keeps such a replica on its disk.
-//! - A replica on a broker that goes leaves the ISR with a new leader epoch, as in Kafka; here also if the leader asked for it.
-//! - What others write below `/brokers/topics` and `/config` makes the controller read the tree again.
-//! - The last replica of a partition whose broker stops in good order stops leading at once.
+//! - Queued decisions are written together, so losing a broker costs a few large transactions instead of one
+//!   per partition. Each is still conditional on the version of every znode that it changes.
+//! - A topic is deleted immediately. Offline brokers delete their replicas when they next receive the full
+//!   topic list. Kafka delays the deletion until they return, so a Kafka broker that was offline keeps such a
+//!   replica on its disk.
+//! - As in Kafka, removing a departed broker's replica from the ISR bumps the leader epoch. Here a removal
+//!   that the leader requested does so too.
+//! - Other clients' writes under `/brokers/topics` and `/config` make the controller reload the tree.
+//! - A partition's last replica gives up leadership immediately when its broker shuts down cleanly.
 //!
 //! # Not implemented
-//! - Reassignment of replicas; `/admin/reassign_partitions` and `/admin/preferred_replica_election`, the ways of tools before Kafka 2.4.
-//! - A broker of Kafka that lost one of its disks says so in `/log_dir_event_notification`: that is reported, and moves no leader.
+//! - Replica reassignment. `/admin/reassign_partitions` and `/admin/preferred_replica_election`, which tools
+//!   used before Kafka 2.4.
+//! - A Kafka broker that loses a disk announces it in `/log_dir_event_notification`. This is logged, but no
+//!   leader moves.
 //! - Access control, quotas, SCRAM, delegation tokens, features (`/feature`), migration to KRaft (KIP-866).
 
 mod agent;

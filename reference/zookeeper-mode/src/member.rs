@@ -1,14 +1,15 @@
-//! A broker's own nodes: its registration, and `/controller`.
+//! A broker's own znodes: its registration, and `/controller`.
 //!
-//! | state | hears | and |
+//! | state | event | result |
 //! |---|---|---|
-//! | unregistered | that the node wants to be registered | creates `/brokers/ids/ID`, and looks whose it is |
-//! | asking | whose the node is: this session's | registered, in the broker epoch that is the node's creation id |
-//! | asking | anybody else's, or nobody's | refuses; the node asks again soon (zk-controller/registration/1) |
-//! | any | that the session is over | unregistered |
+//! | unregistered | the node asks to register | creates `/brokers/ids/ID`, then reads its owner |
+//! | checking | this session owns the znode | registered, with the znode's creation zxid as its broker epoch |
+//! | checking | another session owns it, or none does | rejects the request, and the node retries soon (zk-controller/registration/1) |
+//! | any | the session ends | unregistered |
 //!
-//! The race goes likewise: who finds no `/controller` tries to create it together with the next epoch; then it looks, whatever came of that. Who finds it
-//! owned by its own session is the controller (race/2), in the epoch that stands beside it.
+//! The race works the same way. A broker that finds no `/controller` tries to create it together with the
+//! next epoch, and then reads it, whatever the result. The broker whose session owns it is the controller
+//! (race/2), in the epoch stored next to it.
 
 use highwater_core::NodeId;
 use highwater_core::controller::ControllerError;
@@ -17,36 +18,36 @@ use crate::message::{Answer, Ask, Mode, Node, Op};
 use crate::rules::{NodeOwner, Reelection, Rules};
 use crate::tree;
 
-/// Kafka's number of DUPLICATE_BROKER_REGISTRATION.
+/// Kafka's error code DUPLICATE_BROKER_REGISTRATION.
 const DUPLICATE_BROKER_REGISTRATION: i16 = 101;
 
-/// An epoch that was won, and the version of [`tree::CONTROLLER_EPOCH`] that says so.
+/// An epoch that was won, and the matching version of [`tree::CONTROLLER_EPOCH`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Win {
     pub(crate) epoch: i32,
     pub(crate) version: i32,
 }
 
-/// What is known of `/controller`.
+/// The known owner of `/controller`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Seat {
-    /// Nobody has looked.
+    /// Not read yet.
     #[default]
     Unknown,
-    /// It is this broker's, in this session.
+    /// This broker, in this session.
     Own,
-    /// It is another's.
+    /// Another broker.
     Of(NodeId),
 }
 
-/// What follows from a look at `/controller`.
+/// The outcome of reading `/controller`.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Look {
-    /// It is this session's.
+    /// This session owns it.
     Won(Win),
-    /// It is another's: there is nothing to do until it goes.
+    /// Another broker owns it. There is nothing to do until it is deleted.
     Lost(NodeId),
-    /// It is free, or is to be tried again: this transaction takes it.
+    /// It is free, or the attempt is being repeated. This transaction claims it.
     Try(Vec<Op>),
 }
 
@@ -56,7 +57,7 @@ pub(crate) fn register(id: NodeId, broker: &tree::Broker, timestamp_ms: i64) -> 
     Ask::Write(vec![vec![Op::Create { path: tree::broker(id), data, mode: Mode::Ephemeral }]])
 }
 
-/// Whether the broker's node is its registration: its broker epoch, or why not.
+/// Checks that the broker's znode is its own registration. Returns the broker epoch.
 pub(crate) fn registered(
     rules: Rules,
     id: NodeId,
@@ -79,15 +80,15 @@ pub(crate) fn registered(
     }
 }
 
-/// What is to be looked at for the race.
+/// The read that decides the race.
 pub(crate) fn look() -> Ask {
     Ask::Get(vec![tree::CONTROLLER.to_owned(), tree::CONTROLLER_EPOCH.to_owned()])
 }
 
-/// What follows from `/controller` and `/controller_epoch`.
+/// Decides the next step from `/controller` and `/controller_epoch`.
 ///
 /// # Errors
-/// If they are not what they should be.
+/// If they are invalid.
 pub(crate) fn looked(
     rules: Rules,
     me: NodeId,
@@ -120,7 +121,8 @@ pub(crate) fn looked(
     Ok(Look::Try(win(me, timestamp_ms, found)))
 }
 
-/// The transaction that wins: `/controller` together with the next epoch (zk-controller/race/1).
+/// The transaction that wins the race by creating `/controller` together with the next epoch
+/// (zk-controller/race/1).
 fn win(me: NodeId, timestamp_ms: i64, found: Option<Win>) -> Vec<Op> {
     let data = tree::encode_controller(me, timestamp_ms);
     let create = Op::Create { path: tree::CONTROLLER.to_owned(), data, mode: Mode::Ephemeral };

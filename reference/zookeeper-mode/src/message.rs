@@ -1,4 +1,4 @@
-//! What goes into an agent and what comes out of it.
+//! An agent's inputs and effects.
 
 use highwater_core::controller::{ControllerRequest, ControllerResponse};
 use highwater_core::{NodeId, Token};
@@ -8,242 +8,245 @@ use highwater_wire::messages::{LeaderAndIsrRequest, StopReplicaRequest, UpdateMe
 
 // ---- ZooKeeper ----
 
-/// What ZooKeeper knows of a node beside its contents.
+/// A znode's metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Stat {
     /// The transaction that created it.
     pub czxid: i64,
-    /// How often its contents were changed.
+    /// The number of changes to its contents.
     pub version: i32,
-    /// The session that it goes with; 0 if it is not ephemeral.
+    /// The owning session, or 0 if it is not ephemeral.
     pub owner: i64,
     /// When it was created, in milliseconds since 1970.
     pub ctime_ms: i64,
 }
 
-/// A node of the tree.
+/// A znode.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Node {
     /// Its contents.
     pub data: Vec<u8>,
-    /// The rest.
+    /// Its metadata.
     pub stat: Stat,
 }
 
-/// How long a node stays.
+/// A znode's lifetime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
     /// Until it is deleted.
     Persistent,
-    /// As long as the session.
+    /// Until the session ends.
     Ephemeral,
-    /// Until it is deleted; ZooKeeper puts a number behind its name.
+    /// Until it is deleted. ZooKeeper appends a sequence number to its name.
     Sequential,
 }
 
-/// A part of a transaction.
+/// An operation in a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(missing_docs, reason = "path, contents and expected version, as everywhere in ZooKeeper")]
 pub enum Op {
-    /// Goes through only if the node has this version.
+    /// Succeeds only if the znode has this version.
     Check { path: String, version: i32 },
-    /// Creates a node, which must not be there, below one that is.
+    /// Creates a znode. It must not exist, and its parent must.
     Create { path: String, data: Vec<u8>, mode: Mode },
-    /// Replaces the contents of a node, which must be there.
+    /// Replaces the contents of an existing znode.
     Set { path: String, data: Vec<u8>, version: Option<i32> },
-    /// Deletes a node, which must be there, and have nothing below it.
+    /// Deletes an existing znode that has no children.
     Delete { path: String },
 }
 
-/// What is asked of ZooKeeper.
+/// A request to ZooKeeper.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ask {
-    /// These nodes. Answered with [`Answer::Nodes`].
+    /// Reads these znodes. The response is [`Answer::Nodes`].
     Get(Vec<String>),
-    /// The names of the nodes below this one. Answered with [`Answer::Names`].
+    /// Lists the names of this znode's children. The response is [`Answer::Names`].
     Names(String),
-    /// The nodes below this one. Answered with [`Answer::Children`].
+    /// Reads this znode's children. The response is [`Answer::Children`].
     Children(String),
-    /// Transactions, each all or nothing, sent one behind the other without waiting. Answered with [`Answer::Written`] if all of them went through.
+    /// Pipelined transactions, each of them atomic. The response is [`Answer::Written`] if all succeed.
     Write(Vec<Vec<Op>>),
 }
 
-/// What ZooKeeper answered to an [`Ask`].
+/// ZooKeeper's response to an [`Ask`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// In the order asked; none where there is no such node.
+    /// The znodes in request order, with `None` for those that do not exist.
     Nodes(Vec<Option<Node>>),
-    /// The names; none if there is no such node.
+    /// The names. Empty if the znode does not exist.
     Names(Vec<String>),
-    /// By name. One that went while they were read is left out.
+    /// The children, by name. Any deleted during the read are omitted.
     Children(Vec<(String, Node)>),
-    /// All transactions went through.
+    /// All transactions succeeded.
     Written,
-    /// At least one transaction was refused. This is the path at which the first was, and whether because of its version.
+    /// At least one transaction was rejected. The fields describe the first failure.
     Refused {
         /// The path.
         path: String,
-        /// Whether the node had another version; else it was there, or was not there, or had others below it.
+        /// Whether the cause was a version mismatch. Otherwise the znode already existed, was missing, or had
+        /// children.
         by_version: bool,
     },
-    /// The connection was lost: what became of it is not known.
+    /// The connection was lost, so the outcome is unknown.
     Lost,
 }
 
-/// What the driver watches as long as it has a session: at its start and after each change it says [`Input::Changed`], each time when the
-/// watch that will tell of the next change is set.
+/// The paths that the driver watches while it has a session. It sends [`Input::Changed`] at the start of the
+/// session and after each change, in both cases after setting the watch for the next change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Watched {
-    /// Whether there is a `/controller`.
+    /// The existence of `/controller`.
     Controller,
-    /// What is below `/brokers/ids`.
+    /// The children of `/brokers/ids`.
     Brokers,
-    /// What is below `/brokers/topics`.
+    /// The children of `/brokers/topics`.
     Topics,
-    /// What is below `/admin/delete_topics`.
+    /// The children of `/admin/delete_topics`.
     Deletions,
-    /// What is below `/config/changes`.
+    /// The children of `/config/changes`.
     Configs,
-    /// What is below `/log_dir_event_notification`.
+    /// The children of `/log_dir_event_notification`.
     Directories,
 }
 
 impl Watched {
-    /// All of them.
+    /// All watches.
     pub const ALL: [Self; 6] =
         [Self::Controller, Self::Brokers, Self::Topics, Self::Deletions, Self::Configs, Self::Directories];
 }
 
 // ---- controllers and brokers ----
 
-/// What a controller tells a broker.
+/// A request from a controller to a broker.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Order {
-    /// What it leads and follows.
+    /// The partitions that it leads and follows.
     LeaderAndIsr(LeaderAndIsrRequest),
-    /// What the cluster is.
+    /// The cluster's metadata.
     UpdateMetadata(UpdateMetadataRequest),
-    /// What it holds no more.
+    /// The replicas that it no longer holds.
     StopReplica(StopReplicaRequest),
 }
 
-/// What a broker that wants to stop still leads, by topic and partition; or why its controller does not say.
+/// The partitions (topic and index) that a broker in controlled shutdown still leads, or the controller's
+/// error.
 pub type StillLed = Result<Vec<(String, i32)>, ErrorCode>;
 
-/// What an agent is told.
+/// An agent's input.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Input {
-    /// A session began; its number. What was asked in another is not answered any more.
+    /// A session with this id began. Requests from earlier sessions get no response.
     Session(i64),
-    /// The session is over, and with it all nodes that it owned.
+    /// The session ended, and all its znodes are gone.
     Expired,
-    /// ZooKeeper answered.
+    /// A response from ZooKeeper.
     Answer {
-        /// What was asked under this number.
+        /// The number of the request.
         number: u64,
-        /// This.
+        /// The response.
         answer: Answer,
     },
-    /// Something watched may have changed.
+    /// A watched path may have changed.
     Changed(Watched),
-    /// This broker's node asks the active controller, wherever it is; or to be registered, or whether it is.
+    /// A request from this broker's node: a registration, a heartbeat, or a request for the active
+    /// controller, wherever that is.
     OfNode {
-        /// Comes back with the answer.
+        /// Returned with the response.
         token: Token,
-        /// What.
+        /// The request.
         request: ControllerRequest,
     },
-    /// Somebody asks this broker as the controller.
+    /// An external request to this broker as the controller.
     OfOthers {
-        /// Comes back with the answer.
+        /// Returned with the response.
         token: Token,
-        /// What.
+        /// The request.
         request: ControllerRequest,
     },
-    /// A broker that wants to stop asks this one as the controller to move its leaderships.
+    /// A broker that is shutting down asks this one, as the controller, to move its leaderships.
     ControlledShutdown {
-        /// Comes back with the answer.
+        /// Returned with the response.
         token: Token,
-        /// Which broker.
+        /// The broker that is shutting down.
         broker: NodeId,
-        /// Its broker epoch; -1 if it does not say.
+        /// Its broker epoch, or -1 if it gives none.
         broker_epoch: i64,
     },
-    /// The controller has answered [`Effect::AskToStop`].
+    /// The controller's response to [`Effect::AskToStop`].
     StillLed(StillLed),
-    /// A controller tells this broker.
+    /// A request from a controller to this broker.
     Order {
-        /// Comes back with the answer.
+        /// Returned with the response.
         token: Token,
-        /// What.
+        /// The request.
         order: Order,
     },
 }
 
-/// What an agent wants done, in order.
+/// An action for the driver. Effects must be carried out in order.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
-    /// Ask ZooKeeper.
+    /// Send a request to ZooKeeper.
     Ask {
-        /// Comes back with the answer.
+        /// Returned with the response.
         number: u64,
-        /// What.
+        /// The request.
         ask: Ask,
     },
-    /// Tell this broker's node.
+    /// Pass metadata to this broker's node.
     Tell(Told),
-    /// Answer [`Input::OfNode`] or [`Input::OfOthers`]; with nothing if there is no controller that could.
+    /// Respond to [`Input::OfNode`] or [`Input::OfOthers`].
     Reply {
-        /// Which.
+        /// The request's token.
         token: Token,
-        /// What.
+        /// The response, or `None` if no controller could respond.
         response: Option<ControllerResponse>,
     },
-    /// Send what the node asked to the broker that is the controller. It answers the node itself.
+    /// Forward the node's request to the controller's broker, which responds directly to the node.
     Forward {
-        /// Which.
+        /// The request's token.
         token: Token,
-        /// To whom.
+        /// The controller.
         to: NodeId,
-        /// What.
+        /// The request.
         request: ControllerRequest,
     },
-    /// Answer [`Input::ControlledShutdown`].
+    /// Respond to [`Input::ControlledShutdown`].
     Shutdown {
-        /// Which.
+        /// The request's token.
         token: Token,
-        /// What.
+        /// The response.
         still_led: StillLed,
     },
-    /// Ask the controller to move this broker's leaderships; the answer is [`Input::StillLed`].
+    /// Ask the controller to move this broker's leaderships. The response is [`Input::StillLed`].
     AskToStop {
-        /// Who the controller is.
+        /// The controller.
         to: NodeId,
         /// This broker's epoch.
         broker_epoch: i64,
     },
-    /// Answer [`Input::Order`]: what it said holds by now.
+    /// Respond to [`Input::Order`], which has taken effect by this point.
     Obeyed {
-        /// Which.
+        /// The request's token.
         token: Token,
-        /// The error, or none.
+        /// The error, if any.
         error: ErrorCode,
     },
-    /// Tell another broker, in the order of these effects, and again until it has answered.
+    /// Send a request to another broker, in effect order, and retry until it responds.
     Order {
-        /// Which.
+        /// The receiver.
         to: NodeId,
-        /// In which broker epoch. What was to be told to another epoch of it is of no interest any more.
+        /// Its broker epoch. Pending requests for any other epoch of that broker are obsolete.
         broker_epoch: i64,
-        /// Where it is reached by other brokers.
+        /// Its inter-broker address.
         address: (String, u16),
-        /// What.
+        /// The request.
         order: Order,
     },
-    /// Tell this broker no more of what it was to be told.
+    /// Drop the pending requests to this broker.
     Forget(NodeId),
-    /// This broker is the controller no more: tell nobody anything.
+    /// Drop all pending requests, because this broker is no longer the controller.
     ForgetAll,
-    /// Something for the operator's log.
+    /// A line for the operator's log.
     Report(String),
 }

@@ -1,24 +1,25 @@
-//! The rules that history has broken. Names as in the model `zk-controller`, where it has them.
+//! The rules that historic bugs broke. Names match the `zk-controller` model where it has them.
 
 highwater_core::rules! {
-    /// The rules of brokers on ZooKeeper, each with its clause in `specs/zk-controller.md`. `Default` is the correct protocol.
+    /// The rules for ZooKeeper-mode brokers, each with its clause in `specs/zk-controller.md`. `Default` is
+    /// the correct protocol.
     pub struct Rules {
-        /// What a broker checks of a controller's request (`zk-controller/fence/1`).
+        /// What a broker checks in a controller's request (`zk-controller/fence/1`).
         request_fence: RequestFence = RequestFence::ControllerEpoch,
-        /// Where a controller takes its epoch from (`zk-controller/fence/2`).
+        /// Where a controller gets its epoch (`zk-controller/fence/2`).
         epoch_source: EpochSource = EpochSource::OwnWin,
-        /// What a controller's write to the tree depends on (`zk-controller/fence/3`).
+        /// The condition on a controller's writes to the tree (`zk-controller/fence/3`).
         tree_fence: TreeFence = TreeFence::EpochVersion,
-        /// How a broker that finds its node in place knows it for its own (`zk-controller/registration/1`).
+        /// How a broker decides that an existing znode is its own (`zk-controller/registration/1`).
         node_owner: NodeOwner = NodeOwner::Session,
-        /// What a broker does that finds itself elected already (`zk-controller/race/2`).
+        /// What a broker does when it finds that it is already elected (`zk-controller/race/2`).
         reelection: Reelection = Reelection::TakesOffice,
-        /// What a controller does whose write met another version than it knows (`zk-controller/election/3`).
+        /// What a controller does when a write hits a version mismatch (`zk-controller/election/3`).
         stale_version: StaleVersion = StaleVersion::ReadsAgain,
     }
 }
 
-/// What a broker checks of a controller's request.
+/// What a broker checks in a controller's request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum RequestFence {
     /// Its controller epoch is at least the largest seen.
@@ -28,27 +29,27 @@ pub enum RequestFence {
     Absent,
 }
 
-/// Where a controller takes its epoch from.
+/// Where a controller gets its epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum EpochSource {
-    /// From its own win, once.
+    /// From the election that it won, once.
     #[default]
     OwnWin,
     /// From whatever `/controller_epoch` says.
     Watched,
 }
 
-/// What a controller's write to the tree depends on.
+/// The condition on a controller's writes to the tree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum TreeFence {
-    /// `/controller_epoch` is still at the version of its own win.
+    /// `/controller_epoch` still has the version from the election that it won.
     #[default]
     EpochVersion,
-    /// Nothing.
+    /// None.
     Absent,
 }
 
-/// How a broker that finds its node in place knows it for its own.
+/// How a broker decides that an existing znode is its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum NodeOwner {
     /// By the session that owns it.
@@ -58,22 +59,22 @@ pub enum NodeOwner {
     BrokerId,
 }
 
-/// What a broker does that finds itself elected already.
+/// What a broker does when it finds that it is already elected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum Reelection {
-    /// Is the controller.
+    /// Becomes the controller.
     #[default]
     TakesOffice,
-    /// Tries again, for ever.
+    /// Retries forever.
     TriesAgain,
 }
 
-/// What a controller does whose write met another version than it knows.
+/// What a controller does when a write hits a version mismatch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum StaleVersion {
-    /// Reads the tree again, and decides on that.
+    /// Reloads the tree, and decides from that.
     #[default]
     ReadsAgain,
-    /// Refuses what was asked, and goes on with the version that it knows.
+    /// Rejects the request, and keeps its stale version.
     IsKept,
 }

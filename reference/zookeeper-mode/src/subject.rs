@@ -1,4 +1,4 @@
-//! A broker under controllers: which of their requests it takes, and what they mean.
+//! The broker's side of controller requests: which ones it accepts, and what they mean.
 
 use std::collections::BTreeMap;
 
@@ -15,22 +15,22 @@ use highwater_wire::{ErrorCode, Str};
 use crate::message::Order;
 use crate::rules::{RequestFence, Rules};
 
-/// The leader of a partition whose topic is being deleted, as UpdateMetadata says it.
+/// The leader id that UpdateMetadata gives a partition whose topic is being deleted.
 pub(crate) const LEADER_DURING_DELETE: i32 = -2;
 
-/// UpdateMetadata names all topics that there are (KIP-866).
+/// Marks an UpdateMetadata request that lists all topics (KIP-866).
 pub(crate) const FULL: i8 = 2;
 
-/// What a broker remembers of its controllers.
+/// What a broker remembers about its controllers.
 ///
-/// - `epoch` never falls as long as the process lives: it is the largest that was accepted.
+/// - `epoch` is the highest controller epoch accepted. It never decreases while the process runs.
 #[derive(Debug, Default)]
 pub(crate) struct Subject {
     epoch: i32,
 }
 
 impl Subject {
-    /// What a request means, or why it is refused. `registered` is the newest broker epoch that this broker knows of itself.
+    /// Interprets a request, or rejects it. `registered` is this broker's latest known epoch.
     pub(crate) fn take(
         &mut self,
         rules: Rules,
@@ -45,7 +45,7 @@ impl Subject {
         if epoch < self.epoch && rules.request_fence() == RequestFence::ControllerEpoch {
             return Err(ErrorCode::STALE_CONTROLLER_EPOCH);
         }
-        // A newer one than it knows it may have: ZooKeeper's answer is under way.
+        // A newer epoch is fine, because ZooKeeper's response may still be in flight.
         if broker_epoch != -1 && registered.is_some_and(|registered| broker_epoch < registered) {
             return Err(ErrorCode::STALE_BROKER_EPOCH);
         }
@@ -67,7 +67,7 @@ fn leader(id: i32) -> Option<NodeId> {
     (id >= 0).then_some(NodeId(id))
 }
 
-/// Topics before 2.8 had no ids; a controller gives each one before it tells of it (KIP-516).
+/// Topics had no ids before 2.8. A controller assigns one before it sends a topic to brokers (KIP-516).
 fn topic(name: &Str, id: Uuid) -> Result<ToldTopic, ErrorCode> {
     if id == Uuid::ZERO {
         return Err(ErrorCode::INVALID_REQUEST);
@@ -159,8 +159,9 @@ fn update_metadata(request: &UpdateMetadataRequest, registered: Option<i64>) -> 
     })
 }
 
-/// Replicas that are to be deleted are those of topics that are, or were moved, and UpdateMetadata says so; those that are only to be stopped belong
-/// to a broker that is about to stop. So there is nothing left to do but for topics that go.
+/// A replica is deleted because its topic was deleted or it was moved, and UpdateMetadata reports both. A
+/// replica is merely stopped when its broker is about to shut down. So only deleted topics are left to
+/// handle.
 fn stop_replica(request: &StopReplicaRequest) -> Told {
     Told { controller: Some(NodeId(request.controller_id)), ..Told::default() }
 }

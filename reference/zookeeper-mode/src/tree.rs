@@ -1,7 +1,7 @@
-//! The nodes in which Kafka keeps a cluster: their paths, and their contents, which are JSON.
+//! The paths and JSON contents of the znodes that hold a Kafka cluster's metadata.
 //!
-//! As Kafka 3.9 reads and writes them (`kafka.zk.ZkData`), in the newest form of each. What a decoder does not know is passed over; what it needs and
-//! does not find is an error that says so.
+//! They match the latest formats that Kafka 3.9 reads and writes (`kafka.zk.ZkData`). Decoders ignore unknown
+//! fields, and return a descriptive error if a required field is missing.
 
 use std::collections::BTreeMap;
 
@@ -12,35 +12,35 @@ use highwater_core::{NodeId, Uuid};
 use highwater_log::files::uuid;
 use serde_json::{Map, Value, json};
 
-/// Who is the controller: ephemeral.
+/// The ephemeral znode that names the controller.
 pub const CONTROLLER: &str = "/controller";
-/// The controller epoch, as a number in digits.
+/// The controller epoch, in decimal.
 pub const CONTROLLER_EPOCH: &str = "/controller_epoch";
-/// The id of the cluster.
+/// The cluster id.
 pub const CLUSTER_ID: &str = "/cluster/id";
-/// Below it brokers are, each as an ephemeral node.
+/// The parent of the brokers' ephemeral znodes.
 pub const BROKER_IDS: &str = "/brokers/ids";
-/// Below it topics are.
+/// The parent of the topics.
 pub const TOPICS: &str = "/brokers/topics";
-/// Below it topics are named that are to be deleted.
+/// The parent of the topic deletion markers.
 pub const DELETE_TOPICS: &str = "/admin/delete_topics";
-/// Below it are nodes that tell of changed configuration.
+/// The parent of the configuration change notifications.
 pub const CONFIG_CHANGES: &str = "/config/changes";
-/// Below it the configuration of topics is.
+/// The parent of the topic configurations.
 pub const TOPIC_CONFIGS: &str = "/config/topics";
-/// Below it the configuration of brokers is.
+/// The parent of the broker configurations.
 pub const BROKER_CONFIGS: &str = "/config/brokers";
-/// The producer ids that were given away last.
+/// The last block of producer ids allocated.
 pub const PRODUCER_IDS: &str = "/latest_producer_id_block";
-/// Below it leaders before Kafka 2.7 told of changed ISRs.
+/// Where leaders before Kafka 2.7 announced ISR changes.
 pub const ISR_CHANGES: &str = "/isr_change_notification";
-/// Below it brokers tell of disks that they lost.
+/// Where brokers announce lost disks.
 pub const DIRECTORY_EVENTS: &str = "/log_dir_event_notification";
 
-/// What stands for all brokers in the place of a broker's id.
+/// The name that stands for all brokers in place of a broker id.
 const ALL_BROKERS: &str = "<default>";
 
-/// The nodes that a broker creates where they are missing, each behind that above it.
+/// The znodes that a broker creates if they are missing, parents first.
 pub const PERSISTENT: &[&str] = &[
     "/consumers",
     "/brokers",
@@ -61,47 +61,47 @@ pub const PERSISTENT: &[&str] = &[
     DIRECTORY_EVENTS,
 ];
 
-/// The node of a broker.
+/// The path of a broker.
 pub fn broker(id: NodeId) -> String {
     format!("{BROKER_IDS}/{}", id.0)
 }
 
-/// The node of a topic.
+/// The path of a topic.
 pub fn topic(name: &str) -> String {
     format!("{TOPICS}/{name}")
 }
 
-/// The node above a topic's partitions.
+/// The parent path of a topic's partitions.
 pub fn partitions(topic: &str) -> String {
     format!("{TOPICS}/{topic}/partitions")
 }
 
-/// The node of a partition.
+/// The path of a partition.
 pub fn partition(topic: &str, index: i32) -> String {
     format!("{TOPICS}/{topic}/partitions/{index}")
 }
 
-/// The node that says who leads a partition.
+/// The path of a partition's state, which names its leader.
 pub fn state(topic: &str, index: i32) -> String {
     format!("{TOPICS}/{topic}/partitions/{index}/state")
 }
 
-/// The node that says that a topic is to be deleted.
+/// The path of a topic's deletion marker.
 pub fn deletion(topic: &str) -> String {
     format!("{DELETE_TOPICS}/{topic}")
 }
 
-/// The configuration of a topic.
+/// The path of a topic's configuration.
 pub fn topic_config(name: &str) -> String {
     format!("{TOPIC_CONFIGS}/{name}")
 }
 
-/// The configuration of a broker, by its id in digits; of all, where that is empty.
+/// The path of a broker's configuration, by its decimal id. An empty id means all brokers.
 pub fn broker_config(id: &str) -> String {
     format!("{BROKER_CONFIGS}/{}", if id.is_empty() { ALL_BROKERS } else { id })
 }
 
-/// The broker whose configuration has this name below [`BROKER_CONFIGS`]: its id in digits, or nothing for all.
+/// Converts a name under [`BROKER_CONFIGS`] to a decimal broker id, or to the empty string for all brokers.
 pub fn configured_broker(name: &str) -> &str {
     if name == ALL_BROKERS { "" } else { name }
 }
@@ -144,37 +144,37 @@ fn ids(nodes: &[NodeId]) -> Vec<i32> {
 
 // ---- the cluster, the controller ----
 
-/// The contents of [`CLUSTER_ID`].
+/// Encodes the contents of [`CLUSTER_ID`].
 pub fn encode_cluster_id(id: &str) -> Vec<u8> {
     bytes(&json!({ "version": "1", "id": id }))
 }
 
-/// The id in the contents of [`CLUSTER_ID`].
+/// Decodes the id in [`CLUSTER_ID`].
 ///
 /// # Errors
-/// What was found instead.
+/// A description of the invalid data.
 pub fn decode_cluster_id(data: &[u8]) -> Result<String, String> {
     text(&object(data)?, "id").map(str::to_owned)
 }
 
-/// The contents of [`CONTROLLER`].
+/// Encodes the contents of [`CONTROLLER`].
 pub fn encode_controller(id: NodeId, timestamp_ms: i64) -> Vec<u8> {
     let timestamp = timestamp_ms.to_string();
     bytes(&json!({ "version": 2, "brokerid": id.0, "timestamp": timestamp, "kraftControllerEpoch": -1 }))
 }
 
-/// Who is the controller, by the contents of [`CONTROLLER`].
+/// Decodes the controller's id in [`CONTROLLER`].
 ///
 /// # Errors
-/// What was found instead.
+/// A description of the invalid data.
 pub fn decode_controller(data: &[u8]) -> Result<NodeId, String> {
     number(&object(data)?, "brokerid").map(NodeId)
 }
 
-/// The epoch in the contents of [`CONTROLLER_EPOCH`].
+/// Decodes the epoch in [`CONTROLLER_EPOCH`].
 ///
 /// # Errors
-/// What was found instead.
+/// A description of the invalid data.
 pub fn decode_epoch(data: &[u8]) -> Result<i32, String> {
     let text = String::from_utf8_lossy(data);
     text.trim().parse().map_err(|_| format!("found {text:?}, expected a number"))
@@ -182,19 +182,19 @@ pub fn decode_epoch(data: &[u8]) -> Result<i32, String> {
 
 // ---- brokers ----
 
-/// A broker as its node describes it.
+/// A broker, as described by its znode.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Broker {
-    /// Where it is reached.
+    /// Its endpoints.
     pub endpoints: Vec<Endpoint>,
     /// `broker.rack`.
     pub rack: Option<String>,
 }
 
-/// Kafka's names of security protocols, by their numbers.
+/// Kafka's security protocol names, indexed by id.
 const PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 
-/// The contents of a broker's node.
+/// Encodes a broker's znode.
 pub fn encode_broker(broker: &Broker, timestamp_ms: i64) -> Vec<u8> {
     let protocol = |endpoint: &Endpoint| {
         let number = usize::try_from(endpoint.security_protocol).unwrap_or_default();
@@ -204,7 +204,7 @@ pub fn encode_broker(broker: &Broker, timestamp_ms: i64) -> Vec<u8> {
     let url = |endpoint: &Endpoint| format!("{}://{}:{}", endpoint.name, host(&endpoint.host), endpoint.port);
     let protocols: Map<String, Value> =
         broker.endpoints.iter().map(|each| (each.name.clone(), protocol(each).into())).collect();
-    // For clients that know of nothing but plain text.
+    // For clients that only support plaintext.
     let plain = broker.endpoints.iter().find(|endpoint| endpoint.security_protocol == 0);
     let mut value = json!({
         "version": 5,
@@ -222,10 +222,10 @@ pub fn encode_broker(broker: &Broker, timestamp_ms: i64) -> Vec<u8> {
     bytes(&value)
 }
 
-/// The broker that the contents of its node describe, in any version since 2.
+/// Decodes a broker's znode, in version 2 or later.
 ///
 /// # Errors
-/// What was found instead.
+/// A description of the invalid data.
 pub fn decode_broker(data: &[u8]) -> Result<Broker, String> {
     let object = object(data)?;
     let protocols = object.get("listener_security_protocol_map").and_then(Value::as_object);
@@ -254,18 +254,18 @@ pub fn decode_broker(data: &[u8]) -> Result<Broker, String> {
 
 // ---- topics ----
 
-/// The replicas of a partition, as its topic's node has them.
+/// A partition's replicas, as stored in its topic's znode.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Assignment {
-    /// All of them, the preferred leader first.
+    /// All replicas, with the preferred leader first.
     pub replicas: Vec<NodeId>,
-    /// Those on their way in.
+    /// The replicas being added.
     pub adding: Vec<NodeId>,
-    /// Those on their way out.
+    /// The replicas being removed.
     pub removing: Vec<NodeId>,
 }
 
-/// The contents of a topic's node.
+/// Encodes a topic's znode.
 pub fn encode_topic<'a>(
     id: Uuid,
     partitions: impl Iterator<Item = (i32, &'a PartitionRegistration)> + Clone,
@@ -284,10 +284,10 @@ pub fn encode_topic<'a>(
     }))
 }
 
-/// The id of a topic, if it has one, and its partitions, by the contents of its node.
+/// Decodes a topic's znode into its id, if it has one, and its partitions.
 ///
 /// # Errors
-/// What was found instead.
+/// A description of the invalid data.
 pub fn decode_topic(data: &[u8]) -> Result<(Option<Uuid>, BTreeMap<i32, Assignment>), String> {
     let object = object(data)?;
     let id = match object.get("topic_id") {
@@ -313,7 +313,7 @@ pub fn decode_topic(data: &[u8]) -> Result<(Option<Uuid>, BTreeMap<i32, Assignme
     Ok((id, assignments.into_iter().collect_tree()))
 }
 
-/// The contents of a partition's state.
+/// Encodes a partition's state.
 pub fn encode_state(state: &PartitionState, controller_epoch: i32) -> Vec<u8> {
     let mut value = json!({
         "version": 1,
@@ -328,10 +328,10 @@ pub fn encode_state(state: &PartitionState, controller_epoch: i32) -> Vec<u8> {
     bytes(&value)
 }
 
-/// The state of a partition with these replicas, by the contents of its node and the version of that.
+/// Decodes a partition's state, given its znode's contents and version, and its replicas.
 ///
 /// # Errors
-/// What was found instead.
+/// A description of the invalid data.
 pub fn decode_state(data: &[u8], version: i32, replicas: Vec<NodeId>) -> Result<PartitionState, String> {
     let object = object(data)?;
     let leader: i32 = number(&object, "leader")?;
@@ -354,15 +354,15 @@ pub fn decode_state(data: &[u8], version: i32, replicas: Vec<NodeId>) -> Result<
 
 // ---- configuration ----
 
-/// The contents of a node of configuration.
+/// Encodes a configuration znode.
 pub fn encode_config(values: &BTreeMap<String, String>) -> Vec<u8> {
     bytes(&json!({ "version": 1, "config": values }))
 }
 
-/// The values in the contents of a node of configuration; none if there is nothing in it.
+/// Decodes a configuration znode. An empty znode has no values.
 ///
 /// # Errors
-/// What was found instead.
+/// A description of the invalid data.
 pub fn decode_config(data: &[u8]) -> Result<BTreeMap<String, String>, String> {
     if data.is_empty() {
         return Ok(BTreeMap::new());
@@ -376,31 +376,31 @@ pub fn decode_config(data: &[u8]) -> Result<BTreeMap<String, String>, String> {
     Ok(values.iter().map(value).collect_tree())
 }
 
-/// The contents of a node that tells of changed configuration; `entity` is its path below `/config`.
+/// Encodes a configuration change notification. `entity` is the changed path under `/config`.
 pub fn encode_config_change(entity: &str) -> Vec<u8> {
     bytes(&json!({ "version": 2, "entity_path": entity }))
 }
 
-/// Of which path below `/config` a node tells that it changed.
+/// Decodes a configuration change notification into the changed path under `/config`.
 ///
 /// # Errors
-/// What was found instead.
+/// A description of the invalid data.
 pub fn decode_config_change(data: &[u8]) -> Result<String, String> {
     text(&object(data)?, "entity_path").map(str::to_owned)
 }
 
 // ---- producer ids ----
 
-/// The contents of [`PRODUCER_IDS`]: a block, first and last.
+/// Encodes the contents of [`PRODUCER_IDS`]: the first and last id of a block.
 pub fn encode_producer_ids(broker: NodeId, first: i64, last: i64) -> Vec<u8> {
     let (first, last) = (first.to_string(), last.to_string());
     bytes(&json!({ "version": 1, "broker": broker.0, "block_start": first, "block_end": last }))
 }
 
-/// The first producer id that is still free, by the contents of [`PRODUCER_IDS`].
+/// Decodes [`PRODUCER_IDS`] into the first free producer id.
 ///
 /// # Errors
-/// What was found instead.
+/// A description of the invalid data.
 pub fn decode_next_producer_id(data: &[u8]) -> Result<i64, String> {
     if data.is_empty() {
         return Ok(0);

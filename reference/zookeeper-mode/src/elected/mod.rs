@@ -1,16 +1,18 @@
-//! The controller that ZooKeeper elected: it restores, decides, writes, and tells, in this order.
+//! The ZooKeeper-elected controller. It restores its state, decides, writes and notifies brokers, in that
+//! order.
 //!
-//! | state | on | becomes | and |
+//! | state | event | next state | action |
 //! |---|---|---|---|
-//! | restoring | all of the tree read | active | gives away what brokers led that are gone; tells everybody everything |
-//! | restoring | a lost connection | restoring | reads again |
-//! | active | a request, a broker that comes or goes | active | decides, and writes once the last write is done |
-//! | active | a write went through | active | tells brokers, then answers |
-//! | active | a write met another version, or nobody knows what came of it | restoring | answers NotController: who asked asks again |
-//! | any | `/controller_epoch` is not what it was | deposed | answers NotController |
+//! | restoring | the whole tree is read | active | moves leaderships off dead brokers; sends all brokers the full state |
+//! | restoring | the connection is lost | restoring | reads again |
+//! | active | a request arrives, or a broker joins or leaves | active | decides, and writes once the previous write is done |
+//! | active | a write succeeds | active | notifies brokers, then responds |
+//! | active | a write hits a version mismatch, or its outcome is unknown | restoring | responds with NotController, so that senders retry |
+//! | any | `/controller_epoch` has changed | deposed | responds with NotController |
 //!
-//! The controller core decides ahead of what is written, each decision on the last; `image` is behind it, and is what the tree is once the write that is
-//! under way has gone through. All decisions that were made meanwhile are the next write.
+//! The controller core runs ahead of the writes, and bases each decision on the previous one. `image` lags
+//! behind it, and matches the tree once the write in flight succeeds. All decisions made in the meantime form
+//! the next write.
 
 pub(crate) mod restore;
 mod size;
@@ -36,29 +38,30 @@ use restore::{Restore, Restored};
 use tell::{Changes, Teller};
 use write::{Notes, Writer, transactions};
 
-/// After a failure the tree is read again so much later.
+/// The delay before the tree is reloaded after a failure.
 const RETRY: Duration = Duration::from_millis(50);
 
-/// Brokers are here while their sessions are, so the core's own never end.
+/// ZooKeeper sessions decide whether brokers are alive, so the core's own sessions never expire.
 const NEVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
-/// What tells of changed configuration may be deleted when it is so old: as with Kafka, everybody has read it by then.
+/// The age at which a configuration change notification may be deleted. As in Kafka, every broker has read it
+/// by then.
 const NOTICE_MAX_MS: i64 = 15 * 60 * 1000;
 
-/// A broker that is there.
+/// A live broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Live {
-    /// The creation id of its node.
+    /// The creation zxid of its znode.
     pub(crate) epoch: i64,
     pub(crate) broker: tree::Broker,
 }
 
-/// Who waits for the core.
+/// The sender of a request that is waiting for the core.
 #[derive(Debug, Clone, Copy)]
 enum Asker {
-    /// Whoever the driver knows by this token.
+    /// An external sender, which the driver identifies by this token.
     Outside(Token),
-    /// A broker that wants to stop; with no token this one.
+    /// A broker in controlled shutdown. Without a token, it is this broker.
     Stopping(Option<Token>, NodeId),
     /// The controller itself.
     Nobody,
@@ -72,7 +75,7 @@ pub(crate) struct Elected {
     dice: Dice,
     state: State,
     retry_at: Option<Instant>,
-    /// In the flawed protocol: the epoch is read again.
+    /// In the flawed protocol, the request that rereads the epoch.
     adopting: Option<u64>,
 }
 
@@ -82,13 +85,13 @@ enum State {
     Active(Box<Active>),
 }
 
-/// This controller has a successor.
+/// Another controller has taken over.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Deposed;
 
-/// A controller that decides.
+/// An active controller.
 ///
-/// - `image` is what the tree is once `writing` is done; `queue` has what was decided since.
+/// - `image` matches the tree once `writing` completes. `queue` holds the decisions made since.
 #[derive(Debug)]
 struct Active {
     core: Controller,
@@ -97,15 +100,15 @@ struct Active {
     live: BTreeMap<NodeId, Live>,
     waits_for_brokers: bool,
     queue: VecDeque<Vec<MetadataRecord>>,
-    /// Operations that are no decisions of the core.
+    /// Operations that do not come from the core's decisions.
     repairs: Vec<Op>,
-    /// The end of what is decided.
+    /// The end offset of the decisions so far.
     decided: Offset,
     writing: Option<Writing>,
     changes: Changes,
     waiting: BTreeMap<Token, Asker>,
     next_token: Token,
-    /// Names that are read, and how many writes there had been.
+    /// Reads in flight, each with the number of writes issued before it.
     reading: BTreeMap<u64, (Watched, u64)>,
     writes: u64,
 }
@@ -116,7 +119,7 @@ struct Writing {
     end: Offset,
 }
 
-/// The record that makes a partition as it is.
+/// The record that creates a partition in its current state.
 pub(crate) fn registration(
     topic: Uuid,
     partition: i32,
@@ -146,7 +149,7 @@ impl Elected {
         Self { rules, win, dice, state, retry_at: None, adopting: None }
     }
 
-    /// The epoch of its win.
+    /// The epoch that it won.
     pub(crate) fn epoch(&self) -> i32 {
         self.win.epoch
     }
@@ -170,29 +173,29 @@ impl Elected {
         self.pump(now, config, out);
     }
 
-    /// Reads the tree again, after a while. Who waits is sent to ask again.
+    /// Reloads the tree after a delay. Pending requests are rejected, so that their senders retry.
     fn restore_again(&mut self, now: Instant, why: &str, out: &mut Out) {
         out.report(format!("the controller of epoch {} is reloading the tree: {why}", self.win.epoch));
         self.refuse_all(now, out);
-        // Nothing is asked, so nothing is taken for an answer.
+        // With no request in flight, every response is ignored.
         self.state = State::Restoring(Box::new(Restore::idle()));
         self.retry_at = Some(now + RETRY);
     }
 
-    /// Answers all who wait that they are wrong here.
+    /// Rejects all pending requests with NotController.
     fn refuse_all(&mut self, now: Instant, out: &mut Out) {
         let State::Active(active) = &mut self.state else { return };
         active.core.unlead(now);
         active.answer(out);
     }
 
-    /// It is the controller no more.
+    /// Steps down as the controller.
     pub(crate) fn end(mut self, now: Instant, out: &mut Out) {
         self.refuse_all(now, out);
         out.push(Effect::ForgetAll);
     }
 
-    /// Takes an answer of ZooKeeper.
+    /// Handles a response from ZooKeeper.
     pub(crate) fn answer(
         &mut self,
         now: Instant,
@@ -228,7 +231,7 @@ impl Elected {
         Ok(())
     }
 
-    /// The tree is read: decides, from here on.
+    /// Becomes active once the tree has been read.
     fn begin(&mut self, now: Instant, restored: Restored, config: &Config, out: &mut Out) {
         let Restored { image, live, gone, notes, repairs, deletions, waits_for_brokers } = restored;
         let settings = controller_config(config);
@@ -263,14 +266,14 @@ impl Elected {
         }
         active.delete(now, deletions);
         self.state = State::Active(Box::new(active));
-        // What changed while it read was told to nobody.
+        // Changes during the restore were ignored, so check for them.
         for watched in [Watched::Brokers, Watched::Topics, Watched::Deletions] {
             self.changed(watched, out);
         }
         self.pump(now, config, out);
     }
 
-    /// A write was answered.
+    /// Handles the response to a write.
     fn written(
         &mut self,
         now: Instant,
@@ -307,7 +310,7 @@ impl Elected {
         Ok(())
     }
 
-    /// The flaw: goes on in whatever epoch stands in the tree.
+    /// The flaw: continues in whatever epoch is in the tree.
     fn adopt(&mut self, now: Instant, answer: &Answer, out: &mut Out) {
         self.adopting = None;
         if let Answer::Nodes(nodes) = answer
@@ -319,7 +322,7 @@ impl Elected {
         self.restore_again(now, "the tree has a different controller epoch", out);
     }
 
-    /// Something watched may have changed.
+    /// Handles a possible change to a watched path.
     pub(crate) fn changed(&mut self, watched: Watched, out: &mut Out) {
         let State::Active(active) = &mut self.state else { return };
         let ask = match watched {
@@ -334,7 +337,8 @@ impl Elected {
         active.reading.insert(number, (watched, active.writes));
     }
 
-    /// Somebody read configuration from the tree. If it is not what this controller knows, somebody else has written it.
+    /// Checks configuration that was read from the tree. If it differs from what this controller knows,
+    /// another client wrote it.
     pub(crate) fn config_read(
         &mut self,
         now: Instant,
@@ -351,7 +355,7 @@ impl Elected {
         }
     }
 
-    /// Takes a request for the active controller.
+    /// Handles a request to the active controller.
     pub(crate) fn ask(
         &mut self,
         now: Instant,
@@ -378,7 +382,8 @@ impl Elected {
         self.pump(now, config, out);
     }
 
-    /// Moves the leaderships of a broker that wants to stop; without a token it is this controller's own.
+    /// Moves the leaderships of a broker that is shutting down. Without a token, it is this controller's own
+    /// broker.
     pub(crate) fn stop_broker(
         &mut self,
         now: Instant,
@@ -405,7 +410,7 @@ impl Elected {
         self.pump(now, config, out);
     }
 
-    /// Writes what is decided, if nothing is being written.
+    /// Writes the queued decisions, unless a write is in flight.
     fn pump(&mut self, now: Instant, config: &Config, out: &mut Out) {
         while let State::Active(active) = &mut self.state {
             active.answer(out);
@@ -435,7 +440,7 @@ pub(crate) fn not_controller() -> ControllerError {
 }
 
 impl Active {
-    /// Whether the image is what the tree is.
+    /// Whether the image matches the tree.
     fn is_idle(&self) -> bool {
         self.writing.is_none() && self.queue.is_empty()
     }
@@ -447,7 +452,7 @@ impl Active {
         self.core.handle(now, token, request);
     }
 
-    /// Takes what the core wants: decisions into the queue, answers out.
+    /// Drains the core's effects: queues its decisions and sends its responses.
     fn answer(&mut self, out: &mut Out) {
         while let Some(effect) = self.core.poll() {
             match effect {
@@ -470,7 +475,8 @@ impl Active {
         }
     }
 
-    /// What a broker still leads that others could lead; by now that is written.
+    /// The partitions that a broker still leads and that others could lead. The decision is already written
+    /// at this point.
     fn still_led(&self, broker: NodeId, response: &ControllerResponse) -> StillLed {
         if let ControllerResponse::Heartbeat(Err(error)) = response {
             return Err(ErrorCode(error.code));
@@ -484,7 +490,7 @@ impl Active {
         Ok(led.collect())
     }
 
-    /// Applies all decisions, and says how they are written.
+    /// Applies all queued decisions, and returns the operations that write them.
     fn compose(&mut self, controller_epoch: i32) -> Result<Vec<Op>, String> {
         let ops = std::mem::take(&mut self.repairs);
         let (image, notes, changes) = (&mut self.image, &mut self.notes, &mut self.changes);
@@ -495,7 +501,7 @@ impl Active {
         Ok(writer.ops)
     }
 
-    /// All that was composed is in the tree: tells brokers, then whoever asked.
+    /// Completes a write: notifies the brokers, then the senders of the requests.
     fn done(&mut self, now: Instant, config: &Config, epoch: i32, out: &mut Out) {
         let end = self.writing.take().map_or(self.decided, |writing| writing.end);
         let changes = std::mem::take(&mut self.changes);
@@ -513,7 +519,7 @@ impl Active {
         self.core.committed(now, end);
     }
 
-    /// The flaw: what was decided is taken back, and the versions that did not fit are kept.
+    /// The flaw: rolls back the decisions but keeps the stale versions.
     fn take_back(&mut self, now: Instant, epoch: i32, out: &mut Out) {
         self.core.unlead(now);
         self.answer(out);
@@ -526,7 +532,7 @@ impl Active {
         self.decided = start + 1;
     }
 
-    /// Takes what was read because of a change. An error says why all has to be read.
+    /// Handles a read triggered by a watch. An error gives the reason that the whole tree must be reloaded.
     fn read(
         &mut self,
         now: Instant,
@@ -547,7 +553,7 @@ impl Active {
             }
             (Watched::Topics, Answer::Names(names)) => {
                 if writes != self.writes || !self.is_idle() {
-                    // Read before the last write, or during it: of no use.
+                    // The read came before or during the last write, so it is stale.
                     let number = out.ask(Ask::Names(tree::TOPICS.to_owned()));
                     self.reading.insert(number, (watched, self.writes));
                 } else if names.len() != self.image.topic_names().len()
@@ -560,7 +566,7 @@ impl Active {
                 let new = names.into_iter().filter(|name| !self.notes.deletions.contains(name)).collect();
                 self.delete(now, new);
             }
-            // What is being deleted may still have been there: the next change will tell.
+            // The read may include znodes that are being deleted. Wait for the next change.
             (Watched::Directories | Watched::Configs, _) if writes != self.writes || !self.is_idle() => {}
             (Watched::Directories, Answer::Names(names)) => {
                 for name in names {
@@ -579,7 +585,7 @@ impl Active {
         Ok(())
     }
 
-    /// Takes over which brokers there are; whether any came.
+    /// Updates the set of live brokers. Returns whether any joined.
     fn meet(&mut self, now: Instant, live: BTreeMap<NodeId, Live>, out: &mut Out) -> bool {
         let old = std::mem::replace(&mut self.live, live);
         let went: Vec<NodeId> = old.keys().filter(|id| !self.live.contains_key(id)).copied().collect();
@@ -601,7 +607,8 @@ impl Active {
         !came.is_empty()
     }
 
-    /// Deletes topics that somebody wants deleted by a node of the tree; that of a topic which is gone already is deleted itself.
+    /// Deletes the topics that are marked for deletion in the tree. If a topic is already gone, deletes its
+    /// marker.
     fn delete(&mut self, now: Instant, names: Vec<String>) {
         for name in names {
             if self.core.image().topic_id(&name).is_some() {
@@ -627,7 +634,7 @@ fn controller_config(config: &Config) -> controller::Config {
         min_isr: node.min_insync_replicas,
         unclean_election: node.unclean_leader_election_enable,
         last_known_leader: false,
-        // A decision is one piece: it is cut into transactions later.
+        // A decision is a single batch. It is split into transactions later.
         records_per_batch_max: usize::MAX / 2,
         bootstrap_features: BTreeMap::new(),
     }

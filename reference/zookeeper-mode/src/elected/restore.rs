@@ -1,13 +1,14 @@
-//! What a new controller finds in the tree, made into an image (zk-controller/restore/1).
+//! Builds a new controller's image from the tree (zk-controller/restore/1).
 //!
-//! | stage | asks for |
+//! | stage | reads |
 //! |---|---|
 //! | 1 | brokers, topics, configuration, producer ids, deletions |
 //! | 2 | the state of each partition |
-//! | 3 | if states are missing: which nodes above them are |
+//! | 3 | for missing states, which of their parent znodes exist |
 //!
-//! A partition without a state is one whose creation was begun, by a controller that did not come to its end, or by a tool that leaves the rest to the
-//! controller. It gets its first leader and ISR here, as soon as a replica is there.
+//! A partition without a state was only partly created, by a controller that did not finish or by a tool that
+//! leaves the rest to the controller. It gets its first leader and ISR here, as soon as one of its replicas
+//! is live.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,14 +26,15 @@ use crate::agent::Out;
 use crate::message::{Answer, Ask, Mode, Node, Op};
 use crate::tree::{self, Assignment};
 
-/// What decides on a decision's form: 3.5-IV0, before there were transactions, directories and eligible leader replicas, and with a new leader epoch
-/// wherever a replica leaves the ISR, by which a leader of Kafka's hears of it.
+/// The metadata version for decisions: 3.5-IV0. It predates transactions, directories and eligible leader
+/// replicas. It also bumps the leader epoch whenever a replica leaves the ISR, which is how a Kafka leader
+/// learns of that.
 const VERSION: MetadataVersion = MetadataVersion(11);
 
 /// A partition by topic and index.
 type Named = (String, i32);
 
-/// A controller that reads.
+/// A restore in progress.
 #[derive(Debug)]
 pub(crate) struct Restore {
     asked: BTreeSet<u64>,
@@ -57,19 +59,19 @@ struct Topic {
     partitions: BTreeMap<i32, (Assignment, Option<PartitionState>)>,
 }
 
-/// What was found.
+/// The restored state.
 #[derive(Debug)]
 pub(crate) struct Restored {
     pub(crate) image: Image,
     pub(crate) live: BTreeMap<NodeId, Live>,
-    /// Brokers that lead partitions or are in their ISRs, and are not there.
+    /// Dead brokers that lead partitions or are in their ISRs.
     pub(crate) gone: Vec<NodeId>,
     pub(crate) notes: Notes,
-    /// What is missing in the tree.
+    /// Operations that add what is missing from the tree.
     pub(crate) repairs: Vec<Op>,
-    /// Topics that are to be deleted.
+    /// Topics marked for deletion.
     pub(crate) deletions: Vec<String>,
-    /// There are partitions that no broker could lead so far, and that are not in the image.
+    /// Whether some partitions were left out of the image because no broker can lead them yet.
     pub(crate) waits_for_brokers: bool,
 }
 
@@ -87,15 +89,15 @@ impl Restore {
         Self { asked, got: Vec::new(), found: None, missing: Vec::new() }
     }
 
-    /// One that has asked nothing, and waits to be begun anew.
+    /// A restore that has sent no requests and is waiting to be restarted.
     pub(crate) fn idle() -> Self {
         Self { asked: BTreeSet::new(), got: Vec::new(), found: None, missing: Vec::new() }
     }
 
-    /// Takes the next answer; the rest, once it is there.
+    /// Handles the next response. Returns the restored state once it is complete.
     ///
     /// # Errors
-    /// If the connection was lost, or a node is not what it should be: why.
+    /// The reason, if the connection was lost or a znode is invalid.
     pub(crate) fn take(
         &mut self,
         number: u64,
@@ -183,7 +185,7 @@ fn children(answer: Option<Answer>) -> Result<Vec<(String, Node)>, String> {
     }
 }
 
-/// The brokers that are there, by what is below [`tree::BROKER_IDS`].
+/// The live brokers, from the children of [`tree::BROKER_IDS`].
 pub(crate) fn live(nodes: &[(String, Node)]) -> Result<BTreeMap<NodeId, Live>, String> {
     let live = nodes.iter().map(|(name, node)| {
         let place = || format!("{}/{name}", tree::BROKER_IDS);
@@ -200,7 +202,7 @@ impl Found {
         topics.flat_map(|(name, topic)| topic.partitions.keys().map(move |index| (name.clone(), *index)))
     }
 
-    /// Takes over the states, in the order of [`Found::partitions`]; those that have none.
+    /// Stores the states, given in the order of [`Found::partitions`]. Returns the partitions that have none.
     fn take_states(&mut self, nodes: Vec<Option<Node>>) -> Result<Vec<Named>, String> {
         let mut missing = Vec::new();
         let partitions = self.topics.iter_mut().flat_map(|(name, topic)| {
@@ -218,7 +220,7 @@ impl Found {
     }
 }
 
-/// Puts together what was found. `there` says of each missing state whether the two nodes above it are there.
+/// Assembles the restored state. For each missing state, `there` says whether its two parent znodes exist.
 fn restored(found: Found, missing: &[Named], there: &[bool], dice: &mut Dice) -> Result<Restored, String> {
     let Found { brokers, topics, configs, next_producer_id, deletions, notes } = found;
     let mut image = Image::default();
@@ -261,7 +263,7 @@ fn restored(found: Found, missing: &[Named], there: &[bool], dice: &mut Dice) ->
         let partitions = registrations.iter();
         records.extend(partitions.map(|(index, partition)| registration(topic, *index, partition).into()));
     }
-    // Who is gone is there for a moment, so that what it led is given to others in the one way that there is.
+    // Dead brokers are registered briefly, so that their leaderships move through the normal code path.
     let absent = gone.iter().map(|id| (*id, Live { epoch: -1, broker: tree::Broker::default() }));
     for (id, live) in brokers.iter().map(|(id, live)| (*id, live.clone())).chain(absent) {
         apply(live.record(id).into())?;
@@ -282,7 +284,7 @@ fn restored(found: Found, missing: &[Named], there: &[bool], dice: &mut Dice) ->
     Ok(Restored { image, live: brokers, gone, notes, repairs, deletions, waits_for_brokers })
 }
 
-/// The first state of a partition: who is there is in the ISR, and the first of them leads.
+/// A partition's initial state. The live replicas form the ISR, and the first of them leads.
 fn first_state(replicas: Vec<NodeId>, live: &BTreeMap<NodeId, Live>) -> PartitionState {
     let isr: Vec<NodeId> = replicas.iter().copied().filter(|id| live.contains_key(id)).collect();
     PartitionState {
@@ -297,7 +299,7 @@ fn first_state(replicas: Vec<NodeId>, live: &BTreeMap<NodeId, Live>) -> Partitio
     }
 }
 
-/// Creates states that are missing, and what is missing above them.
+/// Creates missing state znodes and their missing parents.
 struct Repairs {
     ops: Vec<Op>,
     there: BTreeSet<String>,
@@ -317,14 +319,14 @@ impl Repairs {
                 self.ops.push(Op::Create { path, data: Vec::new(), mode: Mode::Persistent });
             }
         }
-        // The epoch of the controller that writes it stands in each state that it changes; this one nobody has changed.
+        // A state records the epoch of the controller that changed it, and this one has never been changed.
         let data = tree::encode_state(state, 0);
         self.ops.push(Op::Create { path: tree::state(name, index), data, mode: Mode::Persistent });
     }
 }
 
 impl Live {
-    /// The record that registers a broker that is there.
+    /// The record that registers a live broker.
     pub(crate) fn record(&self, broker: NodeId) -> RegisterBrokerRecord {
         RegisterBrokerRecord {
             broker,

@@ -1,4 +1,5 @@
-//! Refuses settings that do not fit a ZooKeeper node. Writing them would end the connection halfway through a decision.
+//! Rejects settings that do not fit in a znode. Writing them would close the connection halfway through a
+//! decision.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +8,7 @@ use highwater_core::controller::{ConfigKey, ConfigOperation, ControllerError, Co
 
 use crate::tree;
 
-/// The default of `jute.maxbuffer`, less room for the rest of the request.
+/// The default of `jute.maxbuffer`, minus room for the rest of the request.
 const BYTES_MAX: usize = 1_000_000;
 
 /// Checks the settings that each topic or broker would have after a request.

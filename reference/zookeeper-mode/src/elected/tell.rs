@@ -1,13 +1,13 @@
-//! What brokers are told of what was written.
+//! The requests that notify brokers of written changes.
 //!
-//! | what changed | LeaderAndIsr to | UpdateMetadata to |
+//! | change | LeaderAndIsr to | UpdateMetadata to |
 //! |---|---|---|
-//! | who leads a partition, or in which leader epoch; a new partition | its replicas | all |
-//! | only its ISR | nobody: the leader asked for it, and has its answer | all |
-//! | a broker came | that one, of all partitions that it holds | that one, of all topics; all others, of the brokers |
-//! | a broker went | | all, of the brokers |
+//! | a partition's leader or leader epoch; a new partition | its replicas | all |
+//! | only its ISR | none, since the leader requested it and gets a response | all |
+//! | a broker joined | that broker, with all its partitions | that broker, with all topics; the others, with the brokers |
+//! | a broker left | | all, with the brokers |
 //! | a topic was deleted | | all; StopReplica to its replicas |
-//! | the controller is new | all, of all partitions that each holds | all, of all topics |
+//! | a new controller | all, each with all its partitions | all, with all topics |
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,31 +23,31 @@ use super::Live;
 use crate::message::Order;
 use crate::subject::{FULL, LEADER_DURING_DELETE};
 
-/// A deleted topic: its name, its id, and of each partition index, replicas and leader epoch.
+/// A deleted topic: its name, its id, and each partition's index, replicas and leader epoch.
 pub(crate) type Removed = (String, Uuid, Vec<(i32, Vec<NodeId>, i32)>);
 
-/// What was written and brokers have not been told.
+/// Changes that were written but not yet sent to brokers.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
-    /// The controller is new: everything, to all.
+    /// Whether the controller is new, so that every broker needs the full state.
     pub(crate) everything: bool,
-    /// Which brokers there are.
+    /// Whether the set of brokers changed.
     pub(crate) brokers: bool,
-    /// Those that came.
+    /// The brokers that joined.
     pub(crate) newcomers: BTreeSet<NodeId>,
-    /// Partitions, and whether their replicas have to hear of it by LeaderAndIsr.
+    /// Changed partitions, and whether their replicas need a LeaderAndIsr request.
     pub(crate) partitions: BTreeMap<(Uuid, i32), bool>,
     /// Topics that were deleted.
     pub(crate) removed: Vec<Removed>,
 }
 
-/// Who tells.
+/// Builds the requests to brokers.
 pub(crate) struct Teller<'a> {
     pub(crate) image: &'a Image,
     pub(crate) live: &'a BTreeMap<NodeId, Live>,
     pub(crate) me: NodeId,
     pub(crate) epoch: i32,
-    /// The listener at which brokers reach each other.
+    /// The listener that brokers use to reach each other.
     pub(crate) listener: &'a str,
 }
 
@@ -65,7 +65,7 @@ fn ids(nodes: &[NodeId]) -> Vec<i32> {
     nodes.iter().map(|id| id.0).collect()
 }
 
-/// Puts partitions together by topic; they come in the order of topics.
+/// Groups partitions by topic. They must be sorted by topic.
 fn by_topic<T>(partitions: impl Iterator<Item = ((Uuid, i32), T)>) -> Vec<(Uuid, Vec<T>)> {
     let mut topics: Vec<(Uuid, Vec<T>)> = Vec::new();
     for ((topic, _), partition) in partitions {
@@ -78,7 +78,7 @@ fn by_topic<T>(partitions: impl Iterator<Item = ((Uuid, i32), T)>) -> Vec<(Uuid,
 }
 
 impl Teller<'_> {
-    /// What each broker is told, in order.
+    /// The requests for each broker, in order.
     pub(crate) fn orders(&self, changes: &Changes) -> Vec<(NodeId, Order)> {
         let mut orders = Vec::new();
         let everybody = |id: &NodeId| changes.everything || changes.newcomers.contains(id);
@@ -102,7 +102,8 @@ impl Teller<'_> {
             orders.push((id, Order::UpdateMetadata(request)));
             if !led.is_empty() {
                 let request = self.leader_and_isr(&led, changes, live.epoch);
-                // Nobody follows a broker of which it has not heard; else who leads hears of it first.
+                // A follower must know its leader's broker first. Otherwise LeaderAndIsr goes first, so that
+                // leaders learn early.
                 let place = if is_all || changes.brokers { orders.len() } else { place };
                 orders.insert(place, (id, Order::LeaderAndIsr(request)));
             }
@@ -113,7 +114,7 @@ impl Teller<'_> {
         orders
     }
 
-    /// Of which partitions each broker hears by LeaderAndIsr.
+    /// The partitions in each broker's LeaderAndIsr request.
     fn concerned(&self, changes: &Changes) -> BTreeMap<NodeId, Vec<(Uuid, i32)>> {
         let mut concerned: BTreeMap<NodeId, Vec<(Uuid, i32)>> = BTreeMap::new();
         for (&(topic, index), _) in changes.partitions.iter().filter(|(_, is_led)| **is_led) {
@@ -128,7 +129,7 @@ impl Teller<'_> {
         self.image.topic(topic).map_or_else(Str::default, |topic| topic.name.as_str().into())
     }
 
-    /// Where other brokers reach this one.
+    /// A broker's inter-broker address.
     pub(crate) fn address(&self, id: NodeId) -> Option<(String, u16)> {
         let endpoints = &self.live.get(&id)?.broker.endpoints;
         let named = endpoints.iter().find(|endpoint| endpoint.name == self.listener);
@@ -180,7 +181,7 @@ impl Teller<'_> {
             is_kraft_controller: false,
             controller_epoch: self.epoch,
             broker_epoch,
-            // All partitions of the broker, or some: nobody acts upon it but in a migration.
+            // Full or incremental. This only matters during a migration.
             kind: 0,
             ungrouped_partition_states: Vec::new(),
             topic_states,
@@ -251,7 +252,7 @@ impl Teller<'_> {
             controller_epoch: self.epoch,
             broker_epoch: -1,
             ungrouped_partition_states: Vec::new(),
-            // Who is gone comes first, so that another topic may have its name.
+            // Deleted topics come first, so that a new topic can reuse a name.
             topic_states: gone.chain(topics).collect(),
             live_brokers: self.live.iter().map(broker).collect(),
             kind,

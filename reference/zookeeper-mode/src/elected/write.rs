@@ -1,9 +1,9 @@
-//! Decisions as transactions: from the controller core's records to operations on the tree.
+//! Converts the controller core's records into ZooKeeper transactions.
 //!
-//! - A change of a partition is conditional on the version that it was before, which is its partition epoch; so each record that changes one is an operation
-//!   of its own, in order.
+//! - A partition change is conditional on the znode's previous version, which is its partition epoch. So each
+//!   such record is a separate operation, in order.
 //! - Topics and configuration are written whole, as they are after the decision.
-//! - What is only about brokers is not written: their own nodes say it.
+//! - Records that only concern brokers are not written, because the brokers' own znodes cover that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,25 +14,26 @@ use super::tell::Changes;
 use crate::message::{Mode, Op};
 use crate::tree;
 
-/// A transaction has at most so many operations, and, about, so many bytes: ZooKeeper takes a mebibyte (`jute.maxbuffer`).
+/// The limits on a transaction's operations and approximate size. ZooKeeper accepts one mebibyte
+/// (`jute.maxbuffer`).
 const OPS_MAX: usize = 1_000;
 const BYTES_MAX: usize = 256 << 10;
 
-/// How the producer ids of a block are counted by Kafka.
+/// The size of a producer id block in Kafka.
 const PRODUCER_IDS: i64 = 1_000;
 
-/// Which nodes there are that an image does not tell of.
+/// Existing znodes that the image does not track.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Notes {
-    /// Topics that have a node of configuration.
+    /// Topics that have a configuration znode.
     pub(crate) topic_configs: BTreeSet<String>,
-    /// Brokers that have one; nothing for all.
+    /// Brokers that have a configuration znode. The empty name stands for all brokers.
     pub(crate) broker_configs: BTreeSet<String>,
-    /// Topics of which a node says that they are to be deleted.
+    /// Topics that have a deletion marker.
     pub(crate) deletions: BTreeSet<String>,
 }
 
-/// Makes operations of records.
+/// Converts records to operations.
 pub(crate) struct Writer<'a> {
     pub(crate) image: &'a mut Image,
     pub(crate) notes: &'a mut Notes,
@@ -42,7 +43,7 @@ pub(crate) struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    /// Applies a decision to the image, and adds what writes it.
+    /// Applies a decision to the image, and adds the operations that write it.
     pub(crate) fn decision(&mut self, records: &[MetadataRecord]) -> Result<(), ApplyError> {
         let (mut created, mut extended) = (BTreeSet::new(), BTreeSet::new());
         let mut added: Vec<(Uuid, i32)> = Vec::new();
@@ -118,7 +119,7 @@ impl Writer<'_> {
             let values =
                 self.image.configs().get(&ConfigKey::topic(&topic.name)).cloned().unwrap_or_default();
             let (path, data) = (tree::topic_config(&topic.name), tree::encode_config(&values));
-            // It may be that of a former topic, which somebody has not deleted to the end.
+            // The znode may be left over from an earlier topic that was not fully deleted.
             self.ops.push(match self.notes.topic_configs.insert(topic.name.clone()) {
                 true => create(path, data),
                 false => Op::Set { path, data, version: None },
@@ -134,7 +135,8 @@ impl Writer<'_> {
         }
     }
 
-    /// Writes configuration, and tells brokers to read it. That of new topics they read by themselves.
+    /// Writes configuration, and notifies brokers. They read a new topic's configuration without a
+    /// notification.
     fn write_configs(&mut self, configured: &BTreeSet<ConfigKey>, created: &BTreeSet<Uuid>) {
         for key in configured {
             let is_new = self.image.topic_id(&key.name).is_some_and(|id| created.contains(&id));
@@ -162,7 +164,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Deletes all nodes of a topic that is still in the image.
+    /// Deletes all znodes of a topic that is still in the image.
     fn remove(&mut self, id: Uuid) {
         let Some(topic) = self.image.topic(id) else { return };
         let name = topic.name.clone();
@@ -189,7 +191,7 @@ impl Writer<'_> {
     }
 }
 
-/// Operations as transactions that ZooKeeper takes, each with this one before.
+/// Splits operations into transactions small enough for ZooKeeper. Each starts with `before`.
 pub(crate) fn transactions(ops: Vec<Op>, before: Option<&Op>) -> Vec<Vec<Op>> {
     let size = |op: &Op| match op {
         Op::Create { path, data, .. } | Op::Set { path, data, .. } => path.len() + data.len() + 64,

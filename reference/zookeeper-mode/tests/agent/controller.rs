@@ -1,4 +1,4 @@
-//! What brokers and their controller do on ZooKeeper, and what they leave in the tree.
+//! Tests how ZooKeeper-mode brokers and their controller behave, and what they write to the tree.
 
 use highwater_core::controller::{
     BrokerStanding, ConfigChange, ConfigOperation, ConfigResource, ControllerRequest, ControllerResponse,
@@ -110,7 +110,7 @@ fn deposed_controller_changes_nothing_and_obeys_its_successor() {
     world.broker(1).is_paused = true;
     world.settle();
     assert_eq!(world.controllers().iter().map(|(_, epoch)| *epoch).max(), Some(2));
-    // Its client has a new session of which its own logic has not heard.
+    // Its ZooKeeper client has a new session that its agent does not know about.
     let before = world.state("t");
     world.broker(1).session = 0x999;
     world.broker(1).is_paused = false;
@@ -125,7 +125,7 @@ fn lost_answer_makes_the_controller_read_the_tree_and_go_on() {
     let mut world = World::with_brokers(3, Rules::default());
     created(world.create(1, "t", &[&[2, 3, 1]]));
     world.loses_answer_of = Some(1);
-    // Nobody knows whether it was granted; it was.
+    // The controller cannot tell whether the write succeeded, but it did.
     assert!(world.alter(2, "t", &[2, 3]).is_none_or(|result| result.is_err()));
     assert_eq!(world.state("t").1, [2, 3]);
     world.alter(2, "t", &[2, 3, 1]).expect("answered").expect("granted");
@@ -211,7 +211,7 @@ fn producer_ids_are_never_given_twice_over_controllers() {
 fn settings_too_large_for_a_node_are_refused() {
     let mut world = World::with_brokers(1, Rules::default());
     created(world.create(1, "t", &[&[1]]));
-    // JSON takes six bytes for each of these blanks.
+    // JSON needs six bytes for each of these whitespace characters.
     let operation = ConfigOperation::Set("\u{b}".repeat(32_000) + "1");
     let keys = [
         "retention.ms",

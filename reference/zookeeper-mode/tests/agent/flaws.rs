@@ -1,4 +1,4 @@
-//! Each flaw breaks what it is about; the tests beside hold without it.
+//! Each flaw breaks its property, which holds without the flaw.
 
 use highwater_core::NodeId;
 use highwater_core::controller::ControllerResponse;
@@ -14,8 +14,9 @@ fn flawed(id: &str) -> Rules {
     rules
 }
 
-/// Broker 1, the controller, is paused past its session; another is elected. Then 1 goes on, with a new session of which its own logic has not heard
-/// (zk-controller/session/3), and is the first to see that broker 3 has gone.
+/// Broker 1, the controller, is paused until its session expires, and another is elected. Broker 1 then
+/// resumes with a new session that its agent does not know about (zk-controller/session/3), and is the first
+/// to see that broker 3 has left.
 fn zombie(rules: Rules) -> World {
     let mut world = World::with_brokers(3, rules);
     world.create(1, "t", &[&[3, 2]]);
@@ -23,12 +24,12 @@ fn zombie(rules: Rules) -> World {
     world.end_session(1);
     world.settle();
     world.broker(1).session = 0x999;
-    // Of the change that deposed it, no watch tells it.
+    // It misses the watch event for the change that deposed it.
     world.misses(1, Watched::Controller);
     world
 }
 
-/// Whether anything in the tree was written by the zombie after its successor had won.
+/// Whether the zombie wrote to the tree after its successor had won.
 fn zombie_writes(rules: Rules) -> bool {
     let mut world = zombie(rules);
     let session = world.broker(3).session;
@@ -37,7 +38,7 @@ fn zombie_writes(rules: Rules) -> bool {
         world.broker(id).is_paused = true;
     }
     world.broker(1).is_paused = false;
-    // It may never come to rest.
+    // The world may never settle.
     world.is_restless(200);
     world.tree.json(&tree::state("t", 0))["leader"] != 3
 }
@@ -76,7 +77,7 @@ fn version_never_refreshed() {
     let grants_again = |rules: Rules| {
         let mut world = World::with_brokers(3, rules);
         world.create(1, "t", &[&[2, 3, 1]]);
-        // Somebody else wrote the state, as leaders did before Kafka 2.7.
+        // Another client wrote the state, as leaders did before Kafka 2.7.
         world.tree.nodes.get_mut(&tree::state("t", 0)).expect("a state").stat.version += 1;
         (0..5).any(|_| matches!(world.alter(2, "t", &[2, 3]), Some(Ok(_))))
     };
@@ -88,7 +89,7 @@ fn version_never_refreshed() {
 fn own_old_node_is_success() {
     let is_registered = |rules: Rules| {
         let mut world = World::with_brokers(2, rules);
-        // The process of broker 2 is new, and the session of the old one has not ended yet.
+        // Broker 2 has restarted, but the old process's session has not expired yet.
         let old = world.broker(2).session;
         world.add(2, rules);
         world.settle();

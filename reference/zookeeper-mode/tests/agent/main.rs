@@ -1,4 +1,4 @@
-//! Agents of brokers around a tree, driven by hand.
+//! Drives brokers' agents step by step against an in-memory tree.
 
 mod controller;
 #[cfg(feature = "flaws")]

@@ -1,21 +1,22 @@
-//! ZooKeeper as far as agents use it: one tree, sessions, transactions. What real ZooKeeper does is tested against that.
+//! The subset of ZooKeeper that agents use: one tree, sessions and transactions. Real ZooKeeper's behaviour
+//! is tested against ZooKeeper itself.
 
 use std::collections::BTreeMap;
 
 use highwater_zookeeper_mode::{Answer, Ask, Mode, Node, Op, Stat, Watched, tree};
 
-/// A tree, and what happened to it.
+/// An in-memory tree and its counters.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Tree {
     pub(crate) nodes: BTreeMap<String, Node>,
     zxid: i64,
     sequence: u32,
-    /// How many transactions went through.
+    /// The number of successful transactions.
     pub(crate) transactions: usize,
 }
 
 impl Tree {
-    /// With the nodes that the first broker creates.
+    /// Creates a tree with the znodes that the first broker creates.
     pub(crate) fn new() -> Self {
         let mut tree = Self::default();
         for path in tree::PERSISTENT {
@@ -41,7 +42,7 @@ impl Tree {
         })
     }
 
-    /// What a watch looks at.
+    /// The state that a watch observes.
     pub(crate) fn seen(&self, watched: Watched) -> Vec<(String, i64)> {
         let path = match watched {
             Watched::Controller => {
@@ -136,7 +137,7 @@ impl Tree {
         }
     }
 
-    /// Ends a session, and with it its nodes.
+    /// Ends a session, and deletes its znodes.
     pub(crate) fn end(&mut self, session: i64) {
         self.zxid += 1;
         self.nodes.retain(|_, node| node.stat.owner != session);

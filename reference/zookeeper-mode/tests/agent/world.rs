@@ -15,7 +15,7 @@ use highwater_zookeeper_mode::{Agent, Answer, Config, Effect, Input, Order, Rule
 
 use crate::tree::Tree;
 
-/// More steps than this are a livelock.
+/// More steps than this indicate a livelock.
 const STEPS_MAX: usize = 10_000;
 
 /// The metadata that a broker's node would have.
@@ -121,7 +121,7 @@ impl World {
         self.brokers.get_mut(&id).expect("a broker")
     }
 
-    /// The process ends, and so does its session.
+    /// Kills a broker's process, and ends its session.
     pub(crate) fn kill(&mut self, id: i32) {
         let session = self.broker(id).session;
         self.broker(id).is_gone = true;
@@ -130,7 +130,7 @@ impl World {
         self.settle();
     }
 
-    /// The session ends, and the broker does not know.
+    /// Ends a broker's session without notifying it.
     pub(crate) fn end_session(&mut self, id: i32) {
         let session = self.broker(id).session;
         self.tree.end(session);
@@ -233,7 +233,7 @@ impl World {
         alive.filter_map(|(id, broker)| Some((*id, broker.agent.controller_epoch()?))).collect()
     }
 
-    /// The leader and the ISR of a partition 0, as the tree has them.
+    /// The leader and ISR of a topic's partition 0, according to the tree.
     pub(crate) fn state(&self, topic: &str) -> (i64, Vec<i64>) {
         let state = self.tree.json(&tree::state(topic, 0));
         let isr =
@@ -296,7 +296,8 @@ impl World {
                 self.broker(id).replies.insert(token, response);
             }
             Effect::Forward { token, to, request } => {
-                // The controller answers the node itself; here it is asked at once.
+                // The controller would respond directly to the node. Here the request is handled
+                // synchronously.
                 let inner = self.lab.token();
                 self.orders.insert(inner, id);
                 self.give(to.0, Input::OfOthers { token: inner, request });
@@ -349,7 +350,7 @@ impl Driver for World {
         self.act(id, |agent, now| agent.handle(now, input));
     }
 
-    /// Only retries fire, which are due within a second.
+    /// Only retry timers fire. They are due within a second.
     fn deadline(&self, id: i32) -> Option<Instant> {
         let broker = &self.brokers[&id];
         broker.agent.deadline().filter(|at| !broker.is_paused && *at < self.lab.after(1_000_000))
@@ -365,7 +366,7 @@ impl Driver for World {
 }
 
 impl Known {
-    /// As `highwater-node` does it.
+    /// Applies metadata as `highwater-node` does.
     fn take(&mut self, told: Told) {
         for name in told.removed {
             self.partitions.retain(|(topic, _), _| *topic != name);
