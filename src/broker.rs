@@ -1,4 +1,4 @@
-//! `highwater broker`: a server from a property file, until it is told to stop.
+//! `highwater broker`: runs a server from a property file until it is told to stop.
 
 use std::io::{self, IsTerminal};
 
@@ -24,12 +24,12 @@ pub(crate) fn run(arguments: &BrokerArguments) -> Result<Exit, Failure> {
     }
     let runtime = runtime(config.limits.network_threads)?;
     let exit = highwater_server::block_on(&runtime, serve(config));
-    // What is left are connections whose clients do not listen.
+    // The only remaining tasks are connections to clients that are not reading.
     runtime.shutdown_background();
     exit
 }
 
-/// As many open files as the system lets us have: each replica keeps one, each connection too.
+/// Raises the open file limit to the maximum. Each replica and each connection holds one file.
 pub(crate) fn raise_open_files() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let found = getrlimit(Resource::Nofile);
@@ -42,7 +42,8 @@ pub(crate) fn raise_open_files() {
     }
 }
 
-/// `num.network.threads`, but one core is left to others: threads that only take turns on the cores wake each other for nothing.
+/// Uses `num.network.threads`, but leaves one core free. Threads that compete for cores only waste time
+/// waking each other.
 fn runtime(threads: usize) -> Result<Runtime, Failure> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let runtime = match threads.min(cores.saturating_sub(1)) {
@@ -70,10 +71,11 @@ pub(crate) fn log_to_stderr(level: LogLevel) {
         .init();
 }
 
-/// Ends the process, as a crash would, once standard input ends: whoever started it is gone, and with it the cluster.
+/// Exits the process, as in a crash, when standard input closes. That means the parent is gone, and the
+/// cluster with it.
 pub(crate) fn end_with_input() -> Result<(), Failure> {
     let watch = || {
-        // An input that cannot be read has ended, too.
+        // Treat a read error as end of input.
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
         output::complain("standard input closed; exiting immediately (--until-end-of-input)");
         std::process::exit(i32::from(Exit::Violated as u8));
@@ -82,7 +84,7 @@ pub(crate) fn end_with_input() -> Result<(), Failure> {
     thread.map(drop).map_err(|error| Failure::usage(format!("cannot start a thread: {error}")))
 }
 
-/// The signals that mean to stop.
+/// The shutdown signals.
 pub(crate) struct Signals {
     interrupt: Signal,
     terminate: Signal,
@@ -105,7 +107,7 @@ impl Signals {
 async fn serve(config: ServerConfig) -> Result<Exit, Failure> {
     let mut signals =
         Signals::listen().map_err(|error| Failure::usage(format!("cannot listen for signals: {error}")))?;
-    // On ZooKeeper it waits for that, perhaps for others that have to start first.
+    // In ZooKeeper mode, startup waits for ZooKeeper, which may need other servers to start first.
     let server = tokio::select! {
         server = Server::start(config, Sockets::new()) => server,
         () = signals.next() => return Ok(Exit::Holds),

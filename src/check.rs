@@ -1,4 +1,4 @@
-//! `highwater check`: searches, and tells what they found.
+//! `highwater check`: runs searches and reports the results.
 
 mod junit;
 #[cfg(feature = "full")]
@@ -24,7 +24,7 @@ use crate::output::{self, Exit, Failure, Sink};
 use crate::progress::Shown;
 use crate::searching;
 
-/// What a plan calls the search that can be shared out and saved.
+/// The plan's name for the search that can be distributed and checkpointed.
 const SAFETY: &str = "safety";
 
 pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
@@ -74,7 +74,7 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
     })
 }
 
-/// Where checkpoints go; the directory is made if it is not there.
+/// The checkpoint settings. Creates the directory if needed.
 fn checkpoints(saving: &Saving) -> Result<Option<Checkpoints<'_>>, Failure> {
     let Some(directory) = &saving.checkpoint else { return Ok(None) };
     fs::create_dir_all(directory).map_err(|error| {
@@ -83,7 +83,7 @@ fn checkpoints(saving: &Saving) -> Result<Option<Checkpoints<'_>>, Failure> {
     Ok(Some(Checkpoints { directory, every: saving.checkpoint_every, resume: saving.resume }))
 }
 
-/// Where to spill. A directory that cannot be written is refused now, and not when memory ends.
+/// The spill directory. An unwritable one is rejected now, rather than when memory runs out.
 fn spill(saving: &Saving) -> Result<Option<&Path>, Failure> {
     let Some(directory) = &saving.spill else { return Ok(None) };
     let probe = directory.join(format!("spill-{}", std::process::id()));
@@ -111,7 +111,7 @@ fn request(arguments: &CheckArguments) -> Result<Request, Failure> {
     })
 }
 
-/// Everything that can be refused is refused here, before the first search.
+/// Plans the searches. All validation happens here, before the first one starts.
 fn plan(arguments: &CheckArguments) -> Result<Vec<Box<dyn Planned>>, Failure> {
     for (flag, is_given, feature) in [
         ("--scenario", arguments.scenario.is_some(), Feature::Suite),
@@ -160,7 +160,7 @@ fn run_in(
     Ok(run?)
 }
 
-/// The files that were asked for, opened before the search.
+/// The requested output files, opened before the search.
 #[derive(Default)]
 struct Sinks {
     json: Option<Sink>,

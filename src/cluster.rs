@@ -1,4 +1,4 @@
-//! `highwater cluster`: processes of this same program, as one cluster.
+//! `highwater cluster`: runs processes of this program as a cluster.
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! `highwater compare`: clusters with a quorum and clusters on ZooKeeper, whose controllers die and pause.
+//! `highwater compare`: compares quorum and ZooKeeper clusters when their controllers die or pause.
 
 use highwater_cluster::{ClusterError, compare};
 
@@ -23,7 +23,7 @@ pub(crate) fn run(arguments: &ComparisonArguments) -> Result<Exit, Failure> {
             });
         }
     };
-    // What goes to standard output is all that does.
+    // If a report goes to standard output, nothing else does.
     if ![&json, &svg].into_iter().flatten().any(output::Sink::is_stdout) {
         output::print(&compare::text(&report))?;
     }

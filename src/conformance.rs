@@ -1,4 +1,4 @@
-//! `highwater conformance`: the suite's cases on a target.
+//! `highwater conformance`: runs the suite's cases on a target.
 
 mod explore;
 mod init;
@@ -57,7 +57,7 @@ pub(crate) fn run(arguments: &ConformanceArguments) -> Result<Exit, Failure> {
         return show(arguments, others);
     }
     let mut target = targets::open(&arguments.on)?;
-    // Only its user knows whether copies of an adapter can run side by side.
+    // Only the user knows whether copies of an adapter can run side by side.
     if let Some(copies) = arguments.copies {
         if !target.name.starts_with("exec:") {
             return Err(Failure::usage(
@@ -95,7 +95,7 @@ pub(crate) fn run(arguments: &ConformanceArguments) -> Result<Exit, Failure> {
     })
 }
 
-/// Random schedules instead of cases.
+/// Runs random schedules instead of cases.
 fn random(arguments: &ConformanceArguments, schedules: u32) -> Result<Exit, Failure> {
     let known = explore::known(arguments)?;
     let target = targets::open(&arguments.on)?;
@@ -149,14 +149,15 @@ fn write_random(
     Ok(exit)
 }
 
-/// Ctrl-C ends the run as incomplete. An assertion that fails in a target is a verdict, and told as one.
+/// Makes Ctrl-C end the run as incomplete, and silences panics. A failed assertion in a target is reported as
+/// a verdict instead.
 pub(crate) fn prepare() -> Result<(), Failure> {
     searching::catch_interrupts()?;
     std::panic::set_hook(Box::new(|_| {}));
     Ok(())
 }
 
-/// What a run comes to, as an exit code.
+/// The exit code for a run's outcome.
 pub(crate) fn exit(outcome: Outcome) -> Exit {
     match outcome {
         Outcome::Holds => Exit::Holds,
@@ -197,7 +198,7 @@ fn read_report(path: &Path) -> Result<Report, Failure> {
     Report::from_json(&read(path, input::LARGE)?).map_err(refused)
 }
 
-/// Shows runs that were made before. It comes to the worst of them.
+/// Shows earlier runs. The worst outcome determines the exit code.
 fn show(arguments: &ConformanceArguments, reports: Vec<Report>) -> Result<Exit, Failure> {
     let sinks = Sinks::open(arguments)?;
     if let Some(flag) =
@@ -287,14 +288,15 @@ fn list(items: &[Item], parts: &[Part]) -> String {
     format!("{table}\n{parts}{count} {cases}; `highwater conformance --target TARGET ID` plays one\n")
 }
 
-/// How a run goes, on standard error: one moving line on a terminal, plain lines elsewhere if it takes long.
+/// Shows progress on standard error: one updating line on a terminal, otherwise plain lines if the run takes
+/// long.
 pub(crate) struct Watch {
     label: String,
     bar: Option<ProgressBar>,
     said: Mutex<Instant>,
 }
 
-/// Between two plain lines.
+/// The interval between plain lines.
 const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Watch {

@@ -1,4 +1,4 @@
-//! `highwater coordination`: a server of the coordination service from a `zoo.cfg`, until it is told to stop.
+//! `highwater coordination`: runs a coordination server from a `zoo.cfg` until it is told to stop.
 
 use highwater_coordination::{Mode, Server, ServiceConfig};
 use tokio::runtime::{Builder, Runtime};
@@ -7,7 +7,7 @@ use crate::arguments::CoordinationArguments;
 use crate::broker::{Signals, end_with_input, log_to_stderr, raise_open_files};
 use crate::output::{self, Exit, Failure};
 
-/// More threads than this do not serve more: one task owns the replica.
+/// More threads do not raise throughput, because one task owns the replica.
 const THREADS_MAX: usize = 4;
 
 pub(crate) fn run(arguments: &CoordinationArguments) -> Result<Exit, Failure> {
@@ -28,12 +28,12 @@ pub(crate) fn run(arguments: &CoordinationArguments) -> Result<Exit, Failure> {
     }
     let runtime = runtime()?;
     let exit = highwater_server::block_on(&runtime, serve(config));
-    // What is left are connections whose clients do not listen.
+    // The only remaining tasks are connections to clients that are not reading.
     runtime.shutdown_background();
     exit
 }
 
-/// Half of the cores: where there are few, threads that take turns on them wake each other for nothing.
+/// Uses half of the cores. With few cores, competing threads only waste time waking each other.
 fn runtime() -> Result<Runtime, Failure> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let runtime = match (cores / 2).min(THREADS_MAX) {

@@ -1,4 +1,4 @@
-//! Completions, man pages, schemas: what documents the command and is made from it.
+//! Generated documentation for the command: completions, man pages and schemas.
 
 use std::path::Path;
 

@@ -22,7 +22,7 @@ impl Feature {
         }
     }
 
-    /// The error for asking a build without this feature for `what`.
+    /// The error when `what` needs this feature and the build lacks it.
     pub(crate) fn lacks(self, what: &str) -> String {
         format!("{what} is not in this build: {}", self.remedy())
     }

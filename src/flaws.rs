@@ -78,7 +78,8 @@ fn list_json(cards: &[Card]) -> Value {
     json!({ "flaws": flaws })
 }
 
-/// Runs the matrix. A survivor or a broken control is a violation; a cut search is incomplete, never a pass.
+/// Runs the matrix. A survivor or a broken control is a violation. A search that is cut short is incomplete,
+/// never a pass.
 fn check(
     entries: &[&'static dyn Entry],
     arguments: &FlawsArguments,
@@ -108,7 +109,7 @@ fn check(
     Ok(matrix.exit())
 }
 
-/// What no flaw breaks, though some flaw must: each rule and each `always` and `leads-to` claim.
+/// The rules and the `always` and `leads-to` properties that no flaw breaks. Each needs such a flaw.
 fn gaps(card: &Card) -> Vec<String> {
     let rules = card
         .rules
@@ -173,7 +174,7 @@ impl Matrix {
     }
 }
 
-/// A row that is as it should be holds, even if a search that it did not need was cut short.
+/// A row with the expected result holds, even if a search that it did not need was cut short.
 fn verdict(as_it_should_be: bool, incomplete: bool) -> Verdict {
     match (as_it_should_be, incomplete) {
         (true, _) => Verdict::Holds,

@@ -30,7 +30,7 @@ const GROUPS: [(&str, Option<Feature>, &[&str]); 5] = [
     ("Everyone: set-up and reference", None, &["completions", "man", "schema"]),
 ];
 
-/// Commands for a first visit, and what each does.
+/// Commands for new users to try, and what each does.
 const TO_TRY: [(&str, &str); 6] = [
     ("check kraft --flaw A01", "watch Raft's Figure 8 lose a record"),
     ("check", "check all eight models exhaustively"),
@@ -99,7 +99,7 @@ mod tests {
         }
     }
 
-    /// The console tools are left out: they spell their flags as Kafka does.
+    /// The console tools are excluded, because they spell their flags as Kafka does.
     #[test]
     fn a_flag_takes_the_same_kind_of_value_everywhere() {
         let mut root = command();

@@ -1,6 +1,6 @@
-//! `highwater launch`: the cluster of a launch file, driven through standard input.
+//! `highwater launch`: runs the cluster of a launch file, driven through standard input.
 //!
-//! Signals need no handler: the supervisor's guards end the nodes however this process ends.
+//! No signal handler is needed, because the supervisor's guards kill the nodes however this process exits.
 
 use std::io::{self, BufRead, Read};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
@@ -13,10 +13,10 @@ use serde_json::json;
 use crate::arguments::LaunchArguments;
 use crate::output::{self, Exit, Failure};
 
-/// The longest command.
+/// The maximum length of a command.
 const LINE_BYTES_MAX: u64 = 1024;
 
-/// Between two looks at whether a node has ended by itself.
+/// The interval for polling whether a node has exited by itself.
 const LOOK: Duration = Duration::from_millis(200);
 
 pub(crate) fn run(arguments: &LaunchArguments) -> Result<Exit, Failure> {

@@ -1,6 +1,7 @@
-//! `highwater`: the command. One file a subcommand; no protocol logic here.
+//! The `highwater` command. Each subcommand has its own file, and there is no protocol logic here.
 //!
-//! Exit codes: 0 all holds, or was done; 1 something is violated, or failed; 2 the command line makes no sense; 3 incomplete.
+//! Exit codes: 0 if everything holds or succeeded, 1 for a violation or failure, 2 for an invalid command
+//! line, 3 if incomplete.
 
 use std::process::ExitCode;
 
@@ -65,7 +66,7 @@ fn main() -> ExitCode {
     let arguments = match arguments::parse(std::env::args_os()) {
         Ok(arguments) => arguments,
         Err(refusal) => {
-            // Help and version come this way too, with exit code 0. A closed pipe is no error.
+            // Help and version also take this path, with exit code 0. A closed pipe is not an error.
             let _ = refusal.print();
             return if refusal.use_stderr() { Exit::Usage.into() } else { Exit::Holds.into() };
         }

@@ -1,4 +1,4 @@
-//! `highwater models`: what there is to check, and the names that `check` takes.
+//! `highwater models`: lists the models, and the names that `check` accepts.
 
 use std::fmt::Write as _;
 

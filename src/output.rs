@@ -1,4 +1,4 @@
-//! What leaves the command: text, files, exit codes.
+//! The command's output: text, files and exit codes.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, Write};
@@ -9,16 +9,16 @@ use highwater_model::check::Verdict;
 use highwater_model::family::Usage;
 use highwater_model::trace::text::TextStyle;
 
-/// What the exit code says.
+/// The exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Exit {
-    /// 0: everything asked for holds.
+    /// 0: everything checked holds.
     Holds,
     /// 1: something is violated.
     Violated,
-    /// 2: the command line makes no sense, or its files cannot be had.
+    /// 2: the command line is invalid, or its files are inaccessible.
     Usage,
-    /// 3: cut short before it could tell.
+    /// 3: cut short before reaching a verdict.
     Incomplete,
 }
 
@@ -43,7 +43,7 @@ impl From<Verdict> for Exit {
     }
 }
 
-/// Why the command ends early: what was found, what was expected, what to do.
+/// An error that ends the command early. It says what was found, what was expected and what to do.
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) message: String,
@@ -66,7 +66,7 @@ impl From<Usage> for Failure {
     }
 }
 
-/// Prints to standard output. A closed pipe is no error: who closed it has seen enough.
+/// Prints to standard output. A closed pipe is not an error, since the reader wants no more.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
     let mut out = anstream::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
@@ -77,23 +77,24 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
     }
 }
 
-/// How transcripts are set: as wide as the terminal, in colours, which the stream takes out where nobody sees them.
+/// The style of transcripts: terminal width, with colours, which the stream strips where they cannot be
+/// shown.
 pub(crate) fn text_style() -> TextStyle {
     let columns = terminal_size::terminal_size().map_or(100, |(width, _)| usize::from(width.0));
     TextStyle { width: columns.clamp(60, 120), colour: true }
 }
 
-/// Tells the user something on standard error; nobody is left to tell where that fails.
+/// Prints a line to standard error. Failures are ignored, because there is nowhere to report them.
 pub(crate) fn say(text: &str) {
     let _ = writeln!(anstream::stderr(), "{text}");
 }
 
-/// A complaint on standard error.
+/// Prints an error or warning to standard error.
 pub(crate) fn complain(text: &str) {
     say(&format!("highwater: {text}"));
 }
 
-/// Opens where each of several reports goes. Two that go to one place are refused.
+/// Opens the destinations of several reports. Fails if two are the same.
 pub(crate) fn open_all<const N: usize>(
     targets: [(&str, &Option<PathBuf>); N],
 ) -> Result<[Option<Sink>; N], Failure> {
@@ -122,8 +123,8 @@ pub(crate) struct Sink {
 }
 
 impl Sink {
-    /// Refuses, before the search, what could not be written after it. An existing file keeps its content
-    /// until there is something new to say.
+    /// Checks before the search that the report can be written after it. An existing file keeps its content
+    /// until the report is written.
     pub(crate) fn open(target: &Path) -> Result<Self, Failure> {
         if target == Path::new("-") {
             return Ok(Self { path: None, created: false });
@@ -150,7 +151,8 @@ impl Sink {
         }
     }
 
-    /// Writes a file that the next run reads, so that a full disk or a kill leaves the old content.
+    /// Atomically replaces a file that the next run reads, so that a full disk or a kill leaves the old
+    /// content.
     #[cfg(feature = "suite")]
     pub(crate) fn replace(&self, content: &str) -> Result<(), Failure> {
         let Some(path) = self.path.as_ref().filter(|path| path.is_file()) else { return self.write(content) };
@@ -163,7 +165,7 @@ impl Sink {
         replaced.map_err(|error| Failure::output(path, &error))
     }
 
-    /// There is nothing to write: says so, and leaves no empty file behind.
+    /// Reports that there is nothing to write, and leaves no empty file behind.
     pub(crate) fn leave(&self, reason: &str) -> Result<(), Failure> {
         let Some(path) = &self.path else {
             say(reason);
@@ -177,7 +179,7 @@ impl Sink {
     }
 }
 
-/// Writes `json` where `--json` says, and prints `text` unless the JSON went to standard output.
+/// Writes `json` to the `--json` destination, and prints `text` unless the JSON went to standard output.
 pub(crate) fn report(sink: Option<&Sink>, json: &serde_json::Value, text: &str) -> Result<(), Failure> {
     if let Some(sink) = sink {
         sink.write(&format!("{json:#}\n"))?;

@@ -1,8 +1,8 @@
-//! `check` in several processes: who they are, and how they are started on one machine.
+//! The processes of a distributed `check`, and how they are started on one machine.
 //!
-//! On several machines the user starts each. On one, the first starts the others, with its own arguments and a socket each that
-//! already listens: no port is guessed, and none is taken by somebody else meanwhile. They need no watching: a process that misses
-//! another one ends by itself.
+//! Across machines, the user starts each process. On one machine, the first process starts the others with
+//! its own arguments and gives each a socket that is already listening, so no port is guessed or lost to
+//! another program. They need no supervision, because a process exits when it loses a peer.
 
 use std::cell::RefCell;
 use std::io;
@@ -19,23 +19,23 @@ use crate::arguments::Sharing;
 use crate::output::{self, Failure};
 use crate::{input, searching};
 
-/// More processes than this are a mistake in the file.
+/// A hosts file with more entries than this must be a mistake.
 const HOSTS_MAX: usize = 1024;
 
-/// How long the processes that this one started have to end after it did.
+/// How long child processes get to exit after this one has finished.
 const ENDING_MAX: Duration = Duration::from_secs(15);
 
-/// The processes of a search that is shared out, before they have met.
+/// The processes of a distributed search, before they connect.
 pub(crate) struct Company {
     index: usize,
     addresses: Vec<String>,
     listener: Option<TcpListener>,
-    /// For the others, where this process is to start them.
+    /// The other processes' listeners, if this process starts them.
     others: Vec<TcpListener>,
 }
 
 impl Company {
-    /// Those that the arguments name; `None` if the search is not shared out.
+    /// The processes named by the arguments, or `None` if the search is not distributed.
     pub(crate) fn of(sharing: &Sharing) -> Result<Option<Self>, Failure> {
         let listening =
             |error: io::Error| Failure::usage(format!("cannot listen on the loopback interface: {error}"));
@@ -63,7 +63,7 @@ impl Company {
         Ok(Some(Self { index, addresses, listener: None, others: Vec::new() }))
     }
 
-    /// What [`Company::start_others`] says to a process that it starts.
+    /// Parses the argument that [`Company::start_others`] passes to a child process.
     fn member(text: &str) -> Result<Self, Failure> {
         let wrong =
             || Failure::usage(format!("--member {text}: is only for processes started by `--processes`"));
@@ -78,12 +78,12 @@ impl Company {
         self.addresses.len()
     }
 
-    /// How many of them share this machine's cores and memory, as far as is known.
+    /// How many of the processes are known to share this machine's cores and memory.
     pub(crate) fn on_this_machine(&self, sharing: &Sharing) -> usize {
         if sharing.hosts.is_some() { 1 } else { self.count() }
     }
 
-    /// Starts those that are to be started, and connects to all.
+    /// Starts any child processes, and connects to all peers.
     pub(crate) fn meet(mut self, sharing: &Sharing, charter: &Charter) -> Result<(Started, Flow), Failure> {
         let started = self.start_others()?;
         let given_up = || {
@@ -104,7 +104,7 @@ impl Company {
     fn start_others(&mut self) -> Result<Started, Failure> {
         let failed = |error: io::Error| Failure::usage(format!("cannot start another process: {error}"));
         let mut started = Started(RefCell::default());
-        // Each socket is left to its process alone: nobody is to wait at that of one that is gone.
+        // Only the child keeps its socket open, so that no peer waits on the socket of a dead process.
         for (position, listener) in self.others.drain(..).enumerate() {
             let child = Command::new(std::env::current_exe().map_err(failed)?)
                 .args(std::env::args_os().skip(1))
@@ -119,11 +119,11 @@ impl Company {
     }
 }
 
-/// Processes that this one started. They end when it does.
+/// Child processes. They exit when this process does.
 pub(crate) struct Started(RefCell<Vec<Child>>);
 
 impl Started {
-    /// Says which of them ended, where one did.
+    /// Describes the first child that has exited, if any.
     fn first_ended(&self) -> Option<String> {
         let mut children = self.0.borrow_mut();
         let mut ended = children.iter_mut().enumerate().filter_map(|(position, child)| {
@@ -148,7 +148,7 @@ impl Drop for Started {
     }
 }
 
-/// The addresses in a file: one a line, without empty lines and comments.
+/// Reads one address per line, skipping empty lines and comments.
 fn hosts(file: &Path) -> Result<Vec<String>, Failure> {
     let refuse = |problem: String| Failure::usage(format!("--hosts {}: {problem}", file.display()));
     let text = input::read(file, input::SMALL).map_err(|error| refuse(format!("cannot be read: {error}")))?;

@@ -1,4 +1,4 @@
-//! How a search goes, on standard error: one moving line on a terminal, plain lines elsewhere.
+//! Shows a search's progress on standard error: one updating line on a terminal, otherwise plain lines.
 
 use std::cell::Cell;
 use std::io::IsTerminal;
@@ -13,7 +13,7 @@ use indicatif::{HumanCount, ProgressBar, ProgressStyle};
 
 use crate::output;
 
-/// Between two plain lines.
+/// The interval between plain lines.
 const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Shows the progress of one search.
@@ -21,7 +21,7 @@ pub(crate) struct Shown {
     label: String,
     bar: Option<ProgressBar>,
     said: Mutex<Cell<Duration>>,
-    /// Where the search goes on when memory ends.
+    /// Where the search spills when memory runs out.
     spill: Option<PathBuf>,
     disk_bytes: AtomicU64,
     /// Whether another process shows the progress.
@@ -29,7 +29,7 @@ pub(crate) struct Shown {
 }
 
 impl Shown {
-    /// Begins to show a search.
+    /// Starts showing a search's progress.
     pub(crate) fn new(label: String) -> Self {
         let bar = std::io::stderr().is_terminal().then(|| {
             let style =
@@ -56,7 +56,7 @@ impl Shown {
         Self { spill: directory.map(Path::to_owned), ..self }
     }
 
-    /// Takes the moving line away.
+    /// Clears the progress line.
     pub(crate) fn finish(&self) {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
@@ -85,7 +85,7 @@ impl Shown {
         )
     }
 
-    /// All processes in one line, of which 80 columns show what matters.
+    /// One line for all processes. The important parts fit in 80 columns.
     fn shared(&self, progress: &Progress, rate: f64) -> String {
         let Progress { processes, skew, .. } = *progress;
         format!(
@@ -103,7 +103,7 @@ impl Shown {
     }
 }
 
-/// A number in five characters at most.
+/// Formats a number in at most five characters.
 fn short(number: u64) -> String {
     let thousands = [(1_000_000_000_000, "T"), (1_000_000_000, "G"), (1_000_000, "M"), (1_000, "k")];
     match thousands.into_iter().find(|(unit, _)| number >= *unit) {
@@ -113,7 +113,7 @@ fn short(number: u64) -> String {
     }
 }
 
-/// The least time left, once the levels shrink: what is queued has still to be expanded.
+/// A lower bound on the time left, shown once levels shrink. It is the time to expand the queued states.
 fn left(progress: &Progress, rate: f64) -> String {
     let shrinking = progress.next < progress.queue;
     let seconds = (progress.queue + progress.next) as f64 / rate.max(1.0);
@@ -121,7 +121,7 @@ fn left(progress: &Progress, rate: f64) -> String {
 }
 
 impl Shown {
-    /// Says something that stays, above the moving line.
+    /// Prints a permanent line above the progress line.
     fn say(&self, text: &str) {
         match &self.bar {
             Some(bar) => bar.suspend(|| output::say(text)),
@@ -193,7 +193,7 @@ mod tests {
             ..Progress::default()
         };
         let line = Shown::new("zk-controller".to_owned()).line(&progress);
-        // The moving line has a sign and a space before it.
+        // The spinner and a space precede the progress line.
         let shown: String = line.chars().take(78).collect();
         assert!(
             shown.starts_with("zk-controller  123G at 1.2M/s  level 104  queue 9.8G  skew 1.03  sent 98.7TB"),

@@ -1,4 +1,4 @@
-//! `highwater replay`: a scenario from a file on a target.
+//! `highwater replay`: plays a scenario file on a target.
 
 use std::path::Path;
 
@@ -27,7 +27,7 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<Exit, Failure> {
         ("--html", &arguments.html),
         ("--events", &arguments.events),
     ])?;
-    // A target that cannot be reached is refused below.
+    // An unreachable target is reported below.
     let builder = events.as_ref().and_then(|_| target.builder().ok());
     let can = builder.map(|builder| builder.capabilities()).unwrap_or_default();
     let seen = Trace {
@@ -93,7 +93,7 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<Exit, Failure> {
     Ok(exit(report.outcome))
 }
 
-/// What the scenario is called: the name of its file.
+/// The scenario's name, taken from its file name.
 fn name(path: &Path) -> String {
     match path.file_stem() {
         Some(_) if path == Path::new("-") => "standard-input".to_owned(),

@@ -1,4 +1,4 @@
-//! `highwater rules`: from a clause id to its text, model rule, core functions, cases and flaws.
+//! `highwater rules`: looks up a clause's text, model rule, core functions, cases and flaws by its id.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! What subcommands that search have in common: resources, interruption, the request.
+//! Code shared by the subcommands that search: resources, interrupts and the request.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,7 @@ use crate::arguments::{Resources, Shape};
 use crate::input;
 use crate::output::Failure;
 
-/// The least memory that a search is given to work with; below it not even small models fit.
+/// The minimum memory for a search. Not even small models fit in less.
 const MEMORY_MIN: ByteSize = ByteSize::mib(16);
 
 /// Set by Ctrl-C. The first ends the search as incomplete, the second ends the process.
@@ -23,20 +23,20 @@ static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 /// Runs when the second Ctrl-C is about to end the process.
 static BEFORE_EXIT: OnceLock<Box<dyn Fn() + Send + Sync>> = OnceLock::new();
 
-/// Has `save` run before a second Ctrl-C ends the process. Only the first call counts.
+/// Registers `save` to run before a second Ctrl-C ends the process. Only the first call counts.
 #[cfg(feature = "suite")]
 pub(crate) fn before_forced_exit(save: impl Fn() + Send + Sync + 'static) {
     BEFORE_EXIT.get_or_init(|| Box::new(save));
 }
 
-/// Listens for Ctrl-C from now on.
+/// Installs the Ctrl-C handler.
 pub(crate) fn catch_interrupts() -> Result<(), Failure> {
     ctrlc::set_handler(|| {
         if INTERRUPTED.swap(true, Ordering::Relaxed) {
             if let Some(save) = BEFORE_EXIT.get() {
                 save();
             }
-            // Adapters are in process groups of their own, which this does not reach otherwise.
+            // Adapters have their own process groups, so the signal does not reach them.
             #[cfg(feature = "suite")]
             highwater_conformance::target::exec::end_all();
             std::process::exit(3);
@@ -71,7 +71,7 @@ pub(crate) fn interrupted() -> bool {
     INTERRUPTED.load(Ordering::Relaxed)
 }
 
-/// Four fifths of the memory that the system calls available, where it tells.
+/// 80% of the available memory, if the system reports it.
 fn memory_default() -> Option<u64> {
     let meminfo = fs::read_to_string("/proc/meminfo").ok()?;
     let line = meminfo.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
@@ -79,7 +79,7 @@ fn memory_default() -> Option<u64> {
     Some(kibibytes * 1024 / 5 * 4)
 }
 
-/// A request of the shape that the command line asks for.
+/// Builds a request for the model variant that the command line selects.
 pub(crate) fn request(shape: &Shape) -> Result<Request, Failure> {
     let switch = match (&shape.flaw, &shape.control) {
         (Some(flaw), _) => Switch::Flaw(flaw.clone()),

@@ -1,4 +1,4 @@
-//! `highwater simulate`: whole clusters from seeds, under faults.
+//! `highwater simulate`: runs whole clusters from seeds, under faults.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -13,12 +13,12 @@ use crate::conformance::read;
 use crate::output::{self, Exit, Failure, Sink};
 use crate::{input, searching};
 
-/// How many seeds are run if nothing is said.
+/// The default number of seeds.
 const SEEDS: u64 = 100;
 
 pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     searching::catch_interrupts()?;
-    // A panic of a node is a violation, and told as one.
+    // A node's panic is reported as a violation instead.
     std::panic::set_hook(Box::new(|_| {}));
     let json = arguments.json.as_deref().map(Sink::open).transpose()?;
     if let Some(path) = &arguments.scenario {
@@ -46,7 +46,7 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
     let threads = arguments.threads.map_or_else(cores, usize::from);
     let sweep = sweep(from, count, threads, &wishes, &|| !searching::interrupted())
         .map_err(|error| Failure::usage(error.to_string()))?;
-    // What depends on the machine goes to standard error: the same seeds print the same bytes.
+    // Machine-dependent figures go to standard error, so that the same seeds print the same output.
     let seconds = began.elapsed().as_secs_f64();
     output::say(&format!(
         "{:.1} s, {:.0} events per second on {threads} threads",
@@ -56,7 +56,7 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
     tell(arguments, json.as_ref(), from, count, &sweep)
 }
 
-/// What clients notice when something goes wrong. A table that is not what a file says is a violation.
+/// Measures what clients notice under each fault. A table that differs from the expected file is a violation.
 fn pace(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     let expected = expected(arguments)?;
     let threads = arguments.threads.map_or_else(cores, usize::from);
@@ -69,12 +69,12 @@ fn pace(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     }
 }
 
-/// The text that a table has to stand in, if any.
+/// The text that must contain the table, if any.
 fn expected(arguments: &SimulateArguments) -> Result<Option<String>, Failure> {
     arguments.check.as_ref().map(|path| read(path, input::MEDIUM)).transpose()
 }
 
-/// Prints a table. It has to stand in the text that is expected.
+/// Prints a table, and checks that the expected text contains it.
 fn compared(arguments: &SimulateArguments, expected: Option<&str>, table: &str) -> Result<Exit, Failure> {
     output::print(table)?;
     match (expected, &arguments.check) {
@@ -86,7 +86,7 @@ fn compared(arguments: &SimulateArguments, expected: Option<&str>, table: &str) 
     }
 }
 
-/// Looks for every flaw. One that survives is a violation, and so is a table that is not what a file says.
+/// Searches for every flaw. A survivor is a violation, and so is a table that differs from the expected file.
 fn kill_table(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     let expected = expected(arguments)?;
     let threads = arguments.threads.map_or_else(cores, usize::from);
@@ -158,7 +158,7 @@ fn replay(arguments: &SimulateArguments, json: Option<&Sink>, path: &Path) -> Re
     Ok(if outcome.violation.is_some() { Exit::Violated } else { Exit::Holds })
 }
 
-/// Tells what the seeds came to; shrinks and writes what failed.
+/// Reports the result of the seeds. Shrinks and saves a failure.
 fn tell(
     arguments: &SimulateArguments,
     json: Option<&Sink>,
@@ -205,7 +205,7 @@ fn tell(
     })
 }
 
-/// The one command that repeats a seed.
+/// The command that reproduces a seed.
 fn repeat(arguments: &SimulateArguments, seed: u64) -> String {
     let mut command = format!("highwater simulate --seed {seed}");
     if let Some(steps) = arguments.steps {
@@ -226,7 +226,7 @@ fn repeat(arguments: &SimulateArguments, seed: u64) -> String {
     command
 }
 
-/// Writes the shrunk scenario; where to.
+/// Writes the shrunk scenario, and returns its path.
 fn write(arguments: &SimulateArguments, seed: u64, shrunk: &Shrunk) -> Result<PathBuf, Failure> {
     let default = || PathBuf::from(format!("highwater-seed-{seed}.scenario.json"));
     let path = arguments.write.clone().unwrap_or_else(default);
@@ -277,7 +277,7 @@ fn shrinking(shrunk: &Shrunk, path: &Path) -> String {
     )
 }
 
-/// What there was of what.
+/// Formats the counters.
 fn counts(counts: &Counts) -> String {
     let mut text = String::new();
     let rows: [(&str, String); 8] = [

@@ -1,4 +1,4 @@
-//! The targets of the suite that the command knows: those of its crate, and those that other crates are needed for.
+//! The conformance targets that the command knows: the suite's own, and those that need other crates.
 
 #[cfg(feature = "full")]
 mod network;
@@ -47,7 +47,8 @@ pub(crate) fn registry() -> Registry {
     registry
 }
 
-/// An adapter's command, such that its daemons end with this process too. A build without the supervisor ends only its process group.
+/// Wraps an adapter's command so that its daemons also exit with this process. A build without the supervisor
+/// kills only its process group.
 pub(crate) fn tethered(command: &str) -> Result<String, String> {
     #[cfg(feature = "full")]
     let command = highwater_conformance_wire::tethered(command).map_err(|error| error.to_string())?;
@@ -68,7 +69,7 @@ fn over_kafka(_: Adapter) -> Result<Box<dyn Builder>, String> {
     Err(crate::features::Feature::Full.lacks("an adapter with the capability kafka-protocol"))
 }
 
-/// What stands behind the colon.
+/// The part of the target's name after the colon.
 fn argument(wish: &Wish<'_>, expected: &str) -> Result<String, String> {
     let found = wish.argument.filter(|argument| !argument.is_empty());
     found.map(str::to_owned).ok_or_else(|| format!("--target {}: expected {expected}", wish.name))
@@ -83,7 +84,7 @@ fn alone(
     Ok(Target::new(wish.name, 1, make))
 }
 
-/// The target that was asked for.
+/// Opens the requested target.
 pub(crate) fn open(arguments: &TargetArguments) -> Result<Target, Failure> {
     let registry = registry();
     let Some(name) = &arguments.target else {

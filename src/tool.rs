@@ -1,4 +1,4 @@
-//! The tools after Kafka's: what `highwater-tool` does, with this process's streams.
+//! Runs the Kafka-style tools of `highwater-tool` on this process's streams.
 
 use std::io::{self, BufWriter, Write};
 
@@ -6,7 +6,7 @@ use highwater_tool::{ExitKind, ToolError};
 
 use crate::output::{Exit, Failure};
 
-/// Runs a tool, and turns how it ended into an exit code.
+/// Runs a tool, and converts its result to an exit code.
 pub(crate) fn run(
     tool: impl FnOnce(&mut dyn Write, &mut dyn Write) -> Result<ExitKind, ToolError>,
 ) -> Result<Exit, Failure> {
@@ -16,7 +16,7 @@ pub(crate) fn run(
     ended(result.and_then(|exit| Ok(flushed.map(|()| exit)?)))
 }
 
-/// Runs a tool that talks with a person: each line is seen at once.
+/// Runs an interactive tool, whose output appears line by line.
 pub(crate) fn talk(
     tool: impl FnOnce(&mut dyn Write, &mut dyn Write) -> Result<ExitKind, ToolError>,
 ) -> Result<Exit, Failure> {
@@ -29,7 +29,7 @@ fn ended(result: Result<ExitKind, ToolError>) -> Result<Exit, Failure> {
         Ok(ExitKind::Problems) => Ok(Exit::Violated),
         Err(error) => {
             let exit = match error.exit_code() {
-                // The output's reader has seen enough.
+                // The reader closed the pipe.
                 0 => return Ok(Exit::Holds),
                 1 => Exit::Violated,
                 _ => Exit::Usage,

@@ -1,4 +1,5 @@
-//! `highwater conformance witness`: walks of the models `isr` and `zab` on which the cases about clusters and ensembles happen.
+//! `highwater conformance witness`: finds traces of the `isr` and `zab` models that match the cluster and
+//! ensemble cases.
 
 use std::path::PathBuf;
 
@@ -8,7 +9,8 @@ use highwater_model::trace::{html, text};
 
 use crate::output::{self, Exit, Failure};
 
-/// Looks for a walk for each, and tells that of a case that is alone, also as a page. A case without one and without a reason for that is a violation.
+/// Searches for a trace for each case. For a single case, also shows the trace and can write it as a page. A
+/// case with no trace and no documented reason is a violation.
 pub(crate) fn run(page: &Option<PathBuf>, chosen: &[Item]) -> Result<Exit, Failure> {
     let [page] = output::open_all([("--html", page)])?;
     let reasons = witness::unwitnessed();

@@ -1,4 +1,4 @@
-//! `highwater zk`: a shell for any ZooKeeper, in the manner of `zkCli.sh`. The commands' names, flags and answers are its own.
+//! `highwater zk`: a shell for any ZooKeeper. Its commands, flags and output follow `zkCli.sh`.
 
 use std::fmt::Write;
 use std::io::{self, BufRead, IsTerminal};
@@ -11,7 +11,7 @@ use zookeeper_client::{Acls, Client, CreateMode, Error, Stat};
 use crate::input;
 use crate::output::{self, Exit, Failure};
 
-/// How long the service may take to end the session.
+/// How long the service may take to close the session.
 const CLOSING_MAX: Duration = Duration::from_secs(1);
 
 /// What the shell is started with.
@@ -120,12 +120,13 @@ pub(crate) fn run(arguments: &ZkArguments) -> Result<Exit, Failure> {
     })
 }
 
-/// Ends the session, and with it the ephemeral nodes. Without an answer it ends when its time is over.
+/// Closes the session, which deletes its ephemeral nodes. If the service does not respond, the session
+/// expires later.
 async fn close(client: Client) {
     let mut states = client.state_watcher();
     drop(client);
     let closed = async { while !states.changed().await.is_terminated() {} };
-    // Nothing else can be done about it.
+    // There is nothing to do about a timeout.
     let _ = tokio::time::timeout(CLOSING_MAX, closed).await;
 }
 
@@ -140,19 +141,19 @@ fn piped() -> io::Result<Option<String>> {
     highwater_text::read_from(&line[..], input::LARGE).map(Some)
 }
 
-/// Lines of a person, with an editor.
+/// Reads interactive input with a line editor.
 fn edited() -> Result<Lines, Failure> {
     let mut editor = rustyline::DefaultEditor::new()
         .map_err(|error| Failure::usage(format!("cannot use the terminal: {error}")))?;
     Ok(Box::new(std::iter::from_fn(move || {
         let line = editor.readline("zk> ").ok()?;
-        // Only what is remembered is at stake.
+        // A failure only affects the history.
         let _ = editor.add_history_entry(&line);
         Some(Ok(line))
     })))
 }
 
-/// Runs lines until they end. What fails is told, and the next is read; the exit code says whether all went well.
+/// Runs all lines, reporting failures and continuing. The exit code says whether all succeeded.
 async fn talk(client: &Client, lines: Lines) -> Result<Exit, Failure> {
     let mut exit = Exit::Holds;
     for line in lines {
@@ -177,7 +178,7 @@ async fn talk(client: &Client, lines: Lines) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-/// Runs a command. Whether another may follow.
+/// Runs a command. Returns whether the shell should continue.
 async fn execute(client: &Client, words: &[String]) -> Result<bool, Failure> {
     let line = match Line::try_parse_from(words) {
         Ok(line) => line,
@@ -216,7 +217,7 @@ impl Line {
     }
 }
 
-/// Does what a line says, and tells what there is to tell.
+/// Executes a command, and returns its output.
 async fn answer(client: &Client, line: Line) -> Result<String, Error> {
     let mut text = String::new();
     match line {
@@ -262,7 +263,7 @@ async fn answer(client: &Client, line: Line) -> Result<String, Error> {
         }
         Line::Delete { version, path } => client.delete(&path, version).await?,
         Line::Deleteall { path } => {
-            // Children stand behind their parents.
+            // Children come after their parents, so delete in reverse.
             for path in below(client, path).await?.iter().rev() {
                 match client.delete(path, None).await {
                     Err(Error::NoNode) => {}
@@ -279,7 +280,7 @@ async fn answer(client: &Client, line: Line) -> Result<String, Error> {
     Ok(text)
 }
 
-/// A node and all below it, each behind its parent.
+/// A node and all its descendants, parents first.
 async fn below(client: &Client, path: String) -> Result<Vec<String>, Error> {
     let mut paths = vec![path];
     let mut next = 0;
@@ -289,7 +290,7 @@ async fn below(client: &Client, path: String) -> Result<Vec<String>, Error> {
                 children.sort();
                 paths.extend(children.iter().map(|child| format!("{}/{child}", path.trim_end_matches('/'))));
             }
-            // It went while this was asked.
+            // The node was deleted in the meantime.
             Err(Error::NoNode) if next > 0 => {}
             Err(error) => return Err(error),
         }
@@ -298,14 +299,14 @@ async fn below(client: &Client, path: String) -> Result<Vec<String>, Error> {
     Ok(paths)
 }
 
-/// Print a node's stat, in the order and under the names of `zkCli.sh`.
+/// Formats a node's stat, with the order and names of `zkCli.sh`.
 fn described(stat: &Stat) -> String {
     let time = |milliseconds: i64| {
         let since = Duration::from_millis(u64::try_from(milliseconds).unwrap_or_default());
         humantime::format_rfc3339_millis(UNIX_EPOCH + since)
     };
     let mut text = String::new();
-    // What is written into a text always gets there.
+    // Writing to a string cannot fail.
     let _ = writeln!(text, "cZxid = {:#x}", stat.czxid)
         .and_then(|()| writeln!(text, "ctime = {}", time(stat.ctime)))
         .and_then(|()| writeln!(text, "mZxid = {:#x}", stat.mzxid))
@@ -320,7 +321,7 @@ fn described(stat: &Stat) -> String {
     text
 }
 
-/// What went wrong, and what to do.
+/// Describes an error and what to do about it.
 fn told(error: &Error) -> String {
     match error {
         Error::NoNode => "the node or its parent does not exist".to_owned(),

@@ -259,7 +259,7 @@ pub(crate) struct TargetArguments {
     pub(crate) seed: u64,
 }
 
-/// The targets, each with what it is.
+/// The help text for `--target`, which describes each kind of target.
 fn target_help() -> String {
     let registry = crate::targets::registry();
     let kinds = registry.kinds().iter().map(|kind| format!("{}: {}", kind.usage, kind.summary));

@@ -7,7 +7,8 @@ use quick_junit::{NonSuccessKind, Report as Document, TestCase, TestCaseStatus, 
 use super::terminal::cut_reason;
 use crate::output::Failure;
 
-/// The XML. Fewer runs than were `planned` is an error, as is a property that a search cut short did not decide.
+/// Renders the XML. It reports an error if there are fewer runs than `planned`, and for each property that an
+/// incomplete search left undecided.
 pub(super) fn render(report: &Report, planned: usize) -> Result<String, Failure> {
     let mut document = Document::new("highwater check");
     for run in &report.runs {

@@ -12,7 +12,7 @@ use crate::processes::Company;
 use crate::progress::Shown;
 use crate::searching;
 
-/// The search for safety alone, by several processes. All of them come to the same report.
+/// Runs only the safety search, across several processes. All of them produce the same report.
 pub(super) fn run(
     arguments: &CheckArguments,
     planned: &[Box<dyn Planned>],
@@ -40,13 +40,13 @@ pub(super) fn run(
     let mut charter = search.charter(&options);
     charter.add("--checkpoint", if checkpoints.is_some() { "given" } else { "not given" });
     charter.add("--resume", if arguments.saving.resume { "given" } else { "not given" });
-    // The processes that were started here end once this one has left the flow, which is dropped first.
+    // The child processes exit once this one leaves the flow, which is dropped first.
     let (_started, mut flow) = company.meet(&arguments.sharing, &charter)?;
-    // Only one kind of search is shared out, so its name says nothing.
+    // Only one kind of search is distributed, so the label omits its name.
     let shown = if is_member { Shown::silent } else { Shown::new }(search.model().to_owned()).spilling(spill);
     let run = run_in(search.as_ref(), &options, &shown, Some(&mut flow), checkpoints);
     if is_member {
-        // The process that started this one says all that there is to say.
+        // The parent process does all the reporting.
         return Ok(run.map_or_else(|failure| failure.exit, |run| run.verdict.into()));
     }
     let report = Report { runs: vec![run?] };

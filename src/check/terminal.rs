@@ -11,7 +11,7 @@ use indicatif::HumanCount;
 
 use crate::output;
 
-/// One run, for people.
+/// Formats one run for the terminal.
 pub(super) fn told(run: &RunReport) -> String {
     let mut text = String::new();
     let switched = run.switched.as_deref().map_or(String::new(), |switched| format!("  ({switched})"));
@@ -83,7 +83,7 @@ pub(super) fn told(run: &RunReport) -> String {
 /// The model's witnesses that a complete safety search does not report.
 fn witnesses_left_out(run: &RunReport) -> Vec<&'static str> {
     let reports = |name: &str| run.properties.iter().any(|property| property.name == name);
-    // Only a safety search that was not after a single witness reports on deadlock.
+    // Only a safety search that is not looking for a single witness reports on deadlock.
     let Some(entry) = catalogue()
         .iter()
         .find(|entry| entry.name() == run.model && run.verdict == Verdict::Holds && reports(DEADLOCK))
@@ -105,7 +105,7 @@ pub(super) fn cut_reason(cut: Cut) -> &'static str {
     }
 }
 
-/// The last line: what all runs come to.
+/// The last line, which summarises all runs.
 pub(super) fn summary(report: &Report, planned: usize) -> String {
     let count = |verdict: Verdict| report.runs.iter().filter(|run| run.verdict == verdict).count();
     let skipped = planned - report.runs.len();

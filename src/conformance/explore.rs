@@ -17,7 +17,7 @@ use crate::output::{Failure, Sink};
 /// The word that selects all written cases.
 const WRITTEN: &str = "written";
 
-/// The written cases and the parts that the command line names, as far as they are in its profile.
+/// The written cases and parts named on the command line, filtered by its profile.
 pub(super) fn select(
     arguments: &ConformanceArguments,
     items: &[Item],
@@ -36,7 +36,7 @@ pub(super) fn select(
     Ok((items, parts))
 }
 
-/// The written cases and the parts that the command line names; all of both if it names nothing.
+/// The written cases and parts named on the command line, or all of them if none is named.
 fn named(arguments: &ConformanceArguments, items: &[Item]) -> Result<(Vec<Item>, Vec<Part>), Failure> {
     let mut words: Vec<String> = arguments.cases.iter().chain(&arguments.only).cloned().collect();
     if words.is_empty() {
@@ -100,7 +100,7 @@ fn read_corpus(path: &Path) -> Result<Vec<Scenario>, Failure> {
     }
 }
 
-/// The failure to write and draw: the shortest, and an expected one only if there is no other.
+/// The failure to write and draw. It is the shortest one, and unexpected failures take priority.
 pub(super) fn shortest_failure(report: &Report) -> Option<&CaseReport> {
     let failed = report.cases.iter().filter(|case| case.failure.is_some() && !case.scenario.is_empty());
     failed.min_by_key(|case| (!case.violates, case.scenario.len()))
@@ -129,7 +129,7 @@ impl Files {
         self.write_failure(shortest)
     }
 
-    /// Leaves the corpus and the coverage file as they were.
+    /// Leaves the corpus and the coverage file unchanged.
     pub(super) fn leave_search_results(&self, reason: &str) -> Result<(), Failure> {
         [&self.corpus, &self.coverage].into_iter().flatten().try_for_each(|sink| sink.leave(reason))
     }

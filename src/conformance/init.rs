@@ -13,7 +13,7 @@ use crate::arguments::{InitArguments, Language, SystemKind};
 use crate::features::Feature;
 use crate::output::{self, Exit, Failure};
 
-/// The longest answer to a question.
+/// The maximum length of an answer to a prompt.
 const ANSWER_BYTES_MAX: u64 = 1024;
 
 pub(super) fn run(arguments: &InitArguments) -> Result<Exit, Failure> {
@@ -44,7 +44,7 @@ pub(super) fn run(arguments: &InitArguments) -> Result<Exit, Failure> {
     Ok(Exit::Holds)
 }
 
-/// Asks on standard error for one of the values of `flag`, by number or name.
+/// Prompts on standard error for one of the values of `flag`, by number or name.
 fn ask<T: ValueEnum>(question: &str, flag: &str) -> Result<T, Failure> {
     let choices: Vec<_> = T::value_variants().iter().filter_map(T::to_possible_value).collect();
     output::say(question);
@@ -68,7 +68,7 @@ fn ask<T: ValueEnum>(question: &str, flag: &str) -> Result<T, Failure> {
     })
 }
 
-/// Writes nothing if one of the files exists.
+/// Writes the starter files, unless one of them already exists.
 fn write(directory: &Path, starter: &Starter) -> Result<(), Failure> {
     let mut paths = starter.files.iter().map(|(path, _)| directory.join(path));
     if let Some(path) = paths.find(|path| path.symlink_metadata().is_ok()) {

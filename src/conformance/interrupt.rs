@@ -1,4 +1,4 @@
-//! Keeps the report of a run when a second interrupt ends the process in the middle of a case.
+//! Saves a run's report when a second interrupt ends the process in the middle of a case.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -16,19 +16,19 @@ struct Unwritten {
     sinks: Sinks,
 }
 
-/// Shows progress, and collects each result as it comes.
+/// Shows progress, and collects results as they arrive.
 pub(super) struct Collector {
     pub(super) watch: Watch,
     unwritten: Arc<Mutex<Option<Unwritten>>>,
 }
 
 impl Collector {
-    /// `so_far` is the report if no case ends; `others` are runs for the same HTML page.
+    /// `so_far` is the report to write if no case finishes. `others` are other runs for the same HTML page.
     pub(super) fn new(target: &Target, so_far: Report, others: Vec<Report>, sinks: Sinks) -> Self {
         let unwritten = Arc::new(Mutex::new(Some(Unwritten { report: so_far, others, sinks })));
         let shared = Arc::clone(&unwritten);
         searching::before_forced_exit(move || {
-            // The lock is never released: the process ends next, and the main thread must not end it sooner.
+            // Never release the lock. The process is about to exit, and the main thread must not exit first.
             let mut unwritten = shared.lock().unwrap_or_else(PoisonError::into_inner);
             if let Some(Err(failure)) = unwritten.take().map(Unwritten::write) {
                 output::complain(&failure.message);
@@ -38,7 +38,7 @@ impl Collector {
         Self { watch: Watch::new(target.name.clone()), unwritten }
     }
 
-    /// Lets `write` report the run that has ended, unless a second interrupt came first.
+    /// Calls `write` to report the finished run, unless a second interrupt came first.
     pub(super) fn finish<T>(self, write: impl FnOnce(Sinks, Vec<Report>) -> T) -> T {
         self.watch.finish();
         let mut unwritten = self.unwritten.lock().unwrap_or_else(PoisonError::into_inner);

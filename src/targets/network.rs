@@ -79,11 +79,11 @@ fn started(wish: &Wish<'_>, product: Product) -> Result<Target, String> {
     launched(wish, product.launch().map_err(told)?)
 }
 
-/// Nodes that the suite starts. The candidates of an ensemble may have a flaw.
+/// A target whose nodes the suite starts. An ensemble's candidates may have a flaw.
 fn launched(wish: &Wish<'_>, launch: Launch) -> Result<Target, String> {
     let (launch, flaw) = (Arc::new(launch), wish.flaw.map(str::to_owned));
     match &flaw {
-        // Whoever asks for a flaw that there is not hears of it before anything is played.
+        // Report an unknown flaw before anything is played.
         Some(flaw) if launch.is_ensemble() => drop(ensemble(&launch, Some(flaw))?),
         _ => wish.no_flaw()?,
     }
@@ -110,7 +110,7 @@ fn ensemble(launch: &Arc<Launch>, flaw: Option<&str>) -> Result<StartedEnsemble,
     flaw.into_iter().try_fold(started, StartedEnsemble::with_flaw)
 }
 
-/// These messages say themselves what is broken.
+/// Formats a fault. A `Broken` message already says what is broken.
 fn told(fault: Fault) -> String {
     match fault {
         Fault::Broken(why) => why,

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::support::{contains, scratch, text};
 
-/// Runs the step, which must end with `code`, and returns its working directory.
+/// Runs the step, which must exit with `code`, and returns its working directory.
 fn step(code: i32, command: &str, target: &str, args: &str) -> PathBuf {
     let directory = scratch("workspace");
     let output = Command::new("bash")

@@ -1,4 +1,4 @@
-//! `highwater adapter`, and the targets of the suite behind the protocol.
+//! `highwater adapter`, and the suite's targets served through the adapter protocol.
 
 use std::process::{Command, Output};
 
@@ -23,7 +23,8 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Every case, of quorums, clusters and ensembles: what a target can do, the protocol can say.
+/// Checks with every quorum, cluster and ensemble case that the protocol can express all that a target can
+/// do.
 fn ends_cases_as_without(target: &str, direct: &mut dyn Builder) {
     let mut adapter = Adapter::start(&serve(target), Limits::default()).expect("it says hello");
     let mut promised = direct.capabilities();
@@ -36,7 +37,7 @@ fn ends_cases_as_without(target: &str, direct: &mut dyn Builder) {
             assert!(matches!(through.verdict, Verdict::Skip { .. }), "{}: {:?}", case.id, through.verdict);
             continue;
         }
-        // The two as a whole are pages long: the verdicts say first whether it is worth looking.
+        // The full results are pages long, so compare the verdicts first.
         assert_eq!(through.verdict, without.verdict, "{}", case.id);
         assert!(through.scenes == without.scenes, "{}: the scenes differ", case.id);
         assert!(through.events == without.events, "{}: the events differ", case.id);
@@ -55,7 +56,7 @@ fn slow_reference_behind_the_protocol_plays_every_case_as_it_does_without() {
     ends_cases_as_without("reference", &mut Reference::default());
 }
 
-/// Time is that of the wall there, and processes take theirs.
+/// This target uses wall-clock time, and its processes are slow.
 #[test]
 fn cluster_of_processes_behind_the_protocol_passes_a_case() {
     let mut adapter = Adapter::start(&serve("reference-tcp"), Limits::default()).expect("it says hello");
@@ -82,7 +83,7 @@ fn check_of_a_sound_adapter_finds_sense_in_every_answer() {
 
 #[test]
 fn check_says_of_an_answer_without_sense_what_was_sent_what_came_and_what_was_expected() {
-    // A view of a node that is down, although it is up.
+    // The adapter reports a running node as down.
     let adapter = r#"n=0; while read -r line; do n=$((n+1)); case $line in
         *hello*) ok='{"version":1,"name":"blind","capabilities":["quorum"]}';; *) ok=null;; esac
         echo "{\"id\":$n,\"ok\":$ok}"; done"#;
@@ -131,7 +132,7 @@ fn threads_alone_start_no_more_copies_of_an_adapter() {
 fn random_schedule_that_fails_only_once_is_still_written() {
     let directory = crate::support::scratch("fails-once");
     let (marker, file) = (directory.join("failed"), directory.join("found.scenario"));
-    // The first request to let a timer run out ends the adapter.
+    // The adapter exits on the first request to expire a timer.
     let filter = format!(
         r#"while read -r line; do case $line in *expire*) mkdir '{}' && exit;; esac; printf '%s\n' "$line"; done"#,
         marker.display()

@@ -1,4 +1,4 @@
-//! The command as its users meet it: exit codes, refusals, files, pipes.
+//! The command from a user's point of view: exit codes, errors, files and pipes.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
@@ -77,7 +77,7 @@ fn absurd_resources_are_refused() {
 
 #[test]
 fn unwritable_output_is_refused_before_the_search() {
-    // The search would take seconds and print its progress; the refusal comes alone.
+    // The search would take seconds and print progress, but only the error appears.
     let text = ends(2, &["check", "kraft", "--deep", "--json", "/nonexistent/report.json"]);
     contains(&text, &["/nonexistent/report.json", "cannot be written"]);
     contains(&ends(2, &["check", "kraft", "--svg", "-", "--html", "-"]), &["both write to -"]);
@@ -133,7 +133,7 @@ fn search_interrupted_is_incomplete_and_never_a_pass() {
         .stderr(Stdio::piped())
         .spawn()
         .expect("the command runs");
-    // The first line of progress says that the search is under way.
+    // The first progress line shows that the search has started.
     let mut progress = BufReader::new(child.stderr.take().expect("a pipe"));
     progress.read_line(&mut String::new()).expect("a line of progress");
     let signalled = Command::new("kill").args(["-INT", &child.id().to_string()]).status();
@@ -200,7 +200,7 @@ fn state_of_a_counterexample_starts_a_search() {
     ]);
     let seeded: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
     let rest = seeded["runs"][0]["counterexample"]["steps"].as_array().expect("steps").len();
-    // What is left of a shortest way is a shortest way.
+    // A suffix of a shortest path is a shortest path.
     assert_eq!(rest, steps.len() - steps.len() / 2 - 1);
 }
 

@@ -1,7 +1,8 @@
-//! `highwater cluster` as its users meet it: processes that are killed, paused and cut off, and what becomes of the cluster.
+//! `highwater cluster` from a user's point of view: how the cluster reacts when processes are killed, paused
+//! and cut off.
 //!
-//! Each test has a cluster of its own, in a directory of its own, at ports that were free. Its processes end with the test, whatever way
-//! that ends: nodes end when the process that started them does.
+//! Each test has its own cluster, directory and free ports. Its processes exit however the test ends, because
+//! nodes exit with their parent.
 
 #![expect(clippy::print_stdout, reason = "what a test prints is shown if it fails")]
 
@@ -19,10 +20,10 @@ use highwater_wire::messages::create_topics::request::CreatableTopic;
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// Nothing that is waited for takes longer.
+/// The timeout for every wait.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Who fails is found out soon.
+/// Short timeouts, so that failures are detected quickly.
 const QUICK: [&str; 6] = [
     "broker.session.timeout.ms=2000",
     "broker.heartbeat.interval.ms=200",
@@ -32,7 +33,7 @@ const QUICK: [&str; 6] = [
     "auto.leader.rebalance.enable=false",
 ];
 
-/// The same without a quorum.
+/// The same for ZooKeeper mode.
 const QUICK_ON_ZOOKEEPER: [&str; 4] = [
     "zookeeper.session.timeout.ms=4000",
     "highwater.coordination.tickTime=500",
@@ -55,7 +56,7 @@ fn told(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
-/// Waits until something is so.
+/// Waits until `found` returns a value.
 fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -72,7 +73,7 @@ fn run<T>(future: impl Future<Output = T>) -> T {
     runtime.block_on(async { tokio::time::timeout(PATIENCE, future).await.expect("it takes too long") })
 }
 
-/// A cluster that runs. Its processes end with it.
+/// A running cluster. Dropping it kills its processes.
 struct Running {
     process: Child,
     directory: PathBuf,
@@ -82,7 +83,7 @@ struct Running {
 impl Drop for Running {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            // What a person who looks into it wants to know.
+            // Print diagnostics for debugging.
             let status = highwater().args(["cluster", "status", "--dir"]).arg(&self.directory).output();
             println!("{}\n{}", status.as_ref().map(told).unwrap_or_default(), self.errors());
             for node in 1..=4 {
@@ -96,7 +97,7 @@ impl Drop for Running {
 }
 
 impl Running {
-    /// Starts it, and waits until `brokers` serve.
+    /// Starts a cluster, and waits until `brokers` brokers are serving.
     fn start(directory: &Path, shape: &[&str], brokers: usize) -> Self {
         let errors = std::fs::File::create(directory.join("errors")).expect("a file");
         let mut command = highwater();
@@ -109,7 +110,7 @@ impl Running {
             command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors).spawn().expect("it starts");
         let lines = BufReader::new(process.stdout.take().expect("its output")).lines();
         let mut running = Self { process, directory: directory.to_owned(), addresses: Vec::new() };
-        // The end of the process ends the lines.
+        // The lines end if the process exits.
         for line in lines.take(brokers) {
             let line = line.expect("a line");
             running
@@ -156,7 +157,7 @@ impl Running {
         })
     }
 
-    /// Leader and epoch of the quorum.
+    /// The quorum's leader and epoch.
     fn quorum(&self) -> Option<(i64, i64)> {
         let status = self.status();
         Some((status["quorum"]["leader"].as_i64()?, status["quorum"]["epoch"].as_i64()?))
@@ -168,7 +169,7 @@ impl Running {
         Cluster::connect(config).await.expect("a cluster")
     }
 
-    /// Creates a topic of one partition, and waits until all have it.
+    /// Creates a topic with one partition, and waits until all nodes have it.
     fn create_topic(&self, replicas: i16) -> Partition {
         run(async {
             let topic = CreatableTopic {
@@ -183,7 +184,7 @@ impl Running {
         until("the topic is known", || self.partition())
     }
 
-    /// Writes a record that all of the ISR have, and says at which offset.
+    /// Writes a record to the whole ISR, and returns its offset.
     fn write(&self, value: &'static str) -> i64 {
         run(async {
             let producer = Producer::new(self.client().await, ProducerConfig::default()).expect("a producer");
@@ -226,7 +227,7 @@ fn killed_leader_is_replaced_and_comes_back_with_what_was_written() {
         let now = cluster.partition()?;
         let is_so = now.isr.len() == 3 && now.ends == [(Some(2), Some(2)); 3];
         if last.as_ref() != Some(&now) {
-            // Shown if it fails: how it went.
+            // The history is shown if the test fails.
             println!("{now:?}");
             last = Some(now);
         }
@@ -268,13 +269,14 @@ fn isolated_leader_of_the_quorum_is_deposed_and_follows_once_healed() {
 #[test]
 fn follower_that_is_cut_from_its_leader_leaves_the_isr_though_both_live() {
     let directory = scratch();
-    // The controller is no broker, so that the cut is between leader and follower only.
+    // The controller is not a broker, so the cut only separates leader and follower.
     let cluster = Running::start(directory.path(), &["--nodes", "3", "--controllers", "1"], 3);
     let before = cluster.create_topic(3);
     let follower = follower_of(&before);
     let (leader, follower_id) = (before.leader.to_string(), follower.to_string());
     cluster.order(&["cut", &leader, &follower_id]);
-    // A follower that has everything is in sync, however long it is silent. This is acknowledged once the ISR is without it.
+    // A caught-up follower stays in sync however long it is silent. This write is acknowledged once it leaves
+    // the ISR.
     assert_eq!(cluster.write("one"), 0);
     until("the ISR is without it", || cluster.partition().filter(|now| !now.isr.contains(&follower)));
     assert_eq!(cluster.node(follower)["process"], "running");
@@ -378,7 +380,7 @@ fn orders_that_make_no_sense_are_refused() {
     drop(cluster);
 }
 
-/// The controller, and who leads the ensemble, once both are known.
+/// The controller and the ensemble's leader, once both are known.
 fn elected(cluster: &Running) -> Option<(i64, i64)> {
     let status = cluster.status();
     Some((status["zookeeper"]["controller"].as_i64()?, status["zookeeper"]["leader"].as_i64()?))

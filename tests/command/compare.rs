@@ -1,4 +1,4 @@
-//! `highwater compare`, end to end and small: each claim of its report is held against the others.
+//! A small end-to-end run of `highwater compare` that checks its report's figures against each other.
 
 use std::process::{Command, Stdio};
 
@@ -41,7 +41,8 @@ fn report_has_every_moment_in_order_and_the_bytes_between_processes() {
     for case in deaths {
         let death = &case["rounds"][0];
         let at = |moment: &str| number(&death[moment]);
-        // Logs know whole milliseconds, and the last sign came before the kill: brokers give one each third of a session.
+        // Logs have millisecond resolution. The last heartbeat preceded the kill, since brokers send one
+        // every third of a session.
         let (over, first, last) = (at("session_over_ms"), at("first_leader_ms"), at("last_leader_ms"));
         assert!(over + 1.0 >= 2_000.0 - 800.0 && over <= first + 1.0 && first <= last, "{case:#}");
         let controller = at("controller_ms");
@@ -49,7 +50,7 @@ fn report_has_every_moment_in_order_and_the_bytes_between_processes() {
         let bytes = |talk: &str| number(&death["bytes"][talk]);
         assert!(bytes("brokers") > 0.0, "{case:#}");
         match case["mode"].as_str() {
-            // The session has to end before anybody else can be elected.
+            // The session must expire before another broker can be elected.
             Some("zookeeper") => {
                 assert!(controller + 1.0 >= over, "{case:#}");
                 assert!(
@@ -65,7 +66,7 @@ fn report_has_every_moment_in_order_and_the_bytes_between_processes() {
     assert_eq!(pauses.len(), 2);
     for case in pauses {
         assert_eq!((case["pause_ms"].as_u64(), case["partitions"].as_u64()), (Some(1_000), Some(40)));
-        // It is half a session: nobody may be taken for dead.
+        // The pause is half a session, so no node may be declared dead.
         assert_eq!(case["rounds"][0]["sessions_lost"], 0, "{case:#}");
         assert_eq!(case["rounds"][0]["partitions_moved"], 0, "{case:#}");
     }
