@@ -1,5 +1,6 @@
-//! Candidates with a bug: each falls in a case of the suite, played on the model, or on three processes of `highwater coordination`. `.ci/wire-cases` runs
-//! the latter beside what computes, since it mostly waits for sessions to end. The module `compaction` has the flaws of the log cleaner.
+//! Each buggy election candidate fails a case of the suite, either on the model or on three
+//! `highwater coordination` processes. The latter mostly wait for sessions to expire, so `.ci/wire-cases`
+//! runs them alongside CPU-bound work. The `compaction` module has the log cleaner's flaws.
 
 #[path = "flaws/compaction.rs"]
 mod compaction;
@@ -10,7 +11,7 @@ use highwater_conformance::target::model::ElectionModel;
 use highwater_conformance::target::reference::ReferenceQuorum;
 use highwater_conformance_wire::{Product, StartedEnsemble};
 
-/// For what is expected. A session ends after 4 s.
+/// The timeout for expectations. A session expires after 4 s.
 const WITHIN_SECONDS: u32 = 10;
 
 fn service() -> StartedEnsemble {
@@ -25,7 +26,7 @@ fn played(id: &str, service: &mut StartedEnsemble) -> Verdict {
     play(&scenario, service, 1).verdict
 }
 
-/// What the model can play falls there: a case that names a flaw of the model `zk-election` fails with it.
+/// If the model can play a case that names a `zk-election` flaw, the case fails with that flaw.
 #[test]
 fn flaws_of_the_model_fall_in_the_cases_that_name_them() {
     let mut fallen = Vec::new();
@@ -55,7 +56,8 @@ fn reconfig_flaws_fail_a_case() {
     }
 }
 
-/// No case is written for F29, so that it goes on showing what the generated tests find by themselves.
+/// F29 deliberately has no written case, so that it keeps showing what the generated tests find by
+/// themselves.
 #[test]
 fn forgotten_vote_is_found_without_a_case() {
     let run = std::process::Command::new(env!("CARGO_BIN_EXE_highwater"))
@@ -74,7 +76,7 @@ fn falls(flaw: &str, cases: &[&str]) {
         let verdict = played(case, &mut flawed);
         assert!(matches!(verdict, Verdict::Fail(_)), "{case} with {flaw}: {verdict:?}");
     }
-    // There is one network at a time.
+    // Only one network can exist at a time.
     drop(flawed);
     let mut sound = service();
     for case in cases {

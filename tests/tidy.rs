@@ -1,4 +1,4 @@
-//! Documents and code say the same: clauses, flaw pages, sizes.
+//! Checks that documents and code agree on clauses, flaw pages and sizes.
 
 #[path = "tidy/rules_index.rs"]
 mod rules_index;
@@ -23,7 +23,7 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Files below `directory` whose name ends in `suffix`, build output aside.
+/// The files under `directory` whose names end in `suffix`, excluding build output.
 fn files(directory: &Path, suffix: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory).unwrap_or_else(|error| panic!("{}: {error}", directory.display())) {
@@ -55,7 +55,7 @@ fn is_clause(text: &str) -> bool {
         && parts[2].bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Clauses as `specs/*.md` define them (in bold, `**kraft/vote/1**`), each with the line that does.
+/// The clauses that `specs/*.md` define (in bold, `**kraft/vote/1**`), each with its defining line.
 fn defined() -> BTreeMap<String, String> {
     let mut clauses = BTreeMap::new();
     for path in
@@ -65,7 +65,7 @@ fn defined() -> BTreeMap<String, String> {
             continue;
         }
         for line in read(&path).lines() {
-            // Odd pieces between ** stand in bold.
+            // Splitting at ** puts the bold text in the odd pieces.
             for bold in line.split("**").skip(1).step_by(2).filter(|bold| is_clause(bold)) {
                 let earlier = clauses.insert(bold.to_owned(), line.to_owned());
                 assert!(earlier.is_none(), "{}: the clause {bold} is defined twice", path.display());
@@ -79,7 +79,7 @@ fn defined() -> BTreeMap<String, String> {
 const CORES: [&str; 8] =
     ["quorum", "reconfig", "partition", "controller", "coordination", "zab", "zookeeper-mode", "election"];
 
-/// Where the sources of a core are, its package, and the test of its flaws.
+/// A core's source directory, its package, and the test of its flaws.
 fn home(core: &str) -> (String, String, String) {
     match core {
         "zookeeper-mode" => {
@@ -90,7 +90,7 @@ fn home(core: &str) -> (String, String, String) {
                 format!("{home}/tests/agent"),
             )
         }
-        // Voter changes and candidates are tried by the suite.
+        // The suite tests voter changes and candidates.
         "reconfig" => (
             "reference/core/src/quorum/reconfig".to_owned(),
             "highwater --test flaws ".to_owned(),
@@ -107,12 +107,12 @@ fn home(core: &str) -> (String, String, String) {
     }
 }
 
-/// A flaw of a core. Its list is compiled with the feature `flaws` only, so here it is read as text.
+/// A flaw of a core. The list is only compiled with the `flaws` feature, so it is parsed as text here.
 struct CoreFlaw {
     core: &'static str,
     id: String,
     name: String,
-    /// What it changes.
+    /// The rules that it changes.
     rules: Vec<String>,
 }
 
@@ -122,7 +122,7 @@ struct CoreRule {
     clauses: Vec<String>,
 }
 
-/// What stands between `before` and the next of `after`.
+/// The text between `before` and the next `after`.
 fn between<'a>(text: &'a str, before: &str, after: &str) -> Option<&'a str> {
     let (_, rest) = text.split_once(before)?;
     rest.split_once(after).map(|(found, _)| found)
@@ -191,7 +191,7 @@ fn clauses_named_in_code_are_defined_in_specs() {
     let families: BTreeSet<&str> = defined.keys().filter_map(|clause| clause.split('/').next()).collect();
     for path in files(root(), ".rs") {
         for (index, line) in read(&path).lines().enumerate() {
-            // Odd pieces between ` stand in code.
+            // Splitting at ` puts the code spans in the odd pieces.
             let named = line.split('`').skip(1).step_by(2).filter(|code| is_clause(code));
             for clause in
                 named.filter(|clause| families.contains(clause.split('/').next().unwrap_or_default()))
@@ -429,7 +429,8 @@ fn architecture_map_matches_the_workspace() {
     let members = between(&manifest, "\nmembers = [", "]").expect("the workspace's members");
     let mut required: BTreeSet<PathBuf> =
         members.split('"').skip(1).step_by(2).filter(|member| *member != ".").map(PathBuf::from).collect();
-    // Below the top level, a folder in the map brings its siblings, except Cargo's own and build output.
+    // Below the top level, mapping a folder requires mapping its siblings too, except Cargo's own and build
+    // output.
     for parent in mapped.iter().filter_map(|folder| folder.parent()).filter(|parent| *parent != Path::new(""))
     {
         for entry in fs::read_dir(root().join(parent)).expect("a folder") {

@@ -1,6 +1,6 @@
-//! The suite's target `reference-tcp`: real processes of this command, behind sockets.
+//! The suite's `reference-tcp` target: real processes of this command, reached over sockets.
 //!
-//! All cases of clusters, with links that are cut, are ignored unless `.ci/wire-cases` runs them.
+//! The full set of cluster cases, which cuts links, is ignored unless `.ci/wire-cases` runs it.
 
 #![expect(clippy::print_stdout, reason = "what a test prints is shown if it fails")]
 
@@ -34,7 +34,7 @@ fn cluster_that_others_started_is_read_and_written_and_spared() {
     command.args(["cluster", "--nodes", "3", "--dir"]).arg(directory.path());
     command.stdin(Stdio::null()).stdout(Stdio::piped());
     let mut cluster = command.stderr(Stdio::null()).spawn().expect("it starts");
-    // Each line is the address of a broker that serves.
+    // Each line is the address of a broker that is serving.
     let lines = BufReader::new(cluster.stdout.take().expect("its output")).lines();
     let places: Result<Vec<String>, _> = lines.take(3).collect();
     let places = places.expect("addresses").join(",");
@@ -43,10 +43,10 @@ fn cluster_that_others_started_is_read_and_written_and_spared() {
         assert_eq!(reached.name(), format!("kafka:{places}"));
         assert!(!reached.capabilities().contains(&Capability::Processes));
         plays::records_that_are_written_are_read(&mut reached);
-        // What was made is gone again, so that the same can be done anew.
+        // The first run cleaned up after itself, so it can be repeated.
         plays::records_that_are_written_are_read(&mut reached);
     });
-    // Its nodes end with it.
+    // The nodes exit with their parent.
     cluster.kill().expect("killed");
     cluster.wait().expect("its end");
     outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
@@ -87,7 +87,7 @@ fn follower_that_is_not_heard_leaves_the_isr_until_healed() {
     plays::follower_that_is_not_heard_leaves_the_isr_until_healed(&mut reference);
 }
 
-/// All cases take 5 minutes at most on a machine that does nothing else. Longer than this, something hangs.
+/// All cases take at most 5 minutes on an idle machine, so exceeding this means a hang.
 const WITHIN: std::time::Duration = std::time::Duration::from_secs(15 * 60);
 
 #[test]

@@ -1,4 +1,5 @@
-//! `highwater conformance` and `highwater replay` as their users meet them: exit codes, refusals, reports.
+//! `highwater conformance` and `highwater replay` from a user's point of view: exit codes, errors and
+//! reports.
 
 use std::fs;
 use std::io::Write;
@@ -7,7 +8,7 @@ use std::process::Stdio;
 
 use crate::support::{command, contains, ends, scratch, text, utf8};
 
-/// The heart of Figure 8, as the suite has it.
+/// The suite's case for the core of Figure 8.
 fn figure_8() -> String {
     utf8(&Path::new(env!("CARGO_MANIFEST_DIR")).join("conformance/cases/KH-01.scenario")).to_owned()
 }

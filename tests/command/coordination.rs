@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 const HIGHWATER: &str = env!("CARGO_BIN_EXE_highwater");
 
-/// A server alone, and where it serves.
+/// A standalone server and its address.
 struct Server {
     process: Child,
     address: String,
@@ -133,7 +133,7 @@ fn what_fails_in_the_shell_is_told_and_the_next_line_is_read() {
 #[test]
 fn a_server_that_is_told_to_stops_in_good_order() {
     let mut server = Server::start();
-    // To wait for a process closes its input, and that would end this one in another way.
+    // Waiting for a process closes its input, which would make this one exit for a different reason.
     let _input = server.process.stdin.take();
     let id = i32::try_from(server.process.id()).expect("a process");
     let process = rustix::process::Pid::from_raw(id).expect("a process");

@@ -1,4 +1,4 @@
-//! Help, and flags that several subcommands share, in today's and in older spellings.
+//! Help, and flags that several subcommands share, in their current and older spellings.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Files written by earlier versions open whole. `tests/formats/README.md` lists the samples.
+//! Files written by earlier versions open without loss. `tests/formats/README.md` lists the samples.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -7,7 +7,7 @@ use highwater_cluster::layout::Layout;
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// A copy of a sample, in which commands run.
+/// A copy of a sample, used as the working directory for commands.
 struct Sample(TempDir);
 
 struct Server {
@@ -33,7 +33,7 @@ impl Sample {
         command
     }
 
-    /// The standard output of a command that must end with this code.
+    /// Runs a command that must exit with this code, and returns its standard output.
     fn run(&self, code: i32, line: &str) -> String {
         let output = self.command(line).output().unwrap();
         let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
@@ -194,7 +194,7 @@ fn simulation_replays_its_scenario() {
     assert!(report.contains("200 under faults"), "{report}");
 }
 
-/// Read without starting it: its ports are fixed, and may be taken.
+/// Reads the layout without starting the cluster, because its fixed ports may be taken.
 #[test]
 fn cluster_layout_is_read_whole() {
     let sample = Sample::copy("cluster");

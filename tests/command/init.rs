@@ -1,4 +1,4 @@
-//! `highwater conformance init`: what it writes works by the commands that it prints.
+//! `highwater conformance init`: the files that it writes work with the commands that it prints.
 
 use std::fs;
 use std::io::Write;

@@ -20,7 +20,7 @@ fn write(text: impl AsRef<[u8]>) -> (PathBuf, String) {
     (home, target)
 }
 
-/// The one message that a launch file ends in.
+/// The single error message that a launch file produces.
 fn refusal(text: &str) -> String {
     let told = ends(2, &["conformance", "--target", &write(text).1]);
     assert_eq!(told.matches("highwater: ").count(), 1, "{told}");
@@ -35,7 +35,7 @@ fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     }
 }
 
-/// The ids of the processes that wrote them to the file `pids`.
+/// The process ids recorded in the file `pids`.
 fn pids(home: &Path) -> Vec<String> {
     fs::read_to_string(home.join("pids")).unwrap_or_default().lines().map(str::to_owned).collect()
 }
@@ -134,7 +134,7 @@ fn file_saved_as_utf16_with_a_daemon_passes_a_case() {
     assert!(!pids(&home).is_empty() && !pids(&home).iter().any(|pid| runs(pid)));
 }
 
-/// `highwater launch`, and what it answers.
+/// A `highwater launch` process and its responses.
 struct Launcher(Child, BufReader<ChildStdout>);
 
 impl Launcher {

@@ -1,4 +1,5 @@
-//! The `highwater` command, end to end. One test binary, so that tests that wait run beside tests that compute.
+//! End-to-end tests of the `highwater` command. They share one binary, so that tests that wait overlap with
+//! CPU-bound ones.
 
 mod action;
 mod adapter;

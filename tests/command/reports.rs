@@ -1,4 +1,5 @@
-//! What `highwater conformance` says at the end: profiles, the worst failure, known failures, and a run that is interrupted twice.
+//! The final report of `highwater conformance`: profiles, the worst failure, known failures, and a run that
+//! is interrupted twice.
 
 use std::fs;
 use std::process::Stdio;
@@ -51,7 +52,7 @@ fn schedules_go_on_past_a_known_failure_and_do_not_pass() {
 fn second_interrupt_leaves_the_report_of_what_was_played() {
     let directory = scratch("interrupted");
     let [json, hanging] = ["report.json", "hanging"].map(|name| directory.join(name));
-    // An adapter that serves the model until the second case appends its record, and then never answers.
+    // An adapter that serves the model until the second case appends its record, and then hangs.
     let adapter = format!(
         "exec:while read -r line; do case $line in *'\"value\":\"x\"'*) [ -z \"$given\" ] || {{ touch '{}'; sleep 60; }}; given=1;; esac; \
          printf '%s\\n' \"$line\"; done | '{}' adapter serve model",

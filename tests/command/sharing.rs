@@ -1,4 +1,4 @@
-//! `check` in several processes, and from checkpoints, as its users meet it.
+//! `check` across several processes and from checkpoints, from a user's point of view.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
@@ -18,7 +18,7 @@ fn told(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
-/// The report on standard output, without what depends on the machine and on who searched.
+/// The report on standard output, without the fields that depend on the machine or the processes.
 fn report(code: i32, arguments: &[&str]) -> Value {
     let output = highwater(arguments).args(["--json", "-"]).output().expect("the command runs");
     assert_eq!(output.status.code(), Some(code), "{arguments:?}\n{}", told(&output));
@@ -29,7 +29,7 @@ fn report(code: i32, arguments: &[&str]) -> Value {
     report
 }
 
-/// Some seconds of search.
+/// A search that takes a few seconds.
 const SEARCH: [&str; 5] = ["kraft", "--epochs", "3", "--messages", "1"];
 
 #[test]
@@ -38,7 +38,7 @@ fn counterexample_is_the_same_in_several_processes() {
     assert_eq!(report(1, &["kraft", "--flaw", "A01", "--processes", "3"]), alone);
 }
 
-/// The processes that one started.
+/// The children of a process.
 fn children(parent: u32) -> Vec<u32> {
     let stat = |pid: u32| fs::read_to_string(format!("/proc/{pid}/stat")).ok();
     let parent_of = |pid: u32| stat(pid)?.rsplit_once(')')?.1.split_whitespace().nth(1)?.parse::<u32>().ok();
@@ -51,7 +51,7 @@ fn kill(pid: u32) {
     assert!(Command::new("kill").args(["-KILL", &pid.to_string()]).status().expect("kill runs").success());
 }
 
-/// Reads what it says until it has a checkpoint.
+/// Reads the search's standard error until it reports a checkpoint.
 fn after_a_checkpoint(search: &mut Child) -> BufReader<std::process::ChildStderr> {
     let mut said = BufReader::new(search.stderr.take().expect("a pipe"));
     let mut line = String::new();

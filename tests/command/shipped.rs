@@ -1,8 +1,9 @@
-//! What ships has none of the historic bugs that `cargo test` has, and says how to build what has them.
+//! The release build has none of the historic bugs that `cargo test` builds in, and says how to get a build
+//! with them.
 
 use std::process::Command;
 
-/// What `cargo run --release --` does with these arguments: it must be refused.
+/// Checks that `cargo run --release --` rejects these arguments.
 fn refused(arguments: &[&str]) {
     let output = Command::new(env!("CARGO"))
         .current_dir(env!("CARGO_MANIFEST_DIR"))

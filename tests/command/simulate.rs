@@ -1,4 +1,4 @@
-//! `highwater simulate` as its users meet it: the same bytes, exit codes, refusals.
+//! `highwater simulate` from a user's point of view: reproducible output, exit codes and errors.
 
 use std::fs;
 use std::path::PathBuf;

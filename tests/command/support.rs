@@ -1,4 +1,4 @@
-//! Runs the command and looks at what it printed.
+//! Runs the command and checks its output.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ pub(crate) fn text(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
-/// Runs the command, which must end with `code`, and returns what it printed on both streams.
+/// Runs the command, which must exit with `code`, and returns what it printed on both streams.
 pub(crate) fn ends(code: i32, arguments: &[&str]) -> String {
     let output = command(arguments).output().expect("the command runs");
     assert_eq!(output.status.code(), Some(code), "highwater {arguments:?}\n{}", text(&output));
@@ -28,7 +28,7 @@ pub(crate) fn contains(text: &str, parts: &[&str]) {
     }
 }
 
-/// A directory of this test's own.
+/// A scratch directory private to this test.
 pub(crate) fn scratch(name: &str) -> PathBuf {
     let test = std::thread::current().name().unwrap_or_default().replace("::", "-");
     let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(test).join(name);

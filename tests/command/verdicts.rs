@@ -1,4 +1,4 @@
-//! What was not tried does not pass, what is sound is not called violated, and JUnit says the same as the exit code.
+//! Nothing untested passes, nothing correct is reported as violated, and JUnit agrees with the exit code.
 
 use std::fs;
 
@@ -40,7 +40,7 @@ fn no_model_is_violated_with_one_bound_at_its_minimum() {
                 bounds: vec![(bound.name.to_owned(), bound.min.into())],
                 ..Request::default()
             };
-            // Some combinations of bounds are refused.
+            // Some combinations of bounds are rejected.
             let Ok(planned) = entry.plan(&request) else { continue };
             let run = planned[0].run(&Options::default());
             assert_eq!(
@@ -64,7 +64,7 @@ fn an_unreachable_witness_fails_only_when_asked_for() {
     contains(&ends(1, &[&small[..], &["--claim", "two-leaders"]].concat()), &["NEVER"]);
 }
 
-/// The numbers of test cases, failures and errors in the JUnit file of a command, which must be well-formed.
+/// Counts the test cases, failures and errors in a command's JUnit file, which must be well-formed.
 fn junit(code: i32, arguments: &[&str]) -> (usize, usize, usize) {
     let file = scratch("junit").join("report.xml");
     ends(code, &[arguments, &["--junit", utf8(&file)]].concat());

@@ -1,4 +1,4 @@
-//! Settings and formatting for voters that change. The manual's page and `.ci/voters` run the servers.
+//! Settings and formatting for dynamic voters. The manual's page and `.ci/voters` run the servers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use crate::support::{contains, ends, scratch, utf8};
 
 const DIRECTORIES: [&str; 2] = ["JEXY6aqzQY-32P5TStzaFg", "MvDxzVmcRsaTz33bUuRU6A"];
 
-/// The file of a controller, whose data is in `data` beside it. Later lines win.
+/// Writes a controller's property file, with its data in `data` next to it. Later lines win.
 fn properties(more: &str) -> PathBuf {
     let home = scratch("node");
     let text = format!(

@@ -1,9 +1,9 @@
-//! Holds what writers were told against what the logs have.
+//! Checks the responses that writers received against the logs.
 //!
-//! - A record that was acknowledged is there, at the offset that was said.
-//! - Any record is there once at most; one that was refused is not.
-//! - Records of a writer are in the order in which it wrote them.
-//! - All replicas have the same bytes, and consumers are given what is in them.
+//! - An acknowledged record is in the log, at the acknowledged offset.
+//! - No record appears twice, and a rejected record does not appear at all.
+//! - Each writer's records are in the order in which it wrote them.
+//! - All replicas have the same bytes, and consumers receive exactly their records.
 
 use std::collections::BTreeMap;
 
@@ -11,23 +11,23 @@ use highwater_core::batch::batches;
 
 use crate::load::{Fate, Manner, Notes, parse};
 
-/// Offset and value of each record of a partition, in the order of the log.
+/// The offset and value of each record of a partition, in log order.
 pub(crate) type Found = Vec<(i64, Vec<u8>)>;
 
-/// What a history is like that has nothing wrong in it.
+/// Statistics of a valid history.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Summary {
-    /// Records that were acknowledged to writers with acks=all. All are there.
+    /// Records acknowledged with acks=all. All are in the logs.
     pub(crate) acknowledged: usize,
-    /// Records of unknown fate.
+    /// Records with an unknown outcome.
     pub(crate) unknown: usize,
-    /// Of these, how many are there.
+    /// How many of those are in the logs.
     pub(crate) unknown_there: usize,
-    /// Records that were refused. None is there.
+    /// Rejected records. None is in the logs.
     pub(crate) refused: usize,
 }
 
-/// What is wrong, by sentences; or a summary.
+/// Returns a summary, or a description of each problem.
 pub(crate) fn check(notes: &[Notes], logs: &BTreeMap<i32, Found>) -> Result<Summary, Vec<String>> {
     let mut wrong = Vec::new();
     let mut summary = Summary::default();
@@ -61,7 +61,7 @@ pub(crate) fn check(notes: &[Notes], logs: &BTreeMap<i32, Found>) -> Result<Summ
         for (number, fate) in fates.iter().enumerate() {
             let there = by_number.get(&number);
             match fate {
-                // Its leader may have lost it.
+                // With acks=1, the leader may have lost it.
                 Fate::Acknowledged(_) if *manner == Manner::Careless => {}
                 Fate::Acknowledged(offset) => {
                     summary.acknowledged += 1;
@@ -101,7 +101,7 @@ pub(crate) fn check(notes: &[Notes], logs: &BTreeMap<i32, Found>) -> Result<Summ
     if wrong.is_empty() { Ok(summary) } else { Err(wrong) }
 }
 
-/// The records in the bytes of a log, or where they cannot be read.
+/// Decodes the records in a log's bytes.
 pub(crate) fn records(bytes: &[u8]) -> Result<Found, String> {
     let mut found = Found::new();
     for batch in batches(bytes) {
@@ -115,7 +115,7 @@ pub(crate) fn records(bytes: &[u8]) -> Result<Found, String> {
     Ok(found)
 }
 
-/// Where two logs differ first.
+/// Describes the first difference between two logs.
 pub(crate) fn difference(one: &[u8], other: &[u8]) -> Option<String> {
     if one == other {
         return None;
@@ -141,7 +141,8 @@ pub(crate) fn difference(one: &[u8], other: &[u8]) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// What a hasty writer wrote to partition 0: records 0 and 1 were acknowledged at 0 and 1, 2 is of unknown fate, 3 was refused.
+    /// Checks a log against a hasty writer on partition 0. Its records 0 and 1 were acknowledged at offsets 0
+    /// and 1, 2 has an unknown outcome, and 3 was rejected.
     fn verdict(log: &[(i64, &str)]) -> Result<Summary, String> {
         let (unknown, refused) = (Fate::Unknown("silence".to_owned()), Fate::Refused("no leader".to_owned()));
         let fates = vec![Fate::Acknowledged(0), Fate::Acknowledged(1), unknown, refused];

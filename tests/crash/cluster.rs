@@ -1,4 +1,4 @@
-//! Three nodes as processes, each a broker and a controller: started, killed, paused, looked at.
+//! Starts, kills, pauses and inspects three node processes, each both a broker and a controller.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -21,16 +21,17 @@ use tempfile::TempDir;
 
 use crate::story::until;
 
-/// What is written to.
+/// The topic that the tests write to.
 pub(crate) const TOPIC: &str = "ledger";
 
-/// How many partitions that has: with three nodes, each leads one.
+/// Its number of partitions. Each of the three nodes leads one.
 pub(crate) const PARTITIONS: i32 = 3;
 
-/// The ids of the nodes.
+/// The node ids.
 pub(crate) const NODES: [i32; 3] = [1, 2, 3];
 
-/// Who fails is found out soon; a record counts once two nodes have it; segments and metadata snapshots end often.
+/// Failures are detected quickly, a record needs two replicas, and segment rolls and metadata snapshots are
+/// frequent.
 const PROPERTIES: &str = "\
 process.roles=broker,controller
 listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
@@ -64,14 +65,14 @@ impl Place {
     }
 }
 
-/// Places on loopback. Their ports stay reserved until all tests have run.
+/// Loopback addresses for the nodes. Their ports stay reserved until all tests have run.
 pub(crate) fn on_loopback() -> Vec<Place> {
     static RESERVED: LazyLock<Mutex<Reservations>> = LazyLock::new(Mutex::default);
     let free = || RESERVED.lock().expect("no panic while reserving").any().expect("a free port");
     NODES.map(|_| Place { host: "127.0.0.1".to_owned(), broker: free(), controller: free() }).to_vec()
 }
 
-/// What a broker believes of a partition.
+/// A broker's view of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Leadership {
     pub(crate) leader: i32,
@@ -79,23 +80,24 @@ pub(crate) struct Leadership {
     pub(crate) isr: Vec<i32>,
 }
 
-/// What a broker believes of all partitions, in their order.
+/// A broker's view of all partitions, in order.
 pub(crate) type Beliefs = Vec<Leadership>;
 
 struct Node {
     id: i32,
     place: Place,
-    /// What the node's command is started with, as `nsenter --net=FILE`.
+    /// The prefix of the node's command, such as `nsenter --net=FILE`.
     launcher: Vec<String>,
-    /// Who it runs as, if that is another than this process.
+    /// The user that it runs as, if different from this process's.
     user: Option<u32>,
     process: Option<Process>,
     is_paused: bool,
-    /// Whether it may end by itself.
+    /// Whether it may exit by itself.
     may_end: bool,
 }
 
-/// Three nodes. Their processes end with this, and with the process of the test, whatever way that ends.
+/// Three nodes. Their processes are killed when this is dropped, or when the test process exits for any
+/// reason.
 pub(crate) struct Nodes {
     // Dropped before their files.
     nodes: Vec<Node>,
@@ -119,7 +121,7 @@ fn tail(text: &str) -> String {
 }
 
 impl Nodes {
-    /// Formats three nodes. None of them runs yet.
+    /// Configures three nodes, without starting them.
     pub(crate) fn format(places: Vec<Place>) -> Self {
         let scratch = tempfile::Builder::new().prefix("hw-crash-").tempdir().expect("a directory");
         let voters: Vec<String> = NODES
@@ -157,7 +159,7 @@ impl Nodes {
         nodes
     }
 
-    /// Writes what `storage format` writes. What is below the data directory may have been mounted before.
+    /// Runs `storage format` for each node. The data directory may already be a mount point.
     pub(crate) fn storage(&self) {
         for id in NODES {
             fs::create_dir_all(self.data(id)).expect("a directory");
@@ -170,7 +172,7 @@ impl Nodes {
         }
     }
 
-    /// Three nodes that serve, with the topic.
+    /// Three running nodes, with the topic created.
     pub(crate) async fn serving(places: Vec<Place>) -> Self {
         let mut nodes = Self::format(places);
         nodes.storage();
@@ -178,7 +180,7 @@ impl Nodes {
         nodes
     }
 
-    /// Starts all of them, and creates the topic.
+    /// Starts all nodes, and creates the topic.
     pub(crate) async fn serve(&mut self) {
         for id in NODES {
             self.start(id);
@@ -192,7 +194,7 @@ impl Nodes {
         let admin = Admin::new(self.client().await);
         until(self, "the topic is created", async |_| {
             let created = admin.create_topics(vec![topic.clone()], false).await.ok()?;
-            // 36: it exists, by an attempt that was not answered.
+            // 36 means that the topic exists, from an earlier attempt that got no response.
             matches!(created.first()?.error_code, 0 | 36).then_some(())
         })
         .await;
@@ -233,12 +235,13 @@ impl Nodes {
         fs::read_to_string(self.log(id)).unwrap_or_default()
     }
 
-    /// What this node is started with from now on.
+    /// Sets the command prefix for this node's future starts.
     pub(crate) fn launch_with(&mut self, id: i32, launcher: &[&str]) {
         self.node_mut(id).launcher = launcher.iter().map(|&word| word.to_owned()).collect();
     }
 
-    /// Who this node runs as from now on: as a rule not who may read where this program was built.
+    /// Sets the user for this node's future starts. Copies the program, since that user usually cannot read
+    /// the build directory.
     pub(crate) fn run_as(&mut self, id: i32, user: u32) {
         let copy = self.home(id).join("highwater");
         fs::copy(env!("CARGO_BIN_EXE_highwater"), copy).expect("copied");
@@ -272,7 +275,7 @@ impl Nodes {
         self.node(id).process.as_ref().expect("it runs").signal(signal).expect("the signal is sent");
     }
 
-    /// `kill -9`: it has ended when this returns.
+    /// `kill -9`. The node has exited when this returns.
     pub(crate) fn kill(&mut self, id: i32) {
         self.node_mut(id).process.take().expect("it runs").kill().expect("killed");
         self.node_mut(id).is_paused = false;
@@ -290,7 +293,7 @@ impl Nodes {
         self.node_mut(id).is_paused = false;
     }
 
-    /// No file that a running node writes becomes longer than so many bytes, as if the disk were full.
+    /// Limits the size of a running node's files to `bytes`, to imitate a full disk.
     pub(crate) fn limit_files(&self, id: i32, bytes: u64) {
         let process = self.node(id).process.as_ref().expect("it runs");
         let pid = i32::try_from(process.id()).ok().and_then(Pid::from_raw);
@@ -298,12 +301,12 @@ impl Nodes {
         prlimit(pid, Resource::Fsize, limit).expect("the limit is set");
     }
 
-    /// From now on until it has ended, a node may end by itself.
+    /// Allows a node's current process to exit by itself.
     pub(crate) fn may_end(&mut self, id: i32) {
         self.node_mut(id).may_end = true;
     }
 
-    /// How a process ended, if it did by itself.
+    /// The exit status of a node that has exited by itself.
     pub(crate) fn ended(&mut self, id: i32) -> Option<ExitStatus> {
         let node = self.node_mut(id);
         let status = node.process.as_ref()?.exited().expect("its state")?;
@@ -312,18 +315,18 @@ impl Nodes {
         Some(status)
     }
 
-    /// The nodes that run, and are not paused.
+    /// The nodes that are running and not paused.
     pub(crate) fn awake(&self) -> Vec<i32> {
         let awake = self.nodes.iter().filter(|node| node.process.is_some() && !node.is_paused);
         awake.map(|node| node.id).collect()
     }
 
-    /// The nodes that do not run.
+    /// The nodes that are not running.
     pub(crate) fn dead(&self) -> Vec<i32> {
         self.nodes.iter().filter(|node| node.process.is_none()).map(|node| node.id).collect()
     }
 
-    /// Fails if a node ended by itself.
+    /// Fails if a node has exited by itself.
     pub(crate) fn assert_alive(&mut self) {
         for id in self.awake() {
             if self.node(id).may_end {
@@ -335,12 +338,12 @@ impl Nodes {
         }
     }
 
-    /// All places, for clients.
+    /// The bootstrap addresses for clients.
     pub(crate) fn bootstrap(&self) -> String {
         self.nodes.iter().map(|node| node.place.address()).collect::<Vec<_>>().join(",")
     }
 
-    /// A client of its own that is patient with the cluster, and soon tired of a single node.
+    /// A new client that retries patiently against the cluster, but times out quickly on a single node.
     pub(crate) async fn client(&mut self) -> Cluster {
         let config = client_config(&self.bootstrap());
         until(self, "a client finds the cluster", async |_| Cluster::connect(config.clone()).await.ok()).await
@@ -350,7 +353,7 @@ impl Nodes {
         Connection::open(&self.node(id).place.address(), &impatient()).await.ok()
     }
 
-    /// What this node believes; none if it does not answer, or a partition has no leader.
+    /// This node's view, or `None` if it does not respond or a partition has no leader.
     pub(crate) async fn believes(&self, id: i32) -> Option<Beliefs> {
         let topic = MetadataRequestTopic { name: Some(TOPIC.into()), ..Default::default() };
         let request = MetadataRequest { topics: Some(vec![topic]), ..Default::default() };
@@ -367,7 +370,8 @@ impl Nodes {
         (by_number.len() == usize::try_from(PARTITIONS).ok()?).then(|| by_number.into_values().collect())
     }
 
-    /// The newest belief of those who are awake, once it is that partition leaders are awake themselves. Who was cut off has old ones.
+    /// The newest view among the awake nodes, provided that all its partition leaders are awake. Nodes that
+    /// were cut off have stale views.
     pub(crate) async fn beliefs(&self) -> Option<Beliefs> {
         let awake = self.awake();
         let mut newest: Option<Beliefs> = None;
@@ -382,7 +386,7 @@ impl Nodes {
         newest.filter(|all| all.iter().all(|partition| awake.contains(&partition.leader)))
     }
 
-    /// If all nodes say that all replicas of all partitions are in sync.
+    /// Returns `Some` if all nodes agree that every replica of every partition is in sync.
     pub(crate) async fn in_sync(&self) -> Option<()> {
         let mut all = Vec::new();
         for id in NODES {
@@ -391,19 +395,19 @@ impl Nodes {
         let agree = all.windows(2).all(|pair| pair[0] == pair[1]);
         let in_sync = all[0].iter().all(|partition| partition.isr.len() == NODES.len());
         if !(agree && in_sync) {
-            // The last of these tells how it stands, if it fails.
+            // If the test fails, the last of these lines shows the final state.
             println!("not in sync: {all:?}");
         }
         (agree && in_sync).then_some(())
     }
 
-    /// Leader and epoch of the quorum, as those who are awake say.
+    /// The quorum's leader and epoch, according to the awake nodes.
     pub(crate) async fn quorum(&self) -> Option<(i32, i32)> {
         let awake = self.awake();
         self.quorum_of(&awake).await
     }
 
-    /// Leader and epoch of the quorum, as these nodes say, if it is one of them.
+    /// The quorum's leader and epoch according to these nodes, if the leader is one of them.
     pub(crate) async fn quorum_of(&self, asked: &[i32]) -> Option<(i32, i32)> {
         for &id in asked {
             let mut config = client_config(&self.node(id).place.address());
@@ -419,7 +423,7 @@ impl Nodes {
         None
     }
 
-    /// The bytes of a replica's log, as they are in its files.
+    /// The bytes of a replica's log, read from its files.
     pub(crate) fn replica(&self, id: i32, partition: i32) -> Vec<u8> {
         let directory = self.data(id).join(format!("{TOPIC}-{partition}"));
         let mut bytes = Vec::new();
@@ -439,12 +443,12 @@ fn segments(directory: &Path) -> Vec<PathBuf> {
     segments
 }
 
-/// The length of the longest file below a directory, in bytes.
+/// The size of the largest file under a directory, in bytes.
 pub(crate) fn longest_file(directory: &Path) -> u64 {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let lengths = entries.map(|entry| match entry.file_type() {
         Ok(kind) if kind.is_dir() => longest_file(&entry.path()),
-        // A file that is gone meanwhile has no length.
+        // A file deleted in the meantime counts as empty.
         _ => File::open(entry.path()).and_then(|file| file.metadata()).map_or(0, |found| found.len()),
     });
     lengths.max().unwrap_or(0)

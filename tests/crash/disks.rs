@@ -1,7 +1,9 @@
-//! Disks that take nothing more: the node stops and says why, the others go on, and it catches up once there is room.
+//! Disks that reject writes. The node stops and says why, the others carry on, and it catches up once there
+//! is room.
 //!
-//! Without privileges a full disk is a limit on the length of files (EFBIG), and a read-only one is a directory without the permission to
-//! write: root is not held up by that, so as root the node runs as `nobody`. The real ones are in [`root`](crate::root).
+//! Without privileges, a full disk is imitated by a file size limit (EFBIG), and a read-only disk by a
+//! directory without write permission. Root ignores permissions, so under root the node runs as `nobody`.
+//! [`root`](crate::root) tests the real faults.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, chown};
@@ -15,14 +17,15 @@ use crate::story::{Story, all_in_sync, leaders, until};
 
 const BOUND: Duration = Duration::from_secs(240);
 
-/// Waits until a node ends by itself, with this in what it says; and until the others go on.
+/// Waits until a node exits by itself with these words in its last message, and until the others make
+/// progress.
 pub(crate) async fn gives_up(story: &Story, nodes: &mut Nodes, load: &Load, id: i32, because: &[&str]) {
     nodes.may_end(id);
     let status = until(nodes, &format!("node {id} gives up"), async |nodes| nodes.ended(id)).await;
     let told = nodes.told(id);
     let last = told.lines().last().unwrap_or_default();
     story.say(&format!("node {id} ended: {status}: {last}"));
-    // 2 if it did not even start.
+    // The code is 2 if it failed at startup.
     assert!(matches!(status.code(), Some(1 | 2)), "{status}: {told}");
     let data = nodes.data(id).display().to_string();
     for expected in because.iter().copied().chain([&*data]) {
@@ -37,7 +40,7 @@ fn node_with_a_full_disk_stops_and_catches_up_once_there_is_room() {
         let mut nodes = Nodes::format(on_loopback());
         nodes.storage();
         for id in crate::cluster::NODES {
-            // Or the system would end it by a signal before it could say anything.
+            // Otherwise SIGXFSZ would kill the node before it could report the error.
             nodes.launch_with(id, &["sh", "-c", "trap '' XFSZ; exec \"$@\"", "sh"]);
         }
         nodes.serve().await;
@@ -95,10 +98,10 @@ fn node_with_a_read_only_disk_stops_and_catches_up_once_it_can_be_written() {
     });
 }
 
-/// The user who owns nothing.
+/// The uid of `nobody`.
 const NOBODY: u32 = 65_534;
 
-/// Gives a directory and all in it to nobody.
+/// Recursively makes `nobody` the owner of a directory.
 fn give(path: &Path) {
     chown(path, Some(NOBODY), Some(NOBODY)).expect("given");
     if path.is_dir() {
@@ -108,7 +111,7 @@ fn give(path: &Path) {
     }
 }
 
-/// Whether a directory and all in it may be written.
+/// Recursively makes a directory writable or read-only.
 fn permit(path: &Path, is_writable: bool) {
     let is_directory = path.is_dir();
     let mode = match (is_directory, is_writable) {
@@ -117,7 +120,7 @@ fn permit(path: &Path, is_writable: bool) {
         (false, true) => 0o644,
         (false, false) => 0o444,
     };
-    // A file that the node just replaced is gone.
+    // The file may be gone if the node has just replaced it.
     let permitted = fs::set_permissions(path, fs::Permissions::from_mode(mode));
     assert!(permitted.is_ok() || !path.exists(), "{}: {permitted:?}", path.display());
     if is_directory {

@@ -1,4 +1,5 @@
-//! How every story ends: all is healed, the load stops, and what there is is held against what was told.
+//! The end of every story: faults are healed, the load stops, and the logs are checked against the writers'
+//! responses.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,8 +12,8 @@ use crate::load::Load;
 use crate::story::{Story, all_in_sync, until};
 use crate::traces;
 
-/// Ends the load, waits until all replicas are the same, reads all from their files and as a consumer, and checks it. A story in which fewer than
-/// `least` records were acknowledged shows nothing, and fails.
+/// Stops the load, waits until all replicas are identical, and checks the records both in their files and
+/// through a consumer. A story with fewer than `least` acknowledged records proves nothing, so it fails.
 pub(crate) async fn end(story: &Story, nodes: &mut Nodes, load: Load, least: usize) {
     story.say("all is healed; the load ends");
     let notes = load.end().await;
@@ -50,7 +51,7 @@ pub(crate) async fn end(story: &Story, nodes: &mut Nodes, load: Load, least: usi
     traces::assert_admitted(story, nodes);
 }
 
-/// What a consumer is given of each partition, until it has come to the end of its log.
+/// Consumes each partition to the end of its log.
 async fn consume(nodes: &mut Nodes, logs: &BTreeMap<i32, Found>) -> BTreeMap<i32, Found> {
     let cluster = nodes.client().await;
     let mut consumer =
@@ -75,7 +76,8 @@ async fn consume(nodes: &mut Nodes, logs: &BTreeMap<i32, Found>) -> BTreeMap<i32
     found
 }
 
-/// The records of a partition, which all replicas have byte for byte; some of them may have to fetch the last.
+/// Waits until a partition's replicas are byte-for-byte identical, and returns its records. Some may still
+/// have to fetch the last ones.
 async fn agreed(nodes: &mut Nodes, partition: i32) -> Found {
     let mut last = String::new();
     let mut tries = 0;

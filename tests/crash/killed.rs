@@ -8,15 +8,15 @@ use crate::load::{Load, Manner};
 use crate::story::{Story, effort, leaders, quorum_leader};
 use crate::traces;
 
-/// How long leaders are killed, in seconds, for each unit of effort.
+/// How long to keep killing leaders, in seconds per unit of effort.
 const SECONDS: u64 = 6;
 
-/// So many are killed in any case, for each unit of effort.
+/// The minimum number of kills per unit of effort.
 const KILLS_MIN: u32 = 4;
 
 #[test]
 fn leaders_killed_at_random_lose_duplicate_and_reorder_nothing() {
-    // What is asked for at least takes as long as it takes on a machine that is busy.
+    // The bound leaves time for the minimum number of kills on a busy machine.
     let bound = Duration::from_secs(120 + 20 * SECONDS * u64::from(effort()));
     Story::tell(bound, async |mut story| {
         let mut nodes = Nodes::serving(on_loopback()).await;
@@ -36,7 +36,8 @@ fn leaders_killed_at_random_lose_duplicate_and_reorder_nothing() {
             traces::tear(&nodes, victim);
             kills += 1;
             story.pause(0..2_500).await;
-            // Now and then the next one, before the first is back: all that were acknowledged are on the third, too, or come back.
+            // Sometimes kill a second node before the first is back. Every acknowledged record is on the
+            // third too, or comes back with a restart.
             if story.dice.u32(..4) == 0 {
                 let awake = nodes.awake();
                 let second = story.one_of(&awake);

@@ -1,4 +1,4 @@
-//! Producers that write numbered records whatever happens, and note what became of each.
+//! Producers that keep writing numbered records through any fault, and note the outcome of each.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,35 +12,35 @@ use tokio::task::JoinHandle;
 use crate::cluster::{Nodes, PARTITIONS, TOPIC};
 use crate::story::until;
 
-/// So many records of a writer wait for their fate at most.
+/// The most records that a writer has in flight.
 const WINDOW: usize = 500;
 
-/// Between two records of a writer.
+/// The interval between a writer's records.
 const PACE: Duration = Duration::from_millis(2);
 
-/// What became of a record.
+/// The outcome of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Fate {
-    /// It was acknowledged, at this offset; -1 if the broker had it already and does not say.
+    /// It was acknowledged at this offset, or -1 if the broker already had it and gave no offset.
     Acknowledged(i64),
-    /// Nobody knows.
+    /// The outcome is unknown.
     Unknown(String),
     /// It was not written, and never will be.
     Refused(String),
 }
 
-/// How a writer writes.
+/// A writer's delivery settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Manner {
-    /// Idempotent, acks=all, and it never gives up: every record must be acknowledged.
+    /// Idempotent with acks=all, and never gives up. Every record must be acknowledged.
     Patient,
-    /// Idempotent and acks=all, but what is not written within a second is given up.
+    /// Idempotent with acks=all, but gives up on a record after a second.
     Hasty,
-    /// acks=1 and no repetitions: what it was told counts for nothing.
+    /// acks=1 without retries. Its acknowledgements guarantee nothing.
     Careless,
 }
 
-/// What a writer wrote: record `n` has the fate `n`.
+/// A writer's history. `fates[n]` is the outcome of record `n`.
 #[derive(Debug)]
 pub(crate) struct Notes {
     pub(crate) writer: String,
@@ -49,27 +49,27 @@ pub(crate) struct Notes {
     pub(crate) fates: Vec<Fate>,
 }
 
-/// The value of a record, some hundred bytes.
+/// A record's value, about a hundred bytes long.
 fn value(writer: &str, number: usize) -> String {
     format!("{writer}:{number}:{:.>100}", "")
 }
 
-/// Writer and number in a value.
+/// Parses the writer and the record number from a value.
 pub(crate) fn parse(value: &[u8]) -> Option<(&str, usize)> {
     let mut parts = std::str::from_utf8(value).ok()?.split(':');
     Some((parts.next()?, parts.next()?.parse().ok()?))
 }
 
-/// Writers at work.
+/// The running writers.
 pub(crate) struct Load {
     stop: watch::Sender<bool>,
     writers: Vec<JoinHandle<Notes>>,
-    /// How many records were acknowledged, by partition: those of patient writers.
+    /// The number of patient writers' records acknowledged, by partition.
     acknowledged: Arc<Vec<AtomicU64>>,
 }
 
 impl Load {
-    /// A patient writer for each partition, and hasty ones, and as many careless ones if they are wanted.
+    /// Starts one writer per partition for each of `manners`.
     pub(crate) async fn begin(nodes: &mut Nodes, manners: &[Manner]) -> Self {
         let (stop, stopped) = watch::channel(false);
         let acknowledged: Arc<Vec<AtomicU64>> =
@@ -86,12 +86,12 @@ impl Load {
         Self { stop, writers, acknowledged }
     }
 
-    /// How many records of patient writers were acknowledged, by partition.
+    /// The number of patient writers' records acknowledged, by partition.
     pub(crate) fn acknowledged(&self) -> Vec<u64> {
         self.acknowledged.iter().map(|count| count.load(Ordering::SeqCst)).collect()
     }
 
-    /// Waits until so many more are acknowledged in each partition.
+    /// Waits until `more` further records are acknowledged in each partition.
     pub(crate) async fn goes_on(&self, nodes: &mut Nodes, more: u64) {
         let before = self.acknowledged();
         let grown = async |_: &mut Nodes| {
@@ -101,7 +101,7 @@ impl Load {
         until(nodes, &format!("{more} more records are acknowledged in each partition"), grown).await;
     }
 
-    /// Stops, and waits until the fate of all records is known.
+    /// Stops the writers, and waits for the outcome of every record.
     pub(crate) async fn end(self) -> Vec<Notes> {
         self.stop.send_replace(true);
         let mut notes = Vec::new();

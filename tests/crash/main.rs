@@ -1,19 +1,21 @@
-//! Crash proof: three real processes, each a broker and a controller, and what is done to them. No record that was acknowledged is lost,
-//! none is there twice, each writer's are in order.
+//! Crash tests that inject faults into three real processes, each both a broker and a controller. No
+//! acknowledged record may be lost, none may be duplicated, and each writer's records must stay in order.
 //!
-//! A story does something to the nodes while writers write, heals all, and then holds what writers were told against what consumers are
-//! given and against the files of each replica (`check`). `highwater admit` must accept the nodes' quorum events (`traces`).
-//! It fails as well if too little happened, and it has a fixed bound in time.
+//! A story injects faults while writers produce, and then heals them. It checks the writers' responses
+//! against what consumers receive and against each replica's files (`check`). `highwater admit` must accept
+//! the nodes' quorum events (`traces`). A story also fails if too little happened, or if it exceeds its fixed
+//! time limit.
 //!
 //! | variable | |
 //! |---|---|
 //! | `HIGHWATER_EFFORT=20` | stories take 20 times as long |
-//! | `HIGHWATER_SEED=1` | the same dice; what the processes make of them is up to the machine |
+//! | `HIGHWATER_SEED=1` | the same random choices; how the processes react still depends on the machine |
 //!
-//! Those that need root and network namespaces of their own are ignored, unless `.ci/crash` runs them.
+//! Stories that need root and their own network namespaces are ignored unless `.ci/crash` runs them.
 //!
 //! # Not covered
-//! - Crashes of the machine: what a process wrote survives its end, flushed or not. The simulation has disks that forget.
+//! - Machine crashes. A killed process's writes survive, flushed or not. The simulation has disks that lose
+//!   unflushed writes.
 //! - Nodes that come back with an empty disk.
 
 #![expect(clippy::print_stdout, reason = "what a test prints is shown if it fails")]

@@ -1,8 +1,8 @@
 //! Stories that need root: disks that are really full or read-only, and links that are really cut one way.
 //!
-//! Everything is in namespaces of file systems and networks that end with the process (`.ci/crash` makes them), so that nothing is left
-//! behind whatever way it ends.
-//! See [`network`](highwater_conformance_wire::network) for how links are cut.
+//! They run in mount and network namespaces that end with the process (`.ci/crash` creates them), so nothing
+//! is left behind however it exits. See [`network`](highwater_conformance_wire::network) for how links are
+//! cut.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,15 +18,16 @@ use crate::ending::end;
 use crate::load::{Load, Manner};
 use crate::story::{Story, all_in_sync, effort, leaders, quorum_leader, until};
 
-/// Of network and mounts there is one.
+/// These tests share one network and one set of mounts.
 static ALONE: Mutex<()> = Mutex::new(());
 
-/// Root in namespaces of its own. Fails where it is not, for nothing may be done to those of the machine.
+/// Takes the lock. Fails unless running as root in private namespaces, because the machine's own must not be
+/// touched.
 fn alone() -> MutexGuard<'static, ()> {
     let guard = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     let obstacle = Network::obstacle();
     assert!(obstacle.is_none(), "{}; `.ci/crash` does so", obstacle.unwrap_or_default());
-    // A new namespace has not even loopback.
+    // Even loopback is down in a new namespace.
     run("ip", "link set lo up");
     guard
 }
@@ -41,18 +42,18 @@ fn run(program: &str, arguments: &str) {
 
 // ---- disks ----
 
-/// A file system, unmounted at the end.
+/// A file system that is unmounted on drop.
 struct Mounted(PathBuf);
 
 impl Mounted {
-    /// One in memory that has so much room.
+    /// Mounts an in-memory file system of this size.
     fn in_memory(path: &Path, bytes: u64) -> Self {
         fs::create_dir_all(path).expect("a directory");
         run("mount", &format!("-t tmpfs -o size={bytes} hw-crash {}", path.display()));
         Self(path.to_owned())
     }
 
-    /// One in a file.
+    /// Mounts a file-backed file system.
     fn in_file(path: &Path, file: &Path) -> Self {
         fs::create_dir_all(path).expect("a directory");
         fs::File::create(file).and_then(|file| file.set_len(256 << 20)).expect("a file");
@@ -77,7 +78,7 @@ impl Mounted {
 
 impl Drop for Mounted {
     fn drop(&mut self) {
-        // If that does not work the end of the namespace does it.
+        // If this fails, the mount disappears with the namespace.
         let _ = Command::new("umount").arg("--lazy").arg(&self.0).status();
     }
 }
@@ -88,7 +89,7 @@ fn node_whose_file_system_is_full_stops_and_catches_up_once_it_is_larger() {
     let _alone = alone();
     Story::tell(Duration::from_secs(240), async |story| {
         let mut nodes = Nodes::format(on_loopback());
-        // One of them is small. It may lead or follow.
+        // One node has a small disk. It may be a leader or a follower.
         let full = 2;
         let mounted = Mounted::in_memory(&nodes.data(full), 3 << 19);
         nodes.storage();
@@ -119,7 +120,7 @@ fn node_whose_file_system_becomes_read_only_stops_and_catches_up_once_it_is_not(
         nodes.serve().await;
         let load = Load::begin(&mut nodes, &[Manner::Patient, Manner::Hasty]).await;
         load.goes_on(&mut nodes, 50).await;
-        // As the file system does by itself after an error. What was not flushed is lost.
+        // This is what the file system does by itself after an error. Unflushed writes are lost.
         story.say("read-only");
         mounted.remount("abort");
         gives_up(&story, &mut nodes, &load, victim, &[]).await;
@@ -152,12 +153,12 @@ async fn cluster(network: &Network) -> Nodes {
     nodes
 }
 
-/// Which way a node is cut off.
+/// The direction in which a node is cut off.
 #[derive(Debug, Clone, Copy)]
 enum Half {
-    /// It hears nothing of the other.
+    /// It receives nothing from the other node.
     Deaf,
-    /// The other hears nothing of it.
+    /// The other node receives nothing from it.
     Mute,
 }
 
@@ -174,7 +175,7 @@ fn others(id: i32) -> Vec<i32> {
     NODES.into_iter().filter(|other| *other != id).collect()
 }
 
-/// So often each cut is made, for each unit of effort.
+/// How often each cut is made, per unit of effort.
 const ROUNDS: u32 = 1;
 
 fn bound() -> Duration {
@@ -191,7 +192,7 @@ fn one_way_cut_between_leader_and_follower_takes_the_follower_out_and_loses_noth
         let load = Load::begin(&mut nodes, &[Manner::Patient, Manner::Hasty, Manner::Careless]).await;
         load.goes_on(&mut nodes, 50).await;
         for half in [Half::Deaf, Half::Mute].repeat(usize::try_from(ROUNDS * effort()).expect("few")) {
-            // Neither leads the quorum, so that the link is one between leader and follower only.
+            // Neither leads the quorum, so the link only carries leader-follower traffic.
             let (quorum, _) = quorum_leader(&mut nodes).await;
             let pair = others(quorum);
             let follower = story.one_of(&pair);
@@ -207,7 +208,7 @@ fn one_way_cut_between_leader_and_follower_takes_the_follower_out_and_loses_noth
                     (partition.leader == leader && lacks(follower)(&partition.isr))
                         || (partition.leader == follower && lacks(leader)(&partition.isr))
                 });
-                // Or there is nothing to lead for them.
+                // Or neither of them leads a partition.
                 let leads = beliefs.iter().any(|partition| pair.contains(&partition.leader));
                 (apart || !leads).then_some(())
             })

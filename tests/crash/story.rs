@@ -1,27 +1,28 @@
-//! How a story is told: with dice from a seed, a bound in time, and what happened, shown if it fails.
+//! Runs a story with a seeded RNG, a time limit, and an event log that is shown on failure.
 
 use std::future::Future;
 use std::time::{Duration, Instant};
 
 use crate::cluster::{Beliefs, Nodes};
 
-/// Nothing that is waited for takes longer, not even on a machine that is busy.
+/// The timeout for every wait. It is enough even on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// How much longer than usual: `HIGHWATER_EFFORT=10` for ten times as long.
+/// The factor on run time. `HIGHWATER_EFFORT=10` runs ten times as long.
 pub(crate) fn effort() -> u32 {
     std::env::var("HIGHWATER_EFFORT")
         .map_or(1, |effort| effort.parse().expect("HIGHWATER_EFFORT is a number"))
 }
 
-/// Dice, and the time.
+/// A story's RNG and start time.
 pub(crate) struct Story {
     pub(crate) dice: fastrand::Rng,
     began: Instant,
 }
 
 impl Story {
-    /// Tells a story, which must end within `bound`. `HIGHWATER_SEED` repeats its dice, though not what processes make of them.
+    /// Runs a story, which must end within `bound`. `HIGHWATER_SEED` reproduces its random choices, but not
+    /// how the processes react.
     pub(crate) fn tell<T: Future<Output = ()>>(bound: Duration, story: impl FnOnce(Self) -> T) {
         let seed = std::env::var("HIGHWATER_SEED")
             .map_or_else(|_| fastrand::u64(..), |seed| seed.parse().expect("HIGHWATER_SEED is a number"));
@@ -34,28 +35,28 @@ impl Story {
         });
     }
 
-    /// How long it goes on by now.
+    /// The time since the story began.
     pub(crate) fn elapsed(&self) -> Duration {
         self.began.elapsed()
     }
 
-    /// Says what happens.
+    /// Logs an event.
     pub(crate) fn say(&self, what: &str) {
         println!("{:8.3} s  {what}", self.began.elapsed().as_secs_f64());
     }
 
-    /// One of these.
+    /// Picks a random element.
     pub(crate) fn one_of<T: Copy>(&mut self, choice: &[T]) -> T {
         choice[self.dice.usize(..choice.len())]
     }
 
-    /// Lets some time pass, as the dice say.
+    /// Sleeps for a random time in this range.
     pub(crate) async fn pause(&mut self, ms: std::ops::Range<u64>) {
         tokio::time::sleep(Duration::from_millis(self.dice.u64(ms))).await;
     }
 }
 
-/// Waits until something is so. A node that ends by itself meanwhile fails the test.
+/// Waits until `found` returns a value. The test fails if a node exits by itself in the meantime.
 pub(crate) async fn until<T>(
     nodes: &mut Nodes,
     what: &str,
@@ -72,17 +73,17 @@ pub(crate) async fn until<T>(
     }
 }
 
-/// Waits until every replica is in its ISR, as all nodes believe.
+/// Waits until all nodes agree that every replica is in its ISR.
 pub(crate) async fn all_in_sync(nodes: &mut Nodes) {
     until(nodes, "all replicas are in sync", async |nodes| nodes.in_sync().await).await;
 }
 
-/// Waits until every partition has a leader who is awake; what is believed then.
+/// Waits until every partition has an awake leader, and returns that view.
 pub(crate) async fn leaders(nodes: &mut Nodes) -> Beliefs {
     until(nodes, "all partitions have leaders", async |nodes| nodes.beliefs().await).await
 }
 
-/// Waits until the quorum has a leader; who, and in which epoch.
+/// Waits until the quorum has a leader, and returns the leader and its epoch.
 pub(crate) async fn quorum_leader(nodes: &mut Nodes) -> (i32, i32) {
     until(nodes, "the quorum has a leader", async |nodes| nodes.quorum().await).await
 }

@@ -1,4 +1,4 @@
-//! The quorum events that the nodes wrote, under `highwater admit`.
+//! Checks the nodes' quorum events with `highwater admit`.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -7,13 +7,13 @@ use std::process::Command;
 use crate::cluster::{NODES, Nodes};
 use crate::story::Story;
 
-/// Leaves half a line in the trace of a dead node, as a kill rarely does.
+/// Leaves half a line in a dead node's trace, as a kill occasionally does.
 pub(crate) fn tear(nodes: &Nodes, id: i32) {
     let mut file = OpenOptions::new().append(true).open(nodes.trace(id)).expect("a trace");
     file.write_all(br#"{"node":"n"#).expect("written");
 }
 
-/// The traces of the stopped nodes are admitted, and are refused once the votes are taken out.
+/// Checks that the stopped nodes' traces are admitted, and are rejected once the votes are removed.
 pub(crate) fn assert_admitted(story: &Story, nodes: &Nodes) {
     story.say(admit(nodes, 0).trim_end());
     for id in NODES {

@@ -1,4 +1,4 @@
-//! Nodes that are stopped for longer than anyone waits for them, and then go on as if nothing had happened.
+//! Nodes that are paused beyond every timeout, and then resume as if nothing had happened.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use crate::ending::end;
 use crate::load::{Load, Manner};
 use crate::story::{Story, all_in_sync, effort, leaders, quorum_leader, until};
 
-/// How often, for each unit of effort.
+/// The number of rounds per unit of effort.
 const ROUNDS: u32 = 1;
 
-/// The bound of a story of so many rounds. A round takes some seconds, on a machine that is busy some more.
+/// The time limit for all rounds. A round takes a few seconds, or longer on a busy machine.
 fn bound() -> Duration {
     Duration::from_secs(120 + 90 * u64::from(ROUNDS * effort()))
 }
@@ -19,7 +19,7 @@ fn bound() -> Duration {
 fn zombies_that_led_partitions_lose_duplicate_and_reorder_nothing() {
     Story::tell(bound(), async |mut story| {
         let mut nodes = Nodes::serving(on_loopback()).await;
-        // The careless are those whom a zombie may tell that it has written what it then has to cut off.
+        // A zombie may acknowledge a careless writer's records, and then have to truncate them.
         let load = Load::begin(&mut nodes, &[Manner::Patient, Manner::Hasty, Manner::Careless]).await;
         load.goes_on(&mut nodes, 50).await;
         for _ in 0..ROUNDS * effort() {
@@ -27,7 +27,7 @@ fn zombies_that_led_partitions_lose_duplicate_and_reorder_nothing() {
             let zombie = story.one_of(&before.iter().map(|partition| partition.leader).collect::<Vec<_>>());
             story.say(&format!("stop {zombie}, a leader"));
             nodes.pause(zombie);
-            // Only leaders that are awake are believed in.
+            // `beliefs` only returns a view whose leaders are awake.
             let led = before.iter().zip(0..).filter(|(partition, _)| partition.leader == zombie);
             let led: Vec<usize> = led.map(|(_, at)| at).collect();
             let after = until(&mut nodes, "others lead", async |nodes| nodes.beliefs().await).await;

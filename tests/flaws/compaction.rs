@@ -1,6 +1,8 @@
-//! A model of the log cleaner against a consumer, a follower, truncation and crashes, by the clauses of `specs/compaction.md`.
+//! A model of the log cleaner with a consumer, a follower, truncation and crashes. It checks the clauses of
+//! `specs/compaction.md`.
 //!
-//! Keys do not affect each other, so there is one. Each record is a segment, and a pass merges all that it covers.
+//! Keys do not affect each other, so the model has only one. Each record is a segment, and a pass merges all
+//! the segments that it covers.
 
 use stateright::{Checker, Model, Property};
 
@@ -28,7 +30,7 @@ enum Slot {
     Tombstone,
     /// A tombstone with a delete horizon.
     Stamped,
-    /// One whose horizon has passed.
+    /// A tombstone whose horizon has passed.
     Expired,
 }
 
@@ -50,7 +52,7 @@ struct Output {
     is_synced: bool,
 }
 
-/// A consumer or a follower: what it got, and up to where.
+/// A consumer or a follower, with the values that it has read and its position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 struct Reader {
     values: [Option<bool>; RECORDS],

@@ -1,4 +1,4 @@
-//! The examples of the README and the manual: how they are read, and how they are run.
+//! Parses and runs the examples in the README and the manual.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -11,22 +11,23 @@ use highwater_ports::Reservations;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-/// No example takes longer, but for the main job.
+/// The time limit for an example, except the main job.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// A command of the README, and what it is said to do.
+/// A command from the README, and its expected result.
 pub(crate) struct Example {
     line_number: usize,
     /// Its page, and the number of headings before it.
     chapter: (String, usize),
     pub(crate) command: String,
     pub(crate) exit: i32,
-    /// It goes on until it is interrupted, which happens when all examples have run.
+    /// Whether it keeps running until it is interrupted, which happens after all examples have run.
     pub(crate) stays: bool,
     pub(crate) shown: Vec<String>,
 }
 
-/// Examples that are run on what ships: one since it is refused there, the others since they take half a minute without optimisation.
+/// Examples that run on the release build: one because that build rejects it, the others because they take
+/// half a minute unoptimised.
 const OF_WHAT_SHIPS: [&str; 5] = [
     "highwater conformance --target reference --coverage",
     "highwater simulate --flaw",
@@ -35,7 +36,7 @@ const OF_WHAT_SHIPS: [&str; 5] = [
     "highwater check raft --from",
 ];
 
-/// What other steps of CI run; of the kill matrix `tests/command/conformance.rs` does.
+/// Examples that other CI steps run. `tests/command/conformance.rs` covers the kill matrix.
 const ELSEWHERE: [&str; 5] = [
     "cargo test",
     "cargo install --locked --path .",
@@ -44,20 +45,20 @@ const ELSEWHERE: [&str; 5] = [
     "cargo run --release --features flaws -- conformance kill-matrix",
 ];
 
-/// Who runs an example.
+/// Which test runs an example.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Runner {
-    /// The test of the examples.
+    /// The examples test.
     Always,
-    /// That test, where kcat and Kafka's tools are there.
+    /// The same test, if kcat and Kafka's tools are installed.
     WithClients,
-    /// The test of what ships.
+    /// The test of the release build.
     Shipped,
-    /// Another step of CI.
+    /// Another CI step.
     Elsewhere,
 }
 
-/// The repository.
+/// The repository's root.
 pub(crate) fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
@@ -67,7 +68,7 @@ pub(crate) fn readme() -> String {
     fs::read_to_string(root().join("README.md")).expect("README.md")
 }
 
-/// The README and the pages of the manual, from the root.
+/// The paths of the README and the manual's pages, relative to the root.
 pub(crate) fn pages() -> Vec<String> {
     let manual = fs::read_dir(root().join("specs/manual")).expect("the manual");
     let mut pages: Vec<String> =
@@ -105,7 +106,7 @@ fn examples_of(page: &str) -> Vec<Example> {
         } {
             let (command, note) = command.split_once("  # ").unwrap_or((command, "exit 0"));
             let mut command = command.trim().to_owned();
-            // What is written into a file belongs to the command.
+            // A heredoc is part of the command.
             if command.ends_with("<<END") {
                 for (_, line) in lines.by_ref() {
                     command = format!("{command}\n{line}");
@@ -134,7 +135,7 @@ fn examples_of(page: &str) -> Vec<Example> {
     examples
 }
 
-/// Examples of one chapter use what came before in it, and nothing of the others.
+/// Groups examples by chapter. An example depends only on earlier ones in its own chapter.
 pub(crate) fn chapters(examples: Vec<Example>) -> Vec<Vec<Example>> {
     let mut chapters: Vec<Vec<Example>> = Vec::new();
     for example in examples {
@@ -160,22 +161,22 @@ impl Example {
         }
     }
 
-    /// The main job, which exhausts every model.
+    /// Whether this is the main job, which checks every model exhaustively.
     pub(crate) fn is_main_job(&self) -> bool {
         self.command == "cargo checker check"
     }
 
-    /// Whether it takes kcat or Kafka's tools.
+    /// Whether it needs kcat or Kafka's tools.
     pub(crate) fn is_with_clients(&self) -> bool {
         self.runner() == Runner::WithClients
     }
 
-    /// Whether it is run on what ships.
+    /// Whether it runs on the release build.
     pub(crate) fn is_of_what_ships(&self) -> bool {
         self.runner() == Runner::Shipped
     }
 
-    /// Whether the test of the examples runs it, with or without kcat and Kafka's tools.
+    /// Whether the examples test runs it, given whether kcat and Kafka's tools are available.
     pub(crate) fn is_run_here(&self, with_clients: bool) -> bool {
         match self.runner() {
             Runner::Always => true,
@@ -185,23 +186,23 @@ impl Example {
     }
 }
 
-/// Where examples are run: a directory of their own, other ports than those of the README, and what goes on.
+/// The environment for examples: a private directory, substitute ports, and the commands still running.
 pub(crate) struct Scene {
-    /// Where the command is.
+    /// The directory that holds the command.
     programs: PathBuf,
     directory: TempDir,
-    /// What the README says, and what it is here.
+    /// Substitutions from the README's text to the values used here.
     replaced: Vec<(String, String)>,
     running: Vec<(String, Running)>,
     _ports: Reservations,
 }
 
 impl Scene {
-    /// `/tmp/` of the README is a directory of the scene, and ports that begin with `909` or `919` are others that are free.
-    /// `highwater` is the one in `programs`.
+    /// Creates a scene. The README's `/tmp/` becomes its directory, and ports that begin with `909` or `919`
+    /// become free ones. `highwater` is the one in `programs`.
     pub(crate) fn new(programs: &Path) -> Self {
         let directory = tempfile::Builder::new().prefix("hw-").tempdir().expect("a directory");
-        // Examples name files of the repository.
+        // Examples refer to files in the repository.
         #[cfg(unix)]
         std::os::unix::fs::symlink(root().join("specs"), directory.path().join("specs")).expect("a link");
         let mut ports = Reservations::default();
@@ -222,7 +223,7 @@ impl Scene {
         self.replaced.iter().fold(text.to_owned(), |text, (from, to)| text.replace(from, to))
     }
 
-    /// Runs an example, and holds its output against what the README shows.
+    /// Runs an example, and checks its output against what the README shows.
     pub(crate) fn run(&mut self, example: &Example) {
         let command = self.here(&example.command);
         let own = ["cargo run --release --features flaws -- ", "cargo checker ", "cargo suite "];
@@ -245,25 +246,25 @@ impl Scene {
         assert_eq!(status.code(), Some(example.exit), "{place}:\n{}", running.output);
     }
 
-    /// Interrupts what goes on, the last first.
+    /// Interrupts the commands that are still running, newest first.
     pub(crate) fn end(mut self) {
         while let Some((place, mut running)) = self.running.pop() {
             running.signal(Signal::INT);
             let ended = running.read(true, &mut Vec::new());
             assert!(ended, "{place}: does not end when it is interrupted:\n{}", running.output);
             let status = running.child.wait().expect("its end");
-            // Who does not handle the signal ends by it, and has no code.
+            // A process that does not handle the signal is killed by it, and has no exit code.
             assert!(matches!(status.code(), Some(0) | None), "{place}: {status}\n{}", running.output);
         }
     }
 
-    /// Where the examples are run.
+    /// The examples' working directory.
     pub(crate) fn directory(&self) -> PathBuf {
         self.directory.path().to_owned()
     }
 }
 
-/// A command that runs. It ends with this.
+/// A running command, which is killed on drop.
 struct Running {
     child: Child,
     lines: Receiver<String>,
@@ -273,7 +274,7 @@ struct Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended.
+        // It may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -308,8 +309,9 @@ impl Running {
         Self { child, lines, output: String::new(), stays }
     }
 
-    /// Reads on until its output ends, or else until the lines to show have come; those that come are taken out of them. They come in the order of
-    /// the README, but for what goes on: nodes that start together serve in any order. Whether it came to pass in time.
+    /// Reads to the end of the output if `to_end` is set, or else until `missing` is empty. Lines that appear
+    /// are removed from `missing`. They must be in the README's order, except for long-running commands,
+    /// because nodes that start together become ready in any order. Returns false on a timeout.
     fn read(&mut self, to_end: bool, missing: &mut Vec<String>) -> bool {
         let deadline = Instant::now() + PATIENCE;
         while to_end || !missing.is_empty() {
@@ -332,12 +334,12 @@ impl Running {
 
     fn signal(&self, signal: Signal) {
         let id = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw).expect("a process");
-        // It may have ended.
+        // It may already have exited.
         let _ = kill_process(id, signal);
     }
 }
 
-/// Whether a line has what is shown of it: the pieces between `…`, in order.
+/// Whether a line contains the pieces of `shown` between `…`, in order.
 fn matches(shown: &str, line: &str) -> bool {
     let mut rest = line;
     shown.split('…').map(str::trim).filter(|piece| !piece.is_empty()).all(|piece| match rest.find(piece) {

@@ -1,19 +1,21 @@
-//! Every example in the README and the manual is run, and what they show of its output is in its output.
+//! Runs every example in the README and the manual, and checks that it prints the output shown.
 //!
-//! A `console` block holds commands after `$ `, each with the lines of its output that are worth showing, in
-//! order; `…` stands for what may differ. `# exit N` behind a command names an exit code that is not 0; one
-//! `# until Ctrl-C` goes on while the others run, and is interrupted in the end. Other blocks are not allowed, but for the steps for GitHub, whose script `tests/command` runs,
-//! and Rust from `model/tutorial`. That crate's tests are compiled into this binary, which spares a second build of its dependencies.
+//! A `console` block holds commands after `$ `, each followed by selected lines of its output, in order. `…`
+//! stands for text that may vary. `# exit N` after a command gives a non-zero exit code. A command marked
+//! `# until Ctrl-C` keeps running alongside the others, and is interrupted at the end. The only other blocks
+//! allowed are GitHub steps, whose script `tests/command` runs, and Rust from `model/tutorial`. That crate's
+//! tests are compiled into this binary, which avoids building its dependencies twice.
 //!
-//! Examples run in bash, those of a chapter one after the other in one directory, chapters beside each other. Two things are not as in the README: `/tmp/` is a directory of the
-//! test, and ports 909x and 919x are others, which are free ([`examples::Scene::new`]).
+//! Examples run in bash. Those in a chapter run in sequence in one directory, and chapters run in parallel.
+//! Two things differ from the README: `/tmp/` is a test directory, and ports 909x and 919x are replaced with
+//! free ones ([`examples::Scene::new`]).
 //!
 //! | example | is run by |
 //! |---|---|
-//! | any, those that want `--features flaws` too | this test: what `cargo test` builds has the flaws |
-//! | with kcat or Kafka's tools | the same test, ignored unless `.ci/clients` runs it |
+//! | any, including those that need `--features flaws` | this test, since `cargo test` builds with the flaws |
+//! | those with kcat or Kafka's tools | the same test, ignored unless `.ci/clients` runs it |
 //! | the main job | `.ci/installs`, with the installed command |
-//! | what takes minutes; what is refused since what ships has no flaws | a test that builds what ships, ignored unless `.ci/run` runs it |
+//! | those that take minutes, or that the release build rejects because it has no flaws | a test that makes a release build, ignored unless `.ci/run` runs it |
 //! | `cargo test`, `cargo install`, `.ci/release`, `.ci/run` itself; the kill matrix | `.ci/run` |
 
 mod examples;
@@ -28,7 +30,7 @@ use std::thread;
 
 use examples::{Example, Scene, chapters, examples, pages, readme, root};
 
-/// Where the command is that `cargo test` has built.
+/// The directory of the command that `cargo test` built.
 fn programs() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_highwater")).parent().expect("a directory")
 }
@@ -39,7 +41,7 @@ fn run_examples(with_clients: bool) {
     assert!(here.len() >= 30, "the README has {} examples that run; the test reads it wrong", here.len());
     let mut chapters = chapters(here);
     if with_clients {
-        // The others run without.
+        // The other chapters run in the test without clients.
         chapters.retain(|chapter| chapter.iter().any(Example::is_with_clients));
     }
     let chapters = Mutex::new(chapters.into_iter());
@@ -97,7 +99,7 @@ fn what_ships_prints_what_the_readme_shows() {
 #[test]
 #[ignore = "builds the checker alone: .ci/run"]
 fn what_ships_as_the_checker_alone_runs_its_examples() {
-    // In a folder of its own, since other tests use the full command meanwhile.
+    // Use a separate directory, because other tests are using the full command.
     let target = programs().with_file_name("checker");
     for (words, remedy) in [
         ("cluster", "--features full"),

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{CORES, cards, core_flaws, core_rules, defined, files, home, is_clause, read, root};
 
-/// An entry in one list of a clause: the clause, the list, and the entry's two fields.
+/// An entry in one of a clause's lists: the clause, the list, and the entry's two fields.
 type Link = (String, &'static str, [(&'static str, String); 2]);
 
 fn in_file(clause: &str, list: &'static str, name: &str, file: &str) -> Link {
@@ -123,13 +123,13 @@ fn index() -> String {
     let pages: Vec<_> = pages.iter().map(|path| (relative(path), read(path))).collect();
 
     let mut ids: Vec<String> = defined().into_keys().collect();
-    // By number, so that 10 follows 9.
+    // Sort numerically, so that 10 follows 9.
     ids.sort_by_key(|id| id.rsplit_once('/').map(|(topic, number)| (topic.to_owned(), number.len())));
     let line = |id: &String| {
         let bold = format!("**{id}**");
         let found = pages.iter().find_map(|(path, text)| Some((path, text.split_once(&bold)?.1)));
         let (page, rest) = found.expect("the page that defines the clause");
-        // A list item goes on while its lines are indented.
+        // A list item continues while its lines are indented.
         let item = rest.lines().enumerate().take_while(|(at, line)| *at == 0 || line.starts_with(' '));
         let text = item.map(|(_, line)| line.trim()).collect::<Vec<_>>().join(" ");
         let mut clause = json!({"id": id, "text": text, "page": page});
