@@ -4,6 +4,8 @@
 //! with their default value. The subscriptions and assignments of consumer group members are decoded. Invalid
 //! ones, and those of other kinds of group, are shown in Base64.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use highwater_core::Uuid;
 use highwater_core::group::assign::{Assignment, Subscription, TopicPartitions};
 use highwater_core::group::{Decoded, GroupMetadataValue, GroupRecord, MemberMetadata, OffsetCommitValue};
@@ -91,7 +93,7 @@ fn member(member: &MemberMetadata, version: i16, is_consumer: bool) -> Value {
     data.insert("sessionTimeout".into(), member.session_timeout.into());
     let shown = |bytes: &[u8], show: fn(&[u8]) -> Option<Value>| {
         let shown = if is_consumer { show(bytes) } else { None };
-        shown.unwrap_or_else(|| base64(bytes).into())
+        shown.unwrap_or_else(|| STANDARD.encode(bytes).into())
     };
     data.insert("subscription".into(), shown(&member.subscription, subscription));
     data.insert("assignment".into(), shown(&member.assignment, assignment));
@@ -109,7 +111,7 @@ fn subscription(bytes: &[u8]) -> Option<Value> {
     let subscription = Subscription::decode(bytes).ok()?;
     let mut data = Map::new();
     data.insert("topics".into(), subscription.topics.into());
-    data.insert("userData".into(), subscription.user_data.map(|bytes| base64(&bytes)).into());
+    data.insert("userData".into(), subscription.user_data.map(|bytes| STANDARD.encode(bytes)).into());
     if version >= 1 {
         data.insert("ownedPartitions".into(), partitions(&subscription.owned_partitions));
     }
@@ -127,25 +129,10 @@ fn assignment(bytes: &[u8]) -> Option<Value> {
     let assignment = Assignment::decode(bytes).ok()?;
     let mut data = Map::new();
     data.insert("assignedPartitions".into(), partitions(&assignment.assigned_partitions));
-    data.insert("userData".into(), assignment.user_data.map(|bytes| base64(&bytes)).into());
+    data.insert("userData".into(), assignment.user_data.map(|bytes| STANDARD.encode(bytes)).into());
     Some(Value::Object(data))
 }
 
 fn partitions(list: &[TopicPartitions]) -> Value {
     list.iter().map(|each| json!({"topic": each.topic, "partitions": each.partitions})).collect()
-}
-
-/// Base64 with padding, as Kafka shows bytes.
-fn base64(bytes: &[u8]) -> String {
-    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for chunk in bytes.chunks(3) {
-        let bits =
-            chunk.iter().fold(0_u32, |bits, byte| bits << 8 | u32::from(*byte)) << (8 * (3 - chunk.len()));
-        for place in 0..4 {
-            let digit = ALPHABET[(bits >> (18 - 6 * place) & 63) as usize];
-            text.push(if place <= chunk.len() { char::from(digit) } else { '=' });
-        }
-    }
-    text
 }

@@ -1,33 +1,22 @@
 //! UUIDs as Kafka writes them: 16 bytes in URL-safe base64 without padding, which is 22 characters.
 
+use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
+use base64::{Engine, alphabet};
 use highwater_core::Uuid;
 
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-const LENGTH: usize = 22;
+/// Like Java's decoder, this ignores the four spare bits of the last character.
+const BASE64: GeneralPurpose =
+    GeneralPurpose::new(&alphabet::URL_SAFE, NO_PAD.with_decode_allow_trailing_bits(true));
 
 /// Formats a UUID.
 pub fn format(uuid: Uuid) -> String {
-    // 22 characters hold 132 bits: the UUID followed by four zero bits.
-    let digit = |index: usize| {
-        let shift = 126 - 6 * index.min(21);
-        let bits = if index == LENGTH - 1 { uuid.0 << 4 } else { uuid.0 >> (shift - 4) };
-        char::from(ALPHABET[(bits & 0x3f) as usize])
-    };
-    (0..LENGTH).map(digit).collect()
+    BASE64.encode(uuid.0.to_be_bytes())
 }
 
-/// Parses a UUID.
+/// Parses a UUID, with or without padding.
 pub fn parse(text: &str) -> Option<Uuid> {
-    let text = text.strip_suffix("==").unwrap_or(text);
-    if text.len() != LENGTH {
-        return None;
-    }
-    let mut value = 0_u128;
-    for (index, byte) in text.bytes().enumerate() {
-        let digit = ALPHABET.iter().position(|digit| *digit == byte)? as u128;
-        value = if index == LENGTH - 1 { value << 2 | digit >> 4 } else { value << 6 | digit };
-    }
-    Some(Uuid(value))
+    let bytes = BASE64.decode(text.strip_suffix("==").unwrap_or(text)).ok()?;
+    Some(Uuid(u128::from_be_bytes(bytes.try_into().ok()?)))
 }
 
 #[cfg(test)]
@@ -46,6 +35,13 @@ mod tests {
     fn uuid_of_the_metadata_log_is_known() {
         assert_eq!(format(Uuid::METADATA), "AAAAAAAAAAAAAAAAAAAAAQ");
         assert_eq!(parse("AAAAAAAAAAAAAAAAAAAAAQ"), Some(Uuid::METADATA));
+    }
+
+    #[test]
+    fn uuid_may_have_padding_and_spare_bits() {
+        for text in ["AAAAAAAAAAAAAAAAAAAAAQ==", "AAAAAAAAAAAAAAAAAAAAAf"] {
+            assert_eq!(parse(text), Some(Uuid::METADATA), "{text}");
+        }
     }
 
     #[test]
