@@ -7,11 +7,12 @@ mod terminal;
 
 use std::fs;
 use std::path::Path;
+use std::sync::atomic::Ordering::Relaxed;
 
 #[cfg(feature = "suite")]
 use highwater_conformance::counterexample;
 use highwater_model::catalogue;
-use highwater_model::check::{Checkpoints, Options, Peers, Verdict};
+use highwater_model::check::{Checkpoints, Observer, Options, Peers, Verdict};
 use highwater_model::family::{self, Family, Planned, Report, Request, RunReport, RunScale, Searches};
 use highwater_model::kraft::Kraft;
 use highwater_model::trace::layout::Frame;
@@ -36,23 +37,29 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
     let sinks = Sinks::open(arguments)?;
     let options = Options { symmetry: !arguments.no_symmetry, ..searching::options(&arguments.resources)? };
     let (checkpoints, spill) = (checkpoints(&arguments.saving)?, spill(&arguments.saving)?);
-    let mut report = Report { runs: Vec::new() };
+    let (mut report, mut represented) = (Report { runs: Vec::new() }, Vec::new());
     for search in &planned {
-        let shown = Shown::new(format!("{} {}", search.model(), search.search())).spilling(spill);
+        let shown = Shown::new(format!("{} {}", search.model(), search.search()))
+            .spilling(spill)
+            .counting_states(arguments.count_states);
         let run = if search.search() == SAFETY && (checkpoints.is_some() || spill.is_some()) {
             run_in(search.as_ref(), &options, &shown, None, checkpoints)?
         } else {
             run_one(search.as_ref(), &options, &shown)
         };
+        // A search that ended early has not expanded all of its orbits.
+        let counted = shown.represented().map(|states| states.load(Relaxed));
+        let counted = counted.filter(|states| *states > 0 && run.verdict == Verdict::Holds);
         if !sinks.takes_stdout() {
-            output::print(&told(&run))?;
+            output::print(&told(&run, counted))?;
         }
+        represented.push(counted);
         report.runs.push(run);
         if searching::interrupted() {
             break;
         }
     }
-    sinks.write(&report, planned.len())?;
+    sinks.write(&report, &represented, planned.len())?;
     #[cfg(feature = "suite")]
     if let Some(sink) = &sinks.scenario {
         let request = request(arguments)?;
@@ -189,13 +196,19 @@ impl Sinks {
             .any(Sink::is_stdout)
     }
 
-    fn write(&self, report: &Report, planned: usize) -> Result<(), Failure> {
+    fn write(&self, report: &Report, represented: &[Option<u64>], planned: usize) -> Result<(), Failure> {
         if let Some(sink) = &self.junit {
             sink.write(&junit::render(report, planned)?)?;
         }
         if let Some(sink) = &self.json {
-            let json = serde_json::to_string_pretty(report).expect("a report is JSON");
-            sink.write(&format!("{json}\n"))?;
+            // `RunReport` is exhaustive, so the count is added to its JSON.
+            let mut json = serde_json::to_value(report).expect("a report is JSON");
+            for (run, states) in represented.iter().enumerate() {
+                if let Some(states) = *states {
+                    json["runs"][run]["represented"] = states.into();
+                }
+            }
+            sink.write(&format!("{json:#}\n"))?;
         }
         let story = report.runs.iter().find_map(|run| run.counterexample.as_ref());
         let picture = |story: &Story| svg::render(story, &Frame::default());

@@ -16,7 +16,7 @@ use highwater_conformance::random::{self, Of, Plan};
 use highwater_conformance::report::{CaseReport, Outcome, Report, html, junit, terminal};
 use highwater_conformance::scenario::Demand;
 use highwater_conformance::suite::{self, Item, Observer, Options, kill};
-use highwater_conformance::target::Extension;
+use highwater_conformance::targets::Extension;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use self::interrupt::Collector;

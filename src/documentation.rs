@@ -31,7 +31,7 @@ pub(crate) fn schema(which: SchemaOf) -> Result<Exit, Failure> {
         #[cfg(feature = "suite")]
         SchemaOf::Scenario => schemars::schema_for!(highwater_conformance::scenario::Scenario),
         #[cfg(feature = "suite")]
-        SchemaOf::Adapter => schemars::schema_for!(highwater_conformance::target::exec::protocol::Message),
+        SchemaOf::Adapter => schemars::schema_for!(highwater_conformance::targets::exec::protocol::Message),
         #[cfg(feature = "suite")]
         SchemaOf::Trace => schemars::schema_for!(highwater_conformance::admission::Trace),
         #[cfg(not(feature = "suite"))]

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use comfy_table::{ContentArrangement, Table, presets};
 use highwater_model::catalogue;
-use highwater_model::check::{ClaimVerdict, Options, Verdict};
+use highwater_model::check::{Options, PropertyVerdict, Verdict};
 use highwater_model::family::{self, Card, ControlReport, Entry, FlawReport};
 use serde_json::{Value, json};
 
@@ -190,10 +190,10 @@ fn flaw_line(row: &FlawReport) -> String {
         Verdict::Violated => "SURVIVED",
     };
     let breaks = row.breaks.iter().map(|broken| match (broken.verdict, broken.steps) {
-        (ClaimVerdict::Violated, Some(steps)) if steps == broken.steps_expected => {
+        (PropertyVerdict::Violated, Some(steps)) if steps == broken.steps_expected => {
             format!("{} ({steps})", broken.claim)
         }
-        (ClaimVerdict::Violated, steps) => format!(
+        (PropertyVerdict::Violated, steps) => format!(
             "{} (in {} steps, expected {})",
             broken.claim,
             steps.map_or("?".to_owned(), |steps| steps.to_string()),
@@ -204,7 +204,7 @@ fn flaw_line(row: &FlawReport) -> String {
     let lost = row
         .keeps
         .iter()
-        .filter(|kept| kept.verdict != ClaimVerdict::Holds)
+        .filter(|kept| kept.verdict != PropertyVerdict::Holds)
         .map(|kept| format!("{} ({:?}, must hold)", kept.claim, kept.verdict));
     let told = breaks.chain(lost).collect::<Vec<_>>().join(", ");
     format!("{verdict:<10} {:<14} {:<5} {told}\n", row.model, row.id)

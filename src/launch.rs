@@ -6,7 +6,7 @@ use std::io::{self, BufRead, Read};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-use highwater_conformance::target::Fault;
+use highwater_conformance::targets::Fault;
 use highwater_conformance_wire::{Launch, Running, RunningNode};
 use serde_json::json;
 

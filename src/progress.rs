@@ -24,6 +24,8 @@ pub(crate) struct Shown {
     /// Where the search spills when memory runs out.
     spill: Option<PathBuf>,
     disk_bytes: AtomicU64,
+    /// The states in the orbits so far, if they are counted.
+    represented: Option<AtomicU64>,
     /// Whether another process shows the progress.
     is_silent: bool,
 }
@@ -47,6 +49,7 @@ impl Shown {
             said: Mutex::default(),
             spill: None,
             disk_bytes: AtomicU64::new(0),
+            represented: None,
             is_silent: true,
         }
     }
@@ -54,6 +57,11 @@ impl Shown {
     /// Lets the search spill to this directory.
     pub(crate) fn spilling(self, directory: Option<&Path>) -> Self {
         Self { spill: directory.map(Path::to_owned), ..self }
+    }
+
+    /// Lets the search count the states that its orbits represent.
+    pub(crate) fn counting_states(self, counts: bool) -> Self {
+        Self { represented: counts.then(AtomicU64::default), ..self }
     }
 
     /// Clears the progress line.
@@ -142,6 +150,10 @@ impl Observer for Shown {
             )),
             Err(reason) => self.say(&format!("{}  no more checkpoints: {reason}", self.label)),
         }
+    }
+
+    fn represented(&self) -> Option<&AtomicU64> {
+        self.represented.as_ref()
     }
 
     fn spill_directory(&self) -> Option<&Path> {

@@ -6,7 +6,7 @@ use highwater_conformance::admission::Trace;
 use highwater_conformance::report::{quoted, terminal};
 use highwater_conformance::scenario;
 use highwater_conformance::suite::{self, Item, Options};
-use highwater_conformance::target::Capability;
+use highwater_conformance::targets::Capability;
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::{html as page, svg, text};
 

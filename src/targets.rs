@@ -4,8 +4,8 @@
 mod network;
 
 use highwater_conformance::suite::{Kind, Registry, Target, Wish};
-use highwater_conformance::target::exec::{Adapter, Limits};
-use highwater_conformance::target::{Builder, Extension, Fault};
+use highwater_conformance::targets::exec::{Adapter, Limits};
+use highwater_conformance::targets::{Builder, Extension, Fault};
 
 use crate::arguments::TargetArguments;
 use crate::output::Failure;

@@ -14,7 +14,7 @@ use crate::output::{self, Exit, Failure};
 /// How long the service may take to close the session.
 const CLOSING_MAX: Duration = Duration::from_secs(1);
 
-/// What the shell is started with.
+/// The arguments of `zk`.
 #[derive(Debug, Args)]
 pub(crate) struct ZkArguments {
     /// The servers to connect to

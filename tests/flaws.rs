@@ -7,8 +7,8 @@ mod compaction;
 
 use highwater_conformance::case::cases;
 use highwater_conformance::play::{Verdict, play};
-use highwater_conformance::target::model::ElectionModel;
-use highwater_conformance::target::reference::ReferenceQuorum;
+use highwater_conformance::targets::model::ElectionModel;
+use highwater_conformance::targets::reference::ReferenceQuorum;
 use highwater_conformance_wire::{Product, StartedEnsemble};
 
 /// The timeout for expectations. A session expires after 4 s.

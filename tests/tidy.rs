@@ -465,7 +465,7 @@ fn architecture_links_lead_to_the_functions_they_name() {
 #[test]
 fn words_of_scenarios_are_in_their_page() {
     use highwater_conformance::scenario::{Call, HEAD, Kind, Role, verbs};
-    use highwater_conformance::target::Capability;
+    use highwater_conformance::targets::Capability;
 
     let page = read(&root().join("specs/scenarios.md"));
     let verbs = verbs().map(|(verb, _)| ("step", verb));
@@ -523,7 +523,7 @@ fn schemas_in_specs_are_fresh() {
         (
             "adapter",
             serde_json::to_string_pretty(&schemars::schema_for!(
-                highwater_conformance::target::exec::protocol::Message
+                highwater_conformance::targets::exec::protocol::Message
             )),
         ),
         (

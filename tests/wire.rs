@@ -10,7 +10,7 @@ mod plays;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
-use highwater_conformance::target::{Builder, Capability};
+use highwater_conformance::targets::{Builder, Capability};
 use highwater_conformance_wire::{Product, Reached, Started};
 
 fn reference() -> Started {

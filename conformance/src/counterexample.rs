@@ -35,14 +35,14 @@ use std::collections::BTreeMap;
 
 use highwater_model::check::Options;
 use highwater_model::family::{Family, Request, RunReport, Switch, find};
-use highwater_model::kraft::rules::grain;
+use highwater_model::kraft::rules::granularity;
 use highwater_model::kraft::state::{Fields, Message, kind};
 use highwater_model::kraft::{Action, Kraft, Rules, State};
 use stateright::Model;
 
 use crate::play::{Failure, Played, Verdict, play};
 use crate::scenario::{self, Judge, Kind, Line, Member, Post, Scenario, Step, Who};
-use crate::target::model::KraftModel;
+use crate::targets::model::KraftModel;
 
 /// The clauses that the suite checks after each step and that correspond to a property of the model.
 pub const JUDGED: [&str; 6] = [
@@ -210,7 +210,7 @@ fn model_of(run: &RunReport, rules: Rules) -> Result<Kraft, String> {
         (bound.set)(&mut bounds, value.ok_or_else(|| format!("the report does not say --{}", bound.name))?);
     }
     if run.grain == GRAIN {
-        bounds.grain |= grain::CONNECTIONS;
+        bounds.grain |= granularity::CONNECTIONS;
     }
     Ok(Kraft::new(bounds, rules))
 }

@@ -3,7 +3,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | [`scenario`] | the suite's language of actions and expectations |
-//! | [`target`] | the traits used to test a system, and the available targets: models, the reference, adapters |
+//! | [`targets`] | the traits used to test a system, and the available targets: models, the reference, adapters |
 //! | [`play`] | plays a scenario on a target, checks invariants after each step, and gives a verdict |
 //! | [`case`] | the test cases |
 //! | [`admission`] | checks whether an observed trace is a behaviour of the model |
@@ -28,8 +28,12 @@ pub mod report;
 pub mod scenario;
 pub mod starter;
 pub mod suite;
-pub mod target;
+pub mod targets;
 pub mod witness;
+
+/// The former name of [`targets`].
+#[doc(no_inline)]
+pub use targets as target;
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

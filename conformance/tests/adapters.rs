@@ -10,8 +10,8 @@ use highwater_conformance::case::cases;
 use highwater_conformance::play::{Verdict, play};
 use highwater_conformance::report::{self, Outcome, Report, terminal};
 use highwater_conformance::suite::{self, Options, Silent, Target};
-use highwater_conformance::target::Builder;
-use highwater_conformance::target::exec::{Adapter, Limits, check};
+use highwater_conformance::targets::Builder;
+use highwater_conformance::targets::exec::{Adapter, Limits, check};
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")

@@ -13,7 +13,7 @@ mod support {
 use std::hash::{Hash, Hasher};
 
 use bytemuck::{Pod, Zeroable};
-use highwater_model::check::{Claim, Options, Spec, Verdict, search};
+use highwater_model::check::{Options, Spec, SpecProperty, Verdict, search};
 use stateright::Model;
 use support::{machine, meter};
 
@@ -63,10 +63,13 @@ impl Spec for Counters {
         0
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
-        vec![Claim::always("within", "check/search/3", "No counter passes the top.", |_, state: &Counts| {
-            state.0[0] <= TOP
-        })]
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
+        vec![SpecProperty::always(
+            "within",
+            "check/search/3",
+            "No counter passes the top.",
+            |_, state: &Counts| state.0[0] <= TOP,
+        )]
     }
 
     fn may_end(&self, state: &Counts) -> bool {

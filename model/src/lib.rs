@@ -3,7 +3,7 @@
 //! This crate is Highwater's oracle: one small abstract model per protocol, independent of any
 //! implementation. Read it in this order:
 //!
-//! 1. [`check`]: what a model must provide ([`check::Spec`], and its properties as [`check::Claim`]), and the
+//! 1. [`check`]: what a model must provide ([`check::Spec`], and its properties as [`check::SpecProperty`]), and the
 //!    search itself.
 //! 2. [`family`]: a model as users see it, with named bounds, rules, flaws and granularities.
 //! 3. The models: [`kraft`], [`kraft_voters`], [`raft`], [`raft_members`], [`isr`], [`zab`], [`zk_election`],

@@ -44,6 +44,9 @@ pub(crate) struct CheckArguments {
     /// Switch symmetry reduction off
     #[arg(long)]
     pub(crate) no_symmetry: bool,
+    /// Also count the states that the visited orbits represent; takes longer
+    #[arg(long, conflicts_with_all = ["no_symmetry", "resume", "processes", "hosts"])]
+    pub(crate) count_states: bool,
     /// Write the report as JSON; to standard output without FILE or with `-`
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
     pub(crate) json: Option<PathBuf>,

@@ -24,7 +24,7 @@ Examples:
 SIGTERM or Ctrl-C starts a controlled shutdown, which moves leaderships first. A second signal stops it immediately.
 Exit code 1: it failed, or did not shut down cleanly.";
 
-/// What a broker is started with.
+/// The arguments of `broker`.
 #[derive(Debug, Args)]
 pub(crate) struct BrokerArguments {
     /// The server.properties file
@@ -49,7 +49,7 @@ Examples:
 Prints a line to standard output when it is ready. SIGTERM or Ctrl-C shuts it down cleanly; a second signal stops it immediately.
 Exit code 1: it failed, or did not shut down cleanly.";
 
-/// What a server of the coordination service is started with.
+/// The arguments of `coordination`.
 #[derive(Debug, Args)]
 pub(crate) struct CoordinationArguments {
     /// The zoo.cfg file
@@ -117,7 +117,7 @@ with a sender and a receiver (cut n1 n2). Standard output has a line of JSON at 
 The nodes end, and their files are removed, when standard input closes or this process ends (specs/launch.md).
 Exit code 1: a node ended by itself; 2: the cluster did not start.";
 
-/// Which cluster of a launch file is run.
+/// The arguments of `launch`.
 #[derive(Debug, Args)]
 pub(crate) struct LaunchArguments {
     /// The launch file

@@ -51,10 +51,10 @@ pub(super) fn run(
     }
     let report = Report { runs: vec![run?] };
     if !sinks.takes_stdout() {
-        output::print(&told(&report.runs[0]))?;
+        output::print(&told(&report.runs[0], None))?;
         output::print(&summary(&report, 1))?;
     }
-    sinks.write(&report, 1)?;
+    sinks.write(&report, &[], 1)?;
     output::say(&format!("this process sent {} to the others", ByteSize(flow.sent_bytes())));
     if let Some(lost) = flow.lost() {
         output::complain(&lost.to_string());

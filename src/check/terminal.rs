@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use bytesize::ByteSize;
 use highwater_model::catalogue;
-use highwater_model::check::{ClaimVerdict, Cut, DEADLOCK, Verdict};
+use highwater_model::check::{Cut, DEADLOCK, PropertyVerdict, Verdict};
 use highwater_model::family::{PropertyReport, Report, RunReport};
 use highwater_model::trace::text;
 use indicatif::HumanCount;
@@ -12,7 +12,7 @@ use indicatif::HumanCount;
 use crate::output;
 
 /// Formats one run for the terminal.
-pub(super) fn told(run: &RunReport) -> String {
+pub(super) fn told(run: &RunReport, represented: Option<u64>) -> String {
     let mut text = String::new();
     let switched = run.switched.as_deref().map_or(String::new(), |switched| format!("  ({switched})"));
     let grain = if run.grain == "fine" { String::new() } else { format!("  granularity {}", run.grain) };
@@ -40,17 +40,20 @@ pub(super) fn told(run: &RunReport) -> String {
         ByteSize(run.memory_bytes_peak),
         run.collision_probability,
     );
+    if let Some(states) = represented {
+        let _ = writeln!(text, "  the visited orbits represent {} states", HumanCount(states));
+    }
     if let Some(cut) = run.cut {
         let _ = writeln!(text, "  {}", cut_reason(cut));
     }
     if let Some(level) = run.checkpoint {
         let _ = writeln!(text, "  add --resume to the same command to continue after level {level}");
     }
-    let undecided = |property: &&PropertyReport| property.verdict == ClaimVerdict::Unknown;
+    let undecided = |property: &&PropertyReport| property.verdict == PropertyVerdict::Unknown;
     for property in run.properties.iter().filter(|property| !undecided(property)) {
         let (mark, steps) = match (property.verdict, property.kind.as_str()) {
-            (ClaimVerdict::Holds, "sometimes") => ("✓ seen  ", String::new()),
-            (ClaimVerdict::Holds, _) => ("✓ holds ", String::new()),
+            (PropertyVerdict::Holds, "sometimes") => ("✓ seen  ", String::new()),
+            (PropertyVerdict::Holds, _) => ("✓ holds ", String::new()),
             (_, "sometimes") => ("✗ NEVER ", String::new()),
             (_, _) => {
                 ("✗ BROKEN", property.steps.map_or(String::new(), |steps| format!("  after {steps} steps")))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use highwater_conformance::suite::{Kind, Registry, Target, Wish};
-use highwater_conformance::target::{Builder, Fault};
+use highwater_conformance::targets::{Builder, Fault};
 use highwater_conformance_wire::{Launch, Product, Reached, ReachedEnsemble, Started, StartedEnsemble};
 
 use super::{alone, argument};

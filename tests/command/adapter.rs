@@ -4,10 +4,10 @@ use std::process::{Command, Output};
 
 use highwater_conformance::case::cases;
 use highwater_conformance::play::{Verdict, play};
-use highwater_conformance::target::exec::{Adapter, Limits};
-use highwater_conformance::target::model::Models;
-use highwater_conformance::target::reference::Reference;
-use highwater_conformance::target::{Builder, Capability};
+use highwater_conformance::targets::exec::{Adapter, Limits};
+use highwater_conformance::targets::model::Models;
+use highwater_conformance::targets::reference::Reference;
+use highwater_conformance::targets::{Builder, Capability};
 
 const HIGHWATER: &str = env!("CARGO_BIN_EXE_highwater");
 

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
-use crate::support::{contains, ends, scratch};
+use crate::support::{command, contains, ends, scratch};
 
 fn highwater(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_highwater")).args(arguments).output().expect("the command runs")
@@ -243,4 +243,26 @@ fn lists_help_completions_and_man_pages_come() {
     ends(0, &["man", directory.to_str().expect("UTF-8")]);
     assert!(directory.join("highwater-check.1").exists());
     ends(2, &["man", "/nonexistent"]);
+}
+
+#[test]
+fn orbits_represent_the_states_of_the_search_without_symmetry() {
+    let report = |model: &[&str], flag: &str| {
+        let output =
+            command(&[&["check", "--search=safety", "--json=-", flag], model].concat()).output().unwrap();
+        serde_json::from_slice::<serde_json::Value>(&output.stdout).unwrap()["runs"][0].clone()
+    };
+    for model in [
+        &["kraft", "--epochs=2", "--records=1", "--messages=1"][..],
+        &["kraft", "--nodes=4", "--epochs=1", "--records=1", "--messages=1"],
+        &["zab", "--epochs=1", "--transactions=1"],
+        &["zk-election", "--offers=3"],
+        &["zk-controller", "--epochs=1", "--faults=1"],
+    ] {
+        let (reduced, full) = (report(model, "--count-states"), report(model, "--no-symmetry"));
+        assert!(reduced["unique"].as_u64() < full["unique"].as_u64(), "{model:?}");
+        assert_eq!(reduced["represented"], full["unique"], "{model:?}");
+    }
+    let text = ends(0, &["check", "kraft", "--search=safety", "--epochs=1", "--count-states"]);
+    contains(&text, &["the visited orbits represent"]);
 }

@@ -11,6 +11,7 @@ mod coordination;
 mod files;
 mod flags;
 mod formats;
+mod former_names;
 mod init;
 mod launch;
 mod reports;

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use highwater_conformance_cores::bounds::NamedBounds;
 use highwater_conformance_cores::{partition, quorum, zab};
-use highwater_model::check::{ClaimVerdict, Options, Outcome, Spec, Stop, Verdict, search};
+use highwater_model::check::{Options, Outcome, PropertyVerdict, Spec, Stop, Verdict, search};
 use highwater_model::trace::{Heading, Storyboard, tell, text};
 
 fn main() -> ExitCode {
@@ -119,10 +119,10 @@ fn report<M: Storyboard + Spec>(
     println!("  {met}");
     for claim in &outcome.claims {
         let verdict = match (claim.verdict, claim.kind) {
-            (ClaimVerdict::Holds, "sometimes") => "seen",
-            (ClaimVerdict::Holds, _) => "holds",
-            (ClaimVerdict::Violated, _) => "VIOLATED",
-            (ClaimVerdict::Unknown, _) => "unknown",
+            (PropertyVerdict::Holds, "sometimes") => "seen",
+            (PropertyVerdict::Holds, _) => "holds",
+            (PropertyVerdict::Violated, _) => "VIOLATED",
+            (PropertyVerdict::Unknown, _) => "unknown",
         };
         println!("  {verdict:<8} {:<34} {}", claim.name, claim.clause);
     }

@@ -9,9 +9,9 @@
 //! The models and the reference do not depend on each other. Only the `conformance` crates use both.
 
 pub mod bounds;
-mod claims;
 mod intern;
 pub mod partition;
+mod properties;
 pub mod quorum;
 #[cfg(test)]
 mod testing;

@@ -2,11 +2,11 @@
 
 use std::fmt::Debug;
 
-use highwater_model::check::{ClaimVerdict, Outcome, Spec, Verdict};
+use highwater_model::check::{Outcome, PropertyVerdict, Spec, Verdict};
 
 /// Asserts that a search completed without violations, with this state count and depth.
 pub(super) fn assert_holds<M: Spec>(outcome: &Outcome<M>, bounds: impl Debug, unique: u64, depth: u32) {
-    let failed = outcome.claims.iter().filter(|claim| claim.verdict != ClaimVerdict::Holds);
+    let failed = outcome.claims.iter().filter(|claim| claim.verdict != PropertyVerdict::Holds);
     let failed: Vec<_> = failed.map(|claim| claim.name).collect();
     assert_eq!((outcome.verdict, failed), (Verdict::Holds, vec![]), "{bounds:?}");
     assert_eq!((outcome.unique, outcome.depth), (unique, depth), "{bounds:?}");

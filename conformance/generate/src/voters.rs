@@ -7,7 +7,7 @@ use highwater_conformance::explore::domain::scenario;
 use highwater_conformance::explore::set::Set;
 use highwater_conformance::explore::voters::{Standing, classes, head};
 use highwater_conformance::scenario::{Fate, Kind, Member, Post, Step, VoterRequest, VoterStep, Who};
-use highwater_conformance::target::voters::Voter;
+use highwater_conformance::targets::voters::Voter;
 use highwater_model::check::Spec;
 use highwater_model::family::{Family, Scale};
 use highwater_model::kraft_voters::KraftVoters;

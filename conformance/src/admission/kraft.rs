@@ -11,7 +11,7 @@ use stateright::Model;
 
 use super::{Admission, Glimpse, Seen, Trace};
 use crate::scenario::{Member, Role, Value};
-use crate::target::Entry;
+use crate::targets::Entry;
 
 /// Maximum number of states tracked at once.
 const STATES_MAX: usize = 100_000;

@@ -27,7 +27,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::scenario::{Kind, Member, Role};
-use crate::target::{Entry, NodeView};
+use crate::targets::{Entry, NodeView};
 
 pub use highwater_conformance_trace as stream;
 

@@ -7,7 +7,7 @@ fn written(flaw: &str) -> Result<Scenario, String> {
     seek(&request, &Options::default())
 }
 
-fn fails(scenario: &Scenario, builder: &mut dyn crate::target::Builder) -> bool {
+fn fails(scenario: &Scenario, builder: &mut dyn crate::targets::Builder) -> bool {
     let verdict = play(scenario, builder, 1).verdict;
     assert!(matches!(verdict, Verdict::Pass | Verdict::Fail(_)), "{}: {verdict:?}", scenario.title);
     matches!(verdict, Verdict::Fail(_))
@@ -44,7 +44,7 @@ fn flaw_that_is_written_fails_on_the_model_with_it_and_passes_without() {
 #[cfg(feature = "flaws")]
 #[test]
 fn flaw_that_is_written_fails_on_the_reference_with_it_and_passes_without() {
-    use crate::target::reference::Reference;
+    use crate::targets::reference::Reference;
 
     let mut passes = Vec::new();
     for flaw in Kraft::flaws() {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::play::Verdict;
 use crate::scenario::{Line, Scenario, Step};
-use crate::target::{Builder, Capability};
+use crate::targets::{Builder, Capability};
 
 /// Prefix of [`Run::classes`] entries that are not classes. The rest of the entry says why a final check
 /// could not be made.

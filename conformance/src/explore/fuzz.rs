@@ -10,7 +10,7 @@ use super::runner::Runner;
 use super::{Part, unfinished};
 use crate::play::{Failure, panic_message};
 use crate::report::{CaseReport, Verdict};
-use crate::target::Fault;
+use crate::targets::Fault;
 
 impl Runner<'_> {
     /// Fuzzes one core on all threads. Reports the lowest-numbered failing run, so the result does not depend

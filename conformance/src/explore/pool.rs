@@ -9,7 +9,7 @@ use std::time::Instant;
 use super::domain::{Domain, Job, Run};
 use crate::play::{Failure, Verdict, panic_message};
 use crate::suite::{Known, Observer, Options, Target};
-use crate::target::Builder;
+use crate::targets::Builder;
 
 /// The threads of one search.
 pub(super) struct Pool<'a> {

@@ -17,7 +17,7 @@ use crate::play::needs;
 use crate::report::Verdict;
 use crate::scenario::{About, Scenario};
 use crate::suite::{Observer, Options, Target};
-use crate::target::{Capability, Extension};
+use crate::targets::{Capability, Extension};
 
 /// Maximum number of corpus schedules per kind of system.
 const CORPUS_MAX: usize = 500;
@@ -53,8 +53,7 @@ pub fn run(
     let (can, extensions) = target.builder().map(|builder| (builder.capabilities(), builder.extensions()))?;
     let (is_live, is_dynamic) =
         (extensions.contains(&Extension::Live), extensions.contains(&Extension::VoterChanges));
-    let is_simulated =
-        is_live && (can.contains(&Capability::Quorum) || extensions.contains(&Extension::Steady));
+    let is_simulated = is_live && crate::play::live::is_simulated(&can, &extensions);
     let is_live = is_live && !can.contains(&Capability::Quorum);
     let runner = Runner { target, plan, options, observer, can, is_live, is_simulated, is_dynamic };
     for (part, (core, runs)) in plan.parts.iter().filter_map(|part| Some((part, part.fuzzed?))) {

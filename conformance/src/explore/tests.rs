@@ -118,9 +118,9 @@ fn failure_does_not_say_that_a_winner_loses() {
 }
 
 /// The reference cluster with the capabilities of real processes.
-fn processes() -> Box<dyn crate::target::Builder> {
-    use crate::target::reference::ReferenceCluster;
-    use crate::target::{Builder, Capability, Fault, Setup, System};
+fn processes() -> Box<dyn crate::targets::Builder> {
+    use crate::targets::reference::ReferenceCluster;
+    use crate::targets::{Builder, Capability, Fault, Setup, System};
     struct Processes(ReferenceCluster);
     impl Builder for Processes {
         fn name(&self) -> String {
@@ -169,7 +169,7 @@ fn diverging_entry_below_the_leaders_snapshot_is_not_acknowledged() {
          deliver announcement n3 -> n2; deliver position n2 -> n3; exchange n3 -- n1\n\
          beat n2; deliver records n3 -> n2",
     );
-    let played = play(&scenario, &mut crate::target::reference::Reference::default(), 1);
+    let played = play(&scenario, &mut crate::targets::reference::Reference::default(), 1);
     assert_eq!(played.verdict, play::Verdict::Pass);
 }
 
@@ -181,7 +181,7 @@ fn copy_that_does_not_fit_the_model_is_no_violation() {
         beat n3; copy position n3 -> n2; deliver position n3 -> n2\n\
         beat n4; copy position n4 -> n2; deliver position n4 -> n2";
     let scenario = crate::scenario::parse(text).expect("a scenario");
-    let verdict = play(&scenario, &mut crate::target::model::KraftModel::default(), 1).verdict;
+    let verdict = play(&scenario, &mut crate::targets::model::KraftModel::default(), 1).verdict;
     assert_eq!(verdict, play::Verdict::Pass);
 }
 

@@ -1,4 +1,4 @@
-//! Extra work that steps do on a target with a non-textbook [`Design`](crate::target::design::Design).
+//! Extra work that steps do on a target with a non-textbook [`Design`](crate::targets::design::Design).
 //!
 //! It all consists of ordinary acts, which the invariants and the step judge check like any others.
 
@@ -8,8 +8,8 @@ use super::improvise::{Went, at_the_end};
 use super::steps::is_same;
 use super::{Act, End, Player, Verdict, Views, caught};
 use crate::scenario::{Expectation, Kind, Member, Role, Step, Who};
-use crate::target::design::Quirk;
-use crate::target::{Capability, Envelope, Fault};
+use crate::targets::design::Quirk;
+use crate::targets::{Capability, Envelope, Fault};
 
 /// Limit on the messages of a pre-vote round, or those used to depose a leader.
 const MESSAGES_MAX: usize = 60;
@@ -231,7 +231,7 @@ impl Player {
         if !self.design.has(Quirk::RankedVotes) {
             return Ok(());
         }
-        let is_outranked = |node: &Member, view: &crate::target::NodeView| {
+        let is_outranked = |node: &Member, view: &crate::targets::NodeView| {
             let changed = self.judge.state(*node).is_some_and(|before| {
                 before.epoch == view.epoch && before.voted.is_some() && before.voted < view.voted
             });

@@ -6,7 +6,7 @@ use super::judge::Seen;
 use super::probe::probes;
 use super::{Act, Asked, End, Player};
 use crate::scenario::{Member, Role};
-use crate::target::probe::{Answer, Question};
+use crate::targets::probe::{Answer, Question};
 
 /// A request, the clause that governs it, and the expected response. `Answer::Records` matches any records.
 type Check = (Question, &'static str, Answer);

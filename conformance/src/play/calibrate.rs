@@ -5,8 +5,8 @@
 
 use super::{End, Player, caught, uses_pre_vote};
 use crate::scenario::{Kind, Member, Role, Scenario, Step, Who};
-use crate::target::design::{Design, Quirk};
-use crate::target::{Builder, Capability, Envelope, Fault, Setup};
+use crate::targets::design::{Design, Quirk};
+use crate::targets::{Builder, Capability, Envelope, Fault, Setup};
 
 const ONE: Member = Member(1);
 const TWO: Member = Member(2);

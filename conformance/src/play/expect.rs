@@ -3,7 +3,7 @@
 use super::steps::{is_same, of_clusters, told, wrong};
 use super::{End, Player};
 use crate::scenario::{Content, Expectation, Member, Role, Value};
-use crate::target::NodeView;
+use crate::targets::NodeView;
 
 impl Player {
     /// Checks one expectation.

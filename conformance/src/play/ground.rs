@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use super::steps::wrong;
 use super::{End, unsupported};
 use crate::scenario::{Member, Scenario, Step, Who};
-use crate::target::cluster::{Clock, Links, Pauses};
-use crate::target::{Capability, Fault, Lifecycle, System};
+use crate::targets::cluster::{Clock, Links, Pauses};
+use crate::targets::{Capability, Fault, Lifecycle, System};
 
 /// The polling interval.
 pub(super) const LOOK: Duration = Duration::from_millis(100);

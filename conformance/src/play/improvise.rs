@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use super::{Act, End, Failure, Played, Player, Scene, Verdict, caught, open, verdict};
 use crate::scenario::{Line, Member, Post, Role, Scenario, Step, VoterStep};
-use crate::target::{Builder, Fault, NodeView};
+use crate::targets::{Builder, Fault, NodeView};
 
 /// The state between two steps.
 #[derive(Debug, Clone, Default)]

@@ -19,13 +19,13 @@
 //! missed. The log of a node that is down is not visible either. After a process exit the node is assumed to
 //! keep its log. After a machine failure or disk loss its log is unknown, and it counts as possibly having
 //! any record. Snapshots and applied offsets are checked only on targets that report them
-//! ([`Quorum::progress`](crate::target::Quorum::progress)).
+//! ([`Quorum::progress`](crate::targets::Quorum::progress)).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::scenario::{Member, Role};
-use crate::target::design::Design;
-use crate::target::{Entry, NodeView, Progress};
+use crate::targets::design::Design;
+use crate::targets::{Entry, NodeView, Progress};
 
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]

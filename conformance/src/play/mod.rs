@@ -48,9 +48,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::admission::{Cause, Event, Recorder};
 use crate::scenario::{About, Judge, Line, Member, Post, Scenario, Step};
-use crate::target::design::Design;
-use crate::target::probe::{Answer, Question};
-use crate::target::{Builder, Capability, Envelope, Extension, Fault, NodeView, Setup, System};
+use crate::targets::design::Design;
+use crate::targets::probe::{Answer, Question};
+use crate::targets::{Builder, Capability, Envelope, Extension, Fault, NodeView, Setup, System};
 pub(crate) use calibrate::calibrate;
 pub use improvise::{Improvised, Situation, improvise};
 use invariant::{Broken, History};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::scenario::{About, Deed, Expectation, Kind, OfTopic, Post, Prospect, Scenario, Sight, Step, Who};
-use crate::target::Capability;
+use crate::targets::Capability;
 
 /// Returns the capabilities that a scenario declares, plus those that its steps require.
 pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {

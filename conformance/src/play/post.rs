@@ -9,8 +9,8 @@ use super::ground::{Grounded, LOOK, NotYet};
 use super::steps::wrong;
 use super::{End, unsupported};
 use crate::scenario::{Member, Post, Step};
-use crate::target::cluster::Letters;
-use crate::target::{Capability, Fault};
+use crate::targets::cluster::Letters;
+use crate::targets::{Capability, Fault};
 
 /// A player on a system whose messages can be held.
 pub(super) trait Postal: Grounded {
@@ -92,7 +92,7 @@ fn not_caught(post: &Post) -> NotYet {
 mod tests {
     use crate::play::{Verdict, play};
     use crate::scenario::parse;
-    use crate::target::reference::Reference;
+    use crate::targets::reference::Reference;
 
     const HEAD: &str =
         "title: t\nwithin: 2s\ncluster: n1 n2 n3\ncontrollers: n3\ntopic: t on n1 n2 min-isr 2\n";

@@ -3,8 +3,8 @@
 use super::steps::wrong;
 use super::{Act, Asked, End, Player, unsupported};
 use crate::scenario::{Ask, Base, Forged, Kind, Member, Post, Sort, Term};
-use crate::target::probe::{Answer, Probes, Question};
-use crate::target::{Capability, Fault, System};
+use crate::targets::probe::{Answer, Probes, Question};
+use crate::targets::{Capability, Fault, System};
 
 /// The reason a number that a probe needs is unavailable.
 pub(super) enum Missing {

@@ -7,8 +7,8 @@ use super::judge::{Membership, Seen};
 use super::steps::told;
 use super::{End, Player};
 use crate::scenario::{Kind, Member, Role, Step, Who};
-use crate::target::design::Quirk;
-use crate::target::{Capability, Fault, NodeView};
+use crate::targets::design::Quirk;
+use crate::targets::{Capability, Fault, NodeView};
 
 /// A scenario with `judge: invariants` that names this clause ends with a recovery.
 pub(crate) const RECOVERY: &str = "kraft/liveness/2";

@@ -7,8 +7,8 @@ use super::judge::{StepJudge, Transition};
 use super::steps::post_of;
 use super::{Player, Verdict, caught, open, verdict};
 use crate::scenario::{Line, Member, Post, Role, Scenario, Step};
-use crate::target::design::Quirk;
-use crate::target::{Builder, Envelope};
+use crate::targets::design::Quirk;
+use crate::targets::{Builder, Envelope};
 
 /// One run.
 pub(crate) struct Session {

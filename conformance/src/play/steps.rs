@@ -6,8 +6,8 @@ use super::adapt::Lull;
 use super::judge::Input;
 use super::{Act, End, Player, unsupported};
 use crate::scenario::{Kind, Member, Post, Role, Step, Value, Who};
-use crate::target::design::Quirk;
-use crate::target::{Capability, Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, Timers};
+use crate::targets::design::Quirk;
+use crate::targets::{Capability, Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, Timers};
 
 /// Maximum number of campaigns for a node to become leader. Its epoch may be behind, which the first campaign
 /// reveals.
@@ -512,7 +512,7 @@ pub(super) fn is_same(one: &NodeView, other: &NodeView) -> bool {
 /// Formats a log as values with their epochs: `x@1 -@2`.
 pub(super) fn told(view: &NodeView) -> String {
     let entry =
-        |entry: &crate::target::Entry| format!("{}@{}", entry.value.as_deref().unwrap_or("-"), entry.epoch);
+        |entry: &crate::targets::Entry| format!("{}@{}", entry.value.as_deref().unwrap_or("-"), entry.epoch);
     let log: Vec<String> = view.log.iter().map(entry).collect();
     let log = if log.is_empty() { "an empty log".to_owned() } else { format!("the log {}", log.join(" ")) };
     format!("{log}, committed below {}", view.committed)

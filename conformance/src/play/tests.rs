@@ -5,9 +5,9 @@ use highwater_model::family::Family;
 use highwater_model::kraft::Kraft;
 
 use crate::case::{Case, cases};
-use crate::target::model::{ElectionModel, KraftModel, Models};
-use crate::target::reference::Reference;
-use crate::target::textbook::Textbook;
+use crate::targets::model::{ElectionModel, KraftModel, Models};
+use crate::targets::reference::Reference;
+use crate::targets::textbook::Textbook;
 
 /// All cases except those that need clients on a socket, consumer groups or a cluster with voter changes.
 /// `.ci/wire-cases` plays those.

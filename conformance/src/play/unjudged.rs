@@ -2,7 +2,7 @@
 
 use super::{Played, Player, open};
 use crate::scenario::Scenario;
-use crate::target::Builder;
+use crate::targets::Builder;
 
 /// Plays a quorum scenario with the step judge off. Invariants still end the run.
 pub(crate) fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Played {

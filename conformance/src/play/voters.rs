@@ -5,8 +5,8 @@ use std::rc::Rc;
 use super::steps::{of_clusters, wrong};
 use super::{End, Player, Views};
 use crate::scenario::{Fate, Member, Role, VoterRequest, VoterStep};
-use crate::target::voters::{VoterView, Voters, set_text};
-use crate::target::{Fault, System};
+use crate::targets::voters::{VoterView, Voters, set_text};
+use crate::targets::{Fault, System};
 
 pub(super) fn voters_of(system: &mut dyn System) -> Result<&mut dyn Voters, Fault> {
     let missing =

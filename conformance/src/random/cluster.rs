@@ -14,8 +14,8 @@ use proptest::prelude::{Just, Strategy, any, prop_oneof};
 
 use crate::play::Situation;
 use crate::scenario::{Expectation, Fate, Member, OfTopic, Produce, Scenario, Sight, Step, Who};
-use crate::target::Capability;
-use crate::target::cluster::{Acks, Election, Topic};
+use crate::targets::Capability;
+use crate::targets::cluster::{Acks, Election, Topic};
 
 /// Maximum number of draws in a schedule.
 pub const LENGTH_MAX: usize = 20;

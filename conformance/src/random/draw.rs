@@ -11,7 +11,7 @@ use proptest::prelude::{Just, Strategy, any, prop_oneof};
 
 use crate::play::Situation;
 use crate::scenario::{Kind, Member, Post, Step, Who};
-use crate::target::Capability;
+use crate::targets::Capability;
 
 /// Maximum number of draws in a schedule.
 pub const LENGTH_MAX: usize = 48;

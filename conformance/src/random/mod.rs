@@ -42,7 +42,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use crate::play::{Act, Improvised, Played, Situation, Verdict, improvise, panic_message, play};
 use crate::scenario::{self, Judge, Line, Member, Role, Scenario, Step};
 use crate::suite::{Hits, Known, Target};
-use crate::target::{Builder, Capability, Extension};
+use crate::targets::{Builder, Capability, Extension};
 
 /// The kind of system that schedules run on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use super::{Drawn, Improvised, Scenario, Target, improvised};
 use crate::play::Verdict;
 use crate::scenario::{Member, Step};
 use crate::suite::Known;
-use crate::target::Builder;
+use crate::targets::Builder;
 
 /// Plays progressively shorter schedules.
 pub(super) struct Shrinker<'a> {

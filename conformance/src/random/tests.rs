@@ -3,7 +3,7 @@
 use super::*;
 use crate::scenario::parse;
 use crate::suite::Registry;
-use crate::target::model::KraftModel;
+use crate::targets::model::KraftModel;
 
 fn plan(of: Of, schedules: u32) -> Plan {
     Plan { of, schedules, seed: 1, threads: 2, shrink_max: 2_000 }

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Client, Content, Member, Value};
-use crate::target::cluster::Acks;
+use crate::targets::cluster::Acks;
 
 /// A reference to a node, by name or by role. Quorum scenarios allow only names. Ensemble scenarios also
 /// allow clients.

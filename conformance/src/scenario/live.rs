@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{Member, Step, Who};
-use crate::target::Extension;
+use crate::targets::Extension;
 
 /// [`Step`] cannot gain variants, so a [`LiveStep`] is stored as a [`Step::Configure`] with this key, no
 /// topic and a JSON value.

@@ -85,8 +85,8 @@ pub use probe::{Ask, Base, Reckon, Sort, Term};
 pub use text::{HEAD, ParseError, VERBS, parse, verbs};
 pub use voters::{VoterRequest, VoterStep};
 
-use crate::target::Extension;
-use crate::target::cluster::{Election, Topic};
+use crate::targets::Extension;
+use crate::targets::cluster::{Election, Topic};
 
 /// Parses a scenario from text or JSON. JSON begins with a brace, which no line of the text form does.
 ///
@@ -161,7 +161,7 @@ pub struct Scenario {
     pub demand: Demand,
     /// The capabilities a target needs beyond those implied by the steps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub needs: Vec<crate::target::Capability>,
+    pub needs: Vec<crate::targets::Capability>,
     /// The flaws that the scenario detects.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kills: Vec<String>,

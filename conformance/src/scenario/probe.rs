@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Value, Who};
-use crate::target::probe::{Answer, Landmark, Question};
+use crate::targets::probe::{Answer, Landmark, Question};
 
 /// A request to a node, and the expected response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

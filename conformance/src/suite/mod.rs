@@ -2,9 +2,9 @@
 //!
 //! ```no_run
 //! use highwater_conformance::suite::{self, Target};
-//! use highwater_conformance::target::model::KraftModel;
+//! use highwater_conformance::targets::model::KraftModel;
 //!
-//! // Whoever implements `Builder` for a system of their own holds it to the suite with this, in one test.
+//! // Implement `Builder` for your system, and run the suite on it in one test.
 //! suite::conforms(&Target::new("mine", 2, || Ok(Box::new(KraftModel::default())))).unwrap();
 //! ```
 //!
@@ -48,7 +48,7 @@ pub use select::{Expected, Item, about, all, expected_failures, group, select};
 use crate::play::{self, Act, Failure, Played, panic_message, play};
 use crate::report::{CaseReport, Report, Verdict, quoted, story, terminal};
 use crate::scenario::{Demand, Scenario};
-use crate::target::Builder;
+use crate::targets::Builder;
 
 /// The options of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]

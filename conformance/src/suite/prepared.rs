@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use crate::play::calibrate;
-use crate::target::design::Design;
-use crate::target::{Builder, Capability, Extension, Fault, Setup, System};
+use crate::targets::design::Design;
+use crate::targets::{Builder, Capability, Extension, Fault, Setup, System};
 
 #[derive(Default)]
 pub(super) struct Knowledge {

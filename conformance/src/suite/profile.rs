@@ -3,7 +3,7 @@
 use crate::explore::Part;
 use crate::play::needs;
 use crate::scenario::{About, Scenario};
-use crate::target::Capability;
+use crate::targets::Capability;
 
 /// The capabilities that KRaft has and Raft libraries lack.
 const OF_KRAFT: [Capability; 7] = [

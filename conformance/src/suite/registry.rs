@@ -8,10 +8,10 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::prepared::{Knowledge, Prepared};
-use crate::target::Builder;
-use crate::target::model::Models;
-use crate::target::reference::Reference;
-use crate::target::textbook::Textbook;
+use crate::targets::Builder;
+use crate::targets::model::Models;
+use crate::targets::reference::Reference;
+use crate::targets::textbook::Textbook;
 
 /// A requested target.
 #[derive(Debug, Clone, Copy)]

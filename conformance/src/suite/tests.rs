@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use super::*;
 use crate::report::Outcome;
 use crate::scenario::{Member, Value, parse};
-use crate::target::{Capability, Fault, NodeView, Progress, Quorum, Setup, System};
+use crate::targets::{Capability, Fault, NodeView, Progress, Quorum, Setup, System};
 
 /// A target that appends to a log and behaves as each record's value directs.
 struct Odd;

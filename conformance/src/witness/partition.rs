@@ -8,7 +8,7 @@ use highwater_model::isr::{Action, Bounds, Election, Isr, Rules, State};
 use crate::scenario::{
     Content, Expectation, Fate, Kind, Member, OfTopic, Produce, Scenario, Sight, Step, Value, Who,
 };
-use crate::target::cluster::{self, Acks};
+use crate::targets::cluster::{self, Acks};
 
 use super::search;
 

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_conformance::scenario::Member;
-use highwater_conformance::target::exec::Adapter;
-use highwater_conformance::target::{Builder, Capability, Extension, Fault, Setup, System};
+use highwater_conformance::targets::exec::Adapter;
+use highwater_conformance::targets::{Builder, Capability, Extension, Fault, Setup, System};
 
 use crate::Place;
 use crate::build::is_cluster;

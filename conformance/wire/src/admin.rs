@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 use highwater_client::ClientError;
 use highwater_conformance::scenario::Member;
-use highwater_conformance::target::Fault;
-use highwater_conformance::target::cluster::{Election, Topic};
+use highwater_conformance::targets::Fault;
+use highwater_conformance::targets::cluster::{Election, Topic};
 use highwater_wire::messages::alter_configs::request as replace;
 use highwater_wire::messages::create_topics::request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_conformance::scenario::Member;
-use highwater_conformance::target::Fault;
-use highwater_conformance::target::cluster::Acks;
-use highwater_conformance::target::cluster::application::{
+use highwater_conformance::targets::Fault;
+use highwater_conformance::targets::cluster::Acks;
+use highwater_conformance::targets::cluster::application::{
     Applications, Groups, Membership, Position, Sequence,
 };
 use highwater_wire::messages::join_group::request::JoinGroupRequestProtocol;

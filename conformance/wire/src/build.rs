@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use highwater_client::{ClientError, ClusterConfig, Connection};
 use highwater_conformance::scenario::Member;
-use highwater_conformance::target::cluster::{Acks, Clients, Partitions, Topic};
-use highwater_conformance::target::{Builder, Capability, Extension, Fault, Lifecycle, Setup, System};
+use highwater_conformance::targets::cluster::{Acks, Clients, Partitions, Topic};
+use highwater_conformance::targets::{Builder, Capability, Extension, Fault, Lifecycle, Setup, System};
 use highwater_wire::Str;
 use highwater_wire::messages::describe_quorum::response::Node;
 use highwater_wire::messages::{ApiVersionsRequest, MetadataRequest};

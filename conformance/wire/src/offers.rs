@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use highwater_conformance::scenario::{Action, Ask, Base, Expectation, Member, OfTopic, Sight, Step, Term};
-use highwater_conformance::target::Fault;
-use highwater_conformance::target::cluster::Election;
-use highwater_conformance::target::probe::{Answer, Question};
+use highwater_conformance::targets::Fault;
+use highwater_conformance::targets::cluster::Election;
+use highwater_conformance::targets::probe::{Answer, Question};
 use highwater_wire::Api;
 
 use crate::client::LOOK;

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_conformance::scenario::Member;
-use highwater_conformance::target::Fault;
-use highwater_conformance::target::probe::{Answer, Edge, Landmark, Question};
+use highwater_conformance::targets::Fault;
+use highwater_conformance::targets::probe::{Answer, Edge, Landmark, Question};
 use highwater_core::batch::{BatchError, batches};
 use highwater_core::controller::{Image, MetadataRecord};
 use highwater_core::{NodeId, Uuid};

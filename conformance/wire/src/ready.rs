@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use highwater_conformance::scenario::Member;
-use highwater_conformance::target::Fault;
+use highwater_conformance::targets::Fault;
 use tokio::runtime::Runtime;
 
 use crate::nodes::Nodes;

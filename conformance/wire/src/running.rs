@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use highwater_conformance::scenario::Member;
-use highwater_conformance::target::Fault;
+use highwater_conformance::targets::Fault;
 
 use crate::Launch;
 use crate::ensemble::{runtime, wait_for_leader};

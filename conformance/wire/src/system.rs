@@ -6,13 +6,13 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use highwater_conformance::scenario::{Member, Step, Value};
-use highwater_conformance::target::cluster::application::Applications;
-use highwater_conformance::target::cluster::{
+use highwater_conformance::targets::cluster::application::Applications;
+use highwater_conformance::targets::cluster::{
     Acks, Clients, Clock, Election, Links, PartitionView, Partitions, Pauses, ReplicaView, Topic,
 };
-use highwater_conformance::target::probe::{Answer, Landmark, Probes, Question};
-use highwater_conformance::target::voters::Voters;
-use highwater_conformance::target::{Fault, Lifecycle, System};
+use highwater_conformance::targets::probe::{Answer, Landmark, Probes, Question};
+use highwater_conformance::targets::voters::Voters;
+use highwater_conformance::targets::{Fault, Lifecycle, System};
 use tokio::runtime::Runtime;
 
 use crate::adapted::Injector;

@@ -19,8 +19,8 @@ use std::time::{Duration, Instant};
 
 use highwater_client::{ClientError, Connection, ConnectionConfig};
 use highwater_conformance::scenario::Member;
-use highwater_conformance::target::Fault;
-use highwater_conformance::target::cluster::{PartitionView, ReplicaView};
+use highwater_conformance::targets::Fault;
+use highwater_conformance::targets::cluster::{PartitionView, ReplicaView};
 use highwater_core::Uuid;
 use highwater_wire::messages::describe_quorum::request::{PartitionData, TopicData};
 use highwater_wire::messages::describe_topic_partitions::request::TopicRequest;

@@ -42,6 +42,14 @@ pub fn orders(things: usize) -> &'static [Order] {
     &ORDERS[..LEN[things]]
 }
 
+/// The number of distinct states among all `renamings` of `state`.
+pub(crate) fn orbit_size<S: PartialEq>(state: &S, renamings: impl Iterator<Item = S>) -> u64 {
+    // Every member of the orbit results from as many renamings as leave the state unchanged.
+    let (all, unchanged) =
+        renamings.fold((0, 0), |(all, same), other| (all + 1, same + u64::from(other == *state)));
+    all / unchanged
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::HashSet;

@@ -2,7 +2,7 @@
 
 use super::checkpoint::FoundBefore;
 use super::options::Options;
-use super::outcome::ClaimVerdict;
+use super::outcome::PropertyVerdict;
 use super::search::DEADLOCK;
 use super::worker::NONE;
 
@@ -109,12 +109,12 @@ impl Findings {
     }
 
     /// The verdict on each property.
-    pub(crate) fn verdicts(&self, complete: bool) -> impl Iterator<Item = (Property, ClaimVerdict)> {
+    pub(crate) fn verdicts(&self, complete: bool) -> impl Iterator<Item = (Property, PropertyVerdict)> {
         self.properties.iter().zip(&self.sightings).map(move |(property, sighting)| {
             let verdict = match (sighting.is_some(), complete) {
-                (false, false) => ClaimVerdict::Unknown,
-                (sighted, _) if sighted == property.is_witness => ClaimVerdict::Holds,
-                _ => ClaimVerdict::Violated,
+                (false, false) => PropertyVerdict::Unknown,
+                (sighted, _) if sighted == property.is_witness => PropertyVerdict::Holds,
+                _ => PropertyVerdict::Violated,
             };
             (*property, verdict)
         })

@@ -11,7 +11,7 @@
 //! - A counterexample is a shortest one, and a real path of the model, even under symmetry (`check/search/2`,
 //!   `check/symmetry/1`).
 //! - Either every state is visited, or the verdict is [`Verdict::Incomplete`], which is never a pass.
-//!   Undecided properties are then [`ClaimVerdict::Unknown`] (`check/search/3`, `check/search/4`).
+//!   Undecided properties are then [`PropertyVerdict::Unknown`] (`check/search/3`, `check/search/4`).
 //! - An unreachable witness is a violation (`check/vacuity/1`). So is a state without successors, unless it
 //!   is a valid final state (`check/deadlock/1`).
 //! - States are identified by 64-bit fingerprints, and the probability of a collision is reported
@@ -122,7 +122,14 @@ pub use checkpoint::{Checkpoints, Saved};
 pub use fingerprint::fingerprint;
 pub use liveness::liveness;
 pub use options::{Observer, Options, Progress, Stop};
-pub use outcome::{ClaimOutcome, ClaimVerdict, Cut, Fired, Outcome, Verdict, Walk};
+pub use outcome::{Cut, Fired, Outcome, PropertyOutcome, PropertyVerdict, Verdict, Walk};
 pub use peers::{Parcel, Peers};
 pub use search::{DEADLOCK, Setting, search, search_in};
-pub use spec::{Claim, ClaimKind, Predicate, Spec, stateright_properties};
+pub use spec::{Predicate, PropertyKind, Spec, SpecProperty, stateright_properties};
+
+// Former names.
+#[doc(hidden)]
+pub use {
+    outcome::{PropertyOutcome as ClaimOutcome, PropertyVerdict as ClaimVerdict},
+    spec::{PropertyKind as ClaimKind, SpecProperty as Claim},
+};

@@ -5,8 +5,8 @@ use super::graph::Graph;
 use super::lasso::{self, Lasso};
 use super::limits::Limits;
 use super::options::Options;
-use super::outcome::{ClaimOutcome, ClaimVerdict, Fired, Outcome, Walk, sum};
-use super::spec::{ClaimKind, Spec};
+use super::outcome::{Fired, Outcome, PropertyOutcome, PropertyVerdict, Walk, sum};
+use super::spec::{PropertyKind, Spec};
 
 /// Builds the whole graph (never under symmetry) and decides the `LeadsTo` properties by looking for fair
 /// cycles.
@@ -20,7 +20,7 @@ pub fn liveness<M: Spec>(model: &M, options: &Options<'_>) -> Outcome<M> {
     let mut memory_bytes_peak = graph.memory_bytes_peak;
     let mut claims = Vec::new();
     for claim in model.claims() {
-        let ClaimKind::LeadsTo { from, to } = claim.kind else { continue };
+        let PropertyKind::LeadsTo { from, to } = claim.kind else { continue };
         if cut.is_none() {
             let bytes = graph.memory_bytes() + graph.states.len() as u64 * lasso::BYTES_PER_STATE;
             cut = limits.out_of_time().or_else(|| limits.out_of_memory(bytes));
@@ -29,15 +29,15 @@ pub fn liveness<M: Spec>(model: &M, options: &Options<'_>) -> Outcome<M> {
             }
         }
         let (verdict, walk) = if cut.is_some() {
-            (ClaimVerdict::Unknown, None)
+            (PropertyVerdict::Unknown, None)
         } else {
             let state = |number: u32| &graph.states[number as usize];
             match lasso::find(&graph.edges, &|at| from(model, state(at)), &|at| to(model, state(at))) {
-                None => (ClaimVerdict::Holds, None),
-                Some(lasso) => (ClaimVerdict::Violated, Some(walk(model, &graph, &lasso))),
+                None => (PropertyVerdict::Holds, None),
+                Some(lasso) => (PropertyVerdict::Violated, Some(walk(model, &graph, &lasso))),
             }
         };
-        claims.push(ClaimOutcome {
+        claims.push(PropertyOutcome {
             name: claim.name,
             clause: claim.clause,
             kind: claim.kind.name(),

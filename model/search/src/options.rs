@@ -1,7 +1,7 @@
 //! Search options and progress observers.
 
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use super::checkpoint::Saved;
@@ -82,6 +82,12 @@ pub trait Observer: Sync {
 
     /// Called after each spill with the bytes on disk, or with the error that ends the search as out of memory.
     fn spill(&self, _bytes: Result<u64, &str>) {}
+
+    /// A counter to which a safety search with symmetry adds the [size](super::Spec::orbit_size) of each orbit
+    /// that it expands. It leaves out other processes, and the levels before a checkpoint.
+    fn represented(&self) -> Option<&AtomicU64> {
+        None
+    }
 }
 
 /// The progress of a search, summed over all its processes.

@@ -30,7 +30,7 @@ pub struct Outcome<M: Model> {
     /// The probability that any two distinct states shared a fingerprint.
     pub collision_probability: f64,
     /// The verdict on each property that this kind of search decides, `deadlock` last (safety only).
-    pub claims: Vec<ClaimOutcome<M>>,
+    pub claims: Vec<PropertyOutcome<M>>,
     /// How often each kind of action led to a state, in the order of [`Spec::action_kinds`].
     pub actions: Vec<Fired>,
 }
@@ -76,15 +76,15 @@ impl Cut {
 }
 
 /// The result for one property.
-pub struct ClaimOutcome<M: Model> {
-    /// [`Claim::name`](super::Claim::name), or `deadlock`.
+pub struct PropertyOutcome<M: Model> {
+    /// [`SpecProperty::name`](super::SpecProperty::name), or `deadlock`.
     pub name: &'static str,
-    /// [`Claim::clause`](super::Claim::clause).
+    /// [`SpecProperty::clause`](super::SpecProperty::clause).
     pub clause: &'static str,
     /// `always`, `sometimes`, `leads-to` or `deadlock`.
     pub kind: &'static str,
     /// What was found.
-    pub verdict: ClaimVerdict,
+    pub verdict: PropertyVerdict,
     /// The shortest path to the violation, or to the witness if [`Options::witness`](super::Options::witness)
     /// names this property. `None` also if there was not enough memory or time to find it.
     pub walk: Option<Walk<M>>,
@@ -93,7 +93,8 @@ pub struct ClaimOutcome<M: Model> {
 /// The verdict on one property.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum ClaimVerdict {
+#[schemars(rename = "ClaimVerdict")]
+pub enum PropertyVerdict {
     /// Proven over all reachable states or, for a `sometimes`, witnessed.
     Holds,
     /// Refuted by a counterexample or, for a `sometimes`, by a complete search without a witness.
@@ -130,10 +131,10 @@ impl Fired {
 
 /// Combines the properties' verdicts. One violation is enough to fail. A search that was cut short, or
 /// stopped once the requested properties were decided, proves nothing about the rest.
-pub(crate) fn sum<M: Model>(claims: &[ClaimOutcome<M>], cut: Option<Cut>) -> Verdict {
-    if claims.iter().any(|claim| claim.verdict == ClaimVerdict::Violated) {
+pub(crate) fn sum<M: Model>(claims: &[PropertyOutcome<M>], cut: Option<Cut>) -> Verdict {
+    if claims.iter().any(|claim| claim.verdict == PropertyVerdict::Violated) {
         Verdict::Violated
-    } else if cut.is_some() || claims.iter().any(|claim| claim.verdict == ClaimVerdict::Unknown) {
+    } else if cut.is_some() || claims.iter().any(|claim| claim.verdict == PropertyVerdict::Unknown) {
         Verdict::Incomplete
     } else {
         Verdict::Holds

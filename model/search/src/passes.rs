@@ -6,7 +6,7 @@ use super::exchange::Exchange;
 use super::findings::{Findings, Property, Sighting};
 use super::levels::{Goal, Levels};
 use super::options::Options;
-use super::outcome::{ClaimVerdict, Cut};
+use super::outcome::{Cut, PropertyVerdict};
 use super::sweep::Totals;
 use super::worker::NONE;
 
@@ -28,7 +28,7 @@ pub(crate) struct Searched {
 
 pub(crate) struct Decided {
     pub(crate) property: Property,
-    pub(crate) verdict: ClaimVerdict,
+    pub(crate) verdict: PropertyVerdict,
     /// The fingerprints on the path to show.
     pub(crate) chain: Option<Vec<u64>>,
 }

@@ -9,11 +9,11 @@ use super::findings::{Findings, Property};
 use super::levels::{Levels, Tested};
 use super::limits::{Limits, Reporter};
 use super::options::Options;
-use super::outcome::{ClaimOutcome, Fired, Outcome, sum};
+use super::outcome::{Fired, Outcome, PropertyOutcome, sum};
 use super::passes::{self, Decided, Pass};
 use super::peers::Peers;
 use super::rebuild::rebuild;
-use super::spec::{ClaimKind, Spec};
+use super::spec::{PropertyKind, Spec};
 use super::sweep::Sweep;
 use super::worker::Test;
 
@@ -67,9 +67,9 @@ fn run<M: Spec>(
     let (mut properties, mut tests) = (Vec::new(), Vec::new());
     for claim in model.claims() {
         let (predicate, wanted) = match claim.kind {
-            ClaimKind::Always(predicate) => (predicate, false),
-            ClaimKind::Sometimes(predicate) => (predicate, true),
-            ClaimKind::LeadsTo { .. } => continue,
+            PropertyKind::Always(predicate) => (predicate, false),
+            PropertyKind::Sometimes(predicate) => (predicate, true),
+            PropertyKind::LeadsTo { .. } => continue,
         };
         properties.push(Property {
             name: claim.name,
@@ -90,7 +90,7 @@ fn run<M: Spec>(
     let result = passes::run(options, &start, Findings::new(properties), exchange, checkpoints)?;
     let outcome = |Decided { property: Property { name, clause, kind, .. }, verdict, chain }| {
         let walk = chain.and_then(|chain| rebuild(model, options.symmetry, &chain));
-        ClaimOutcome { name, clause, kind, verdict, walk }
+        PropertyOutcome { name, clause, kind, verdict, walk }
     };
     let claims: Vec<_> = result.properties.into_iter().map(outcome).collect();
     let unique = result.totals.unique;

@@ -22,7 +22,7 @@ pub trait Spec:
     fn kind_of(&self, action: &Self::Action) -> usize;
 
     /// All properties of this model: safety, witnesses and liveness.
-    fn claims(&self) -> Vec<Claim<Self>>;
+    fn claims(&self) -> Vec<SpecProperty<Self>>;
 
     /// The representative of the states that differ from `state` only by the names of nodes.
     ///
@@ -30,6 +30,12 @@ pub trait Spec:
     /// default is the identity (no symmetry).
     fn canonical(&self, state: &Self::State) -> Self::State {
         *state
+    }
+
+    /// The number of states in the orbit of `state`, if the model can tell. Only
+    /// [`Observer::represented`](super::Observer::represented) needs it.
+    fn orbit_size(&self, _state: &Self::State) -> Option<u64> {
+        None
     }
 
     /// Whether a state without successors is a valid final state (bounds exhausted) rather than a deadlock.
@@ -46,7 +52,7 @@ pub trait Spec:
 }
 
 /// A property of a model's behaviours.
-pub struct Claim<M: Model> {
+pub struct SpecProperty<M: Model> {
     /// The name in reports, such as `leader-completeness`.
     pub name: &'static str,
     /// The clause in `specs/` that requires it, such as `kraft/safety/4`.
@@ -54,14 +60,14 @@ pub struct Claim<M: Model> {
     /// One sentence that says what holds.
     pub summary: &'static str,
     /// The kind of property, with its predicates.
-    pub kind: ClaimKind<M>,
+    pub kind: PropertyKind<M>,
 }
 
 /// A predicate on the states of a model.
 pub type Predicate<M> = fn(&M, &<M as Model>::State) -> bool;
 
-/// The kind of a [`Claim`].
-pub enum ClaimKind<M: Model> {
+/// The kind of a [`SpecProperty`].
+pub enum PropertyKind<M: Model> {
     /// Holds in every reachable state.
     Always(Predicate<M>),
     /// Holds in at least one reachable state, a witness that the model is not vacuous.
@@ -75,7 +81,7 @@ pub enum ClaimKind<M: Model> {
     },
 }
 
-impl<M: Model> ClaimKind<M> {
+impl<M: Model> PropertyKind<M> {
     /// The kind as reports spell it.
     pub fn name(&self) -> &'static str {
         match self {
@@ -91,23 +97,23 @@ impl<M: Model> ClaimKind<M> {
     }
 }
 
-impl<M: Model> Clone for Claim<M> {
+impl<M: Model> Clone for SpecProperty<M> {
     fn clone(&self) -> Self {
         *self
     }
 }
 
-impl<M: Model> Copy for Claim<M> {}
+impl<M: Model> Copy for SpecProperty<M> {}
 
-impl<M: Model> Clone for ClaimKind<M> {
+impl<M: Model> Clone for PropertyKind<M> {
     fn clone(&self) -> Self {
         *self
     }
 }
 
-impl<M: Model> Copy for ClaimKind<M> {}
+impl<M: Model> Copy for PropertyKind<M> {}
 
-impl<M: Model> Claim<M> {
+impl<M: Model> SpecProperty<M> {
     /// The property that `holds` is true in every reachable state.
     pub const fn always(
         name: &'static str,
@@ -115,7 +121,7 @@ impl<M: Model> Claim<M> {
         summary: &'static str,
         holds: Predicate<M>,
     ) -> Self {
-        Self { name, clause, summary, kind: ClaimKind::Always(holds) }
+        Self { name, clause, summary, kind: PropertyKind::Always(holds) }
     }
 
     /// The property that `seen` is true in some reachable state.
@@ -125,7 +131,7 @@ impl<M: Model> Claim<M> {
         summary: &'static str,
         seen: Predicate<M>,
     ) -> Self {
-        Self { name, clause, summary, kind: ClaimKind::Sometimes(seen) }
+        Self { name, clause, summary, kind: PropertyKind::Sometimes(seen) }
     }
 
     /// The property that every fair behaviour from a `from` state reaches a `to` state.
@@ -136,7 +142,7 @@ impl<M: Model> Claim<M> {
         from: Predicate<M>,
         to: Predicate<M>,
     ) -> Self {
-        Self { name, clause, summary, kind: ClaimKind::LeadsTo { from, to } }
+        Self { name, clause, summary, kind: PropertyKind::LeadsTo { from, to } }
     }
 }
 
@@ -144,14 +150,14 @@ impl<M: Model> Claim<M> {
 ///
 /// Liveness is left out on purpose: Stateright's `eventually` is wrong on cycles and joined paths.
 pub fn stateright_properties<M: Spec>(model: &M) -> Vec<Property<M>> {
-    let property = |claim: Claim<M>| match claim.kind {
-        ClaimKind::Always(condition) => {
+    let property = |claim: SpecProperty<M>| match claim.kind {
+        PropertyKind::Always(condition) => {
             Some(Property { expectation: Expectation::Always, name: claim.name, condition })
         }
-        ClaimKind::Sometimes(condition) => {
+        PropertyKind::Sometimes(condition) => {
             Some(Property { expectation: Expectation::Sometimes, name: claim.name, condition })
         }
-        ClaimKind::LeadsTo { .. } => None,
+        PropertyKind::LeadsTo { .. } => None,
     };
     model.claims().into_iter().filter_map(property).collect()
 }

@@ -12,13 +12,13 @@
 mod disk;
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use super::exchange::{Codec, Exchange, Post};
 use super::frontier::Frontier;
 use super::limits::{Limits, Reporter};
-use super::options::Options;
+use super::options::{Observer, Options};
 use super::outcome::Cut;
 use super::peers::Share;
 use super::spec::Spec;
@@ -33,6 +33,7 @@ const PATIENCE: Duration = Duration::from_millis(20);
 pub(crate) struct Sweep<'a, M: Spec> {
     model: &'a M,
     symmetry: bool,
+    represented: Option<&'a AtomicU64>,
     limits: Limits<'a>,
     reporter: Reporter<'a>,
     table: Table,
@@ -94,6 +95,10 @@ impl<'a, M: Spec> Sweep<'a, M> {
         Self {
             model,
             symmetry: options.symmetry,
+            represented: options
+                .observer
+                .filter(|_| options.symmetry && !links)
+                .and_then(Observer::represented),
             limits: if codec.is_some() { limits.spilling() } else { limits },
             reporter,
             table: Table::new(links),
@@ -369,6 +374,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
         let round = Round {
             model: self.model,
             symmetry: self.symmetry,
+            represented: self.represented,
             limits: self.limits,
             quest,
             table: &self.table,

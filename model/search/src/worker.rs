@@ -87,6 +87,8 @@ impl Counts {
 pub(crate) struct Round<'r, M: Spec> {
     pub(crate) model: &'r M,
     pub(crate) symmetry: bool,
+    /// See [`Observer::represented`](super::Observer::represented).
+    pub(crate) represented: Option<&'r AtomicU64>,
     pub(crate) limits: Limits<'r>,
     pub(crate) quest: &'r Quest<'r, M>,
     pub(crate) table: &'r Table,
@@ -240,7 +242,7 @@ impl<M: Spec> Worker<M> {
     /// Fills the batch from incoming states and by expanding states. Returns false if there is no more work.
     fn gather_batch(&mut self, round: &Round<'_, M>) -> bool {
         let mut expanded = 0;
-        let mut generated = 0;
+        let (mut generated, mut represented) = (0, 0);
         let arrived = round.codec.is_some_and(|codec| self.unpack(round, codec));
         while round.expands && self.states.len() < BATCH {
             let Some(state) = self.chunk.pop() else {
@@ -253,6 +255,12 @@ impl<M: Spec> Worker<M> {
             };
             generated += self.expand(round, &state);
             expanded += 1;
+            if round.represented.is_some() {
+                represented += round.model.orbit_size(&state).unwrap_or(0);
+            }
+        }
+        if let Some(counter) = round.represented {
+            counter.fetch_add(represented, Relaxed);
         }
         round.counts.expanded.fetch_add(expanded, Relaxed);
         round.counts.generated.fetch_add(generated, Relaxed);

@@ -10,8 +10,8 @@ use super::matrix::{self, ControlReport, FlawReport};
 use super::request::{Request, Resolved, Searches, Switch, Usage, resolve, unknown};
 use super::{Family, PropertyReport, RunReport, Scale};
 use crate::check::{
-    self, Charter, Checkpoints, Claim, ClaimOutcome, ClaimVerdict, DEADLOCK, Options, Outcome, Peers,
-    Setting, Stop, Verdict,
+    self, Charter, Checkpoints, DEADLOCK, Options, Outcome, Peers, PropertyOutcome, PropertyVerdict, Setting,
+    SpecProperty, Stop, Verdict,
 };
 use crate::trace::{Heading, Story, tell};
 
@@ -63,7 +63,7 @@ pub struct Card {
     /// Its rules: name, clause, summary.
     pub rules: Vec<RuleCard>,
     /// Its properties: name, kind, clause, summary.
-    pub claims: Vec<ClaimCard>,
+    pub claims: Vec<PropertyCard>,
     /// Its flaws.
     pub flaws: Vec<FlawCard>,
     /// Its controls: name and summary.
@@ -100,7 +100,7 @@ pub struct RuleCard {
 
 /// A property, for lists.
 #[derive(Debug, Clone, Copy)]
-pub struct ClaimCard {
+pub struct PropertyCard {
     /// The name.
     pub name: &'static str,
     /// `always`, `sometimes` or `leads-to`.
@@ -219,7 +219,7 @@ fn card<F: Family>() -> Card {
             .collect(),
         claims: all_claims::<F>()
             .iter()
-            .map(|claim| ClaimCard {
+            .map(|claim| PropertyCard {
                 name: claim.name,
                 kind: claim.kind.name(),
                 clause: claim.clause,
@@ -233,13 +233,13 @@ fn card<F: Family>() -> Card {
 }
 
 /// The properties of the safety model, plus those that only the liveness model or another granularity has.
-pub(super) fn all_claims<F: Family>() -> Vec<Claim<F>> {
+pub(super) fn all_claims<F: Family>() -> Vec<SpecProperty<F>> {
     let of_grains = F::grains().iter().map(|grain| {
         let mut bounds = (grain.bounds)();
         (grain.apply)(&mut bounds);
         bounds
     });
-    let mut claims: Vec<Claim<F>> = Vec::new();
+    let mut claims: Vec<SpecProperty<F>> = Vec::new();
     for bounds in [Scale::Default, Scale::Liveness].map(F::bounds_at).into_iter().chain(of_grains) {
         for claim in F::new(bounds, F::Rules::default()).claims() {
             if !claims.iter().any(|known| known.name == claim.name) {
@@ -354,10 +354,10 @@ fn command_line<F: Family>(request: &Request) -> String {
         Switch::Control(name) => words.push(format!("--control {name}")),
     }
     if let Some(claim) = &request.claim {
-        words.push(format!("--claim {claim}"));
+        words.push(format!("--property {claim}"));
     }
     if let Some(grain) = &request.grain {
-        words.push(format!("--grain {grain}"));
+        words.push(format!("--granularity {grain}"));
     }
     words.extend(request.bounds.iter().map(|(name, value)| format!("--{name} {value}")));
     if request.from.is_some() {
@@ -452,7 +452,7 @@ impl<F: Family> Run<F> {
         let is_goal = |property: &PropertyReport| self.goal.is_some_and(|goal| property.name == goal.claim);
         if !self.owes_witnesses && report.verdict == Verdict::Violated {
             // Only a complete search can refute a witness, so the remaining properties are decided.
-            let is_violated = |property: &PropertyReport| property.verdict == ClaimVerdict::Violated;
+            let is_violated = |property: &PropertyReport| property.verdict == PropertyVerdict::Violated;
             report.properties.retain(|property| {
                 property.kind != "sometimes" || !is_violated(property) || is_goal(property)
             });
@@ -466,7 +466,7 @@ impl<F: Family> Run<F> {
             && report
                 .properties
                 .iter()
-                .any(|property| is_goal(property) && property.verdict == ClaimVerdict::Holds)
+                .any(|property| is_goal(property) && property.verdict == PropertyVerdict::Holds)
         {
             report.properties.retain(is_goal);
             report.verdict = Verdict::Holds;
@@ -474,7 +474,7 @@ impl<F: Family> Run<F> {
         report
     }
 
-    fn story(&self, outcome: &ClaimOutcome<F>) -> Option<Story> {
+    fn story(&self, outcome: &PropertyOutcome<F>) -> Option<Story> {
         let walk = outcome.walk.as_ref()?;
         let heading = Heading {
             model: F::NAME.to_owned(),
@@ -500,8 +500,8 @@ fn summary_of<F: Family>(model: &F, claim: &str) -> &'static str {
 }
 
 /// The property that the story shows: the goal if it is decided, otherwise the first one violated.
-fn told<'o, F: Family>(outcome: &'o Outcome<F>, goal: Option<&str>) -> Option<&'o ClaimOutcome<F>> {
-    let with_walk = |claim: &&ClaimOutcome<F>| claim.walk.is_some();
+fn told<'o, F: Family>(outcome: &'o Outcome<F>, goal: Option<&str>) -> Option<&'o PropertyOutcome<F>> {
+    let with_walk = |claim: &&PropertyOutcome<F>| claim.walk.is_some();
     let at_goal =
         goal.and_then(|goal| outcome.claims.iter().filter(with_walk).find(|claim| claim.name == goal));
     let violated = || {
@@ -509,7 +509,7 @@ fn told<'o, F: Family>(outcome: &'o Outcome<F>, goal: Option<&str>) -> Option<&'
             .claims
             .iter()
             .filter(with_walk)
-            .filter(|claim| claim.verdict == ClaimVerdict::Violated)
+            .filter(|claim| claim.verdict == PropertyVerdict::Violated)
             .min_by_key(|claim| claim.walk.as_ref().map(|walk| walk.steps.len()))
     };
     at_goal.or_else(violated)
@@ -531,7 +531,7 @@ pub(super) fn report<F: Family>(
     outcome: &Outcome<F>,
     counterexample: Option<Story>,
 ) -> RunReport {
-    let property = |claim: &ClaimOutcome<F>| PropertyReport {
+    let property = |claim: &PropertyOutcome<F>| PropertyReport {
         name: claim.name.to_owned(),
         kind: claim.kind.to_owned(),
         clause: claim.clause.to_owned(),

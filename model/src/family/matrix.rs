@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::entry::{SearchKind, all_claims, run_search};
 use super::request::{Request, Switch, Usage, resolve};
 use super::{Break, Family};
-use crate::check::{ClaimVerdict, Options, Outcome, Stop, Verdict};
+use crate::check::{Options, Outcome, PropertyVerdict, Stop, Verdict};
 
 /// The result for one flaw.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -34,7 +34,7 @@ pub struct Broken {
     /// The property.
     pub claim: String,
     /// The verdict.
-    pub verdict: ClaimVerdict,
+    pub verdict: PropertyVerdict,
     /// The number of steps that the flaw declares.
     pub steps_expected: usize,
     /// The number of steps found.
@@ -47,7 +47,7 @@ pub struct Kept {
     /// The property.
     pub claim: String,
     /// The verdict.
-    pub verdict: ClaimVerdict,
+    pub verdict: PropertyVerdict,
 }
 
 /// The result for one control.
@@ -100,9 +100,9 @@ pub(super) fn check_flaw<F: Compiled>(id: &str, options: &Options<'_>) -> Result
     }
     report.killed = !report.breaks.is_empty()
         && report.breaks.iter().all(|broken| {
-            broken.verdict == ClaimVerdict::Violated && broken.steps == Some(broken.steps_expected)
+            broken.verdict == PropertyVerdict::Violated && broken.steps == Some(broken.steps_expected)
         })
-        && report.keeps.iter().all(|kept| kept.verdict == ClaimVerdict::Holds);
+        && report.keeps.iter().all(|kept| kept.verdict == PropertyVerdict::Holds);
     Ok(report)
 }
 
@@ -114,7 +114,7 @@ fn broken_of<F: Family>(broken: &Break, outcome: &Outcome<F>) -> Broken {
     let found = outcome.claims.iter().find(|claim| claim.name == broken.claim);
     Broken {
         claim: broken.claim.to_owned(),
-        verdict: found.map_or(ClaimVerdict::Unknown, |claim| claim.verdict),
+        verdict: found.map_or(PropertyVerdict::Unknown, |claim| claim.verdict),
         steps_expected: broken.steps,
         steps: found.and_then(|claim| claim.walk.as_ref()).map(|walk| walk.steps.len()),
     }
@@ -122,7 +122,7 @@ fn broken_of<F: Family>(broken: &Break, outcome: &Outcome<F>) -> Broken {
 
 fn kept_of<F: Family>(claim: &'static str, outcome: &Outcome<F>) -> Kept {
     let found = outcome.claims.iter().find(|known| known.name == claim);
-    Kept { claim: claim.to_owned(), verdict: found.map_or(ClaimVerdict::Unknown, |known| known.verdict) }
+    Kept { claim: claim.to_owned(), verdict: found.map_or(PropertyVerdict::Unknown, |known| known.verdict) }
 }
 
 pub(super) fn check_control<F: Compiled>(name: &str, options: &Options<'_>) -> Result<ControlReport, Usage> {
@@ -135,7 +135,7 @@ pub(super) fn check_control<F: Compiled>(name: &str, options: &Options<'_>) -> R
     let violated: Vec<String> = outcome
         .claims
         .iter()
-        .filter(|claim| claim.verdict == ClaimVerdict::Violated && claim.kind != "sometimes")
+        .filter(|claim| claim.verdict == PropertyVerdict::Violated && claim.kind != "sometimes")
         .map(|claim| claim.name.to_owned())
         .collect();
     Ok(ControlReport {

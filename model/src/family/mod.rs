@@ -8,7 +8,7 @@
 //! - A **flaw** is a known bug: a named change to the rules, with the properties that it must violate and the
 //!   length of each shortest counterexample.
 //! - A **control** is a change that looks like a flaw but must violate nothing.
-//! - A **granularity** (`Grain`) is a coarser model of the same protocol, which allows larger bounds.
+//! - A **granularity** is a coarser model of the same protocol, which allows larger bounds.
 
 mod catalogue;
 mod entry;
@@ -16,8 +16,12 @@ mod matrix;
 mod request;
 
 pub use catalogue::{catalogue, find};
-pub use entry::{BoundCard, Card, ClaimCard, Entry, FlawCard, Planned, RuleCard};
-pub use highwater_protocols::family::{Bound, Break, Control, Family, Flaw, Grain, Rule, Scale};
+pub use entry::{BoundCard, Card, Entry, FlawCard, Planned, PropertyCard, RuleCard};
+pub use highwater_protocols::family::{Bound, Break, Control, Family, Flaw, Granularity, Rule, Scale};
 pub use highwater_story::report::{PropertyReport, Report, RunReport};
 pub use matrix::{Broken, ControlReport, FlawReport, Kept};
 pub use request::{Request, RunScale, Searches, Switch, Usage};
+
+// Former names.
+#[doc(hidden)]
+pub use {entry::PropertyCard as ClaimCard, highwater_protocols::family::Grain};

@@ -1,6 +1,6 @@
 //! A user's request for a model, and how it resolves to a model, bounds and rules, or to an error.
 
-use super::{Bound, Control, Family, Flaw, Grain, Rule, Scale};
+use super::{Bound, Control, Family, Flaw, Granularity, Rule, Scale};
 
 /// A request to run one model.
 #[derive(Debug, Clone, Default)]
@@ -218,7 +218,7 @@ fn find_control<F: Family>(name: &str) -> Result<&'static Control<F::Bounds, F::
     })
 }
 
-fn find_grain<F: Family>(name: &str) -> Result<Option<&'static Grain<F::Bounds>>, Usage> {
+fn find_grain<F: Family>(name: &str) -> Result<Option<&'static Granularity<F::Bounds>>, Usage> {
     if name == FINE {
         return Ok(None);
     }

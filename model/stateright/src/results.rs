@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::{fs, io};
 
-use highwater_search::{ClaimVerdict, Cut, Verdict};
+use highwater_search::{Cut, PropertyVerdict, Verdict};
 use highwater_story::layout::Frame;
 use highwater_story::report::RunReport;
 use highwater_story::text::{self, TextStyle};
@@ -217,11 +217,11 @@ impl Display for Results {
             )?;
             for property in &run.properties {
                 let mark = match (property.verdict, property.kind == "sometimes") {
-                    (ClaimVerdict::Holds, true) => "✓ seen   ",
-                    (ClaimVerdict::Holds, false) => "✓ holds  ",
-                    (ClaimVerdict::Violated, true) => "✗ NEVER  ",
-                    (ClaimVerdict::Violated, false) => "✗ BROKEN ",
-                    (ClaimVerdict::Unknown, _) => "? unknown",
+                    (PropertyVerdict::Holds, true) => "✓ seen   ",
+                    (PropertyVerdict::Holds, false) => "✓ holds  ",
+                    (PropertyVerdict::Violated, true) => "✗ NEVER  ",
+                    (PropertyVerdict::Violated, false) => "✗ BROKEN ",
+                    (PropertyVerdict::Unknown, _) => "? unknown",
                 };
                 let steps = property.steps.map(|steps| format!("  after {steps} steps")).unwrap_or_default();
                 writeln!(out, "  {mark} {}{steps}", clean(&property.name))?;

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use highwater_search::parts::Limits;
-use highwater_search::{ClaimVerdict, Cut, Observer, Options, Progress, Verdict, Walk};
+use highwater_search::{Cut, Observer, Options, Progress, PropertyVerdict, Verdict, Walk};
 use highwater_story::report::{PropertyReport, RunReport};
 use highwater_story::{Heading, Story};
 use stateright::{Expectation, Property};
@@ -163,18 +163,18 @@ fn conclude<M: Checkable>(
             .map(|found| shortest.remove(property.name).unwrap_or_else(|| route(task, searched, found)));
         let is_witness = property.expectation == Expectation::Sometimes;
         let (verdict, steps) = match route.map(|route| (confirm(task, property, &route), route)) {
-            None if !matches!(end, End::Complete) => (ClaimVerdict::Unknown, None),
-            None => (if is_witness { ClaimVerdict::Violated } else { ClaimVerdict::Holds }, None),
+            None if !matches!(end, End::Complete) => (PropertyVerdict::Unknown, None),
+            None => (if is_witness { PropertyVerdict::Violated } else { PropertyVerdict::Holds }, None),
             Some((Ok(walk), route)) => {
                 let steps = walk.steps.len();
                 stories.push(tell(task, walk, property.name, kind(property), summary(property)));
                 finished.routes.push((property.name, route));
-                (if is_witness { ClaimVerdict::Holds } else { ClaimVerdict::Violated }, Some(steps))
+                (if is_witness { PropertyVerdict::Holds } else { PropertyVerdict::Violated }, Some(steps))
             }
             Some((Err((walk, message)), _)) => {
                 let story = walk.map(|walk| tell_error(task, walk, "determinism", &message));
                 results.fail(message, story);
-                (ClaimVerdict::Unknown, None)
+                (PropertyVerdict::Unknown, None)
             }
         };
         let (name, kind) = (property.name.to_owned(), kind(property).to_owned());
@@ -185,7 +185,7 @@ fn conclude<M: Checkable>(
     }
     let limit = if let End::Limit(limit) = end { Some(*limit) } else { None };
     let has = |verdict| properties.iter().any(|property| property.verdict == verdict);
-    let is_incomplete = has(ClaimVerdict::Unknown) || limit.is_some() || results.error().is_some();
+    let is_incomplete = has(PropertyVerdict::Unknown) || limit.is_some() || results.error().is_some();
     let unique = f64::from(tally.unique);
     let violations = stories.iter().filter(|story| story.kind != "sometimes");
     let run = RunReport {
@@ -195,7 +195,7 @@ fn conclude<M: Checkable>(
         bounds: serde_json::Map::new(),
         switched: None,
         symmetry: task.subject.symmetry.is_some(),
-        verdict: match (has(ClaimVerdict::Violated), is_incomplete) {
+        verdict: match (has(PropertyVerdict::Violated), is_incomplete) {
             (true, _) => Verdict::Violated,
             (false, true) => Verdict::Incomplete,
             (false, false) => Verdict::Holds,

@@ -6,7 +6,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
-use highwater_search::{ClaimVerdict, Progress, Verdict};
+use highwater_search::{Progress, PropertyVerdict, Verdict};
 use stateright::report::{ReportData, ReportDiscovery, Reporter};
 use stateright::{Checker, Expectation, Path};
 
@@ -115,7 +115,7 @@ impl<M: Checkable> Running<M> {
         let results = &self.sound().results;
         let mut properties = results.runs().iter().flat_map(|run| &run.properties);
         assert!(
-            !properties.any(|property| property.name == name && property.verdict == ClaimVerdict::Unknown),
+            !properties.any(|property| property.name == name && property.verdict == PropertyVerdict::Unknown),
             "Discovery for \"{name}\" not found, but model checking is incomplete.\n{results}"
         );
     }

@@ -6,6 +6,9 @@
 
 mod markup;
 
+#[doc(hidden)]
+pub use markup::head;
+
 use super::layout::{Frame, hue, layout};
 use super::messages::{End, Fate, Message, Moment, Post};
 use super::words::{self, Ending, Repeat};

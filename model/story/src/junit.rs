@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_search::{ClaimVerdict, Verdict};
+use highwater_search::{PropertyVerdict, Verdict};
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 
 use crate::Story;
@@ -24,16 +24,16 @@ pub fn suite(run: &RunReport, reason: &str, stories: &[Story]) -> TestSuite {
 
 fn status(run: &RunReport, property: &PropertyReport, reason: &str, stories: &[Story]) -> TestCaseStatus {
     let (mut status, message) = match property.verdict {
-        ClaimVerdict::Holds => return TestCaseStatus::success(),
-        ClaimVerdict::Violated => {
+        PropertyVerdict::Holds => return TestCaseStatus::success(),
+        PropertyVerdict::Violated => {
             let steps = property.steps.map(|steps| format!(" after {steps} steps")).unwrap_or_default();
             let subject = if property.clause.is_empty() { &property.name } else { &property.clause };
             (TestCaseStatus::non_success(NonSuccessKind::Failure), format!("{subject} is violated{steps}"))
         }
-        ClaimVerdict::Unknown if run.verdict == Verdict::Violated => {
+        PropertyVerdict::Unknown if run.verdict == Verdict::Violated => {
             (TestCaseStatus::skipped(), "the search stopped at another violation".to_owned())
         }
-        ClaimVerdict::Unknown => (TestCaseStatus::non_success(NonSuccessKind::Error), reason.to_owned()),
+        PropertyVerdict::Unknown => (TestCaseStatus::non_success(NonSuccessKind::Error), reason.to_owned()),
     };
     status.set_message(message);
     if let Some(story) = stories.iter().find(|story| story.claim == property.name) {

@@ -1,6 +1,6 @@
 //! The report of a model run: the JSON of `--json`, and the source of what the command prints.
 
-use highwater_search::{ClaimVerdict, Cut, Fired, Verdict};
+use highwater_search::{Cut, Fired, PropertyVerdict, Verdict};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -78,7 +78,7 @@ pub struct PropertyReport {
     /// The clause in `specs/`.
     pub clause: String,
     /// The verdict.
-    pub verdict: ClaimVerdict,
+    pub verdict: PropertyVerdict,
     /// The length of the shortest counterexample, if there is one.
     pub steps: Option<usize>,
 }

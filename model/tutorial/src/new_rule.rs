@@ -2,7 +2,7 @@
 //!
 //! A candidate flushes its log before it campaigns. Could it instead wait until the log has been flushed anyway?
 
-use highwater_model::check::{ClaimKind, Spec};
+use highwater_model::check::{PropertyKind, Spec};
 use highwater_model::family::{Family, Scale};
 use highwater_model::kraft::{Action, Bounds, Kraft, Rules, State};
 use stateright::{Model, Property};
@@ -61,7 +61,7 @@ impl Proposal {
     /// One of the safety properties that `highwater models kraft` lists.
     fn claim(&self, name: &str, state: &State) -> bool {
         match self.kraft.claims().iter().find(|claim| claim.name == name).map(|claim| claim.kind) {
-            Some(ClaimKind::Always(holds)) => holds(&self.kraft, state),
+            Some(PropertyKind::Always(holds)) => holds(&self.kraft, state),
             _ => panic!("kraft has no safety property {name}"),
         }
     }

@@ -53,7 +53,7 @@
 //! - In the last segment above the recovery point, bit rot cannot be told from a torn write. The log is
 //!   truncated there, with a note that valid batches follow ([`Cut::sound_behind`]). The lost records must be
 //!   recovered from other replicas.
-//! - More than one data directory, remote storage, memory maps, preallocation.
+//! - Remote storage, memory maps, preallocation.
 //! - A segment is flushed by the append that rolls it, so that append blocks on the disk.
 
 mod buffer;

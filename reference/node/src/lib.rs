@@ -74,8 +74,8 @@
 //!   (KIP-405).
 //! - `settings` lists the topic configs that have no effect.
 //! - A limit on the producers waiting for one partition's ISR. Each is bounded only by its own timeout.
-//! - Reads outside the step. [`Node::reader`] provides what they would need, but fetches read within the
-//!   step, which `benches/node.rs` shows is fast enough. A fetch that misses the page cache stalls the node.
+//! - Small reads outside the step. One that misses the page cache stalls the node. A consumer's large reads
+//!   can be left to the driver ([`Node::allow_ranges`]).
 
 mod broker;
 mod cleaner;

@@ -71,10 +71,10 @@
 //! stands for what they may read), responses with multiple records, and liveness.
 
 mod bounds;
-mod claims;
 mod controller;
 mod map;
 mod message;
+mod properties;
 mod replica;
 mod state;
 mod step;
@@ -89,12 +89,12 @@ pub use step::Action;
 
 use highwater_core::controller::Rules as ControllerRules;
 use highwater_core::partition::Rules;
-use highwater_model::check::{Claim, Spec, stateright_properties};
+use highwater_model::check::{Spec, SpecProperty, stateright_properties};
 use highwater_model::isr::Isr;
 use stateright::{Model, Property};
 
-use crate::claims::Held;
 use crate::intern::{Interner, Memo};
+use crate::properties::Held;
 use controller::{Office, Register};
 use message::Message;
 use replica::{Group, Replica};
@@ -129,7 +129,7 @@ impl PartitionCores {
             group: Group { min_isr: bounds.min_isr, thrift: bounds.is_thrifty(), rules },
             follows_at_once: bounds.is_thrifty() && rules == Rules::default(),
             office: Office { replicas: bounds.replicas, min_isr: bounds.min_isr, rules: controller_rules },
-            model_claims: claims::of_model(&isr),
+            model_claims: properties::of_model(&isr),
             isr,
             replicas: Interner::new(),
             registers: Interner::new(),
@@ -206,8 +206,8 @@ impl Spec for PartitionCores {
         action.kind()
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
-        claims::claims(&self.model_claims, &self.bounds)
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
+        properties::claims(&self.model_claims, &self.bounds)
     }
 
     fn may_end(&self, state: &State) -> bool {

@@ -2,14 +2,14 @@
 
 use highwater_core::partition::{AlterPartitionResult, PartitionError, Role, Timer};
 use highwater_model::isr::state::{
-    RECORDS_MAX, STAIN_LEADER_TRUNCATED, STAIN_RECOVERED, STAIN_TRUNCATED,
-    STAIN_TRUNCATED_BELOW_HIGH_WATERMARK,
+    GHOST_LEADER_TRUNCATED, GHOST_RECOVERED, GHOST_TRUNCATED, GHOST_TRUNCATED_BELOW_HIGH_WATERMARK,
+    RECORDS_MAX,
 };
 
 use super::PartitionCores;
-use super::claims::{self, Wrongs};
 use super::controller::{Register, Request, Standing};
 use super::message::{Body, CONTROLLER, Message};
+use super::properties::{self, Wrongs};
 use super::replica::{Event, Outcome, Replica, id_of, index_of, len, values_below};
 use super::state::{LED_BY_NOBODY, LED_BY_SOMEBODY, State};
 
@@ -286,7 +286,7 @@ impl PartitionCores {
         let picture = self.picture(&state);
         let refines = self.refines(before, action, &course, &state, &picture);
         let wrongs = Wrongs { strays: refines.is_err(), ..wrongs };
-        state.broken = claims::broken(&self.isr, &self.model_claims, &picture, wrongs);
+        state.broken = properties::broken(&self.isr, &self.model_claims, &picture, wrongs);
         (state != *before).then_some(state)
     }
 
@@ -431,7 +431,7 @@ impl PartitionCores {
             let member = index_of(*member);
             if state.unclean & 1 << member != 0 && self.replica(state, member).core.is_some() {
                 state.unclean &= !(1 << member);
-                state.stain |= STAIN_RECOVERED;
+                state.stain |= GHOST_RECOVERED;
             }
         }
         decision
@@ -486,12 +486,12 @@ impl PartitionCores {
             let kept =
                 was.log.iter().zip(&is.log).take_while(|(was, is)| was == is && **was != 0).count() as u8;
             if kept < len(&was.log) {
-                state.stain |= STAIN_TRUNCATED;
+                state.stain |= GHOST_TRUNCATED;
                 if kept < was.high_watermark() {
-                    state.stain |= STAIN_TRUNCATED_BELOW_HIGH_WATERMARK;
+                    state.stain |= GHOST_TRUNCATED_BELOW_HIGH_WATERMARK;
                 }
                 if was.leads() {
-                    state.stain |= STAIN_LEADER_TRUNCATED;
+                    state.stain |= GHOST_LEADER_TRUNCATED;
                 }
             }
             let (old, new) = (was.high_watermark(), is.high_watermark());

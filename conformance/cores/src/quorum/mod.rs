@@ -61,9 +61,9 @@
 //! records, time (and hence that a leader resigns only when fetches stop), torn writes, and liveness.
 
 mod bounds;
-mod claims;
 mod map;
 mod message;
+mod properties;
 mod state;
 mod step;
 mod story;
@@ -77,13 +77,13 @@ pub use step::Action;
 pub use voter::Event;
 
 use highwater_core::quorum::{RoleName, Rules};
-use highwater_model::check::{Claim, Spec, stateright_properties};
+use highwater_model::check::{Spec, SpecProperty, stateright_properties};
 use highwater_model::kraft::Kraft;
 use highwater_model::kraft::state::Node;
 use stateright::{Model, Property};
 
-use crate::claims::Held;
 use crate::intern::{Interner, Memo, equal_by};
+use crate::properties::Held;
 use message::Message;
 use step::Reaction;
 use symmetry::Origin;
@@ -134,7 +134,7 @@ impl QuorumCores {
                 flushes_at_once: false,
                 rules,
             },
-            model_claims: claims::of_model(&kraft),
+            model_claims: properties::of_model(&kraft),
             kraft,
             voters: Interner::new(),
             messages: Interner::new(),
@@ -205,8 +205,8 @@ impl Spec for QuorumCores {
         action.kind()
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
-        claims::claims(&self.model_claims, &self.bounds)
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
+        properties::claims(&self.model_claims, &self.bounds)
     }
 
     fn canonical(&self, state: &State) -> State {

@@ -1,14 +1,14 @@
 //! The actions and their effects.
 
 use highwater_core::quorum::{Quorum, Request, RoleName, Timer};
-use highwater_model::kraft::state::{LOG_MAX, Node, stain};
+use highwater_model::kraft::state::{LOG_MAX, Node, ghost};
 use highwater_model::voting::NOBODY;
 
 use super::message::{Body, Message};
 use super::state::State;
 use super::symmetry::Origin;
 use super::voter::{Event, Group, Said, Voter};
-use super::{Kept, QuorumCores, claims};
+use super::{Kept, QuorumCores, properties};
 
 /// One step of a voter or the environment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -294,7 +294,7 @@ impl QuorumCores {
         self.note(before, action, &mut state);
         let picture = self.picture(&state);
         let refines = self.refines(before, action, reaction, &picture);
-        state.broken = claims::broken(&self.kraft, &self.model_claims, &picture, refines.is_ok());
+        state.broken = properties::broken(&self.kraft, &self.model_claims, &picture, refines.is_ok());
         (state != *before).then_some(state)
     }
 
@@ -311,17 +311,17 @@ impl QuorumCores {
             let (was, is) = (&self.voters.value(was).picture, &self.voters.value(is).picture);
             let leads_on = was.leads() && is.leads() && was.ballot.epoch == is.ballot.epoch;
             if leads_on && !is.log.starts_with(was.log) {
-                state.stain |= stain::LEADER_LOG_CUT;
+                state.stain |= ghost::LEADER_LOG_CUT;
             }
             if is.high_watermark < was.high_watermark && !restarted {
-                state.stain |= stain::HIGH_WATERMARK_BACK;
+                state.stain |= ghost::HIGH_WATERMARK_BACK;
             }
             if is.leads() && !leads_on {
                 let epoch = is.ballot.epoch;
                 match state.leaders.get(epoch) {
                     NOBODY => state.leaders.set(epoch, voter + 1),
                     winner if winner == voter + 1 => {}
-                    _ => state.stain |= stain::SECOND_LEADER,
+                    _ => state.stain |= ghost::SECOND_LEADER,
                 }
             }
             if is.leads() && is.high_watermark > was.high_watermark {

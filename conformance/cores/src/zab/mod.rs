@@ -32,8 +32,8 @@
 //! (the model's `full-election` granularity and simulated ensembles cover that), and time and hence liveness.
 
 mod bounds;
-mod claims;
 mod meeting;
+mod properties;
 mod server;
 mod state;
 mod step;
@@ -47,13 +47,13 @@ pub use state::State;
 pub use step::Action;
 
 use highwater_core::zab::{Notification, Rules};
-use highwater_model::check::{Claim, Spec, stateright_properties};
+use highwater_model::check::{Spec, SpecProperty, stateright_properties};
 use highwater_model::zab::Zab;
 use highwater_model::zab::state::Server as Picture;
 use stateright::{Model, Property};
 
-use crate::claims::{Held, of_model};
 use crate::intern::{Interner, Memo, equal_by};
+use crate::properties::{Held, of_model};
 use server::{Ensemble, Message, Server, index_of, small_epoch};
 use step::Reaction;
 
@@ -101,7 +101,7 @@ impl ZabCores {
     /// Creates cores with these rules. `bounds` must pass
     /// [`NamedBounds::admit`](super::bounds::NamedBounds::admit).
     pub fn new(bounds: Bounds, rules: Rules) -> Self {
-        let zab = claims::model(&bounds);
+        let zab = properties::model(&bounds);
         let Bounds { servers, counter, .. } = bounds;
         Self {
             bounds,
@@ -193,8 +193,8 @@ impl Spec for ZabCores {
         action.kind()
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
-        claims::claims(&self.model_claims, &self.bounds)
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
+        properties::claims(&self.model_claims, &self.bounds)
     }
 
     /// Servers are not symmetric, because the higher id wins a tied election.

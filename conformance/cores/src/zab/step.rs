@@ -1,13 +1,13 @@
 //! The actions and their effects.
 
 use highwater_core::zab::{Packet, Reason, RoleName};
-use highwater_model::zab::state::{HISTORY_MAX, phase, stain};
+use highwater_model::zab::state::{HISTORY_MAX, ghost, phase};
 
 use super::meeting::{Spoken, elect, join, looks};
 use super::server::{Ensemble, Event, Said, Server};
 use super::state::State;
 use super::{Kept, Line, ZabCores};
-use crate::claims;
+use crate::properties;
 
 /// One step of a server, a link, an election or the environment. Servers are identified by zero-based index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -183,7 +183,7 @@ impl ZabCores {
         }
         self.tidy(&mut state);
         self.note(before, action, &mut state);
-        state.broken = claims::broken(&self.zab, &self.model_claims, &self.picture(&state));
+        state.broken = properties::broken(&self.zab, &self.model_claims, &self.picture(&state));
         (state != *before).then_some(state)
     }
 
@@ -198,7 +198,7 @@ impl ZabCores {
         }
         for &(link, reason) in &reaction.closed {
             if matches!(reason, Reason::Gap | Reason::Unexpected) {
-                state.stain |= stain::STREAM_BROKEN;
+                state.stain |= ghost::STREAM_BROKEN;
             }
             self.cut(state, link, Some(server));
         }
@@ -276,19 +276,19 @@ impl ZabCores {
             let restarted =
                 matches!(action, Action::At { server: at, event: Event::Restart { .. } } if at == server);
             if !restarted && is.picture.log.common(was.picture.log) < was.picture.delivered {
-                state.stain |= stain::TAKEN_BACK;
+                state.stain |= ghost::TAKEN_BACK;
             }
             let (was, is) = (&was.picture, &is.picture);
             let bit = 1 << is.epoch;
             if is.epoch != 0 && is.epoch != was.epoch && state.acknowledged & bit != 0 {
-                state.stain |= stain::EPOCH_AGAIN;
+                state.stain |= ghost::EPOCH_AGAIN;
             }
             if matches!(is.phase, phase::SYNCHRONISING | phase::ESTABLISHED) {
                 state.acknowledged |= bit;
             }
             if is.phase == phase::ESTABLISHED && was.phase != phase::ESTABLISHED {
                 if state.established & bit != 0 {
-                    state.stain |= stain::SECOND_LEADER;
+                    state.stain |= ghost::SECOND_LEADER;
                 }
                 state.established |= bit;
             }

@@ -2,7 +2,7 @@
 //! model sends it are forged.
 
 use highwater_conformance::scenario::{Member, State as Says};
-use highwater_conformance::target::ensemble::{Notice, Transition};
+use highwater_conformance::targets::ensemble::{Notice, Transition};
 use highwater_model::family::Family;
 use highwater_model::zab::{Action, Bounds, Rules, State, Zab};
 use stateright::Model;

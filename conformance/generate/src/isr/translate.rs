@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use highwater_conformance::explore::cluster::steps::{cut, elect, produce};
 use highwater_conformance::scenario::{Kind, Member, Post, Step};
-use highwater_conformance::target::cluster::{Acks, Election};
+use highwater_conformance::targets::cluster::{Acks, Election};
 use highwater_model::isr::state::{ALTER, DIVERGING, FETCH, NOBODY, RECORDS};
 use highwater_model::isr::{Action, Message};
 

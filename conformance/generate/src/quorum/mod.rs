@@ -19,7 +19,7 @@ use highwater_conformance::explore::quorum::{Quorums, head};
 use highwater_conformance::explore::set::Set;
 use highwater_conformance::play::Verdict;
 use highwater_conformance::scenario::{Line, Member, Scenario, Step, Who};
-use highwater_conformance::target::Builder;
+use highwater_conformance::targets::Builder;
 
 /// Exploration stops after this many schedules without a new class.
 const PATIENCE: usize = 2000;

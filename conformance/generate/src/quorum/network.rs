@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_conformance::scenario::{Kind, Member, Role, Value};
-use highwater_conformance::target::{Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, System, Timers};
+use highwater_conformance::targets::{
+    Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, System, Timers,
+};
 
 /// A message. Nodes are numbered from 0.
 #[derive(Clone, Copy)]

@@ -10,9 +10,9 @@ use super::*;
 use crate::case::cases;
 use crate::play::{Verdict, unjudged};
 use crate::scenario::Scenario;
-use crate::target::model::KraftModel;
-use crate::target::reference::ReferenceQuorum;
-use crate::target::{Builder, Capability};
+use crate::targets::model::KraftModel;
+use crate::targets::reference::ReferenceQuorum;
+use crate::targets::{Builder, Capability};
 
 fn trace(scenario: &Scenario, builder: &mut dyn Builder) -> Option<Trace> {
     let played = unjudged::play(scenario, builder, 1);

@@ -8,7 +8,7 @@ use highwater_core::controller::MIN_ISR;
 
 use super::picture::Picture;
 use crate::scenario::{Kind, Member, Step, Who};
-use crate::target::cluster::Election;
+use crate::targets::cluster::Election;
 
 /// What a replica lost in an unclean shutdown.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

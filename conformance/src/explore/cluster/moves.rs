@@ -7,8 +7,8 @@ use super::class::Role;
 use super::picture::Picture;
 use super::steps::{cut, elect, produce};
 use crate::scenario::{Ask, Base, Kind, Member, Post, Step, Term, Who};
-use crate::target::cluster::{Acks, Election, Topic};
-use crate::target::probe::{Answer, Question};
+use crate::targets::cluster::{Acks, Election, Topic};
+use crate::targets::probe::{Answer, Question};
 
 /// The steps that the exhaustive search tries.
 pub(super) fn basic(at: &Picture<'_>) -> Vec<Step> {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::class::{Role, Standing};
 use crate::play::cluster::{Observed, Said, View};
 use crate::scenario::{Member, Post, Scenario};
-use crate::target::cluster::{PartitionView, Topic};
+use crate::targets::cluster::{PartitionView, Topic};
 
 pub(super) struct Picture<'a> {
     pub(super) head: &'a Scenario,

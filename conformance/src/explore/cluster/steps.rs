@@ -1,7 +1,7 @@
 //! Scenario heads and steps used by the search and the generated tests.
 
 use crate::scenario::{Fate, Judge, Member, Produce, Scenario, Step, Who};
-use crate::target::cluster::{Acks, Election, Topic};
+use crate::targets::cluster::{Acks, Election, Topic};
 
 /// The topic under test.
 pub const TOPIC: &str = "t";

@@ -5,7 +5,7 @@ use super::steps::{Loss, head};
 use crate::explore::domain::{Domain, Job};
 use crate::play::Verdict;
 use crate::scenario::parse;
-use crate::target::reference::Reference;
+use crate::targets::reference::Reference;
 
 #[test]
 fn follower_whose_deleted_records_diverge_rejoins() {

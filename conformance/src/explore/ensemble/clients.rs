@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::scenario::{Change, Changes, Client, Deed, Step, Who};
-use crate::target::ensemble::Standing;
+use crate::targets::ensemble::Standing;
 
 /// Classifies what happens to candidates.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]

@@ -15,7 +15,7 @@ use super::domain::{Domain, Extend, Job, Run, scenario};
 use crate::play::ensemble::{Outcome, Schedule};
 use crate::play::{Act, Verdict};
 use crate::scenario::{Judge, Line, Member, Post, Scenario, Step};
-use crate::target::{Builder, Capability};
+use crate::targets::{Builder, Capability};
 
 type Settings = &'static [(&'static str, &'static str)];
 

@@ -12,8 +12,8 @@ use crate::scenario::{
     Base, Change, Changes, Client, Deed, Expectation, Fate, Kind, Member, Post, Role, Rumour, Scenario,
     State, Step, Term, Who,
 };
-use crate::target::Capability;
-use crate::target::ensemble::tree::Tree;
+use crate::targets::Capability;
+use crate::targets::ensemble::tree::Tree;
 
 const HANDSHAKE: [Kind; 13] = [
     Kind::FollowerInfo,

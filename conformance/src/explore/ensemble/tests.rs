@@ -3,7 +3,7 @@
 use super::*;
 use crate::explore::PARTS;
 use crate::scenario::parse;
-use crate::target::reference::ReferenceEnsemble;
+use crate::targets::reference::ReferenceEnsemble;
 
 fn random_jobs() -> impl Iterator<Item = Job> {
     let heads = Ensembles.heads(&ReferenceEnsemble::default().capabilities()).expect("it has ensembles");

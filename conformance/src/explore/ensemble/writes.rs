@@ -3,7 +3,7 @@
 use fastrand::Rng;
 
 use crate::scenario::{Change, Deed, Step, Who};
-use crate::target::ensemble::tree::Tree;
+use crate::targets::ensemble::tree::Tree;
 
 const PATHS: [&str; 6] = ["/a", "/a", "/a", "/a/b", "/a/b", "/e"];
 

@@ -11,7 +11,7 @@ use crate::explore::domain::{Extend, Job, Run, hash, scenario};
 use crate::play::Verdict;
 use crate::play::live::Player;
 use crate::scenario::{Fate, Line, Member, Produce, Scenario, Step, Who};
-use crate::target::{Builder, Capability, Extension};
+use crate::targets::{Builder, Capability, Extension};
 
 /// Enough consecutive records to make a library with a short log compact it.
 const BURST: usize = 12;

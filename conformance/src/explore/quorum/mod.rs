@@ -13,7 +13,7 @@ use super::domain::{Domain, Extend, Job, Run, UNCHECKED, scenario};
 use super::voters;
 use crate::play::{RECOVERY, Session, Verdict};
 use crate::scenario::{Judge, Kind, Member, Post, Scenario, Step, Who};
-use crate::target::{Builder, Capability};
+use crate::targets::{Builder, Capability};
 use coverage::Coverage;
 use moves::{Mover, leads};
 

@@ -10,7 +10,7 @@ use fastrand::Rng;
 use crate::explore::domain::Extend;
 use crate::play::Session;
 use crate::scenario::{Base, Forged, Kind, Member, Post, Role, Step, Term, Who};
-use crate::target::Capability;
+use crate::targets::Capability;
 
 #[derive(Clone, Copy)]
 enum Move {

@@ -7,7 +7,7 @@ use fastrand::Rng;
 
 use crate::play::live::Player;
 use crate::scenario::{Fate, LiveStep, Member, Produce, Step, Who};
-use crate::target::{Capability, Extension};
+use crate::targets::{Capability, Extension};
 
 /// Longer than any election timeout that `specs/adapter.md` recommends.
 const ELECTION_MS: u16 = 500;

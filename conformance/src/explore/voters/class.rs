@@ -4,7 +4,7 @@
 use crate::explore::domain::hash;
 use crate::play::judge::{Seen, Transition, Trigger};
 use crate::scenario::Role;
-use crate::target::voters::Voter;
+use crate::targets::voters::Voter;
 
 /// A node's standing with respect to the voter set.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -14,7 +14,7 @@ use super::domain::{Domain, Job, Run, scenario};
 use super::quorum::Quorums;
 use crate::play::RECOVERY;
 use crate::scenario::{Member, Scenario, Step};
-use crate::target::{Builder, Capability, Extension};
+use crate::targets::{Builder, Capability, Extension};
 
 /// Initial number of nodes, and how many of them are voters.
 const SIZES: [(u8, u8); 7] = [(3, 3), (4, 3), (3, 1), (4, 4), (3, 2), (2, 2), (5, 4)];

@@ -14,9 +14,9 @@ use crate::play::invariant::Broken;
 use crate::play::probe::probes;
 use crate::play::{Act, Asked, End};
 use crate::scenario::Member;
-use crate::target::Fault;
-use crate::target::cluster::PartitionView;
-use crate::target::probe::{Answer, Edge, Landmark, Question};
+use crate::targets::Fault;
+use crate::targets::cluster::PartitionView;
+use crate::targets::probe::{Answer, Edge, Landmark, Question};
 
 /// No schedule gets this many epochs ahead.
 const FAR_AHEAD: i64 = 100_000;

@@ -5,8 +5,8 @@ use crate::play::ground::Grounded;
 use crate::play::post::Postal;
 use crate::play::{Act, End};
 use crate::scenario::{Content, Expectation, Member, OfTopic, Sight, Who};
-use crate::target::Fault;
-use crate::target::cluster::PartitionView;
+use crate::targets::Fault;
+use crate::targets::cluster::PartitionView;
 
 use super::history::Consumed;
 

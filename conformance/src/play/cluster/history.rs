@@ -35,7 +35,7 @@ use serde::{Deserialize, Serialize};
 use super::{NotYet, View};
 use crate::play::invariant::{Broken, broken};
 use crate::scenario::{Member, Value};
-use crate::target::cluster::Acks;
+use crate::targets::cluster::Acks;
 
 /// A record that a producer sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

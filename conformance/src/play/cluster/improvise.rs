@@ -4,8 +4,8 @@ use super::{Act, End, Line, Played, Player, Scenario, Scene, Step, System, Verdi
 use crate::play::ground::Grounded;
 use crate::play::improvise::{Improvised, Situation, Went};
 use crate::scenario::Post;
-use crate::target::probe::Question;
-use crate::target::{Builder, Fault};
+use crate::targets::probe::Question;
+use crate::targets::{Builder, Fault};
 
 /// Plays the steps of a scenario that is checked only by invariants.
 pub(super) fn play_what_can_be(system: Box<dyn System>, scenario: &Scenario) -> Played {

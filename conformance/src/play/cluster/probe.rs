@@ -5,7 +5,7 @@ use crate::play::ground::Grounded;
 use crate::play::probe::{Missing, probes, resolve, told};
 use crate::play::{Act, Asked, End};
 use crate::scenario::{Ask, Member};
-use crate::target::Fault;
+use crate::targets::Fault;
 
 impl Player {
     /// Sends a probe. Retries only while there is no response, the node is not yet in the role being probed,

@@ -8,8 +8,8 @@ use crate::play::ground::Grounded;
 use crate::play::invariant::Broken;
 use crate::play::post::Postal;
 use crate::scenario::{Expectation, Member, OfTopic, Post, Sight, Step};
-use crate::target::Fault;
-use crate::target::cluster::{PartitionView, Topic};
+use crate::targets::Fault;
+use crate::targets::cluster::{PartitionView, Topic};
 
 /// Delays between the polls of `settle`, in milliseconds. Together they exceed the 3 s broker session used in
 /// tests.

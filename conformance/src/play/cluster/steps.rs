@@ -7,8 +7,8 @@ use crate::play::post::Postal;
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
 use crate::scenario::{Expectation, Fate, Member, OfTopic, Produce, Sight, Step, Value};
-use crate::target::Fault;
-use crate::target::cluster::Topic;
+use crate::targets::Fault;
+use crate::targets::cluster::Topic;
 
 impl Player {
     /// Performs a step.

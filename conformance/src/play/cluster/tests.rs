@@ -3,7 +3,7 @@
 use super::history::{Consumed, History, Outcome, Produced};
 use super::{Said, View};
 use crate::scenario::Member;
-use crate::target::cluster::{Acks, PartitionView, ReplicaView};
+use crate::targets::cluster::{Acks, PartitionView, ReplicaView};
 
 fn sent(history: &mut History, value: &str, outcome: Outcome) -> Result<(), String> {
     history.sends("t", &value.to_owned());
@@ -143,7 +143,7 @@ fn finding_of_the_monitor_has_its_clause_and_the_last_view() {
     use crate::play::{Verdict, play};
     let cases = crate::case::cases().expect("cases");
     let case = cases.iter().find(|case| case.scenario.kills == ["E20"]).expect("a case");
-    let mut flawed = crate::target::reference::Reference::with_flaw("E20").expect("a flaw");
+    let mut flawed = crate::targets::reference::Reference::with_flaw("E20").expect("a flaw");
     let played = play(&case.scenario, &mut flawed, 1);
     let Verdict::Fail(failure) = played.verdict else { panic!("{:?}", played.verdict) };
     assert_eq!(failure.invariant.as_deref(), Some("isr/commit/2"), "{failure}");

@@ -6,7 +6,7 @@ use crate::play::ground::Grounded;
 use crate::play::steps::wrong;
 use crate::play::voters::{mismatch, voters_of};
 use crate::scenario::{Fate, Member, VoterRequest, VoterStep};
-use crate::target::Fault;
+use crate::targets::Fault;
 
 impl Player {
     pub(super) fn perform_on_voters(&mut self, step: &VoterStep) -> Result<(), End> {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::View;
 use crate::play::invariant::{Broken, broken};
 use crate::scenario::{Member, Role, Scenario, Step, Who};
-use crate::target::ensemble::ZabView;
+use crate::targets::ensemble::ZabView;
 
 #[derive(Debug, Default)]
 pub(super) struct Epochs {

@@ -8,8 +8,8 @@ use crate::play::ground::Grounded;
 use crate::play::post::Postal;
 use crate::play::steps::wrong;
 use crate::scenario::{Client, Expectation, Member, OfEnsemble, Prospect, Role, Who};
-use crate::target::Fault;
-use crate::target::ensemble::{ZabView, Znode};
+use crate::targets::Fault;
+use crate::targets::ensemble::{ZabView, Znode};
 
 /// Success, or a description of the mismatch.
 type Look = Result<Result<(), NotYet>, End>;

@@ -21,7 +21,7 @@ use super::View;
 use super::expect::told;
 use crate::play::invariant::{Broken, broken};
 use crate::scenario::{Change, Client, Member, Role, Value};
-use crate::target::ensemble::{Belief, Znode};
+use crate::targets::ensemble::{Belief, Znode};
 
 /// A client's write request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

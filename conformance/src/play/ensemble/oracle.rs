@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::history::{Changed, Outcome};
 use crate::play::invariant::{Broken, broken};
 use crate::scenario::{Change, Client};
-use crate::target::ensemble::Znode;
-use crate::target::ensemble::tree::{Entry, REFUSALS, Tree};
+use crate::targets::ensemble::Znode;
+use crate::targets::ensemble::tree::{Entry, REFUSALS, Tree};
 
 /// Maximum number of possible trees. A request that would exceed it is treated as in doubt.
 const TREES_MAX: usize = 32;

@@ -13,8 +13,8 @@ use crate::play::{Act, End, Improvised, Played, Scene, Verdict, caught, open, ve
 use crate::scenario::{
     Client, Deed, Expectation, Kind, Letter, Line, Member, Post, Role, Scenario, Step, Who,
 };
-use crate::target::ensemble::{Peer, Transition};
-use crate::target::{Builder, Fault, System};
+use crate::targets::ensemble::{Peer, Transition};
+use crate::targets::{Builder, Fault, System};
 
 /// How long a step waits for a response, and how much time passes after it.
 const SIMULATED: (Duration, Duration) = (Duration::from_millis(60), Duration::from_millis(20));

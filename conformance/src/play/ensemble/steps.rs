@@ -7,8 +7,8 @@ use crate::play::post::Postal;
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
 use crate::scenario::{Base, Changes, Client, Deed, Fate, Letter, Rumour, Step, Term, Who};
-use crate::target::Fault;
-use crate::target::ensemble::{Notice, ZabView};
+use crate::targets::Fault;
+use crate::targets::ensemble::{Notice, ZabView};
 
 /// Builds a forged notification, with numbers relative to its receiver's.
 pub(super) fn notice(rumour: &Rumour, own: &ZabView) -> Notice {

@@ -6,8 +6,8 @@ use super::history::{Changed, History, Outcome};
 use super::{Epochs, Oracle, ServerView, View, ZabView};
 use crate::play::{Verdict, play};
 use crate::scenario::{Change, Changes, Client, Deed, Fate, Member, Role, Step, parse};
-use crate::target::ensemble::{Belief, Znode};
-use crate::target::reference::Reference;
+use crate::targets::ensemble::{Belief, Znode};
+use crate::targets::reference::Reference;
 
 fn set(history: &mut History, value: &str, outcome: Outcome) -> Result<(), &'static str> {
     let change = Change::Set { path: "/a".to_owned(), value: value.to_owned(), version: None };

@@ -2,7 +2,7 @@
 
 use super::{Broken, Stamp, StepJudge, Transition, Trigger, broken};
 use crate::scenario::{Kind, Role};
-use crate::target::Capability;
+use crate::targets::Capability;
 
 impl StepJudge {
     pub(super) fn declared(&self, step: &Transition) -> Result<(), Broken> {

@@ -20,9 +20,9 @@ use super::Views;
 use super::invariant::{Broken, broken};
 use super::steps::post_of;
 use crate::scenario::{Kind, Member, Post, Role};
-use crate::target::design::Design;
-use crate::target::voters::VoterView;
-use crate::target::{Capability, Entry, Envelope, NodeView};
+use crate::targets::design::Design;
+use crate::targets::voters::VoterView;
+use crate::targets::{Capability, Entry, Envelope, NodeView};
 pub(crate) use voters::{Ledger, Membership};
 
 /// An observed state of a node.

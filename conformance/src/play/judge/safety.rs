@@ -5,7 +5,7 @@ use std::rc::Rc;
 use super::{Broken, Membership, Seen, Stamp, StepJudge, Transition, Trigger, broken};
 use crate::play::steps::told;
 use crate::scenario::{Kind, Member, Role};
-use crate::target::Capability;
+use crate::targets::Capability;
 
 impl StepJudge {
     pub(super) fn safety(&self, step: &Transition) -> Result<(), Broken> {

@@ -5,8 +5,8 @@ use std::rc::Rc;
 
 use super::{Broken, Seen, StepJudge, Transition, Trigger, broken};
 use crate::scenario::{Member, Role, Scenario};
-use crate::target::NodeView;
-use crate::target::voters::{Voter, VoterView, VotersRecord, set_text};
+use crate::targets::NodeView;
+use crate::targets::voters::{Voter, VoterView, VotersRecord, set_text};
 
 /// Every voter set observed at any node.
 #[derive(Debug)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::play::invariant::{Broken, broken};
 use crate::scenario::{Member, Value};
-use crate::target::live::Status;
+use crate::targets::live::Status;
 
 /// A node counts as a term's leader only after claiming so for this long, because role and term may not be
 /// read atomically.

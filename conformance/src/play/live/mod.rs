@@ -21,8 +21,8 @@ use super::invariant::Broken;
 use super::steps::wrong;
 use super::{Act, BEGINNING, End, Failure, Played, Scene, Verdict, caught, open, verdict};
 use crate::scenario::{Fate, Judge, Line, LiveStep, Member, Produce, Role, Scenario, Step, Value, Who};
-use crate::target::live::{Live, Status};
-use crate::target::{Builder, Capability, Entry, Extension, Fault, NodeView};
+use crate::targets::live::{Live, Status};
+use crate::targets::{Builder, Capability, Entry, Extension, Fault, NodeView};
 use history::{History, shown};
 
 /// The polling interval.
@@ -56,8 +56,6 @@ pub(crate) struct Player {
     judge: Judge,
     reads: bool,
     extensions: BTreeSet<Extension>,
-    /// Whether the target runs in simulated time, because it also supports the message level or declares
-    /// `steady`.
     is_simulated: bool,
     /// The voters. `None` from when a change is requested until all nodes have completed one.
     voters: Option<Vec<Member>>,
@@ -84,8 +82,7 @@ impl Player {
             judge: head.judge,
             reads: builder.extensions().contains(&Extension::LinearizableReads),
             extensions: builder.extensions(),
-            is_simulated: builder.capabilities().contains(&Capability::Quorum)
-                || builder.extensions().contains(&Extension::Steady),
+            is_simulated: is_simulated(&builder.capabilities(), &builder.extensions()),
             voters: Some(head.quorum.clone()),
             history: History::default(),
             statuses: BTreeMap::new(),
@@ -360,9 +357,7 @@ impl Player {
         let (mut nodes, majority) = (self.ground.running(), self.majority().unwrap_or_default());
         nodes.sort_by_key(|node| majority.contains(node));
         for node in nodes {
-            if let Some(list) = answered(self.live()?.read(node, HOPELESS_CALL))? {
-                self.history.read(node, &list)?;
-            }
+            self.read_once(node, HOPELESS_CALL)?;
         }
         Ok(())
     }
@@ -444,4 +439,9 @@ fn answered<T>(result: Result<T, Fault>) -> Result<Option<T>, Fault> {
 
 fn names(nodes: &[Member]) -> String {
     nodes.iter().map(Member::to_string).collect::<Vec<_>>().join(" ")
+}
+
+/// Whether a live target runs in simulated time: it also offers the message level, or declares `steady`.
+pub(crate) fn is_simulated(can: &BTreeSet<Capability>, extensions: &BTreeSet<Extension>) -> bool {
+    can.contains(&Capability::Quorum) || extensions.contains(&Extension::Steady)
 }

@@ -18,9 +18,9 @@ impl Player {
             self.pass(PACE)?;
             let new = self.leaders().into_iter().filter(|leader| !before.contains(leader));
             let Some((_, node)) = new.max() else { continue };
-            self.read_briefly(node, BRIEF_CALL)?;
+            self.read_once(node, BRIEF_CALL)?;
             if self.attempt(node, "r", HOPELESS_CALL)?.is_some() {
-                return self.leaders().into_iter().try_for_each(|(_, node)| self.read_briefly(node, LOOK));
+                return self.leaders().into_iter().try_for_each(|(_, node)| self.read_once(node, LOOK));
             }
             if self.is_simulated {
                 self.now += HOPELESS_CALL;
@@ -37,8 +37,8 @@ impl Player {
         leaders
     }
 
-    /// A lease read needs no messages, so it is answered immediately.
-    fn read_briefly(&mut self, node: Member, within: Duration) -> Result<(), End> {
+    /// Reads at a node and checks the result. A lease read needs no messages, so it needs no time either.
+    pub(super) fn read_once(&mut self, node: Member, within: Duration) -> Result<(), End> {
         if self.reads
             && let Some(list) = answered(self.live()?.read(node, within))?
         {

@@ -4,7 +4,7 @@ use super::{CALL, LOOK, Player};
 use crate::play::End;
 use crate::play::invariant::Broken;
 use crate::scenario::Member;
-use crate::target::Fault;
+use crate::targets::Fault;
 
 impl Player {
     /// Reads at one of `nodes` before anything new is committed. After a fault, the read hits a newly elected

@@ -10,8 +10,8 @@ use crate::play::End;
 use crate::play::ground::Grounded;
 use crate::play::invariant::Broken;
 use crate::scenario::{Member, Step, Who};
-use crate::target::Extension;
-use crate::target::live::Timing;
+use crate::targets::Extension;
+use crate::targets::live::Timing;
 
 /// A leader whose term every node is in.
 struct Reign {

@@ -1,10 +1,9 @@
 //! The HTML of a [`Page`]. maud escapes every value that is not `PreEscaped`.
 
+use highwater_model::trace::html::head;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::{Failure, Page, Row};
-
-const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; base-uri 'none'; form-action 'none'";
 
 /// Expands every case for printing, and the case named in the URL fragment.
 const SCRIPT: &str = r#"
@@ -16,14 +15,7 @@ pub(super) fn page(page: &Page) -> Markup {
     html! {
         (DOCTYPE)
         html lang="en" {
-            head {
-                meta charset="utf-8";
-                meta name="viewport" content="width=device-width, initial-scale=1";
-                meta name="color-scheme" content="light dark";
-                meta http-equiv="Content-Security-Policy" content=(POLICY);
-                title { (page.title) }
-                style { (PreEscaped(page.style)) }
-            }
+            (head(&page.title, page.style))
             body style={ "--targets: " (page.columns.len()) } {
                 header {
                     p class="kind" { "Highwater conformance" }

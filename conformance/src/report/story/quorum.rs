@@ -10,7 +10,7 @@ use highwater_model::trace::{Event, LaneView, LogView, Mark, RecordView};
 use super::{Told, lane_of};
 use crate::play::{Act, Played};
 use crate::scenario::{Line, LiveStep, Member, Role, Scenario, Step as Does, VoterRequest, VoterStep, Who};
-use crate::target::{Entry, Envelope, NodeView};
+use crate::targets::{Entry, Envelope, NodeView};
 
 /// A step with more messages than this omits those that carry nothing new.
 const MESSAGES_MAX: usize = 14;

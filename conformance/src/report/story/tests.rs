@@ -11,7 +11,7 @@ use crate::play::cluster::{Outcome, Produced, Said, View};
 use crate::play::{Act, Failure, Scene as Seen, Verdict};
 use crate::scenario::parse;
 use crate::suite::Registry;
-use crate::target::cluster::{Acks, PartitionView, ReplicaView};
+use crate::targets::cluster::{Acks, PartitionView, ReplicaView};
 
 fn told(target: &str, flaw: Option<&str>, text: &str) -> Story {
     let target = Registry::default().open(target, flaw).expect("a target");

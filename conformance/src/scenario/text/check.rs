@@ -6,7 +6,7 @@ use super::super::{
     About, Action, Ask, Base, Deed, Expectation, Forged, Line, Member, OfEnsemble, Post, Produce, Prospect,
     Scenario, Sight, Step, Usage, Who,
 };
-use crate::target::cluster::Topic;
+use crate::targets::cluster::Topic;
 
 /// The line number, if any, and the error message.
 pub(in super::super) type Wrong = (Option<usize>, String);

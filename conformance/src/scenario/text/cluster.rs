@@ -2,7 +2,7 @@
 
 use super::super::{About, Expectation, Fate, OfTopic, Produce, Sight, Step, Who};
 use super::words::Words;
-use crate::target::cluster::{Acks, Election, Topic};
+use crate::targets::cluster::{Acks, Election, Topic};
 
 /// `NAME on n1 n2 n3 [min-isr N] [unclean on|off]`.
 pub(super) fn topic(words: &mut Words<'_>) -> Result<Topic, String> {

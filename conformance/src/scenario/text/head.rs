@@ -5,7 +5,7 @@ use std::str::FromStr;
 use super::super::{Demand, Judge, Member, Scenario};
 use super::cluster;
 use super::words::Words;
-use crate::target::{Capability, Extension};
+use crate::targets::{Capability, Extension};
 
 /// The header keys.
 pub const HEAD: [&str; 17] = [

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::super::{Fate, Line, LiveStep, Produce, Scenario, Step, Who};
 use super::check::Wrong;
 use super::words::Words;
-use crate::target::cluster::Acks;
+use crate::targets::cluster::Acks;
 
 impl Produce {
     /// The step `propose`: records for a live library, which has no topics.

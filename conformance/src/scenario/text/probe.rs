@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use super::super::{Ask, Member, Sort, Term};
 use super::words::Words;
-use crate::target::probe::{Answer, Edge, Question};
+use crate::targets::probe::{Answer, Edge, Question};
 
 /// Each request and its syntax.
 const REQUESTS: [(&str, &str); 11] = [

@@ -5,8 +5,8 @@ use std::fmt;
 use super::super::{
     About, Content, Demand, Expectation, Fate, Member, OfTopic, Post, Produce, Scenario, Sight, Step,
 };
-use crate::target::Extension;
-use crate::target::cluster::{Acks, Election, Topic};
+use crate::targets::Extension;
+use crate::targets::cluster::{Acks, Election, Topic};
 
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -4,8 +4,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use highwater_conformance::scenario::{Change, Client as Name};
-use highwater_conformance::target::Fault;
-use highwater_conformance::target::ensemble::{Belief, Standing};
+use highwater_conformance::targets::Fault;
+use highwater_conformance::targets::ensemble::{Belief, Standing};
 use highwater_election::zookeeper_client::{
     Acls, Client as Session, CreateMode, EnsembleUpdate, Error as Cause, SessionState,
 };

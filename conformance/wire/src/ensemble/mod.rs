@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use highwater_conformance::scenario::{Member, Role};
-use highwater_conformance::target::{Builder, Capability, Fault, Setup, System};
+use highwater_conformance::targets::{Builder, Capability, Fault, Setup, System};
 use highwater_election::Rules;
 use tokio::runtime::Runtime;
 

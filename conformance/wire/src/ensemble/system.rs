@@ -6,11 +6,11 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use highwater_conformance::scenario::{Change, Client as Name, Letter, Member};
-use highwater_conformance::target::cluster::{Clock, Links, Pauses};
-use highwater_conformance::target::ensemble::{
+use highwater_conformance::targets::cluster::{Clock, Links, Pauses};
+use highwater_conformance::targets::ensemble::{
     Belief, Candidates, Lines, ServerView, Servers, Sessions, Standing, Znode,
 };
-use highwater_conformance::target::{Fault, Lifecycle, System};
+use highwater_conformance::targets::{Fault, Lifecycle, System};
 use highwater_election::Rules;
 use highwater_election::zookeeper_client::{Acls, Client as Session, CreateMode, Error as Cause};
 use tokio::runtime::Runtime;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use highwater_conformance::scenario::Member;
-use highwater_conformance::target::Fault;
+use highwater_conformance::targets::Fault;
 use highwater_ports::Reservations;
 use highwater_supervisor::{Process, Scratch, Signal};
 

@@ -6,7 +6,7 @@ use highwater_conformance::case::cases;
 use highwater_conformance::play::{Verdict, play};
 use highwater_conformance::scenario::{About, Demand};
 use highwater_conformance::suite;
-use highwater_conformance::target::Builder;
+use highwater_conformance::targets::Builder;
 
 /// Reads `HIGHWATER_SAMPLE=K/N`, which selects every Nth case, starting with the Kth. The default is `1/1`.
 fn sample() -> (usize, usize) {

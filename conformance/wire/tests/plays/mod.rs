@@ -6,10 +6,10 @@ pub(crate) mod cases;
 use std::time::{Duration, Instant};
 
 use highwater_conformance::scenario::Member;
-use highwater_conformance::target::cluster::{
+use highwater_conformance::targets::cluster::{
     Acks, Clients, Election, Links, PartitionView, Partitions, Pauses, Topic,
 };
-use highwater_conformance::target::{Builder, Fault, Lifecycle, Setup, System};
+use highwater_conformance::targets::{Builder, Fault, Lifecycle, Setup, System};
 
 const N1: Member = Member(1);
 const N2: Member = Member(2);

@@ -50,7 +50,7 @@ pub trait Family: Spec<State: Pod> + Storyboard {
         &[]
     }
     /// The granularities other than the default, fine one.
-    fn grains() -> &'static [Grain<Self::Bounds>] {
+    fn grains() -> &'static [Granularity<Self::Bounds>] {
         &[]
     }
 
@@ -157,7 +157,7 @@ pub struct Control<B, R> {
 
 /// A coarser model of the same protocol.
 #[derive(Debug, Clone, Copy)]
-pub struct Grain<B> {
+pub struct Granularity<B> {
     /// `atomic-fetch`: the name for `--granularity`.
     pub name: &'static str,
     /// What is coarser, and what it can no longer show.
@@ -167,3 +167,7 @@ pub struct Grain<B> {
     /// Its own default bounds.
     pub bounds: fn() -> B,
 }
+
+// The former name.
+#[doc(hidden)]
+pub use Granularity as Grain;

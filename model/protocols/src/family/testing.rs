@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use stateright::Checker;
 
 use super::{Family, Scale};
-use crate::check::{self, ClaimKind, ClaimVerdict, Options, Outcome, Spec, Stop, Verdict};
+use crate::check::{self, Options, Outcome, PropertyKind, PropertyVerdict, Spec, Stop, Verdict};
 use crate::trace::Event;
 
 pub(crate) fn exhausted(symmetry: bool) -> Options<'static> {
@@ -36,7 +36,7 @@ pub(crate) fn liveness<F: Family>(rules: F::Rules) -> Outcome<F> {
     check::liveness(&F::new(F::bounds_at(Scale::Liveness), rules), &exhausted(false))
 }
 
-pub(crate) fn verdicts<M: Spec>(outcome: &Outcome<M>) -> Vec<(&'static str, ClaimVerdict)> {
+pub(crate) fn verdicts<M: Spec>(outcome: &Outcome<M>) -> Vec<(&'static str, PropertyVerdict)> {
     outcome.claims.iter().map(|claim| (claim.name, claim.verdict)).collect()
 }
 
@@ -44,7 +44,7 @@ pub(crate) fn verdicts<M: Spec>(outcome: &Outcome<M>) -> Vec<(&'static str, Clai
 pub(crate) fn steps<M: Spec>(outcome: &Outcome<M>, claim: &str) -> Option<usize> {
     let claim = outcome.claims.iter().find(|outcome| outcome.name == claim)?;
     match claim.verdict {
-        ClaimVerdict::Violated => claim.walk.as_ref().map(|walk| walk.steps.len()),
+        PropertyVerdict::Violated => claim.walk.as_ref().map(|walk| walk.steps.len()),
         _ => None,
     }
 }
@@ -133,7 +133,7 @@ pub(crate) fn compare_reductions<F: Family>(
 /// Asserts that each flaw violates the listed properties in the listed number of steps, and preserves those
 /// in `keeps`.
 pub(crate) fn assert_flaws<F: Family>() {
-    let live: HashSet<&str> = claims::<F>(ClaimKind::is_live).collect();
+    let live: HashSet<&str> = properties::<F>(PropertyKind::is_live).collect();
     for flaw in F::flaws() {
         let rules = changed::<F>(flaw.change);
         let safety = safety::<F>(rules, flaw.bounds);
@@ -145,7 +145,7 @@ pub(crate) fn assert_flaws<F: Family>() {
         }
         for kept in flaw.keeps {
             let verdict = verdicts(&safety).into_iter().find(|(name, _)| name == kept);
-            assert_eq!(verdict, Some((*kept, ClaimVerdict::Holds)), "{} keeps {kept}", flaw.id);
+            assert_eq!(verdict, Some((*kept, PropertyVerdict::Holds)), "{} keeps {kept}", flaw.id);
         }
     }
 }
@@ -157,12 +157,12 @@ pub(crate) fn assert_matrix<F: Family>() {
     assert_eq!(flawed, rules);
     let broken: HashSet<&str> =
         F::flaws().iter().flat_map(|flaw| flaw.breaks).map(|broken| broken.claim).collect();
-    let must_hold = claims::<F>(|kind| !matches!(kind, ClaimKind::Sometimes(_)));
+    let must_hold = properties::<F>(|kind| !matches!(kind, PropertyKind::Sometimes(_)));
     assert_eq!(must_hold.collect::<HashSet<_>>(), broken);
 }
 
 /// The names of the safety and liveness properties whose kind is `wanted`.
-fn claims<F: Family>(wanted: fn(&ClaimKind<F>) -> bool) -> impl Iterator<Item = &'static str> {
+fn claims<F: Family>(wanted: fn(&PropertyKind<F>) -> bool) -> impl Iterator<Item = &'static str> {
     let claims = correct::<F>(Scale::Liveness).claims();
     claims.into_iter().filter(move |claim| wanted(&claim.kind)).map(|claim| claim.name)
 }

@@ -39,7 +39,7 @@
 //! `min.insync.replicas` replicas have crashed uncleanly and not yet rejoined the ISR. Acknowledged records
 //! are in page caches, not on disks, so `min.insync.replicas` simultaneous lossy crashes lose data in any
 //! correct Kafka. The model therefore does not enable such a crash (clean shutdowns are always enabled). The
-//! properties are in `claims.rs`, and the clauses in `specs/isr.md`. Unclean elections violate most of them,
+//! properties are in `properties.rs`, and the clauses in `specs/isr.md`. Unclean elections violate most of them,
 //! each with its own shortest counterexample (flaw B38a), but not `log-matching`: the replicas converge on
 //! what is left.
 //!
@@ -77,8 +77,8 @@
 //! - Rejecting `acks=all` while the ISR is too small: the model allows every append.
 
 mod action;
-mod claims;
 mod flaws;
+mod properties;
 mod readable;
 mod rules;
 pub mod state;
@@ -95,8 +95,8 @@ pub use state::{Controller, Follower, Ghost, Message, Node, State};
 
 use stateright::{Model, Property};
 
-use crate::check::{Claim, Spec, stateright_properties};
-use crate::family::{Bound, Control, Family, Flaw, Grain, Rule, Scale};
+use crate::check::{Spec, SpecProperty, stateright_properties};
+use crate::family::{Bound, Control, Family, Flaw, Granularity, Rule, Scale};
 
 /// The model: replication of one partition.
 #[derive(Debug, Clone, Copy)]
@@ -172,12 +172,17 @@ impl Spec for Isr {
         action.kind()
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
-        claims::claims()
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
+        properties::claims()
     }
 
     fn canonical(&self, state: &State) -> State {
         symmetry::canonical(state, self.bounds.nodes)
+    }
+
+    #[inline(never)]
+    fn orbit_size(&self, state: &State) -> Option<u64> {
+        Some(crate::orders::orbit_size(state, symmetry::orbit(state, self.bounds.nodes.into())))
     }
 
     fn fairness(&self, action: &Action) -> Option<u8> {
@@ -238,8 +243,8 @@ impl Family for Isr {
         flaws::CONTROLS
     }
 
-    fn grains() -> &'static [Grain<Bounds>] {
-        rules::GRAINS
+    fn grains() -> &'static [Granularity<Bounds>] {
+        rules::GRANULARITIES
     }
 
     #[inline]

@@ -1,6 +1,6 @@
 //! The rules of the protocol and the bounds of a search.
 
-use crate::family::{Bound, Grain, Rule, Scale};
+use crate::family::{Bound, Granularity, Rule, Scale};
 
 use super::state::{EPOCHS_MAX, MESSAGES_MAX, NODES_MAX, RECORDS_MAX};
 
@@ -595,7 +595,7 @@ pub(super) fn reserve(bounds: &Bounds) -> (u8, u8) {
 }
 
 /// The granularities other than the default.
-pub(super) const GRAINS: &[Grain<Bounds>] = &[Grain {
+pub(super) const GRANULARITIES: &[Granularity<Bounds>] = &[Granularity {
     name: "atomic-fetch",
     summary: "a fetch and its response are one step, so neither can be stale",
     apply: |bounds| bounds.atomic_fetch = 1,

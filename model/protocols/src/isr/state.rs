@@ -6,6 +6,14 @@ use std::hash::{Hash, Hasher};
 
 use bytemuck::{Pod, Zeroable};
 
+// Former names.
+#[doc(hidden)]
+pub use self::{
+    GHOST_LEADER_TRUNCATED as STAIN_LEADER_TRUNCATED, GHOST_RECOVERED as STAIN_RECOVERED,
+    GHOST_TRUNCATED as STAIN_TRUNCATED,
+    GHOST_TRUNCATED_BELOW_HIGH_WATERMARK as STAIN_TRUNCATED_BELOW_HIGH_WATERMARK,
+};
+
 /// The maximum number of replicas in a state.
 pub const NODES_MAX: usize = 3;
 /// The maximum number of records. It is also the maximum log length, since each record is appended once, by
@@ -30,13 +38,13 @@ pub const UNCLEAN: u8 = 4;
 pub const TRUSTING: u8 = 8;
 
 /// [`Ghost::stain`]: a follower truncated below its own high watermark.
-pub const STAIN_TRUNCATED_BELOW_HIGH_WATERMARK: u8 = 1;
+pub const GHOST_TRUNCATED_BELOW_HIGH_WATERMARK: u8 = 1;
 /// [`Ghost::stain`]: a presumed leader truncated its own log.
-pub const STAIN_LEADER_TRUNCATED: u8 = 2;
+pub const GHOST_LEADER_TRUNCATED: u8 = 2;
 /// [`Ghost::stain`]: some follower truncated its log (a witness, not a fault).
-pub const STAIN_TRUNCATED: u8 = 4;
+pub const GHOST_TRUNCATED: u8 = 4;
 /// [`Ghost::stain`]: a replica that crashed uncleanly rejoined the ISR (a witness).
-pub const STAIN_RECOVERED: u8 = 8;
+pub const GHOST_RECOVERED: u8 = 8;
 
 /// [`Message::kind`]: an empty slot.
 pub const EMPTY: u8 = 0;

@@ -8,8 +8,8 @@ use super::rules::{
     Registration, Truncation, UncleanRegistration,
 };
 use super::state::{
-    ALTER, DIVERGING, EMPTY, FETCH, Follower, LEADS, Message, NOBODY, NODES_MAX, Node, RECORDS, REFUSED,
-    STAIN_LEADER_TRUNCATED, STAIN_RECOVERED, STAIN_TRUNCATED, STAIN_TRUNCATED_BELOW_HIGH_WATERMARK, State,
+    ALTER, DIVERGING, EMPTY, FETCH, Follower, GHOST_LEADER_TRUNCATED, GHOST_RECOVERED, GHOST_TRUNCATED,
+    GHOST_TRUNCATED_BELOW_HIGH_WATERMARK, LEADS, Message, NOBODY, NODES_MAX, Node, RECORDS, REFUSED, State,
     TRUSTING, UNCLEAN, UP, end_of_epoch, epoch_of, members, record,
 };
 
@@ -314,12 +314,12 @@ impl Isr {
         let node = &mut state.nodes[index as usize];
         let own = end_of_epoch(&node.log, node.leo(), response.high()).1;
         let end = response.low().min(own);
-        let mut stain = if end < node.leo() { STAIN_TRUNCATED } else { 0 };
+        let mut stain = if end < node.leo() { GHOST_TRUNCATED } else { 0 };
         if end < node.high_watermark {
-            stain |= STAIN_TRUNCATED_BELOW_HIGH_WATERMARK;
+            stain |= GHOST_TRUNCATED_BELOW_HIGH_WATERMARK;
         }
         if node.leads() && end < node.leo() {
-            stain |= STAIN_LEADER_TRUNCATED;
+            stain |= GHOST_LEADER_TRUNCATED;
         }
         node.truncate(end);
         state.ghost.stain |= stain;
@@ -364,7 +364,7 @@ impl Isr {
             let node = &mut state.nodes[member as usize];
             if node.is_unclean() && node.is_up() {
                 node.status &= !UNCLEAN;
-                state.ghost.stain |= STAIN_RECOVERED;
+                state.ghost.stain |= GHOST_RECOVERED;
             }
         }
         let controller = &mut state.controller;
@@ -475,7 +475,7 @@ impl Isr {
         if self.rules.truncation == Truncation::ToHighWatermark {
             let end = node.high_watermark;
             if end < node.leo() {
-                state.ghost.stain |= STAIN_TRUNCATED;
+                state.ghost.stain |= GHOST_TRUNCATED;
             }
             node.truncate(end);
         }

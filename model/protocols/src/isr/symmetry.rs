@@ -34,10 +34,9 @@ pub(super) fn canonical(state: &State, nodes: u8) -> State {
 }
 
 /// Every state that differs from `state` only in names.
-#[cfg(test)]
-pub(super) fn orbit(state: &State, nodes: usize) -> Vec<State> {
-    let keeps_bound = |renaming: &&Renaming| (nodes..NODES_MAX).all(|i| renaming[i] as usize == i);
-    RENAMINGS.iter().filter(keeps_bound).map(|renaming| rename(state, renaming)).collect()
+pub(super) fn orbit(state: &State, nodes: usize) -> impl Iterator<Item = State> {
+    let keeps_bound = move |renaming: &&Renaming| (nodes..NODES_MAX).all(|i| renaming[i] as usize == i);
+    RENAMINGS.iter().filter(keeps_bound).map(|renaming| rename(state, renaming))
 }
 
 /// A replica's name-independent signature.

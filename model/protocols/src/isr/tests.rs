@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use stateright::{Checker, Model};
 
 use super::*;
-use crate::check::{ClaimKind, ClaimVerdict, Options, Outcome, Stop, Verdict, liveness, search};
+use crate::check::{Options, Outcome, PropertyKind, PropertyVerdict, Stop, Verdict, liveness, search};
 use crate::trace::Storyboard;
 
 fn correct(bounds: Bounds) -> Isr {
@@ -19,8 +19,8 @@ fn whole(model: &Isr, symmetry: bool) -> Outcome<Isr> {
 /// The violated properties. Witnesses are excluded, since they apply to the standard scales and not to all
 /// bounds.
 fn refuted(outcome: &Outcome<Isr>) -> Vec<&'static str> {
-    let refuted = |claim: &&crate::check::ClaimOutcome<Isr>| {
-        claim.verdict == ClaimVerdict::Violated && claim.kind != "sometimes"
+    let refuted = |claim: &&crate::check::PropertyOutcome<Isr>| {
+        claim.verdict == PropertyVerdict::Violated && claim.kind != "sometimes"
     };
     outcome.claims.iter().filter(refuted).map(|claim| claim.name).collect()
 }
@@ -59,7 +59,7 @@ fn protocol_holds_at_test_scale_with_the_counts_of_stateright() {
 fn symmetry_changes_no_verdict() {
     for (bounds, orbit) in [(Isr::bounds_at(Scale::Test), 2), (three_replicas(), 6)] {
         let (full, reduced) = (whole(&correct(bounds), false), whole(&correct(bounds), true));
-        let verdicts = |outcome: &Outcome<Isr>| -> Vec<(&str, ClaimVerdict)> {
+        let verdicts = |outcome: &Outcome<Isr>| -> Vec<(&str, PropertyVerdict)> {
             outcome.claims.iter().map(|claim| (claim.name, claim.verdict)).collect()
         };
         assert_eq!(verdicts(&full), verdicts(&reduced));
@@ -131,7 +131,7 @@ fn flaws_break_what_they_say_in_as_many_steps() {
                 _ => &outcome,
             };
             let found = outcome.claims.iter().find(|claim| claim.name == broken.claim).expect(broken.claim);
-            assert_eq!(found.verdict, ClaimVerdict::Violated, "{} {}", flaw.id, broken.claim);
+            assert_eq!(found.verdict, PropertyVerdict::Violated, "{} {}", flaw.id, broken.claim);
             let walk = found.walk.as_ref().expect("a violation has a walk");
             if walk.steps.len() != broken.steps {
                 wrong.push(format!("{} {}: {} steps", flaw.id, broken.claim, walk.steps.len()));
@@ -144,7 +144,7 @@ fn flaws_break_what_they_say_in_as_many_steps() {
         }
         for kept in flaw.keeps {
             let found = outcome.claims.iter().find(|claim| claim.name == *kept).expect(kept);
-            assert_eq!(found.verdict, ClaimVerdict::Holds, "{} {kept}", flaw.id);
+            assert_eq!(found.verdict, PropertyVerdict::Holds, "{} {kept}", flaw.id);
         }
     }
     assert_eq!(wrong, Vec::<String>::new());
@@ -203,7 +203,7 @@ fn every_rule_and_every_claim_has_a_flaw() {
         assert_ne!(rules, Rules::default(), "{}", rule.name);
     }
     for claim in correct(Isr::bounds_at(Scale::Test)).claims() {
-        if !matches!(claim.kind, ClaimKind::Sometimes(_)) {
+        if !matches!(claim.kind, PropertyKind::Sometimes(_)) {
             let breaks = |flaw: &&Flaw<Bounds, Rules>| flaw.breaks.iter().any(|b| b.claim == claim.name);
             assert!(Isr::flaws().iter().any(|flaw| breaks(&flaw)), "{}", claim.name);
         }

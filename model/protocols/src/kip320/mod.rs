@@ -60,7 +60,7 @@
 //! yet, so it is checked only in states that have a leader.
 
 mod action;
-mod claims;
+mod properties;
 mod rules;
 mod state;
 #[cfg(test)]
@@ -68,7 +68,7 @@ mod tests;
 
 use stateright::{Model, Property};
 
-use crate::check::{self, Claim, Spec};
+use crate::check::{self, Spec, SpecProperty};
 
 pub use action::{Action, Reason};
 pub use rules::{Bounds, Rules};
@@ -145,8 +145,8 @@ impl Spec for Kip320 {
         action.kind()
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
-        claims::all()
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
+        properties::all()
     }
 
     /// A state may be terminal once the controller has no epoch or no candidate left. Until then it always

@@ -3,7 +3,7 @@
 use stateright::{Checker, Model};
 
 use super::{Bounds, Kip320, Rules};
-use crate::check::{self, ClaimVerdict, Options, Outcome, Stop, Verdict};
+use crate::check::{self, Options, Outcome, PropertyVerdict, Stop, Verdict};
 
 const fn three_replicas(records: u8, leader_epoch_max: u8) -> Bounds {
     Bounds { replicas: 3, log_size: records, records_max: records, leader_epoch_max }
@@ -17,7 +17,7 @@ fn exhaust(model: Kip320) -> Outcome<Kip320> {
 fn fallen(bounds: Bounds, rules: Rules) -> Vec<(&'static str, usize)> {
     let claims = exhaust(Kip320::with_rules(bounds, rules)).claims.into_iter();
     claims
-        .filter(|claim| claim.verdict == ClaimVerdict::Violated)
+        .filter(|claim| claim.verdict == PropertyVerdict::Violated)
         .filter_map(|claim| Some((claim.name, claim.walk?.steps.len())))
         .collect()
 }

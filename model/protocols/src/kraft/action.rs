@@ -1,7 +1,7 @@
 //! The actions, and when each is enabled.
 
 use super::Kraft;
-use super::rules::{BeginQuorum, RepeatedVote, VoteMemory, grain};
+use super::rules::{BeginQuorum, RepeatedVote, VoteMemory, granularity};
 use super::state::{Message, Node, State, kind, role};
 use crate::voting::{NOBODY, VoteRequest};
 
@@ -283,7 +283,7 @@ impl Kraft {
             heard.become_role(role::UNATTACHED, NOBODY);
         }
         if self.grants(&heard, asking, candidate) {
-            room || self.bounds.grain & grain::ATOMIC_VOTE != 0
+            room || self.bounds.grain & granularity::ATOMIC_VOTE != 0
         } else {
             later
         }
@@ -322,7 +322,7 @@ impl Kraft {
         if idle && self.reduces() {
             return false;
         }
-        if self.bounds.grain & grain::ATOMIC_FETCH != 0 {
+        if self.bounds.grain & granularity::ATOMIC_FETCH != 0 {
             return true;
         }
         room && !state.in_flight().any(|message| {

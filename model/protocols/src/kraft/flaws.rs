@@ -22,7 +22,7 @@ pub(super) const FLAW_BOUNDS: Bounds = Bounds {
     grain: 0,
 };
 
-/// The bounds of [`Scale::Liveness`](crate::family::Scale::Liveness): one epoch with faults, then three in reserve.
+/// The bounds of [`Scale::Liveness`](crate::family::Scale::Liveness): two epochs with faults, then three in reserve.
 pub(super) const LIVENESS_BOUNDS: Bounds = Bounds {
     nodes: 3,
     epochs: 5,

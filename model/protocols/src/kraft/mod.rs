@@ -66,8 +66,8 @@
 //! part of a tail; a torn or corrupt file; vote requests from a candidate's earlier campaigns; clocks.
 
 mod action;
-mod claims;
 mod flaws;
+mod properties;
 mod readable;
 pub mod rules;
 pub mod state;
@@ -84,9 +84,9 @@ pub use state::State;
 
 use stateright::{Model, Property};
 
-use crate::check::{Claim, Spec, stateright_properties};
-use crate::family::{Bound, Control, Family, Flaw, Grain, Rule, Scale};
-use rules::{BOUNDS, DEFAULT_BOUNDS, GRAINS, RULES};
+use crate::check::{Spec, SpecProperty, stateright_properties};
+use crate::family::{Bound, Control, Family, Flaw, Granularity, Rule, Scale};
+use rules::{BOUNDS, DEFAULT_BOUNDS, GRANULARITIES, RULES};
 use state::{LOG_MAX, role};
 
 /// The model of a KRaft controller quorum.
@@ -144,12 +144,17 @@ impl Spec for Kraft {
         action.kind()
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
-        claims::claims(&self.bounds)
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
+        properties::claims(&self.bounds)
     }
 
     fn canonical(&self, state: &State) -> State {
         self.representative(state)
+    }
+
+    #[inline(never)]
+    fn orbit_size(&self, state: &State) -> Option<u64> {
+        Some(crate::orders::orbit_size(state, symmetry::renamings(state, self.bounds.nodes.into())))
     }
 
     fn may_end(&self, state: &State) -> bool {
@@ -237,8 +242,8 @@ impl Family for Kraft {
         flaws::CONTROLS
     }
 
-    fn grains() -> &'static [Grain<Bounds>] {
-        GRAINS
+    fn grains() -> &'static [Granularity<Bounds>] {
+        GRANULARITIES
     }
 
     #[inline]

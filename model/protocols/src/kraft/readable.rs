@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Kraft;
 use super::state::{
-    Fields, LOG_MAX, Leaders, Log, Message, Node, Record, STABLE, State, kind, record, record_epoch,
-    record_value, role, stain,
+    Fields, LOG_MAX, Leaders, Log, Message, Node, Record, STABLE, State, ghost, kind, record, record_epoch,
+    record_value, role,
 };
 use super::story::{node_name, record_name, value_name, voter_name};
 use crate::family::ghost_flags::{self, GhostFlag};
@@ -131,9 +131,9 @@ fn nobody() -> String {
 }
 
 const GHOST_FLAGS: [GhostFlag; 3] = [
-    (stain::SECOND_LEADER, "second-leader"),
-    (stain::LEADER_LOG_CUT, "leader-log-cut"),
-    (stain::HIGH_WATERMARK_BACK, "high-watermark-back"),
+    (ghost::SECOND_LEADER, "second-leader"),
+    (ghost::LEADER_LOG_CUT, "leader-log-cut"),
+    (ghost::HIGH_WATERMARK_BACK, "high-watermark-back"),
 ];
 
 impl Kraft {

@@ -1,6 +1,6 @@
 //! The protocol's rules, each correct by default, and the bounds that make the model finite.
 
-use crate::family::{Bound, Grain, Rule};
+use crate::family::{Bound, Granularity, Rule};
 use crate::voting::{LogCheck, VoteRules};
 
 /// The rules of KRaft's consensus protocol. `Default` is the correct protocol.
@@ -383,7 +383,7 @@ impl Bounds {
 }
 
 /// Bits of [`Bounds::grain`].
-pub mod grain {
+pub mod granularity {
     /// A fetch, its handling and its response are one step.
     pub const ATOMIC_FETCH: u8 = 1;
     /// A vote request, its handling and its response are one step.
@@ -477,25 +477,25 @@ pub const BOUNDS: &[Bound<Bounds>] = &[
 ];
 
 /// The granularities other than the default, fine one.
-pub const GRAINS: &[Grain<Bounds>] = &[
-    Grain {
+pub const GRANULARITIES: &[Granularity<Bounds>] = &[
+    Granularity {
         name: "connections",
         summary: "a restart drops the messages to and from that voter, and all vote requests; this is what the suite's scenarios can express",
-        apply: |bounds| bounds.grain |= grain::CONNECTIONS,
+        apply: |bounds| bounds.grain |= granularity::CONNECTIONS,
         bounds: || DEFAULT_BOUNDS,
     },
-    Grain {
+    Granularity {
         name: "atomic-fetch",
         summary: "a fetch and its response are one step; hides the effects of lost or late responses, \
             including Figure 8 and KAFKA-12619",
-        apply: |bounds| bounds.grain = grain::ATOMIC_FETCH,
-        bounds: || Bounds { epochs: 5, records: 1, grain: grain::ATOMIC_FETCH, ..DEFAULT_BOUNDS },
+        apply: |bounds| bounds.grain = granularity::ATOMIC_FETCH,
+        bounds: || Bounds { epochs: 5, records: 1, grain: granularity::ATOMIC_FETCH, ..DEFAULT_BOUNDS },
     },
-    Grain {
+    Granularity {
         name: "atomic-vote",
         summary: "a vote request and its response are one step; hides the effects of lost or late votes",
-        apply: |bounds| bounds.grain = grain::ATOMIC_VOTE,
-        bounds: || Bounds { grain: grain::ATOMIC_VOTE, ..DEFAULT_BOUNDS },
+        apply: |bounds| bounds.grain = granularity::ATOMIC_VOTE,
+        bounds: || Bounds { grain: granularity::ATOMIC_VOTE, ..DEFAULT_BOUNDS },
     },
 ];
 
@@ -519,3 +519,7 @@ pub const TEST_BOUNDS: Bounds = Bounds { epochs: 2, records: 1, resignations: 1,
 
 /// The bounds of [`Scale::Deep`](crate::family::Scale::Deep).
 pub const DEEP_BOUNDS: Bounds = Bounds { messages: 3, faults: 2, ..DEFAULT_BOUNDS };
+
+// Former names.
+#[doc(hidden)]
+pub use {GRANULARITIES as GRAINS, granularity as grain};

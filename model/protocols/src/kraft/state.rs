@@ -5,6 +5,10 @@ use bytemuck::{Pod, Zeroable};
 use crate::slots;
 use crate::voting::{Ballot, LogEnd, NOBODY};
 
+// The former name.
+#[doc(hidden)]
+pub use self::ghost as stain;
+
 /// The maximum number of voters in a [`State`].
 pub const NODES_MAX: usize = 4;
 /// The maximum number of records in a [`Log`].
@@ -51,7 +55,7 @@ pub struct State {
 pub const STABLE: u8 = 1 << 7;
 
 /// Ghost flags for violations in a step: the bits of [`State::stain`].
-pub mod stain {
+pub mod ghost {
     /// A second, different leader was elected in an epoch.
     pub const SECOND_LEADER: u8 = 1;
     /// A leader lost or replaced records of its own log while it led.

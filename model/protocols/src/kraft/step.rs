@@ -4,10 +4,10 @@ use super::Kraft;
 use super::action::Action;
 use super::rules::{
     BeginQuorum, CommitGate, FetchCorrelation, FetchCount, FollowerHighWatermark, Identity, LeaderFlush,
-    LeaderHighWatermark, RepeatedVote, RestartRole, VoteMemory, grain,
+    LeaderHighWatermark, RepeatedVote, RestartRole, VoteMemory, granularity,
 };
 use super::state::{
-    Fields, Log, Message, NODES_MAX, Node, STABLE, State, kind, record, record_epoch, role, stain,
+    Fields, Log, Message, NODES_MAX, Node, STABLE, State, ghost, kind, record, record_epoch, role,
 };
 use crate::voting::{Ballot, NOBODY, majority};
 
@@ -119,7 +119,7 @@ impl Kraft {
             epoch: asking.asked,
             ..Fields::default()
         });
-        if self.bounds.grain & grain::ATOMIC_VOTE != 0 {
+        if self.bounds.grain & granularity::ATOMIC_VOTE != 0 {
             self.deliver(state, reply);
         } else if !self.is_dead(state, reply) {
             state.send(reply);
@@ -146,7 +146,7 @@ impl Kraft {
         match state.leaders.get(epoch) {
             NOBODY => state.leaders.set(epoch, candidate as u8 + 1),
             winner if winner == candidate as u8 + 1 => {}
-            _ => state.stain |= stain::SECOND_LEADER,
+            _ => state.stain |= ghost::SECOND_LEADER,
         }
     }
 
@@ -181,7 +181,7 @@ impl Kraft {
             last: end.epoch,
             ..Fields::default()
         });
-        if self.bounds.grain & grain::ATOMIC_FETCH == 0 {
+        if self.bounds.grain & granularity::ATOMIC_FETCH == 0 {
             state.send(request);
         } else if let Some(answer) = self.serve(state, request.fields()) {
             self.take_answer(state, answer.fields());
@@ -371,7 +371,7 @@ impl Kraft {
     /// Drops the messages to and from a voter, if messages are lost with their connections. All vote requests
     /// are dropped, since the state does not record who has already received them.
     fn disconnect(&self, state: &mut State, node: usize) {
-        if self.bounds.grain & grain::CONNECTIONS == 0 {
+        if self.bounds.grain & granularity::CONNECTIONS == 0 {
             return;
         }
         for message in state.in_flight().collect::<Vec<_>>() {
@@ -397,12 +397,12 @@ impl Kraft {
                 && was.ballot.epoch == is.ballot.epoch
                 && !is.log.starts_with(was.log)
             {
-                after.stain |= stain::LEADER_LOG_CUT;
+                after.stain |= ghost::LEADER_LOG_CUT;
             }
             let elected = is.leads() && !was.leads();
             let forgets = elected && self.rules.leader_high_watermark == LeaderHighWatermark::Unknown;
             if is.high_watermark < was.high_watermark && !restarted && !forgets {
-                after.stain |= stain::HIGH_WATERMARK_BACK;
+                after.stain |= ghost::HIGH_WATERMARK_BACK;
             }
         }
     }

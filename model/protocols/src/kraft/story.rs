@@ -2,7 +2,7 @@
 
 use super::Kraft;
 use super::action::Action;
-use super::rules::{BeginQuorum, grain};
+use super::rules::{BeginQuorum, granularity};
 use super::state::{Fields, Log, Message, Node, Record, State, kind, record_epoch, record_value, role};
 use crate::check::Walk;
 use crate::trace::{Event, Lane, LaneKind, LaneView, LogView, Mark, RecordView, Storyboard};
@@ -169,7 +169,7 @@ impl Kraft {
                 events.push(Event::Receive { from: usize::from(leader - 1), to: voter.into(), text });
             }
             Action::Fetch { node } => {
-                if self.bounds.grain & grain::ATOMIC_FETCH != 0 {
+                if self.bounds.grain & granularity::ATOMIC_FETCH != 0 {
                     let leader = voter_name(before.nodes[usize::from(node)].leader);
                     events.push(note(
                         node,

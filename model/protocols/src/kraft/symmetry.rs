@@ -105,7 +105,6 @@ fn arrange(state: &State, order: &Order, nodes: usize) -> State {
 }
 
 /// Every renaming of a state.
-#[cfg(test)]
 pub(super) fn renamings(state: &State, nodes: usize) -> impl Iterator<Item = State> {
     orders(nodes).iter().map(move |order| arrange(state, order, nodes))
 }

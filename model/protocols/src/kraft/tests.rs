@@ -2,7 +2,7 @@ use stateright::{Checker, Model};
 
 use super::state::{Log, Message, record};
 use super::*;
-use crate::check::{ClaimVerdict, Options, Outcome, Stop, Verdict, liveness, search};
+use crate::check::{Options, Outcome, PropertyVerdict, Stop, Verdict, liveness, search};
 use crate::family::testing;
 use crate::trace::Storyboard;
 
@@ -20,7 +20,7 @@ fn violated(outcome: &Outcome<Kraft>) -> Vec<(&'static str, usize)> {
     outcome
         .claims
         .iter()
-        .filter(|claim| claim.verdict == ClaimVerdict::Violated && claim.kind != "sometimes")
+        .filter(|claim| claim.verdict == PropertyVerdict::Violated && claim.kind != "sometimes")
         .map(|claim| (claim.name, claim.walk.as_ref().map_or(0, |walk| walk.steps.len())))
         .collect()
 }
@@ -116,7 +116,7 @@ fn every_rule_is_needed() {
 #[test]
 fn every_claim_is_broken_by_some_flaw() {
     for claim in correct(Kraft::bounds_at(Scale::Liveness)).claims() {
-        if matches!(claim.kind, crate::check::ClaimKind::Sometimes(_)) {
+        if matches!(claim.kind, crate::check::PropertyKind::Sometimes(_)) {
             continue;
         }
         let breaks = Kraft::flaws().iter().flat_map(|flaw| flaw.breaks);
@@ -155,7 +155,7 @@ fn small_bounds_of_every_shape_hold() {
                     let unseen: Vec<_> = outcome
                         .claims
                         .iter()
-                        .filter(|claim| claim.verdict != ClaimVerdict::Holds)
+                        .filter(|claim| claim.verdict != PropertyVerdict::Holds)
                         .map(|claim| claim.name)
                         .collect();
                     assert_eq!(outcome.verdict, Verdict::Holds, "{bounds:?}: {unseen:?}");
@@ -178,7 +178,7 @@ fn atomic_fetch_hides_figure_8() {
     let mut rules = Rules::default();
     (figure_8.change)(&mut rules);
     let mut bounds = flaw_bounds(figure_8.bounds);
-    bounds.grain = rules::grain::ATOMIC_FETCH;
+    bounds.grain = rules::granularity::ATOMIC_FETCH;
     assert_eq!(broken(bounds, rules), []);
 }
 

@@ -12,11 +12,11 @@ use crate::reconfig::rules::bound;
 use crate::reconfig::state::{EPOCHS_MAX, NODES_MAX};
 use crate::reconfig::{Bounds, Protocol, Reconfig, Rules};
 
-mod claims;
 mod flaws;
+mod properties;
 mod rules;
 
-pub(crate) use claims::claims;
+pub(crate) use properties::claims;
 
 /// The model.
 pub type KraftVoters = Reconfig<Kip853>;

@@ -56,14 +56,14 @@
 
 use stateright::{Model, Property};
 
-use crate::check::{Claim, Spec, stateright_properties};
-use crate::family::{Bound, Control, Family, Flaw, Grain, Rule, Scale};
+use crate::check::{Spec, SpecProperty, stateright_properties};
+use crate::family::{Bound, Control, Family, Flaw, Granularity, Rule, Scale};
 use crate::voting::LogCheck;
 
 mod action;
-mod claims;
 mod flaws;
 pub mod handlers;
+mod properties;
 mod readable;
 mod rules;
 mod state;
@@ -160,8 +160,8 @@ impl Spec for Raft {
         action.kind()
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
-        claims::claims()
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
+        properties::claims()
     }
 
     fn canonical(&self, state: &State) -> State {
@@ -226,8 +226,8 @@ impl Family for Raft {
         flaws::CONTROLS
     }
 
-    fn grains() -> &'static [Grain<Bounds>] {
-        rules::GRAINS
+    fn grains() -> &'static [Granularity<Bounds>] {
+        rules::GRANULARITIES
     }
 
     #[inline]

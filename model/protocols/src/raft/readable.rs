@@ -7,7 +7,7 @@ use crate::family::ghost_flags::{self, GhostFlag};
 use crate::voting::{Ballot, NOBODY};
 
 use super::Raft;
-use super::state::{ENTRIES_MAX, Entry, Kind, Log, Message, Parts, Progress, Role, STABILISED, State, stain};
+use super::state::{ENTRIES_MAX, Entry, Kind, Log, Message, Parts, Progress, Role, STABILISED, State, ghost};
 
 /// A state of the cluster, for display and for `--from`. Servers count from 1. The entry `x@2` is record x of
 /// term 2.
@@ -144,9 +144,9 @@ pub enum ReadableKind {
 
 /// The names of the bits of `State::stain`.
 const GHOST_FLAGS: [GhostFlag; 3] = [
-    (stain::TERM_WON_TWICE, "term-won-twice"),
-    (stain::LEADER_REWROTE, "leader-rewrote"),
-    (stain::COMMIT_WENT_BACK, "commit-went-back"),
+    (ghost::TERM_WON_TWICE, "term-won-twice"),
+    (ghost::LEADER_REWROTE, "leader-rewrote"),
+    (ghost::COMMIT_WENT_BACK, "commit-went-back"),
 ];
 
 /// The names of values; 0 is the no-op.

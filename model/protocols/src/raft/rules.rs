@@ -1,6 +1,6 @@
 //! The rules of the protocol, each with its correct value as default, and the bounds.
 
-use crate::family::{Bound, Grain, Rule, Scale};
+use crate::family::{Bound, Granularity, Rule, Scale};
 use crate::voting::LogCheck;
 
 use super::state::{ENTRIES_MAX, MESSAGES_MAX, RECORDS_MAX, SERVERS_MAX, TERMS_MAX};
@@ -211,7 +211,7 @@ pub(crate) fn admit(bounds: &Bounds, rules: &Rules) -> Result<(), String> {
 }
 
 /// The coarser granularity.
-pub(crate) const GRAINS: &[Grain<Bounds>] = &[Grain {
+pub(crate) const GRANULARITIES: &[Granularity<Bounds>] = &[Granularity {
     name: "atomic-append",
     summary: "a request, its handling and its response are one step, so no message is late, lost or \
         duplicated. Still shows Figure 8, because each AppendEntries carries one entry",

@@ -53,7 +53,7 @@ pub struct State {
 }
 
 /// Bits of [`State::stain`].
-pub(crate) mod stain {
+pub(crate) mod ghost {
     /// A term was won twice.
     pub(crate) const TERM_WON_TWICE: u8 = 1;
     /// A leader overwrote or deleted entries of its own log.

@@ -3,7 +3,7 @@
 use stateright::{Checker, Model};
 
 use super::*;
-use crate::check::{ClaimVerdict, Options, Outcome, Stop, Verdict, liveness, search};
+use crate::check::{Options, Outcome, PropertyVerdict, Stop, Verdict, liveness, search};
 use crate::family::testing;
 use crate::trace::{Event, Mark, Storyboard};
 
@@ -18,16 +18,16 @@ fn exhaust(model: &Raft, symmetry: bool) -> Outcome<Raft> {
 
 fn steps(outcome: &Outcome<Raft>, claim: &str) -> Option<usize> {
     let found = outcome.claims.iter().find(|found| found.name == claim)?;
-    assert_eq!(found.verdict, ClaimVerdict::Violated, "{claim}");
+    assert_eq!(found.verdict, PropertyVerdict::Violated, "{claim}");
     found.walk.as_ref().map(|walk| walk.steps.len())
 }
 
-fn verdict(outcome: &Outcome<Raft>, claim: &str) -> ClaimVerdict {
+fn verdict(outcome: &Outcome<Raft>, claim: &str) -> PropertyVerdict {
     outcome
         .claims
         .iter()
         .find(|found| found.name == claim)
-        .map_or(ClaimVerdict::Unknown, |found| found.verdict)
+        .map_or(PropertyVerdict::Unknown, |found| found.verdict)
 }
 
 fn broken(rule: &str, bounds: Bounds) -> Raft {
@@ -66,7 +66,7 @@ fn symmetry_finds_the_same_in_fewer_states() {
         assert!(reduced.unique * 12 >= full.unique);
         for (one, other) in full.claims.iter().zip(&reduced.claims) {
             assert_eq!((one.name, one.verdict), (other.name, other.verdict));
-            let length = |outcome: &crate::check::ClaimOutcome<Raft>| {
+            let length = |outcome: &crate::check::PropertyOutcome<Raft>| {
                 outcome.walk.as_ref().map(|walk| walk.steps.len())
             };
             assert_eq!(length(one), length(other), "{}", one.name);
@@ -94,7 +94,7 @@ fn every_flaw_breaks_what_it_says() {
             assert_eq!(steps(&outcome, broken.claim), Some(broken.steps), "{} {}", flaw.id, broken.claim);
         }
         for kept in flaw.keeps {
-            assert_eq!(verdict(&outcome, kept), ClaimVerdict::Holds, "{} {kept}", flaw.id);
+            assert_eq!(verdict(&outcome, kept), PropertyVerdict::Holds, "{} {kept}", flaw.id);
         }
     }
 }
@@ -108,7 +108,7 @@ fn controls_stay_green() {
         let outcome = exhaust(&Raft::with(bounds, rules), true);
         let claims = outcome.claims.iter().filter(|claim| claim.kind != "sometimes");
         for claim in claims {
-            assert_eq!(claim.verdict, ClaimVerdict::Holds, "{} {}", control.name, claim.name);
+            assert_eq!(claim.verdict, PropertyVerdict::Holds, "{} {}", control.name, claim.name);
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 
 use super::{Machine, Protocol, Reconfig};
-use crate::check::{self, ClaimOutcome, Options, Outcome, Setting, Walk};
+use crate::check::{self, Options, Outcome, PropertyOutcome, Setting, Walk};
 use crate::compiled::Compiled;
 use crate::kraft_voters::KraftVoters as Searched;
 
@@ -41,9 +41,9 @@ fn search_in(
 }
 
 fn recast<P: Protocol>(outcome: Outcome<Searched>) -> Outcome<Reconfig<P>> {
-    let claim = |ClaimOutcome { name, clause, kind, verdict, walk }: ClaimOutcome<Searched>| {
+    let claim = |PropertyOutcome { name, clause, kind, verdict, walk }: PropertyOutcome<Searched>| {
         let walk = walk.map(|walk| Walk { start: walk.start, steps: walk.steps, loop_to: walk.loop_to });
-        ClaimOutcome { name, clause, kind, verdict, walk }
+        PropertyOutcome { name, clause, kind, verdict, walk }
     };
     Outcome {
         verdict: outcome.verdict,

@@ -32,7 +32,7 @@ use std::marker::PhantomData;
 use bytemuck::Zeroable;
 use stateright::{Model, Property};
 
-use crate::check::{Claim, Spec, stateright_properties};
+use crate::check::{Spec, SpecProperty, stateright_properties};
 use crate::family::{Bound, Control, Family, Flaw, Rule, Scale};
 
 mod action;
@@ -131,7 +131,7 @@ impl<P: Protocol> Spec for Reconfig<P> {
         action.kind()
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
         let bounds = &self.machine.bounds;
         if self.machine.is_kraft {
             crate::kraft_voters::claims(bounds)
@@ -142,6 +142,12 @@ impl<P: Protocol> Spec for Reconfig<P> {
 
     fn canonical(&self, state: &State) -> State {
         self.machine.representative(state)
+    }
+
+    #[inline(never)]
+    fn orbit_size(&self, state: &State) -> Option<u64> {
+        let orders = 0..crate::orders::orders(self.machine.bounds.nodes.into()).len();
+        Some(crate::orders::orbit_size(state, orders.map(|order| symmetry::renamed(state, order))))
     }
 
     fn may_end(&self, state: &State) -> bool {

@@ -12,7 +12,7 @@
 use super::Zab;
 use super::action::Action;
 use super::rules::{Bounds, VoteOrder};
-use super::state::{Ballot, Heard, History, SERVERS_MAX, Server, State, phase, stain, zxid};
+use super::state::{Ballot, Heard, History, SERVERS_MAX, Server, State, ghost, phase, zxid};
 
 /// The initial states: every combination of current epochs and histories.
 pub(super) fn beginnings(bounds: &Bounds) -> Vec<State> {
@@ -149,7 +149,7 @@ impl Zab {
             (voter.current, voter.last()) > (chosen.current, chosen.last())
         };
         if at.ballot.vote() == leader && (0..SERVERS_MAX).filter(voted).any(stale) {
-            state.stain |= stain::STALE_ELECTED;
+            state.stain |= ghost::STALE_ELECTED;
         }
         let at = &mut state.servers[server];
         at.leader = leader;

@@ -81,9 +81,9 @@
 //! that forget the round.
 
 mod action;
-mod claims;
 mod election;
 mod flaws;
+mod properties;
 mod readable;
 mod rules;
 pub mod state;
@@ -103,8 +103,8 @@ pub use state::State;
 
 use stateright::{Model, Property};
 
-use crate::check::{Claim, Spec, stateright_properties};
-use crate::family::{Bound, Control, Family, Flaw, Grain, Rule, Scale};
+use crate::check::{Spec, SpecProperty, stateright_properties};
+use crate::family::{Bound, Control, Family, Flaw, Granularity, Rule, Scale};
 use state::{HISTORY_MAX, ROUNDS_MAX};
 
 /// The model of a ZooKeeper ensemble.
@@ -152,12 +152,20 @@ impl Spec for Zab {
         action.kind()
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
-        claims::all(&self.bounds)
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
+        properties::all(&self.bounds)
     }
 
     fn canonical(&self, state: &State) -> State {
         self.representative(state)
+    }
+
+    #[inline(never)]
+    fn orbit_size(&self, state: &State) -> Option<u64> {
+        if self.bounds.is_full_election() {
+            return Some(1);
+        }
+        Some(crate::orders::orbit_size(state, symmetry::renamings(state, self.bounds.servers.into())))
     }
 
     /// The protocol holds elections forever. The model stops at the last epoch or round, or once there is an
@@ -167,7 +175,7 @@ impl Spec for Zab {
             let last = self.bounds.epochs;
             server.accepted >= last || self.bounds.is_full_election() && server.ballot.round() >= last
         };
-        state.servers.iter().any(spent) || claims::is_led(self, state)
+        state.servers.iter().any(spent) || properties::is_led(self, state)
     }
 
     fn fairness(&self, action: &Action) -> Option<u8> {
@@ -236,8 +244,8 @@ impl Family for Zab {
         flaws::CONTROLS
     }
 
-    fn grains() -> &'static [Grain<Bounds>] {
-        rules::GRAINS
+    fn grains() -> &'static [Granularity<Bounds>] {
+        rules::GRANULARITIES
     }
 
     #[inline]

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Zab;
 use super::state::{
-    Ballot, HISTORY_MAX, Heard, History, Mode, Plan, ROUNDS_MAX, SERVERS_MAX, Server, State, Zxid, phase,
-    stain, zxid,
+    Ballot, HISTORY_MAX, Heard, History, Mode, Plan, ROUNDS_MAX, SERVERS_MAX, Server, State, Zxid, ghost,
+    phase, zxid,
 };
 use super::story::zxid_name;
 use crate::family::ghost_flags::{self, GhostFlag};
@@ -120,11 +120,11 @@ fn is_zero(value: &u8) -> bool {
 }
 
 const GHOST_FLAGS: [GhostFlag; 5] = [
-    (stain::SECOND_LEADER, "second-leader"),
-    (stain::EPOCH_AGAIN, "epoch-proposed-again"),
-    (stain::TAKEN_BACK, "delivered-taken-back"),
-    (stain::STREAM_BROKEN, "stream-broken"),
-    (stain::STALE_ELECTED, "stale-elected"),
+    (ghost::SECOND_LEADER, "second-leader"),
+    (ghost::EPOCH_AGAIN, "epoch-proposed-again"),
+    (ghost::TAKEN_BACK, "delivered-taken-back"),
+    (ghost::STREAM_BROKEN, "stream-broken"),
+    (ghost::STALE_ELECTED, "stale-elected"),
 ];
 
 #[inline]

@@ -1,7 +1,7 @@
 //! The protocol's rules, each with its known faulty variants, and the model's bounds.
 
 use super::state::{ROUNDS_MAX, SERVERS_MAX};
-use crate::family::{Bound, Grain, Rule, Scale};
+use crate::family::{Bound, Granularity, Rule, Scale};
 
 /// The rules of Zab. `Default` is the correct protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -365,7 +365,7 @@ pub(super) const BOUNDS: &[Bound<Bounds>] = &[
 ];
 
 /// The granularities other than the default, fine one.
-pub(super) const GRAINS: &[Grain<Bounds>] = &[Grain {
+pub(super) const GRANULARITIES: &[Granularity<Bounds>] = &[Granularity {
     name: "full-election",
     summary: "models votes, rounds and notifications in full; a leader is established once a quorum follows it, and there are no writes",
     apply: |bounds| {

@@ -2,6 +2,10 @@
 
 use bytemuck::{Pod, Zeroable};
 
+// The former name.
+#[doc(hidden)]
+pub use self::ghost as stain;
+
 /// The maximum number of servers in a [`State`].
 pub const SERVERS_MAX: usize = 3;
 /// The maximum number of transactions in a [`History`].
@@ -40,7 +44,7 @@ pub struct State {
 }
 
 /// Ghost flags for violations in a step: the bits of [`State::stain`].
-pub mod stain {
+pub mod ghost {
     /// A second leader was established in an epoch.
     pub const SECOND_LEADER: u8 = 1;
     /// A leader proposed an epoch that a quorum had already acknowledged to another leader.

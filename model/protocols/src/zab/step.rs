@@ -4,7 +4,7 @@ use super::Zab;
 use super::action::Action;
 use super::rules::{Commits, EpochProposal, EpochWrite, FailedSync, Forwarding, RepeatedProposal, SyncFlush};
 use super::state::{
-    History, Mode, Plan, SERVERS_MAX, Server, State, Zxid, counter_of, epoch_of, phase, stain, zxid,
+    History, Mode, Plan, SERVERS_MAX, Server, State, Zxid, counter_of, epoch_of, ghost, phase, zxid,
 };
 
 impl Zab {
@@ -88,7 +88,7 @@ impl Zab {
     fn elect(&self, state: &mut State, leader: usize, follower: usize) {
         let epoch = self.next_epoch(&state.servers[leader], &state.servers[follower]);
         if state.acknowledged >> epoch & 1 == 1 {
-            state.stain |= stain::EPOCH_AGAIN;
+            state.stain |= ghost::EPOCH_AGAIN;
         }
         let leading = &mut state.servers[leader];
         leading.phase = phase::DISCOVERING;
@@ -285,7 +285,7 @@ impl Zab {
             // Flushing this also flushes earlier writes.
             at.disk = if at.disk.0 == at.log.prefix(at.disk.len()).0 { at.log } else { at.disk.with(zxid) };
         } else if self.rules.repeated_proposal == RepeatedProposal::Refused {
-            state.stain |= stain::STREAM_BROKEN;
+            state.stain |= ghost::STREAM_BROKEN;
             self.leave(&mut state.servers[learner]);
         }
     }
@@ -322,7 +322,7 @@ impl Zab {
             at.delivered += 1;
             note_delivery(state, learner, leader.epoch);
         } else if !at.log.prefix(at.delivered).contains(zxid) {
-            state.stain |= stain::STREAM_BROKEN;
+            state.stain |= ghost::STREAM_BROKEN;
             // The learner continues if no transaction is awaiting a commit, and leaves if a different one is.
             if next != 0 {
                 self.leave(&mut state.servers[learner]);
@@ -407,7 +407,7 @@ fn establish(state: &mut State, leader: usize) {
     leading.delivered = leading.log.len();
     let epoch = leading.epoch;
     if state.established >> epoch & 1 == 1 {
-        state.stain |= stain::SECOND_LEADER;
+        state.stain |= ghost::SECOND_LEADER;
     }
     state.established |= 1 << epoch;
     note_delivery(state, leader, epoch);
@@ -429,7 +429,7 @@ fn note_loss(state: &mut State, server: usize, had: History) {
     let kept = at.log.common(had);
     if kept < at.delivered {
         at.delivered = kept;
-        state.stain |= stain::TAKEN_BACK;
+        state.stain |= ghost::TAKEN_BACK;
     }
 }
 

@@ -4,7 +4,7 @@ use super::Zab;
 use super::action::Action;
 use super::rules::{Commits, EpochWrite, Forwarding};
 use super::state::{
-    History, Mode, Plan, SERVERS_MAX, Server, State, Zxid, counter_of, epoch_of, phase, stain,
+    History, Mode, Plan, SERVERS_MAX, Server, State, Zxid, counter_of, epoch_of, ghost, phase,
 };
 use crate::trace::{Event, Lane, LaneKind, LaneView, LogView, Mark, RecordView, Storyboard};
 
@@ -306,7 +306,7 @@ impl Teller<'_> {
             self.note(server, Mark::Commit, format!("delivers {delivered}"));
         }
         let stained = self.after.stain & !self.before.stain;
-        if stained & stain::STREAM_BROKEN != 0 && was.learns() && was != is {
+        if stained & ghost::STREAM_BROKEN != 0 && was.learns() && was != is {
             self.note(server, Mark::Plain, "received an unexpected packet".to_owned());
         }
     }

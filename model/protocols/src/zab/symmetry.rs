@@ -60,7 +60,6 @@ fn arrange(state: &State, order: &Order, servers: usize) -> State {
 }
 
 /// Every renaming of a state.
-#[cfg(test)]
 pub(super) fn renamings(state: &State, servers: usize) -> impl Iterator<Item = State> {
     orders(servers).iter().map(move |order| arrange(state, order, servers))
 }

@@ -8,7 +8,7 @@ use stateright::Model;
 use super::rules::Oracle;
 use super::state::{History, Plan, zxid};
 use super::*;
-use crate::check::{ClaimKind, ClaimVerdict, Outcome, Verdict, liveness, search};
+use crate::check::{Outcome, PropertyKind, PropertyVerdict, Verdict, liveness, search};
 use crate::family::testing::{self, correct, exhausted};
 
 /// The bounds at which a flaw is shown.
@@ -30,7 +30,7 @@ fn full_election(scale: Scale) -> Bounds {
 /// The violated properties, each with the length of its shortest counterexample.
 fn broken(outcome: &Outcome<Zab>) -> BTreeSet<(&'static str, usize)> {
     let claims = outcome.claims.iter().filter(|claim| claim.kind != "sometimes");
-    let violated = claims.filter(|claim| claim.verdict == ClaimVerdict::Violated);
+    let violated = claims.filter(|claim| claim.verdict == PropertyVerdict::Violated);
     violated.map(|claim| (claim.name, claim.walk.as_ref().map_or(0, |walk| walk.steps.len()))).collect()
 }
 
@@ -76,7 +76,7 @@ fn leader_is_established_in_both_grains() {
     for bounds in [fine, full_election(Scale::Liveness)] {
         let outcome = liveness(&Zab::new(bounds, Rules::default()), &exhausted(false));
         assert_eq!(outcome.verdict, Verdict::Holds, "{bounds:?}");
-        assert_eq!(testing::verdicts(&outcome), [("leader-established", ClaimVerdict::Holds)]);
+        assert_eq!(testing::verdicts(&outcome), [("leader-established", PropertyVerdict::Holds)]);
     }
 }
 
@@ -106,7 +106,7 @@ fn every_rule_and_claim_is_broken_by_a_flaw() {
     let claims = [Zab::bounds_at(Scale::Liveness), full_election(Scale::Test)]
         .into_iter()
         .flat_map(|bounds| Zab::new(bounds, Rules::default()).claims());
-    let must_hold = claims.filter(|claim| !matches!(claim.kind, ClaimKind::Sometimes(_)));
+    let must_hold = claims.filter(|claim| !matches!(claim.kind, PropertyKind::Sometimes(_)));
     assert_eq!(must_hold.map(|claim| claim.name).collect::<BTreeSet<_>>(), broken);
 }
 

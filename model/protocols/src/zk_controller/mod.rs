@@ -79,8 +79,8 @@
 //!   lost with it.
 
 mod action;
-mod claims;
 mod flaws;
+mod properties;
 mod readable;
 mod rules;
 mod state;
@@ -104,7 +104,7 @@ pub use state::{
 
 use stateright::{Model, Property};
 
-use crate::check::{self, Claim, Spec};
+use crate::check::{self, Spec, SpecProperty};
 use crate::family::{Bound, Control, Family, Flaw, Rule, Scale};
 
 /// The maximum number of brokers in a state.
@@ -160,12 +160,17 @@ impl Spec for ZkController {
         action.kind()
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
-        claims::all(&self.bounds)
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
+        properties::all(&self.bounds)
     }
 
     fn canonical(&self, state: &State) -> State {
         state.canonical(self.bounds.brokers)
+    }
+
+    #[inline(never)]
+    fn orbit_size(&self, state: &State) -> Option<u64> {
+        Some(crate::orders::orbit_size(state, state.renamings(self.bounds.brokers)))
     }
 
     /// Once no faults are left, the system may stop under a controller that has done all that the leader

@@ -339,10 +339,9 @@ impl State {
         best.map_or(*self, |(state, _)| state)
     }
 
-    /// The state under every renaming of three brokers.
-    #[cfg(test)]
-    pub(super) fn every_renaming(&self) -> impl Iterator<Item = Self> + '_ {
-        orders(BROKERS_MAX).iter().map(|order| self.renamed(&Naming::new(order)))
+    /// The state under every renaming of the brokers.
+    pub(super) fn renamings(&self, brokers: u8) -> impl Iterator<Item = Self> + '_ {
+        orders(brokers.into()).iter().map(|order| self.renamed(&Naming::new(order)))
     }
 
     fn signature(&self, at: usize) -> u64 {

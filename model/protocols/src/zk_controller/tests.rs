@@ -48,7 +48,7 @@ fn canonical_is_the_same_for_every_renaming() {
     for state in reachable(&model, 20_000) {
         let canonical = model.canonical(&state);
         assert_eq!(canonical, model.canonical(&canonical));
-        for renamed in state.every_renaming() {
+        for renamed in state.renamings(3) {
             assert_eq!(canonical, model.canonical(&renamed));
         }
     }

@@ -68,8 +68,8 @@
 //! - Partial fencing. A resource that does not remember tokens is flaw D01.
 //! - Time. Until faults stop, any unattended session may expire at any moment, but none has to.
 
-mod claims;
 mod flaws;
+mod properties;
 mod readable;
 mod rules;
 mod state;
@@ -88,7 +88,7 @@ pub use step::Action;
 
 use stateright::{Model, Property};
 
-use crate::check::{self, Claim, Spec};
+use crate::check::{self, Spec, SpecProperty};
 use crate::family::{Bound, Control, Family, Flaw, Rule, Scale};
 
 /// The maximum number of candidates in a state.
@@ -136,12 +136,17 @@ impl Spec for ZkElection {
         action.kind()
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
-        claims::all(&self.bounds)
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
+        properties::all(&self.bounds)
     }
 
     fn canonical(&self, state: &State) -> State {
         state.canonical(self.bounds.candidates)
+    }
+
+    #[inline(never)]
+    fn orbit_size(&self, state: &State) -> Option<u64> {
+        Some(crate::orders::orbit_size(state, state.renamings(self.bounds.candidates)))
     }
 
     /// A state may be terminal only after faults have stopped, since until then any candidate can be

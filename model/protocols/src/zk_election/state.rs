@@ -5,6 +5,7 @@ use std::hash::{Hash, Hasher};
 use bytemuck::{Pod, Zeroable};
 
 use crate::coordination::{Ephemeral, Link, Tie};
+use crate::orders::orders;
 
 use super::{CANDIDATES_MAX, OFFERS_MAX};
 
@@ -163,6 +164,17 @@ impl State {
             *offer = offer.renamed(&place);
         }
         state
+    }
+
+    /// The state under every renaming of the candidates.
+    pub(super) fn renamings(&self, candidates: u8) -> impl Iterator<Item = Self> {
+        orders(candidates.into()).iter().map(|place| {
+            let mut state = Self { offers: self.offers.map(|offer| offer.renamed(place)), ..*self };
+            for (client, new) in self.clients.iter().zip(place) {
+                state.clients[usize::from(*new)] = *client;
+            }
+            state
+        })
     }
 
     fn signature(&self, client: usize) -> u64 {

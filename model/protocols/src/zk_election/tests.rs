@@ -2,7 +2,7 @@
 //! expected properties in the documented number of steps.
 
 use super::*;
-use crate::check::{ClaimVerdict, Verdict};
+use crate::check::{PropertyVerdict, Verdict};
 use crate::family::testing::{self, correct, liveness, reachable, safety, verdicts};
 
 /// Stateright's own search gets the same counts as ours.
@@ -40,7 +40,7 @@ fn canonical_is_the_same_for_every_renaming() {
 fn liveness_holds() {
     let outcome = liveness::<ZkElection>(Rules::default());
     assert_eq!(outcome.verdict, Verdict::Holds);
-    assert_eq!(verdicts(&outcome), [("leader-eventually", ClaimVerdict::Holds)]);
+    assert_eq!(verdicts(&outcome), [("leader-eventually", PropertyVerdict::Holds)]);
 }
 
 /// Each flaw violates the listed properties in the listed number of steps, and preserves those in `keeps`.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::models::{Commit, Counters, Drawing, Puzzle};
 use super::{claim, transcript, verdict};
-use crate::{ClaimVerdict, Cut, Observer, Options, Progress, Stop, Verdict, liveness, search};
+use crate::{Cut, Observer, Options, Progress, PropertyVerdict, Stop, Verdict, liveness, search};
 
 /// More states than any test has time for.
 const ENDLESS: Counters = Counters { counters: 16, top: 15, forbidden_sum: None };
@@ -25,9 +25,9 @@ fn memory_limit_ends_as_incomplete_at_any_number_of_threads() {
             assert_eq!(outcome.cut, Some(Cut::Memory), "{memory_bytes_max}");
             assert_ne!(outcome.verdict, Verdict::Holds);
             assert!(outcome.unique < full.unique);
-            assert_eq!(verdict(&outcome, "not-farthest"), ClaimVerdict::Unknown);
-            assert_eq!(verdict(&outcome, "odd"), ClaimVerdict::Unknown);
-            assert_eq!(verdict(&outcome, "deadlock"), ClaimVerdict::Unknown);
+            assert_eq!(verdict(&outcome, "not-farthest"), PropertyVerdict::Unknown);
+            assert_eq!(verdict(&outcome, "odd"), PropertyVerdict::Unknown);
+            assert_eq!(verdict(&outcome, "deadlock"), PropertyVerdict::Unknown);
             // Each thread allocates at most one more chunk before it notices the limit.
             let slack = threads as u64 * 1024 * 9 + 200_000;
             assert!(outcome.memory_bytes_peak <= memory_bytes_max + slack, "{}", outcome.memory_bytes_peak);
@@ -70,7 +70,7 @@ fn walk_beyond_the_memory_limit_is_missing_and_the_violation_is_not() {
     assert!(walked);
     assert_eq!((outcome.verdict, outcome.cut), (Verdict::Violated, None));
     assert_eq!(outcome.unique, free.unique);
-    assert_eq!(verdict(&outcome, "sum"), ClaimVerdict::Violated);
+    assert_eq!(verdict(&outcome, "sum"), PropertyVerdict::Violated);
     assert!(claim(&outcome, "sum").walk.is_none());
 }
 
@@ -83,8 +83,8 @@ fn time_limit_is_honoured_at_any_number_of_threads() {
         let outcome = search(&ENDLESS, &options);
         assert!(began.elapsed() >= time_max && began.elapsed() < Duration::from_secs(5));
         assert_eq!((outcome.verdict, outcome.cut), (Verdict::Incomplete, Some(Cut::Time)));
-        assert_eq!(verdict(&outcome, "sum"), ClaimVerdict::Unknown);
-        assert_eq!(verdict(&outcome, "over"), ClaimVerdict::Unknown);
+        assert_eq!(verdict(&outcome, "sum"), PropertyVerdict::Unknown);
+        assert_eq!(verdict(&outcome, "over"), PropertyVerdict::Unknown);
         assert!(outcome.unique > 1);
     }
     let options = Options { time_max: Some(Duration::from_millis(60)), ..Options::default() };

@@ -4,7 +4,7 @@ use stateright::{Checker, Model};
 
 use super::models::Drawing;
 use super::{verdict, walk_of};
-use crate::{ClaimVerdict, Options, Outcome, Verdict, liveness};
+use crate::{Options, Outcome, PropertyVerdict, Verdict, liveness};
 
 /// A graph whose initial state and premise are node 0, and whose goal is node 9. Edges have class 0 by
 /// default.
@@ -38,7 +38,7 @@ fn refutation(drawing: &Drawing) -> (Vec<u32>, usize) {
 
 fn assert_holds(drawing: &Drawing) {
     let outcome = check(drawing);
-    assert_eq!(verdict(&outcome, "pays"), ClaimVerdict::Holds);
+    assert_eq!(verdict(&outcome, "pays"), PropertyVerdict::Holds);
     assert_eq!(outcome.verdict, Verdict::Holds);
 }
 
@@ -217,7 +217,7 @@ fn limits_make_it_incomplete() {
     let drawing = drawing(&[(0, 1), (1, 9)]);
     let outcome = liveness(&drawing, &Options { memory_bytes_max: Some(1), ..Options::default() });
     assert_eq!(outcome.verdict, Verdict::Incomplete);
-    assert_eq!(verdict(&outcome, "pays"), ClaimVerdict::Unknown);
+    assert_eq!(verdict(&outcome, "pays"), PropertyVerdict::Unknown);
     let outcome =
         liveness(&drawing, &Options { time_max: Some(std::time::Duration::ZERO), ..Options::default() });
     assert_eq!(outcome.verdict, Verdict::Incomplete);

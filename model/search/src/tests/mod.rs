@@ -14,7 +14,7 @@ use std::fmt::Write;
 
 use stateright::Checker;
 
-use super::{ClaimVerdict, Options, Outcome, Spec, Stop, Walk, search};
+use super::{Options, Outcome, PropertyVerdict, Spec, Stop, Walk, search};
 
 /// The parts of an outcome that must not depend on how the search was run.
 fn transcript<M: Spec>(outcome: &Outcome<M>) -> String {
@@ -38,11 +38,11 @@ fn transcript<M: Spec>(outcome: &Outcome<M>) -> String {
 }
 
 /// The verdict on the named property.
-fn verdict<M: Spec>(outcome: &Outcome<M>, name: &str) -> ClaimVerdict {
+fn verdict<M: Spec>(outcome: &Outcome<M>, name: &str) -> PropertyVerdict {
     claim(outcome, name).verdict
 }
 
-fn claim<'a, M: Spec>(outcome: &'a Outcome<M>, name: &str) -> &'a super::ClaimOutcome<M> {
+fn claim<'a, M: Spec>(outcome: &'a Outcome<M>, name: &str) -> &'a super::PropertyOutcome<M> {
     outcome.claims.iter().find(|claim| claim.name == name).expect("a claim of that name")
 }
 
@@ -85,8 +85,11 @@ fn assert_agrees_with_stateright<M: Spec>(make: impl Fn() -> M) -> Outcome<M> {
         }
         let found = breadth_first.discovery(claim.name).is_some();
         assert_eq!(found, depth_first.discovery(claim.name).is_some(), "{}", claim.name);
-        let expected =
-            if found == (claim.kind == "always") { ClaimVerdict::Violated } else { ClaimVerdict::Holds };
+        let expected = if found == (claim.kind == "always") {
+            PropertyVerdict::Violated
+        } else {
+            PropertyVerdict::Holds
+        };
         assert_eq!(claim.verdict, expected, "{}", claim.name);
     }
     ours

@@ -5,7 +5,7 @@ use std::hash::{Hash, Hasher};
 use bytemuck::{Pod, Zeroable};
 use stateright::{Model, Property};
 
-use crate::{Claim, Spec, stateright_properties};
+use crate::{Spec, SpecProperty, stateright_properties};
 
 /// Independent counters from 0 to `top`, giving `(top + 1)^counters` states.
 #[derive(Debug, Clone, Copy)]
@@ -67,18 +67,23 @@ impl Spec for Counters {
         usize::from(counter % 2)
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
         vec![
-            Claim::always("sum", "test/1", "The sum is not the forbidden one.", |model, state: &Counts| {
-                model.forbidden_sum != Some(Self::sum(state))
-            }),
-            Claim::sometimes(
+            SpecProperty::always(
+                "sum",
+                "test/1",
+                "The sum is not the forbidden one.",
+                |model, state: &Counts| model.forbidden_sum != Some(Self::sum(state)),
+            ),
+            SpecProperty::sometimes(
                 "half",
                 "test/2",
                 "Half the counters are at the top.",
                 |model, state: &Counts| state.0[..model.counters / 2].iter().all(|count| *count == model.top),
             ),
-            Claim::sometimes("over", "test/3", "Never met.", |model, state: &Counts| state.0[0] > model.top),
+            SpecProperty::sometimes("over", "test/3", "Never met.", |model, state: &Counts| {
+                state.0[0] > model.top
+            }),
         ]
     }
 
@@ -214,19 +219,19 @@ impl Spec for Commit {
         usize::from(!matches!(deed, Deed::HearPrepared(_) | Deed::Commit | Deed::Abort))
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
         vec![
-            Claim::sometimes("aborts", "test/1", "All abort.", |model, state: &Transaction| {
+            SpecProperty::sometimes("aborts", "test/1", "All abort.", |model, state: &Transaction| {
                 state.managers[..usize::from(model.managers)]
                     .iter()
                     .all(|manager| *manager == Manager::Aborted)
             }),
-            Claim::sometimes("commits", "test/2", "All commit.", |model, state: &Transaction| {
+            SpecProperty::sometimes("commits", "test/2", "All commit.", |model, state: &Transaction| {
                 state.managers[..usize::from(model.managers)]
                     .iter()
                     .all(|manager| *manager == Manager::Committed)
             }),
-            Claim::always(
+            SpecProperty::always(
                 "consistent",
                 "test/3",
                 "None commits where another aborts.",
@@ -295,20 +300,26 @@ impl Spec for Puzzle {
         0
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
         vec![
-            Claim::always("not-reversed", "test/1", "The tiles are never in reverse order.", |_, state| {
-                *state != [8, 7, 6, 5, 4, 3, 2, 1, 0]
-            }),
-            Claim::always(
+            SpecProperty::always(
+                "not-reversed",
+                "test/1",
+                "The tiles are never in reverse order.",
+                |_, state| *state != [8, 7, 6, 5, 4, 3, 2, 1, 0],
+            ),
+            SpecProperty::always(
                 "not-farthest",
                 "test/2",
                 "One of the two positions that take 31 moves.",
                 |_, state| *state != [8, 0, 6, 5, 4, 7, 2, 3, 1] && *state != [8, 7, 6, 0, 4, 1, 2, 5, 3],
             ),
-            Claim::sometimes("odd", "test/3", "An odd permutation with the blank at home.", |_, state| {
-                *state == [0, 2, 1, 3, 4, 5, 6, 7, 8]
-            }),
+            SpecProperty::sometimes(
+                "odd",
+                "test/3",
+                "An odd permutation with the blank at home.",
+                |_, state| *state == [0, 2, 1, 3, 4, 5, 6, 7, 8],
+            ),
         ]
     }
 }
@@ -369,11 +380,13 @@ impl Spec for Drawing {
         usize::from(self.edges[*edge].2.is_none())
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
         vec![
-            Claim::always("good", "test/1", "No bad node.", |model, state| !model.bad.contains(state)),
-            Claim::sometimes("seen", "test/2", "A node to see.", |model, state| model.seen.contains(state)),
-            Claim::leads_to(
+            SpecProperty::always("good", "test/1", "No bad node.", |model, state| !model.bad.contains(state)),
+            SpecProperty::sometimes("seen", "test/2", "A node to see.", |model, state| {
+                model.seen.contains(state)
+            }),
+            SpecProperty::leads_to(
                 "pays",
                 "test/3",
                 "What owes pays.",

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::models::Drawing;
 use super::{claim, verdict, walk_of};
-use crate::{ClaimVerdict, Options, Stop, Verdict, liveness, search};
+use crate::{Options, PropertyVerdict, Stop, Verdict, liveness, search};
 
 /// A deterministic RNG (SplitMix64).
 pub(super) struct Random(pub(super) u64);
@@ -122,7 +122,7 @@ fn liveness_agrees_with_trying_every_set_of_nodes() {
         let drawing = random.drawing();
         let outcome = liveness(&drawing, &Options::default());
         let expected = is_refuted(&drawing, &distances(&drawing));
-        assert_eq!(verdict(&outcome, "pays") == ClaimVerdict::Violated, expected, "{round} {drawing:?}");
+        assert_eq!(verdict(&outcome, "pays") == PropertyVerdict::Violated, expected, "{round} {drawing:?}");
         if !expected {
             continue;
         }

@@ -6,7 +6,7 @@ use stateright::{Checker, Model};
 
 use super::models::{Commit, Counters, Drawing, Puzzle};
 use super::{assert_agrees_with_stateright, claim, transcript, verdict, walk_of};
-use crate::{ClaimVerdict, Options, Spec, Stop, Verdict, search};
+use crate::{Options, PropertyVerdict, Spec, Stop, Verdict, search};
 
 const FULL: Options<'_> = Options {
     threads: 1,
@@ -99,11 +99,11 @@ fn early_stop_finishes_the_level_and_leaves_the_rest_open() {
     assert_eq!((outcome.verdict, outcome.cut, outcome.depth), (Verdict::Violated, None, 4));
     // All states with a sum of at most 3: (3 + 4 choose 4).
     assert_eq!(outcome.unique, 35);
-    assert_eq!(verdict(&outcome, "sum"), ClaimVerdict::Violated);
+    assert_eq!(verdict(&outcome, "sum"), PropertyVerdict::Violated);
     assert_eq!(walk_of(&model, &outcome, "sum").steps.len(), 3);
-    assert_eq!(verdict(&outcome, "half"), ClaimVerdict::Unknown);
-    assert_eq!(verdict(&outcome, "over"), ClaimVerdict::Unknown);
-    assert_eq!(verdict(&outcome, "deadlock"), ClaimVerdict::Unknown);
+    assert_eq!(verdict(&outcome, "half"), PropertyVerdict::Unknown);
+    assert_eq!(verdict(&outcome, "over"), PropertyVerdict::Unknown);
+    assert_eq!(verdict(&outcome, "deadlock"), PropertyVerdict::Unknown);
 }
 
 #[test]
@@ -112,8 +112,8 @@ fn search_that_has_what_it_was_asked_for_proves_nothing_else() {
     let options = Options { stop: Stop::Decided(&["half"]), witness: Some("half"), ..FULL };
     let outcome = search(&model, &options);
     assert_eq!((outcome.verdict, outcome.cut, outcome.depth), (Verdict::Incomplete, None, 19));
-    assert_eq!(verdict(&outcome, "half"), ClaimVerdict::Holds);
-    assert_eq!(verdict(&outcome, "sum"), ClaimVerdict::Unknown);
+    assert_eq!(verdict(&outcome, "half"), PropertyVerdict::Holds);
+    assert_eq!(verdict(&outcome, "sum"), PropertyVerdict::Unknown);
     assert_eq!(walk_of(&model, &outcome, "half").steps.len(), 18);
 }
 
@@ -136,8 +136,8 @@ fn witness_never_met_violates_when_all_was_searched() {
     let model = Counters { counters: 2, top: 3, forbidden_sum: None };
     let outcome = search(&model, &FULL);
     assert_eq!(outcome.verdict, Verdict::Violated);
-    assert_eq!(verdict(&outcome, "half"), ClaimVerdict::Holds);
-    assert_eq!(verdict(&outcome, "over"), ClaimVerdict::Violated);
+    assert_eq!(verdict(&outcome, "half"), PropertyVerdict::Holds);
+    assert_eq!(verdict(&outcome, "over"), PropertyVerdict::Violated);
     assert!(claim(&outcome, "over").walk.is_none());
 }
 
@@ -171,7 +171,7 @@ fn state_without_successors_is_a_deadlock_unless_it_may_end() {
     assert_eq!(claim(&outcome, "deadlock").clause, "check/deadlock/1");
     drawing.ends = vec![1];
     let outcome = search(&drawing, &Options { stop: Stop::FirstViolation, ..FULL });
-    assert_eq!(verdict(&outcome, "deadlock"), ClaimVerdict::Violated);
+    assert_eq!(verdict(&outcome, "deadlock"), PropertyVerdict::Violated);
     let nodes: Vec<u32> = walk_of(&drawing, &outcome, "deadlock").steps.iter().map(|step| step.1).collect();
     assert_eq!(nodes, [2, 3], "a step to the same state is no way on");
 }
@@ -197,7 +197,7 @@ fn step_over_the_boundary_is_neither_counted_nor_missed() {
 fn model_without_initial_state_has_no_depth() {
     let outcome = search(&Drawing::default(), &FULL);
     assert_eq!((outcome.generated, outcome.unique, outcome.depth), (0, 0, 0));
-    assert_eq!(verdict(&outcome, "seen"), ClaimVerdict::Violated);
+    assert_eq!(verdict(&outcome, "seen"), PropertyVerdict::Violated);
 }
 
 #[test]
@@ -224,7 +224,7 @@ fn symmetry_visits_one_state_an_orbit_and_agrees_on_every_claim() {
         assert!(reduced.unique * (1..=names).product::<u64>() >= full.unique);
         for (full, reduced) in full.claims.iter().zip(&reduced.claims) {
             assert_eq!((full.name, full.verdict), (reduced.name, reduced.verdict));
-            let steps = |claim: &crate::ClaimOutcome<M>| claim.walk.as_ref().map(|walk| walk.steps.len());
+            let steps = |claim: &crate::PropertyOutcome<M>| claim.walk.as_ref().map(|walk| walk.steps.len());
             assert_eq!(steps(full), steps(reduced));
         }
         // Count the orbits of the full space directly.

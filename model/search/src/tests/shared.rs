@@ -14,7 +14,7 @@ use bytemuck::Pod;
 use super::models::{Counters, Puzzle};
 use super::{transcript, verdict};
 use crate::{
-    Charter, Checkpoints, ClaimVerdict, Cut, Observer, Options, Outcome, Parcel, Peers, Progress, Saved,
+    Charter, Checkpoints, Cut, Observer, Options, Outcome, Parcel, Peers, Progress, PropertyVerdict, Saved,
     Setting, Spec, Stop, Verdict, search, search_in,
 };
 
@@ -181,7 +181,7 @@ fn memory_limit_of_one_process_ends_all() {
     for outcome in shared(&Puzzle, 3, &options, None) {
         let outcome = outcome.expect("a search");
         assert_eq!(outcome.cut, Some(Cut::Memory));
-        assert_eq!(verdict(&outcome, "odd"), ClaimVerdict::Unknown);
+        assert_eq!(verdict(&outcome, "odd"), PropertyVerdict::Unknown);
     }
 }
 

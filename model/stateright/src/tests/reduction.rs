@@ -140,7 +140,7 @@ fn ten_billion_states_are_checked_in_a_few_thousand() {
     let safety = &checker.results().runs()[0];
     assert_eq!(
         (safety.unique, safety.properties[0].verdict),
-        (6 * 12 + (1 << 12), highwater_search::ClaimVerdict::Holds)
+        (6 * 12 + (1 << 12), highwater_search::PropertyVerdict::Holds)
     );
     assert!(checker.results().to_string().contains("under partial-order reduction"));
 }

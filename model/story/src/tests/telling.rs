@@ -4,7 +4,7 @@ use serde_json::json;
 use stateright::{Model, Property};
 
 use crate::{Event, Heading, Lane, LaneKind, LaneView, Mark, Storyboard, tell};
-use highwater_search::{Claim, Spec, Walk};
+use highwater_search::{Spec, SpecProperty, Walk};
 
 /// Counts up.
 struct Counter;
@@ -42,7 +42,7 @@ impl Spec for Counter {
         usize::from(action.0) - 1
     }
 
-    fn claims(&self) -> Vec<Claim<Self>> {
+    fn claims(&self) -> Vec<SpecProperty<Self>> {
         Vec::new()
     }
 }

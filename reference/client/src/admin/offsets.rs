@@ -183,7 +183,7 @@ impl Admin {
     /// start offset.
     ///
     /// # Errors
-    /// If a leader is unknown. Per-partition errors are in the result.
+    /// Never. Errors, an unknown leader included, are returned per partition.
     pub async fn delete_records(
         &self,
         before: &BTreeMap<TopicPartition, i64>,

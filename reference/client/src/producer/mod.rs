@@ -15,7 +15,8 @@
 //! - A partition's records are written in the order in which [`Producer::send`] returned. A batch is retried
 //!   only if no older one is in flight.
 //! - An idempotent producer writes no record twice. A batch gets new sequence numbers only after the broker
-//!   has said that the old ones were not written.
+//!   has said that the old ones were not written. As in Kafka, a copy on a deposed leader can still come
+//!   back if that replica is elected again before it truncates.
 //! - Buffered data is bounded by [`ProducerConfig::buffer_memory`]. Beyond that, callers wait.
 //! - Every record completes: it is written, is rejected, or expires after
 //!   [`ProducerConfig::delivery_timeout`]. If the outcome is unknown, the error says so

@@ -37,7 +37,6 @@
 //! # Not implemented
 //! - Decompression. Compressed batches are passed through and their checksums verified, but their records
 //!   cannot be iterated.
-//! - Rewriting for log append time.
 //! - Compaction, including the delete horizon. Compacted batches can be read, though.
 
 mod builder;

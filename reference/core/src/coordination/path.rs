@@ -1,7 +1,7 @@
 //! Node paths.
 
 /// Whether this is a valid node path (`coordination/node/1`). It must be absolute, with no empty, `.` or `..`
-/// component, no control characters, and no character that needs more than one UTF-16 code unit.
+/// component, no control or private-use character, and none from U+FFF0 up.
 pub fn is_valid_path(path: &str) -> bool {
     if path == "/" {
         return true;

@@ -255,7 +255,7 @@ pub enum QuorumError {
     FencedLeaderEpoch = 74,
     /// The sender's epoch is ahead.
     UnknownLeaderEpoch = 75,
-    /// The sender is not a voter, or the receiver is not the voter it was addressed as.
+    /// The sender or the receiver is not a voter.
     InconsistentVoterSet = 94,
     /// The snapshot does not exist.
     SnapshotNotFound = 98,

@@ -18,7 +18,7 @@
 //! | [`TransactionLog::append`], [`TransactionLog::write`] | possibly data since the last flush: its tail, or any sectors |
 //! | [`TransactionLog::flush`], [`TransactionLog::truncate`] | nothing that they cover |
 //! | the first write to a new log file | nothing in the previous file |
-//! | [`epochs::save`], [`snapshot::Writer::publish`] | nothing: they are atomic |
+//! | [`epochs::save_accepted`], [`epochs::save_current`], [`snapshot::Finished::publish`] | nothing: they are atomic |
 //!
 //! So we can only tear the last log file, after its flushed part, and it is truncated there. ZooKeeper leaves
 //! a torn file as it is and continues in the next one, so such a tear is read as the end of the file. Damage

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `kafka_server_brokertopicmetrics_*` | client records and bytes, summed over all topics |
 //! | `kafka_network_requestmetrics_*` | request counts and latencies, by API |
-//! | `kafka_network_socketserver_*` | connections |
+//! | `kafka_network_socketserver_*`, `kafka_server_socketservermetrics_*` | connections |
 //! | `kafka_server_replicamanager_*` | this broker's replicas |
 //! | `kafka_controller_kafkacontroller_*` | the cluster, on the active controller; 0 on all others |
 //! | `kafka_server_raftmetrics_*` | this node's view of the metadata quorum |

@@ -13,7 +13,7 @@ use super::time::{duration, instant};
 use super::{GroupsArgs, offsets_file};
 use crate::{ExitKind, ToolError};
 
-/// Where offsets are set to.
+/// The target of an offset reset.
 #[derive(Debug, Clone, Args)]
 #[group(id = "scenario", multiple = false)]
 pub(super) struct ResetArgs {

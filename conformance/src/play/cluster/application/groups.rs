@@ -6,8 +6,8 @@ use crate::play::cluster::Player;
 use crate::play::ground::Grounded;
 use crate::play::steps::wrong;
 use crate::scenario::Member;
-use crate::target::Fault;
-use crate::target::cluster::application::Groups;
+use crate::targets::Fault;
+use crate::targets::cluster::application::Groups;
 
 /// Errors meaning that a member is not in the generation it named.
 const EVICTED: [&str; 4] =

@@ -17,8 +17,8 @@ use crate::play::End;
 use crate::play::ground::Grounded;
 use crate::play::invariant::Broken;
 use crate::scenario::{Action, Member, Usage};
-use crate::target::Fault;
-use crate::target::cluster::application::{Applications, Membership};
+use crate::targets::Fault;
+use crate::targets::cluster::application::{Applications, Membership};
 
 /// The errors that Kafka's clients retry.
 const RETRIABLE: [&str; 22] = [

@@ -8,9 +8,9 @@ use crate::play::End;
 use crate::play::cluster::Player;
 use crate::play::ground::{Grounded, LOOK};
 use crate::scenario::Member;
-use crate::target::Fault;
-use crate::target::cluster::application::Position;
-use crate::target::probe::{Answer, Question};
+use crate::targets::Fault;
+use crate::targets::cluster::application::Position;
+use crate::targets::probe::{Answer, Question};
 
 /// Interval between end offset requests. A new leader's high watermark lags only until its followers have
 /// fetched.

@@ -8,9 +8,9 @@ use crate::play::ground::Grounded;
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
 use crate::scenario::{Fate, Member, Value};
-use crate::target::Fault;
-use crate::target::cluster::Acks;
-use crate::target::cluster::application::Sequence;
+use crate::targets::Fault;
+use crate::targets::cluster::Acks;
+use crate::targets::cluster::application::Sequence;
 
 /// Timeout for a request that is allowed to fail.
 const ONE_TRY: Duration = Duration::from_secs(2);

@@ -3,7 +3,7 @@
 use super::offsets::Told;
 use super::*;
 use crate::scenario::{parse, read};
-use crate::target::cluster::application::Position;
+use crate::targets::cluster::application::Position;
 
 const N1: Member = Member(1);
 

@@ -1,0 +1,188 @@
+//! The part of the adapter protocol shared by clusters and ensembles: time, links, paused processes and held
+//! messages.
+
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use super::Remote;
+use super::protocol::{Act, missing, told};
+use crate::scenario::{Member, Post};
+use crate::targets::cluster::{Clock, Letters, Links, Pauses};
+use crate::targets::{Capability, Fault, System};
+
+/// Acts on machines and the network between them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "do", rename_all = "kebab-case")]
+pub enum GroundAct {
+    /// Lets time pass, on the wall clock or only in the system.
+    Pass {
+        /// Milliseconds.
+        ms: u64,
+    },
+    /// Returns the milliseconds elapsed in the system since `build`, or `null` if it runs on wall-clock time.
+    Elapsed,
+    /// Cuts the link from one node to another.
+    Cut {
+        /// The sender.
+        from: Member,
+        /// The receiver.
+        to: Member,
+    },
+    /// Restores the link from one node to another.
+    Heal {
+        /// The sender.
+        from: Member,
+        /// The receiver.
+        to: Member,
+    },
+    /// Pauses a node's process.
+    Pause {
+        /// The node.
+        node: Member,
+    },
+    /// Resumes a node's process.
+    Resume {
+        /// The node.
+        node: Member,
+    },
+    /// Holds back the next matching message.
+    Hold(Post),
+    /// Duplicates the next matching message that arrives, and holds back the copy.
+    Copy(Post),
+    /// Returns the number of matching messages that are held back.
+    Held(Post),
+    /// Delivers the oldest matching held message.
+    Release(Post),
+    /// Drops the oldest matching held message.
+    Discard(Post),
+}
+
+impl GroundAct {
+    /// The act's name in `do`, and the capabilities that each imply support for it.
+    pub(super) fn promise(&self) -> (&'static str, &'static [Capability]) {
+        use Capability as C;
+        match self {
+            Self::Pass { .. } => ("pass", &[C::Cluster, C::Ensemble, C::Candidates]),
+            Self::Elapsed => ("elapsed", &[C::Cluster, C::Ensemble, C::Candidates]),
+            Self::Cut { .. } => ("cut", &[C::Links]),
+            Self::Heal { .. } => ("heal", &[C::Links]),
+            Self::Pause { .. } => ("pause", &[C::Pauses]),
+            Self::Resume { .. } => ("resume", &[C::Pauses]),
+            Self::Hold(_) => ("hold", &[C::LateMessages]),
+            Self::Copy(_) => ("copy", &[C::LateMessages]),
+            Self::Held(_) => ("held", &[C::LateMessages]),
+            Self::Release(_) => ("release", &[C::LateMessages]),
+            Self::Discard(_) => ("discard", &[C::LateMessages]),
+        }
+    }
+
+    /// How long the act takes, according to its arguments.
+    pub(super) fn takes(&self) -> Duration {
+        match self {
+            Self::Pass { ms } => Duration::from_millis(*ms),
+            _ => Duration::ZERO,
+        }
+    }
+
+    /// Performs the act on one of the suite's targets.
+    pub(super) fn answer(self, system: &mut dyn System) -> Result<Json, Fault> {
+        let (word, _) = self.promise();
+        let missing = || missing(word);
+        match self {
+            Self::Pass { ms } => told(system.clock().ok_or_else(missing)?.pass(Duration::from_millis(ms))),
+            Self::Elapsed => {
+                told(Ok(system.clock().ok_or_else(missing)?.elapsed().map(|time| time.as_millis() as u64)))
+            }
+            Self::Cut { from, to } => told(system.links().ok_or_else(missing)?.cut(from, to)),
+            Self::Heal { from, to } => told(system.links().ok_or_else(missing)?.heal(from, to)),
+            Self::Pause { node } => told(system.pauses().ok_or_else(missing)?.pause(node)),
+            Self::Resume { node } => told(system.pauses().ok_or_else(missing)?.resume(node)),
+            Self::Hold(post) => told(system.letters().ok_or_else(missing)?.hold(&post)),
+            Self::Copy(post) => told(system.letters().ok_or_else(missing)?.copy(&post)),
+            Self::Held(post) => told(system.letters().ok_or_else(missing)?.held(&post)),
+            Self::Release(post) | Self::Discard(post) => {
+                let letters = system.letters().ok_or_else(missing)?;
+                if letters.held(&post)? == 0 {
+                    let Post { kind, from, to } = post;
+                    let why = format!("no {} from {from} to {to} is held back", kind.word());
+                    return Err(Fault::Refused(why));
+                }
+                told(if word == "release" { letters.deliver(&post) } else { letters.lose(&post) })
+            }
+        }
+    }
+}
+
+impl From<GroundAct> for Act {
+    fn from(act: GroundAct) -> Self {
+        Self::Ground(act)
+    }
+}
+
+impl Clock for Remote {
+    fn pass(&mut self, time: Duration) -> Result<(), Fault> {
+        if !self.sleeps {
+            match self.ask(GroundAct::Pass { ms: time.as_millis() as u64 }) {
+                Err(Fault::Unsupported(_)) if self.is_live() => self.sleeps = true,
+                passed => return passed,
+            }
+        }
+        std::thread::sleep(time);
+        Ok(())
+    }
+
+    fn elapsed(&mut self) -> Option<Duration> {
+        if self.is_on_wall_time {
+            return None;
+        }
+        // An unresponsive adapter will fail the next act anyway.
+        let elapsed: Option<u64> = self.ask(GroundAct::Elapsed).ok().flatten();
+        self.is_on_wall_time = elapsed.is_none();
+        elapsed.map(Duration::from_millis)
+    }
+}
+
+impl Links for Remote {
+    fn cut(&mut self, from: Member, to: Member) -> Result<(), Fault> {
+        self.ask(GroundAct::Cut { from, to })
+    }
+
+    fn heal(&mut self, from: Member, to: Member) -> Result<(), Fault> {
+        self.ask(GroundAct::Heal { from, to })
+    }
+}
+
+impl Pauses for Remote {
+    fn pause(&mut self, node: Member) -> Result<(), Fault> {
+        self.ask(GroundAct::Pause { node })
+    }
+
+    fn resume(&mut self, node: Member) -> Result<(), Fault> {
+        self.ask(GroundAct::Resume { node })
+    }
+}
+
+impl Letters for Remote {
+    fn hold(&mut self, post: &Post) -> Result<(), Fault> {
+        self.ask(GroundAct::Hold(*post))
+    }
+
+    fn copy(&mut self, post: &Post) -> Result<(), Fault> {
+        self.ask(GroundAct::Copy(*post))
+    }
+
+    fn held(&mut self, post: &Post) -> Result<usize, Fault> {
+        self.ask(GroundAct::Held(*post))
+    }
+
+    fn deliver(&mut self, post: &Post) -> Result<(), Fault> {
+        self.ask(GroundAct::Release(*post))
+    }
+
+    fn lose(&mut self, post: &Post) -> Result<(), Fault> {
+        self.ask(GroundAct::Discard(*post))
+    }
+}

@@ -1,0 +1,490 @@
+//! Adapters: programs in any language that speak the suite's protocol over standard input and output.
+//!
+//! | part | contents |
+//! |---|---|
+//! | [`protocol`] | the message types. `specs/adapter.md` gives their meaning, `specs/adapter.schema.json` their format |
+//! | `ground`, `live`, `voters`, `cluster`, `ensemble` | the acts for live libraries, voter changes, clusters and coordination services, each with its type, client side and server side |
+//! | `process` | the adapter process: requests with timeouts, and killing it with all its descendants |
+//! | [`check`](check()) | helps an adapter's author by trying each declared capability, step by step |
+//! | [`serve`](serve()) | the other side: serves one of the suite's targets over the protocol |
+//!
+//! Each request gets one response, one line each. Logs go to standard error. There are no unsolicited lines:
+//! trace events are the response to a dedicated act.
+//!
+//! # One process for all scenarios
+//! `build` starts a new system in the same process, because starting a process may take seconds (a virtual
+//! machine, a JIT) and there are many scenarios. State that leaks from one system into the next is a bug in
+//! the adapter, and [`check`](check()) looks for it. A process that misbehaves is killed, and the next
+//! `build` goes to a new one.
+//!
+//! # Misbehaviour
+//! An adapter fails the case with [`Fault::Misbehaved`] if it hangs, dies, prints garbage, answers any
+//! request but the latest, or sends more than one line, a line of megabytes or a result of the wrong type.
+//! The fault shows what was sent and received.
+//!
+//! It also fails the case if it answers `unsupported` to an act of a declared capability that has not worked
+//! once since `build`. Once the act has worked, `unsupported` means a limit of the system (no more room, no
+//! timer for a leader), and the scenario is skipped. This rule applies per system, so a verdict does not
+//! depend on earlier scenarios.
+
+mod check;
+mod cluster;
+mod ensemble;
+mod extension;
+mod ground;
+mod live;
+mod process;
+pub mod protocol;
+mod serve;
+#[cfg(test)]
+mod tests;
+mod voters;
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+
+use serde::de::DeserializeOwned;
+
+pub use check::{Finding, Judgement, Report, check};
+pub use cluster::ClusterAct;
+pub use ensemble::{EnsembleAct, Reign};
+use extension::{Call, take_design, take_extensions};
+pub use ground::GroundAct;
+pub use live::LiveAct;
+use process::{Exchange, Offence, Process, lock, shown};
+pub use process::{Limits, Misbehaviour, end_all};
+use protocol::{Act, Error, ErrorKind, Hello, VERSION};
+pub use serve::serve;
+
+use crate::admission::Event;
+use crate::scenario::{Member, Value};
+use crate::targets::cluster::{Clients, Clock, Letters, Links, Partitions, Pauses};
+use crate::targets::design::{Design, Quirk};
+use crate::targets::ensemble::{Candidates, Lines, Servers, Sessions};
+use crate::targets::live::Live;
+use crate::targets::probe::{Forgeries, Probes};
+use crate::targets::voters::Voters;
+use crate::targets::{
+    Builder, Capability, Envelope, Events, Extension, Fault, Lifecycle, Messages, NodeView, Quorum, Setup,
+    System, Timers,
+};
+
+impl From<Misbehaviour> for Fault {
+    fn from(misbehaviour: Misbehaviour) -> Self {
+        Self::Misbehaved { found: misbehaviour.found(), expected: misbehaviour.expected }
+    }
+}
+
+impl From<Error> for Fault {
+    fn from(Error { kind, message }: Error) -> Self {
+        let message = shown(&message);
+        match kind {
+            ErrorKind::Unsupported => Self::Unsupported(message),
+            ErrorKind::Refused => Self::Refused(message),
+            ErrorKind::InDoubt => Self::InDoubt(message),
+            ErrorKind::Broken => Self::Broken(message),
+        }
+    }
+}
+
+/// A third-party system behind an adapter.
+pub struct Adapter {
+    command: String,
+    limits: Limits,
+    hello: Hello,
+    extensions: BTreeSet<Extension>,
+    declared: Option<BTreeSet<Quirk>>,
+    session: Arc<Mutex<Session>>,
+}
+
+/// The current process and the systems it has built.
+struct Session {
+    process: Option<Process>,
+    /// The number of systems built. Only the last one still exists.
+    systems: u64,
+    /// How the previous process misbehaved, and at which act.
+    earlier: Option<(Offence, &'static str)>,
+}
+
+/// The number of kinds of system that an adapter builds. With several, a declared capability may apply to
+/// only one, so `unsupported` is not misbehaviour.
+fn kinds(capabilities: &BTreeSet<Capability>, is_live: bool) -> usize {
+    use Capability as C;
+    let kinds: [&[C]; 3] = [&[C::Quorum], &[C::Cluster], &[C::Ensemble, C::Candidates]];
+    kinds.iter().filter(|kind| kind.iter().any(|one| capabilities.contains(one))).count()
+        + usize::from(is_live)
+}
+
+impl Adapter {
+    /// Starts `sh -c COMMAND` and sends `hello`.
+    ///
+    /// # Errors
+    /// If the adapter does not give a valid response.
+    pub fn start(command: &str, limits: Limits) -> Result<Self, Misbehaviour> {
+        let (process, (hello, extensions, declared)) = greet(command, limits)?;
+        let session = Session { process: Some(process), systems: 0, earlier: None };
+        Ok(Self {
+            command: command.to_owned(),
+            limits,
+            hello,
+            extensions,
+            declared,
+            session: Arc::new(Mutex::new(session)),
+        })
+    }
+
+    fn build_by(&mut self, setup: &Setup, call: Call) -> Result<Box<dyn System>, Fault> {
+        // Quorum-only adapters are not sent settings, and would ignore them.
+        if !self
+            .hello
+            .capabilities
+            .iter()
+            .any(|one| matches!(one, Capability::Cluster | Capability::Ensemble))
+        {
+            setup.without_config()?;
+        }
+        let mut session = lock(&self.session);
+        self.revive(&mut session)?;
+        session.systems += 1;
+        let mut remote = Remote {
+            session: self.session.clone(),
+            system: session.systems,
+            capabilities: self.hello.capabilities.clone(),
+            extensions: self.extensions.clone(),
+            worked: BTreeSet::new(),
+            is_on_wall_time: false,
+            sleeps: false,
+            is_simulated: !setup.quorum.is_empty() && self.hello.capabilities.contains(&Capability::Messages),
+        };
+        drop(session);
+        remote.ask::<()>(call)?;
+        Ok(Box::new(remote))
+    }
+
+    /// Starts a new process unless the current one is alive.
+    fn revive(&self, session: &mut Session) -> Result<(), Misbehaviour> {
+        if session.process.as_ref().is_some_and(|process| !process.has_ended()) {
+            return Ok(());
+        }
+        let (mut process, (hello, extensions, declared)) = greet(&self.command, self.limits)?;
+        if hello != self.hello || extensions != self.extensions || declared != self.declared {
+            let came = format!("another hello after a new start, {hello:?}");
+            return Err(process.misbehaves("", came, &format!("the first one, {:?}", self.hello)));
+        }
+        session.earlier = session.process.replace(process).and_then(|ended| ended.offence());
+        Ok(())
+    }
+}
+
+/// An adapter's description of itself.
+type Greeting = (Hello, BTreeSet<Extension>, Option<BTreeSet<Quirk>>);
+
+/// Starts an adapter and sends `hello`.
+fn greet(command: &str, limits: Limits) -> Result<(Process, Greeting), Misbehaviour> {
+    let mut process = Process::start(command, limits)?;
+    let exchange = process.ask(Act::Hello { versions: vec![VERSION] })?;
+    let hello = hello_of(&exchange);
+    match hello {
+        Ok(hello) => Ok((process, hello)),
+        Err(expected) => Err(process.misbehaves(&exchange.sent, exchange.came(), &expected)),
+    }
+}
+
+/// The maximum length of a name, in characters.
+const NAME_MAX: usize = 60;
+
+/// Parses the response to `hello`. The error says what was expected.
+fn hello_of(exchange: &Exchange) -> Result<Greeting, String> {
+    let answer = exchange.answer.as_ref();
+    let ok = answer.map_err(|error| format!("version {VERSION} to be spoken ({})", shown(&error.message)))?;
+    let mut ok = ok.clone();
+    let (extensions, declared) = (take_extensions(&mut ok), take_design(&mut ok));
+    let hello: Hello = typed(&ok)?;
+    if hello.version != VERSION {
+        return Err(format!("version {VERSION}, which it was offered"));
+    }
+    if hello.name.is_empty()
+        || hello.name.chars().count() > NAME_MAX
+        || hello.name.chars().any(char::is_control)
+    {
+        return Err(format!("a name of 1 to {NAME_MAX} printable characters"));
+    }
+    Ok((hello, extensions, declared))
+}
+
+/// Parses the result of an act. The error says what was expected.
+fn typed<T: DeserializeOwned>(ok: &serde_json::Value) -> Result<T, String> {
+    T::deserialize(ok).map_err(|error| {
+        format!("the result that specs/adapter.md defines for this act ({})", shown(&error.to_string()))
+    })
+}
+
+impl Builder for Adapter {
+    fn name(&self) -> String {
+        self.hello.name.clone()
+    }
+
+    fn capabilities(&self) -> BTreeSet<Capability> {
+        self.hello.capabilities.clone()
+    }
+
+    fn extensions(&self) -> BTreeSet<Extension> {
+        self.extensions.clone()
+    }
+
+    fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        self.build_by(setup, Act::Build(setup.clone()).into())
+    }
+
+    fn build_live(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        self.build_by(setup, live::build(setup, self.hello.capabilities.contains(&Capability::Quorum)))
+    }
+
+    fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
+        self.build_by(setup, Call::BuildDynamic(setup.clone()))
+    }
+
+    fn design(&self) -> Design {
+        Design { declared: self.declared.clone(), ..Design::default() }
+    }
+
+    fn unusable(&self) -> Option<String> {
+        let session = lock(&self.session);
+        let (offence, act) = session.process.as_ref()?.offence()?;
+        // A single exit may be a library assertion that only this case reaches.
+        let is_general = act.starts_with("build") || session.earlier == Some((offence, act));
+        match offence {
+            Offence::Noise => {
+                Some("the adapter writes something other than answers to standard output".to_owned())
+            }
+            Offence::Silence => Some(format!("the adapter does not answer `{act}` in time")),
+            Offence::Form => Some(format!("the adapter's answer to `{act}` has the wrong form")),
+            Offence::Exit => is_general.then(|| format!("the adapter exits at `{act}`")),
+        }
+    }
+}
+
+/// A system in the adapter's process.
+struct Remote {
+    session: Arc<Mutex<Session>>,
+    system: u64,
+    capabilities: BTreeSet<Capability>,
+    extensions: BTreeSet<Extension>,
+    /// The names of the acts that have succeeded.
+    worked: BTreeSet<&'static str>,
+    /// Whether it has reported that it runs on wall-clock time.
+    is_on_wall_time: bool,
+    /// Whether it leaves `pass` to the suite, as a live library may.
+    sleeps: bool,
+    /// Whether it is a Raft core driven by the suite. If so, a failure cannot be blamed on a port, disk or
+    /// clock.
+    is_simulated: bool,
+}
+
+impl Remote {
+    fn ask<T: DeserializeOwned>(&mut self, call: impl Into<Call>) -> Result<T, Fault> {
+        let call = call.into();
+        let (word, promise) = (call.word(), call.promised_by(&self.capabilities, &self.extensions));
+        let mut session = lock(&self.session);
+        if session.systems != self.system {
+            return Err(Fault::Broken("another system has been built since".to_owned()));
+        }
+        let process = session.process.as_mut().ok_or_else(|| Fault::Broken("no adapter runs".to_owned()))?;
+        let exchange = process.ask(call)?;
+        match &exchange.answer {
+            Ok(ok) => match typed(ok) {
+                Ok(result) => {
+                    self.worked.insert(word);
+                    Ok(result)
+                }
+                Err(expected) => Err(process.misbehaves(&exchange.sent, exchange.came(), &expected).into()),
+            },
+            Err(error) if error.kind == ErrorKind::Unsupported => {
+                let promise = promise.filter(|_| kinds(&self.capabilities, self.is_live()) == 1);
+                match promise.filter(|_| !self.worked.contains(word)) {
+                    Some(capability) => Err(Fault::Misbehaved {
+                        found: format!("{}, to {}", exchange.came(), exchange.sent),
+                        expected: format!("support for {word}, since its hello declares {capability}"),
+                    }),
+                    None => Err(error.clone().into()),
+                }
+            }
+            Err(Error { kind, message })
+                if self.is_simulated
+                    && (*kind == ErrorKind::Broken
+                        || *kind == ErrorKind::Refused && word.starts_with("build")) =>
+            {
+                Err(Fault::Violated(format!("the library failing at {}: {}", exchange.sent, shown(message))))
+            }
+            Err(error) => Err(error.clone().into()),
+        }
+    }
+
+    fn is_live(&self) -> bool {
+        self.extensions.contains(&Extension::Live)
+    }
+
+    fn can(&self, any: &[Capability]) -> bool {
+        any.iter().any(|one| self.capabilities.contains(one))
+    }
+}
+
+impl System for Remote {
+    fn lifecycle(&mut self) -> Option<&mut dyn Lifecycle> {
+        use Capability as C;
+        self.can(&[C::Processes, C::LostTails, C::LostDisks, C::GracefulStop]).then_some(self)
+    }
+
+    fn timers(&mut self) -> Option<&mut dyn Timers> {
+        self.can(&[Capability::Timers]).then_some(self)
+    }
+
+    fn messages(&mut self) -> Option<&mut dyn Messages> {
+        self.can(&[Capability::Messages]).then_some(self)
+    }
+
+    fn quorum(&mut self) -> Option<&mut dyn Quorum> {
+        self.can(&[Capability::Quorum]).then_some(self)
+    }
+
+    fn live(&mut self) -> Option<&mut dyn Live> {
+        self.is_live().then_some(self)
+    }
+
+    fn voters(&mut self) -> Option<&mut dyn Voters> {
+        self.extensions.contains(&Extension::VoterChanges).then_some(self)
+    }
+
+    fn events(&mut self) -> Option<&mut dyn Events> {
+        self.can(&[Capability::Events]).then_some(self)
+    }
+
+    fn partitions(&mut self) -> Option<&mut dyn Partitions> {
+        self.can(&[Capability::Cluster]).then_some(self)
+    }
+
+    fn clients(&mut self) -> Option<&mut dyn Clients> {
+        self.can(&[Capability::Cluster]).then_some(self)
+    }
+
+    fn clock(&mut self) -> Option<&mut dyn Clock> {
+        use Capability as C;
+        (self.is_live() || self.can(&[C::Cluster, C::Ensemble, C::Candidates])).then_some(self)
+    }
+
+    fn links(&mut self) -> Option<&mut dyn Links> {
+        self.can(&[Capability::Links]).then_some(self)
+    }
+
+    fn pauses(&mut self) -> Option<&mut dyn Pauses> {
+        self.can(&[Capability::Pauses]).then_some(self)
+    }
+
+    fn letters(&mut self) -> Option<&mut dyn Letters> {
+        self.can(&[Capability::LateMessages]).then_some(self)
+    }
+
+    fn servers(&mut self) -> Option<&mut dyn Servers> {
+        self.can(&[Capability::Ensemble]).then_some(self)
+    }
+
+    fn sessions(&mut self) -> Option<&mut dyn Sessions> {
+        self.can(&[Capability::Ensemble, Capability::Candidates]).then_some(self)
+    }
+
+    fn candidates(&mut self) -> Option<&mut dyn Candidates> {
+        self.can(&[Capability::Candidates]).then_some(self)
+    }
+
+    fn lines(&mut self) -> Option<&mut dyn Lines> {
+        self.can(&[Capability::Lines]).then_some(self)
+    }
+
+    fn probes(&mut self) -> Option<&mut dyn Probes> {
+        self.can(&[Capability::Probes]).then_some(self)
+    }
+
+    fn forgeries(&mut self) -> Option<&mut dyn Forgeries> {
+        self.can(&[Capability::Forgeries]).then_some(self)
+    }
+}
+
+impl Lifecycle for Remote {
+    fn kill(&mut self, node: Member) -> Result<(), Fault> {
+        self.ask(Act::Kill { node })
+    }
+
+    fn stop(&mut self, node: Member) -> Result<(), Fault> {
+        self.ask(Act::Stop { node })
+    }
+
+    fn crash(&mut self, node: Member) -> Result<(), Fault> {
+        self.ask(Act::Crash { node })
+    }
+
+    fn start(&mut self, node: Member) -> Result<(), Fault> {
+        self.ask(Act::Start { node })
+    }
+
+    fn wipe(&mut self, node: Member) -> Result<(), Fault> {
+        self.ask(Act::Wipe { node })
+    }
+}
+
+impl Timers for Remote {
+    fn expire(&mut self, node: Member) -> Result<(), Fault> {
+        self.ask(Act::Expire { node })
+    }
+
+    fn beat(&mut self, node: Member) -> Result<(), Fault> {
+        self.ask(Act::Beat { node })
+    }
+}
+
+impl Messages for Remote {
+    fn pending(&mut self) -> Result<Vec<Envelope>, Fault> {
+        self.ask(Act::Pending)
+    }
+
+    fn deliver(&mut self, id: u64) -> Result<(), Fault> {
+        self.ask(Act::Deliver { message: id })
+    }
+
+    fn lose(&mut self, id: u64) -> Result<(), Fault> {
+        self.ask(Act::Lose { message: id })
+    }
+
+    fn duplicate(&mut self, id: u64) -> Result<(), Fault> {
+        self.ask(Act::Duplicate { message: id })
+    }
+}
+
+impl Quorum for Remote {
+    fn append(&mut self, node: Member, value: &Value) -> Result<(), Fault> {
+        self.ask(Act::Append { node, value: value.clone() })
+    }
+
+    fn resign(&mut self, node: Member) -> Result<(), Fault> {
+        self.ask(Act::Resign { node })
+    }
+
+    fn snapshot(&mut self, node: Member) -> Result<(), Fault> {
+        self.ask(Call::Voters(voters::VoterAct::Snapshot { node }))
+    }
+
+    fn view(&mut self, node: Member) -> Result<Option<NodeView>, Fault> {
+        self.ask(Act::View { node })
+    }
+}
+
+impl Forgeries for Remote {
+    fn forge(&mut self, fetch: u64, records: &[(Value, u64)]) -> Result<(), Fault> {
+        self.ask(Act::Forge { message: fetch, records: records.to_vec() })
+    }
+}
+
+impl Events for Remote {
+    fn events(&mut self) -> Result<Vec<Event>, Fault> {
+        self.ask(Act::Events)
+    }
+}

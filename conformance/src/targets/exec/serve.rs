@@ -1,0 +1,252 @@
+//! The other side of the protocol: serves one of the suite's targets as an adapter.
+//!
+//! It shows authors how a correct adapter responds. It also tests the protocol, since a scenario must end the
+//! same way with and without it. Invalid acts (on an unknown message or a down node) are refused here,
+//! because the suite never sends them to a target directly.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, BufRead, Write};
+
+use serde_json::Value as Json;
+
+use super::extension::{Call, Numbered};
+use super::protocol::{Act, Answer, Done, Error, ErrorKind, Failed, Hello, VERSION, missing, told};
+use crate::admission::{Cause, Recorder};
+use crate::scenario::Member;
+use crate::targets::{Builder, Capability, Fault, Setup, System};
+
+/// Answers requests until `bye` or the end of input.
+///
+/// # Errors
+/// If a line cannot be read or written, or is not a valid request.
+pub fn serve(builder: &mut dyn Builder, input: impl BufRead, mut output: impl Write) -> io::Result<()> {
+    let mut server = Server {
+        builder,
+        system: None,
+        members: Vec::new(),
+        down: BTreeSet::new(),
+        recorder: Recorder::default(),
+    };
+    for line in input.lines() {
+        let line = line?;
+        let Numbered { id, call } = serde_json::from_str(&line)
+            .map_err(|error| io::Error::other(format!("found {line:?}, expected a request: {error}")))?;
+        let is_last = call == Call::Act(Act::Bye);
+        let answer = match server.call(call) {
+            Ok(ok) => Answer::Done(Done { id, ok }),
+            Err(fault) => Answer::Failed(Failed { id, error: fault.into() }),
+        };
+        serde_json::to_writer(&mut output, &answer)?;
+        output.write_all(b"\n")?;
+        output.flush()?;
+        if is_last {
+            break;
+        }
+    }
+    Ok(())
+}
+
+impl From<Fault> for Error {
+    fn from(fault: Fault) -> Self {
+        match fault {
+            Fault::Unsupported(message) => Self { kind: ErrorKind::Unsupported, message },
+            Fault::Refused(message) => Self { kind: ErrorKind::Refused, message },
+            Fault::InDoubt(message) => Self { kind: ErrorKind::InDoubt, message },
+            Fault::Broken(message) => Self { kind: ErrorKind::Broken, message },
+            fault @ (Fault::Misbehaved { .. } | Fault::Violated(_)) => {
+                Self { kind: ErrorKind::Broken, message: fault.to_string() }
+            }
+        }
+    }
+}
+
+struct Server<'a> {
+    builder: &'a mut dyn Builder,
+    system: Option<Box<dyn System>>,
+    members: Vec<Member>,
+    down: BTreeSet<Member>,
+    /// Records events on behalf of a quorum's nodes.
+    recorder: Recorder,
+}
+
+impl Server<'_> {
+    fn call(&mut self, call: Call) -> Result<Json, Fault> {
+        match (call, &mut self.system) {
+            (Call::Act(act), _) => self.answer(act),
+            (Call::BuildLive(setup), _) => self.build(&setup, |builder| builder.build_live(&setup)),
+            (Call::BuildDynamic(setup), _) => self.build(&setup, |builder| builder.build_dynamic(&setup)),
+            (Call::Live(act), Some(system)) => act.answer(system.as_mut()),
+            (Call::Voters(act), Some(system)) => {
+                let answer = act.answer(system.as_mut())?;
+                self.write_down(&Cause::Other, None)?;
+                Ok(answer)
+            }
+            (call, _) => Err(missing(call.word())),
+        }
+    }
+
+    fn build(
+        &mut self,
+        setup: &Setup,
+        build: impl FnOnce(&mut dyn Builder) -> Result<Box<dyn System>, Fault>,
+    ) -> Result<Json, Fault> {
+        self.system = None;
+        self.down.clear();
+        self.recorder = Recorder::default();
+        self.members = [&setup.quorum[..], &setup.cluster, &setup.ensemble].concat();
+        self.system = Some(build(self.builder)?);
+        Ok(Json::Null)
+    }
+
+    fn answer(&mut self, act: Act) -> Result<Json, Fault> {
+        match act {
+            Act::Hello { versions } if versions.contains(&VERSION) => {
+                let (name, mut capabilities) = (self.builder.name(), self.builder.capabilities());
+                if capabilities.contains(&Capability::Quorum) {
+                    capabilities.insert(Capability::Events);
+                }
+                let mut hello = told(Ok(Hello { version: VERSION, name, capabilities }))?;
+                if let Json::Array(declared) = &mut hello["capabilities"] {
+                    declared.extend(self.builder.extensions().iter().map(|one| Json::from(one.word())));
+                }
+                Ok(hello)
+            }
+            Act::Hello { versions } => {
+                Err(Fault::Unsupported(format!("versions {versions:?}: this speaks {VERSION}")))
+            }
+            Act::Build(setup) => self.build(&setup, |builder| builder.build(&setup)),
+            Act::Events => told(Ok(self.recorder.take())),
+            Act::Bye => Ok(Json::Null),
+            act => {
+                let cause = self.cause(&act)?;
+                let wiped = if let Act::Wipe { node } = act { Some(node) } else { None };
+                let answer = self.act(act)?;
+                if let Some(cause) = cause {
+                    self.write_down(&cause, wiped)?;
+                }
+                Ok(answer)
+            }
+        }
+    }
+
+    /// The cause to record for what a quorum's nodes do on an act, or `None` if the act makes them do
+    /// nothing.
+    fn cause(&mut self, act: &Act) -> Result<Option<Cause>, Fault> {
+        let system = self.system.as_mut();
+        let Some(system) = system.filter(|_| !matches!(act, Act::View { .. } | Act::Pending)) else {
+            return Ok(None);
+        };
+        if system.quorum().is_none() {
+            return Ok(None);
+        }
+        Ok(Some(match act {
+            Act::Deliver { message } | Act::Duplicate { message } => {
+                let pending = system.messages().map_or(Ok(Vec::new()), |messages| messages.pending())?;
+                let letter = pending.iter().find(|envelope| envelope.id == *message);
+                letter.map_or(Cause::Other, |letter| Cause::Message { kind: letter.kind, from: letter.from })
+            }
+            Act::Expire { .. } => Cause::Timer,
+            _ => Cause::Other,
+        }))
+    }
+
+    /// Records the changes in the nodes' state.
+    fn write_down(&mut self, cause: &Cause, wiped: Option<Member>) -> Result<(), Fault> {
+        let Some(quorum) = self.system.as_mut().and_then(|system| system.quorum()) else { return Ok(()) };
+        let mut views = BTreeMap::new();
+        for node in &self.members {
+            let view = if self.down.contains(node) { None } else { quorum.view(*node)? };
+            views.insert(*node, view);
+        }
+        if let Some(node) = wiped {
+            self.recorder.wiped(node, views[&node].clone());
+        }
+        self.recorder.note(&views, cause);
+        Ok(())
+    }
+
+    fn act(&mut self, act: Act) -> Result<Json, Fault> {
+        let (word, _) = act.promise();
+        let missing = || missing(word);
+        let (members, down) = (&self.members, &mut self.down);
+        let is = |node: Member, down_wanted: bool, down: &BTreeSet<Member>| {
+            if !members.contains(&node) {
+                return Err(Fault::Refused(format!("there is no {node}")));
+            }
+            match down.contains(&node) {
+                is_down if is_down == down_wanted => Ok(()),
+                true => Err(Fault::Refused(format!("{node} is down"))),
+                false => Err(Fault::Refused(format!("{node} is up"))),
+            }
+        };
+        let system = self.system.as_mut().ok_or_else(|| Fault::Refused("no system was built".to_owned()))?;
+        match act {
+            Act::Kill { node } | Act::Crash { node } | Act::Stop { node } => {
+                is(node, false, down)?;
+                let nodes = system.lifecycle().ok_or_else(missing)?;
+                match act {
+                    Act::Kill { .. } => nodes.kill(node)?,
+                    Act::Crash { .. } => nodes.crash(node)?,
+                    _ => nodes.stop(node)?,
+                }
+                down.insert(node);
+            }
+            Act::Start { node } => {
+                is(node, true, down)?;
+                system.lifecycle().ok_or_else(missing)?.start(node)?;
+                down.remove(&node);
+            }
+            Act::Wipe { node } => {
+                system.lifecycle().ok_or_else(missing)?.wipe(node)?;
+                down.remove(&node);
+            }
+            Act::Expire { node } => {
+                is(node, false, down)?;
+                system.timers().ok_or_else(missing)?.expire(node)?;
+            }
+            Act::Beat { node } => {
+                is(node, false, down)?;
+                system.timers().ok_or_else(missing)?.beat(node)?;
+            }
+            Act::Pending => return told(system.messages().ok_or_else(missing)?.pending()),
+            Act::Deliver { message } | Act::Lose { message } | Act::Duplicate { message } => {
+                let messages = system.messages().ok_or_else(missing)?;
+                let pending = messages.pending()?;
+                let letter = pending.iter().find(|envelope| envelope.id == message);
+                let to = letter.ok_or_else(|| Fault::Refused(format!("there is no message {message}")))?.to;
+                match act {
+                    Act::Lose { .. } => messages.lose(message)?,
+                    _ => {
+                        is(to, false, down)?;
+                        match act {
+                            Act::Deliver { .. } => messages.deliver(message)?,
+                            _ => messages.duplicate(message)?,
+                        }
+                    }
+                }
+            }
+            Act::Append { node, value } => {
+                is(node, false, down)?;
+                system.quorum().ok_or_else(missing)?.append(node, &value)?;
+            }
+            Act::Resign { node } => {
+                is(node, false, down)?;
+                system.quorum().ok_or_else(missing)?.resign(node)?;
+            }
+            Act::View { node } => {
+                if down.contains(&node) {
+                    return Ok(Json::Null);
+                }
+                return told(system.quorum().ok_or_else(missing)?.view(node));
+            }
+            Act::Forge { message, records } => {
+                system.forgeries().ok_or_else(missing)?.forge(message, &records)?;
+            }
+            Act::Ground(act) => return act.answer(&mut **system),
+            Act::Cluster(act) => return act.answer(&mut **system),
+            Act::Ensemble(act) => return act.answer(&mut **system),
+            Act::Hello { .. } | Act::Build(_) | Act::Events | Act::Bye => {}
+        }
+        Ok(Json::Null)
+    }
+}

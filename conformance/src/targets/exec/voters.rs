@@ -1,0 +1,81 @@
+//! The acts of a quorum whose voters change, and snapshots on request.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use super::Remote;
+use super::extension::Call;
+use super::protocol::{missing, told};
+use crate::scenario::Member;
+use crate::targets::voters::{VoterView, Voters};
+use crate::targets::{Extension, Fault, System};
+
+/// A request about voters or snapshots.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "do", rename_all = "kebab-case")]
+pub(super) enum VoterAct {
+    /// The leader appends a voter set with one more voter.
+    AddVoter {
+        /// The node that receives the request.
+        node: Member,
+        /// The new voter.
+        voter: Member,
+    },
+    /// The leader appends a voter set without this voter.
+    RemoveVoter {
+        /// The node that receives the request.
+        node: Member,
+        /// The voter.
+        voter: Member,
+    },
+    /// Returns the node's voters and the voter sets in its log, or `null` if it is down.
+    Voters {
+        /// The node.
+        node: Member,
+    },
+    /// The node takes a snapshot of what it has applied, and discards its log before that.
+    Snapshot {
+        /// The node.
+        node: Member,
+    },
+}
+
+impl VoterAct {
+    /// The act's name in `do`, and the capability that implies support for it.
+    pub(super) fn promise(&self) -> (&'static str, Extension) {
+        match self {
+            Self::AddVoter { .. } => ("add-voter", Extension::VoterChanges),
+            Self::RemoveVoter { .. } => ("remove-voter", Extension::VoterChanges),
+            Self::Voters { .. } => ("voters", Extension::VoterChanges),
+            Self::Snapshot { .. } => ("snapshot", Extension::Snapshots),
+        }
+    }
+
+    /// Performs the act on one of the suite's targets.
+    pub(super) fn answer(&self, system: &mut dyn System) -> Result<Json, Fault> {
+        let missing = || missing(self.promise().0);
+        match *self {
+            Self::AddVoter { node, voter } => told(system.voters().ok_or_else(missing)?.add(node, voter)),
+            Self::RemoveVoter { node, voter } => {
+                told(system.voters().ok_or_else(missing)?.remove(node, voter))
+            }
+            Self::Voters { node } => told(system.voters().ok_or_else(missing)?.voters(node)),
+            Self::Snapshot { node } => told(system.quorum().ok_or_else(missing)?.snapshot(node)),
+        }
+    }
+}
+
+impl Voters for Remote {
+    fn add(&mut self, node: Member, voter: Member) -> Result<(), Fault> {
+        self.ask(Call::Voters(VoterAct::AddVoter { node, voter }))
+    }
+
+    fn remove(&mut self, node: Member, voter: Member) -> Result<(), Fault> {
+        self.ask(Call::Voters(VoterAct::RemoveVoter { node, voter }))
+    }
+
+    fn voters(&mut self, node: Member) -> Result<Option<VoterView>, Fault> {
+        self.ask(Call::Voters(VoterAct::Voters { node }))
+    }
+}

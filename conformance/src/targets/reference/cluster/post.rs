@@ -1,0 +1,68 @@
+//! Holding back individual messages between the nodes of a simulated cluster.
+
+use highwater_simulation::stage::{Delivery, Letter};
+
+use super::{Cluster, violated};
+use crate::scenario::{Kind, Post};
+use crate::targets::Fault;
+use crate::targets::cluster::Letters;
+
+/// Converts a message's kind, sender and receiver to the stage's types.
+fn way(post: &Post) -> Result<(Letter, i32, i32), Fault> {
+    let letter = match post.kind {
+        Kind::Fetch => Letter::Fetch,
+        Kind::FetchAnswer => Letter::FetchAnswer,
+        Kind::AlterPartition => Letter::AlterPartition,
+        Kind::AlterPartitionAnswer => Letter::AlterPartitionAnswer,
+        Kind::Heartbeat => Letter::Heartbeat,
+        Kind::HeartbeatAnswer => Letter::HeartbeatAnswer,
+        Kind::Registration => Letter::Registration,
+        Kind::RegistrationAnswer => Letter::RegistrationAnswer,
+        Kind::Metadata => Letter::Metadata,
+        Kind::MetadataAnswer => Letter::MetadataAnswer,
+        _ => {
+            return Err(Fault::Unsupported(format!("cluster messages of the kind {}", post.kind.word())));
+        }
+    };
+    Ok((letter, post.from.0.into(), post.to.0.into()))
+}
+
+fn none(post: &Post) -> Fault {
+    Fault::Broken(format!("no {post} is being held"))
+}
+
+impl Letters for Cluster {
+    fn hold(&mut self, post: &Post) -> Result<(), Fault> {
+        let (letter, from, to) = way(post)?;
+        self.stage.hold(letter, from, to);
+        Ok(())
+    }
+
+    fn copy(&mut self, post: &Post) -> Result<(), Fault> {
+        let (letter, from, to) = way(post)?;
+        self.stage.copy(letter, from, to);
+        Ok(())
+    }
+
+    fn held(&mut self, post: &Post) -> Result<usize, Fault> {
+        let (letter, from, to) = way(post)?;
+        Ok(self.stage.kept(letter, from, to))
+    }
+
+    fn deliver(&mut self, post: &Post) -> Result<(), Fault> {
+        let (letter, from, to) = way(post)?;
+        match self.stage.deliver(letter, from, to).map_err(violated)? {
+            Delivery::Arrived => Ok(()),
+            Delivery::NoneKept => Err(none(post)),
+            Delivery::NobodyListens => Err(Fault::Refused(format!("{} is down", post.to))),
+            Delivery::NobodyAsks => {
+                Err(Fault::Refused(format!("{} has exited since it sent the request", post.to)))
+            }
+        }
+    }
+
+    fn lose(&mut self, post: &Post) -> Result<(), Fault> {
+        let (letter, from, to) = way(post)?;
+        if self.stage.lose(letter, from, to) { Ok(()) } else { Err(none(post)) }
+    }
+}

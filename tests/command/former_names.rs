@@ -1,0 +1,26 @@
+//! Public names that were replaced still refer to the same items.
+
+use std::any::TypeId;
+
+use highwater_conformance::{target, targets};
+use highwater_model::kraft::{self, Kraft};
+use highwater_model::{check, family, isr, zab};
+
+fn same<Old: 'static, New: 'static>() {
+    assert_eq!(TypeId::of::<Old>(), TypeId::of::<New>());
+}
+
+#[test]
+fn former_names_are_aliases() {
+    same::<check::Claim<Kraft>, check::SpecProperty<Kraft>>();
+    same::<check::ClaimKind<Kraft>, check::PropertyKind<Kraft>>();
+    same::<check::ClaimOutcome<Kraft>, check::PropertyOutcome<Kraft>>();
+    same::<check::ClaimVerdict, check::PropertyVerdict>();
+    same::<family::ClaimCard, family::PropertyCard>();
+    same::<family::Grain<()>, family::Granularity<()>>();
+    same::<target::exec::protocol::Message, targets::exec::protocol::Message>();
+    assert_eq!(kraft::rules::GRAINS.len(), kraft::rules::GRANULARITIES.len());
+    assert_eq!(isr::state::STAIN_TRUNCATED, isr::state::GHOST_TRUNCATED);
+    #[expect(unused_imports, reason = "that these resolve is the test")]
+    use {kraft::rules::grain as _, kraft::state::stain as _, zab::state::stain as _};
+}
