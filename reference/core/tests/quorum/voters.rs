@@ -5,13 +5,15 @@
 //! running.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use highwater_core::batch::Voter;
 use highwater_core::quorum::{
     ChangeError, Config, Effect, ElectionState, Input, Membership, Quorum, ReplicaKey, Request, Response,
     RoleName, Rules, SnapshotId, Timer, VoterChange,
 };
-use highwater_core::{Dice, Epoch, Extent, Instant, LogView, NodeId, Offset, Token, Uuid};
+use highwater_core::{Dice, Epoch, Extent, Instant, NodeId, Offset, Token, Uuid};
+use highwater_lab::{Driver, Lab, log_view};
 
 const NODES: usize = 5;
 
@@ -40,13 +42,10 @@ enum Mail {
 
 struct World {
     seed: u64,
-    dice: Dice,
-    now: Instant,
+    lab: Lab<usize, Mail>,
     pre_vote: bool,
     nodes: Vec<Node>,
-    mail: Vec<Mail>,
     asked: BTreeMap<Token, (usize, Request)>,
-    tokens: Token,
     leaders: BTreeMap<Epoch, ReplicaKey>,
     /// The committed records, each with the epoch of the node that first saw it committed.
     committed: Vec<(Record, Epoch)>,
@@ -99,15 +98,12 @@ impl World {
         let initial: Vec<Voter> = (0..voters).map(|index| voter(key(index))).collect();
         let mut world = Self {
             seed,
-            dice: Dice::new(seed),
-            now: Instant(0),
+            lab: Lab::new(seed),
             pre_vote: seed.is_multiple_of(3),
             nodes: (0..NODES)
                 .map(|at| Node::blank(key(at), (at < voters).then(|| initial.clone())))
                 .collect(),
-            mail: Vec::new(),
             asked: BTreeMap::new(),
-            tokens: 0,
             leaders: BTreeMap::new(),
             committed: Vec::new(),
             seen: BTreeMap::new(),
@@ -117,7 +113,7 @@ impl World {
     }
 
     fn below(&mut self, bound: usize) -> usize {
-        self.dice.below(bound as u64) as usize
+        self.lab.dice.below(bound as u64) as usize
     }
 
     fn saw(&mut self, what: &'static str) {
@@ -136,11 +132,7 @@ impl World {
         node.log.truncate(kept);
         node.flushed = kept;
         let (start, base_epoch) = node.snapshot.map_or((0, -1), |snapshot| (snapshot.end, snapshot.epoch));
-        let mut view = LogView::empty_from(start, base_epoch);
-        for (base, record) in (start..).zip(&node.log[start as usize..]) {
-            view.append(Extent { epoch: record.epoch, base, end: base + 1 }).unwrap();
-        }
-        view.flush_to(kept as Offset);
+        let view = log_view(start, base_epoch, node.log[start as usize..].iter().map(|record| record.epoch));
         let mut membership = Membership::default();
         membership.history.extend(node.voters_below(start).map(|voters| (start - 1, voters)));
         membership
@@ -149,7 +141,7 @@ impl World {
         membership.contacts =
             (0..NODES).filter(|other| *other != at).map(|other| NodeId(other as i32)).collect();
         let config = Config { pre_vote: self.pre_vote, ..Config::new(node.key, Vec::new()) };
-        let dice = Dice::new(self.dice.roll());
+        let dice = Dice::new(self.lab.dice.roll());
         let core = Quorum::open_with(
             config,
             membership,
@@ -158,22 +150,23 @@ impl World {
             view,
             node.snapshot,
             dice,
-            self.now,
+            self.lab.now,
         );
         node.core = Some(core.unwrap_or_else(|error| panic!("seed {}: {error}", self.seed)));
-        self.mail.retain(|mail| !matches!(mail, Mail::Flush { at: whose } if *whose == at));
+        self.lab.crash(at);
+        self.lab.start(at);
         self.drain(at, &[]);
     }
 
     fn handle(&mut self, at: usize, input: Input, records: &[Record]) {
-        let now = self.now;
+        let now = self.lab.now;
         self.core(at).handle(now, input);
         self.drain(at, records);
     }
 
     /// Performs and checks a core's effects. `records` came with the input.
     fn drain(&mut self, at: usize, records: &[Record]) {
-        let (now, seed) = (self.now, self.seed);
+        let (now, seed) = (self.lab.now, self.seed);
         while let Some(effect) = self.core(at).poll() {
             let node = &mut self.nodes[at];
             let core = node.core.as_mut().unwrap();
@@ -211,7 +204,7 @@ impl World {
                         }
                     }
                 }
-                Effect::Flush { .. } => self.mail.push(Mail::Flush { at }),
+                Effect::Flush { .. } => self.lab.schedule_for(at, now, Mail::Flush { at }),
                 Effect::WriteSnapshot { snapshot, .. } => core.handle(now, Input::Snapshot(snapshot)),
                 Effect::RestartFromSnapshot(snapshot) => {
                     (node.log, node.flushed, node.snapshot) =
@@ -221,7 +214,7 @@ impl World {
                     self.saw("a snapshot was fetched");
                 }
                 Effect::Send { to, request } => {
-                    self.mail.push(Mail::Request { from: at, to: to.0 as usize, request })
+                    self.lab.schedule(now, Mail::Request { from: at, to: to.0 as usize, request })
                 }
                 Effect::Reply { token, mut response } => {
                     let (to, request) = self.asked.remove(&token).unwrap();
@@ -236,7 +229,7 @@ impl World {
                         _ => 0..0,
                     };
                     let records = node.log[range.start as usize..range.end as usize].to_vec();
-                    self.mail.push(Mail::Response { from: at, to, request, response, records });
+                    self.lab.schedule(now, Mail::Response { from: at, to, request, response, records });
                 }
                 Effect::Committed { high_watermark } => {
                     for (offset, record) in node.log[..high_watermark as usize].iter().enumerate() {
@@ -258,30 +251,13 @@ impl World {
         assert!(in_force == logged, "seed {seed}: node {at} does not go by the last voters in its log");
     }
 
-    /// Delivers a message if both its ends are in the bit set `connected`.
-    fn deliver(&mut self, index: usize, connected: usize) {
-        let passes = |from: usize, to: usize| connected >> from & connected >> to & 1 == 1;
-        match self.mail.remove(index) {
-            Mail::Flush { at } => {
-                let node = &mut self.nodes[at];
-                node.flushed = node.log.len();
-                let through = node.flushed as Offset;
-                self.handle(at, Input::Flushed { through }, &[]);
-            }
-            Mail::Request { from, to, request } if passes(from, to) => {
-                self.tokens += 1;
-                self.asked.insert(self.tokens, (from, request.clone()));
-                self.handle(to, Input::Request { token: self.tokens, request }, &[]);
-            }
-            Mail::Response { from, to, request, response, records } if passes(from, to) => {
-                self.handle(to, Input::Response { from: NodeId(from as i32), request, response }, &records);
-            }
-            _ => {}
-        }
+    /// Cuts off all nodes that are not in the bit set `connected`.
+    fn connect(&mut self, connected: usize) {
+        self.lab.isolated = (0..NODES).filter(|at| connected >> at & 1 == 0).collect();
     }
 
     fn expire(&mut self, at: usize, timer: Timer) {
-        let now = self.now;
+        let now = self.lab.now;
         self.core(at).expire(now, timer);
         self.drain(at, &[]);
     }
@@ -296,7 +272,7 @@ impl World {
     }
 
     fn change(&mut self, at: usize, change: &VoterChange) -> Result<(), ChangeError> {
-        let now = self.now;
+        let now = self.lab.now;
         let extent = self.core(at).change_voters(now, change)?;
         self.nodes[at].append(extent);
         self.drain(at, &[]);
@@ -338,7 +314,8 @@ impl World {
                     self.nodes.iter().flat_map(Node::sets).filter(|(offset, _)| *offset >= settled);
                 if sets.all(|(_, voters)| self.is_viable(voters, Some(at))) {
                     drop(sets);
-                    let key = ReplicaKey { id: NodeId(at as i32), directory: Uuid(self.dice.roll().into()) };
+                    let key =
+                        ReplicaKey { id: NodeId(at as i32), directory: Uuid(self.lab.dice.roll().into()) };
                     self.nodes[at] = Node::blank(key, None);
                     self.start(at);
                 }
@@ -370,11 +347,12 @@ impl World {
         }
         self.expire(restless, Timer::Election);
         for _ in 0..self.below(60) {
-            if self.mail.is_empty() {
+            if self.lab.queue.is_empty() {
                 return;
             }
-            let index = self.below(self.mail.len().min(3));
-            self.deliver(index, connected);
+            let index = self.below(self.lab.queue.len().min(3));
+            self.connect(connected);
+            self.deliver(index);
             for at in 0..NODES {
                 if connected >> at & 1 == 1 && self.below(2) == 0 && self.change_at_random(at) {
                     match self.below(3) {
@@ -389,20 +367,9 @@ impl World {
 
     /// Runs with real timeouts and no faults until `done`.
     fn settle(&mut self, connected: usize, done: impl Fn(&Self) -> bool) {
-        for _ in 0..100_000 {
-            if done(self) {
-                return;
-            }
-            if !self.mail.is_empty() {
-                self.deliver(0, connected);
-                continue;
-            }
-            let deadlines = (0..NODES).filter_map(|at| Some((self.nodes[at].core.as_ref()?.deadline()?, at)));
-            let Some((deadline, at)) = deadlines.min() else { break };
-            let now = self.now.max(deadline);
-            self.now = now;
-            self.core(at).elapse(now);
-            self.drain(at, &[]);
+        self.connect(connected);
+        if self.pass_until(Duration::from_secs(3600), done) {
+            return;
         }
         let shown = |node: &Node| {
             let core = node.core.as_ref().unwrap();
@@ -431,6 +398,46 @@ impl World {
         world.settle(usize::MAX, |world| world.leader().is_some());
         let leader = world.leader().unwrap();
         (world, leader)
+    }
+}
+
+impl Driver for World {
+    type Id = usize;
+    type Event = Mail;
+    type Violation = String;
+
+    fn lab(&mut self) -> &mut Lab<usize, Mail> {
+        &mut self.lab
+    }
+
+    fn receive(&mut self, mail: Mail) {
+        match mail {
+            Mail::Flush { at } => {
+                let node = &mut self.nodes[at];
+                node.flushed = node.log.len();
+                let through = node.flushed as Offset;
+                self.handle(at, Input::Flushed { through }, &[]);
+            }
+            Mail::Request { from, to, request } if self.lab.reaches(from, to) => {
+                let token = self.lab.token();
+                self.asked.insert(token, (from, request.clone()));
+                self.handle(to, Input::Request { token, request }, &[]);
+            }
+            Mail::Response { from, to, request, response, records } if self.lab.reaches(from, to) => {
+                self.handle(to, Input::Response { from: NodeId(from as i32), request, response }, &records);
+            }
+            _ => {}
+        }
+    }
+
+    fn deadline(&self, at: usize) -> Option<Instant> {
+        self.nodes[at].core.as_ref()?.deadline()
+    }
+
+    fn wake(&mut self, at: usize) {
+        let now = self.lab.now;
+        self.core(at).elapse(now);
+        self.drain(at, &[]);
     }
 }
 
@@ -483,7 +490,7 @@ fn senseless_changes_are_refused() {
 #[test]
 fn new_leader_changes_nothing_before_it_commits() {
     let (mut world, old) = World::settled(0, 3);
-    world.settle(usize::MAX, |world| world.mail.is_empty());
+    world.settle(usize::MAX, |world| world.lab.queue.is_empty());
     world.handle(old, Input::Resign, &[]);
     world.settle(usize::MAX, |world| world.leaders.len() == 2);
     let new = world.leaders.values().next_back().unwrap().id.0 as usize;
@@ -513,7 +520,7 @@ fn removed_leader_does_not_count_itself_and_resigns_at_the_commit() {
 fn voter_that_restarts_with_its_own_removal_uncommitted_finishes_it() {
     let (mut world, leader) = World::settled(0, 2);
     world.change(leader, &VoterChange::Remove(world.nodes[leader].key)).unwrap();
-    world.settle(0, |world| world.mail.is_empty());
+    world.settle(0, |world| world.lab.queue.is_empty());
     world.start(leader);
     world.settle(usize::MAX, |world| world.leader() == Some(1 - leader));
     assert_eq!(world.core(1 - leader).voters().count(), 1);
