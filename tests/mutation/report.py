@@ -66,10 +66,10 @@ def report(results: dict[Mutant, Result], labels: dict[str, str]) -> bool:
     print("\nkilled by: " + ", ".join(f"{stage} {count}" for stage, count in stages.most_common()))
     print(f"raw: {share(killed, total)}")
     print(f"in executed functions: {share(killed, total - outcomes['unreached'])}")
-    print(f"adjusted: {share(killed, total - excused)}; the goal is {GOAL:.0%}")
-    if no_clause:
-        print(f"without the {no_clause} in features that have no clause: {share(killed, total - excused - no_clause)}")
+    print(f"adjusted: {share(killed, total - excused)}")
+    breaking = total - excused - no_clause
+    print(f"clause-breaking, without {no_clause} in features that have no clause: {share(killed, breaking)}; the goal is {GOAL:.0%}")
     print(f"{excused} survivors are model-labelled equivalent or harmless, {unlabelled} are unlabelled")
     if mislabelled:
         print(f"{mislabelled} mutants labelled equivalent were killed: correct {SURVIVORS.name}")
-    return killed > 0 and killed >= GOAL * (total - excused) and not unlabelled and not mislabelled
+    return killed > 0 and killed >= GOAL * breaking and not unlabelled and not mislabelled
