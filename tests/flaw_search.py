@@ -21,7 +21,7 @@ KINDS = {
     "coordination": "ensembles",
 }
 MODELS = {"quorums": ["kraft", "raft"], "voters": ["kraft-voters"], "clusters": ["isr"], "ensembles": ["zab", "zk-controller"]}
-# They count against the score. A sample only guards against regressions, so it leaves them out.
+# These count against the score. A sample only guards against regressions, so it leaves them out.
 KNOWN_SURVIVORS = {"B15", "C30", "E06"}
 KILLED_GOAL = 0.95
 SPEED_GOAL = 10
@@ -46,7 +46,7 @@ def cpu_seconds() -> float:
 
 
 def hunt(binary: str, flaw: str, words: list[str], limit: int) -> tuple[str | None, float]:
-    """Which part fails and how, if one does within `limit` CPU seconds, and the CPU seconds used."""
+    """Returns which part fails and how, if one does within `limit` CPU seconds, and the CPU seconds used."""
     command = [binary, "conformance", "--target", "reference", "--flaw", flaw, "--threads", "1", "--shrink-runs", "0", "--json", "-", *words]
     began = cpu_seconds()
     result = subprocess.run(

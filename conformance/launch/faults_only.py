@@ -30,7 +30,7 @@ class Cluster:
         for key, value in (SETTINGS | settings).items():
             command += ["--property", f"{key}={value}"]
         self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
-        # It prints a line for each broker that serves.
+        # The command prints a line for each broker that is serving.
         assert self.process.stdout
         if not all(self.process.stdout.readline() for _ in range(nodes)):
             raise RuntimeError("highwater cluster ended")

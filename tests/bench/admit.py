@@ -15,7 +15,7 @@ LENGTHS = (250_000, 500_000, 1_000_000)
 
 
 def events() -> Iterator[tuple[int, str]]:
-    """An endless sound run in which the voters take turns to lead."""
+    """An endless valid run in which the voters take turns to lead."""
     numbers = dict.fromkeys(NODES, 0)
     end = last_epoch = 0
 

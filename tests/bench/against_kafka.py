@@ -1,15 +1,15 @@
 #!/usr/bin/env python3
-"""Highwater beside the real Kafka: three combined nodes each, the same machine, the same client, in one run.
+"""Compares Highwater with the real Kafka in one run: three combined nodes each, on the same machine, with the same client.
 
 against_kafka.py HIGHWATER LIB WORK [--quick] [--only highwater|kafka] [--parts load,consuming,fail-over,partitions] …
 
-HIGHWATER is the command, LIB holds Kafka's jars, WORK is a directory for data. Load is Kafka's own ProducerPerformance and
-ConsumerPerformance: one partition, three replicas, records of 100 bytes, the clients' defaults. Both systems run at once while they take turns
-under load, so that what else the machine does hits both; a figure is the median of its turns. Fail-over and many partitions are measured with
-one system at a time, by a client that asks again at once (kafka_wire.py), as real ones wait and back off.
+HIGHWATER is the command, LIB holds Kafka's jars, and WORK is a data directory. The load comes from Kafka's own ProducerPerformance and
+ConsumerPerformance: one partition, three replicas, 100-byte records and default client settings. Both systems stay up and take turns under load, so that
+background noise affects both. Each figure is the median of its turns. Failover and many partitions are measured on one system at a time, with a client
+that retries at once (kafka_wire.py), because real clients wait and back off.
 
-What a run leaves in WORK are some 100,000 small files. Remove them, but not shortly before a run: ext4 looks for five minutes at each inode that
-was deleted before it gives a new file one, and then making files is all that is measured.
+A run leaves about 100,000 small files in WORK. Remove them, but not just before a run: for five minutes, ext4 inspects every deleted inode when it
+allocates a new one, and file creation then dominates the results.
 
 Prints the machine and one table. Fails if something does not work, never because something is slow.
 """
@@ -49,18 +49,18 @@ QUICK = ARGUMENTS.quick
 TURNS = ARGUMENTS.turns or (1 if QUICK else 3)
 RECORDS = {"all": 300_000 if QUICK else 1_000_000, "1": 500_000 if QUICK else 2_000_000}
 CONSUMED = 2_000_000 if QUICK else 6_000_000
-# How many read at once, and whether they are raw readers, which do nothing with the records.
+# The number of concurrent readers, and whether they are raw readers, which discard the records.
 READERS = {"one consumer": (1, False), "ten consumers": (10, False), "one raw reader": (1, True), "ten raw readers": (10, True)}
 HALF_LOAD_S, WARM_S = (8, 3) if QUICK else (20, 5)
 THOUSAND = 1_000
-TOPICS = 1 if QUICK else 10  # Kafka takes no request that makes 10,000 partitions at once.
+TOPICS = 1 if QUICK else 10  # Kafka rejects a request that creates 10,000 partitions at once.
 SESSION_S = 3.0
 STARTED = time.strftime("%m%d-%H%M%S")
 JAVA = ["java", "-XX:+UseSerialGC", "-cp", f"{ARGUMENTS.lib}/*"]
 BROKER = ["-Xms32m", "-XX:TieredStopAtLevel=4", "-Xss512k"]
 HEAP = {"load": "-Xmx256m", "consuming": "-Xmx256m", "fail-over": "-Xmx256m", "partitions": "-Xmx1g"}
 
-# Figure, unit, goal in words, whether it is reached: of Kafka's figure and ours.
+# For each figure: its unit, the goal in words, and a test of the goal that takes Kafka's value and ours.
 GOALS = {
     "acks=all": ("records/s", "at least 4 times Kafka's", lambda kafka, ours: kafka and ours >= 4 * kafka),
     "acks=1": ("records/s", "at least 2 times Kafka's", lambda kafka, ours: kafka and ours >= 2 * kafka),
@@ -102,7 +102,7 @@ def run(command, seconds=600):
 
 
 def tools_processor_s() -> float:
-    """The processor time of the commands that have ended, the start of their JVMs included."""
+    """The CPU time of the commands that have exited, including JVM startup."""
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     return usage.ru_utime + usage.ru_stime
 
@@ -124,13 +124,13 @@ class Cluster(LaunchedCluster):
 
     def __exit__(self, *_):
         super().__exit__()
-        # Only what is large: see above on what deleting many files does to who makes some.
+        # Delete only the large files. See above for how deleting many files slows down file creation.
         for log in self.work.glob("data-*/perf-0/*.log"):
             log.unlink()
 
 
 class Peak:
-    """The most memory that a node of a cluster takes meanwhile."""
+    """Tracks the peak memory of any node in a cluster."""
 
     def __init__(self, cluster):
         self.cluster, self.mb, self.over = cluster, 0.0, threading.Event()
@@ -150,7 +150,7 @@ class Peak:
 
 
 class Figures:
-    """What was measured, by figure; the median is what counts."""
+    """The measurements of each figure. The median is reported."""
 
     def __init__(self):
         self.seen = {}
@@ -166,7 +166,7 @@ class Figures:
 
 
 def produce(cluster, acks, records, throughput=-1, *more):
-    """Records a second and the 99th percentile of latencies, as the producer says, once Java has compiled what is hot in it."""
+    """Returns records per second and 99th-percentile latency, as the producer reports them after JIT warm-up."""
     warm = WARM_S * throughput if throughput > 0 else records // 4
     out = tool("ProducerPerformance", "--topic", "perf", "--num-records", str(records), "--record-size", "100", "--throughput", str(throughput),
                "--warmup-records", str(warm), "--bootstrap-server", cluster.hosts(),
@@ -178,10 +178,10 @@ def produce(cluster, acks, records, throughput=-1, *more):
 
 
 def consume(cluster, records):
-    """Records a second once the group has formed."""
+    """Records per second once the group has formed."""
     out = tool("ConsumerPerformance", "--bootstrap-server", cluster.hosts(), "--topic", "perf", "--messages", str(records), "--hide-header",
                "--timeout", "60000")
-    # Start, end, MB, MB/s, records, records/s, time of the rebalance and of fetching in ms, MB/s and records/s of fetching.
+    # Start, end, MB, MB/s, records, records/s, rebalance ms, fetch ms, fetch MB/s, fetch records/s.
     fields = [field.strip() for field in out.strip().splitlines()[-1].split(",")]
     if len(fields) < 10 or int(fields[4]) < records:
         fail(f"{cluster.name}: expected {records} records to be consumed, found {out!r}")
@@ -189,7 +189,7 @@ def consume(cluster, records):
 
 
 def read_raw(cluster, passes):
-    """Records a second, over the whole log so many times."""
+    """Records per second over `passes` reads of the whole log."""
     leader = cluster.asked(lambda node: node.metadata(["perf"]))[1]["perf"][0][0]
     connection, began = kafka_wire.Node(cluster.ports[leader], 60), time.monotonic()
     for _ in range(passes):
@@ -206,7 +206,7 @@ def consuming(figures):
             cluster.start_all()
             cluster.create("perf")
             produce(cluster, "all", CONSUMED)
-            # Java compiles what is hot.
+            # Warm up the JIT.
             read_raw(cluster, 10)
             consume(cluster, CONSUMED)
         os.sync()
@@ -234,7 +234,7 @@ def load(figures):
         for name, seen in figures.items():
             note(name)
             seen.note("memory of a node, idle", clusters[name].memory_mb())
-            produce(clusters[name], "all", RECORDS["all"] // 4)  # Java compiles what is hot.
+            produce(clusters[name], "all", RECORDS["all"] // 4)  # Warm up the JIT.
         half = ARGUMENTS.half_load
         for turn in range(TURNS):
             for name, seen in figures.items():
@@ -265,7 +265,7 @@ def load(figures):
 
 
 def fail_over(name, seen):
-    """Seconds after kill -9 of the leader until its partitions take records again."""
+    """Measures the seconds from kill -9 of the leader until its partitions accept records again."""
     with Cluster(name, "fail-over") as cluster:
         cluster.start_all()
         one = "kill -9 of a leader to an acknowledged record, 1 partition"
@@ -291,7 +291,7 @@ def fail_over(name, seen):
 
 
 def many_partitions(name, seen):
-    """Creation of many partitions, and what they take."""
+    """Measures the time and resources needed to create many partitions."""
     with Cluster(name, "partitions") as cluster:
         cluster.start_all()
         topics = {f"many-{number}": THOUSAND for number in range(TOPICS)}
@@ -326,7 +326,7 @@ def table(figures):
 
 
 def main():
-    # A partition has open files; both systems have as many as they may.
+    # Each partition keeps files open, so raise the limit for both systems.
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     model = next((line.split(":")[1].strip() for line in open("/proc/cpuinfo") if line.startswith("model name")), platform.machine())
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Three servers of ours and three of ZooKeeper's, in turns, under the same client: start, memory, creates, sets and gets a second, and how long after SIGKILL of the leader a write succeeds.
+"""Runs three of our servers and three of ZooKeeper's in turn, with the same client. Measures startup, memory, creates, sets and gets per second, and the time from SIGKILL of the leader to
+the next successful write.
 
     against_zookeeper.py [--json FILE] WORK LIB LOAD ROUNDS COMMAND…    LOAD: the example `load` of reference/coordination; COMMAND: `highwater coordination`, with any flags
 """

@@ -1,6 +1,6 @@
-"""The few requests by which a benchmark sees, within milliseconds, what a cluster does: Kafka's protocol over plain sockets.
+"""A minimal Kafka client over plain sockets, with which benchmarks observe a cluster to within milliseconds.
 
-Real clients wait, back off and cache; what they report is their own patience as much as the broker's work. This one asks again at once.
+Real clients wait, back off and cache, so their timings reflect the client as much as the broker. This one retries at once.
 """
 
 import socket
@@ -41,7 +41,7 @@ def text(value):
 
 
 class Reader:
-    """Takes an answer apart."""
+    """Parses a response."""
 
     def __init__(self, data):
         self.data, self.at = data, 0
@@ -73,7 +73,7 @@ class Reader:
 
 
 class Node:
-    """A connection to one node. Raises OSError if that is not there."""
+    """A connection to one node. Raises OSError if the node is unreachable."""
 
     def __init__(self, port, seconds=5):
         self.socket = socket.create_connection(("127.0.0.1", port), timeout=seconds)
@@ -104,7 +104,7 @@ class Node:
         return self.receive()
 
     def metadata(self, topics, create=False):
-        """Ports by node, and of each topic (leader, ISR) by partition."""
+        """Returns the ports by node, and each topic's (leader, ISR) by partition."""
         body = struct.pack(">i", len(topics)) + b"".join(map(text, topics)) + bytes([create])
         answer = self.ask(METADATA, 4, body)
         answer.take("i")
@@ -129,7 +129,7 @@ class Node:
         return brokers, dict(answer.each(topic))
 
     def send_produce(self, records, topics):
-        """Of the same records for each partition of each topic; acks=all. `topics` has partitions by topic."""
+        """Sends the same records to every partition with acks=all. `topics` maps each topic to its partitions."""
         body = struct.pack(">hhii", -1, -1, 30_000, len(topics))
         for name, partitions in topics.items():
             body += text(name) + struct.pack(">i", len(partitions))
@@ -137,7 +137,7 @@ class Node:
         self.send(PRODUCE, 3, body)
 
     def receive_produced(self):
-        """The (topic, partition) that took it."""
+        """Returns the (topic, partition) pairs that accepted the records."""
         answer, taken = self.receive(), []
         for _ in range(answer.take("i")):
             name = answer.text()
@@ -171,7 +171,7 @@ class Node:
                     offset = base + last + 1
 
     def create(self, name, partitions=1, leader_of=None):
-        """A topic of three replicas; `leader_of` names the replicas of each partition, the leader first."""
+        """Creates a topic with three replicas. `leader_of` gives the replicas of each partition, the leader first."""
         assigned = b""
         if leader_of:
             for index in range(partitions):

@@ -1,4 +1,4 @@
-"""Servers for the benchmarks, run by `highwater launch`. They end with the script, however that ends."""
+"""Servers for the benchmarks, run by `highwater launch`. They exit with the script, however it ends."""
 
 import json
 import os
@@ -6,12 +6,12 @@ import subprocess
 from pathlib import Path
 from typing import Self
 
-# Put before the command of a client, so that it ends with the script too.
+# Prefix for a client's command, so that it exits with the script too.
 TIED = ["setpriv", "--pdeathsig", "KILL"]
 
 
 class Launched:
-    """The nodes 1, 2, 3 of a launch file: set up, and down. The file and the nodes' logs stay in `work`."""
+    """Nodes 1, 2 and 3 of a launch file, set up but not started. The file and the nodes' logs stay in `work`."""
 
     def __init__(self, highwater: str, work: Path, launch_file: str, settings: list[str]) -> None:
         work.mkdir(parents=True)
@@ -24,7 +24,7 @@ class Launched:
             env={**os.environ, "TMPDIR": str(work.resolve()), "HIGHWATER_LAUNCH_LOGS": str(work)},
         )
         self.ports: dict[int, int] = {}
-        # Of the nodes that run.
+        # Process ids of the running nodes.
         self.pids: dict[int, int] = {}
         self.read_answer()
 
@@ -58,7 +58,7 @@ class Launched:
         self.order("kill", node)
 
     def hosts(self, *nodes: int) -> str:
-        """The addresses of these nodes, or of all, as clients take them."""
+        """The addresses of these nodes, or of all, as a client connection string."""
         return ",".join(f"127.0.0.1:{self.ports[node]}" for node in nodes or self.ports)
 
     def memory_mb(self) -> float:
@@ -73,5 +73,5 @@ class Launched:
 
 
 def toml(value: str | list[str]) -> str:
-    """A string, or a command as a list of words, for a launch file."""
+    """Formats a string, or a command as a list of words, for a launch file."""
     return json.dumps(value, ensure_ascii=False)

@@ -15,7 +15,7 @@ Commands = tuple[list[str], list[str]]
 OURS: Commands = (["{{highwater}}", "storage"], ["{{highwater}}", "broker"])
 PATIENCE_S = 120
 
-# What follows [node]'s commands in the launch file.
+# The rest of the launch file, after [node]'s commands.
 NODE = """\
 ports = ["client", "controller"]
 ready_timeout = "120s"
@@ -70,7 +70,7 @@ class LaunchedCluster(Launched):
         super().__init__(highwater, work, launch_file, settings)
 
     def start_all(self) -> float:
-        """Starts the nodes; seconds until there is a record that is acknowledged by all."""
+        """Starts the nodes and returns the seconds until the first record is acknowledged with acks=all."""
         begin = time.monotonic()
         self.start()
         if not Probe(self).acknowledged({"first": 1}, create=True):
@@ -78,7 +78,7 @@ class LaunchedCluster(Launched):
         return time.monotonic() - begin
 
     def asked(self, ask: Callable[[kafka_wire.Node], Any], seconds: int = 60) -> Any:
-        """What the first node says that says anything."""
+        """Returns the response of the first node that gives one."""
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
             for node in list(self.pids):
@@ -97,7 +97,7 @@ class LaunchedCluster(Launched):
 
     def create(self, topic: str, partitions: int = 1, leader_of: Callable[[int], list[int]] | None = None) -> None:
         error, message = self.asked(lambda node: node.create(topic, partitions, leader_of))
-        if error not in (0, 36):  # It may be there already if the answer was lost.
+        if error not in (0, 36):  # The topic may already exist if a response was lost.
             fail(f"{self.name}: creating {topic}: error {error}, {message}")
 
     def connect(self, node: int, deadline: float) -> kafka_wire.Node:
@@ -113,7 +113,7 @@ class LaunchedCluster(Launched):
                 time.sleep(0.05)
 
     def wait_in_sync(self, topics: dict[str, int], live: int = 3) -> None:
-        """Until all live brokers know of a leader and of so many in sync, for each partition."""
+        """Waits until all live brokers report a leader and `live` in-sync replicas for each partition."""
 
         def is_there(node: kafka_wire.Node) -> bool:
             _, found = node.metadata(list(topics))
@@ -131,7 +131,7 @@ class LaunchedCluster(Launched):
 
 
 class Probe:
-    """Produces with acks=all to whoever leads, and asks again at once."""
+    """Produces to the current leaders with acks=all, and retries at once."""
 
     def __init__(self, cluster: LaunchedCluster) -> None:
         self.cluster = cluster
@@ -148,7 +148,7 @@ class Probe:
             self.connections.pop(node).close()
 
     def acknowledged(self, topics: dict[str, int], create: bool = False) -> bool:
-        """Until each partition has taken a record. `topics` says how many partitions each has. Whether that was in time."""
+        """Returns whether every partition accepted a record in time. `topics` maps each topic to its partition count."""
         left = {(topic, index) for topic, count in topics.items() for index in range(count)}
         deadline = time.monotonic() + PATIENCE_S
         while left and time.monotonic() < deadline:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from launched import Launched, toml
 
-# What follows [node]'s command in the launch file.
+# The rest of the launch file, after [node]'s command.
 NODE = """\
 ports = ["client", "quorum", "election"]
 files."data/myid" = "{{id}}"
@@ -43,7 +43,7 @@ class LaunchedEnsemble(Launched):
         super().__init__(ours[0], Path(work), f"protocol = 'zookeeper'\ncuts = []\n[node]\ncommand = {toml(command)}\n{NODE}", [])
 
     def word(self, server: int, word: str, timeout: float = 2) -> str:
-        """The answer to a four-letter word; empty if there is none."""
+        """Returns the response to a four-letter word, or an empty string if there is none."""
         try:
             with socket.create_connection(("127.0.0.1", self.ports[server]), timeout) as connection:
                 connection.sendall(word.encode())
@@ -52,7 +52,7 @@ class LaunchedEnsemble(Launched):
             return ""
 
     def leader(self) -> int:
-        """Waits until one server leads and all others that run follow."""
+        """Waits until one server leads and all other running servers follow."""
         deadline = time.monotonic() + PATIENCE_S
         while time.monotonic() < deadline:
             answers = {server: self.word(server, "srvr") for server in self.pids}

@@ -26,12 +26,12 @@ MODELS = {"kip320": "kip320 (plain states)", "gossip": "gossip (heap states)", "
 
 # The figures of one run: by name, then by system.
 Figures = dict[str, dict[str, float]]
-# Makes one run, with an empty directory for it.
+# Performs one run in the given empty directory.
 Part = Callable[[Path], Figures]
 
 
 def call(*command: str | Path, capture: bool = False) -> str:
-    """Runs a command that ends with this script."""
+    """Runs a command that is killed if this script exits."""
     words = [str(word) for word in command]
     done = subprocess.run([*TIED, *words], cwd=ROOT, stdout=subprocess.PIPE if capture else sys.stderr, text=True, check=False)
     if done.returncode != 0:
@@ -47,7 +47,7 @@ def built(name: str, *target: str) -> Path:
 
 
 def fetch(*scripts: str) -> None:
-    """Lets scripts of .ci fetch a system from its registry, unless they have."""
+    """Runs .ci scripts to fetch a system from its registry, unless it is already there."""
     call("bash", "-euo", "pipefail", "-c", "; ".join(f"source .ci/{script}" for script in scripts))
 
 
@@ -106,7 +106,7 @@ def number(value: float) -> str:
 
 
 def spread(values: list[float], runs: int) -> str:
-    """The median and the range. A figure that some runs did not give says so."""
+    """Formats the median and the range, with a note if some runs gave no value."""
     if not values:
         return "no result"
     notes = [f"{number(min(values))} to {number(max(values))}"] if len(values) > 1 else []

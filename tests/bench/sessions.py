@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Ten thousand sessions with ephemeral nodes on three servers; then all their clients are gone at once, each heard of within the second before. How long after their time-out the last
-node is gone from each server, how long that took from the first on, and how long others wait meanwhile.
+"""Opens ten thousand sessions with ephemeral nodes on three servers, then drops all clients at once, each within a second of its last contact. Measures how long after the timeout the
+last node is gone from each server, the time from the first deletion to the last, and the latency of other clients meanwhile.
 
     sessions.py WORK LIB SESSIONS KIND COUNT COMMAND…   SESSIONS: the example of reference/coordination; KIND: ours or zookeeper;
                                                         COMMAND: `highwater coordination`, with any flags
@@ -21,12 +21,12 @@ from launched import TIED  # noqa: E402
 from launched_ensemble import LaunchedEnsemble  # noqa: E402
 from mixed import client  # noqa: E402
 
-# How long the sessions outlive silence.
+# The session timeout.
 TIMEOUT_S = 10
 
 
 class Other(threading.Thread):
-    """A client that does something over and over, and notes how long each took."""
+    """A client that repeats an operation and records each latency."""
 
     def __init__(self, act):
         super().__init__(daemon=True)
@@ -40,7 +40,7 @@ class Other(threading.Thread):
             time.sleep(0.005)
 
     def told(self):
-        """Since the last time."""
+        """Summarises the latencies since the last call."""
         took, self.took = sorted(self.took), []
         return f"{took[len(took) // 2] * 1000:.1f} ms, one in a hundred {took[len(took) * 99 // 100] * 1000:.1f}, the longest {took[-1] * 1000:.1f}"
 

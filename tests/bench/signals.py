@@ -52,7 +52,7 @@ def survivors(number: signal.Signals, wanted: int, arguments: list[str]) -> list
                 log.seek(0)
                 raise SystemExit(f"FAILED: run.py did not start {wanted} servers:\n{log.read()}")
             time.sleep(0.05)
-        # A descriptor stays with its process, whoever gets its number later.
+        # A pidfd keeps referring to its process even if the pid is reused.
         watched: dict[int, str] = {}
         for pid in descendants(run.pid):
             with contextlib.suppress(ProcessLookupError):

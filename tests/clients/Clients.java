@@ -15,8 +15,8 @@ import org.apache.kafka.common.serialization.*;
 /**
  * Kafka's own Java client against a cluster: Clients BOOTSTRAP REPLICATION [soak TOPIC SECONDS | transactions]
  *
- * Without more it goes through what such a client does, and says what it did. `soak` writes numbered records for some seconds, whatever
- * happens to the cluster meanwhile, then reads all of them back. `transactions` expects that they are refused at once, with a reason.
+ * By default it exercises the client's usual operations and prints each. `soak` writes numbered records for some seconds, whatever happens to the
+ * cluster meanwhile, then reads them all back. `transactions` expects transactions to be refused at once, with a reason.
  */
 public class Clients {
     static final long PATIENCE_MS = 60_000;
@@ -24,7 +24,7 @@ public class Clients {
     static short replication;
     static final String run = UUID.randomUUID().toString().substring(0, 8);
 
-    /** Whether the metadata are in a quorum; else in ZooKeeper. */
+    /** Whether the metadata is in a quorum rather than in ZooKeeper. */
     static boolean hasQuorum = true;
 
     public static void main(String[] arguments) throws Exception {
@@ -221,7 +221,7 @@ public class Clients {
         say("offsets by timestamp, newest timestamp, ends and beginnings");
     }
 
-    /** Two members, one after the other, then one less; what was committed is not read again. */
+    /** Two members join in turn, then one leaves. Committed records are not read again. */
     static void group(Admin admin, String topic, int sent, Class<?> assignor) throws Exception {
         String group = "java-" + run + "-" + assignor.getSimpleName();
         var seen = new ConcurrentHashMap<String, AtomicInteger>();
@@ -366,7 +366,7 @@ public class Clients {
                     admin.createTopics(List.of(new NewTopic(topic, 1, replication))).all().get();
                     return true;
                 } catch (ExecutionException refused) {
-                    // A broker is gone already, and without a quorum nobody remembers it.
+                    // A broker is already down, and without a quorum the cluster does not remember it.
                     if (refused.getCause() instanceof org.apache.kafka.common.errors.InvalidReplicationFactorException) return false;
                     throw refused;
                 }

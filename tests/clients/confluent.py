@@ -98,7 +98,7 @@ class Confluent(unittest.TestCase):
 
     def test_large_fetch_min_bytes_does_not_stall_on_a_backlog(self) -> None:
         self.produce([b"v" * 1000] * 1000, {"batch.num.messages": 7})
-        # A single fetch that waits would outlast the test's patience.
+        # A single fetch that waits would time the test out.
         waits = {"fetch.wait.max.ms": 200_000, "socket.timeout.ms": 300_000}
         consumer = self.consumer({"fetch.min.bytes": 100_000, "max.partition.fetch.bytes": 100_000} | waits)
         self.assertEqual([receive(consumer).offset() for _ in range(800)], list(range(800)))

@@ -1,7 +1,7 @@
 """Many idle connections to one broker: idle_connections.py HOST:PORT PID COUNT
 
-Opens so many connections, has each of them answered once, and then leaves them alone. Says how much memory the broker's process takes
-before and with them, and fails if that is more than 16 KiB a connection, or if the broker does not go on serving.
+Opens COUNT connections, makes one request on each, and leaves them idle. Prints the broker's memory before and after, and fails if it
+grew by more than 16 KiB per connection, or if the broker stops serving.
 """
 
 import resource
@@ -18,14 +18,14 @@ def fail(what):
 
 
 def resident():
-    """Bytes of the broker's process."""
+    """The broker's resident memory in bytes."""
     with open(f"/proc/{PID}/status") as status:
         line = next(line for line in status if line.startswith("VmRSS:"))
     return int(line.split()[1]) * 1024
 
 
 def ask(connection, number):
-    """ApiVersions in version 0: the answer names the request and has no error."""
+    """Sends ApiVersions version 0, and checks the response's correlation id and error code."""
     header = struct.pack(">hhih", 18, 0, number, -1)
     connection.sendall(struct.pack(">i", len(header)) + header)
     frame = read(connection, struct.unpack(">i", read(connection, 4))[0])

@@ -1,7 +1,7 @@
 """kafka-python against a cluster: kafka_python.py BOOTSTRAP [soak TOPIC SECONDS]
 
-Without more it goes through everything that such a client does, and says what it did. `soak` writes numbered records for some
-seconds, whatever happens to the cluster meanwhile, then reads all of them back.
+By default it exercises the client's usual operations and prints each. `soak` writes numbered records for some seconds, whatever happens to
+the cluster meanwhile, then reads them all back.
 """
 
 import sys
@@ -18,10 +18,10 @@ BOOTSTRAP = sys.argv[1].split(",")
 RUN = uuid.uuid4().hex[:8]
 CODECS = [None, "gzip", "snappy", "lz4", "zstd"]
 PATIENCE_S = 60
-# How long a member of a group polls. This client learns of a topic's partitions 100 ms after it asks, mostly when it has joined its group
-# already, and then joins again. If the poll in which that begins ends before it is done, the client loses the answer for good: the next
-# poll finds nothing to join for, since the leader's snapshot of the metadata is the new one, never looks at what the coordinator assigned,
-# and sends no heartbeats (3.0.12, `join_group_async`). So a poll has to be much longer than those 100 ms.
+# The poll timeout of a group member. This client learns a topic's partitions 100 ms after it asks, usually after it has joined its group,
+# and then rejoins. If the poll that starts the rejoin ends first, the response is lost for good: the next poll sees no reason to join,
+# since the leader's metadata snapshot is already the new one, so it never reads its assignment and sends no heartbeats (3.0.12,
+# `join_group_async`). A poll must therefore be much longer than 100 ms.
 POLL_MS = 1000
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# kcat (librdkafka) against a cluster: kcat.sh BOOTSTRAP. Says what it did; fails with what was found and what was expected.
+# kcat (librdkafka) against a cluster: kcat.sh BOOTSTRAP. Prints each step, and on failure the actual and expected values.
 set -euo pipefail
 bootstrap=$1
 topic="kcat-$$-$RANDOM"
@@ -10,7 +10,7 @@ fail() { printf 'FAILED: kcat: %s\n' "$*" >&2; exit 1; }
 say() { printf 'kcat: %s\n' "$*"; }
 cat_() { timeout 60 kcat -b "$bootstrap" -m 30 "$@"; }
 
-# Writing makes the topic, where the cluster allows it.
+# Producing creates the topic, if the cluster allows it.
 for codec in none gzip snappy lz4 zstd; do
     for acks in 0 1 all; do
         seq -f "$codec-$acks-%g:$(printf 'x%.0s' $(seq 80))" 100 \

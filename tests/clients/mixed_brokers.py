@@ -1,4 +1,4 @@
-"""What .ci/mixed-brokers asks of its cluster: mixed_brokers.py BOOTSTRAP brokers N | controller [ID…] | create | in-sync | write N | read N"""
+"""The client for .ci/mixed-brokers: mixed_brokers.py BOOTSTRAP brokers N | controller [ID…] | create | in-sync | write N | read N"""
 
 import sys
 import time
@@ -14,7 +14,7 @@ PATIENCE = 120
 
 
 def until(what, look):
-    """Waits until it is so, though brokers come and go."""
+    """Waits until `look` succeeds, ignoring errors while brokers come and go."""
     deadline, last = time.monotonic() + PATIENCE, None
     while time.monotonic() < deadline:
         try:

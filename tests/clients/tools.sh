@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Kafka's own command-line tools against a cluster: tools.sh BOOTSTRAP REPLICATION LIB [CONTROLLERS]. LIB holds Kafka's jars.
-# CONTROLLERS is `none` for a cluster without a quorum: nothing is asked about one then.
-# Says what it did; fails with what was found and what was expected.
+# CONTROLLERS is `none` for a cluster without a quorum, which skips the quorum checks.
+# Prints each step, and on failure the actual and expected values.
 set -euo pipefail
 bootstrap=$1
 replication=$2
@@ -14,7 +14,7 @@ trap 'rm -rf "$work"' EXIT
 
 fail() { printf 'FAILED: tools: %s\n' "$*" >&2; exit 1; }
 say() { printf 'tools: %s\n' "$*"; }
-# tool CLASS OPTIONS…: what it prints, both ways, is in $work/out.
+# tool CLASS OPTIONS…: runs a tool, with its standard output and error in $work/out.
 tool() {
     local class=org.apache.kafka.tools.$1
     if [ "$1" = ConfigCommand ]; then class=kafka.admin.ConfigCommand; fi

@@ -1,4 +1,4 @@
-"""The two brokers as processes: one combined node each, on loopback, with the same settings."""
+"""Runs the two brokers as processes: one combined node each, on loopback, with the same settings."""
 
 import subprocess
 import sys
@@ -43,7 +43,7 @@ num.network.threads=1
 
 
 class BrokerFailure(Exception):
-    """A broker exited, or never got to the state that was waited for."""
+    """A broker exited, or never reached the expected state."""
 
 
 class Broker:

@@ -1,4 +1,4 @@
-"""Finds where two answers differ."""
+"""Finds where two responses differ."""
 
 import re
 from collections.abc import Iterator
@@ -13,7 +13,7 @@ IDENTITY = ["Name", "Topic", "TopicId", "ResourceName", "GroupId", "Key", "Index
 ORDERED = {"Records", "Log", "Entries", "Synonyms"}
 ABSENT = "<absent>"
 
-# The elements of two lists that belong together, and what is left of each list.
+# The matched pairs of two lists, and the unmatched elements of each.
 Matched = tuple[list[tuple[Any, Any]], list[Any], list[Any]]
 
 
@@ -69,7 +69,7 @@ def differences(operation: Operation, history: list[Operation], kafka: Message, 
         if theirs == ours:
             return
         if isinstance(theirs, dict) and isinstance(ours, dict):
-            # Where the outcome differs, the other fields only repeat that.
+            # If the outcomes differ, differences in the other fields add nothing.
             outcome = [name for name in ("Closed", "ErrorCode") if theirs.get(name) != ours.get(name)]
             for name in outcome[:1] or {**theirs, **ours}:
                 yield from walk(f"{path}.{name}", theirs.get(name, ABSENT), ours.get(name, ABSENT), (theirs, ours))

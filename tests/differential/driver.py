@@ -102,7 +102,7 @@ class Driver:
     def settle(self) -> None:
         """Waits until the broker has applied everything the controller decided.
 
-        Kafka shows new metadata before it acts on it, so this takes two changes: once the second shows, all up to the first was acted on.
+        Kafka shows new metadata before it acts on it, so this makes two changes. Once the second shows, all up to the first have taken effect.
         """
         resource = {"ResourceType": 2, "ResourceName": BARRIER, "ConfigurationKeys": ["retention.bytes"]}
 

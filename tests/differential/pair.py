@@ -15,7 +15,7 @@ from protocol import Message
 
 @dataclass
 class Tally:
-    """What was compared, by API; how much of it Kafka answered without an error; and the operations with an intended difference, by rule."""
+    """Counts of operations compared and of those that succeeded on Kafka, by API, and of intended differences, by rule."""
 
     operations: Counter[str] = field(default_factory=Counter)
     succeeded: Counter[str] = field(default_factory=Counter)

@@ -1,4 +1,4 @@
-"""Makes a failing sequence short: first by dropping operations, then by dropping parts of those that remain."""
+"""Shrinks a failing sequence: first by dropping operations, then by dropping parts of those that remain."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace

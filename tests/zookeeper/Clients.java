@@ -60,7 +60,7 @@ public class Clients {
                 } catch (KeeperException.ConnectionLossException again) {
                     Thread.sleep(50);
                 } catch (KeeperException.NodeExistsException done) {
-                    // What was lost was the answer.
+                    // Only the response was lost.
                     break;
                 }
             }
@@ -87,7 +87,7 @@ public class Clients {
         check(latches[0].getParticipants().size() == 2, "two participants are not seen");
         check(latches[0].hasLeadership() && !latches[1].hasLeadership(), "not exactly the first leads");
         check(latches[1].getLeader().getId().equals("participant 0"), "the second does not know who leads");
-        // Gone without a word: its session is closed, and with it its node.
+        // The leader leaves without releasing the latch. Closing its session deletes its node.
         clients[0].close();
         check(latches[1].await(20, TimeUnit.SECONDS), "the second does not lead after the end of the first");
         latches[1].close();
@@ -146,7 +146,7 @@ public class Clients {
             client.create("/surface/large", new byte[1 << 21], ZooDefs.Ids.OPEN_ACL_UNSAFE, CreateMode.PERSISTENT);
             check(false, "two megabytes were taken");
         } catch (KeeperException.ConnectionLossException expected) {
-            // As ZooKeeper answers it: the connection ends, and the session goes on.
+            // As in ZooKeeper, the connection closes but the session survives.
         }
         check(existsAfterReconnecting(client, second), "the session did not go on");
         client.close();
@@ -186,7 +186,7 @@ public class Clients {
         System.out.println("Java client: throttling, the scheme ip, reconfig");
     }
 
-    /** The client may take itself for connected a moment longer than it is, and loses then what it is asked. */
+    /** The client may briefly believe that it is still connected, and then loses the request. */
     private static boolean existsAfterReconnecting(ZooKeeper client, String path) throws Exception {
         for (int attempt = 0; attempt < 200; attempt++) {
             try {

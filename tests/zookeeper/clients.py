@@ -1,4 +1,4 @@
-"""Real clients on three servers of ours; the leader is killed with SIGKILL while they write, and nothing that was acknowledged is lost.
+"""Runs real clients on three of our servers. The leader gets SIGKILL while they write, and no acknowledged write may be lost.
 
     clients.py WORK LIB COMMAND…    LIB: the jars of ZooKeeper's client and Curator; COMMAND: starts a server, given a zoo.cfg
 """
@@ -18,7 +18,7 @@ COUNT = 3000
 
 
 def write(hosts, path, acknowledged):
-    """Numbered nodes; each number that was acknowledged is noted."""
+    """Creates numbered nodes, and records each number that is acknowledged."""
     one = client(hosts)
     one.ensure_path(path)
     for number in range(COUNT):
@@ -27,7 +27,7 @@ def write(hosts, path, acknowledged):
                 one.create(f"{path}/{number}", str(number).encode())
                 break
             except NodeExistsError:
-                # What was lost was the answer.
+                # Only the response was lost.
                 break
             except (ConnectionLoss, SessionExpiredError, KazooTimeoutError):
                 continue

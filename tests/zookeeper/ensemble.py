@@ -1,4 +1,4 @@
-"""Three servers of an ensemble as processes on this machine, each of ours or ZooKeeper's own, to be killed, started anew and asked."""
+"""Starts, kills and queries an ensemble of three local server processes, each either ours or ZooKeeper's."""
 
 import signal
 import socket
@@ -10,12 +10,12 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 from ports import free_ports
 
-# Starts quickly and takes little. Who measures takes ZooKeeper's own flags.
+# Flags for fast startup and little memory. Benchmarks use ZooKeeper's own flags.
 QUICK_JAVA = ("java", "-Xms32m", "-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
 
 
 def wait(what, condition, seconds=30):
-    """Until it is so; what it was that was true."""
+    """Waits until `condition` returns a true value, and returns that value."""
     deadline = time.monotonic() + seconds
     while True:
         found = condition()
@@ -27,7 +27,7 @@ def wait(what, condition, seconds=30):
 
 
 class Ensemble:
-    """Servers 1, 2, …: `kinds` says of each whether it is "ours" or "zookeeper"."""
+    """Servers 1, 2, …. `kinds` gives "ours" or "zookeeper" for each."""
 
     def __init__(self, work, kinds, command, lib, tick_ms=500, settings="", java=QUICK_JAVA, observers=()):
         self.work, self.kinds, self.command, self.lib = Path(work), dict(enumerate(kinds, 1)), command, lib
@@ -52,7 +52,7 @@ class Ensemble:
             )
 
     def hosts(self, *servers):
-        """As clients want it."""
+        """The client connection string."""
         return ",".join(f"127.0.0.1:{self.client_ports[server]}" for server in servers or self.kinds)
 
     def start(self, *servers):
@@ -82,7 +82,7 @@ class Ensemble:
         self.stop()
 
     def word(self, server, word, timeout=2):
-        """The answer to a four-letter word; nothing if there is none."""
+        """Returns the response to a four-letter word, or an empty string if there is none."""
         try:
             with socket.create_connection(("127.0.0.1", self.client_ports[server]), timeout) as connection:
                 connection.sendall(word.encode())
@@ -94,18 +94,18 @@ class Ensemble:
             return ""
 
     def mode(self, server):
-        """leader, follower, or nothing if it does not serve."""
+        """Returns the mode, such as leader or follower, or an empty string if the server is not serving."""
         for line in self.word(server, "srvr").splitlines():
             if line.startswith("Mode: "):
                 return line.removeprefix("Mode: ")
         return ""
 
     def leader(self):
-        """Which server leads, if one does and serves."""
+        """Returns the leader, if one is serving."""
         return next((server for server in self.processes if self.mode(server) == "leader"), None)
 
     def serving(self, seconds=40):
-        """Waits until all that run serve, one of them as leader."""
+        """Waits until all running servers are serving, one of them as leader."""
 
         def settled():
             modes = [self.mode(server) for server in self.processes]
@@ -121,6 +121,6 @@ class Ensemble:
         return self.leader()
 
     def memory_kb(self, server):
-        """What a server has in memory now."""
+        """The server's current resident memory."""
         status = Path(f"/proc/{self.processes[server].pid}/status").read_text()
         return next(int(line.split()[1]) for line in status.splitlines() if line.startswith("VmRSS:"))

@@ -1,4 +1,4 @@
-"""Servers of ours and of ZooKeeper's own in one ensemble: they elect, synchronise, serve and take each other's places.
+"""Runs our servers and ZooKeeper's in one ensemble. They elect, synchronise, serve and replace each other.
 
     mixed.py WORK LIB COMMAND…      LIB: the jars of ZooKeeper; COMMAND: starts a server of ours, given a zoo.cfg
 """
@@ -14,12 +14,12 @@ from kazoo.exceptions import NoAuthError
 from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.retry import KazooRetry
 
-# Connections that end are what this is about.
+# Dropped connections are expected here.
 logging.getLogger("kazoo").setLevel(logging.CRITICAL)
 
 
 def client(hosts, timeout=4.0):
-    """A client that tries again what a change of leaders interrupts."""
+    """A client that retries operations interrupted by a leader change."""
     retry = KazooRetry(max_tries=-1, delay=0.05, max_delay=0.5)
     one = KazooClient(hosts=hosts, timeout=timeout, connection_retry=retry, command_retry=retry)
     for _ in range(20):
@@ -32,7 +32,7 @@ def client(hosts, timeout=4.0):
 
 
 def tree(ensemble, server):
-    """All nodes as this server has them, with all that is said of them but who looks."""
+    """Returns the data and stat of each readable node on this server, except under /zookeeper."""
     one = client(ensemble.hosts(server))
     one.sync("/")
     nodes, paths = {}, ["/"]
@@ -53,7 +53,7 @@ def tree(ensemble, server):
 
 
 def same_everywhere(ensemble):
-    """Every server has the same tree."""
+    """Checks that every server has the same tree."""
     trees = {server: tree(ensemble, server) for server in ensemble.processes}
     first = next(iter(trees.values()))
     for server, found in trees.items():
@@ -64,7 +64,7 @@ def same_everywhere(ensemble):
 
 
 def write(ensemble, name, count=60):
-    """Nodes through every server, read at the next."""
+    """Creates nodes through every server, and reads each from the next server."""
     servers = sorted(ensemble.processes)
     clients = [client(ensemble.hosts(server)) for server in servers]
     clients[0].ensure_path(f"/{name}")
@@ -81,7 +81,7 @@ def write(ensemble, name, count=60):
         if ensemble.kinds[servers[there]] == "ours":
             assert is_read(), f"{path}: a sync did not bring what was acknowledged before"
         else:
-            # A leader of ZooKeeper's answers a sync before it has applied all that it has committed.
+            # A ZooKeeper leader answers a sync before it has applied everything that it has committed.
             wait(f"{path} is read", is_read)
     for one in clients:
         one.stop()
@@ -111,7 +111,7 @@ def play(work, lib, command, kinds):
         ensemble.serving()
         print(f"{same_everywhere(ensemble)} nodes are the same on all, server {leader} caught up", flush=True)
 
-        # One whose disk is new gets a snapshot.
+        # A server with an empty disk gets a snapshot.
         follower = next(server for server in ensemble.processes if server != ensemble.leader())
         ensemble.kill(follower)
         shutil.rmtree(Path(work) / f"data-{follower}" / "version-2")
@@ -134,7 +134,7 @@ def play(work, lib, command, kinds):
 
 
 def observe(work, lib, command, kinds):
-    """The third follows without a vote, is gone for a while, and catches up."""
+    """The third server observes, goes down for a while, and catches up."""
     print(f"\n-- {', '.join(kinds)}: the last is an observer", flush=True)
     shutil.rmtree(work, ignore_errors=True)
     with Ensemble(work, kinds, command, lib, observers=[3]) as ensemble:

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// content is what is on a disk. entries[i] has the index i+1: there are no snapshots.
+// content is the state on a disk. entries[i] has index i+1, since there are no snapshots.
 type content struct {
 	hardState *pb.HardState
 	entries   []*pb.Entry
@@ -16,27 +16,27 @@ func (c content) copy() content {
 	return content{proto.Clone(c.hardState).(*pb.HardState), append([]*pb.Entry(nil), c.entries...)}
 }
 
-// Disk is a node's disk, on which the operating system keeps back what was not flushed.
+// Disk is a node's disk, with an operating system cache that holds unflushed writes.
 //
-// The library says of each Ready whether it has to be flushed before what hangs on it is sent (MustSync): entries, term and vote have to
-// be, the commit index need not. So what a crash takes is the commit index.
+// MustSync tells whether a Ready must be flushed before its messages are sent. Entries, term and vote must be, but the commit index need
+// not. So a crash loses only the commit index.
 type Disk struct {
 	voters           []uint64
 	written, flushed content
-	// bootstraps says that the voters come from the first entries.
+	// bootstraps is set if the voters come from the first entries.
 	bootstraps bool
 }
 
-// newDisk is a blank one, of a node of this quorum.
+// newDisk returns a blank disk for a node of this quorum.
 func newDisk(voters []uint64) *Disk {
 	blank := content{hardState: &pb.HardState{}}
 	return &Disk{voters: voters, written: blank, flushed: blank.copy()}
 }
 
-// write takes what a Ready has to be kept.
+// write stores the persistent parts of a Ready.
 func (d *Disk) write(ready raft.Ready) {
 	if len(ready.Entries) > 0 {
-		// Those from the first on that were there before are replaced.
+		// Existing entries from the first new index on are replaced.
 		before := ready.Entries[0].GetIndex() - 1
 		d.written.entries = append(d.written.entries[:before:before], ready.Entries...)
 	}
@@ -51,7 +51,7 @@ func (d *Disk) write(ready raft.Ready) {
 // crash loses what was not flushed.
 func (d *Disk) crash() { d.written = d.flushed.copy() }
 
-// What follows is raft.Storage.
+// The remaining methods implement raft.Storage.
 
 func (d *Disk) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	if d.bootstraps && len(d.written.entries) == 0 {
@@ -91,5 +91,5 @@ func (d *Disk) LastIndex() (uint64, error) { return uint64(len(d.written.entries
 
 func (d *Disk) FirstIndex() (uint64, error) { return 1, nil }
 
-// Snapshot has none: nothing is ever compacted, so that nobody needs one.
+// Snapshot never returns one. The log is never compacted, so none is needed.
 func (d *Disk) Snapshot() (*pb.Snapshot, error) { return nil, raft.ErrSnapshotTemporarilyUnavailable }

@@ -14,13 +14,13 @@ import (
 const (
 	stragglerMs = 500
 	stallMs     = 400
-	// For how long after a fault there are stalls. Without an end, a slow group might never commit.
+	// How long stalls may occur after a fault. Without a limit, a slow group might never commit.
 	hardshipMs = 10_000
-	// The reboots of a group end, so that it can make progress.
+	// Limits a group's reboots, so that it can make progress.
 	rebootsMax = 15
-	// For how long after a fault leadership may be transferred.
+	// How long after a fault leadership may be transferred.
 	transfersMs = 300
-	// A read that has no answer is sent again after readRetryMs, and at once to a new leader.
+	// An unanswered read is retried after readRetryMs, or at once if the leader changes.
 	readRetryMs = 40
 )
 
@@ -40,14 +40,14 @@ type Group struct {
 	stores   map[uint64]*Store
 	up       map[uint64]*Replica
 	cuts     map[link]bool
-	// network has the messages by their time of arrival.
+	// network holds the in-flight messages by arrival time.
 	network map[int][]packet
-	// arrivals says when the last message on each link arrives. Only stragglers and copies are overtaken.
+	// arrivals holds the last arrival time on each link. Only stragglers and duplicates are overtaken.
 	arrivals map[link]int
 	lastRead uint64
 	// lastFault is when the last fault began or ended.
 	lastFault int
-	// steadyFrom is when the last straggler and stall are over, once `steady` has been asked.
+	// steadyFrom is when the last straggler and stall end. It is set by the first `steady` request.
 	steadyFrom    int
 	sent, reboots int
 	// burstBudget is how many more entries bursts may add. Without a limit, a slow follower could not catch up in time.
@@ -58,7 +58,7 @@ func newGroup(ids []uint64, seed uint64, production, leaseReads bool) *Group {
 	var key [32]byte
 	binary.BigEndian.PutUint64(key[:], seed)
 	source := rand.NewChaCha8(key)
-	// The library draws its election timeouts from this reader, and a failure has to replay. The adapter has no secrets.
+	// The library draws its election timeouts from this reader, and failures must be reproducible. The adapter has no secrets.
 	cryptorand.Reader = source
 	g := &Group{
 		dice: Dice{rand.New(source)}, ids: ids, stores: map[uint64]*Store{}, up: map[uint64]*Replica{}, cuts: map[link]bool{},
@@ -119,7 +119,7 @@ func (g *Group) act(request Request) (any, *Failure) {
 	}
 }
 
-// steady ends all faults, delays and membership changes. It answers nil until the last one is over.
+// steady ends all faults, delays and membership changes. It returns nil until the last one is over.
 func (g *Group) steady() any {
 	s := &g.settings
 	if g.steadyFrom == 0 {
@@ -213,7 +213,7 @@ func (g *Group) read(r *Replica, request Request) (any, *Failure) {
 	return nil, &Failure{"in-doubt", request.Node + " has not reached a read index"}
 }
 
-// step lets a millisecond pass.
+// step advances time by one millisecond.
 func (g *Group) step() {
 	g.now++
 	for _, p := range g.network[g.now] {
@@ -248,7 +248,7 @@ func (g *Group) step() {
 	}
 }
 
-// due is when a flush or an application ends that usually takes at most `usual`.
+// due returns the completion time of a flush or apply that normally takes at most `usual`.
 func (g *Group) due(usual int) int {
 	if g.dice.oneIn(g.settings.stallRate) && g.now < g.lastFault+hardshipMs {
 		usual = stallMs

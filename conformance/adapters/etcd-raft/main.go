@@ -1,22 +1,22 @@
-// etcd's raft under Highwater's conformance suite: an adapter that speaks specs/adapter.md, version 1.
+// A conformance adapter for etcd's raft. It speaks version 1 of specs/adapter.md.
 //
 //	act       in the library
-//	expire    RawNode.Campaign; a leader has no such timer, for its CheckQuorum is off
-//	beat      RawNode.Tick of a leader: heartbeats; a follower waits
-//	append    RawNode.Propose, of a leader alone
+//	expire    RawNode.Campaign; a leader has no such timer, since CheckQuorum is off
+//	beat      RawNode.Tick on a leader, which sends heartbeats; a follower does nothing
+//	append    RawNode.Propose, on a leader only
 //	deliver   RawNode.Step
 //	view      RawNode.BasicStatus, and the disk
 //
-// Nothing depends on chance: no follower's clock ever ticks.
+// Runs are deterministic, because no follower's clock ever ticks.
 //
-// With the argument `production` it is set up as etcd does it: Bootstrap, PreVote, CheckQuorum with its leases, and many entries in a message.
-// A leader's `expire` is then an election timeout of ticks.
+// With the argument `production` it is configured as in etcd: Bootstrap, PreVote, CheckQuorum with its leases, and many entries per message.
+// `expire` on a leader then ticks through one election timeout.
 //
 // After `build-live` the nodes run by their own ticks, in simulated time (live.go). The seed chooses the library's options, and whether the group
-// uses snapshots, asynchronous writes, leadership transfers and changes of its learners. With the argument `lease-reads`, reads use
-// ReadOnlyLeaseBased, and the suite finds stale ones.
+// uses snapshots, asynchronous writes, leadership transfers and learner changes. With the argument `lease-reads`, reads use ReadOnlyLeaseBased,
+// and the suite finds stale ones.
 //
-// It has no wipe: a blank disk under an old id is not allowed.
+// There is no wipe, because the library does not allow a blank disk under an old id.
 package main
 
 import (
@@ -27,7 +27,7 @@ import (
 	"slices"
 )
 
-// Request is a line that comes. Which fields there are depends on the act.
+// Request is one line of input. Its fields depend on the act.
 type Request struct {
 	ID       uint64   `json:"id"`
 	Do       string   `json:"do"`
@@ -44,7 +44,7 @@ type Request struct {
 	WithinMs int      `json:"within-ms"`
 }
 
-// Failure says why an act was not done.
+// Failure is the reason why an act failed.
 type Failure struct {
 	Kind    string `json:"kind"`
 	Message string `json:"message"`
@@ -56,7 +56,7 @@ func refused(format string, args ...any) *Failure {
 	return &Failure{"refused", fmt.Sprintf(format, args...)}
 }
 
-// broken is for what the library should not have to say.
+// broken wraps an unexpected error from the library.
 func broken(err error) *Failure {
 	if err == nil {
 		return nil

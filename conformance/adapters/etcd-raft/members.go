@@ -14,7 +14,7 @@ func (g *Group) reconfigure(r *Replica, request Request) *Failure {
 		return failure
 	}
 	g.settings.changeRate = 0
-	// Without one of these, a learner with a later term than the leader's never tells anybody of it. Options are read only at a start.
+	// Without one of these, a learner never reveals a term later than the leader's. Options are read only at startup.
 	if config := &g.settings.config; !config.PreVote && !config.CheckQuorum {
 		config.CheckQuorum = true
 		for _, id := range g.ids {

@@ -19,7 +19,7 @@ const (
 	absentLearner = 99
 )
 
-// task is a message to the thread that appends, or to the one that applies.
+// task is a message to the append thread or the apply thread.
 type task struct {
 	due     int
 	message *pb.Message
@@ -33,7 +33,7 @@ type Replica struct {
 	store  *Store
 	inbox  []*pb.Message
 	paused bool
-	// Leader and term, as the last Ready told them.
+	// Leader and term from the last Ready.
 	leader, term           uint64
 	reads                  []raft.ReadState
 	records                []string

@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// Dice is a live group's source of chance.
+// Dice is a live group's RNG.
 type Dice struct{ *rand.Rand }
 
 // oneIn is never true for 0.
@@ -24,17 +24,17 @@ type Settings struct {
 	lossRate, duplicateRate, stragglerRate, reportRate int
 	// These two apply with AsyncStorageWrites.
 	flushTime, applyTime int
-	// Of such flushes and applications that take several election timeouts.
+	// Rate of flushes and applies that take several election timeouts.
 	stallRate int
-	// Of the moments at which a node has sent messages while it has unflushed writes: it crashes and starts at once.
+	// Rate at which a node crashes and restarts right after sending messages while it has unflushed writes.
 	rebootRate int
-	// A snapshot is taken after so many entries, and `trailing` of the entries that it covers stay in the log.
+	// A snapshot is taken every snapshotInterval entries. The last `trailing` entries it covers stay in the log.
 	snapshotInterval, trailing uint64
-	// Of proposals that come with a burst of other clients' entries.
+	// Rate of proposals that come with a burst of other clients' entries.
 	burstRate int
-	// Of the milliseconds soon after a fault with a leadership transfer. Later ones would cure a stalled group.
+	// Rate of leadership transfers per millisecond, soon after a fault. Later ones would cure a stalled group.
 	transferRate int
-	// Of a leader's ticks with a membership change.
+	// Rate of membership changes per leader tick.
 	changeRate int
 }
 

@@ -11,7 +11,7 @@ type Store struct {
 	journal          []func(*raft.MemoryStorage)
 }
 
-// must panics where the library breaks the contract of its interface, as an application would.
+// must panics, as an application would, if the library breaks its interface contract.
 func must(err error) {
 	if err != nil {
 		panic(err)
@@ -57,7 +57,7 @@ func (s *Store) compact(index, trailing uint64, members *pb.ConfState, data []by
 	})
 }
 
-// open prepares a start. The library takes all that it finds to be persistent, and the snapshot to be committed.
+// open prepares the store for a start. The library assumes that everything in it is durable and that the snapshot is committed.
 func (s *Store) open() {
 	state, _, err := s.written.InitialState()
 	must(err)

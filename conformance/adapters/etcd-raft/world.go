@@ -30,7 +30,7 @@ type World struct {
 	nodes      map[uint64]*Node
 	mail       map[uint64]*pb.Message
 	last       uint64
-	// live gets the acts after build-live.
+	// live handles the acts after build-live.
 	live *Group
 }
 
@@ -40,7 +40,7 @@ type Node struct {
 	raft *raft.RawNode
 }
 
-// act does what is asked.
+// act dispatches a request.
 func (w *World) act(request Request) (any, *Failure) {
 	switch request.Do {
 	case "hello":
@@ -67,7 +67,7 @@ func (w *World) act(request Request) (any, *Failure) {
 	return w.drive(request)
 }
 
-// drive does the acts of the message level.
+// drive handles the message-level acts.
 func (w *World) drive(request Request) (any, *Failure) {
 	switch request.Do {
 	case "kill", "crash":
@@ -150,7 +150,7 @@ func (w *World) build(quorum []string, preVote bool) *Failure {
 	return nil
 }
 
-// open lets a node come up over its disk.
+// open starts a node from its disk.
 func (w *World) open(id uint64) *Failure {
 	node := w.nodes[id]
 	config := raft.Config{
@@ -158,7 +158,7 @@ func (w *World) open(id uint64) *Failure {
 		ElectionTick:  1 << 20,
 		HeartbeatTick: 1,
 		Storage:       node.disk,
-		// One entry a message.
+		// One entry per message.
 		MaxSizePerMsg:             0,
 		MaxCommittedSizePerReady:  1 << 20,
 		MaxUncommittedEntriesSize: 1 << 30,
@@ -197,7 +197,7 @@ func (w *World) start(name string) *Failure {
 	return w.open(id)
 }
 
-// up is a node that is up.
+// up returns the named node if it is running.
 func (w *World) up(name string) (*Node, *Failure) {
 	id, failure := idOf(name)
 	if failure != nil {
@@ -210,7 +210,7 @@ func (w *World) up(name string) (*Node, *Failure) {
 	return node, nil
 }
 
-// with does something with a node that is up, and deals with what comes of it.
+// with calls do on a running node, then handles the resulting Readys.
 func (w *World) with(name string, do func(*Node) *Failure) *Failure {
 	node, failure := w.up(name)
 	if failure != nil {
@@ -236,8 +236,8 @@ func (w *World) arrive(message *pb.Message) *Failure {
 	})
 }
 
-// carryOut deals with all that the library has ready, in the order that it demands: what has to be kept is written, and flushed if it must be, before
-// anything is sent. There is no state machine: what is committed is applied by being seen.
+// carryOut handles all pending Readys in the order that the library requires: state is written, and flushed if necessary, before anything is sent. There is no state
+// machine, so committed entries count as applied at once.
 func (w *World) carryOut(node *Node) {
 	for node.raft.HasReady() {
 		ready := node.raft.Ready()

@@ -1,11 +1,11 @@
-"""A toy Raft: a replica that is told what happens, and says what it sends. It knows nothing of the suite.
+"""A toy Raft replica that takes events and emits messages. It knows nothing about the suite.
 
-No snapshots, no changes of the voters, no batches; a record at a time.
+It has no snapshots, voter changes or batches, and sends one record at a time.
 """
 
 
 class Node:
-    """One replica. What is in `disk` outlives a crash: everything is written there at once."""
+    """One replica. `disk` survives a crash, and every write to it is durable at once."""
 
     def __init__(self, name, names, send):
         self.name, self.names, self.post = name, names, send
@@ -65,7 +65,7 @@ class Node:
     def commit(self):
         ends = sorted([len(self.disk["log"]), *self.held.values()], reverse=True)
         end = ends[len(ends) // 2]
-        # A majority holds it; only a record of this epoch commits by that, and what is before it with it.
+        # A majority has it. That commits only a record of this epoch, along with all before it.
         if end > self.committed and self.disk["log"][end - 1]["epoch"] == self.disk["epoch"]:
             self.committed = end
 

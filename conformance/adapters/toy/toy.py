@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The toy Raft (raft.py) under Highwater's conformance suite: an adapter, of which specs/adapter.md is the protocol.
+"""A conformance adapter for the toy Raft (raft.py). specs/adapter.md defines the protocol.
 
 Try it: highwater adapter check "python3 conformance/adapters/toy/toy.py"
 """
@@ -13,11 +13,11 @@ CAPABILITIES = ["processes", "lost-tails", "timers", "messages", "quorum", "vote
 
 
 class Refused(Exception):
-    """Nothing happened: why."""
+    """The act had no effect. The message gives the reason."""
 
 
 class World:
-    """The nodes and what is under way: an act of the protocol a method."""
+    """The nodes and the in-flight messages. Each act of the protocol is a method."""
 
     def build(self, quorum, **_setup):
         self.nodes = {name: Node(name, quorum, self.send) for name in quorum}
@@ -41,7 +41,7 @@ class World:
         self.node(node)
         self.down.add(node)
 
-    crash = kill  # What was not flushed is lost: there is nothing that was not.
+    crash = kill  # Every write is flushed, so a crash loses nothing.
 
     def start(self, node):
         if node not in self.down:

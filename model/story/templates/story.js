@@ -15,7 +15,7 @@
     return match ? Math.min(Number(match[1]), end) : null;
   }
 
-  // Brings the rows of the state at hand into view, and moves nothing where they are in view already.
+  // Scrolls the current state's rows into view, unless they are already visible.
   function reveal(rows) {
     if (rows.length === 0) return;
     const top = rows[0].getBoundingClientRect().top;

@@ -11,7 +11,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.TreeMap;
 
-/** A store in memory that keeps only what was flushed over a crash. Every snapshot has one chunk. */
+/** An in-memory store in which only flushed data survives a crash. Every snapshot has one chunk. */
 final class MicroRaftDisk implements RaftStore {
     private static final DefaultRaftModelFactory MODELS = new DefaultRaftModelFactory();
 

@@ -26,7 +26,7 @@ final class MicroRaftNode extends Clock implements RaftNodeExecutor, StateMachin
     static final int HEARTBEAT_SECONDS = 1;
     static final int TIMEOUT_SECONDS = 3;
 
-    /** The operations that are no client's record. */
+    /** Operations other than client records. */
     enum Own { NEW_TERM, READ }
 
     record Name(String id) implements RaftEndpoint {
@@ -42,7 +42,7 @@ final class MicroRaftNode extends Clock implements RaftNodeExecutor, StateMachin
 
     final RaftNodeImpl raft;
     List<String> applied = new ArrayList<>();
-    /** What the library reads as the time. */
+    /** The time that the library sees. */
     long now = 1_000_000;
 
     private final String name;
@@ -87,7 +87,7 @@ final class MicroRaftNode extends Clock implements RaftNodeExecutor, StateMachin
         work();
     }
 
-    /** Runs the timers of the next milliseconds, and leaves the clock alone. */
+    /** Runs the timers that are due within the given milliseconds, without moving the clock. */
     void runTimers(long milliseconds) {
         timerTime += milliseconds;
         while (!timers.isEmpty() && timers.peek().due() <= timerTime) {

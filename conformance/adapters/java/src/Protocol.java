@@ -11,11 +11,11 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 
-/** The lines of specs/adapter.md, for all Java adapters. */
+/** The line protocol of specs/adapter.md, shared by all Java adapters. */
 final class Protocol {
     private Protocol() {}
 
-    /** An error answer. */
+    /** An error response. */
     static final class Failure extends RuntimeException {
         private static final long serialVersionUID = 1;
         final String kind;
@@ -51,7 +51,7 @@ final class Protocol {
         }
     }
 
-    /** Does every act but hello. */
+    /** Handles every act except hello. */
     interface Acts {
         Object act(Request request) throws Exception;
     }

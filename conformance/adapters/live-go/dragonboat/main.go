@@ -1,4 +1,5 @@
-// dragonboat at the live level, with its default Pebble log on a file system in memory that loses unsynced writes in a crash.
+// dragonboat at the live level, with its default Pebble log on an in-memory file system that loses unsynced writes in a
+// crash.
 package main
 
 import (
@@ -74,7 +75,7 @@ func (n *node) Stop(crash bool) error {
 }
 
 func (n *node) Propose(value string, within time.Duration) error {
-	// The library rejects a timeout of less than a tick, so the adapter keeps the time.
+	// The library rejects a timeout of less than a tick, so the adapter enforces the timeout itself.
 	call, err := n.host.Propose(n.host.GetNoOPSession(shard), []byte(value), within+time.Second)
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 
 var errUnreachable = errors.New("unreachable")
 
-// network is a transport in memory. A node's address is its name.
+// network is an in-memory transport. A node's address is its name.
 type network struct {
 	links     *protocol.Links
 	lock      sync.RWMutex

@@ -15,7 +15,7 @@ import (
 // Node is one voter with its storage, which outlives Stop.
 type Node interface {
 	Start() error
-	// Stop ends it. With crash, the storage loses what was not flushed.
+	// Stop stops the node. With crash, the storage loses unflushed writes.
 	Stop(crash bool) error
 	Propose(value string, within time.Duration) error
 	Read(within time.Duration) ([]string, error)
@@ -28,17 +28,17 @@ type Reconfigurable interface {
 	Members() []string
 }
 
-// Status is the answer to the act of that name.
+// Status is the response to the `status` act.
 type Status struct {
 	Leads   bool     `json:"leads"`
 	Term    uint64   `json:"term"`
 	Applied []string `json:"applied"`
 }
 
-// Links says which links are cut.
+// Links is the set of cut links.
 type Links struct{ cuts sync.Map }
 
-// IsCut says whether what from sends to to is dropped.
+// IsCut reports whether messages in this direction are dropped.
 func (l *Links) IsCut(from, to string) bool {
 	_, is := l.cuts.Load([2]string{from, to})
 	return is
@@ -57,14 +57,14 @@ func (l *List) Append(value string) {
 	l.values = append(l.values, value)
 }
 
-// Values is a copy of the records.
+// Values returns a copy of the records.
 func (l *List) Values() []string {
 	l.lock.Lock()
 	defer l.lock.Unlock()
 	return slices.Clone(l.values)
 }
 
-// Load replaces the records by a snapshot, which is their JSON.
+// Load replaces the records with those of a JSON snapshot.
 func (l *List) Load(snapshot io.Reader) error {
 	l.lock.Lock()
 	defer l.lock.Unlock()

@@ -48,7 +48,7 @@ func (n node) start() *raft.Raft {
 	return started
 }
 
-// snapshot is the index of its snapshot.
+// snapshot returns the index of the node's snapshot.
 func (n node) snapshot() uint64 {
 	all, err := n.snapshots.List()
 	must(err)

@@ -7,7 +7,7 @@ import org.apache.zookeeper.ZooKeeper;
 import org.apache.zookeeper.server.DataTree;
 import org.apache.zookeeper.server.persistence.FileTxnSnapLog;
 
-/** `read DIRECTORY`: what the real ZooKeeper finds there when its server starts. `change HOST:PORT`: some changes by its client. */
+/** `read DIRECTORY` prints what the real ZooKeeper loads at startup. `change HOST:PORT` makes some changes with its client. */
 class Directory {
     public static void main(String[] arguments) throws Exception {
         if (arguments[0].equals("read")) {
@@ -22,7 +22,7 @@ class Directory {
         DataTree tree = new DataTree();
         ConcurrentHashMap<Long, Integer> sessions = new ConcurrentHashMap<>();
         long zxid = files.restore(tree, sessions, (header, transaction, digest) -> {});
-        // It counts the root twice.
+        // ZooKeeper counts the root twice.
         int nodes = tree.getNodeCount() - 1;
         System.out.printf("zxid 0x%x digest %d nodes %d sessions %d%n", zxid, tree.getTreeDigest(), nodes, sessions.size());
         files.close();
@@ -37,7 +37,7 @@ class Directory {
             String path = client.create("/theirs-" + number, new byte[number], ZooDefs.Ids.OPEN_ACL_UNSAFE, mode);
             client.setData(path, new byte[200 - number], 0);
         }
-        // The session stays: its time is not over when the server is stopped.
+        // Leave the session open. It has not expired yet when the server is stopped.
         Runtime.getRuntime().halt(0);
     }
 }

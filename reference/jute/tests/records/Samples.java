@@ -1,5 +1,5 @@
-// Writes a sample of each of ZooKeeper's records that are named with ZooKeeper's own classes, `NAME HEX`, a line each: once with values that
-// all differ, once with none. Without names it writes the codes of operations and errors, `NUMBER NAME`. See .ci/zookeeper-tree.
+// Serialises each named record with ZooKeeper's own classes, one `NAME HEX` line per sample: once with distinct values and once with empty
+// ones. Without names it prints the operation and error codes as `NUMBER NAME`. See .ci/zookeeper-tree.
 
 import java.io.ByteArrayOutputStream;
 import java.lang.reflect.Field;
