@@ -255,6 +255,7 @@ fn orbits_represent_the_states_of_the_search_without_symmetry() {
     for model in [
         &["kraft", "--epochs=2", "--records=1", "--messages=1"][..],
         &["kraft", "--nodes=4", "--epochs=1", "--records=1", "--messages=1"],
+        &["raft", "--nodes=4", "--epochs=1", "--messages=1"],
         &["zab", "--epochs=1", "--transactions=1"],
         &["zk-election", "--offers=3"],
         &["zk-controller", "--epochs=1", "--faults=1"],

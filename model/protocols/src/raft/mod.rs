@@ -168,6 +168,10 @@ impl Spec for Raft {
         self.representative(state)
     }
 
+    fn orbit_size(&self, state: &State) -> Option<u64> {
+        self.orbit(state)
+    }
+
     fn may_end(&self, state: &State) -> bool {
         // Once terms run out, a non-leader can only respond. In a stable network nothing more is required
         // once everything has been sent, and the liveness properties say what must have happened by then.

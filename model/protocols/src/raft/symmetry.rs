@@ -19,8 +19,26 @@ impl Raft {
         }
         order[..nodes].sort_unstable_by_key(|&server| signatures[server]);
         let mut best = None;
-        least(state, &signatures, &mut order, 0, nodes, &mut best);
+        each_order(&signatures, &mut order, 0, nodes, &mut |order| {
+            let candidate = permuted(state, order, nodes);
+            if best.is_none_or(|best| key(&candidate) < key(&best)) {
+                best = Some(candidate);
+            }
+        });
         best.unwrap_or(*state)
+    }
+
+    /// The number of states in a state's orbit. `None` if records can be renamed too.
+    #[inline(never)]
+    pub(super) fn orbit(&self, state: &State) -> Option<u64> {
+        let (nodes, state) = (usize::from(self.bounds.nodes), &self.representative(state));
+        let signatures =
+            std::array::from_fn(|server| if server < nodes { self.signature(state, server) } else { 0 });
+        let mut unchanged = 0;
+        each_order(&signatures, &mut [0, 1, 2, 3, 4], 0, nodes, &mut |order| {
+            unchanged += u64::from(permuted(state, order, nodes) == *state);
+        });
+        (self.bounds.records < 2).then(|| (1..=nodes as u64).product::<u64>() / unchanged)
     }
 
     /// A server's name-independent signature.
@@ -69,21 +87,16 @@ impl Raft {
     }
 }
 
-/// Tries every order of tied servers from position `at` on, and keeps the least state.
-fn least(
-    state: &State,
+/// Visits every order of the servers from position `at` on that only swaps servers with equal signatures.
+fn each_order(
     signatures: &[u64; SERVERS_MAX],
     order: &mut [usize; SERVERS_MAX],
     at: usize,
     nodes: usize,
-    best: &mut Option<State>,
+    visit: &mut impl FnMut(&[usize; SERVERS_MAX]),
 ) {
     if at == nodes {
-        let candidate = permuted(state, order, nodes);
-        if best.is_none_or(|best| key(&candidate) < key(&best)) {
-            *best = Some(candidate);
-        }
-        return;
+        return visit(order);
     }
     let tied = signatures[order[at]];
     for other in at..nodes {
@@ -91,7 +104,7 @@ fn least(
             break;
         }
         order.swap(at, other);
-        least(state, signatures, order, at + 1, nodes, best);
+        each_order(signatures, order, at + 1, nodes, visit);
         order.swap(at, other);
     }
 }
