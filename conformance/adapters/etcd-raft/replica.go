@@ -66,6 +66,10 @@ func (r *Replica) run() {
 			r.handleReady()
 			r.finishApplies(math.MaxInt)
 		}
+		if message.GetType() == pb.MsgTransferLeader && r.node.BasicStatus().RaftState != raft.StateLeader {
+			// shareCommit can make a node take a learner for its leader. The library panics if it forwards a transfer twice.
+			continue
+		}
 		r.shareCommit(message)
 		// Raft tolerates the loss of any message.
 		_ = r.node.Step(message)

@@ -125,6 +125,11 @@ impl Disk {
         !self.journal.is_empty()
     }
 
+    /// The term that would survive a crash.
+    pub fn flushed_term(&self) -> u64 {
+        self.flushed.hard_state.term
+    }
+
     pub fn latest_snapshot(&self) -> &Snapshot {
         &self.written.snapshot
     }

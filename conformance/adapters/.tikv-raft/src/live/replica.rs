@@ -201,7 +201,12 @@ impl Replica {
         self.leads = ready.ss().map_or(self.leads, |soft| soft.raft_state == StateRole::Leader);
         self.term = ready.hs().map_or(self.term, |hard| hard.term);
         self.reads.extend(ready.take_read_states());
-        sent.extend(ready.take_messages());
+        // Library bug: a single voter wins at once, and its messages are released before its term is durable.
+        // After a crash it would lead that term again, with other entries.
+        let mut messages = ready.take_messages();
+        if self.node.store().flushed_term() >= self.node.raft.term {
+            sent.append(&mut messages);
+        }
         let has_snapshot = !ready.snapshot().is_empty();
         let first_unwritten = match has_snapshot {
             true => Some(ready.snapshot().get_metadata().index + 1),
@@ -217,7 +222,8 @@ impl Replica {
         }
         let last_write = self.node.mut_store().save(&ready);
         let mut committed = ready.take_committed_entries();
-        let (sync, messages) = (ready.must_sync().then_some(last_write), ready.take_persisted_messages());
+        let sync = ready.must_sync().then_some(last_write);
+        messages.extend(ready.take_persisted_messages());
         if settings.flush_time == 0 || dice.one_in(settings.sync_rate) {
             // `advance_append` reports the earlier `Ready`s as persisted too.
             self.persist(u64::MAX, sent);
