@@ -70,3 +70,22 @@ impl OffsetFile {
         replace(disk, self.name, &self.bytes).map_err(LogError::io(self.name, "replace it"))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::SimulatedDisk;
+    use crate::files::offsets::RECOVERY_POINTS;
+
+    #[test]
+    fn offset_that_a_log_lowered_is_not_raised_again() {
+        let disk = SimulatedDisk::new(1);
+        let mut file = OffsetFile::load(&disk, RECOVERY_POINTS).unwrap();
+        file.record(&disk, &[("t-1", 9), ("t-10", 9), ("t-2", 9)]).unwrap();
+        offsets::lower(&disk, RECOVERY_POINTS, "t-1", 8).unwrap();
+        file.record(&disk, &[("a-0", 1), ("t-2", 12), ("u-0", 2)]).unwrap();
+        let expected = [("a-0", 1), ("t-1", 8), ("t-10", 9), ("t-2", 12), ("u-0", 2)];
+        let expected = OffsetMap::from(expected.map(|(log, offset)| (log.to_owned(), offset)));
+        assert_eq!(offsets::load(&disk, RECOVERY_POINTS).unwrap(), expected);
+    }
+}
