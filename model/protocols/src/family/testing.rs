@@ -162,7 +162,7 @@ pub(crate) fn assert_matrix<F: Family>() {
 }
 
 /// The names of the safety and liveness properties whose kind is `wanted`.
-fn claims<F: Family>(wanted: fn(&PropertyKind<F>) -> bool) -> impl Iterator<Item = &'static str> {
+fn properties<F: Family>(wanted: fn(&PropertyKind<F>) -> bool) -> impl Iterator<Item = &'static str> {
     let claims = correct::<F>(Scale::Liveness).claims();
     claims.into_iter().filter(move |claim| wanted(&claim.kind)).map(|claim| claim.name)
 }

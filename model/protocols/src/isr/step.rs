@@ -333,8 +333,8 @@ impl Isr {
             && (known.leo >= leader.start || self.rules.expansion == Expansion::HighWatermark)
     }
 
-    /// Handles AlterPartition at the controller, which applies it, rejects it or does not respond. Without a
-    /// response, the leader waits for the newer metadata that made its request obsolete.
+    /// Handles AlterPartition at the controller, which applies or rejects it. Obsolete requests never get
+    /// here: they are dropped, and the leader waits for newer metadata.
     fn handle_alter(&self, state: &mut State, request: Message) -> Option<Message> {
         let controller = &state.controller;
         let eligible = |&member: &u8| {
