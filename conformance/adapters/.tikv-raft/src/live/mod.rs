@@ -102,10 +102,8 @@ impl Group {
             }
             "reconfigure" => self.reconfigure(node()?, &request.voters)?,
             "members" => {
-                let members = self.up.get(&node()?).map(|one| &one.members);
-                let voters = members
-                    .filter(|members| members.voters_outgoing.is_empty())
-                    .map(|members| &members.voters);
+                let settled = self.up.get(&node()?).filter(|one| one.has_settled_members(&self.ids));
+                let voters = settled.map(|one| &one.members.voters);
                 return Ok(voters.map_or(Json::Null, |ids| ids.iter().map(|id| format!("n{id}")).collect()));
             }
             "status" => {

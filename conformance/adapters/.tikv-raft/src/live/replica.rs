@@ -133,7 +133,13 @@ impl Replica {
 
     /// Whether this node sees all nodes as voters, with no change pending.
     pub fn has_only_voters(&self, all: &[u64]) -> bool {
-        self.members.voters.len() == all.len()
+        self.members.voters.len() == all.len() && self.has_settled_members(all)
+    }
+
+    /// Whether this node sees every node as a voter or a learner, with no change pending. One of the
+    /// adapter's own changes may have removed a node, or be about to.
+    pub fn has_settled_members(&self, all: &[u64]) -> bool {
+        self.members.voters.len() + self.members.learners.len() == all.len()
             && self.members.voters_outgoing.is_empty()
             && self.pending_changes() == 0
     }
