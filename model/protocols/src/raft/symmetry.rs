@@ -31,6 +31,9 @@ impl Raft {
     /// The number of states in a state's orbit. `None` if records can be renamed too.
     #[inline(never)]
     pub(super) fn orbit(&self, state: &State) -> Option<u64> {
+        if self.bounds.records >= 2 {
+            return None;
+        }
         let (nodes, state) = (usize::from(self.bounds.nodes), &self.representative(state));
         let signatures =
             std::array::from_fn(|server| if server < nodes { self.signature(state, server) } else { 0 });
@@ -38,7 +41,7 @@ impl Raft {
         each_order(&signatures, &mut [0, 1, 2, 3, 4], 0, nodes, &mut |order| {
             unchanged += u64::from(permuted(state, order, nodes) == *state);
         });
-        (self.bounds.records < 2).then(|| (1..=nodes as u64).product::<u64>() / unchanged)
+        Some((1..=nodes as u64).product::<u64>() / unchanged)
     }
 
     /// A server's name-independent signature.
