@@ -1,6 +1,8 @@
 #![doc = include_str!("../README.md")]
 
+mod cluster;
 mod driver;
+pub mod host;
 pub mod invariant;
 mod lab;
 mod log;
@@ -8,6 +10,7 @@ mod queue;
 #[cfg(feature = "transcripts")]
 pub mod transcript;
 
+pub use cluster::Cluster;
 pub use driver::Driver;
 pub use highwater_core::Instant;
 pub use lab::{Lab, Story};

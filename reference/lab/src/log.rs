@@ -3,7 +3,7 @@
 use highwater_core::{Epoch, Extent, LogView, Offset};
 
 /// A log whose unflushed tail is lost in a crash.
-#[derive(Debug, Clone, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Log<R> {
     /// All records, flushed or not.
     pub records: Vec<R>,
@@ -36,7 +36,13 @@ impl<R> Log<R> {
 
     /// Removes and returns the unflushed tail.
     pub fn crash(&mut self) -> Vec<R> {
-        self.records.split_off(self.flushed)
+        self.crash_keeping(self.flushed)
+    }
+
+    /// Like [`Log::crash`], but the first `count` records survive, whether or not they were flushed.
+    pub fn crash_keeping(&mut self, count: usize) -> Vec<R> {
+        self.flushed = count;
+        self.records.split_off(count)
     }
 }
 

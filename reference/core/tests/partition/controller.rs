@@ -65,7 +65,7 @@ impl Controller {
     pub(crate) fn is_eligible(&self, asker: &Broker, request: &AlterPartition) -> bool {
         let brokers = &self.published[asker.known].brokers;
         let may_join = |id: NodeId| brokers.iter().any(|(broker, _, may)| *broker == id && *may);
-        let member = |id: NodeId| asker.core.as_ref().is_some_and(|core| core.isr().contains(&id));
+        let member = |id: NodeId| asker.host.core.as_ref().is_some_and(|core| core.isr().contains(&id));
         request.isr.iter().all(|(id, _)| member(*id) || may_join(*id))
     }
 

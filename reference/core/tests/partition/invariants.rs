@@ -6,11 +6,11 @@ use highwater_lab::invariant::logs_match;
 
 use crate::partition::world::{Broker, World};
 
-type Claim = (&'static str, fn(&World) -> bool);
+type Property = (&'static str, fn(&World) -> bool);
 
 /// The properties that the last step or the current state violates.
 pub(crate) fn broken(world: &World) -> Vec<&'static str> {
-    let claims: [Claim; 9] = [
+    let properties: [Property; 9] = [
         ("strong-isr", strong_isr),
         ("candidate-completeness", candidate_completeness),
         ("leader-completeness", leader_completeness),
@@ -21,8 +21,8 @@ pub(crate) fn broken(world: &World) -> Vec<&'static str> {
         ("isr-unfenced", isr_unfenced),
         ("recovering-alone", recovering_alone),
     ];
-    let states = claims.iter().filter(|(_, holds)| !holds(world)).map(|(name, _)| *name);
-    world.stains.iter().copied().chain(states).collect()
+    let states = properties.iter().filter(|(_, holds)| !holds(world)).map(|(name, _)| *name);
+    world.violated.iter().copied().chain(states).collect()
 }
 
 /// The properties that hold even with unclean elections.
@@ -44,31 +44,33 @@ fn presumed_leaders(world: &World) -> impl Iterator<Item = &Broker> {
 pub(crate) fn true_leader(world: &World) -> Option<&Broker> {
     let state = &world.controller.state;
     let broker = &world.brokers[World::index(state.leader?)];
-    let core = broker.core.as_ref()?;
+    let core = broker.host.core.as_ref()?;
     (core.role() == Role::Leader && core.leader_epoch() == state.leader_epoch).then_some(broker)
 }
 
 fn high_watermark(broker: &Broker) -> Offset {
-    broker.core.as_ref().map_or(0, |core| core.high_watermark())
+    broker.host.core.as_ref().map_or(0, |core| core.high_watermark())
 }
 
 /// Whether both have the same records below `end`, as far as both still have them.
 fn same_below(a: &Broker, b: &Broker, end: Offset) -> bool {
-    let start = a.start.max(b.start);
-    a.end() >= end && b.end() >= end && (start >= end || a.slice(start, end) == b.slice(start, end))
+    let start = a.host.start.max(b.host.start);
+    a.host.end() >= end
+        && b.host.end() >= end
+        && (start >= end || a.host.slice(start, end) == b.host.slice(start, end))
 }
 
 fn strong_isr(world: &World) -> bool {
     let members = || world.controller.state.isr.iter().map(|id| &world.brokers[World::index(*id)]);
     presumed_leaders(world).all(|leader| {
         members()
-            .filter(|member| member.core.is_some())
+            .filter(|member| member.host.core.is_some())
             .all(|member| same_below(member, leader, high_watermark(leader)))
     })
 }
 
 fn holds(broker: &Broker, value: char) -> bool {
-    broker.records.iter().any(|record| record.value == value)
+    broker.host.records.iter().any(|record| record.value == value)
 }
 
 fn acknowledged(world: &World) -> impl Iterator<Item = char> {
@@ -82,7 +84,7 @@ fn candidates(world: &World) -> impl Iterator<Item = &Broker> {
 
 fn candidate_completeness(world: &World) -> bool {
     candidates(world)
-        .filter(|broker| broker.core.is_some() || !broker.unclean)
+        .filter(|broker| broker.host.core.is_some() || !broker.unclean)
         .all(|broker| acknowledged(world).all(|value| holds(broker, value)))
 }
 
@@ -101,15 +103,15 @@ fn read_stability(world: &World) -> bool {
 
 fn log_matching(world: &World) -> bool {
     let matching = |a: &Broker, b: &Broker| {
-        let (start, end) = (a.start.max(b.start), a.end().min(b.end()));
-        start >= end || logs_match(a.slice(start, end), b.slice(start, end), |record| record.epoch)
+        let (start, end) = (a.host.start.max(b.host.start), a.host.end().min(b.host.end()));
+        start >= end || logs_match(a.host.slice(start, end), b.host.slice(start, end), |record| record.epoch)
     };
     let brokers = &world.brokers;
     (0..brokers.len()).all(|a| (0..a).all(|b| matching(&brokers[a], &brokers[b])))
 }
 
 fn replication_quorum_superset(world: &World) -> bool {
-    let Some(core) = true_leader(world).and_then(|leader| leader.core.as_ref()) else { return true };
+    let Some(core) = true_leader(world).and_then(|leader| leader.host.core.as_ref()) else { return true };
     let state = &world.controller.state;
     let maximal = core.maximal_isr();
     let elr: &[NodeId] = if core.isr().len() >= world.settings.min_isr { &state.elr } else { &[] };

@@ -10,5 +10,5 @@ mod high_watermark;
 mod invariants;
 mod random;
 mod script;
-mod tell;
+mod show;
 mod world;

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use highwater_core::partition::{Acks, PartitionFetch, Role, Rules, Timer};
 use highwater_core::{NO_EPOCH, Offset};
-use highwater_lab::Driver;
+use highwater_lab::{Cluster, Driver};
 use proptest::prelude::*;
 
 use crate::partition::invariants;
-use crate::partition::tell;
+use crate::partition::show;
 use crate::partition::world::{Message, Settings, World};
 
 /// What a run may do.
@@ -121,7 +121,7 @@ impl Run {
 
     fn actions_of_broker(&self, index: usize, actions: &mut Vec<Action>) {
         let broker = &self.world.brokers[index];
-        let Some(core) = &broker.core else { return };
+        let Some(core) = &broker.host.core else { return };
         if core.role() == Role::Leader && self.produced < self.limits.records {
             let acks = if self.produced % 4 == 3 { Acks::Leader } else { Acks::All };
             actions.push(Action::Produce { index, acks });
@@ -129,7 +129,7 @@ impl Run {
         if core.position().is_some() && self.world.lab.queue.len() < self.limits.messages {
             actions.push(Action::Fetch { index });
         }
-        if self.limits.retention && core.high_watermark() > broker.start {
+        if self.limits.retention && core.high_watermark() > broker.host.start {
             actions.push(Action::Retain { index, from: core.high_watermark() });
         }
         let newest = self.world.controller.newest();
@@ -145,8 +145,8 @@ impl Run {
             // At any time, fewer than min.insync.replicas replicas have lost data. See `specs/isr.md`.
             let others = self.world.brokers.iter().filter(|other| other.unclean && other.id != broker.id);
             if others.count() + 1 < self.world.settings.min_isr {
-                actions.push(Action::Crash { index, keep: broker.end() });
-                actions.push(Action::Crash { index, keep: broker.end() / 2 });
+                actions.push(Action::Crash { index, keep: broker.host.end() });
+                actions.push(Action::Crash { index, keep: broker.host.end() / 2 });
                 actions.push(Action::Crash { index, keep: 0 });
             }
         }
@@ -156,17 +156,17 @@ impl Run {
         let broker = &self.world.brokers[index];
         let controller = &self.world.controller;
         let fenced = controller.broker(broker.id).fenced;
-        if fenced && broker.core.is_some() {
+        if fenced && broker.host.core.is_some() {
             actions.push(Action::Unfence { index });
         }
-        if fenced && broker.core.is_none() {
+        if fenced && broker.host.core.is_none() {
             actions.push(Action::Restart { index });
         }
         if controller.state.partition_epoch as usize >= self.limits.changes {
             return;
         }
         if !fenced {
-            actions.push(Action::Fence { index, unfence: broker.core.is_some() });
+            actions.push(Action::Fence { index, unfence: broker.host.core.is_some() });
             let clean = controller.candidates();
             let unclean = self.limits.unclean_elections && controller.state.leader.is_none();
             let may_lead = clean.contains(&broker.id) || unclean && clean.is_empty();
@@ -241,23 +241,20 @@ impl Run {
             Action::Elect { index } => world.controller.elect(world.brokers[index].id),
             Action::ShutDown { index } => {
                 self.crashes += 1;
-                world.shut_down(index);
+                world.host_mut(index).shut_down();
             }
             Action::Crash { index, keep } => {
                 self.crashes += 1;
                 world.crash(index, keep);
             }
             Action::Restart { index } => world.restart(index),
-            Action::Retain { index, from } => {
-                world.core(index).forget_before(from);
-                world.settle(index, &[], 0);
-            }
+            Action::Retain { index, from } => world.act(index, &[], |core, _| core.forget_before(from)),
         }
     }
 
     /// A consumer reads everything it is allowed to, on a leader or a follower.
     fn read_all(&mut self, index: usize) {
-        let Some(core) = &self.world.brokers[index].core else { return };
+        let Some(core) = &self.world.brokers[index].host.core else { return };
         let offset = core.log().start();
         let fetch = PartitionFetch { leader_epoch: NO_EPOCH, offset, last_epoch: NO_EPOCH };
         if core.role() != Role::Unassigned {
@@ -270,7 +267,7 @@ impl Run {
         let world = &mut self.world;
         for index in 0..world.brokers.len() {
             let id = world.brokers[index].id;
-            if world.brokers[index].core.is_none() {
+            if world.brokers[index].host.core.is_none() {
                 if !world.controller.broker(id).fenced {
                     world.controller.fence(id);
                 }
@@ -299,22 +296,24 @@ impl Run {
     fn has_converged(&self) -> bool {
         let world = &self.world;
         invariants::true_leader(world).is_some_and(|leader| {
-            let is_same = |broker: &crate::partition::world::Broker| {
-                broker.records.ends_with(leader.slice(leader.start.max(broker.start), leader.end()))
-                    && broker.high_watermark == broker.end()
-            };
+            let is_same =
+                |broker: &crate::partition::world::Broker| {
+                    broker.host.records.ends_with(
+                        leader.host.slice(leader.host.start.max(broker.host.start), leader.host.end()),
+                    ) && broker.high_watermark == broker.host.end()
+                };
             world
                 .brokers
                 .iter()
                 .all(|broker| world.controller.state.isr.contains(&broker.id) && is_same(broker))
-                && leader.core.as_ref().is_some_and(|core| core.isr().len() == world.brokers.len())
+                && leader.host.core.as_ref().is_some_and(|core| core.isr().len() == world.brokers.len())
         })
     }
 
     pub(crate) fn broken(&self) -> Vec<&'static str> {
         let mut broken = invariants::broken(&self.world);
         if self.limits.unclean_elections {
-            broken.retain(|claim| invariants::UNDER_UNCLEAN_ELECTION.contains(claim));
+            broken.retain(|property| invariants::UNDER_UNCLEAN_ELECTION.contains(property));
         }
         broken
     }
@@ -340,7 +339,7 @@ fn story(limits: &Limits, taste: u32, choices: &[u32]) -> String {
     for choice in choices {
         run.step(*choice);
     }
-    run.world.lab.story.take() + &tell::status(&run.world)
+    run.world.lab.story.take() + &show::status(&run.world)
 }
 
 fn choices() -> impl Strategy<Value = (u32, Vec<u32>)> {
@@ -383,10 +382,10 @@ proptest! {
         let mut limits = Limits { timed, retention, ..Limits::new(3, 2, Rules::default()) };
         limits.settings.wait_for_joining = waits;
         let mut run = run(&limits, taste, &choices).map_err(TestCaseError::fail)?;
-        let before = tell::status(&run.world);
+        let before = show::status(&run.world);
         run.calm_down();
         prop_assert_eq!(run.broken(), Vec::<&str>::new());
-        prop_assert!(run.has_converged(), "{}\n\n{}", before, tell::status(&run.world));
+        prop_assert!(run.has_converged(), "{}\n\n{}", before, show::status(&run.world));
     }
 
     #[test]

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use highwater_core::partition::{Acks, PartitionError, PartitionFetch, Reader, Rules, Timer};
 use highwater_core::{NO_EPOCH, NodeId};
-use highwater_lab::Driver;
 use highwater_lab::transcript::{Args, Outcome, Script, check_folder};
+use highwater_lab::{Cluster, Driver};
 
 use crate::partition::invariants;
-use crate::partition::tell;
+use crate::partition::show;
 use crate::partition::world::{End, Message, Settings, World};
 
 pub(crate) struct Session {
@@ -74,14 +74,14 @@ impl Session {
     fn step(&mut self, name: &str, args: &mut Args<'_>) -> Outcome<String> {
         match name {
             "cluster" => self.cluster(args)?,
-            "status" => return Ok(tell::status(&self.world) + "\n"),
+            "status" => return Ok(show::status(&self.world) + "\n"),
             "produce" | "repeat" => self.produce(name, args)?,
             "consume" => self.consume(args)?,
             "wait" => self.wait(args)?,
             "forget" => {
                 let index = broker(args)?;
                 let token = args.key("token")?;
-                self.world.core(index).forget(token);
+                self.world.running(index).forget(token);
             }
             "fetch" => self.fetch(args)?,
             "ask" => self.ask(args)?,
@@ -102,7 +102,7 @@ impl Session {
             "repeat-proposal" => self.repeat_proposal(args)?,
             "learn" => self.learn(args)?,
             "elect" | "fence" | "unfence" => self.change(name, args)?,
-            "shutdown" => self.world.shut_down(broker(args)?),
+            "shutdown" => self.world.host_mut(broker(args)?).shut_down(),
             "crash" => {
                 let index = broker(args)?;
                 let keep = args.key("keep")?;
@@ -110,16 +110,13 @@ impl Session {
             }
             "restart" => self.world.restart(broker(args)?),
             "min-isr" => {
-                let (index, min_isr, now) = (broker(args)?, args.key("of")?, self.world.lab.now);
+                let (index, min_isr) = (broker(args)?, args.key("of")?);
                 self.world.controller.set_min_isr(min_isr);
-                self.world.core(index).set_min_isr(now, min_isr);
-                self.world.settle(index, &[], 0);
+                self.world.act(index, &[], |core, now| core.set_min_isr(now, min_isr));
             }
             "retain" => {
-                let index = broker(args)?;
-                let from = args.key("from")?;
-                self.world.core(index).forget_before(from);
-                self.world.settle(index, &[], 0);
+                let (index, from) = (broker(args)?, args.key("from")?);
+                self.world.act(index, &[], |core, _| core.forget_before(from));
             }
             "elapse" => self.world.elapse(Duration::from_millis(args.key("ms")?)),
             "expire" => {
@@ -174,7 +171,7 @@ impl Session {
         let fetch = fetch_of(args)?;
         let (answer, records) = self.world.consume(index, &fetch);
         let id = self.world.brokers[index].id;
-        self.world.lab.story.tell(|| format!("{id} -> consumer {}", tell::answer(&answer, &records)));
+        self.world.lab.story.tell(|| format!("{id} -> consumer {}", show::answer(&answer, &records)));
         Ok(())
     }
 
@@ -196,7 +193,7 @@ impl Session {
         let from = NodeId(args.take_key("from").unwrap_or("n2").trim_start_matches('n').parse()?);
         let broker_epoch = args.key_or("broker-epoch", 1)?;
         let message = Message::Fetch { from, to, broker_epoch, fetch: fetch_of(args)? };
-        self.world.lab.story.tell(|| tell::message(&message));
+        self.world.lab.story.tell(|| show::message(&message));
         self.world.lab.send(message);
         let slot = self.world.lab.queue.len() - 1;
         self.world.deliver(slot);
@@ -241,7 +238,7 @@ impl Session {
             named.extend(0..self.world.brokers.len());
         }
         for index in named {
-            if self.world.brokers[index].core.is_some() {
+            if self.world.brokers[index].host.core.is_some() {
                 self.world.learn(index, newest);
             }
         }
@@ -304,9 +301,9 @@ impl Script for Session {
         self.world.lab.story.record();
         let mut output = self.step(verb, args)? + &self.world.lab.story.take();
         self.world.note_recovered();
-        for claim in invariants::broken(&self.world) {
-            if !self.unclean || invariants::UNDER_UNCLEAN_ELECTION.contains(&claim) {
-                output.push_str(&format!("BROKEN {claim}\n"));
+        for property in invariants::broken(&self.world) {
+            if !self.unclean || invariants::UNDER_UNCLEAN_ELECTION.contains(&property) {
+                output.push_str(&format!("BROKEN {property}\n"));
             }
         }
         Ok(output)

@@ -7,11 +7,12 @@ use highwater_core::partition::{
     Acks, AlterPartition, AlterPartitionResult, Config, Effect, Partition, PartitionError, PartitionFetch,
     PartitionFetched, Reader, Role, Rules, Timer,
 };
-use highwater_core::{Epoch, Instant, NO_EPOCH, NodeId, Offset, Token};
-use highwater_lab::{Driver, Lab, log_view};
+use highwater_core::{Epoch, NodeId, Offset, Token};
+use highwater_lab::host::{PartitionHost, PartitionRecord};
+use highwater_lab::{Cluster, Driver, Lab};
 
 use crate::partition::controller::Controller;
-use crate::partition::tell;
+use crate::partition::show;
 
 /// The settings of a run.
 #[derive(Debug, Clone)]
@@ -31,21 +32,24 @@ pub(crate) struct Record {
     pub(crate) value: char,
 }
 
+impl PartitionRecord for Record {
+    fn epoch(&self) -> Epoch {
+        self.epoch
+    }
+}
+
 /// A broker, up or down.
 #[derive(Debug, Clone)]
 pub(crate) struct Broker {
     pub(crate) id: NodeId,
     pub(crate) epoch: i64,
-    pub(crate) start: Offset,
-    pub(crate) records: Vec<Record>,
-    pub(crate) core: Option<Partition>,
+    pub(crate) host: PartitionHost<Record>,
     /// The last metadata change that it applied.
     pub(crate) known: usize,
     /// Its last AlterPartition request.
     pub(crate) asked: Option<AlterPartition>,
     /// The proposal that the controller rejected as outdated.
     pub(crate) outdated: Option<AlterPartition>,
-    pub(crate) checkpoint: Offset,
     /// The last high watermark that it reported.
     pub(crate) high_watermark: Offset,
     /// It stopped uncleanly and has not been in the ISR since.
@@ -61,7 +65,7 @@ pub(crate) enum Message {
         broker_epoch: i64,
         fetch: PartitionFetch,
     },
-    Answer {
+    Fetched {
         from: NodeId,
         to: NodeId,
         broker_epoch: i64,
@@ -96,7 +100,7 @@ pub(crate) struct World {
     /// Deleted by retention, so no replica needs to hold them.
     pub(crate) deleted: BTreeSet<char>,
     /// Ghost variable: properties that a step violated, but that no state shows.
-    pub(crate) stains: Vec<&'static str>,
+    pub(crate) violated: Vec<&'static str>,
     tokens: Token,
     producers: BTreeMap<Token, Vec<char>>,
 }
@@ -104,7 +108,7 @@ pub(crate) struct World {
 impl Message {
     pub(crate) fn ends(&self) -> (End, End) {
         match self {
-            Message::Fetch { from, to, .. } | Message::Answer { from, to, .. } => {
+            Message::Fetch { from, to, .. } | Message::Fetched { from, to, .. } => {
                 (End::Broker(*from), End::Broker(*to))
             }
             Message::Alter { request } => (End::Broker(request.leader), End::Controller),
@@ -114,21 +118,8 @@ impl Message {
 }
 
 impl Broker {
-    pub(crate) fn end(&self) -> Offset {
-        self.start + self.records.len() as Offset
-    }
-
     pub(crate) fn leads(&self) -> bool {
-        self.core.as_ref().is_some_and(|core| core.role() == Role::Leader)
-    }
-
-    /// The records from `from` to `to`.
-    pub(crate) fn slice(&self, from: Offset, to: Offset) -> &[Record] {
-        &self.records[(from - self.start) as usize..(to - self.start) as usize]
-    }
-
-    fn truncate(&mut self, end: Offset) {
-        self.records.truncate((end - self.start).max(0) as usize);
+        self.host.core.as_ref().is_some_and(|core| core.role() == Role::Leader)
     }
 }
 
@@ -143,7 +134,7 @@ impl World {
             acknowledged: BTreeSet::new(),
             read: BTreeSet::new(),
             deleted: BTreeSet::new(),
-            stains: Vec::new(),
+            violated: Vec::new(),
             tokens: 0,
             producers: BTreeMap::new(),
             settings,
@@ -152,13 +143,10 @@ impl World {
             world.brokers.push(Broker {
                 id: NodeId(index as i32 + 1),
                 epoch: 1,
-                start: 0,
-                records: Vec::new(),
-                core: None,
+                host: PartitionHost::default(),
                 known: 0,
                 asked: None,
                 outdated: None,
-                checkpoint: 0,
                 high_watermark: 0,
                 unclean: false,
             });
@@ -172,8 +160,8 @@ impl World {
         id.0 as usize - 1
     }
 
-    pub(crate) fn core(&mut self, index: usize) -> &mut Partition {
-        self.brokers[index].core.as_mut().expect("a running broker")
+    pub(crate) fn running(&mut self, index: usize) -> &mut Partition {
+        self.brokers[index].host.core.as_mut().expect("a running broker")
     }
 
     fn open(&mut self, index: usize) {
@@ -186,10 +174,7 @@ impl World {
             alter_retry: Duration::from_millis(10),
             wait_for_joining: self.settings.wait_for_joining,
         };
-        let view = log_view(broker.start, NO_EPOCH, broker.records.iter().map(|record| record.epoch));
-        let core = Partition::open(config, self.settings.rules, view, broker.checkpoint, self.lab.now);
-        broker.high_watermark = core.high_watermark();
-        broker.core = Some(core);
+        broker.high_watermark = broker.host.open(config, self.settings.rules, self.lab.now).high_watermark();
         self.lab.start(index);
     }
 
@@ -205,14 +190,14 @@ impl World {
     ) -> Result<Offset, PartitionError> {
         let (now, token) = (self.lab.now, self.tokens);
         self.tokens += 1;
-        let core = self.core(index);
+        let core = self.running(index);
         let extent = core.produce(now, token, acks, values.len() as u32, now + timeout)?;
         let broker = &mut self.brokers[index];
-        broker.records.extend(values.iter().map(|&value| Record { epoch: extent.epoch, value }));
+        broker.host.records.extend(values.iter().map(|&value| Record { epoch: extent.epoch, value }));
         if acks == Acks::All {
             self.producers.insert(token, values.to_vec());
         }
-        self.settle(index, &[], 0);
+        self.carry_out(index, &[]);
         Ok(extent.base)
     }
 
@@ -226,13 +211,13 @@ impl World {
     ) -> Result<(), PartitionError> {
         let (now, token) = (self.lab.now, self.tokens);
         self.tokens += 1;
-        let held = self.brokers[index].records.iter().skip(base as usize).take((end - base) as usize);
+        let held = self.brokers[index].host.records.iter().skip(base as usize).take((end - base) as usize);
         let values: Vec<char> = held.map(|record| record.value).collect();
-        self.core(index).repeat(token, acks, (base, end), now + timeout)?;
+        self.running(index).repeat(token, acks, (base, end), now + timeout)?;
         if acks == Acks::All {
             self.producers.insert(token, values);
         }
-        self.settle(index, &[], 0);
+        self.carry_out(index, &[]);
         Ok(())
     }
 
@@ -243,24 +228,16 @@ impl World {
         fetch: &PartitionFetch,
     ) -> (PartitionFetched, Vec<Record>) {
         let now = self.lab.now;
-        let answer = self.core(index).fetch(now, Reader::Consumer, fetch);
-        let records = self.payload(index, &answer);
+        let mut answer = self.running(index).fetch(now, Reader::Consumer, fetch);
+        let records = self.host(index).read(&mut answer, usize::MAX);
         self.read.extend(records.iter().map(|record| record.value));
-        self.settle(index, &[], 0);
+        self.carry_out(index, &[]);
         (answer, records)
     }
 
     /// A fetch waits for records at its offset.
     pub(crate) fn wait(&mut self, index: usize, token: Token, reader: Reader, fetch: &PartitionFetch) {
-        self.core(index).wait(token, reader, fetch);
-        self.settle(index, &[], 0);
-    }
-
-    fn payload(&self, index: usize, answer: &PartitionFetched) -> Vec<Record> {
-        match (answer.records.first(), answer.records.last()) {
-            (Some(first), Some(last)) => self.brokers[index].slice(first.base, last.end).to_vec(),
-            _ => Vec::new(),
-        }
+        self.act(index, &[], |core, _| core.wait(token, reader, fetch));
     }
 
     // ---- the network ----
@@ -268,9 +245,11 @@ impl World {
     /// A follower sends its next fetch. Returns false if it has no leader.
     pub(crate) fn fetch(&mut self, index: usize) -> bool {
         let broker = &self.brokers[index];
-        let Some((leader, fetch)) = broker.core.as_ref().and_then(Partition::position) else { return false };
+        let Some((leader, fetch)) = broker.host.core.as_ref().and_then(Partition::position) else {
+            return false;
+        };
         let message = Message::Fetch { from: broker.id, to: leader, broker_epoch: broker.epoch, fetch };
-        self.lab.story.tell(|| tell::message(&message));
+        self.lab.story.tell(|| show::message(&message));
         self.lab.send(message);
         true
     }
@@ -278,27 +257,22 @@ impl World {
     /// Sends the controller's response. `None` means that the outcome is unknown.
     pub(crate) fn decided(&mut self, asked: AlterPartition, result: Option<AlterPartitionResult>) {
         let message = Message::Altered { asked, result };
-        self.lab.story.tell(|| tell::message(&message));
+        self.lab.story.tell(|| show::message(&message));
         self.lab.send(message);
     }
 
     fn serve(&mut self, index: usize, from: NodeId, broker_epoch: i64, fetch: PartitionFetch) {
-        if self.brokers[index].core.is_none() {
+        if self.brokers[index].host.core.is_none() {
             return;
         }
         let now = self.lab.now;
         let to = self.brokers[index].id;
         let reader = Reader::Replica { id: from, broker_epoch };
-        let mut answer = self.core(index).fetch(now, reader, &fetch);
-        let max = fetch.offset + self.settings.answer_max as Offset;
-        answer.records.retain(|extent| extent.base < max);
-        if let Some(last) = answer.records.last_mut() {
-            last.end = last.end.min(max);
-        }
-        let records = self.payload(index, &answer);
-        self.settle(index, &[], 0);
-        let message = Message::Answer { from: to, to: from, broker_epoch, asked: fetch, answer, records };
-        self.lab.story.tell(|| tell::message(&message));
+        let mut answer = self.running(index).fetch(now, reader, &fetch);
+        let records = self.host(index).read(&mut answer, self.settings.answer_max);
+        self.carry_out(index, &[]);
+        let message = Message::Fetched { from: to, to: from, broker_epoch, asked: fetch, answer, records };
+        self.lab.story.tell(|| show::message(&message));
         self.lab.send(message);
     }
 
@@ -308,28 +282,18 @@ impl World {
     pub(crate) fn learn(&mut self, index: usize, change: usize) {
         self.brokers[index].known = change;
         let metadata = self.controller.published[change].clone();
-        let now = self.lab.now;
-        let core = self.core(index);
-        core.set_brokers(&metadata.brokers);
-        core.assign(now, &metadata.state);
-        self.settle(index, &[], 0);
+        self.act(index, &[], |core, now| {
+            core.set_brokers(&metadata.brokers);
+            core.assign(now, &metadata.state);
+        });
     }
 
     // ---- faults ----
 
-    /// A broker shuts down cleanly.
-    pub(crate) fn shut_down(&mut self, index: usize) {
-        let broker = &mut self.brokers[index];
-        broker.checkpoint = broker.core.take().map_or(0, |core| core.high_watermark());
-    }
-
     /// A broker crashes. It keeps its log below `keep`, and loses its high watermark.
     pub(crate) fn crash(&mut self, index: usize, keep: Offset) {
-        let broker = &mut self.brokers[index];
-        broker.core = None;
-        broker.truncate(keep);
-        broker.checkpoint = 0;
-        broker.unclean = true;
+        self.host_mut(index).crash(keep);
+        self.brokers[index].unclean = true;
     }
 
     /// A fenced broker restarts. It gets no metadata from before its registration.
@@ -345,7 +309,7 @@ impl World {
     pub(crate) fn note_recovered(&mut self) {
         for broker in &mut self.brokers {
             let member = self.controller.state.isr.contains(&broker.id);
-            broker.unclean &= !(member && broker.core.is_some());
+            broker.unclean &= !(member && broker.host.core.is_some());
         }
     }
 
@@ -362,108 +326,42 @@ impl World {
     }
 
     pub(crate) fn expire(&mut self, index: usize, timer: Timer) {
-        let now = self.lab.now;
-        self.core(index).expire(now, timer);
-        self.settle(index, &[], 0);
-    }
-
-    // ---- effects ----
-
-    /// Applies the core's effects in order. `incoming` are the records of the response being handled, from offset `base`.
-    pub(crate) fn settle(&mut self, index: usize, incoming: &[Record], base: Offset) {
-        while let Some(effect) = self.core(index).poll() {
-            let leads = self.brokers[index].leads();
-            let broker = &mut self.brokers[index];
-            let id = broker.id;
-            match &effect {
-                Effect::Truncate { end } => {
-                    if leads {
-                        self.stains.push("leader-append-only");
-                    }
-                    if *end < broker.high_watermark {
-                        self.stains.push("no-truncation-below-high-watermark");
-                    }
-                    broker.truncate(*end);
-                }
-                Effect::Restart { start } => {
-                    broker.records.clear();
-                    broker.start = *start;
-                }
-                Effect::AppendFetched { from, end } => {
-                    assert_eq!(*from, broker.end(), "appends at the end");
-                    broker.records.extend(&incoming[(from - base) as usize..(end - base) as usize]);
-                }
-                Effect::ForgetBefore { start } => {
-                    for record in broker.records.drain(..(start - broker.start) as usize) {
-                        self.deleted.insert(record.value);
-                    }
-                    broker.start = *start;
-                }
-                Effect::AlterPartition(request) => {
-                    if broker.asked.as_ref() != Some(request) && !self.controller.is_eligible(broker, request)
-                    {
-                        self.stains.push("proposals-eligible");
-                    }
-                    if broker.outdated.as_ref() == Some(request) {
-                        self.stains.push("refused-proposal-not-repeated");
-                    }
-                    broker.asked = Some(request.clone());
-                    self.lab.send(Message::Alter { request: request.clone() });
-                }
-                Effect::Produced { token, result } => {
-                    if let Some(values) = self.producers.remove(token)
-                        && result.is_ok()
-                    {
-                        self.acknowledged.extend(values);
-                    }
-                }
-                Effect::HighWatermark(offset) => {
-                    if leads && *offset < broker.high_watermark {
-                        self.stains.push("leader-high-watermark-monotone");
-                    }
-                    broker.high_watermark = *offset;
-                }
-                Effect::Wake { .. } => {}
-            }
-            self.lab.story.tell(|| tell::effect(id, &effect));
-        }
-        self.check_log(index);
-    }
-
-    /// Asserts that the core's view matches the log.
-    fn check_log(&self, index: usize) {
-        let broker = &self.brokers[index];
-        let core = broker.core.as_ref().expect("a running broker");
-        let log = core.log();
-        assert_eq!((log.start(), log.end()), (broker.start, broker.end()), "{core:?}");
-        for (record, offset) in broker.records.iter().zip(broker.start..) {
-            assert_eq!(log.epochs().epoch_at(offset), Some(record.epoch), "{core:?}");
-        }
-        assert!(log.start() <= core.high_watermark() && core.high_watermark() <= log.end(), "{core:?}");
+        self.act(index, &[], |core, now| core.expire(now, timer));
     }
 }
 
-impl Driver for World {
+impl Cluster for World {
     type Id = usize;
     type Event = Message;
-    type Violation = String;
+    type Host = PartitionHost<Record>;
 
-    fn lab(&mut self) -> &mut Lab<usize, Message> {
+    fn lab_mut(&mut self) -> &mut Lab<usize, Message> {
         &mut self.lab
     }
 
-    fn receive(&mut self, message: Message) {
+    fn host(&self, index: usize) -> &Self::Host {
+        &self.brokers[index].host
+    }
+
+    fn host_mut(&mut self, index: usize) -> &mut Self::Host {
+        &mut self.brokers[index].host
+    }
+
+    /// Nothing is ever flushed, because no acknowledgement may depend on it.
+    fn has_slow_disk(&self, _: usize) -> bool {
+        true
+    }
+
+    fn on_event(&mut self, message: Message) {
         match message {
             Message::Fetch { from, to, broker_epoch, fetch } => {
                 self.serve(World::index(to), from, broker_epoch, fetch);
             }
-            Message::Answer { from, to, broker_epoch, asked, answer, records } => {
+            Message::Fetched { from, to, broker_epoch, asked, answer, records } => {
                 let index = World::index(to);
                 let broker = &self.brokers[index];
-                if broker.core.is_some() && broker.epoch == broker_epoch {
-                    let now = self.lab.now;
-                    self.core(index).fetched(now, from, &asked, &answer);
-                    self.settle(index, &records, asked.offset);
+                if broker.host.core.is_some() && broker.epoch == broker_epoch {
+                    self.act(index, &records, |core, now| core.fetched(now, from, &asked, &answer));
                 }
             }
             Message::Alter { request } => {
@@ -473,29 +371,50 @@ impl Driver for World {
             Message::Altered { asked, result } => {
                 let index = World::index(asked.leader);
                 let broker = &self.brokers[index];
-                if broker.core.is_some() && broker.epoch == asked.broker_epoch {
-                    let is_open = broker.core.as_ref().is_some_and(|core| core.proposal() == Some(&asked));
+                if broker.host.core.is_some() && broker.epoch == asked.broker_epoch {
+                    let is_open =
+                        broker.host.core.as_ref().is_some_and(|core| core.proposal() == Some(&asked));
                     if is_open && result == Some(Err(PartitionError::InvalidUpdateVersion)) {
                         self.brokers[index].outdated = Some(asked.clone());
                     }
-                    let now = self.lab.now;
-                    self.core(index).altered(now, &asked, result);
-                    self.settle(index, &[], 0);
+                    self.act(index, &[], |core, now| core.altered(now, &asked, result));
                 }
             }
         }
         self.note_recovered();
     }
 
-    fn deadline(&self, index: usize) -> Option<Instant> {
-        self.brokers[index].core.as_ref()?.deadline()
-    }
-
-    fn wake(&mut self, index: usize) {
-        let now = self.lab.now;
-        let core = self.core(index);
-        core.elapse(now);
-        assert!(core.deadline().is_none_or(|at| at > now), "a timer is still due: {core:?}");
-        self.settle(index, &[], 0);
+    fn on_effect(&mut self, index: usize, effect: Effect, _: &[Record]) {
+        let broker = &mut self.brokers[index];
+        let mut forbid = |property, is_violated: bool| self.violated.extend(is_violated.then_some(property));
+        match &effect {
+            Effect::Truncate { end } => {
+                forbid("leader-append-only", broker.leads());
+                forbid("no-truncation-below-high-watermark", *end < broker.high_watermark);
+            }
+            Effect::ForgetBefore { .. } => {
+                self.deleted.extend(broker.host.deleted.iter().map(|record| record.value))
+            }
+            Effect::AlterPartition(request) => {
+                let is_new = broker.asked.as_ref() != Some(request);
+                forbid("proposals-eligible", is_new && !self.controller.is_eligible(broker, request));
+                forbid("refused-proposal-not-repeated", broker.outdated.as_ref() == Some(request));
+                broker.asked = Some(request.clone());
+                self.lab.send(Message::Alter { request: request.clone() });
+            }
+            Effect::Produced { token, result } => {
+                if let Some(values) = self.producers.remove(token)
+                    && result.is_ok()
+                {
+                    self.acknowledged.extend(values);
+                }
+            }
+            Effect::HighWatermark(offset) => {
+                forbid("leader-high-watermark-monotone", broker.leads() && *offset < broker.high_watermark);
+                broker.high_watermark = *offset;
+            }
+            Effect::Restart { .. } | Effect::AppendFetched { .. } | Effect::Wake { .. } => {}
+        }
+        self.lab.story.tell(|| show::effect(broker.id, &effect));
     }
 }

@@ -2,6 +2,7 @@
 
 use highwater_core::NodeId;
 use highwater_core::quorum::{FLAWS, FetchCorrelation, LeaderFlush, RoleName, Rules};
+use highwater_lab::Cluster;
 
 use crate::harness::Flaws;
 use crate::quorum::random;

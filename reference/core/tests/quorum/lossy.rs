@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_core::quorum::{Config, Quorum, Rules};
 use highwater_core::{Dice, NodeId};
-use highwater_lab::Driver;
+use highwater_lab::{Cluster, Driver};
 
 use crate::quorum::world::{World, cluster};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use highwater_core::Dice;
 use highwater_core::NodeId;
 use highwater_core::quorum::{Config, Input, Quorum, Rules, Timer};
-use highwater_lab::Driver;
+use highwater_lab::{Cluster, Driver};
 
 use crate::quorum::world::{Violation, World, cluster};
 

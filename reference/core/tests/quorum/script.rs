@@ -21,8 +21,8 @@ use std::time::Duration;
 
 use highwater_core::NodeId;
 use highwater_core::quorum::{Config, Input, Request, Rules, Timer, VoteRequest};
-use highwater_lab::Driver;
 use highwater_lab::transcript::{Args, Outcome, Script, check_folder, for_each_selected, network_verb};
+use highwater_lab::{Cluster, Driver};
 
 use crate::quorum::world::{Body, Envelope, World, cluster};
 

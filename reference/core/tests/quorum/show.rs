@@ -26,8 +26,8 @@ impl fmt::Display for Body {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = transcript::Body::kind(self);
         f.write_str(&match self {
-            Body::Request(asked) => request(name, asked),
-            Body::Response { response, records, .. } => answered(name, response, records),
+            Body::Request(request) => describe_request(name, request),
+            Body::Response { response, records, .. } => describe_response(name, response, records),
         })
     }
 }
@@ -51,8 +51,8 @@ impl transcript::Body for Body {
     }
 }
 
-fn request(name: &str, asked: &Request) -> String {
-    match asked {
+fn describe_request(name: &str, request: &Request) -> String {
+    match request {
         Request::Vote(vote) => {
             format!("{name} epoch={} end={}", vote.epoch, position(vote.last_offset, vote.last_epoch))
         }
@@ -75,55 +75,55 @@ fn request(name: &str, asked: &Request) -> String {
     }
 }
 
-fn answered(name: &str, answer: &Response, came: &[Record]) -> String {
-    let (epoch, leader) = answer.epoch_and_leader();
-    let mut told = format!("{name} epoch={epoch}");
+fn describe_response(name: &str, response: &Response, arrived: &[Record]) -> String {
+    let (epoch, leader) = response.epoch_and_leader();
+    let mut text = format!("{name} epoch={epoch}");
     if let Some(leader) = leader {
-        write!(told, " leader={leader}").expect("a string takes all");
+        write!(text, " leader={leader}").expect("a string takes all");
     }
-    let error = match answer {
+    let error = match response {
         Response::Vote(vote) => {
-            told += if vote.granted { " granted" } else { " refused" };
+            text += if vote.granted { " granted" } else { " refused" };
             vote.error
         }
         Response::BeginQuorumEpoch(EpochResponse { error, .. }) => *error,
         Response::EndQuorumEpoch(EpochResponse { error, .. }) => *error,
         Response::Fetch(fetched) => {
-            told += &hw(fetched.high_watermark);
+            text += &hw(fetched.high_watermark);
             if let Some(end) = fetched.diverging {
-                told += &format!(" diverging={}", position(end.end, end.epoch));
+                text += &format!(" diverging={}", position(end.end, end.epoch));
             }
             if let Some(snapshot) = fetched.snapshot {
-                told += &format!(" snapshot={}", position(snapshot.end, snapshot.epoch));
+                text += &format!(" snapshot={}", position(snapshot.end, snapshot.epoch));
             }
             if let Some(first) = fetched.records.first() {
-                told += &format!(" {}", records(came, first.base));
+                text += &format!(" {}", records(arrived, first.base));
             }
             fetched.error
         }
         Response::FetchSnapshot(part) => {
-            told += &format!(" bytes={}..{} of {}", part.position, part.position + part.length, part.size);
+            text += &format!(" bytes={}..{} of {}", part.position, part.position + part.length, part.size);
             part.error
         }
     };
     if let Some(error) = error {
-        told += &format!(" {error:?}");
+        text += &format!(" {error:?}");
     }
-    told
+    text
 }
 
 /// An effect, unless the transcript shows it in another way.
-pub(crate) fn effect(effect: &Effect) -> Option<String> {
+pub(crate) fn effect(effect: &Effect, arrived: &[Record]) -> Option<String> {
     match effect {
         Effect::SaveElection(ElectionState { epoch, leader, voted }) => {
-            let mut told = format!("saves epoch={epoch}");
+            let mut text = format!("saves epoch={epoch}");
             if let Some(leader) = leader {
-                told += &format!(" leader={leader}");
+                text += &format!(" leader={leader}");
             }
             if let Some(voted) = voted {
-                told += &format!(" voted={}", voted.id);
+                text += &format!(" voted={}", voted.id);
             }
-            Some(told)
+            Some(text)
         }
         Effect::Truncate { end } => Some(format!("truncates to {end}")),
         Effect::AppendLeaderChange { extent, leader, granting, .. } => {
@@ -141,18 +141,21 @@ pub(crate) fn effect(effect: &Effect) -> Option<String> {
         Effect::Committed { high_watermark } => Some(format!("high watermark is {high_watermark}")),
         Effect::Lead { epoch, start } => Some(format!("state machine leads epoch {epoch} from {start}")),
         Effect::Unlead { epoch } => Some(format!("state machine leads epoch {epoch} no more")),
-        Effect::AppendFetched { .. } | Effect::Send { .. } | Effect::Reply { .. } => None,
+        Effect::AppendFetched { end } => {
+            Some(format!("appends {}", records(arrived, end - arrived.len() as Offset)))
+        }
+        Effect::Send { .. } | Effect::Reply { .. } => None,
     }
 }
 
 /// `[3:x@1 4:y@2]`
 pub(crate) fn records(records: &[Record], base: Offset) -> String {
-    let told: Vec<String> = records
+    let text: Vec<String> = records
         .iter()
         .zip(base..)
         .map(|(record, at)| format!("{at}:{}@{}", record.value, record.epoch))
         .collect();
-    format!("[{}]", told.join(" "))
+    format!("[{}]", text.join(" "))
 }
 
 /// `3@1` is the offset after a record of epoch 1, and `0` an offset with no record before it.
@@ -165,6 +168,6 @@ fn hw(high_watermark: Option<Offset>) -> String {
 }
 
 fn ids(ids: &[NodeId]) -> String {
-    let told: Vec<String> = ids.iter().map(NodeId::to_string).collect();
-    told.join(",")
+    let text: Vec<String> = ids.iter().map(NodeId::to_string).collect();
+    text.join(",")
 }

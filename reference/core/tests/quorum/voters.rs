@@ -9,11 +9,13 @@ use std::time::Duration;
 
 use highwater_core::batch::Voter;
 use highwater_core::quorum::{
-    ChangeError, Config, Effect, ElectionState, Input, Membership, Quorum, ReplicaKey, Request, Response,
-    RoleName, Rules, SnapshotId, Timer, VoterChange,
+    ChangeError, Config, Effect, Input, Quorum, ReplicaKey, Request, Response, RoleName, Rules, Timer,
+    VoterChange,
 };
-use highwater_core::{Dice, Epoch, Extent, Instant, NodeId, Offset, Token, Uuid};
-use highwater_lab::{Driver, Lab, log_view};
+use highwater_core::{Dice, Epoch, NodeId, Offset, Token, Uuid};
+use highwater_lab::host::{QuorumHost, QuorumRecord};
+use highwater_lab::invariant::commits_agree;
+use highwater_lab::{Cluster, Driver, Lab};
 
 const NODES: usize = 5;
 
@@ -23,18 +25,28 @@ struct Record {
     voters: Option<Vec<Voter>>,
 }
 
-/// A node and its disk. `log` begins at offset 0, so it also stands for the content of the snapshot.
-struct Node {
-    key: ReplicaKey,
-    initial: Option<Vec<Voter>>,
-    saved: ElectionState,
-    log: Vec<Record>,
-    flushed: usize,
-    snapshot: Option<SnapshotId>,
-    core: Option<Quorum>,
+impl QuorumRecord for Record {
+    fn epoch(&self) -> Epoch {
+        self.epoch
+    }
+
+    fn control(epoch: Epoch, _: NodeId, voters: Option<&[Voter]>) -> Self {
+        Self { epoch, voters: voters.map(<[Voter]>::to_vec) }
+    }
+
+    fn voters(&self) -> Option<&[Voter]> {
+        self.voters.as_deref()
+    }
 }
 
-enum Mail {
+struct Node {
+    key: ReplicaKey,
+    host: QuorumHost<Record>,
+    /// The number of voter sets on its disk after its last write.
+    sets: usize,
+}
+
+enum Event {
     Request { from: usize, to: usize, request: Request },
     Response { from: usize, to: usize, request: Request, response: Response, records: Vec<Record> },
     Flush { at: usize },
@@ -42,13 +54,14 @@ enum Mail {
 
 struct World {
     seed: u64,
-    lab: Lab<usize, Mail>,
+    lab: Lab<usize, Event>,
     pre_vote: bool,
     nodes: Vec<Node>,
-    asked: BTreeMap<Token, (usize, Request)>,
+    requests: BTreeMap<Token, (usize, Request)>,
     leaders: BTreeMap<Epoch, ReplicaKey>,
-    /// The committed records, each with the epoch of the node that first saw it committed.
-    committed: Vec<(Record, Epoch)>,
+    committed: Vec<Record>,
+    /// For each of those, the epoch of the node that first saw it committed.
+    committed_in: Vec<Epoch>,
     /// How often each noteworthy event occurred.
     seen: BTreeMap<&'static str, u32>,
 }
@@ -59,35 +72,11 @@ fn voter(key: ReplicaKey) -> Voter {
 
 impl Node {
     fn blank(key: ReplicaKey, initial: Option<Vec<Voter>>) -> Self {
-        Self {
-            key,
-            initial,
-            saved: ElectionState::default(),
-            log: Vec::new(),
-            flushed: 0,
-            snapshot: None,
-            core: None,
-        }
+        Self { key, host: QuorumHost::formatted(initial), sets: 0 }
     }
 
-    fn sets(&self) -> impl Iterator<Item = (Offset, &Vec<Voter>)> {
-        let logged =
-            (0..).zip(&self.log).filter_map(|(offset, record)| Some((offset, record.voters.as_ref()?)));
-        self.initial.iter().map(|voters| (-1, voters)).chain(logged)
-    }
-
-    fn voters_below(&self, end: Offset) -> Option<Vec<Voter>> {
-        self.sets().take_while(|(offset, _)| *offset < end).last().map(|(_, voters)| voters.clone())
-    }
-
-    /// Appends a leader's batch, whose last record may be the core's voter set.
-    fn append(&mut self, extent: Extent) {
-        assert_eq!(extent.base, self.log.len() as Offset);
-        let recorded = self.core.as_ref().and_then(Quorum::recorded_voters);
-        for offset in extent.base..extent.end {
-            let voters = recorded.filter(|(at, _)| *at == offset).map(|(_, voters)| voters.to_vec());
-            self.log.push(Record { epoch: extent.epoch, voters });
-        }
+    fn core(&self) -> &Quorum {
+        self.host.core.as_ref().expect("a node starts again at once")
     }
 }
 
@@ -103,9 +92,10 @@ impl World {
             nodes: (0..NODES)
                 .map(|at| Node::blank(key(at), (at < voters).then(|| initial.clone())))
                 .collect(),
-            asked: BTreeMap::new(),
+            requests: BTreeMap::new(),
             leaders: BTreeMap::new(),
             committed: Vec::new(),
+            committed_in: Vec::new(),
             seen: BTreeMap::new(),
         };
         (0..NODES).for_each(|at| world.start(at));
@@ -120,135 +110,31 @@ impl World {
         *self.seen.entry(what).or_default() += 1;
     }
 
-    fn core(&mut self, at: usize) -> &mut Quorum {
-        self.nodes[at].core.as_mut().expect("a node starts again at once")
+    fn quorum(&self, at: usize) -> &Quorum {
+        self.nodes[at].core()
     }
 
     /// Starts a node from what is on its disk, as after a power failure.
     fn start(&mut self, at: usize) {
-        let unflushed = self.nodes[at].log.len() - self.nodes[at].flushed;
-        let kept = self.nodes[at].flushed + self.below(unflushed + 1);
+        let log = &self.nodes[at].host.log;
+        let (flushed, unflushed) = (log.flushed, log.records.len() - log.flushed);
+        let kept = flushed + self.below(unflushed + 1);
         let node = &mut self.nodes[at];
-        node.log.truncate(kept);
-        node.flushed = kept;
-        let (start, base_epoch) = node.snapshot.map_or((0, -1), |snapshot| (snapshot.end, snapshot.epoch));
-        let view = log_view(start, base_epoch, node.log[start as usize..].iter().map(|record| record.epoch));
-        let mut membership = Membership::default();
-        membership.history.extend(node.voters_below(start).map(|voters| (start - 1, voters)));
-        membership
-            .history
-            .extend(node.sets().filter(|(at, _)| *at >= start).map(|(at, set)| (at, set.clone())));
-        membership.contacts =
-            (0..NODES).filter(|other| *other != at).map(|other| NodeId(other as i32)).collect();
+        node.host.crash(kept);
+        let contacts = (0..NODES).filter(|other| *other != at).map(|other| NodeId(other as i32)).collect();
         let config = Config { pre_vote: self.pre_vote, ..Config::new(node.key, Vec::new()) };
         let dice = Dice::new(self.lab.dice.roll());
-        let core = Quorum::open_with(
-            config,
-            membership,
-            Rules::default(),
-            node.saved,
-            view,
-            node.snapshot,
-            dice,
-            self.lab.now,
-        );
-        node.core = Some(core.unwrap_or_else(|error| panic!("seed {}: {error}", self.seed)));
+        if let Err(error) = node.host.open(config, contacts, Rules::default(), dice, self.lab.now) {
+            panic!("seed {}: {error}", self.seed);
+        }
+        node.sets = node.host.voter_sets().count();
         self.lab.crash(at);
         self.lab.start(at);
-        self.drain(at, &[]);
+        self.carry_out(at, &[]);
     }
 
     fn handle(&mut self, at: usize, input: Input, records: &[Record]) {
-        let now = self.lab.now;
-        self.core(at).handle(now, input);
-        self.drain(at, records);
-    }
-
-    /// Performs and checks a core's effects. `records` came with the input.
-    fn drain(&mut self, at: usize, records: &[Record]) {
-        let (now, seed) = (self.lab.now, self.seed);
-        while let Some(effect) = self.core(at).poll() {
-            let node = &mut self.nodes[at];
-            let core = node.core.as_mut().unwrap();
-            match effect {
-                Effect::SaveElection(state) => node.saved = state,
-                Effect::Truncate { end } => {
-                    let undone = node.log.drain(end as usize..).any(|record| record.voters.is_some());
-                    node.flushed = node.flushed.min(end as usize);
-                    if undone {
-                        self.saw("a change was truncated");
-                    }
-                }
-                Effect::AppendLeaderChange { extent, .. } => {
-                    let before = self.leaders.insert(extent.epoch, node.key);
-                    assert_eq!(before, None, "seed {seed}: two leaders in epoch {}", extent.epoch);
-                    let due = self.committed.iter().take_while(|(_, epoch)| *epoch < extent.epoch);
-                    let has_all =
-                        due.enumerate().all(|(offset, (record, _))| node.log.get(offset) == Some(record));
-                    assert!(
-                        has_all,
-                        "seed {seed}: the leader of epoch {} lacks a committed record",
-                        extent.epoch
-                    );
-                    let is_voter = core.is_voter();
-                    node.append(extent);
-                    if !is_voter {
-                        self.saw("a leaving voter was elected");
-                    }
-                }
-                Effect::AppendFetched { end } => {
-                    for (offset, record) in (node.log.len() as Offset..end).zip(records) {
-                        node.log.push(record.clone());
-                        if let Some(voters) = &record.voters {
-                            core.voters_fetched(now, offset, voters.clone()).unwrap();
-                        }
-                    }
-                }
-                Effect::Flush { .. } => self.lab.schedule_for(at, now, Mail::Flush { at }),
-                Effect::WriteSnapshot { snapshot, .. } => core.handle(now, Input::Snapshot(snapshot)),
-                Effect::RestartFromSnapshot(snapshot) => {
-                    (node.log, node.flushed, node.snapshot) =
-                        (records.to_vec(), records.len(), Some(snapshot));
-                    let voters = node.voters_below(snapshot.end);
-                    self.core(at).voters_restored(now, voters).unwrap();
-                    self.saw("a snapshot was fetched");
-                }
-                Effect::Send { to, request } => {
-                    self.lab.schedule(now, Mail::Request { from: at, to: to.0 as usize, request })
-                }
-                Effect::Reply { token, mut response } => {
-                    let (to, request) = self.asked.remove(&token).unwrap();
-                    let range = match &mut response {
-                        Response::Fetch(fetched) if !fetched.records.is_empty() => {
-                            fetched.records[0].base..fetched.records[fetched.records.len() - 1].end
-                        }
-                        Response::FetchSnapshot(part) if part.error.is_none() => {
-                            (part.size, part.length) = (1, 1);
-                            0..part.snapshot.end
-                        }
-                        _ => 0..0,
-                    };
-                    let records = node.log[range.start as usize..range.end as usize].to_vec();
-                    self.lab.schedule(now, Mail::Response { from: at, to, request, response, records });
-                }
-                Effect::Committed { high_watermark } => {
-                    for (offset, record) in node.log[..high_watermark as usize].iter().enumerate() {
-                        match self.committed.get(offset) {
-                            Some((known, _)) => {
-                                assert!(known == record, "seed {seed}: offset {offset} was committed twice")
-                            }
-                            None => self.committed.push((record.clone(), core.epoch())),
-                        }
-                    }
-                }
-                Effect::Lead { .. } | Effect::Unlead { .. } => {}
-            }
-        }
-        let node = &self.nodes[at];
-        let in_force = node.core.as_ref().unwrap().recorded_voters().map(|(_, voters)| voters);
-        let logged =
-            node.log.iter().rev().find_map(|record| record.voters.as_deref()).or(node.initial.as_deref());
-        assert!(in_force == logged, "seed {seed}: node {at} does not go by the last voters in its log");
+        self.act(at, records, |core, now| core.handle(now, input));
     }
 
     /// Cuts off all nodes that are not in the bit set `connected`.
@@ -257,9 +143,7 @@ impl World {
     }
 
     fn expire(&mut self, at: usize, timer: Timer) {
-        let now = self.lab.now;
-        self.core(at).expire(now, timer);
-        self.drain(at, &[]);
+        self.act(at, &[], |core, now| core.expire(now, timer));
     }
 
     /// Whether a majority of these voters still have their disks, not counting that of `lost`.
@@ -272,23 +156,23 @@ impl World {
     }
 
     fn change(&mut self, at: usize, change: &VoterChange) -> Result<(), ChangeError> {
-        let now = self.lab.now;
-        let extent = self.core(at).change_voters(now, change)?;
-        self.nodes[at].append(extent);
-        self.drain(at, &[]);
+        let node = &mut self.nodes[at];
+        let extent = node.host.core.as_mut().unwrap().change_voters(self.lab.now, change)?;
+        node.host.append_control(extent, node.key.id);
+        self.carry_out(at, &[]);
         Ok(())
     }
 
     /// Adds a random node as a voter, or removes the voter with its id. Returns whether anything changed.
     fn change_at_random(&mut self, at: usize) -> bool {
-        if self.core(at).role() != RoleName::Leader {
+        if self.quorum(at).role() != RoleName::Leader {
             return false;
         }
         let whom = self.below(NODES);
         let key = self.nodes[whom].key;
         let change =
-            self.core(at).voters().key(key.id).map_or(VoterChange::Add(voter(key)), VoterChange::Remove);
-        let Ok(after) = self.core(at).voters_after(&change) else { return false };
+            self.quorum(at).voters().key(key.id).map_or(VoterChange::Add(voter(key)), VoterChange::Remove);
+        let Ok(after) = self.quorum(at).voters_after(&change) else { return false };
         if !self.is_viable(&after, None) {
             return false;
         }
@@ -308,10 +192,13 @@ impl World {
             3 => {
                 // Wipe only if every voter set that may still count keeps a majority, so that the quorum can
                 // recover.
-                let settled = self.committed.iter().rposition(|(record, _)| record.voters.is_some());
+                let settled = self.committed.iter().rposition(|record| record.voters.is_some());
                 let settled = settled.map_or(-1, |offset| offset as Offset);
-                let mut sets =
-                    self.nodes.iter().flat_map(Node::sets).filter(|(offset, _)| *offset >= settled);
+                let mut sets = self
+                    .nodes
+                    .iter()
+                    .flat_map(|node| node.host.voter_sets())
+                    .filter(|(offset, _)| *offset >= settled);
                 if sets.all(|(_, voters)| self.is_viable(voters, Some(at))) {
                     drop(sets);
                     let key =
@@ -321,15 +208,12 @@ impl World {
                 }
             }
             4..7 => {
-                let Some(end @ 1..) = self.core(at).high_watermark() else { return };
-                let node = &mut self.nodes[at];
-                let snapshot = SnapshotId { end, epoch: node.log[end as usize - 1].epoch };
-                (node.snapshot, node.flushed) = (Some(snapshot), node.flushed.max(end as usize));
-                let expected = node.voters_below(end);
+                let Some(end @ 1..) = self.quorum(at).high_watermark() else { return };
                 // A snapshot ends at a batch boundary, and the first batch has the voters.
-                assert_eq!(self.core(at).voters_below(end), expected.as_deref());
-                self.handle(at, Input::Snapshot(snapshot), &[]);
-                self.core(at).forget_before(end);
+                assert_eq!(self.quorum(at).voters_below(end), self.host(at).voters_below(end));
+                self.call(at, |host, now| host.take_snapshot(now, end));
+                self.carry_out(at, &[]);
+                self.host_mut(at).forget_before(end);
             }
             _ => {}
         }
@@ -372,7 +256,7 @@ impl World {
             return;
         }
         let shown = |node: &Node| {
-            let core = node.core.as_ref().unwrap();
+            let core = node.core();
             let (log, voters) = (core.log(), core.voters().keys());
             let end = (log.last_epoch(), log.end(), core.high_watermark());
             format!("{:?} {:?} {:?} {end:?} {voters:?}", node.key, core.role(), core.election())
@@ -384,7 +268,7 @@ impl World {
     /// A voter that leads the latest epoch that had a leader, and has committed its whole log.
     fn leader(&self) -> Option<usize> {
         self.nodes.iter().position(|node| {
-            let core = node.core.as_ref().unwrap();
+            let core = node.core();
             let is_latest = self.leaders.keys().next_back() == Some(&core.epoch());
             is_latest
                 && core.is_active()
@@ -401,43 +285,89 @@ impl World {
     }
 }
 
-impl Driver for World {
+impl Cluster for World {
     type Id = usize;
-    type Event = Mail;
-    type Violation = String;
+    type Event = Event;
+    type Host = QuorumHost<Record>;
 
-    fn lab(&mut self) -> &mut Lab<usize, Mail> {
+    fn lab_mut(&mut self) -> &mut Lab<usize, Event> {
         &mut self.lab
     }
 
-    fn receive(&mut self, mail: Mail) {
-        match mail {
-            Mail::Flush { at } => {
-                let node = &mut self.nodes[at];
-                node.flushed = node.log.len();
-                let through = node.flushed as Offset;
-                self.handle(at, Input::Flushed { through }, &[]);
-            }
-            Mail::Request { from, to, request } if self.lab.reaches(from, to) => {
+    fn host(&self, at: usize) -> &Self::Host {
+        &self.nodes[at].host
+    }
+
+    fn host_mut(&mut self, at: usize) -> &mut Self::Host {
+        &mut self.nodes[at].host
+    }
+
+    fn has_slow_disk(&self, _: usize) -> bool {
+        true
+    }
+
+    fn after_step(&mut self, at: usize) {
+        let in_force = self.quorum(at).recorded_voters().map(|(_, voters)| voters);
+        let logged = self.nodes[at].host.voters_below(Offset::MAX);
+        assert!(
+            in_force == logged,
+            "seed {}: node {at} does not go by the last voters in its log",
+            self.seed
+        );
+    }
+
+    fn on_event(&mut self, event: Event) {
+        match event {
+            Event::Flush { at } => self.flush(at),
+            Event::Request { from, to, request } if self.lab.reaches(from, to) => {
                 let token = self.lab.token();
-                self.asked.insert(token, (from, request.clone()));
+                self.requests.insert(token, (from, request.clone()));
                 self.handle(to, Input::Request { token, request }, &[]);
             }
-            Mail::Response { from, to, request, response, records } if self.lab.reaches(from, to) => {
+            Event::Response { from, to, request, response, records } if self.lab.reaches(from, to) => {
                 self.handle(to, Input::Response { from: NodeId(from as i32), request, response }, &records);
             }
             _ => {}
         }
     }
 
-    fn deadline(&self, at: usize) -> Option<Instant> {
-        self.nodes[at].core.as_ref()?.deadline()
-    }
-
-    fn wake(&mut self, at: usize) {
-        let now = self.lab.now;
-        self.core(at).elapse(now);
-        self.drain(at, &[]);
+    fn on_effect(&mut self, at: usize, effect: Effect, _: &[Record]) {
+        let (now, seed, node) = (self.lab.now, self.seed, &mut self.nodes[at]);
+        let sets_before = std::mem::replace(&mut node.sets, node.host.voter_sets().count());
+        let log = &node.host.log.records;
+        match effect {
+            Effect::Truncate { .. } if node.sets < sets_before => self.saw("a change was truncated"),
+            Effect::AppendLeaderChange { extent, .. } => {
+                let epoch = extent.epoch;
+                assert_eq!(
+                    self.leaders.insert(epoch, node.key),
+                    None,
+                    "seed {seed}: two leaders in epoch {epoch}"
+                );
+                let earlier = self.committed_in.iter().take_while(|earlier| **earlier < epoch).count();
+                let has_all = log[..extent.base as usize].starts_with(&self.committed[..earlier]);
+                assert!(has_all, "seed {seed}: the leader of epoch {epoch} lacks a committed record");
+                if !node.core().is_voter() {
+                    self.saw("a leaving voter was elected");
+                }
+            }
+            Effect::Flush { .. } => self.lab.schedule_for(at, now, Event::Flush { at }),
+            Effect::RestartFromSnapshot(_) => self.saw("a snapshot was fetched"),
+            Effect::Send { to, request } => {
+                self.lab.schedule(now, Event::Request { from: at, to: to.0 as usize, request });
+            }
+            Effect::Reply { token, mut response } => {
+                let (to, request) = self.requests.remove(&token).unwrap();
+                let records = node.host.read(&mut response, usize::MAX, usize::MAX);
+                self.lab.schedule(now, Event::Response { from: at, to, request, response, records });
+            }
+            Effect::Committed { high_watermark } => {
+                let agrees = commits_agree(&mut self.committed, &log[..high_watermark as usize]);
+                assert!(agrees, "seed {seed}: an offset below {high_watermark} was committed twice");
+                self.committed_in.resize(self.committed.len(), node.core().epoch());
+            }
+            _ => {}
+        }
     }
 }
 
@@ -505,14 +435,12 @@ fn new_leader_changes_nothing_before_it_commits() {
 fn removed_leader_does_not_count_itself_and_resigns_at_the_commit() {
     let (mut world, leader) = World::settled(0, 3);
     world.change(leader, &VoterChange::Remove(world.nodes[leader].key)).unwrap();
-    let (end, follower) = (world.core(leader).log().end(), (leader + 1) % 3);
-    let has_it = |world: &World| {
-        world.nodes[leader].core.as_ref().unwrap().reached(NodeId(follower as i32)) == Some(end)
-    };
+    let (end, follower) = (world.quorum(leader).log().end(), (leader + 1) % 3);
+    let has_it = |world: &World| world.quorum(leader).reached(NodeId(follower as i32)) == Some(end);
     world.settle(1 << leader | 1 << follower, has_it);
-    assert!(world.core(leader).is_active() && world.committed.len() < end as usize);
+    assert!(world.quorum(leader).is_active() && world.committed.len() < end as usize);
     world.settle(usize::MAX, |world| world.committed.len() == end as usize);
-    assert_eq!(world.core(leader).role(), RoleName::Observer);
+    assert_eq!(world.quorum(leader).role(), RoleName::Observer);
 }
 
 /// `kraft/voters/4`: the other voter has the shorter log and needs this one's vote.
@@ -523,5 +451,5 @@ fn voter_that_restarts_with_its_own_removal_uncommitted_finishes_it() {
     world.settle(0, |world| world.lab.queue.is_empty());
     world.start(leader);
     world.settle(usize::MAX, |world| world.leader() == Some(1 - leader));
-    assert_eq!(world.core(1 - leader).voters().count(), 1);
+    assert_eq!(world.quorum(1 - leader).voters().count(), 1);
 }

@@ -1,16 +1,20 @@
-//! The lab's driver for quorum cores, with logs in memory. [`World::check`] checks the properties of `specs/kraft.md`.
+//! A cluster of quorum cores. [`World::check`] checks the properties of `specs/kraft.md`.
 
 use std::collections::BTreeMap;
 
+use highwater_core::batch::Voter;
 use highwater_core::quorum::{
-    Config, Effect, ElectionState, FetchResponse, FetchSnapshotResponse, Input, OpenError, Quorum,
-    ReplicaKey, Request, Response, RoleName, Rules, SnapshotId, Timer,
+    Config, Effect, Input, OpenError, Quorum, ReplicaKey, Request, Response, RoleName, Rules, Timer,
 };
-use highwater_core::{Dice, Epoch, Extent, Instant, LogView, NO_EPOCH, NodeId, Offset, Token, Uuid};
+use highwater_core::{Dice, Epoch, NodeId, Offset, Token, Uuid};
+use highwater_lab::host::{QuorumHost, QuorumRecord};
 use highwater_lab::invariant::{commits_agree, logs_match, on_majority, rival_leader};
-use highwater_lab::{Driver, Lab, Log, log_view};
+use highwater_lab::{Cluster, Lab};
 
 use crate::quorum::show;
+
+/// The number of records in one part of a snapshot.
+const SNAPSHOT_PART: usize = 2;
 
 /// A record. Values are unique.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,29 +23,23 @@ pub(crate) struct Record {
     pub(crate) value: String,
 }
 
-/// What survives a crash, except for the log's unflushed tail.
-#[derive(Debug, Clone, Default)]
-struct Disk {
-    saved: ElectionState,
-    /// All records from offset 0, including those before `start`.
-    log: Log<Record>,
-    start: Offset,
-    snapshot: Option<(SnapshotId, Vec<Record>)>,
+impl QuorumRecord for Record {
+    fn epoch(&self) -> Epoch {
+        self.epoch
+    }
+
+    fn control(epoch: Epoch, leader: NodeId, _: Option<&[Voter]>) -> Self {
+        Self { epoch, value: format!("leader={leader}") }
+    }
 }
 
-/// A node: its core while it is up, and its disk.
 #[derive(Debug)]
 pub(crate) struct Member {
     pub(crate) config: Config,
-    pub(crate) quorum: Option<Quorum>,
-    disk: Disk,
-    /// The part of a snapshot fetched so far.
-    fetched: Vec<Record>,
-    /// Whether a flush waits for [`World::flush`].
+    host: QuorumHost<Record>,
     pub(crate) slow_disk: bool,
-    flush: Option<Offset>,
     /// Unanswered requests, with their senders.
-    asked: BTreeMap<Token, (NodeId, Request)>,
+    requests: BTreeMap<Token, (NodeId, Request)>,
 }
 
 pub(crate) type Envelope = highwater_lab::transcript::Envelope<NodeId, Body>;
@@ -90,54 +88,27 @@ impl World {
     /// Adds a node with a blank disk, and starts it.
     pub(crate) fn add(&mut self, config: Config) {
         let id = config.me.id;
-        let member = Member {
-            config,
-            quorum: None,
-            disk: Disk::default(),
-            fetched: Vec::new(),
-            slow_disk: false,
-            flush: None,
-            asked: BTreeMap::new(),
-        };
-        self.members.insert(id, member);
+        let host = QuorumHost::formatted(None);
+        self.members.insert(id, Member { config, host, slow_disk: false, requests: BTreeMap::new() });
         self.start(id).expect("a blank disk is in order");
     }
 
-    pub(crate) fn core(&self, id: NodeId) -> Option<&Quorum> {
-        self.members.get(&id)?.quorum.as_ref()
-    }
-
     pub(crate) fn start(&mut self, id: NodeId) -> Result<(), OpenError> {
-        let (now, rules) = (self.lab.now, self.rules);
         let member = self.members.get_mut(&id).expect("a member");
-        let seed = u64::from(id.0.unsigned_abs());
-        let snapshot = member.disk.snapshot.as_ref().map(|(snapshot, _)| *snapshot);
-        let log = member.disk.view();
-        let quorum = Quorum::open(
-            member.config.clone(),
-            rules,
-            member.disk.saved,
-            log,
-            snapshot,
-            Dice::new(seed),
-            now,
-        )?;
-        self.lab.story.tell(|| format!("{id} starts as {}", show::role(&quorum)));
-        self.member(id).quorum = Some(quorum);
+        let dice = Dice::new(id.0.unsigned_abs().into());
+        let quorum = member.host.open(member.config.clone(), Vec::new(), self.rules, dice, self.lab.now)?;
+        self.lab.story.tell(|| format!("{id} starts as {}", show::role(quorum)));
         self.lab.start(id);
-        self.carry_out(id, None);
+        self.carry_out(id, &[]);
         Ok(())
     }
 
     /// Stops a node, which loses its unflushed records.
     pub(crate) fn crash(&mut self, id: NodeId) {
-        let member = self.members.get_mut(&id).expect("a member");
-        let lost = member.disk.log.crash();
-        let end = member.disk.end();
-        member.quorum = None;
-        member.asked.clear();
-        member.fetched.clear();
-        member.flush = None;
+        let member = self.member(id);
+        let lost = member.host.crash(member.host.log.flushed);
+        let end = member.host.end();
+        member.requests.clear();
         self.seen.remove(&id);
         self.lab.crash(id);
         if lost.is_empty() {
@@ -150,70 +121,45 @@ impl World {
     /// Replaces a stopped node's disk with a blank one.
     pub(crate) fn wipe(&mut self, id: NodeId) {
         let member = self.member(id);
-        member.disk = Disk::default();
+        member.host = QuorumHost::formatted(None);
         member.config.me.directory.0 += 100;
     }
 
     pub(crate) fn expire(&mut self, id: NodeId, timer: Timer) {
-        let now = self.lab.now;
-        self.act(id, None, |quorum| quorum.expire(now, timer));
+        self.act(id, &[], |quorum, now| quorum.expire(now, timer));
     }
 
     pub(crate) fn input(&mut self, id: NodeId, input: Input) {
-        let now = self.lab.now;
-        self.act(id, None, |quorum| quorum.handle(now, input));
-    }
-
-    /// Completes the pending flush of a node with a slow disk.
-    pub(crate) fn flush(&mut self, id: NodeId) {
-        let member = self.member(id);
-        if member.flush.take().is_some() {
-            member.disk.log.flushed = member.disk.log.records.len();
-            let through = member.disk.end();
-            self.input(id, Input::Flushed { through });
-        }
+        self.act(id, &[], |quorum, now| quorum.handle(now, input));
     }
 
     /// Appends a record. Returns false if the node does not lead.
     pub(crate) fn append(&mut self, id: NodeId, value: Option<&str>) -> bool {
         self.values += 1;
         let value = value.map_or_else(|| format!("v{}", self.values), str::to_owned);
-        let now = self.lab.now;
-        let Some(quorum) = self.member(id).quorum.as_mut() else { return false };
-        let epoch = quorum.epoch();
-        let Ok(extent) = quorum.append(now, epoch, 1) else { return false };
-        let record = Record { epoch, value };
-        self.lab
-            .story
-            .tell(|| format!("{id} appends {}", show::records(std::slice::from_ref(&record), extent.base)));
-        self.member(id).disk.log.records.push(record);
-        self.carry_out(id, None);
+        let appended = self.call(id, |host, now| host.append(now, |epoch| Record { epoch, value }));
+        let Some(offset) = appended else { return false };
+        let records = &self.members[&id].host.log.records[offset as usize..];
+        self.lab.story.tell(|| format!("{id} appends {}", show::records(records, offset)));
+        self.carry_out(id, &[]);
         true
     }
 
     /// The state machine of a node takes a snapshot.
     pub(crate) fn take_snapshot(&mut self, id: NodeId, end: Offset) {
-        let member = self.member(id);
-        let records = member.disk.log.records[..usize::try_from(end).expect("an offset")].to_vec();
-        let epoch = records.last().expect("a record").epoch;
-        let snapshot = SnapshotId { end, epoch };
-        member.disk.snapshot = Some((snapshot, records));
-        self.input(id, Input::Snapshot(snapshot));
+        self.call(id, |host, now| host.take_snapshot(now, end));
+        self.carry_out(id, &[]);
     }
 
     pub(crate) fn forget_before(&mut self, id: NodeId, start: Offset) {
-        let member = self.member(id);
-        if let Some(quorum) = &mut member.quorum {
-            member.disk.start = quorum.forget_before(start);
-            member.disk.log.flushed = quorum.log().flushed() as usize;
-        }
-        let start = member.disk.start;
+        self.host_mut(id).forget_before(start);
+        let start = self.host(id).start;
         self.lab.story.tell(|| format!("{id} log starts at {start}"));
     }
 
     /// Delivers a message and keeps it in flight.
     pub(crate) fn duplicate(&mut self, index: usize) {
-        self.receive(self.lab.queue[index].clone());
+        self.on_event(self.lab.queue[index].clone());
     }
 
     /// Drops a message. With `tell_sender`, the sender of a request learns that it failed.
@@ -225,89 +171,6 @@ impl World {
         }
     }
 
-    /// Calls a core, and applies its effects. `came` are the records of the response being handled.
-    fn act(&mut self, id: NodeId, came: Option<&[Record]>, action: impl FnOnce(&mut Quorum)) {
-        let is_recording = self.lab.story.is_recording();
-        let Some(quorum) = self.member(id).quorum.as_mut() else { return };
-        let before = is_recording.then(|| show::role(quorum));
-        action(quorum);
-        if let Some(after) =
-            before.and_then(|before| Some(show::role(quorum)).filter(|after| *after != before))
-        {
-            self.lab.story.tell(|| format!("  {id} is {after}"));
-        }
-        self.carry_out(id, came);
-    }
-
-    fn carry_out(&mut self, id: NodeId, came: Option<&[Record]>) {
-        while let Some(effect) = self.member(id).quorum.as_mut().and_then(Quorum::poll) {
-            self.carry_out_one(id, came, effect);
-        }
-        let member = self.member(id);
-        if !member.slow_disk && member.flush.is_some() {
-            self.flush(id);
-        }
-    }
-
-    fn carry_out_one(&mut self, id: NodeId, came: Option<&[Record]>, effect: Effect) {
-        if self.lab.story.is_recording()
-            && let Some(told) = show::effect(&effect)
-        {
-            self.lab.story.tell(|| format!("  {id} {told}"));
-        }
-        let came = || came.expect("an answer is being handled");
-        let member = self.members.get_mut(&id).expect("a member");
-        match effect {
-            Effect::SaveElection(saved) => member.disk.saved = saved,
-            Effect::Truncate { end } => {
-                member.disk.log.truncate(end as usize);
-                member.flush = None;
-            }
-            Effect::AppendLeaderChange { extent, leader, .. } => {
-                assert_eq!(extent.base, member.disk.end(), "{id} appends at the end of its log");
-                let value = format!("leader={leader}");
-                member.disk.log.records.push(Record { epoch: extent.epoch, value });
-            }
-            Effect::AppendFetched { end } => {
-                self.lab
-                    .story
-                    .tell(|| format!("  {id} appends {}", show::records(came(), member.disk.end())));
-                member.disk.log.records.extend_from_slice(came());
-                assert_eq!(end, member.disk.end(), "{id} appends all that came");
-            }
-            Effect::Flush { through } => member.flush = Some(through),
-            Effect::WriteSnapshot { snapshot, position, complete } => {
-                assert_eq!(position, member.fetched.len() as u64, "{id} writes parts in order");
-                member.fetched.extend_from_slice(came());
-                if complete {
-                    member.disk.snapshot = Some((snapshot, std::mem::take(&mut member.fetched)));
-                    self.input(id, Input::Snapshot(snapshot));
-                }
-            }
-            Effect::RestartFromSnapshot(snapshot) => {
-                let (known, records) = member.disk.snapshot.clone().expect("a complete snapshot");
-                assert_eq!(known, snapshot, "{id} restarts from its snapshot");
-                (member.disk.start, member.disk.log) = (snapshot.end, Log::flushed(records));
-                member.fetched.clear();
-            }
-            Effect::Send { to, request } => {
-                if let Request::FetchSnapshot(part) = &request
-                    && part.position == 0
-                {
-                    member.fetched.clear();
-                }
-                self.lab.send(Envelope { from: id, to, body: Body::Request(request) });
-            }
-            Effect::Reply { token, response } => {
-                let (to, request) = member.asked.remove(&token).expect("a request is answered once");
-                let (response, records) = member.disk.attach(response, self.batch);
-                let body = Body::Response { request, response, records };
-                self.lab.send(Envelope { from: id, to, body });
-            }
-            Effect::Committed { .. } | Effect::Lead { .. } | Effect::Unlead { .. } => {}
-        }
-    }
-
     pub(crate) fn member(&mut self, id: NodeId) -> &mut Member {
         self.members.get_mut(&id).expect("a member")
     }
@@ -315,39 +178,46 @@ impl World {
     /// Formats one line per node.
     pub(crate) fn status(&self) -> String {
         let line = |(id, member): (&NodeId, &Member)| {
-            let disk = &member.disk;
-            let log = show::records(&disk.log.records[disk.start as usize..], disk.start);
-            let Some(quorum) = &member.quorum else { return format!("{id} is down {log}\n") };
+            let host = &member.host;
+            let log = show::records(&host.log.records[host.start as usize..], host.start);
+            let Some(quorum) = &host.core else { return format!("{id} is down {log}\n") };
             format!("{id} {}, hw={} {log}\n", show::role(quorum), quorum.high_watermark().unwrap_or(0))
         };
         self.members.iter().map(line).collect()
     }
 }
 
-impl Driver for World {
+impl Cluster for World {
     type Id = NodeId;
     type Event = Envelope;
-    type Violation = Violation;
+    type Host = QuorumHost<Record>;
 
-    fn lab(&mut self) -> &mut Lab<NodeId, Envelope> {
+    fn lab_mut(&mut self) -> &mut Lab<NodeId, Envelope> {
         &mut self.lab
     }
 
-    fn deadline(&self, id: NodeId) -> Option<Instant> {
-        self.core(id)?.deadline()
+    fn host(&self, id: NodeId) -> &Self::Host {
+        &self.members[&id].host
     }
 
-    fn wake(&mut self, id: NodeId) {
-        let now = self.lab.now;
-        self.act(id, None, |quorum| quorum.elapse(now));
+    fn host_mut(&mut self, id: NodeId) -> &mut Self::Host {
+        &mut self.member(id).host
     }
 
-    fn is_ready(&self, _index: usize) -> bool {
+    fn has_slow_disk(&self, id: NodeId) -> bool {
+        self.members[&id].slow_disk
+    }
+
+    fn can_happen(&self, _index: usize) -> bool {
         !self.holds_messages
     }
 
-    fn receive(&mut self, envelope: Envelope) {
-        let (from, to, now) = (envelope.from, envelope.to, self.lab.now);
+    fn role(quorum: &Quorum) -> Option<String> {
+        Some(show::role(quorum))
+    }
+
+    fn on_event(&mut self, envelope: Envelope) {
+        let (from, to) = (envelope.from, envelope.to);
         if !self.lab.reaches(from, to) || self.core(to).is_none() {
             return self.lab.story.tell(|| envelope.show("-x"));
         }
@@ -355,13 +225,34 @@ impl Driver for World {
         match envelope.body {
             Body::Request(request) => {
                 let token = self.lab.token();
-                self.member(to).asked.insert(token, (from, request.clone()));
+                self.member(to).requests.insert(token, (from, request.clone()));
                 self.input(to, Input::Request { token, request });
             }
             Body::Response { request, response, records } => {
-                let input = Input::Response { from, request, response };
-                self.act(to, Some(&records), |quorum| quorum.handle(now, input));
+                self.act(to, &records, |core, now| {
+                    core.handle(now, Input::Response { from, request, response })
+                });
             }
+        }
+    }
+
+    fn on_effect(&mut self, id: NodeId, effect: Effect, arrived: &[Record]) {
+        if self.lab.story.is_recording()
+            && let Some(text) = show::effect(&effect, arrived)
+        {
+            self.lab.story.tell(|| format!("  {id} {text}"));
+        }
+        match effect {
+            Effect::Send { to, request } => {
+                self.lab.send(Envelope { from: id, to, body: Body::Request(request) })
+            }
+            Effect::Reply { token, mut response } => {
+                let (to, request) =
+                    self.member(id).requests.remove(&token).expect("a request is answered once");
+                let records = self.host(id).read(&mut response, self.batch, SNAPSHOT_PART);
+                self.lab.send(Envelope { from: id, to, body: Body::Response { request, response, records } });
+            }
+            _ => {}
         }
     }
 }
@@ -370,14 +261,13 @@ impl Driver for World {
 impl World {
     /// Checks every property. Call it after each step.
     pub(crate) fn check(&mut self) -> Result<(), Violation> {
-        let up: Vec<NodeId> =
-            self.members.iter().filter(|(_, member)| member.quorum.is_some()).map(|(id, _)| *id).collect();
+        let up: Vec<NodeId> = self.members.keys().copied().filter(|id| self.core(*id).is_some()).collect();
         for &id in &up {
             self.check_node(id)?;
         }
         for (index, &left) in up.iter().enumerate() {
             for &right in &up[index + 1..] {
-                let log = |id| &self.members[id].disk.log.records;
+                let log = |id| &self.members[id].host.log.records;
                 if !logs_match(log(&left), log(&right), |record| record.epoch) {
                     return Err(format!(
                         "log-matching: {left} and {right} differ before a record of the same epoch"
@@ -389,22 +279,21 @@ impl World {
     }
 
     fn check_node(&mut self, id: NodeId) -> Result<(), Violation> {
-        let member = &self.members[&id];
-        let quorum = member.quorum.as_ref().expect("it is up");
-        let disk = &member.disk;
-        let mut view = disk.view();
+        let host = &self.members[&id].host;
+        let quorum = host.core.as_ref().expect("it is up");
+        let mut view = host.view();
         view.flushed_only_to(quorum.log().flushed());
         if *quorum.log() != view {
             return Err(format!("log-view: {id} has {:?} where the log is {view:?}", quorum.log()));
         }
-        if quorum.log().flushed() > disk.log.flushed as Offset {
+        if quorum.log().flushed() > host.log.flushed as Offset {
             return Err(format!("log-view: {id} believes more to be flushed than is"));
         }
         if quorum.log().last_epoch() > quorum.epoch() {
             return Err(format!("epoch: {id} has records of a later epoch than its own"));
         }
-        if self.rules == Rules::default() && quorum.election() != disk.saved {
-            return Err(format!("durable: {id} is {:?}, saved is {:?}", quorum.election(), disk.saved));
+        if self.rules == Rules::default() && quorum.election() != host.election {
+            return Err(format!("durable: {id} is {:?}, saved is {:?}", quorum.election(), host.election));
         }
         if quorum.role() == RoleName::Leader {
             if let Some(known) = rival_leader(&mut self.leaders, quorum.epoch(), id) {
@@ -420,13 +309,13 @@ impl World {
             return Err(format!("high-watermark-monotone: {id} from {seen} to {high_watermark}"));
         }
         let passed = usize::try_from(high_watermark).expect("an offset");
-        if passed > disk.log.records.len() {
+        if passed > host.log.records.len() {
             return Err(format!("state-machine-safety: {id} has lost what it held for committed"));
         }
-        if !commits_agree(&mut self.committed, &disk.log.records[..passed]) {
+        if !commits_agree(&mut self.committed, &host.log.records[..passed]) {
             return Err(format!("state-machine-safety: {id} holds something else for committed"));
         }
-        if quorum.role() == RoleName::Leader && !disk.log.records.starts_with(&self.committed) {
+        if quorum.role() == RoleName::Leader && !host.log.records.starts_with(&self.committed) {
             let newest = self.leaders.keys().max() == Some(&quorum.epoch());
             if newest {
                 return Err(format!("leader-completeness: {id} leads without what was committed"));
@@ -438,50 +327,12 @@ impl World {
     fn check_committed_durable(&self) -> Result<(), Violation> {
         let voters = self.members.values().next().map_or(0, |member| member.config.voters.len());
         let intact = self.members.values().filter(|member| member.config.voters.contains(&member.config.me));
-        let logs: Vec<&[Record]> = intact.map(|member| member.disk.log.durable()).collect();
+        let logs: Vec<&[Record]> = intact.map(|member| member.host.log.durable()).collect();
         // A wiped disk takes its copy with it.
         if logs.len() < voters || on_majority(&self.committed, &logs) {
             return Ok(());
         }
         Err(format!("committed-durable: fewer than a majority hold all {} records", self.committed.len()))
-    }
-}
-
-impl Disk {
-    fn end(&self) -> Offset {
-        self.log.records.len() as Offset
-    }
-
-    fn view(&self) -> LogView {
-        let (forgotten, kept) = self.log.records.split_at(self.start as usize);
-        let base_epoch = forgotten.last().map_or(NO_EPOCH, |record| record.epoch);
-        log_view(self.start, base_epoch, kept.iter().map(|record| record.epoch))
-    }
-
-    /// Reads the records or snapshot part that a response carries.
-    fn attach(&self, response: Response, batch: usize) -> (Response, Vec<Record>) {
-        match response {
-            Response::Fetch(response) => {
-                let mut records = Vec::new();
-                let mut extents = Vec::new();
-                for extent in &response.records {
-                    let end = extent.end.min(extent.base + (batch.min(1 << 30) - records.len()) as Offset);
-                    if end > extent.base {
-                        extents.push(Extent { end, ..*extent });
-                        records.extend_from_slice(&self.log.records[extent.base as usize..end as usize]);
-                    }
-                }
-                (Response::Fetch(FetchResponse { records: extents, ..response }), records)
-            }
-            Response::FetchSnapshot(response) if response.error.is_none() => {
-                let (_, whole) = self.snapshot.as_ref().expect("the snapshot that is served");
-                let rest = &whole[response.position as usize..];
-                let part = &rest[..rest.len().min(2)];
-                let (size, length) = (whole.len() as u64, part.len() as u64);
-                (Response::FetchSnapshot(FetchSnapshotResponse { size, length, ..response }), part.to_vec())
-            }
-            response => (response, Vec::new()),
-        }
     }
 }
 

@@ -10,7 +10,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use highwater_core::ServerId;
 use highwater_core::zab::{RoleName, Rules, Timer};
-use highwater_lab::Driver;
+use highwater_lab::{Cluster, Driver};
 
 use crate::zab::world::{Body, Violation, World, ensemble};
 
@@ -76,7 +76,7 @@ pub(crate) fn search(rules: Rules, budget: Budget) -> Result<Seen, Violation> {
         (&next, rest).hash(&mut hasher);
         if known.insert(hasher.finish()) {
             seen.committed_max = seen.committed_max.max(next.committed.len());
-            let epochs = next.members.values().filter_map(|member| member.zab.as_ref()?.established());
+            let epochs = next.members.values().filter_map(|member| member.host.core.as_ref()?.established());
             seen.epoch_max = epochs.fold(seen.epoch_max, u32::max);
             stack.push((actions(&next, rest), next, rest));
         }
@@ -98,10 +98,10 @@ fn actions(world: &World, budget: Budget) -> Vec<Action> {
     let mut actions: Vec<Action> =
         (0..world.lab.queue.len()).filter(|&index| world.is_ready(index)).map(Action::Deliver).collect();
     for (&id, member) in &world.members {
-        if member.is_flushing() {
+        if member.host.flushing.is_some() {
             actions.push(Action::Flush(id));
         }
-        if member.zab.is_none() {
+        if member.host.core.is_none() {
             actions.push(Action::Start(id));
         }
     }
@@ -115,7 +115,7 @@ fn actions(world: &World, budget: Budget) -> Vec<Action> {
         }
     }
     for (&id, member) in &world.members {
-        let Some(zab) = &member.zab else { continue };
+        let Some(zab) = &member.host.core else { continue };
         if budget.transactions > 0 && zab.role() == RoleName::Leading {
             actions.push(Action::Propose(id));
         }

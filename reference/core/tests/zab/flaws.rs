@@ -4,6 +4,7 @@ use highwater_core::zab::{
     Config, Effect, FLAWS, Input, Link, Notification, Packet, Rules, Saved, ServerState, Timer, Vote, Zab,
 };
 use highwater_core::{Instant, ServerId, Zxid};
+use highwater_lab::Cluster;
 
 use crate::harness::Flaws;
 use crate::zab::random;

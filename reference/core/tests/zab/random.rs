@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_core::zab::{Input, Rules, Timer, Zab};
 use highwater_core::{Dice, ServerId};
-use highwater_lab::Driver;
+use highwater_lab::{Cluster, Driver};
 
 use crate::zab::world::{Violation, World, ensemble, leader};
 

@@ -18,6 +18,7 @@
 //! `leader@zxid/epoch`. All properties are checked after every command.
 
 use highwater_core::zab::{Input, Rules};
+use highwater_lab::Cluster;
 use highwater_lab::transcript::{Args, Name, Outcome, Script, check_folder, for_each_selected, network_verb};
 
 use crate::zab::random::TIMERS;

@@ -24,12 +24,14 @@ impl fmt::Display for Body {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&match self {
             Body::Notice(notification) => notice(notification),
-            Body::Packet { packet: Packet::Proposals(_), txns: came, .. } => {
-                format!("Proposals {}", txns(came))
+            Body::Packet { packet: Packet::Proposals(_), txns: arrived, .. } => {
+                format!("Proposals {}", txns(arrived))
             }
-            Body::Packet { packet: Packet::Informs(_), txns: came, .. } => format!("Informs {}", txns(came)),
-            Body::Packet { packet: Packet::Snapshot { through }, txns: came, .. } => {
-                format!("Snapshot through {through} {}", txns(came))
+            Body::Packet { packet: Packet::Informs(_), txns: arrived, .. } => {
+                format!("Informs {}", txns(arrived))
+            }
+            Body::Packet { packet: Packet::Snapshot { through }, txns: arrived, .. } => {
+                format!("Snapshot through {through} {}", txns(arrived))
             }
             Body::Packet { packet, .. } => describe(packet),
             Body::Call | Body::End { .. } => transcript::Body::kind(self).to_owned(),
@@ -121,6 +123,6 @@ fn range(run: Run) -> String {
 
 /// `[1.1:x 1.2:y]`
 pub(crate) fn txns(txns: &[Txn]) -> String {
-    let told: Vec<String> = txns.iter().map(|txn| format!("{}:{}", txn.zxid, txn.value)).collect();
-    format!("[{}]", told.join(" "))
+    let texts: Vec<String> = txns.iter().map(|txn| format!("{}:{}", txn.zxid, txn.value)).collect();
+    format!("[{}]", texts.join(" "))
 }

@@ -1,15 +1,15 @@
-//! The lab's driver for Zab cores, with logs in memory. Each step is checked against the properties of `specs/zab.md`.
+//! A cluster of Zab cores. Each step is checked against the properties of `specs/zab.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 
 use highwater_core::zab::{
-    Config, Effect, Epochs, History, Input, Link, Notification, OpenError, Packet, Reason, RoleName, Rules,
-    Run, Saved, Timer, Zab,
+    Config, Effect, Input, Link, Notification, OpenError, Packet, Reason, RoleName, Rules, Timer, Zab,
 };
-use highwater_core::{Instant, ServerId, Zxid};
+use highwater_core::{ServerId, Zxid};
+use highwater_lab::host::{ZabHost, ZabRecord};
 use highwater_lab::invariant::{commits_agree, on_majority};
-use highwater_lab::{Driver, Lab, Log};
+use highwater_lab::{Cluster, Lab};
 
 use crate::zab::show;
 
@@ -20,28 +20,21 @@ pub(crate) struct Txn {
     pub(crate) value: String,
 }
 
-/// What survives a crash, except for the log's unflushed tail.
-#[derive(Debug, Clone, Default, Hash)]
-struct Disk {
-    epochs: Epochs,
-    /// All transactions, including those that only a snapshot has.
-    log: Log<Txn>,
-    snapshot: Zxid,
+impl ZabRecord for Txn {
+    fn zxid(&self) -> Zxid {
+        self.zxid
+    }
 }
 
-/// A server: its core while it is up, and its disk.
 #[derive(Debug, Clone)]
 pub(crate) struct Member {
     pub(crate) config: Config,
-    pub(crate) zab: Option<Zab>,
-    disk: Disk,
+    pub(crate) host: ZabHost<Txn>,
     /// How many transactions it has applied.
     delivered: usize,
     /// The highest `delivered` at which it has begun serving since it started.
     delivered_most: usize,
-    /// Whether a flush waits for [`World::flush`].
     pub(crate) slow_disk: bool,
-    flush: Option<(Zxid, u32)>,
     starts: u32,
 }
 
@@ -108,21 +101,9 @@ impl World {
 
     /// Adds a server with a blank disk, which is not started.
     pub(crate) fn add(&mut self, config: Config) {
-        let member = Member {
-            config,
-            zab: None,
-            disk: Disk::default(),
-            delivered: 0,
-            delivered_most: 0,
-            slow_disk: false,
-            flush: None,
-            starts: 0,
-        };
+        let host = ZabHost::default();
+        let member = Member { config, host, delivered: 0, delivered_most: 0, slow_disk: false, starts: 0 };
         self.members.insert(member.config.me, member);
-    }
-
-    pub(crate) fn core(&self, id: ServerId) -> Option<&Zab> {
-        self.members.get(&id)?.zab.as_ref()
     }
 
     pub(crate) fn member(&mut self, id: ServerId) -> &mut Member {
@@ -130,15 +111,12 @@ impl World {
     }
 
     pub(crate) fn start(&mut self, id: ServerId) -> Result<(), OpenError> {
-        let (now, rules) = (self.lab.now, self.rules);
-        let member = self.member(id);
-        let saved = member.disk.saved();
-        member.delivered = member.disk.up_to(saved.committed);
+        let member = self.members.get_mut(&id).expect("a member");
+        member.delivered = member.host.count_through(member.host.snapshot);
         member.delivered_most = member.delivered;
         member.starts += 1;
-        let zab = Zab::open(member.config.clone(), rules, saved, now)?;
-        self.lab.story.tell(|| format!("{id} starts with {}", show::state(&zab)));
-        self.member(id).zab = Some(zab);
+        let zab = member.host.open(member.config.clone(), self.rules, self.lab.now)?;
+        self.lab.story.tell(|| format!("{id} starts with {}", show::state(zab)));
         self.lab.start(id);
         self.carry_out(id, &[]);
         Ok(())
@@ -153,13 +131,11 @@ impl World {
 
     /// Stops a server. It loses its unflushed transactions, but the messages that it sent stay in flight.
     pub(crate) fn crash(&mut self, id: ServerId) {
-        let member = self.members.get_mut(&id).expect("a member");
-        let lost = member.disk.log.crash();
-        member.zab = None;
-        member.flush = None;
+        let host = self.host_mut(id);
+        let lost = host.crash(host.log.flushed);
         self.lab.crash(id);
-        let told = if lost.is_empty() { String::new() } else { format!(", losing {}", show::txns(&lost)) };
-        self.lab.story.tell(|| format!("{id} stops{told}"));
+        let losing = if lost.is_empty() { String::new() } else { format!(", losing {}", show::txns(&lost)) };
+        self.lab.story.tell(|| format!("{id} stops{losing}"));
         self.lab.queue.retain(|envelope| {
             envelope.to != id && !matches!(envelope.body, Body::Call if envelope.from == id)
         });
@@ -192,44 +168,28 @@ impl World {
     }
 
     pub(crate) fn expire(&mut self, id: ServerId, timer: Timer) {
-        let now = self.lab.now;
-        self.act(id, &[], |zab| zab.expire(now, timer));
+        self.act(id, &[], |zab, now| zab.expire(now, timer));
     }
 
     pub(crate) fn input(&mut self, id: ServerId, input: Input) {
-        let now = self.lab.now;
-        self.act(id, &[], |zab| zab.handle(now, input));
-    }
-
-    /// Completes the pending flush of a server with a slow disk.
-    pub(crate) fn flush(&mut self, id: ServerId) {
-        let member = self.member(id);
-        if let Some((through, turn)) = member.flush.take() {
-            member.disk.log.flushed = member.disk.log.flushed.max(member.disk.up_to(through));
-            self.input(id, Input::Flushed { through, turn });
-        }
+        self.act(id, &[], |zab, now| zab.handle(now, input));
     }
 
     /// Proposes transactions. Returns false if the server does not lead.
     pub(crate) fn propose(&mut self, id: ServerId, values: &[&str]) -> bool {
-        let now = self.lab.now;
-        let count = u32::try_from(values.len()).expect("a few");
-        let Some(appended) = self.call(id, |zab| zab.append(now, count)) else { return false };
-        if let Ok(run) = appended {
-            let named = run.zxids().zip(values);
-            let txns: Vec<Txn> =
-                named.map(|(zxid, value)| Txn { zxid, value: (*value).to_owned() }).collect();
-            self.lab.story.tell(|| format!("{id} proposes {}", show::txns(&txns)));
-            for txn in &txns {
-                let known = self.proposed.insert(txn.zxid, txn.value.clone());
-                if let Some(known) = known {
+        let (count, mut values) = (values.len() as u32, values.iter());
+        let txn = |zxid| Txn { zxid, value: values.next().expect("a value for each").to_string() };
+        let appended = self.call(id, |host, now| host.append(now, count, txn).map(<[Txn]>::to_vec));
+        if let Some(txns) = &appended {
+            self.lab.story.tell(|| format!("{id} proposes {}", show::txns(txns)));
+            for txn in txns {
+                if let Some(known) = self.proposed.insert(txn.zxid, txn.value.clone()) {
                     self.violate("integrity", format!("{} is {known} and {}", txn.zxid, txn.value));
                 }
             }
-            self.member(id).disk.log.records.extend(txns);
         }
         self.carry_out(id, &[]);
-        appended.is_ok()
+        appended.is_some()
     }
 
     /// Proposes one transaction of a new value.
@@ -241,18 +201,18 @@ impl World {
 
     /// Takes a snapshot, and drops the log that it covers.
     pub(crate) fn snapshot(&mut self, id: ServerId) {
-        let member = self.member(id);
-        let Some(zab) = &mut member.zab else { return };
+        let host = self.host_mut(id);
+        let Some(zab) = &mut host.core else { return };
         // A snapshot must not be ahead of the log on disk.
         let through = zab.committed().min(zab.history().flushed());
-        member.disk.snapshot = member.disk.snapshot.max(zab.forget_through(through));
-        let through = member.disk.snapshot;
+        host.snapshot = host.snapshot.max(zab.forget_through(through));
+        let through = host.snapshot;
         self.lab.story.tell(|| format!("{id} has a snapshot through {through}"));
     }
 
     /// Makes this server send a snapshot to learners that lack anything committed so far.
     pub(crate) fn spare_log(&mut self, id: ServerId) {
-        if let Some(zab) = &mut self.member(id).zab {
+        if let Some(zab) = &mut self.host_mut(id).core {
             zab.send_log_from(zab.committed());
         }
     }
@@ -266,106 +226,6 @@ impl World {
         self.lab.story.tell(|| envelope.show("-x"));
         if matches!(envelope.body, Body::Call) {
             self.input(envelope.from, Input::Refused { to: envelope.to });
-        }
-    }
-
-    /// Calls a core if it is up, and records a change of role.
-    fn call<T>(&mut self, id: ServerId, action: impl FnOnce(&mut Zab) -> T) -> Option<T> {
-        let zab = self.members.get_mut(&id)?.zab.as_mut()?;
-        let before = self.lab.story.is_recording().then(|| show::state(zab));
-        let result = action(zab);
-        if before.is_some_and(|before| before != show::state(zab)) {
-            self.lab.story.tell(|| format!("  {id} is {}", show::state(zab)));
-        }
-        Some(result)
-    }
-
-    /// Calls a core, and applies its effects. `came` are the transactions of the packet being handled.
-    fn act(&mut self, id: ServerId, came: &[Txn], action: impl FnOnce(&mut Zab)) {
-        if self.call(id, action).is_some() {
-            self.carry_out(id, came);
-        }
-    }
-
-    fn carry_out(&mut self, id: ServerId, came: &[Txn]) {
-        while let Some(effect) = self.member(id).zab.as_mut().and_then(Zab::poll) {
-            if self.lab.story.is_recording()
-                && let Some(told) = show::effect(&effect)
-            {
-                self.lab.story.tell(|| format!("  {id} {told}"));
-            }
-            self.carry_out_one(id, came, effect);
-        }
-        let member = self.member(id);
-        if !member.slow_disk && member.flush.is_some() {
-            self.flush(id);
-        }
-    }
-
-    fn carry_out_one(&mut self, id: ServerId, came: &[Txn], effect: Effect) {
-        let member = self.members.get_mut(&id).expect("a member");
-        match effect {
-            Effect::SaveAccepted { epoch } => member.disk.epochs.accepted = epoch,
-            Effect::SaveCurrent { epoch } => member.disk.epochs.current = epoch,
-            Effect::Append(run) => {
-                let wanted = |txn: &&Txn| run.begin() <= txn.zxid && txn.zxid <= run.end();
-                let txns: Vec<Txn> = came.iter().filter(wanted).cloned().collect();
-                assert_eq!(txns.len() as u64, run.count(), "{id} appends what came");
-                member.disk.log.records.extend(txns);
-            }
-            Effect::Truncate { through } => {
-                let kept = member.disk.up_to(through);
-                member.disk.log.truncate(kept);
-                member.flush = None;
-                if member.delivered > kept {
-                    self.violate("committed-log-monotonicity", format!("{id} cuts what it has delivered"));
-                }
-            }
-            Effect::Restore { through } => {
-                member.disk.log = Log::flushed(came.to_vec());
-                member.disk.snapshot = through;
-                member.delivered = came.len();
-                member.flush = None;
-            }
-            Effect::Flush { through, turn } => member.flush = Some((through, turn)),
-            Effect::Committed { through } => {
-                member.delivered = member.disk.up_to(through);
-                self.note_delivered(id);
-            }
-            Effect::Notify { to, notification } => {
-                let body = Body::Notice(notification);
-                if !self.lab.reaches(id, to) {
-                    // Only the latest undeliverable notification is kept.
-                    let is_same = |old: &Envelope| {
-                        old.from == id && old.to == to && matches!(old.body, Body::Notice(_))
-                    };
-                    self.lab.queue.retain(|old| !is_same(old));
-                }
-                self.lab.send(Envelope { from: id, to, body });
-            }
-            Effect::Connect { to } => self.lab.send(Envelope { from: id, to, body: Body::Call }),
-            Effect::Send { link, packet } => {
-                let txns = match packet {
-                    Packet::Proposals(run) | Packet::Informs(run) => member.disk.read(run),
-                    Packet::Snapshot { .. } => member.disk.log.records[..member.delivered].to_vec(),
-                    _ => Vec::new(),
-                };
-                if let Packet::LeaderInfo { epoch } = packet {
-                    self.note_proposed_epoch(id, epoch);
-                }
-                if let Some(to) = self.other_end(link, id) {
-                    self.lab.send(Envelope { from: id, to, body: Body::Packet { link, packet, txns } });
-                }
-            }
-            Effect::Close { link, reason } => {
-                if matches!(reason, Reason::Gap | Reason::Unexpected | Reason::CannotTruncate) {
-                    self.violate("stream-continuous", format!("{id} closes: {reason}"));
-                }
-                self.hang_up(link, id);
-            }
-            Effect::Lead { epoch } => self.note_leader(id, epoch),
-            Effect::Follow { .. } => self.note_serving(id),
-            Effect::Unlead { .. } | Effect::Unfollow { .. } | Effect::Synced { .. } => {}
         }
     }
 
@@ -385,12 +245,12 @@ impl World {
     /// A line for each server.
     pub(crate) fn status(&self) -> String {
         let line = |(id, member): (&ServerId, &Member)| {
-            let state = member.zab.as_ref().map_or_else(|| "down".to_owned(), show::state);
-            let epochs = member.disk.epochs;
+            let state = member.host.core.as_ref().map_or_else(|| "down".to_owned(), show::state);
+            let epochs = member.host.epochs;
             let committed =
-                member.disk.log.records[..member.delivered.min(member.disk.log.records.len())].last();
+                member.host.log.records[..member.delivered.min(member.host.log.records.len())].last();
             let committed = committed.map_or(Zxid::ZERO, |txn| txn.zxid);
-            let log = show::txns(&member.disk.log.records);
+            let log = show::txns(&member.host.log.records);
             format!(
                 "{id} {state}, epochs {}/{}, log {log}, committed {committed}\n",
                 epochs.accepted, epochs.current
@@ -400,26 +260,33 @@ impl World {
     }
 }
 
-impl Driver for World {
+impl Cluster for World {
     type Id = ServerId;
     type Event = Envelope;
-    type Violation = Violation;
+    type Host = ZabHost<Txn>;
 
-    fn lab(&mut self) -> &mut Lab<ServerId, Envelope> {
+    fn lab_mut(&mut self) -> &mut Lab<ServerId, Envelope> {
         &mut self.lab
     }
 
-    fn deadline(&self, id: ServerId) -> Option<Instant> {
-        self.core(id)?.deadline()
+    fn host(&self, id: ServerId) -> &Self::Host {
+        &self.members[&id].host
     }
 
-    fn wake(&mut self, id: ServerId) {
-        let now = self.lab.now;
-        self.act(id, &[], |zab| zab.elapse(now));
+    fn host_mut(&mut self, id: ServerId) -> &mut Self::Host {
+        &mut self.member(id).host
+    }
+
+    fn has_slow_disk(&self, id: ServerId) -> bool {
+        self.members[&id].slow_disk
+    }
+
+    fn role(zab: &Zab) -> Option<String> {
+        Some(show::state(zab))
     }
 
     /// A cut delays messages, and a connection delivers them in order.
-    fn is_ready(&self, index: usize) -> bool {
+    fn can_happen(&self, index: usize) -> bool {
         let envelope = &self.lab.queue[index];
         let link = envelope.body.link();
         let is_before = |earlier: &Envelope| earlier.to == envelope.to && earlier.body.link() == link;
@@ -427,7 +294,7 @@ impl Driver for World {
             && (link.is_none() || !self.lab.queue.iter().take(index).any(is_before))
     }
 
-    fn receive(&mut self, envelope: Envelope) {
+    fn on_event(&mut self, envelope: Envelope) {
         let (from, to) = (envelope.from, envelope.to);
         let is_up = self.core(to).is_some();
         self.lab.story.tell(|| envelope.show(if is_up { "->" } else { "-x" }));
@@ -443,11 +310,59 @@ impl Driver for World {
             }
             Body::Call => self.input(from, Input::Refused { to }),
             Body::Packet { link, packet, txns } => {
-                let now = self.lab.now;
                 self.note_packet((from, to), link, &packet);
-                self.act(to, &txns, |zab| zab.handle(now, Input::Packet { link, packet }));
+                self.act(to, &txns, |zab, now| zab.handle(now, Input::Packet { link, packet }));
             }
             Body::End { link } => self.input(to, Input::Broken { link }),
+        }
+    }
+
+    fn on_effect(&mut self, id: ServerId, effect: Effect, arrived: &[Txn]) {
+        if self.lab.story.is_recording()
+            && let Some(text) = show::effect(&effect)
+        {
+            self.lab.story.tell(|| format!("  {id} {text}"));
+        }
+        let member = self.member(id);
+        match effect {
+            Effect::Truncate { .. } if member.delivered > member.host.log.records.len() => {
+                self.violate("committed-log-monotonicity", format!("{id} cuts what it has delivered"));
+            }
+            Effect::Restore { .. } => member.delivered = arrived.len(),
+            Effect::Committed { through } => {
+                member.delivered = member.host.count_through(through);
+                self.note_delivered(id);
+            }
+            Effect::Notify { to, notification } => {
+                let body = Body::Notice(notification);
+                if !self.lab.reaches(id, to) {
+                    // Only the latest undeliverable notification is kept.
+                    let is_same = |old: &Envelope| {
+                        old.from == id && old.to == to && matches!(old.body, Body::Notice(_))
+                    };
+                    self.lab.queue.retain(|old| !is_same(old));
+                }
+                self.lab.send(Envelope { from: id, to, body });
+            }
+            Effect::Connect { to } => self.lab.send(Envelope { from: id, to, body: Body::Call }),
+            Effect::Send { link, packet } => {
+                let txns = member.host.read(&packet);
+                if let Packet::LeaderInfo { epoch } = packet {
+                    self.note_proposed_epoch(id, epoch);
+                }
+                if let Some(to) = self.other_end(link, id) {
+                    self.lab.send(Envelope { from: id, to, body: Body::Packet { link, packet, txns } });
+                }
+            }
+            Effect::Close { link, reason } => {
+                if matches!(reason, Reason::Gap | Reason::Unexpected | Reason::CannotTruncate) {
+                    self.violate("stream-continuous", format!("{id} closes: {reason}"));
+                }
+                self.hang_up(link, id);
+            }
+            Effect::Lead { epoch } => self.note_leader(id, epoch),
+            Effect::Follow { .. } => self.note_serving(id),
+            _ => {}
         }
     }
 }
@@ -458,20 +373,20 @@ impl World {
     pub(crate) fn check(&mut self) -> Result<(), Violation> {
         self.lab.check()?;
         let voters = &self.members.values().next().expect("a member").config.participants;
-        let logs: Vec<&[Txn]> = voters.iter().map(|id| self.members[id].disk.log.durable()).collect();
+        let logs: Vec<&[Txn]> = voters.iter().map(|id| self.members[id].host.log.durable()).collect();
         if on_majority(&self.committed, &logs) {
             return Ok(());
         }
         Err(format!("committed-durable: fewer than a quorum hold all {} transactions", self.committed.len()))
     }
 
-    fn violate(&mut self, claim: &str, how: String) {
-        self.lab.report(Err(format!("{claim}: {how}")));
+    fn violate(&mut self, property: &str, how: String) {
+        self.lab.report(Err(format!("{property}: {how}")));
     }
 
     fn note_delivered(&mut self, id: ServerId) {
         let member = &self.members[&id];
-        let delivered = member.disk.log.records[..member.delivered].to_vec();
+        let delivered = member.host.log.records[..member.delivered].to_vec();
         if !commits_agree(&mut self.committed, &delivered) {
             let how =
                 format!("{id} delivers {}, not {}", show::txns(&delivered), show::txns(&self.committed));
@@ -485,7 +400,7 @@ impl World {
         if !delivered.windows(2).all(follows) {
             self.violate("primary-order", format!("{id} delivers {}", show::txns(&delivered)));
         }
-        self.delivered_in.resize(self.committed.len(), self.members[&id].disk.epochs.current);
+        self.delivered_in.resize(self.committed.len(), self.members[&id].host.epochs.current);
     }
 
     /// A server that starts serving must have everything that it delivered before.
@@ -552,51 +467,17 @@ impl World {
     }
 }
 
-impl Member {
-    pub(crate) fn is_flushing(&self) -> bool {
-        self.flush.is_some()
-    }
-}
-
 /// Worlds with equal hashes behave the same, as far as the properties can tell.
 impl Hash for World {
     fn hash<H: Hasher>(&self, state: &mut H) {
         for member in self.members.values() {
-            (&member.zab, &member.disk, member.delivered, member.delivered_most, member.flush).hash(state);
+            (&member.host, member.delivered, member.delivered_most).hash(state);
         }
         // Messages are ordered only within a connection.
         let mut network: Vec<&Envelope> = self.lab.queue.iter().collect();
         network.sort_by_key(|envelope| (envelope.from, envelope.to, envelope.body.link()));
         (network, &self.links, &self.committed, &self.delivered_in, &self.leaders, &self.accepted)
             .hash(state);
-    }
-}
-
-impl Disk {
-    /// The number of transactions up to and including `zxid`.
-    fn up_to(&self, zxid: Zxid) -> usize {
-        self.log.records.iter().take_while(|txn| txn.zxid <= zxid).count()
-    }
-
-    fn read(&self, run: Run) -> Vec<Txn> {
-        self.log
-            .records
-            .iter()
-            .filter(|txn| run.begin() <= txn.zxid && txn.zxid <= run.end())
-            .cloned()
-            .collect()
-    }
-
-    fn saved(&self) -> Saved {
-        let mut history = History::empty_from(self.snapshot);
-        for txn in &self.log.records[self.up_to(self.snapshot)..] {
-            if history.append(Run::one(txn.zxid)).is_err() {
-                // Only a flaw leaves a gap. A starting server loses everything after it.
-                break;
-            }
-        }
-        history.flush_to(history.last());
-        Saved { epochs: self.epochs, history, committed: self.snapshot }
     }
 }
 

@@ -15,7 +15,7 @@ pub(crate) fn message(message: &Message) -> String {
                 if *broker_epoch == 1 { String::new() } else { format!(" incarnation {broker_epoch}") };
             format!("{from} -> {to} Fetch {}{incarnation}", position(fetch))
         }
-        Message::Answer { from, to, answer, records, .. } => {
+        Message::Fetched { from, to, answer, records, .. } => {
             format!("{from} -> {to} {}", self::answer(answer, records))
         }
         Message::Alter { request } => alter(request),
@@ -96,10 +96,10 @@ pub(crate) fn records(records: &[Record]) -> String {
 pub(crate) fn broker(broker: &Broker) -> String {
     let log = format!(
         "{}{}",
-        if broker.start > 0 { format!("{}:", broker.start) } else { String::new() },
-        records(&broker.records)
+        if broker.host.start > 0 { format!("{}:", broker.host.start) } else { String::new() },
+        records(&broker.host.records)
     );
-    let Some(core) = &broker.core else { return format!("{} down log={log}", broker.id) };
+    let Some(core) = &broker.host.core else { return format!("{} down log={log}", broker.id) };
     let role = match core.role() {
         Role::Unassigned => "unassigned".to_string(),
         Role::Leaderless => "leaderless".to_string(),
