@@ -17,7 +17,7 @@ use highwater_core::controller::{
 use highwater_core::partition::{AlterPartition, AlterPartitionResult, LeaderRecovery, PartitionState};
 use highwater_core::{Dice, Extent, Offset, Uuid};
 
-use super::replica::{NOW, id_of};
+use crate::numbering::{NOW, id_of};
 
 /// The partition's topic.
 const TOPIC: Uuid = Uuid(0x7001);

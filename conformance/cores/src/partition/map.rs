@@ -56,10 +56,11 @@ use stateright::Model;
 
 use super::controller::{Register, Request};
 use super::message::{Body, CONTROLLER, Message};
-use super::replica::{Event, Log, Replica, index_of, small};
+use super::replica::{Event, Log, Replica};
 use super::state::{LED_BY_NOBODY, LED_BY_SOMEBODY, State};
 use super::step::{Action, Course};
 use super::{Bounds, PartitionCores};
+use crate::numbering::{index_of, small};
 
 /// Builds the model with bounds large enough never to disable a step.
 pub(super) fn isr(bounds: &Bounds) -> Isr {
@@ -104,10 +105,10 @@ impl State {
     /// Maps a replica to a model node.
     fn node(&self, replica: &Replica) -> Node {
         let mut node: Node = bytemuck::Zeroable::zeroed();
-        node.log = self.log(&replica.log);
+        node.log = self.log(&replica.log());
         node.high_watermark = replica.high_watermark();
         node.status = if self.unclean & 1 << replica.index == 0 { 0 } else { UNCLEAN };
-        let Some(core) = &replica.core else { return node };
+        let Some(core) = &replica.host.core else { return node };
         node.status |= UP;
         match core.role() {
             // In the model, a broker knows nothing about a leaderless partition.
@@ -121,9 +122,10 @@ impl State {
     fn leading(&self, core: &Partition, node: &mut Node) {
         node.epoch = self.epoch(core.leader_epoch());
         node.status |= LEADS;
-        let proposed = core.proposal().map_or(0, |asked| mask(asked.isr.iter().map(|(member, _)| *member)));
+        let proposed =
+            core.proposal().map_or(0, |request| mask(request.isr.iter().map(|(member, _)| *member)));
         node.isr_pending = mask(core.isr().iter().copied()) | proposed << 4;
-        node.partition_epoch = small(core.state().partition_epoch.into());
+        node.partition_epoch = small(core.state().partition_epoch);
         node.start = small(core.epoch_start().expect("it leads"));
         for &id in &core.state().replicas {
             if let Some((end, broker_epoch)) = core.follower(id) {
@@ -140,7 +142,7 @@ impl State {
             leader: partition.leader.map_or(NOBODY, index_of),
             isr: mask(partition.isr.iter().copied()),
             elr: mask(partition.elr.iter().copied()),
-            partition_epoch: small(partition.partition_epoch.into()),
+            partition_epoch: small(partition.partition_epoch),
             ..known
         }
     }
@@ -175,31 +177,31 @@ impl State {
         &self,
         message: &Message,
         broker_epoch: u8,
-        asked: &PartitionFetch,
-        answer: &PartitionFetched,
+        request: &PartitionFetch,
+        response: &PartitionFetched,
         record: u8,
     ) -> ModelMessage {
-        let kind = if answer.diverging.is_some() { DIVERGING } else { RECORDS };
-        let epoch = self.epoch(asked.leader_epoch);
+        let kind = if response.diverging.is_some() { DIVERGING } else { RECORDS };
+        let epoch = self.epoch(request.leader_epoch);
         let mut fetched =
-            ModelMessage::new(kind, message.from, message.to, epoch, broker_epoch, small(asked.offset));
-        fetched.body = match answer.diverging {
+            ModelMessage::new(kind, message.from, message.to, epoch, broker_epoch, small(request.offset));
+        fetched.body = match response.diverging {
             Some(end) => self.epoch(end.epoch) << 4 | small(end.end),
             None => self.record(record),
         };
-        fetched.tail = small(answer.high_watermark);
+        fetched.tail = small(response.high_watermark);
         fetched
     }
 
-    fn alter(&self, kind: u8, asked: &AlterPartition) -> ModelMessage {
-        let leader = index_of(asked.leader);
-        let epoch = self.epoch(asked.leader_epoch);
+    fn alter(&self, kind: u8, request: &AlterPartition) -> ModelMessage {
+        let leader = index_of(request.leader);
+        let epoch = self.epoch(request.leader_epoch);
         let (from, to) = if kind == ALTER { (leader, NOBODY) } else { (NOBODY, leader) };
         let mut message = ModelMessage::new(kind, from, to, epoch, 0, 0);
         message.body =
-            small(asked.partition_epoch.into()) << 4 | mask(asked.isr.iter().map(|(member, _)| *member));
+            small(request.partition_epoch) << 4 | mask(request.isr.iter().map(|(member, _)| *member));
         if kind == ALTER {
-            for &(member, broker_epoch) in &asked.isr {
+            for &(member, broker_epoch) in &request.isr {
                 message.tail |= stated(broker_epoch) << (2 * index_of(member));
             }
         }
@@ -237,7 +239,8 @@ impl PartitionCores {
         state: &State,
         after: &isr::State,
     ) -> Result<(), Refusal> {
-        let mut walk = Walk { isr: &self.isr, state, at: self.picture(before), answer: None, proposed: None };
+        let mut walk =
+            Walk { isr: &self.isr, state, at: self.picture(before), response: None, proposed: None };
         let node = |index: u8| &after.nodes[usize::from(index)];
         match action {
             Action::At { replica, event } => walk.happen(replica, event, node(replica))?,
@@ -255,15 +258,19 @@ impl PartitionCores {
         for (request, register) in &course.decisions {
             let after = state.controller(self.registers.value(*register), &after.nodes);
             match (*request, action) {
-                (Request::Alter(asked), Action::Arrive { message }) => {
-                    let answer = &self.decide(before.controller, *request, message).altered;
-                    walk.altered(asked, answer.as_ref().and_then(|answer| answer.as_ref().err()), after)?;
+                (Request::Alter(proposal), Action::Arrive { message }) => {
+                    let response = &self.decide(before.controller, *request, message).altered;
+                    walk.altered(
+                        proposal,
+                        response.as_ref().and_then(|result| result.as_ref().err()),
+                        after,
+                    )?;
                 }
                 _ => walk.decide(*request, after)?,
             }
         }
         if let Some((actor, reaction)) = course.reaction {
-            for name in &reaction.said {
+            for name in &reaction.sent {
                 walk.say(actor, self.messages.value(*name), node(actor))?;
             }
         }
@@ -285,9 +292,9 @@ impl PartitionCores {
         let changes = walk.node(to) != after;
         match &message.body {
             Body::Fetch { broker_epoch, fetch } => {
-                let said = course.reaction.map(|(_, reaction)| reaction.said.as_slice()).unwrap_or_default();
-                let serves = said.iter().any(|answer| {
-                    matches!(&self.messages.value(*answer).body, Body::Fetched { answer, .. } if answer.error.is_none())
+                let sent = course.reaction.map(|(_, reaction)| reaction.sent.as_slice()).unwrap_or_default();
+                let serves = sent.iter().any(|response| {
+                    matches!(&self.messages.value(*response).body, Body::Fetched { response, .. } if response.error.is_none())
                 });
                 if serves || changes {
                     walk.handle_fetch(walk.state.fetch(message.from, to, *broker_epoch, fetch))?;
@@ -296,9 +303,9 @@ impl PartitionCores {
                 Ok(())
             }
             _ if !changes => Ok(()),
-            Body::Fetched { asked, answer, record } => {
+            Body::Fetched { request, response, record } => {
                 let broker_epoch = walk.at.controller.broker_epochs[usize::from(to)];
-                let fetched = walk.state.fetched(message, broker_epoch, asked, answer, *record);
+                let fetched = walk.state.fetched(message, broker_epoch, request, response, *record);
                 walk.inject(
                     fetched,
                     |slot| ModelAction::HandleResponse { slot },
@@ -306,8 +313,8 @@ impl PartitionCores {
                 )
             }
             Body::Altered { result: Ok(partition), .. } => walk.learn(to, partition, after),
-            Body::Altered { asked, result: Err(PartitionError::IneligibleReplica) } => {
-                walk.hear_refusal(to, asked)
+            Body::Altered { request, result: Err(PartitionError::IneligibleReplica) } => {
+                walk.hear_refusal(to, request)
             }
             Body::Altered { .. } => Err("a rejection that does not decide the proposal changes the state"),
             Body::Alter(_) => Err("an AlterPartition is sent to a replica"),
@@ -322,7 +329,7 @@ struct Walk<'a> {
     state: &'a State,
     at: isr::State,
     /// The model leader's response to the fetch that arrived.
-    answer: Option<ModelMessage>,
+    response: Option<ModelMessage>,
     /// The model leader's request to the controller.
     proposed: Option<ModelMessage>,
 }
@@ -428,7 +435,7 @@ impl Walk<'_> {
             "a fetch is served although it is from another epoch or an older incarnation, or the receiver \
              is not a leader",
         )?;
-        self.answer = self.sent();
+        self.response = self.sent();
         Ok(())
     }
 
@@ -484,7 +491,7 @@ impl Walk<'_> {
     /// rejection, if any.
     fn altered(
         &mut self,
-        asked: &AlterPartition,
+        request: &AlterPartition,
         error: Option<&PartitionError>,
         after: Controller,
     ) -> Result<(), Refusal> {
@@ -493,7 +500,7 @@ impl Walk<'_> {
         if before.partition_epoch == after.partition_epoch && !is_ineligible {
             return Ok(());
         }
-        let alter = self.state.alter(ALTER, asked);
+        let alter = self.state.alter(ALTER, request);
         if (before.leader, before.epoch, before.partition_epoch)
             != (alter.from(), alter.epoch(), alter.high())
         {
@@ -516,8 +523,8 @@ impl Walk<'_> {
     }
 
     /// Replays a leader learning that a member it proposed is ineligible.
-    fn hear_refusal(&mut self, leader: u8, asked: &AlterPartition) -> Result<(), Refusal> {
-        let refusal = self.state.alter(REFUSED, asked);
+    fn hear_refusal(&mut self, leader: u8, request: &AlterPartition) -> Result<(), Refusal> {
+        let refusal = self.state.alter(REFUSED, request);
         let node = self.node(leader);
         if (node.epoch, node.partition_epoch, node.pending())
             != (refusal.epoch(), refusal.high(), refusal.low())
@@ -535,26 +542,26 @@ impl Walk<'_> {
     fn say(&mut self, index: u8, message: &Message, after: &Node) -> Result<(), Refusal> {
         match &message.body {
             Body::Fetch { broker_epoch, fetch } => {
-                let said = self.state.fetch(message.from, message.to, *broker_epoch, fetch);
-                let mut asking = Self { answer: None, proposed: None, ..*self };
+                let sent = self.state.fetch(message.from, message.to, *broker_epoch, fetch);
+                let mut asking = Self { response: None, proposed: None, ..*self };
                 asking.at.messages = bytemuck::Zeroable::zeroed();
                 asking.force(ModelAction::Fetch { follower: index });
-                if asking.sent() == Some(said) {
+                if asking.sent() == Some(sent) {
                     Ok(())
                 } else {
                     Err("a fetch does not match its sender's log end or epochs")
                 }
             }
-            Body::Fetched { answer, .. } if answer.error.is_some() => Ok(()),
-            Body::Fetched { asked, answer, record } => {
-                let Some(expected) = self.answer else { return Ok(()) };
-                let said = self.state.fetched(message, expected.broker_epoch(), asked, answer, *record);
-                if said == expected { Ok(()) } else { Err("a fetch response differs from the model's") }
+            Body::Fetched { response, .. } if response.error.is_some() => Ok(()),
+            Body::Fetched { request, response, record } => {
+                let Some(expected) = self.response else { return Ok(()) };
+                let sent = self.state.fetched(message, expected.broker_epoch(), request, response, *record);
+                if sent == expected { Ok(()) } else { Err("a fetch response differs from the model's") }
             }
-            Body::Alter(asked) => {
-                let said = self.state.alter(ALTER, asked);
-                let own = (said.epoch(), said.high(), said.low());
-                if self.proposed.is_some_and(|proposed| proposed != said) {
+            Body::Alter(request) => {
+                let sent = self.state.alter(ALTER, request);
+                let own = (sent.epoch(), sent.high(), sent.low());
+                if self.proposed.is_some_and(|proposed| proposed != sent) {
                     return Err(
                         "a proposal's broker epochs differ from those that its leader learned from fetches",
                     );

@@ -2,11 +2,13 @@
 
 use std::fmt;
 
+use highwater_core::NodeId;
 use highwater_core::partition::{
     AlterPartition, AlterPartitionResult, PartitionFetch, PartitionFetched, PartitionState,
 };
-use highwater_core::{Epoch, NO_EPOCH, NodeId};
 use highwater_model::isr::state::{epoch_of, value_of};
+
+use crate::numbering::At;
 
 /// The index that stands for the controller.
 pub(crate) const CONTROLLER: u8 = highwater_model::isr::state::NOBODY;
@@ -33,9 +35,9 @@ pub(crate) enum Body {
     /// A fetch response, sent on the connection of the process that made the request.
     Fetched {
         /// The request.
-        asked: PartitionFetch,
+        request: PartitionFetch,
         /// The response.
-        answer: PartitionFetched,
+        response: PartitionFetched,
         /// The record in the response, or 0 for none.
         record: u8,
     },
@@ -44,7 +46,7 @@ pub(crate) enum Body {
     /// The response to an ISR change request.
     Altered {
         /// The request.
-        asked: AlterPartition,
+        request: AlterPartition,
         /// The response.
         result: AlterPartitionResult,
     },
@@ -84,13 +86,18 @@ pub(crate) fn partition_name(state: &PartitionState) -> String {
     name
 }
 
-fn proposal_name(asked: &AlterPartition) -> String {
+fn proposal_name(request: &AlterPartition) -> String {
     let member = |&(id, epoch): &(NodeId, i64)| match epoch {
         -1 => format!("{id}:?"),
         _ => format!("{id}:{epoch}"),
     };
-    let members: Vec<String> = asked.isr.iter().map(member).collect();
-    format!("epoch={} version={} isr={{{}}}", asked.leader_epoch, asked.partition_epoch, members.join(","))
+    let members: Vec<String> = request.isr.iter().map(member).collect();
+    format!(
+        "epoch={} version={} isr={{{}}}",
+        request.leader_epoch,
+        request.partition_epoch,
+        members.join(",")
+    )
 }
 
 impl fmt::Display for Message {
@@ -103,33 +110,24 @@ impl fmt::Display for Message {
                 fetch.offset,
                 At(fetch.last_epoch)
             ),
-            Body::Fetched { asked, answer, record } => {
-                let position = format!("to-epoch={} offset={}", asked.leader_epoch, asked.offset);
-                match (answer.error, answer.diverging) {
+            Body::Fetched { request, response, record } => {
+                let position = format!("to-epoch={} offset={}", request.leader_epoch, request.offset);
+                match (response.error, response.diverging) {
                     (Some(error), _) => write!(f, "FetchRefused {position} error={error:?}"),
                     (None, Some(end)) => {
                         write!(f, "Diverging {position} end={}{}", end.end, At(end.epoch))
                     }
                     (None, None) => {
                         let record = if *record == 0 { "-".to_owned() } else { record_name(*record) };
-                        write!(f, "Records {position} [{record}] hw={}", answer.high_watermark)
+                        write!(f, "Records {position} [{record}] hw={}", response.high_watermark)
                     }
                 }
             }
-            Body::Alter(asked) => write!(f, "AlterPartition {}", proposal_name(asked)),
+            Body::Alter(request) => write!(f, "AlterPartition {}", proposal_name(request)),
             Body::Altered { result: Ok(state), .. } => write!(f, "Altered {}", partition_name(state)),
-            Body::Altered { asked, result: Err(error) } => {
-                write!(f, "AlterRefused {} error={error:?}", proposal_name(asked))
+            Body::Altered { request, result: Err(error) } => {
+                write!(f, "AlterRefused {} error={error:?}", proposal_name(request))
             }
         }
-    }
-}
-
-/// Formats the epoch of the record before an offset, as a suffix such as `@2`.
-struct At(Epoch);
-
-impl fmt::Display for At {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.0 == NO_EPOCH { Ok(()) } else { write!(f, "@{}", self.0) }
     }
 }

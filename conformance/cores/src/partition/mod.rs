@@ -1,7 +1,7 @@
 //! Model-checks the partition cores. The replicas of one partition, their logs, their controller and the
 //! network form one model.
 //!
-//! This runs the production partition core and controller. A small driver (`replica.rs`) applies a partition
+//! This runs the production partition core and controller. The lab's host applies a partition
 //! core's effects and holds its log. The search decides when messages arrive, metadata is learned, sessions
 //! expire and brokers stop. Every step must refine the [`isr`](highwater_model::isr) model by mapping to one
 //! model step, a short fixed sequence of them, or none (`map.rs`). The model's own properties are checked on

@@ -7,9 +7,9 @@ use highwater_model::isr::state::{GHOST_RECOVERED, GHOST_TRUNCATED, epoch_of};
 use highwater_model::isr::{self, Isr};
 
 use super::message::Body;
-use super::replica::small;
 use super::state::State;
 use super::{Bounds, PartitionCores};
+use crate::numbering::small;
 use crate::properties::{self, Held, Marked, holds};
 
 /// Violations in a step that the model's state cannot record.
@@ -20,7 +20,7 @@ pub(super) struct Wrongs {
     /// A leader's high watermark decreased.
     pub(super) high_watermark_back: bool,
     /// A producer got an acknowledgement for a value that no leader with a large enough ISR has committed.
-    pub(super) promised_too_soon: bool,
+    pub(super) acknowledged_too_soon: bool,
 }
 
 const STRAYS: usize = 15;
@@ -43,7 +43,7 @@ pub(super) fn broken(isr: &Isr, claims: &[Held<Isr>], picture: &isr::State, wron
     properties::broken(isr, claims, picture)
         | u16::from(wrongs.strays) << STRAYS
         | u16::from(wrongs.high_watermark_back) << HIGH_WATERMARK_BACK
-        | u16::from(wrongs.promised_too_soon) << PROMISED_TOO_SOON
+        | u16::from(wrongs.acknowledged_too_soon) << PROMISED_TOO_SOON
 }
 
 /// Returns all properties.
@@ -63,7 +63,7 @@ pub(super) fn claims(model: &[Held<Isr>], bounds: &Bounds) -> Vec<SpecProperty<P
         holds::<_, HIGH_WATERMARK_BACK>,
     ));
     claims.push(SpecProperty::always(
-        "promised-is-committed",
+        "acknowledged-is-committed",
         "isr/produce/1",
         "a record with acks=all is acknowledged only once it is committed on enough replicas",
         holds::<_, PROMISED_TOO_SOON>,
@@ -84,7 +84,7 @@ fn witnesses(bounds: &Bounds) -> Vec<SpecProperty<PartitionCores>> {
             |model: &PartitionCores, state: &State| {
                 let all = usize::from(model.bounds.replicas);
                 model.all(state).any(|replica| {
-                    replica.leads() && replica.core.as_ref().is_some_and(|core| core.isr().len() < all)
+                    replica.leads() && replica.host.core.as_ref().is_some_and(|core| core.isr().len() < all)
                 })
             },
         ));
@@ -93,7 +93,7 @@ fn witnesses(bounds: &Bounds) -> Vec<SpecProperty<PartitionCores>> {
             "isr/commit/1",
             "a leader's maximal ISR exceeds its committed one",
             |model: &PartitionCores, state: &State| {
-                let mut cores = model.all(state).filter_map(|replica| replica.core.as_ref());
+                let mut cores = model.all(state).filter_map(|replica| replica.host.core.as_ref());
                 cores.any(|core| core.maximal_isr().len() > core.isr().len())
             },
         ));
@@ -201,8 +201,8 @@ fn witnesses_of_elections(bounds: &Bounds) -> Vec<SpecProperty<PartitionCores>> 
             "a second leader commits its own record",
             |model: &PartitionCores, state: &State| {
                 model.all(state).filter(|replica| replica.leads()).any(|leader| {
-                    let committed = &leader.log[..usize::from(leader.high_watermark())];
-                    let epoch = small(leader.epoch().into());
+                    let committed = &leader.log()[..usize::from(leader.high_watermark())];
+                    let epoch = small(leader.epoch());
                     epoch > 0 && committed.iter().any(|record| epoch_of(*record) == epoch)
                 })
             },

@@ -1,41 +1,42 @@
-//! A replica: a partition core, its log, its broker's state on disk, and the driver that applies the core's effects.
+//! A replica: the lab's host of a partition core, and what its broker knows.
 
 use std::time::Duration;
 
 use highwater_core::partition::{
-    Acks, AlterPartitionResult, Config, Effect, Partition, PartitionError, PartitionFetch, PartitionFetched,
-    PartitionState, Reader, Role, Rules, Timer,
+    Acks, Config, Effect, Partition, PartitionError, PartitionFetch, PartitionState, Reader, Role, Rules,
+    Timer,
 };
-use highwater_core::{Epoch, Extent, Instant, NO_EPOCH, NodeId, Offset};
-use highwater_lab::log_view;
+use highwater_core::{Epoch, NO_EPOCH};
+use highwater_lab::host::{Host, PartitionHost, PartitionRecord};
 use highwater_model::isr::state::{RECORDS_MAX, epoch_of, record, value_of};
 
 use super::controller::{Register, Standing};
 use super::message::{Body, CONTROLLER, Message};
-
-/// The clock is frozen. The search decides when a timer fires.
-pub(crate) const NOW: Instant = Instant(0);
+use crate::numbering::{NOW, id_of, index_of, small};
 
 /// The records from offset 0, as the model packs them; 0 past the end.
 pub(crate) type Log = [u8; RECORDS_MAX];
 
-/// A replica.
-///
-/// - `core` is present while the broker is running, in which case `checkpoint` is 0 and `clean` is false.
-/// - `core.log()` has the same shape as `log`.
+/// A record, packed as in the model.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct Record(u8);
+
+impl PartitionRecord for Record {
+    fn epoch(&self) -> Epoch {
+        epoch_of(self.0).into()
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Replica {
     pub(crate) index: u8,
     /// The epoch under which its broker registered.
     pub(crate) broker_epoch: u8,
-    pub(crate) core: Option<Partition>,
-    pub(crate) log: Log,
-    /// The high watermark that the broker saved at shutdown.
-    pub(crate) checkpoint: u8,
+    pub(crate) host: PartitionHost<Record>,
     /// The marker of a clean shutdown.
     pub(crate) clean: bool,
     /// The broker states that a leader was last given, which its core also holds. Empty for other roles.
-    pub(crate) told: Vec<Standing>,
+    pub(crate) brokers: Vec<Standing>,
 }
 
 /// A replica's local events, which exclude messages and metadata.
@@ -73,9 +74,9 @@ pub(crate) struct Group {
 #[derive(Debug)]
 pub(crate) struct Outcome {
     pub(crate) replica: Replica,
-    pub(crate) said: Vec<Message>,
+    pub(crate) sent: Vec<Message>,
     /// A mask of the values that were acknowledged with `acks=all`.
-    pub(crate) promised: u8,
+    pub(crate) acknowledged: u8,
 }
 
 impl Event {
@@ -93,21 +94,6 @@ impl Event {
     }
 }
 
-/// The node id of the replica with this index.
-pub(crate) fn id_of(index: u8) -> NodeId {
-    NodeId(i32::from(index) + 1)
-}
-
-/// The index of the replica with this node id.
-pub(crate) fn index_of(id: NodeId) -> u8 {
-    u8::try_from(id.0 - 1).expect("ids are those of a few replicas")
-}
-
-/// Narrows an offset to the model's type.
-pub(crate) fn small(offset: Offset) -> u8 {
-    u8::try_from(offset).expect("logs are bounded, and no offset is negative")
-}
-
 /// How many records a log holds.
 pub(crate) fn len(log: &Log) -> u8 {
     log.iter().take_while(|record| **record != 0).count() as u8
@@ -121,13 +107,6 @@ pub(crate) fn values_below(log: &Log, offset: u8) -> u8 {
         .fold(0, |mask, record| mask | 1 << value_of(*record))
 }
 
-/// Returns `log` truncated at `end`.
-pub(crate) fn prefix(log: &Log, end: u8) -> Log {
-    let mut kept = *log;
-    kept[usize::from(end)..].fill(0);
-    kept
-}
-
 impl Replica {
     /// Whether the replica is running and is the leader according to its own metadata.
     pub(crate) fn leads(&self) -> bool {
@@ -136,105 +115,129 @@ impl Replica {
 
     /// Its role while it runs.
     pub(crate) fn role(&self) -> Option<Role> {
-        self.core.as_ref().map(Partition::role)
+        self.host.core().map(Partition::role)
     }
 
     /// Its high watermark, or the saved one while it is down.
     pub(crate) fn high_watermark(&self) -> u8 {
-        self.core.as_ref().map_or(self.checkpoint, |core| small(core.high_watermark()))
+        self.host.core().map_or(small(self.host.checkpoint), |core| small(core.high_watermark()))
     }
 
     /// Its current leader epoch, or [`NO_EPOCH`].
     pub(crate) fn epoch(&self) -> Epoch {
-        self.core.as_ref().map_or(NO_EPOCH, Partition::leader_epoch)
+        self.host.core().map_or(NO_EPOCH, Partition::leader_epoch)
     }
 
-    fn append(&mut self, record: u8) {
-        let end = usize::from(len(&self.log));
-        self.log[end] = record;
+    pub(crate) fn log(&self) -> Log {
+        std::array::from_fn(|offset| self.host.records.get(offset).map_or(0, |record| record.0))
+    }
+
+    /// Its next fetch.
+    pub(crate) fn position(&self) -> Option<PartitionFetch> {
+        self.host.core()?.position().map(|(_, fetch)| fetch)
+    }
+
+    fn core_mut(&mut self) -> &mut Partition {
+        self.host.core_mut().expect("only a running broker gets messages and timeouts")
+    }
+
+    /// Carries out the core's effects. `arrived` is the record of the response being handled.
+    fn carry_out(mut self, arrived: &[Record]) -> Outcome {
+        let (mut sent, mut acknowledged) = (Vec::new(), 0);
+        while let Some(effect) = self.host.poll(NOW, arrived) {
+            match effect {
+                Effect::AlterPartition(request) => {
+                    sent.push(Message { from: self.index, to: CONTROLLER, body: Body::Alter(request) });
+                }
+                Effect::Produced { token, result: Ok(_) } => acknowledged |= 1 << token,
+                Effect::Restart { .. } | Effect::ForgetBefore { .. } => unreachable!("every log starts at 0"),
+                Effect::Wake { .. } => unreachable!("no fetch waits here"),
+                _ => {}
+            }
+        }
+        // Flushes at once: acknowledgements depend on replication, not on flushes.
+        self.host.flush(NOW);
+        Outcome { replica: self, sent, acknowledged }
     }
 }
 
 impl Group {
     /// The replica of a broker with up-to-date metadata.
     pub(crate) fn first(&self, index: u8, register: &Register) -> Replica {
-        let blank = Replica {
+        let broker_epoch = register.brokers[usize::from(index)].epoch;
+        let mut replica = Replica {
             index,
-            broker_epoch: register.brokers[usize::from(index)].epoch,
-            core: None,
-            log: Log::default(),
-            checkpoint: 0,
+            broker_epoch,
+            host: PartitionHost::default(),
             clean: false,
-            told: Vec::new(),
+            brokers: Vec::new(),
         };
-        self.learn(&self.start(&blank, blank.broker_epoch), register).replica
+        self.open(&mut replica);
+        self.learn(&replica, register).replica
     }
 
-    fn start(&self, replica: &Replica, broker_epoch: u8) -> Replica {
+    fn open(&self, replica: &mut Replica) {
         let config = Config {
             me: id_of(replica.index),
-            broker_epoch: broker_epoch.into(),
+            broker_epoch: replica.broker_epoch.into(),
             min_isr: self.min_isr.into(),
             replica_lag_max: Duration::ZERO,
             alter_retry: Duration::ZERO,
             wait_for_joining: false,
         };
-        let records = &replica.log[..len(&replica.log).into()];
-        let view = log_view(0, NO_EPOCH, records.iter().map(|record| epoch_of(*record).into()));
-        let core = Partition::open(config, self.rules, view, replica.checkpoint.into(), NOW);
-        Replica { broker_epoch, core: Some(core), checkpoint: 0, clean: false, ..replica.clone() }
+        replica.host.open(config, self.rules, NOW);
     }
 
     /// The replica after `event`.
     pub(crate) fn happen(&self, replica: &Replica, event: Event) -> Outcome {
         let mut after = replica.clone();
-        let still = |replica| Outcome { replica, said: Vec::new(), promised: 0 };
-        let stopped = Replica { core: None, told: Vec::new(), ..replica.clone() };
+        let (mut fetch, mut unguaranteed) = (None, 0);
         match event {
             Event::ShutDown => {
-                return still(Replica { checkpoint: replica.high_watermark(), clean: true, ..stopped });
+                after.host.shut_down();
+                (after.clean, after.brokers) = (true, Vec::new());
             }
-            Event::Crash { kept } => return still(Replica { log: prefix(&replica.log, kept), ..stopped }),
-            Event::Start => return still(self.start(replica, replica.broker_epoch + 1)),
-            _ => {}
-        }
-        let Some(core) = &mut after.core else { return still(after) };
-        let (mut asked, mut unpromised) = (None, 0);
-        match event {
+            Event::Crash { kept } => {
+                after.host.crash(kept.into());
+                after.brokers.clear();
+            }
+            Event::Start => {
+                (after.broker_epoch, after.clean) = (replica.broker_epoch + 1, false);
+                self.open(&mut after);
+            }
             Event::Produce(value) => {
-                let token = u64::from(value);
+                let (core, token) = (after.core_mut(), u64::from(value));
                 let produced = match core.produce(NOW, token, Acks::All, 1, NOW) {
                     // Falls back to `acks=1`, which guarantees nothing.
                     Err(PartitionError::NotEnoughReplicas) => {
-                        unpromised = 1 << value;
+                        unguaranteed = 1 << value;
                         core.produce(NOW, token, Acks::Leader, 1, NOW)
                     }
                     produced => produced,
                 };
                 let extent = produced.expect("a leader appends");
-                after.append(record(small(extent.epoch.into()), value));
+                after.host.records.push(Record(record(small(extent.epoch), value)));
             }
-            Event::Lag(follower) => core.expire(NOW, Timer::Lag(id_of(follower))),
-            Event::Retry => core.expire(NOW, Timer::AlterPartition),
+            Event::Lag(follower) => after.core_mut().expire(NOW, Timer::Lag(id_of(follower))),
+            Event::Retry => after.core_mut().expire(NOW, Timer::AlterPartition),
             Event::Fetch => {
-                asked = core.position().map(|(leader, fetch)| Message {
+                fetch = after.core_mut().position().map(|(leader, fetch)| Message {
                     from: replica.index,
                     to: index_of(leader),
                     body: Body::Fetch { broker_epoch: replica.broker_epoch, fetch },
                 });
             }
-            Event::ShutDown | Event::Crash { .. } | Event::Start => unreachable!("handled above"),
         }
-        let mut outcome = self.carry_out(after, 0);
-        outcome.said.extend(asked);
-        outcome.promised &= !unpromised;
+        let mut outcome = after.carry_out(&[]);
+        outcome.sent.extend(fetch);
+        outcome.acknowledged &= !unguaranteed;
         outcome
     }
 
     /// The replica after it learned what the controller has decided.
     pub(crate) fn learn(&self, replica: &Replica, register: &Register) -> Outcome {
         let mut after = replica.clone();
-        if let Some(core) = &mut after.core {
+        if let Some(core) = &mut after.host.core {
             let others = (0..).zip(&register.brokers).filter(|(index, _)| *index != replica.index);
             let brokers: Vec<_> = others
                 .map(|(index, broker)| (id_of(index), i64::from(broker.epoch), !broker.fenced))
@@ -246,101 +249,49 @@ impl Group {
                 core.assign(NOW, &register.partition);
             }
             if core.role() == Role::Leader {
-                after.told.clone_from(&register.brokers);
+                after.brokers.clone_from(&register.brokers);
             } else {
                 // Only leaders read broker states, and they get them again when elected.
                 core.set_brokers(&[]);
-                after.told.clear();
+                after.brokers.clear();
             }
         }
-        self.carry_out(after, 0)
+        after.carry_out(&[])
     }
 
     /// The replica after `message` arrives, and the messages that it sends.
-    pub(crate) fn hear(&self, replica: &Replica, message: &Message) -> Outcome {
-        let mut after = replica.clone();
-        let Some(core) = &mut after.core else {
-            unreachable!("what is on its way to a process ends with it")
-        };
-        let mut arrived = 0;
-        let mut answered = None;
+    pub(crate) fn receive(&self, replica: &Replica, message: &Message) -> Outcome {
+        let (mut after, from) = (replica.clone(), message.from);
         match &message.body {
             Body::Fetch { broker_epoch, fetch } => {
-                let reader =
-                    Reader::Replica { id: id_of(message.from), broker_epoch: i64::from(*broker_epoch) };
-                let answer = core.fetch(NOW, reader, fetch);
-                answered = Some((*fetch, answer));
+                let reader = Reader::Replica { id: id_of(from), broker_epoch: i64::from(*broker_epoch) };
+                let mut response = after.core_mut().fetch(NOW, reader, fetch);
+                let record = after.host.read(&mut response, 1).first().map_or(0, |record| record.0);
+                let body = Body::Fetched { request: *fetch, response, record };
+                let mut outcome = after.carry_out(&[]);
+                outcome.sent.insert(0, Message { from: replica.index, to: from, body });
+                outcome
             }
-            Body::Fetched { asked, answer, record } => {
-                arrived = *record;
-                core.fetched(NOW, id_of(message.from), asked, answer);
+            Body::Fetched { request, response, record } => {
+                after.core_mut().fetched(NOW, id_of(from), request, response);
+                after.carry_out((*record != 0).then_some(Record(*record)).as_slice())
             }
-            Body::Alter(_) => unreachable!("the controller hears that"),
-            Body::Altered { asked, result } => core.altered(NOW, asked, Some(result.clone())),
+            Body::Alter(_) => unreachable!("only the controller receives AlterPartition"),
+            Body::Altered { request, result } => {
+                after.core_mut().altered(NOW, request, Some(result.clone()));
+                after.carry_out(&[])
+            }
         }
-        let mut outcome = self.carry_out(after, arrived);
-        if let Some((asked, answer)) = answered {
-            let (answer, record) = outcome.replica.fill(answer);
-            let body = Body::Fetched { asked, answer, record };
-            outcome.said.insert(0, Message { from: replica.index, to: message.from, body });
-        }
-        outcome
     }
 
     /// The replica after its proposal, or the response, is lost.
     pub(crate) fn miss(&self, replica: &Replica, message: &Message) -> Outcome {
-        let mut after = replica.clone();
-        let (Body::Alter(asked) | Body::Altered { asked, .. }) = &message.body else {
-            unreachable!("of nothing else anybody takes note")
+        let (Body::Alter(request) | Body::Altered { request, .. }) = &message.body else {
+            unreachable!("no other loss is noticed")
         };
-        if let Some(core) = &mut after.core {
-            core.altered(NOW, asked, None::<AlterPartitionResult>);
-        }
-        self.carry_out(after, 0)
-    }
-
-    /// Applies the core's effects in order. `arrived` is the record of the response being handled.
-    fn carry_out(&self, mut replica: Replica, arrived: u8) -> Outcome {
-        let (mut said, mut promised) = (Vec::new(), 0);
-        while let Some(effect) = replica.core.as_mut().and_then(Partition::poll) {
-            match effect {
-                Effect::Truncate { end } => replica.log = prefix(&replica.log, small(end)),
-                Effect::AppendFetched { from, end } => {
-                    assert_eq!((from, end), (len(&replica.log).into(), from + 1), "one record came");
-                    assert_ne!(arrived, 0, "one record came");
-                    replica.append(arrived);
-                }
-                Effect::AlterPartition(asked) => {
-                    said.push(Message { from: replica.index, to: CONTROLLER, body: Body::Alter(asked) });
-                }
-                Effect::Produced { token, result: Ok(_) } => promised |= 1 << token,
-                Effect::Produced { result: Err(_), .. } | Effect::HighWatermark(_) => {}
-                Effect::Restart { .. } | Effect::ForgetBefore { .. } => unreachable!("no log begins late"),
-                Effect::Wake { .. } => unreachable!("no fetch waits here"),
-            }
-        }
-        if let Some(core) = &mut replica.core {
-            // Flushes at once: acknowledgements depend on replication, not on flushes.
-            core.flushed(core.log().end());
-            assert_eq!(core.log().end(), i64::from(len(&replica.log)), "the core knows the end of the log");
-        }
-        Outcome { replica, said, promised }
-    }
-}
-
-impl Replica {
-    /// Limits a fetch response to one record, and reads that record.
-    fn fill(&self, mut answer: PartitionFetched) -> (PartitionFetched, u8) {
-        let Some(first) = answer.records.first().copied() else { return (answer, 0) };
-        let found = self.log[usize::from(small(first.base))];
-        assert_eq!(i32::from(epoch_of(found)), first.epoch, "the core knows the epochs of the log");
-        answer.records = vec![Extent { end: first.base + 1, ..first }];
-        (answer, found)
-    }
-
-    /// Its next fetch.
-    pub(crate) fn position(&self) -> Option<PartitionFetch> {
-        self.core.as_ref()?.position().map(|(_, fetch)| fetch)
+        let mut after = replica.clone();
+        after.core_mut().altered(NOW, request, None);
+        after.carry_out(&[])
     }
 }
 

@@ -10,8 +10,9 @@ use super::PartitionCores;
 use super::controller::{Register, Request, Standing};
 use super::message::{Body, CONTROLLER, Message};
 use super::properties::{self, Wrongs};
-use super::replica::{Event, Outcome, Replica, id_of, index_of, len, values_below};
+use super::replica::{Event, Outcome, Replica, len, values_below};
 use super::state::{LED_BY_NOBODY, LED_BY_SOMEBODY, State};
+use crate::numbering::{id_of, index_of};
 
 /// One step of a replica, the controller or the environment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,8 +58,8 @@ pub enum Action {
 #[derive(Debug)]
 pub(crate) struct Reaction {
     pub(crate) replica: u64,
-    pub(crate) said: Vec<u64>,
-    pub(crate) promised: u8,
+    pub(crate) sent: Vec<u64>,
+    pub(crate) acknowledged: u8,
 }
 
 /// A controller decision.
@@ -156,7 +157,7 @@ impl PartitionCores {
         let register = self.register(state);
         let standing = register.brokers[usize::from(index)];
         let mut add = |event| actions.push(Action::At { replica: index, event });
-        let Some(core) = &replica.core else {
+        let Some(core) = &replica.host.core else {
             if standing.fenced {
                 add(Event::Start);
             } else {
@@ -165,7 +166,7 @@ impl PartitionCores {
             return;
         };
         if replica.leads() {
-            if state.produced < self.bounds.records && usize::from(len(&replica.log)) < RECORDS_MAX {
+            if state.produced < self.bounds.records && usize::from(len(&replica.log())) < RECORDS_MAX {
                 add(Event::Produce(state.produced));
             }
             for timer in core.timers() {
@@ -184,7 +185,7 @@ impl PartitionCores {
             add(Event::ShutDown);
             let unclean = (state.unclean & !(1 << index)).count_ones();
             if unclean + 1 < u32::from(self.bounds.min_isr) {
-                (0..=len(&replica.log)).for_each(|kept| add(Event::Crash { kept }));
+                (0..=len(&replica.log())).for_each(|kept| add(Event::Crash { kept }));
             }
         }
         if self.may_learn(state, replica) {
@@ -202,8 +203,8 @@ impl PartitionCores {
     fn is_proposed(&self, state: &State, index: u8) -> bool {
         let leader =
             self.register(state).partition.leader.map(|leader| self.replica(state, index_of(leader)));
-        let proposal = leader.and_then(|leader| leader.core.as_ref()).and_then(|core| core.proposal());
-        proposal.is_some_and(|asked| asked.isr.iter().any(|(member, _)| *member == id_of(index)))
+        let proposal = leader.and_then(|leader| leader.host.core.as_ref()).and_then(|core| core.proposal());
+        proposal.is_some_and(|request| request.isr.iter().any(|(member, _)| *member == id_of(index)))
     }
 
     /// Whether there is a newer leader epoch to learn or, for a leader, a newer ISR or broker state.
@@ -213,7 +214,7 @@ impl PartitionCores {
         if partition.leader_epoch > replica.epoch() {
             return true;
         }
-        let Some(core) = replica.core.as_ref().filter(|_| replica.leads()) else { return false };
+        let Some(core) = replica.host.core.as_ref().filter(|_| replica.leads()) else { return false };
         if !self.bounds.is_thrifty() {
             let name = state.replicas[usize::from(replica.index)];
             return self.learned(name, state.controller).replica != name;
@@ -223,7 +224,7 @@ impl PartitionCores {
             told != is && !is.fenced && !core.isr().contains(&id_of(index))
         };
         partition.partition_epoch > core.state().partition_epoch
-            || (0..).zip(replica.told.iter().zip(&register.brokers)).any(joins)
+            || (0..).zip(replica.brokers.iter().zip(&register.brokers)).any(joins)
     }
 
     /// Whether leadership can return to the preferred replica.
@@ -241,21 +242,22 @@ impl PartitionCores {
                     && *broker_epoch == replica.broker_epoch
                     && fetch.leader_epoch == position.leader_epoch
             }
-            Body::Fetched { asked, .. } => {
-                message.to == replica.index && asked.leader_epoch == position.leader_epoch
+            Body::Fetched { request, .. } => {
+                message.to == replica.index && request.leader_epoch == position.leader_epoch
             }
             Body::Alter(_) | Body::Altered { .. } => false,
         };
         let name = state.replicas[usize::from(replica.index)];
         !state.in_flight().any(|message| own(self.messages.value(message))) && {
-            let fetch = self.happen(name, Event::Fetch).said[0];
+            let fetch = self.happen(name, Event::Fetch).sent[0];
             let to = self.messages.value(fetch).to;
-            let asked = self.replica(state, to);
-            asked.core.is_some() && {
-                let asked = state.replicas[usize::from(to)];
-                let served = self.arrive(asked, fetch);
-                let is_news = |answer: &u64| self.answers(state, *answer) && self.is_news(state, *answer);
-                served.replica != asked || served.said.iter().any(is_news)
+            let request = self.replica(state, to);
+            request.host.core.is_some() && {
+                let request = state.replicas[usize::from(to)];
+                let served = self.arrive(request, fetch);
+                let is_news =
+                    |response: &u64| self.answers(state, *response) && self.is_news(state, *response);
+                served.replica != request || served.sent.iter().any(is_news)
             }
         }
     }
@@ -269,7 +271,7 @@ impl PartitionCores {
     /// Whether the process waiting for this response is still running. No other process would receive it.
     fn answers(&self, state: &State, message: u64) -> bool {
         let message = self.messages.value(message);
-        matches!(message.body, Body::Fetched { .. }) && self.replica(state, message.to).core.is_some()
+        matches!(message.body, Body::Fetched { .. }) && self.replica(state, message.to).host.core.is_some()
     }
 
     /// Returns the state after `action`, or `None` if it changes nothing or exceeds the bounds.
@@ -360,7 +362,7 @@ impl PartitionCores {
             }
             Action::Fence { broker } => {
                 self.tell(state, &mut course, Request::Expire(broker), 0);
-                if self.bounds.unfence == 0 && self.replica(state, broker).core.is_some() {
+                if self.bounds.unfence == 0 && self.replica(state, broker).host.core.is_some() {
                     self.tell(state, &mut course, Request::Heartbeat(broker), 0);
                 }
             }
@@ -373,8 +375,8 @@ impl PartitionCores {
             Action::Arrive { message } => {
                 state.take(message);
                 let arrived = self.messages.value(message);
-                if let Body::Alter(asked) = &arrived.body {
-                    let decision = self.tell(state, &mut course, Request::Alter(asked), message);
+                if let Body::Alter(request) = &arrived.body {
+                    let decision = self.tell(state, &mut course, Request::Alter(request), message);
                     self.answer(state, arrived, decision);
                     // A leader that gets no response retries, so a duplicate may be in flight. It is dropped
                     // if it would be rejected forever.
@@ -429,7 +431,7 @@ impl PartitionCores {
         }
         for member in is.isr.iter().filter(|member| !was.isr.contains(member)) {
             let member = index_of(*member);
-            if state.unclean & 1 << member != 0 && self.replica(state, member).core.is_some() {
+            if state.unclean & 1 << member != 0 && self.replica(state, member).host.core.is_some() {
                 state.unclean &= !(1 << member);
                 state.stain |= GHOST_RECOVERED;
             }
@@ -438,25 +440,25 @@ impl PartitionCores {
     }
 
     /// Sends the controller's response to a proposal, if the requesting process is still running.
-    fn answer(&self, state: &mut State, asked: &Message, decision: &Decision) {
-        if let (Body::Alter(asked_for), Some(result)) = (&asked.body, &decision.altered)
-            && self.awaits(state, asked.from, asked)
+    fn answer(&self, state: &mut State, request: &Message, decision: &Decision) {
+        if let (Body::Alter(asked_for), Some(result)) = (&request.body, &decision.altered)
+            && self.awaits(state, request.from, request)
         {
-            let body = Body::Altered { asked: asked_for.clone(), result: result.clone() };
-            state.send(self.messages.name(Message { from: CONTROLLER, to: asked.from, body }));
+            let body = Body::Altered { request: asked_for.clone(), result: result.clone() };
+            state.send(self.messages.name(Message { from: CONTROLLER, to: request.from, body }));
         }
     }
 
     /// Whether the leader is still waiting for the result of this proposal.
     fn awaits(&self, state: &State, leader: u8, message: &Message) -> bool {
-        let (Body::Alter(asked) | Body::Altered { asked, .. }) = &message.body else { return false };
-        let core = &self.replica(state, leader).core;
-        core.as_ref().and_then(|core| core.proposal()) == Some(asked)
+        let (Body::Alter(request) | Body::Altered { request, .. }) = &message.body else { return false };
+        let core = &self.replica(state, leader).host.core;
+        core.as_ref().and_then(|core| core.proposal()) == Some(request)
     }
 
     fn react(&self, state: &mut State, replica: u8, reaction: &Reaction) {
         state.replicas[usize::from(replica)] = reaction.replica;
-        for &message in &reaction.said {
+        for &message in &reaction.sent {
             let is_answer = matches!(self.messages.value(message).body, Body::Fetched { .. });
             if !is_answer || self.answers(state, message) {
                 state.send(message);
@@ -484,8 +486,8 @@ impl PartitionCores {
             }
             let (was, is) = (self.replicas.value(was), self.replicas.value(is));
             let kept =
-                was.log.iter().zip(&is.log).take_while(|(was, is)| was == is && **was != 0).count() as u8;
-            if kept < len(&was.log) {
+                was.log().iter().zip(&is.log()).take_while(|(was, is)| was == is && **was != 0).count() as u8;
+            if kept < len(&was.log()) {
                 state.stain |= GHOST_TRUNCATED;
                 if kept < was.high_watermark() {
                     state.stain |= GHOST_TRUNCATED_BELOW_HIGH_WATERMARK;
@@ -497,18 +499,18 @@ impl PartitionCores {
             let (old, new) = (was.high_watermark(), is.high_watermark());
             if is.leads() {
                 wrongs.high_watermark_back |= was.leads() && new < old;
-                let enough = is.core.as_ref().map_or(0, |core| core.maximal_isr().len());
+                let enough = is.host.core.as_ref().map_or(0, |core| core.maximal_isr().len());
                 if new > old && enough >= usize::from(self.bounds.min_isr) {
-                    state.acknowledged |= values_below(&is.log, new) & !values_below(&was.log, old);
+                    state.acknowledged |= values_below(&is.log(), new) & !values_below(&was.log(), old);
                 }
             }
         }
         let readable =
             self.all(state).filter(|replica| replica.role().is_some_and(|role| role != Role::Unassigned));
         state.exposed |=
-            readable.fold(0, |mask, replica| mask | values_below(&replica.log, replica.high_watermark()));
-        let promised = course.reaction.map_or(0, |(_, reaction)| reaction.promised);
-        wrongs.promised_too_soon = promised & !state.acknowledged != 0;
+            readable.fold(0, |mask, replica| mask | values_below(&replica.log(), replica.high_watermark()));
+        let acknowledged = course.reaction.map_or(0, |(_, reaction)| reaction.acknowledged);
+        wrongs.acknowledged_too_soon = acknowledged & !state.acknowledged != 0;
         wrongs
     }
 
@@ -540,16 +542,16 @@ impl PartitionCores {
         match (&message.body, receiver) {
             (Body::Fetch { fetch, .. }, Some(receiver)) => {
                 let leader = self.replicas.value(receiver);
-                leader.core.is_none()
+                leader.host.core.is_none()
                     || fetches_fenced && leader.epoch() > fetch.leader_epoch
                     || leader.epoch() == fetch.leader_epoch && self.is_refused(receiver, name)
             }
             (Body::Fetched { .. }, Some(receiver)) => answers_fenced && changes_nothing(receiver),
             (Body::Altered { .. }, Some(receiver)) => changes_nothing(receiver),
-            (Body::Alter(asked), _) => {
+            (Body::Alter(request), _) => {
                 // The rejection only signals newer metadata, which the leader is waiting for anyway.
                 let thrifty = self.bounds.is_thrifty() || !self.awaits(state, message.from, message);
-                let decision = self.decide(state.controller, Request::Alter(asked), name);
+                let decision = self.decide(state.controller, Request::Alter(request), name);
                 let refused = matches!(&decision.altered, Some(Err(error)) if *error != PartitionError::IneligibleReplica);
                 thrifty && refused
             }
@@ -558,8 +560,8 @@ impl PartitionCores {
     }
 
     fn is_refused(&self, receiver: u64, name: u64) -> bool {
-        self.arrive(receiver, name).said.iter().any(|answer| {
-            matches!(&self.messages.value(*answer).body, Body::Fetched { answer, .. } if answer.error.is_some())
+        self.arrive(receiver, name).sent.iter().any(|response| {
+            matches!(&self.messages.value(*response).body, Body::Fetched { response, .. } if response.error.is_some())
         })
     }
 
@@ -603,7 +605,7 @@ impl PartitionCores {
     /// Returns a replica's reaction to receiving `message`.
     pub(crate) fn arrive(&self, replica: u64, message: u64) -> &Reaction {
         self.reactions.get_or((replica, message), || {
-            self.reaction(self.group.hear(self.replicas.value(replica), self.messages.value(message)))
+            self.reaction(self.group.receive(self.replicas.value(replica), self.messages.value(message)))
         })
     }
 
@@ -617,8 +619,8 @@ impl PartitionCores {
     fn reaction(&self, outcome: Outcome) -> Reaction {
         Reaction {
             replica: self.replicas.name(outcome.replica),
-            said: outcome.said.into_iter().map(|message| self.messages.name(message)).collect(),
-            promised: outcome.promised,
+            sent: outcome.sent.into_iter().map(|message| self.messages.name(message)).collect(),
+            acknowledged: outcome.acknowledged,
         }
     }
 }

@@ -6,9 +6,10 @@ use highwater_model::trace::{Event as StoryEvent, Lane, LaneView, Mark, Storyboa
 use super::PartitionCores;
 use super::controller::Request;
 use super::message::{CONTROLLER, Message, partition_name, record_name};
-use super::replica::{Event, Replica, id_of, len};
+use super::replica::{Event, Replica, len};
 use super::state::State;
 use super::step::{Action, Course};
+use crate::numbering::id_of;
 
 impl Storyboard for PartitionCores {
     fn lanes(&self) -> Vec<Lane> {
@@ -111,7 +112,7 @@ impl PartitionCores {
         after: &State,
         events: &mut Vec<StoryEvent>,
     ) {
-        let mut sent: Vec<u64> = course.reaction.map_or(Vec::new(), |(_, reaction)| reaction.said.clone());
+        let mut sent: Vec<u64> = course.reaction.map_or(Vec::new(), |(_, reaction)| reaction.sent.clone());
         sent.extend(after.in_flight().filter(|name| !before.in_flight().any(|known| known == *name)));
         sent.sort_unstable();
         sent.dedup();
@@ -138,8 +139,10 @@ impl PartitionCores {
     /// Formats a state for display: the replicas, the controller's register and the messages in flight.
     pub fn text(&self, state: &State) -> Vec<String> {
         let replicas = self.all(state).map(|replica| {
-            let log: Vec<String> =
-                replica.log[..len(&replica.log).into()].iter().map(|record| record_name(*record)).collect();
+            let log: Vec<String> = replica.log()[..len(&replica.log()).into()]
+                .iter()
+                .map(|record| record_name(*record))
+                .collect();
             let role = replica.role().map_or("down".to_owned(), |role| format!("{role:?}"));
             format!(
                 "{}@{} {role} [{}] hw={}",
@@ -164,7 +167,7 @@ impl PartitionCores {
 /// Describes how a step changed a replica.
 fn changes(was: &Replica, is: &Replica) -> Vec<(Mark, String)> {
     let mut changes = Vec::new();
-    if is.core.is_some() && (was.role(), was.epoch()) != (is.role(), is.epoch()) {
+    if is.host.core.is_some() && (was.role(), was.epoch()) != (is.role(), is.epoch()) {
         let mark = match (was.leads(), is.leads()) {
             (_, true) => Mark::Elected,
             (true, false) => Mark::Deposed,
@@ -173,14 +176,14 @@ fn changes(was: &Replica, is: &Replica) -> Vec<(Mark, String)> {
         let role = is.role().map_or(String::new(), |role| format!("{role:?}").to_lowercase());
         changes.push((mark, format!("is {role} in epoch {}", is.epoch())));
     }
-    let (old, new) = (len(&was.log), len(&is.log));
-    let kept = was.log.iter().zip(&is.log).take_while(|(was, is)| was == is && **was != 0).count();
+    let (old, new) = (len(&was.log()), len(&is.log()));
+    let kept = was.log().iter().zip(&is.log()).take_while(|(was, is)| was == is && **was != 0).count();
     if kept < old.into() {
         changes.push((Mark::Truncate, format!("keeps {kept} of {old} records")));
     }
     if kept < new.into() {
         let records: Vec<String> =
-            is.log[kept..new.into()].iter().map(|record| record_name(*record)).collect();
+            is.log()[kept..new.into()].iter().map(|record| record_name(*record)).collect();
         changes.push((Mark::Append, format!("appends {} at offset {kept}", records.join(" "))));
     }
     if was.high_watermark() != is.high_watermark() {

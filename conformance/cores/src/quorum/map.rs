@@ -57,7 +57,8 @@ use super::QuorumCores;
 use super::message::{Body, Message};
 use super::state::State;
 use super::step::{Action, Reaction};
-use super::voter::{Event, Voter, id_of, index_of, small, small_epoch};
+use super::voter::{Event, Voter, small_epoch};
+use crate::numbering::{id_of, index_of, small};
 
 /// Builds the model with bounds large enough never to disable a step.
 pub(super) fn kraft(voters: u8) -> Kraft {
@@ -67,7 +68,7 @@ pub(super) fn kraft(voters: u8) -> Kraft {
 
 /// Maps a voter to a model node.
 pub(super) fn picture(voter: &Voter, voters: u8) -> Node {
-    let core = &voter.core;
+    let core = voter.core();
     let own = voter.index + 1;
     let id = |node: NodeId| index_of(node) + 1;
     let election = core.election();
@@ -88,13 +89,13 @@ pub(super) fn picture(voter: &Voter, voters: u8) -> Node {
         RoleName::Prospective => (role::UNATTACHED, NOBODY, voted),
         RoleName::Observer => (role::GONE, NOBODY, NOBODY),
     };
-    let mut node = Node { role, leader, log: voter.log, ..bytemuck::Zeroable::zeroed() };
+    let mut node = Node { role, leader, log: voter.log(), ..bytemuck::Zeroable::zeroed() };
     if role == role::GONE {
         return Node { role, ..bytemuck::Zeroable::zeroed() };
     }
     node.ballot.epoch = small_epoch(core.epoch());
     node.ballot.voted = voted;
-    node.flushed = voter.flushed;
+    node.flushed = voter.flushed();
     node.high_watermark = core.high_watermark().map_or(0, small);
     for other in 0..voters {
         let kept = match core.role() {
@@ -120,14 +121,14 @@ fn picture_of_message(message: &Message) -> Option<ModelMessage> {
             last: small_epoch(fetch.last_epoch),
             ..ends
         },
-        Body::Answer { request: Request::Vote(asked), response: Response::Vote(vote), .. } => {
+        Body::Response { request: Request::Vote(asked), response: Response::Vote(vote), .. } => {
             let VoteResponse { granted: true, .. } = vote else { return None };
             if asked.pre_vote {
                 return None;
             }
             Fields { kind: kind::VOTE_GRANTED, epoch: small_epoch(asked.epoch), ..ends }
         }
-        Body::Answer { request: Request::Fetch(asked), response: Response::Fetch(fetched), records } => {
+        Body::Response { request: Request::Fetch(asked), response: Response::Fetch(fetched), records } => {
             fetched_fields(ends, asked, fetched, *records)?
         }
         _ => return None,
@@ -372,7 +373,7 @@ impl Walk<'_> {
                 Ok(())
             }
             Body::Request(Request::FetchSnapshot(_)) => Err("the model has no snapshots"),
-            Body::Answer { response, .. } => {
+            Body::Response { response, .. } => {
                 let (epoch, leader) = match response {
                     Response::Vote(vote) => (vote.epoch, vote.leader),
                     Response::BeginQuorumEpoch(heard) | Response::EndQuorumEpoch(heard) => {
@@ -431,7 +432,7 @@ impl Walk<'_> {
         match &message.body {
             Body::Request(Request::Fetch(_)) => self.say_fetch(voter, message),
             Body::Request(_) => Err("a request other than a fetch is sent as a transient message"),
-            Body::Answer { request: Request::Vote(asked), response: Response::Vote(vote), .. } => {
+            Body::Response { request: Request::Vote(asked), response: Response::Vote(vote), .. } => {
                 let node = self.node(voter);
                 let bound = node.role == role::UNATTACHED
                     && node.ballot.voted == message.to + 1
@@ -441,11 +442,11 @@ impl Walk<'_> {
                 }
                 self.told(voter, vote.epoch, vote.leader)
             }
-            Body::Answer { request: Request::Fetch(_), response: Response::Fetch(fetched), .. } => {
+            Body::Response { request: Request::Fetch(_), response: Response::Fetch(fetched), .. } => {
                 self.told(voter, fetched.epoch, fetched.leader)?;
                 self.say_records(voter, message)
             }
-            Body::Answer { response, .. } => match response {
+            Body::Response { response, .. } => match response {
                 Response::BeginQuorumEpoch(heard) | Response::EndQuorumEpoch(heard) => {
                     self.told(voter, heard.epoch, heard.leader)
                 }
@@ -506,7 +507,7 @@ impl Walk<'_> {
     /// Checks that a fetch response matches what the model's leader would send now, or carries nothing new.
     fn say_records(&mut self, voter: u8, message: &Message) -> Result<(), Refusal> {
         let Some(said) = picture_of_message(message) else { return Ok(()) };
-        let Body::Answer { request, .. } = &message.body else { return Ok(()) };
+        let Body::Response { request, .. } = &message.body else { return Ok(()) };
         if !self.node(voter).leads() {
             return Err("a voter that is not a leader serves a fetch");
         }

@@ -2,9 +2,11 @@
 
 use std::fmt;
 
+use highwater_core::Epoch;
 use highwater_core::quorum::{FetchRequest, FetchResponse, Request, Response};
-use highwater_core::{Epoch, NO_EPOCH};
 use highwater_model::kraft::state::{Log, record_epoch, record_value};
+
+use crate::numbering::At;
 
 /// A message. Voters are identified by zero-based index.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -20,7 +22,7 @@ pub(crate) enum Body {
     /// A request.
     Request(Request),
     /// A response, with its request.
-    Answer {
+    Response {
         /// The request.
         request: Request,
         /// The response.
@@ -40,7 +42,7 @@ impl Message {
 
     /// Whether this is a response that only reports a later epoch.
     pub(crate) fn is_refusal(&self) -> bool {
-        let Body::Answer { response, .. } = &self.body else { return false };
+        let Body::Response { response, .. } = &self.body else { return false };
         match response {
             Response::Vote(vote) => !vote.granted && vote.epoch > self.epoch(),
             Response::Fetch(fetched) => fetched.error.is_some() && fetched.epoch > self.epoch(),
@@ -52,7 +54,7 @@ impl Message {
     /// Whether this is a response that adds nothing to the persistent requests: it only names the leader,
     /// denies a vote or acknowledges an announcement.
     pub(crate) fn is_idle(&self) -> bool {
-        let Body::Answer { response, .. } = &self.body else { return false };
+        let Body::Response { response, .. } = &self.body else { return false };
         let (says_more, epoch) = match response {
             Response::Vote(vote) => (vote.granted, vote.epoch),
             Response::Fetch(fetched) => (fetched.error.is_none(), fetched.epoch),
@@ -66,19 +68,19 @@ impl Message {
     pub(crate) fn fetch(&self) -> Option<(u8, &FetchRequest)> {
         match &self.body {
             Body::Request(Request::Fetch(fetch)) => Some((self.from, fetch)),
-            Body::Answer { request: Request::Fetch(fetch), .. } => Some((self.to, fetch)),
+            Body::Response { request: Request::Fetch(fetch), .. } => Some((self.to, fetch)),
             _ => None,
         }
     }
 
     /// Whether this is a response.
-    pub(crate) fn is_answer(&self) -> bool {
-        matches!(self.body, Body::Answer { .. })
+    pub(crate) fn is_response(&self) -> bool {
+        matches!(self.body, Body::Response { .. })
     }
 
     /// The epoch of the request that started this exchange.
     pub(crate) fn epoch(&self) -> Epoch {
-        let (Body::Request(request) | Body::Answer { request, .. }) = &self.body;
+        let (Body::Request(request) | Body::Response { request, .. }) = &self.body;
         match request {
             Request::Vote(vote) => vote.epoch,
             Request::BeginQuorumEpoch(begin) => begin.epoch,
@@ -114,7 +116,7 @@ impl fmt::Display for Message {
                 )
             }
             Body::Request(Request::FetchSnapshot(fetch)) => write!(f, "FetchSnapshot epoch={}", fetch.epoch),
-            Body::Answer { request, response, records } => answer(f, request, response, *records),
+            Body::Response { request, response, records } => answer(f, request, response, *records),
         }
     }
 }
@@ -165,15 +167,6 @@ fn failure(f: &mut fmt::Formatter<'_>, error: Option<impl fmt::Debug>) -> fmt::R
 pub(crate) fn record_name(record: u8) -> String {
     let value = ["LC", "x", "y", "z"][usize::from(record_value(record))];
     format!("{value}@{}", record_epoch(record))
-}
-
-/// Formats the epoch of the record before an offset, as a suffix such as `@2`.
-struct At(Epoch);
-
-impl fmt::Display for At {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.0 == NO_EPOCH { Ok(()) } else { write!(f, "@{}", self.0) }
-    }
 }
 
 /// Formats the leader, if there is one.

@@ -1,6 +1,6 @@
 //! Model-checks the quorum cores. Several cores, their disks and the network between them form one model.
 //!
-//! This runs the production core. A small driver (`voter.rs`) applies its effects, holds its log and election
+//! This runs the production core. The lab's host applies its effects, holds its log and election
 //! state, and may lose unflushed data. The search decides when messages arrive, timers fire, flushes complete
 //! and voters stop. Every step must refine the [`kraft`](highwater_model::kraft) model by mapping to one
 //! model step, a short fixed sequence of them, or none (`map.rs`). The model's own properties are checked
@@ -158,7 +158,7 @@ impl QuorumCores {
 
     /// The voters that are leaders.
     fn leaders<'a>(&'a self, state: &'a State) -> impl Iterator<Item = &'a Voter> {
-        self.all(state).filter(|voter| voter.core.role() == RoleName::Leader)
+        self.all(state).filter(|voter| voter.core().role() == RoleName::Leader)
     }
 
     fn keep(&self, voter: Voter, origin: Origin) -> u64 {
@@ -176,8 +176,8 @@ impl Model for QuorumCores {
         let mut state: State = bytemuck::Zeroable::zeroed();
         state.lasting = self.sets.name(Vec::new());
         for index in 0..self.bounds.voters {
-            let (voter, said) = self.group.first(index);
-            assert!(said.is_empty(), "a voter says nothing as it first starts");
+            let (voter, outputs) = self.group.first(index);
+            assert!(outputs.is_empty(), "a voter says nothing as it first starts");
             state.voters[usize::from(index)] = self.keep(voter, Origin::Started);
         }
         vec![state]
@@ -216,6 +216,6 @@ impl Spec for QuorumCores {
     fn may_end(&self, state: &State) -> bool {
         // The protocol holds elections forever, but here they stop at the last epoch.
         (0..self.bounds.voters)
-            .any(|voter| self.voter(state, voter).core.epoch() >= i32::from(self.bounds.epochs))
+            .any(|voter| self.voter(state, voter).core().epoch() >= i32::from(self.bounds.epochs))
     }
 }

@@ -53,7 +53,7 @@ fn witnesses(bounds: &Bounds) -> Vec<SpecProperty<QuorumCores>> {
             "a leader is elected in the last epoch",
             |model: &QuorumCores, state: &State| {
                 let last = i32::from(model.bounds.epochs);
-                model.leaders(state).any(|leader| leader.core.epoch() == last)
+                model.leaders(state).any(|leader| leader.core().epoch() == last)
             },
         ),
         SpecProperty::sometimes(
@@ -62,8 +62,8 @@ fn witnesses(bounds: &Bounds) -> Vec<SpecProperty<QuorumCores>> {
             "a follower's high watermark advances",
             |model: &QuorumCores, state: &State| {
                 model.all(state).any(|voter| {
-                    voter.core.role() == RoleName::Follower
-                        && voter.core.high_watermark().is_some_and(|offset| offset > 0)
+                    voter.core().role() == RoleName::Follower
+                        && voter.core().high_watermark().is_some_and(|offset| offset > 0)
                 })
             },
         ),
@@ -90,7 +90,7 @@ fn witnesses(bounds: &Bounds) -> Vec<SpecProperty<QuorumCores>> {
             "kraft/epoch/1",
             "an old leader does not yet know that there is a new one",
             |model: &QuorumCores, state: &State| {
-                let mut epochs = model.leaders(state).map(|leader| leader.core.epoch());
+                let mut epochs = model.leaders(state).map(|leader| leader.core().epoch());
                 epochs.next().is_some_and(|first| epochs.any(|other| other != first))
             },
         ));
@@ -109,7 +109,7 @@ fn witnesses(bounds: &Bounds) -> Vec<SpecProperty<QuorumCores>> {
             |model: &QuorumCores, state: &State| {
                 state.restarts < model.bounds.restarts
                     && state.faults() < model.bounds.faults
-                    && model.all(state).any(|voter| voter.flushed < voter.log.len())
+                    && model.all(state).any(|voter| voter.flushed() < voter.end())
             },
         ));
         witnesses.push(SpecProperty::sometimes(
@@ -125,7 +125,7 @@ fn witnesses(bounds: &Bounds) -> Vec<SpecProperty<QuorumCores>> {
             "kraft/epoch/5",
             "a leader has resigned",
             |model: &QuorumCores, state: &State| {
-                model.all(state).any(|voter| voter.core.role() == RoleName::Resigned)
+                model.all(state).any(|voter| voter.core().role() == RoleName::Resigned)
             },
         ));
     }
@@ -149,6 +149,6 @@ fn truncation_ahead(model: &QuorumCores, state: &State) -> bool {
     state.in_flight().any(|message| {
         let to = model.messages.value(message).to;
         let after = model.voters.value(model.arrive(state, message).voter);
-        after.voter.log.len() < model.voter(state, to).log.len()
+        after.voter.end() < model.voter(state, to).end()
     })
 }

@@ -7,7 +7,7 @@ use highwater_model::voting::NOBODY;
 use super::message::{Body, Message};
 use super::state::State;
 use super::symmetry::Origin;
-use super::voter::{Event, Group, Said, Voter};
+use super::voter::{Event, Group, Output, Voter};
 use super::{Kept, QuorumCores, properties};
 
 /// One step of a voter or the environment.
@@ -115,32 +115,32 @@ impl QuorumCores {
             let mut add = |event| {
                 let reaction = self.happen(state, voter, event);
                 // A campaign that was waiting for a flush is also subject to the epoch bound.
-                if self.voters.value(reaction.voter).voter.core.epoch() > i32::from(bounds.epochs) {
+                if self.voters.value(reaction.voter).voter.core().epoch() > i32::from(bounds.epochs) {
                     return;
                 }
                 choices(reaction.passing.len(), free, |kept| actions.push(Action::At { voter, event, kept }));
             };
-            for timer in at.core.timers().filter(|timer| self.may_expire(state, voter, *timer)) {
+            for timer in at.core().timers().filter(|timer| self.may_expire(state, voter, *timer)) {
                 add(Event::Expire(timer));
             }
-            if at.flushing.is_some() && (!bounds.is_thrifty() || self.flush_matters(state, voter)) {
+            if at.host.flushing.is_some() && (!bounds.is_thrifty() || self.flush_matters(state, voter)) {
                 add(Event::Flushed);
             }
             if at.waiting.is_some() && free > 0 && self.would_matter(state, voter) {
                 add(Event::Transmit);
             }
-            let leads = at.core.role() == RoleName::Leader;
-            if leads && state.produced < bounds.records && at.log.len() < LOG_MAX {
+            let leads = at.core().role() == RoleName::Leader;
+            if leads && state.produced < bounds.records && at.end() < LOG_MAX {
                 add(Event::Append(state.produced + 1));
             }
             if !bounds.is_thrifty() && leads && may_fail && state.resignations < bounds.resignations {
                 add(Event::Resign);
             }
             if may_fail && state.restarts < bounds.restarts {
-                for kept in at.flushed..at.log.len() {
+                for kept in at.flushed()..at.end() {
                     add(Event::Restart { kept, lost: true });
                 }
-                let all = Event::Restart { kept: at.log.len(), lost: false };
+                let all = Event::Restart { kept: at.end(), lost: false };
                 let again = self.voters.value(self.happen(state, voter, all).voter).picture;
                 // A restart that loses only the high watermark is equivalent to learning it late, so skip it.
                 let blank = |node: &Node| Node { high_watermark: 0, flushed: 0, ..*node };
@@ -176,14 +176,14 @@ impl QuorumCores {
     /// Whether the bounds allow this timer to fire.
     fn may_expire(&self, state: &State, voter: u8, timer: Timer) -> bool {
         let at = self.voter(state, voter);
-        let last = at.core.epoch() >= i32::from(self.bounds.epochs);
+        let last = at.core().epoch() >= i32::from(self.bounds.epochs);
         match timer {
             Timer::Election | Timer::Fetch => !last,
             // Equivalent to being asked to resign.
             Timer::CheckQuorum => {
                 state.faults() < self.bounds.faults && state.resignations < self.bounds.resignations
             }
-            Timer::Retry => match at.core.role() {
+            Timer::Retry => match at.core().role() {
                 RoleName::Unattached | RoleName::Voted | RoleName::Observer => self.bounds.search > 0,
                 // The request they would retry is either persistent or reissued immediately.
                 _ => !self.bounds.is_thrifty(),
@@ -196,7 +196,7 @@ impl QuorumCores {
 
     /// Whether a voter's outstanding fetch, or its response, is in flight.
     fn is_exchanging(&self, state: &State, voter: u8) -> bool {
-        let core = &self.voter(state, voter).core;
+        let core = self.voter(state, voter).core();
         state.in_flight().any(|message| {
             self.messages.value(message).fetch().is_some_and(|(fetcher, fetch)| {
                 fetcher == voter
@@ -208,9 +208,9 @@ impl QuorumCores {
 
     /// Whether a flush is in progress and the bounds allow it to complete.
     fn may_flush(&self, state: &State, voter: u8) -> bool {
-        self.voter(state, voter).flushing.is_some() && {
+        self.voter(state, voter).host.flushing.is_some() && {
             let after = self.happen(state, voter, Event::Flushed).voter;
-            self.voters.value(after).voter.core.epoch() <= i32::from(self.bounds.epochs)
+            self.voters.value(after).voter.core().epoch() <= i32::from(self.bounds.epochs)
         }
     }
 
@@ -347,7 +347,7 @@ impl QuorumCores {
         for voter in 0..self.bounds.voters {
             let at = self.voter(state, voter);
             // A voter whose fetch or response is gone retries immediately.
-            if at.core.is_fetching() && at.waiting.is_none() && !self.is_exchanging(state, voter) {
+            if at.core().is_fetching() && at.waiting.is_none() && !self.is_exchanging(state, voter) {
                 let again = self.happen(state, voter, Event::Expire(Timer::Retry));
                 state.voters[usize::from(voter)] = again.voter;
             }
@@ -379,7 +379,8 @@ impl QuorumCores {
     fn is_dead(&self, state: &State, name: u64) -> bool {
         let message = self.messages.value(name);
         let epoch = message.epoch();
-        let (sender, receiver) = (&self.voter(state, message.from).core, &self.voter(state, message.to).core);
+        let (sender, receiver) =
+            (self.voter(state, message.from).core(), self.voter(state, message.to).core());
         let changes_nothing = || self.arrive(state, name).voter == state.voters[usize::from(message.to)];
         let past = receiver.epoch() > epoch;
         match &message.body {
@@ -395,7 +396,7 @@ impl QuorumCores {
                 past || receiver.epoch() == epoch && !is_leading(receiver) && changes_nothing()
             }
             // A voter does not repeat a request that has been answered.
-            Body::Answer { .. } => receiver.epoch() >= epoch && changes_nothing(),
+            Body::Response { .. } => receiver.epoch() >= epoch && changes_nothing(),
         }
     }
 
@@ -432,8 +433,8 @@ impl QuorumCores {
     pub(super) fn happened(&self, voter: u64, event: Event, at_once: bool) -> &Reaction {
         self.reactions[usize::from(at_once)].get_or((voter, event.number()), || {
             let group = Group { flushes_at_once: at_once, ..self.group };
-            let (after, said) = group.happen(&self.voters.value(voter).voter, event);
-            Box::new(self.reaction(after, said, Origin::Happened { voter, event, at_once }))
+            let (after, outputs) = group.happen(&self.voters.value(voter).voter, event);
+            Box::new(self.reaction(after, outputs, Origin::Happened { voter, event, at_once }))
         })
     }
 
@@ -442,15 +443,15 @@ impl QuorumCores {
         self.reactions[usize::from(at_once)].get_or((voter, message), || {
             let group = Group { flushes_at_once: at_once, ..self.group };
             let at = &self.voters.value(voter).voter;
-            let (after, said) = group.hear(at, message, self.messages.value(message));
-            Box::new(self.reaction(after, said, Origin::Arrived { voter, message, at_once }))
+            let (after, outputs) = group.receive(at, message, self.messages.value(message));
+            Box::new(self.reaction(after, outputs, Origin::Arrived { voter, message, at_once }))
         })
     }
 
-    fn reaction(&self, after: Voter, said: Vec<Said>, origin: Origin) -> Reaction {
+    fn reaction(&self, after: Voter, outputs: Vec<Output>, origin: Origin) -> Reaction {
         let (mut lasting, mut passing, mut refusals) = (Vec::new(), Vec::new(), Vec::new());
-        for said in said {
-            let message = self.message(after.index, said);
+        for output in outputs {
+            let message = self.message(after.index, output);
             if self.bounds.is_thrifty() && message.is_idle() {
                 continue;
             }
@@ -469,15 +470,15 @@ impl QuorumCores {
     }
 
     /// Converts a voter's output into a message.
-    fn message(&self, from: u8, said: Said) -> Message {
-        match said {
-            Said::Ask { to, request } => Message { from, to, body: Body::Request(request) },
-            Said::Answer { token, response, records } => {
+    fn message(&self, from: u8, output: Output) -> Message {
+        match output {
+            Output::Request { to, request } => Message { from, to, body: Body::Request(request) },
+            Output::Response { token, response, records } => {
                 let asked = self.messages.value(token);
                 let Body::Request(request) = asked.body.clone() else {
                     unreachable!("only requests are answered");
                 };
-                Message { from, to: asked.from, body: Body::Answer { request, response, records } }
+                Message { from, to: asked.from, body: Body::Response { request, response, records } }
             }
         }
     }
@@ -487,7 +488,7 @@ impl QuorumCores {
         for (index, &message) in reaction.passing.iter().enumerate() {
             let told = self.bounds.is_thrifty() && self.messages.value(message).fetch().is_some();
             if kept >> index & 1 == 1
-                && !(told && self.messages.value(message).is_answer() && !self.is_news(state, message))
+                && !(told && self.messages.value(message).is_response() && !self.is_news(state, message))
             {
                 state.send(message);
             }

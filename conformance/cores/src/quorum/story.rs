@@ -6,8 +6,9 @@ use highwater_model::trace::{Event as StoryEvent, Lane, LaneView, Mark, Storyboa
 use super::message::record_name;
 use super::state::State;
 use super::step::{Action, Reaction};
-use super::voter::{Event, Voter, id_of};
+use super::voter::{Event, Voter};
 use super::{Message, QuorumCores};
+use crate::numbering::id_of;
 
 impl Storyboard for QuorumCores {
     fn lanes(&self) -> Vec<Lane> {
@@ -92,8 +93,8 @@ impl QuorumCores {
     /// Formats a state for display: the voters and the messages in flight.
     pub fn text(&self, state: &State) -> Vec<String> {
         let voters = self.all(state).map(|voter| {
-            let log: Vec<String> = voter.log.records().map(record_name).collect();
-            let core = &voter.core;
+            let log: Vec<String> = voter.log().records().map(record_name).collect();
+            let core = voter.core();
             let high_watermark = core.high_watermark().map_or("?".to_owned(), |offset| offset.to_string());
             format!(
                 "{}@{} {:?} [{}] hw={high_watermark} flushed={}",
@@ -101,7 +102,7 @@ impl QuorumCores {
                 core.epoch(),
                 core.role(),
                 log.join(" "),
-                voter.flushed
+                voter.flushed()
             )
         });
         let lasting = self.sets.value(state.lasting).iter().copied();
@@ -133,27 +134,27 @@ fn happened(event: Event) -> (Mark, String) {
 fn changes(was: &Voter, is: &Voter) -> Vec<(Mark, String)> {
     use highwater_core::quorum::RoleName;
     let mut changes = Vec::new();
-    let (epoch, role) = (is.core.epoch(), is.core.role());
-    if (was.core.role(), was.core.epoch()) != (role, epoch) {
-        let mark = match (was.core.role(), role) {
+    let (epoch, role) = (is.core().epoch(), is.core().role());
+    if (was.core().role(), was.core().epoch()) != (role, epoch) {
+        let mark = match (was.core().role(), role) {
             (_, RoleName::Leader) => Mark::Elected,
             (RoleName::Leader, _) => Mark::Deposed,
             _ => Mark::Plain,
         };
-        let leader = is.core.election().leader.filter(|_| role == RoleName::Follower);
+        let leader = is.core().election().leader.filter(|_| role == RoleName::Follower);
         let leader = leader.map(|leader| format!(" of {leader}")).unwrap_or_default();
         changes.push((mark, format!("is {role:?}{leader} in epoch {epoch}").to_lowercase()));
     }
-    if !is.log.starts_with(was.log) {
+    if !is.log().starts_with(was.log()) {
         changes.push((
             Mark::Truncate,
-            format!("keeps {} of {} records", is.log.first_difference(was.log), was.log.len()),
+            format!("keeps {} of {} records", is.log().first_difference(was.log()), was.end()),
         ));
-    } else if is.log.len() > was.log.len() {
-        let new: Vec<String> = is.log.records().skip(was.log.len().into()).map(record_name).collect();
-        changes.push((Mark::Append, format!("appends {} at offset {}", new.join(" "), was.log.len())));
+    } else if is.end() > was.end() {
+        let new: Vec<String> = is.log().records().skip(was.end().into()).map(record_name).collect();
+        changes.push((Mark::Append, format!("appends {} at offset {}", new.join(" "), was.end())));
     }
-    let (before, after) = (was.core.high_watermark(), is.core.high_watermark());
+    let (before, after) = (was.core().high_watermark(), is.core().high_watermark());
     if before != after {
         let text = |offset: Option<i64>| offset.map_or("?".to_owned(), |offset| offset.to_string());
         changes.push((Mark::Commit, format!("high watermark {} \u{2192} {}", text(before), text(after))));

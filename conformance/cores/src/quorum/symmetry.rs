@@ -14,7 +14,8 @@ use highwater_model::voting::NOBODY;
 use super::QuorumCores;
 use super::message::{Body, Message};
 use super::state::{State, VOTERS_MAX};
-use super::voter::{Event, id_of, index_of, key_of};
+use super::voter::{Event, key_of};
+use crate::numbering::{id_of, index_of};
 
 /// How a voter state was first reached.
 #[derive(Debug, Clone, Copy)]
@@ -181,9 +182,9 @@ impl QuorumCores {
                 to: names[usize::from(message.to)],
                 body: message.body.clone(),
             };
-            let (Body::Request(request) | Body::Answer { request, .. }) = &mut renamed.body;
+            let (Body::Request(request) | Body::Response { request, .. }) = &mut renamed.body;
             rename_request(request, id);
-            if let Body::Answer { response, .. } = &mut renamed.body {
+            if let Body::Response { response, .. } = &mut renamed.body {
                 rename_response(response, id);
             }
             self.messages.name(renamed)

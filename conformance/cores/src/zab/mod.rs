@@ -1,6 +1,6 @@
 //! Model-checks the Zab cores. Several cores, their disks and the links between them form one model.
 //!
-//! This runs the production core. A small driver (`server.rs`) applies its effects, holds its log, snapshot
+//! This runs the production core. The lab's host applies its effects, holds its log, snapshot
 //! and epochs, and may lose unflushed data. The search decides when packets arrive, links break, leaders time
 //! out, flushes complete and servers crash, and who takes part in an election. The properties of the
 //! [`zab`](highwater_model::zab) model are checked on the cores.
@@ -53,8 +53,9 @@ use highwater_model::zab::state::Server as Picture;
 use stateright::{Model, Property};
 
 use crate::intern::{Interner, Memo, equal_by};
+use crate::numbering::small;
 use crate::properties::{Held, of_model};
-use server::{Ensemble, Message, Server, index_of, small_epoch};
+use server::{Ensemble, Message, Server, index_of};
 use step::Reaction;
 
 /// Several Zab cores, their disks and the links between them.
@@ -130,12 +131,12 @@ impl ZabCores {
 
     fn keep(&self, server: Server) -> u64 {
         let picture = Picture {
-            log: server.log,
-            disk: server.log.prefix(server.flushed),
+            log: server.log(),
+            disk: server.log().prefix(server.flushed()),
             phase: step::phase_of(&server),
-            leader: server.core.leader().map_or(0, |leader| index_of(leader) + 1),
-            accepted: small_epoch(server.epochs.accepted),
-            current: small_epoch(server.epochs.current),
+            leader: server.core().leader().map_or(0, |leader| index_of(leader) + 1),
+            accepted: small(server.host.epochs.accepted),
+            current: small(server.host.epochs.current),
             epoch: server.proposed,
             delivered: server.delivered(),
             ..bytemuck::Zeroable::zeroed()
@@ -204,6 +205,6 @@ impl Spec for ZabCores {
 
     fn may_end(&self, state: &State) -> bool {
         // The protocol holds elections forever, but here they stop at the last epoch.
-        self.all(state).any(|server| server.epochs.accepted >= self.bounds.epochs.into())
+        self.all(state).any(|server| server.host.epochs.accepted >= self.bounds.epochs.into())
     }
 }

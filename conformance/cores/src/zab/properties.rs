@@ -66,8 +66,8 @@ fn witnesses(bounds: &Bounds) -> Vec<SpecProperty<ZabCores>> {
             "a follower delivers a transaction of the epoch in which it follows",
             |model: &ZabCores, state: &State| {
                 any(model, state, |server| {
-                    server.core.role() == RoleName::Following
-                        && server.core.established() == Some(server.core.committed().epoch)
+                    server.core().role() == RoleName::Following
+                        && server.core().established() == Some(server.core().committed().epoch)
                 })
             },
         ));
@@ -79,7 +79,7 @@ fn witnesses(bounds: &Bounds) -> Vec<SpecProperty<ZabCores>> {
             "a transaction is committed before it is on its leader's disk",
             |model: &ZabCores, state: &State| {
                 any(model, state, |server| {
-                    server.core.role() == RoleName::Leading && server.delivered() > server.flushed
+                    server.core().role() == RoleName::Leading && server.delivered() > server.flushed()
                 })
             },
         ));
@@ -91,7 +91,7 @@ fn witnesses(bounds: &Bounds) -> Vec<SpecProperty<ZabCores>> {
                 "zab/safety/4",
                 "a leader does not yet know that another is established in a later epoch",
                 |model: &ZabCores, state: &State| {
-                    model.all(state).filter(|server| server.core.role() == RoleName::Leading).count() > 1
+                    model.all(state).filter(|server| server.core().role() == RoleName::Leading).count() > 1
                 },
             ),
             SpecProperty::sometimes(

@@ -1,34 +1,23 @@
-//! One server: the production core, its disk, and the driver that applies the core's effects.
+//! One server: the lab's host of a Zab core, as the search runs it.
 
 use highwater_core::zab::{
-    Config, Effect, Epochs, History as Shape, Input, Link, Notification, Packet, Reason, RoleName, Rules,
-    Run, Saved, Timer, Zab,
+    Config, Effect, Input, Link, Notification, Packet, Reason, RoleName, Rules, Timer, Zab,
 };
-use highwater_core::{Instant, ServerId, Zxid};
-use highwater_model::zab::state::{History, Zxid as SmallZxid, counter_of, epoch_of, zxid};
+use highwater_core::{ServerId, Zxid};
+use highwater_lab::host::{Host, ZabHost};
+use highwater_model::zab::state::{History, counter_of, epoch_of, zxid};
 
-/// The clock is frozen. The search decides when a timeout fires.
-const NOW: Instant = Instant(0);
+use crate::numbering::{NOW, small};
 
 /// A zxid beyond any log. A leader whose log starts here has no transactions to send.
 const BEYOND_ALL: Zxid = Zxid { epoch: u32::MAX, counter: u32::MAX };
 
-/// A server.
-///
-/// - `epochs`, and `log` up to `flushed`, are on disk. A crash loses everything else.
-/// - The first `snapshot` transactions are in a snapshot. The core knows only where it ends.
+/// A server. It is always up, because a restart is one step.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Server {
     /// The server's index, which a core's hash omits.
     pub(crate) index: u8,
-    pub(crate) core: Zab,
-    pub(crate) epochs: Epochs,
-    pub(crate) log: History,
-    /// The number of transactions that survive a crash.
-    pub(crate) flushed: u8,
-    pub(crate) snapshot: u8,
-    /// The flush in progress.
-    pub(crate) flushing: Option<(Zxid, u32)>,
+    pub(crate) host: ZabHost<Zxid>,
     /// The epoch that a leader has proposed, or 0 until it does.
     pub(crate) proposed: u8,
 }
@@ -82,7 +71,7 @@ pub(crate) struct Ensemble {
 
 /// A server's output.
 #[derive(Debug)]
-pub(crate) enum Said {
+pub(crate) enum Output {
     Send(Message),
     Close { link: u8, reason: Reason },
     Connect { to: u8 },
@@ -113,181 +102,148 @@ pub(crate) fn index_of(id: ServerId) -> u8 {
     id.0 - 1
 }
 
-/// Narrows an epoch to the model's type.
-pub(crate) fn small_epoch(epoch: u32) -> u8 {
-    u8::try_from(epoch).expect("epochs are bounded")
-}
-
-/// Narrows a zxid to the model's type.
-pub(crate) fn small(large: Zxid) -> SmallZxid {
-    zxid(small_epoch(large.epoch), u8::try_from(large.counter).expect("counters are bounded"))
-}
-
-fn large(small: SmallZxid) -> Zxid {
-    Zxid { epoch: epoch_of(small).into(), counter: counter_of(small).into() }
-}
-
-/// Counts the transactions in `log` up to and including `through`.
-fn count_through(log: History, through: Zxid) -> u8 {
-    log.truncated(small(through)).len()
+/// Packs transactions as the model does.
+fn pack(log: &[Zxid]) -> History {
+    log.iter().fold(History::default(), |log, txn| log.with(zxid(small(txn.epoch), small(txn.counter))))
 }
 
 impl Ensemble {
     /// Returns a server at its first start.
     pub(crate) fn first(&self, index: u8) -> Server {
-        self.open(index, Epochs::default(), History::default(), 0).0
+        let mut server = Server { index, host: ZabHost::default(), proposed: 0 };
+        self.open(&mut server);
+        self.carry_out(&mut server, &[]);
+        server
     }
 
     /// Starts a server from its disk.
-    fn open(&self, index: u8, epochs: Epochs, log: History, snapshot: u8) -> (Server, Vec<Said>) {
-        let mut config = Config::new(id_of(index), (0..self.servers).map(id_of).collect());
+    fn open(&self, server: &mut Server) {
+        let mut config = Config::new(id_of(server.index), (0..self.servers).map(id_of).collect());
         config.counter_max = self.counter.into();
         // Round numbers would distinguish otherwise identical states.
         config.round_max = 1;
-        let base = large(log.prefix(snapshot).last());
-        let mut shape = Shape::empty_from(base);
-        for zxid in log.zxids().skip(snapshot.into()) {
-            shape.append(Run::one(large(zxid))).expect("a log has no gaps");
-        }
-        shape.flush_to(shape.last());
-        let saved = Saved { epochs, history: shape, committed: base };
-        let core = Zab::open(config, self.rules, saved, NOW).expect("what a driver saved can be opened");
-        let flushed = log.len();
-        let mut server = Server { index, core, epochs, log, flushed, snapshot, flushing: None, proposed: 0 };
-        let said = self.carry_out(&mut server, History::default());
-        (server, said)
+        server.host.open(config, self.rules, NOW).expect("a host opens what it saved");
+        server.proposed = 0;
     }
 
     /// Returns the server after `event`, and its output.
-    pub(crate) fn happen(&self, server: &Server, event: Event) -> (Server, Vec<Said>) {
+    pub(crate) fn happen(&self, server: &Server, event: Event) -> (Server, Vec<Output>) {
         let mut after = server.clone();
         match event {
-            Event::Flushed => assert!(after.flush(), "only a flush that was begun is done"),
-            Event::Append => {
-                if let Ok(run) = after.core.append(NOW, 1) {
-                    after.append(run);
-                }
-            }
-            Event::Resign => after.core.handle(NOW, Input::Resign),
+            Event::Flushed => assert!(after.host.flush(NOW), "only a pending flush completes"),
+            Event::Append => _ = after.host.append(NOW, 1, |zxid| zxid),
+            Event::Resign => after.handle(Input::Resign),
             Event::Restart { kept } => {
-                return self.open(server.index, server.epochs, server.log.prefix(kept), server.snapshot);
+                after.host.crash(kept.into());
+                self.open(&mut after);
             }
             Event::Connected { to } => {
-                after.core.handle(NOW, Input::Connected { link: Link(server.index.into()), to: id_of(to) });
+                after.handle(Input::Connected { link: Link(server.index.into()), to: id_of(to) })
             }
-            Event::Broken { link } => after.core.handle(NOW, Input::Broken { link: Link(link.into()) }),
+            Event::Broken { link } => after.handle(Input::Broken { link: Link(link.into()) }),
         }
-        let said = self.carry_out(&mut after, History::default());
-        (after, said)
+        let outputs = self.carry_out(&mut after, &[]);
+        (after, outputs)
     }
 
     /// Returns the server after a packet arrives, and its output.
-    pub(crate) fn hear(&self, server: &Server, message: &Message) -> (Server, Vec<Said>) {
+    pub(crate) fn receive(&self, server: &Server, message: &Message) -> (Server, Vec<Output>) {
         let mut after = server.clone();
         if self.sends_snapshot {
-            after.core.send_log_from(BEYOND_ALL);
+            after.core_mut().send_log_from(BEYOND_ALL);
         }
-        let link = Link(message.link.into());
-        after.core.handle(NOW, Input::Packet { link, packet: message.packet });
-        after.core.send_log_from(Zxid::ZERO);
-        let said = self.carry_out(&mut after, message.state);
-        (after, said)
+        after.handle(Input::Packet { link: Link(message.link.into()), packet: message.packet });
+        after.core_mut().send_log_from(Zxid::ZERO);
+        let unpack = |txn| Zxid { epoch: epoch_of(txn).into(), counter: counter_of(txn).into() };
+        let arrived: Vec<Zxid> = match message.packet {
+            Packet::Proposals(run) | Packet::Informs(run) => run.zxids().collect(),
+            _ => message.state.zxids().map(unpack).collect(),
+        };
+        let outputs = self.carry_out(&mut after, &arrived);
+        (after, outputs)
     }
 
     /// Delivers a notification to the server and returns its output.
-    pub(crate) fn notified(&self, server: &mut Server, from: u8, notification: Notification) -> Vec<Said> {
-        server.core.handle(NOW, Input::Notification { from: id_of(from), notification });
-        self.carry_out(server, History::default())
+    pub(crate) fn notified(&self, server: &mut Server, from: u8, notification: Notification) -> Vec<Output> {
+        server.handle(Input::Notification { from: id_of(from), notification });
+        self.carry_out(server, &[])
     }
 
     /// Fires an election timer.
-    pub(crate) fn expire(&self, server: &mut Server, timer: Timer) -> Vec<Said> {
-        server.core.expire(NOW, timer);
-        self.carry_out(server, History::default())
+    pub(crate) fn expire(&self, server: &mut Server, timer: Timer) -> Vec<Output> {
+        server.core_mut().expire(NOW, timer);
+        self.carry_out(server, &[])
     }
 
-    /// Applies the core's effects. `arrived` is the snapshot that came with the packet being handled.
-    fn carry_out(&self, server: &mut Server, arrived: History) -> Vec<Said> {
-        let mut said = server.carry_out(arrived);
-        while self.flushes_at_once && server.flush() {
-            said.extend(server.carry_out(arrived));
+    /// Carries out the core's effects. `arrived` are the transactions of the packet being handled.
+    fn carry_out(&self, server: &mut Server, arrived: &[Zxid]) -> Vec<Output> {
+        let mut outputs = server.drain(arrived);
+        while self.flushes_at_once && server.host.flush(NOW) {
+            outputs.extend(server.drain(arrived));
         }
         if !server.leads() {
             server.proposed = 0;
         }
-        said
+        outputs
     }
 }
 
 impl Server {
+    pub(crate) fn core(&self) -> &Zab {
+        self.host.core.as_ref().expect("a server is always up")
+    }
+
+    fn core_mut(&mut self) -> &mut Zab {
+        self.host.core.as_mut().expect("a server is always up")
+    }
+
+    fn handle(&mut self, input: Input) {
+        self.core_mut().handle(NOW, input);
+    }
+
     /// Whether it was elected and has not stepped down since.
     pub(crate) fn leads(&self) -> bool {
-        matches!(self.core.role(), RoleName::Elected | RoleName::Leading)
+        matches!(self.core().role(), RoleName::Elected | RoleName::Leading)
+    }
+
+    pub(crate) fn log(&self) -> History {
+        pack(&self.host.log.records)
+    }
+
+    /// The number of transactions it has.
+    pub(crate) fn logged(&self) -> u8 {
+        small(self.host.log.records.len())
+    }
+
+    /// The number of transactions that survive a crash.
+    pub(crate) fn flushed(&self) -> u8 {
+        small(self.host.log.flushed)
     }
 
     /// The number of transactions it has applied.
     pub(crate) fn delivered(&self) -> u8 {
-        count_through(self.log, self.core.committed())
+        small(self.host.count_through(self.core().committed()))
     }
 
-    fn append(&mut self, run: Run) {
-        for zxid in run.zxids() {
-            self.log = self.log.with(small(zxid));
-        }
-    }
-
-    /// Completes the flush in progress, if there is one.
-    fn flush(&mut self) -> bool {
-        let Some((through, turn)) = self.flushing.take() else { return false };
-        self.flushed = self.flushed.max(count_through(self.log, through));
-        self.core.handle(NOW, Input::Flushed { through, turn });
-        true
-    }
-
-    fn carry_out(&mut self, arrived: History) -> Vec<Said> {
-        let mut said = Vec::new();
-        while let Some(effect) = self.core.poll() {
-            match effect {
-                Effect::SaveAccepted { epoch } => self.epochs.accepted = epoch,
-                Effect::SaveCurrent { epoch } => self.epochs.current = epoch,
-                Effect::Append(run) => self.append(run),
-                Effect::Truncate { through } => {
-                    self.log = self.log.truncated(small(through));
-                    self.flushed = self.flushed.min(self.log.len());
-                    self.flushing = None;
-                }
-                Effect::Restore { .. } => {
-                    self.log = arrived;
-                    (self.flushed, self.snapshot, self.flushing) = (arrived.len(), arrived.len(), None);
-                }
-                Effect::Flush { through, turn } => self.flushing = Some((through, turn)),
-                Effect::Notify { to, notification } => {
-                    said.push(Said::Notify { to: index_of(to), notification });
-                }
-                Effect::Connect { to } => said.push(Said::Connect { to: index_of(to) }),
+    /// Returns the effects that concern other servers. The search sees those for clients in the state.
+    fn drain(&mut self, arrived: &[Zxid]) -> Vec<Output> {
+        let mut outputs = Vec::new();
+        while let Some(effect) = self.host.poll(NOW, arrived) {
+            outputs.push(match effect {
+                Effect::Notify { to, notification } => Output::Notify { to: index_of(to), notification },
+                Effect::Connect { to } => Output::Connect { to: index_of(to) },
                 Effect::Send { link, packet } => {
                     if let Packet::LeaderInfo { epoch } = packet {
-                        self.proposed = small_epoch(epoch);
+                        self.proposed = small(epoch);
                     }
                     let is_snapshot = matches!(packet, Packet::Snapshot { .. });
-                    let state =
-                        if is_snapshot { self.log.prefix(self.delivered()) } else { History::default() };
-                    said.push(Said::Send(Message { link: number(link), packet, state }));
+                    let state = if is_snapshot { pack(&self.host.read(&packet)) } else { History::default() };
+                    Output::Send(Message { link: small(link.0), packet, state })
                 }
-                Effect::Close { link, reason } => said.push(Said::Close { link: number(link), reason }),
-                // These only matter to clients. The search observes them directly.
-                Effect::Committed { .. }
-                | Effect::Lead { .. }
-                | Effect::Unlead { .. }
-                | Effect::Follow { .. }
-                | Effect::Unfollow { .. }
-                | Effect::Synced { .. } => {}
-            }
+                Effect::Close { link, reason } => Output::Close { link: small(link.0), reason },
+                _ => continue,
+            });
         }
-        said
+        outputs
     }
-}
-
-fn number(link: Link) -> u8 {
-    u8::try_from(link.0).expect("links are numbered by their learners")
 }

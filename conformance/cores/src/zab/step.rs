@@ -3,10 +3,11 @@
 use highwater_core::zab::{Packet, Reason, RoleName};
 use highwater_model::zab::state::{HISTORY_MAX, ghost, phase};
 
-use super::meeting::{Spoken, elect, join, looks};
-use super::server::{Ensemble, Event, Said, Server};
+use super::meeting::{Stepped, elect, join, looks};
+use super::server::{Ensemble, Event, Output, Server};
 use super::state::State;
 use super::{Kept, Line, ZabCores};
+use crate::numbering::small;
 use crate::properties;
 
 /// One step of a server, a link, an election or the environment. Servers are identified by zero-based index.
@@ -84,7 +85,7 @@ impl ZabCores {
         let bounds = &self.bounds;
         let at = |server: u8| self.server(state, server);
         if self.flushes_at_once(state)
-            && let Some(server) = (0..bounds.servers).find(|server| at(*server).flushing.is_some())
+            && let Some(server) = (0..bounds.servers).find(|server| at(*server).host.flushing.is_some())
         {
             // First complete any flush that started while data could still be lost.
             actions.push(Action::At { server, event: Event::Flushed });
@@ -97,7 +98,7 @@ impl ZabCores {
             let changed = self.meeting(state, set);
             let changed = || changed.iter().map(|(_, reaction)| &self.servers.value(reaction.server).server);
             // The elected server proposes an epoch higher than any it hears of.
-            let elects = changed().any(|server| server.core.role() == RoleName::Elected);
+            let elects = changed().any(|server| server.core().role() == RoleName::Elected);
             let accepted = changed().map(latest_epoch).max().unwrap_or(0);
             if changed().next().is_some() && accepted + u8::from(elects) <= bounds.epochs {
                 actions.push(Action::Meet { set });
@@ -106,12 +107,12 @@ impl ZabCores {
         for server in 0..bounds.servers {
             let its = at(server);
             let mut add = |event| actions.push(Action::At { server, event });
-            if its.flushing.is_some() {
+            if its.host.flushing.is_some() {
                 add(Event::Flushed);
             }
-            if state.transactions < bounds.transactions && its.log.len() < HISTORY_MAX {
+            if state.transactions < bounds.transactions && its.logged() < HISTORY_MAX {
                 let after = self.happen(state, server, Event::Append).server;
-                if self.servers.value(after).server.log.len() > its.log.len() {
+                if self.servers.value(after).server.logged() > its.logged() {
                     add(Event::Append);
                 }
             }
@@ -119,7 +120,7 @@ impl ZabCores {
                 add(Event::Resign);
             }
             if state.restarts < bounds.restarts {
-                (its.flushed..its.log.len()).for_each(|kept| add(Event::Restart { kept }));
+                (its.flushed()..its.logged()).for_each(|kept| add(Event::Restart { kept }));
             }
         }
         for learner in 0..bounds.servers {
@@ -295,11 +296,8 @@ impl ZabCores {
             let delivered = is.log.prefix(is.delivered);
             if delivered.len() > state.delivered.len() && delivered.starts_with(state.delivered) {
                 state.delivered = delivered;
-                state.delivered_in = self
-                    .server(state, server)
-                    .core
-                    .established()
-                    .map_or(is.current, super::server::small_epoch);
+                state.delivered_in =
+                    self.server(state, server).core().established().map_or(is.current, small);
             }
         }
     }
@@ -334,8 +332,9 @@ impl ZabCores {
         let at_once = state.restarts + u8::from(crashes) >= self.bounds.restarts;
         let name = state.servers[usize::from(server)];
         self.reactions[usize::from(at_once)].get_or((name, event.number()), || {
-            let (after, said) = self.ensemble(at_once, false).happen(&self.servers.value(name).server, event);
-            Box::new(self.reaction(after, said))
+            let (after, outputs) =
+                self.ensemble(at_once, false).happen(&self.servers.value(name).server, event);
+            Box::new(self.reaction(after, outputs))
         })
     }
 
@@ -345,8 +344,8 @@ impl ZabCores {
         let name = state.servers[usize::from(server)];
         self.reactions[usize::from(at_once) + 2 * usize::from(snapshot)].get_or((name, message), || {
             let at = &self.servers.value(name).server;
-            let (after, said) = self.ensemble(at_once, snapshot).hear(at, self.messages.value(message));
-            Box::new(self.reaction(after, said))
+            let (after, outputs) = self.ensemble(at_once, snapshot).receive(at, self.messages.value(message));
+            Box::new(self.reaction(after, outputs))
         })
     }
 
@@ -355,7 +354,7 @@ impl ZabCores {
     pub(super) fn meeting(&self, state: &State, set: u8) -> &[(u8, Reaction)] {
         let at_once = self.flushes_at_once(state);
         let ensemble = self.ensemble(at_once, false);
-        let react = |(after, said): Spoken| (after.index, self.reaction(after, said));
+        let react = |(after, outputs): Stepped| (after.index, self.reaction(after, outputs));
         let meetings = &self.meetings[usize::from(at_once)];
         if set.count_ones() > 1 {
             let names = members(set).map(|server| state.servers[usize::from(server)]).collect();
@@ -378,15 +377,15 @@ impl ZabCores {
         })
     }
 
-    fn reaction(&self, after: Server, said: Vec<Said>) -> Reaction {
+    fn reaction(&self, after: Server, outputs: Vec<Output>) -> Reaction {
         let (mut sent, mut closed, mut connects) = (Vec::new(), Vec::new(), None);
-        for said in said {
-            match said {
-                Said::Send(message) => sent.push((message.link, self.messages.name(message))),
-                Said::Close { link, reason } => closed.push((link, reason)),
-                Said::Connect { to } => connects = Some(to),
+        for output in outputs {
+            match output {
+                Output::Send(message) => sent.push((message.link, self.messages.name(message))),
+                Output::Close { link, reason } => closed.push((link, reason)),
+                Output::Connect { to } => connects = Some(to),
                 // Dropped. Those that matter are sent again.
-                Said::Notify { .. } => {}
+                Output::Notify { .. } => {}
             }
         }
         Reaction { server: self.keep(after), sent, closed, connects }
@@ -400,15 +399,15 @@ pub(super) fn members(set: u8) -> impl Iterator<Item = u8> {
 
 /// The highest epoch that a server has accepted or proposed.
 fn latest_epoch(server: &Server) -> u8 {
-    super::server::small_epoch(server.epochs.accepted).max(server.proposed)
+    small(server.host.epochs.accepted).max(server.proposed)
 }
 
 /// Maps a server's role to the model's phase.
 pub(super) fn phase_of(server: &Server) -> u8 {
-    match server.core.role() {
+    match server.core().role() {
         RoleName::Looking => phase::LOOKING,
         RoleName::Elected if server.proposed == 0 => phase::LOOKING,
-        RoleName::Elected if server.epochs.current < server.proposed.into() => phase::DISCOVERING,
+        RoleName::Elected if server.host.epochs.current < server.proposed.into() => phase::DISCOVERING,
         RoleName::Elected => phase::SYNCHRONISING,
         RoleName::Leading => phase::ESTABLISHED,
         RoleName::Joining => phase::SYNCED,

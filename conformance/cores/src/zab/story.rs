@@ -67,7 +67,7 @@ impl ZabCores {
     pub fn text(&self, state: &State) -> Vec<String> {
         let servers = self.all(state).map(|server| {
             let log: Vec<String> = server
-                .core
+                .core()
                 .history()
                 .runs()
                 .iter()
@@ -77,13 +77,13 @@ impl ZabCores {
                 "{} {} accepted={} current={} [{}] after {} committed={} flushed={} of {}",
                 id_of(server.index),
                 role_name(server),
-                server.epochs.accepted,
-                server.epochs.current,
+                server.host.epochs.accepted,
+                server.host.epochs.current,
                 log.join(", "),
-                server.core.history().base(),
-                server.core.committed(),
-                server.flushed,
-                server.log.len()
+                server.core().history().base(),
+                server.core().committed(),
+                server.flushed(),
+                server.logged()
             )
         });
         let lines =
@@ -100,7 +100,7 @@ impl ZabCores {
 }
 
 fn role_name(server: &Server) -> String {
-    format!("{:?}", server.core.role()).to_lowercase()
+    format!("{:?}", server.core().role()).to_lowercase()
 }
 
 /// Describes the event that triggered a step.
@@ -118,34 +118,36 @@ fn happened(event: Event) -> (Mark, String) {
 /// Describes how a step changed a server.
 fn changes(was: &Server, is: &Server) -> Vec<(Mark, String)> {
     let mut changes = Vec::new();
-    if was.core.role() != is.core.role() {
-        let mark = match (was.core.role(), is.core.role()) {
+    if was.core().role() != is.core().role() {
+        let mark = match (was.core().role(), is.core().role()) {
             (_, RoleName::Leading) => Mark::Elected,
             (RoleName::Leading, _) => Mark::Deposed,
             _ => Mark::Plain,
         };
-        let leader = is.core.leader().filter(|leader| *leader != id_of(is.index));
+        let leader = is.core().leader().filter(|leader| *leader != id_of(is.index));
         let leader = leader.map(|leader| format!(" {leader}")).unwrap_or_default();
         changes.push((mark, format!("is {}{leader}", role_name(is))));
     }
-    if was.epochs != is.epochs {
-        let text =
-            format!("saves accepted epoch {}, current epoch {}", is.epochs.accepted, is.epochs.current);
+    if was.host.epochs != is.host.epochs {
+        let text = format!(
+            "saves accepted epoch {}, current epoch {}",
+            is.host.epochs.accepted, is.host.epochs.current
+        );
         changes.push((Mark::Plain, text));
     }
-    if !is.log.starts_with(was.log) {
+    if !is.log().starts_with(was.log()) {
         changes.push((
             Mark::Truncate,
-            format!("keeps {} of {} transactions", is.log.common(was.log), was.log.len()),
+            format!("keeps {} of {} transactions", is.log().common(was.log()), was.logged()),
         ));
-    } else if is.log.len() > was.log.len() {
+    } else if is.logged() > was.logged() {
         changes.push((
             Mark::Append,
-            format!("has {} transactions, up to {}", is.log.len(), is.core.history().last()),
+            format!("has {} transactions, up to {}", is.logged(), is.core().history().last()),
         ));
     }
-    if is.core.committed() != was.core.committed() {
-        changes.push((Mark::Commit, format!("applies up to {}", is.core.committed())));
+    if is.core().committed() != was.core().committed() {
+        changes.push((Mark::Commit, format!("applies up to {}", is.core().committed())));
     }
     changes
 }
