@@ -32,7 +32,7 @@ def safety_flaws() -> dict[str, str]:
     flaws = {
         flaw: kind
         for core, kind in KINDS.items()
-        for flaw in re.findall(r'id: "(\w+)"', (ROOT / f"reference/core/src/{core}/flaws.rs").read_text())
+        for flaw in re.findall(r'id: "(\w+)"', next(ROOT.glob(f"reference/core/*/src/{core}/flaws.rs")).read_text())
     }
     for line in (ROOT / "conformance/not-safety.txt").read_text().splitlines():
         if line and not line.startswith("#") and flaws.pop(line.split()[0], None) is None:

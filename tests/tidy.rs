@@ -92,7 +92,7 @@ fn home(core: &str) -> (String, String, String) {
         }
         // The suite tests voter changes and candidates.
         "reconfig" => (
-            "reference/core/src/quorum/reconfig".to_owned(),
+            "reference/core/kafka/src/quorum/reconfig".to_owned(),
             "highwater --test flaws ".to_owned(),
             "tests".to_owned(),
         ),
@@ -102,7 +102,8 @@ fn home(core: &str) -> (String, String, String) {
         _ => {
             let home = "reference/core";
             let package = format!("highwater-core --features flaws --test cores {core}::flaws::");
-            (format!("{home}/src/{core}"), package, format!("{home}/tests/{core}"))
+            let side = if matches!(core, "zab" | "coordination") { "zookeeper" } else { "kafka" };
+            (format!("{home}/{side}/src/{core}"), package, format!("{home}/tests/{core}"))
         }
     }
 }

@@ -17,7 +17,7 @@ from .switch import switched, with_runtime
 
 ADAPTER = ROOT / "conformance/adapters/tikv-raft"
 # The models are not run, and the mutated core is several times its usual size.
-OPT_LEVELS = {"highwater-protocols": 0, "highwater-search": 0, "highwater-core": 1}
+OPT_LEVELS = {"highwater-protocols": 0, "highwater-search": 0} | dict.fromkeys(REFERENCE.packages, 1)
 
 
 def digest(paths: Iterable[Path]) -> str:
@@ -39,8 +39,8 @@ def sources(directory: Path) -> set[str]:
     return {name for name in names.split("\0") if (directory / name).is_file()}
 
 
-def mirror(source: Path, copy: Path, names: set[str], skipped: str) -> None:
-    """Makes `copy` hold these files of `source`. What starts with `skipped` is left as it is."""
+def mirror(source: Path, copy: Path, names: set[str], skipped: tuple[str, ...]) -> None:
+    """Makes `copy` hold these files of `source`. What starts with one of `skipped` is left as it is."""
     present = {str(path.relative_to(copy)) for path in copy.rglob("*") if path.is_file()}
     for name in present - names:
         (copy / name).unlink()
@@ -74,9 +74,9 @@ class Work:
         return [self.command, self.adapter] if subject == TIKV else [self.command]
 
     def build_reference(self, suite_opt_level: int) -> None:
-        tree, core = self.folder / "tree", "reference/core/src"
-        mirror(ROOT, tree, sources(ROOT), core)
-        self.mutate(REFERENCE, ROOT, tree, core, tree)
+        tree = self.folder / "tree"
+        mirror(ROOT, tree, sources(ROOT), tuple(REFERENCE.packages.values()))
+        self.mutate(REFERENCE, ROOT, tree, tree)
         levels = OPT_LEVELS | {"highwater-conformance": suite_opt_level}
         options = [f"--config=profile.release.package.{name}.opt-level={level}" for name, level in levels.items()]
         self.build(tree, "--package=highwater", "--no-default-features", "--features=suite", *options)
@@ -84,13 +84,13 @@ class Work:
     def build_tikv(self) -> None:
         adapter, original, copy = (self.folder / name for name in ("adapter", "raft-original", "raft"))
         packages = json.loads(output(["cargo", "metadata", "--locked", "--format-version=1"], ADAPTER))["packages"]
-        manifest = next(Path(one["manifest_path"]) for one in packages if one["name"] == TIKV.package)
+        manifest = next(Path(one["manifest_path"]) for one in packages if one["name"] in TIKV.packages)
         shutil.copytree(manifest.parent, original, dirs_exist_ok=True)
         # The work folder may lie inside this repository's workspace.
         write(original / "Cargo.toml", manifest.read_bytes() + b"\n[workspace]\n")
         names = {str(path.relative_to(original)) for path in original.rglob("*") if path.is_file()}
-        mirror(original, copy, names, "src")
-        mirror(ADAPTER, adapter, sources(ADAPTER), "Cargo.toml")
+        mirror(original, copy, names, ("src",))
+        mirror(ADAPTER, adapter, sources(ADAPTER), ("Cargo.toml",))
         patch = b"""
 [patch.crates-io]
 raft.path = "../raft"
@@ -100,7 +100,7 @@ lto = "off"
 package.protobuf.opt-level = 0
 """
         write(adapter / "Cargo.toml", (ADAPTER / "Cargo.toml").read_bytes() + patch)
-        self.mutate(TIKV, original, copy, "src", adapter)
+        self.mutate(TIKV, original, copy, adapter)
         self.build(adapter)
 
     def cargo(self, directory: Path, *words: str) -> subprocess.CompletedProcess[str]:
@@ -114,9 +114,10 @@ package.protobuf.opt-level = 0
         if result.returncode:
             raise Failure(f"the build failed:\n{result.stderr}")
 
-    def mutate(self, subject: Subject, source: Path, copy: Path, code: str, workspace: Path) -> None:
-        """Writes the crate's `code` folder with all mutants that compile."""
-        files = sorted((source / code).rglob("*.rs"))
+    def mutate(self, subject: Subject, source: Path, copy: Path, workspace: Path) -> None:
+        """Writes the crates' source folders with all mutants that compile."""
+        folders = subject.packages.values()
+        files = sorted(path for folder in folders for path in (source / folder).rglob("*.rs"))
         rules = [Path(__file__).with_name(name) for name in ("subjects.py", "listing.py", "switch.py")]
         version, index = digest(files + rules), self.index(subject)
         if index.exists() and json.loads(index.read_text())["version"] == version:
@@ -129,7 +130,7 @@ package.protobuf.opt-level = 0
             for path in files:
                 name = str(path.relative_to(source))
                 text, lines[name] = switched(path.read_text(), [one for one in mutants if one.file == name])
-                if name == f"{code}/lib.rs":
+                if name.removesuffix("/lib.rs") in folders:
                     text = with_runtime(text, subject.variable, proposed[-1].number + 1)
                 write(copy / name, text.encode())
             rejected = self.rejected(subject, workspace, copy, lines)
@@ -141,7 +142,7 @@ package.protobuf.opt-level = 0
 
     def rejected(self, subject: Subject, workspace: Path, copy: Path, lines: dict[str, dict[int, range]]) -> set[int]:
         """The mutants in which the compiler finds an error."""
-        result = self.cargo(workspace, "check", "--package", subject.package, "--message-format=json")
+        result = self.cargo(workspace, "check", *subject.selection(), "--keep-going", "--message-format=json")
         messages = (json.loads(line).get("message") for line in result.stdout.splitlines())
         errors = [message for message in messages if message and message["level"] == "error"]
         spans = [span for error in errors for span in error["spans"] if span["is_primary"]]

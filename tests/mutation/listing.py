@@ -55,7 +55,7 @@ def offsets(lines: list[str], span: dict[str, dict[str, int]]) -> tuple[int, int
 
 
 def listed(subject: Subject, source: Path) -> list[Mutant]:
-    command = ["cargo", "mutants", "--list", "--json", "--no-shuffle", "--package", subject.package]
+    command = ["cargo", "mutants", "--list", "--json", "--no-shuffle", *subject.selection()]
     command += [f"--file={prefix}**" for prefix in subject.kinds]
     result = subprocess.run(command, cwd=source, capture_output=True, text=True, check=False)
     if result.returncode:
@@ -70,7 +70,9 @@ def listed(subject: Subject, source: Path) -> list[Mutant]:
         change = re.sub(r"^\S+:\d+:\d+: ", "", entry["name"]).removesuffix(f" in {function['function_name']}")
         if entry["genre"] == "FnValue":
             change = f"return {entry['replacement']}"
-        name = " ".join(f"{file} {function['function_name']}: {change}".split())
+        # The draw depends on the name, so it leaves out which of the cores' crates holds the file.
+        stable = re.sub(r"^reference/core/\w+/src", "reference/core/src", file)
+        name = " ".join(f"{stable} {function['function_name']}: {change}".split())
         ranks[name] += 1
         lines = (source / file).read_text().splitlines(keepends=True)
         around = offsets(lines, function["span"])

@@ -10,7 +10,8 @@ PRESENTATION = re.compile(r"\b(Display|Debug|Error|Hash) for |::describe$")
 @dataclass(frozen=True)
 class Subject:
     name: str
-    package: str
+    # The crates, each with its source folder.
+    packages: dict[str, str]
     # Path prefixes, each with the kind of system that exercises it most directly.
     kinds: dict[str, str]
     # The searches that apply to it, as `judge.PARTS` names them.
@@ -22,6 +23,10 @@ class Subject:
     def kind(self, file: str) -> str | None:
         return next((kind for prefix, kind in self.kinds.items() if file.startswith(prefix)), None)
 
+    def selection(self) -> list[str]:
+        """The arguments that make cargo select its crates."""
+        return [f"--package={package}" for package in self.packages]
+
     def includes(self, file: str, function: str) -> bool:
         excluded = re.search(self.excluded_files, file) or PRESENTATION.search(function)
         return self.kind(file) is not None and not excluded
@@ -29,13 +34,13 @@ class Subject:
 
 REFERENCE = Subject(
     name="reference",
-    package="highwater-core",
+    packages={f"highwater-core-{side}": f"reference/core/{side}/src" for side in ("kafka", "zookeeper")},
     kinds={
-        "reference/core/src/quorum/membership.rs": "voters",
-        "reference/core/src/quorum/": "quorums",
-        "reference/core/src/partition/": "clusters",
-        "reference/core/src/controller/": "clusters",
-        "reference/core/src/zab/": "ensembles",
+        "reference/core/kafka/src/quorum/membership.rs": "voters",
+        "reference/core/kafka/src/quorum/": "quorums",
+        "reference/core/kafka/src/partition/": "clusters",
+        "reference/core/kafka/src/controller/": "clusters",
+        "reference/core/zookeeper/src/zab/": "ensembles",
     },
     stages=("quorums", "voters", "clusters", "ensembles"),
     excluded_files=r"/(flaws|rules|error|config|configs|topic_config)\.rs$|/record/",
@@ -44,7 +49,7 @@ REFERENCE = Subject(
 
 TIKV = Subject(
     name="tikv",
-    package="raft",
+    packages={"raft": "src"},
     kinds={"src/": "live"},
     stages=("live", "quorums"),
     excluded_files=r"/(lib|errors|config|status|storage)\.rs$",

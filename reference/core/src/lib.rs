@@ -29,25 +29,19 @@
 //! # Flaws
 //! With the `flaws` feature, each core's `Rules` can be changed to break one rule at a time, as some real
 //! system once did. Without it, the rules are constants with no runtime cost.
+//!
+//! # Crates
+//! This crate only re-exports. Kafka's cores and ZooKeeper's are separate crates that do not depend on each
+//! other, and compile in parallel.
 #![no_std]
 
-extern crate alloc;
-
-pub mod batch;
-#[doc(hidden)]
-pub mod collect;
-pub mod controller;
-pub mod coordination;
-pub mod group;
-mod log_view;
-pub mod partition;
-pub mod producer;
-pub mod quorum;
-mod rules;
-mod types;
-pub mod zab;
-
-pub use log_view::{EpochCache, EpochEnd, EpochStart, Extent, LogView, OutOfOrder};
 #[cfg(feature = "flaws")]
-pub use rules::Flaw;
-pub use types::{Dice, Epoch, Instant, NO_EPOCH, NodeId, Offset, ServerId, Token, Uuid, Zxid};
+pub use highwater_core_base::Flaw;
+pub use highwater_core_base::{Dice, Epoch, Instant, NO_EPOCH, NodeId, Offset, ServerId, Token, Uuid, Zxid};
+#[doc(hidden)]
+pub use highwater_core_base::{collect, rules};
+pub use highwater_core_kafka::{
+    EpochCache, EpochEnd, EpochStart, Extent, LogView, OutOfOrder, batch, controller, group, partition,
+    producer, quorum,
+};
+pub use highwater_core_zookeeper::{coordination, zab};

@@ -1,6 +1,6 @@
 //! The rules of the quorum core, named as in the model `kraft` where it has them.
 
-use crate::rules::rules;
+use crate::rules;
 
 rules! {
     /// The rules of KRaft's consensus protocol. `Default` is the correct protocol.

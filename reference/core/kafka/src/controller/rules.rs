@@ -1,7 +1,7 @@
 //! The controller rules that historical bugs have broken. Names match the ISR model's where it has the same
 //! rule.
 
-use crate::rules::rules;
+use crate::rules;
 
 rules! {
     /// The controller's rules, each with its clause in `specs/`. `Default` is the correct protocol.

@@ -1,6 +1,6 @@
 //! The session rules that historical bugs have broken.
 
-use crate::rules::rules;
+use crate::rules;
 
 rules! {
     /// The coordination core's rules. Each is a clause of `specs/coordination.md`, and has a flaw that breaks

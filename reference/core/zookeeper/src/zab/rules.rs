@@ -1,6 +1,6 @@
 //! The rules of the Zab core, named as in the model `zab` where it has them.
 
-use crate::rules::rules;
+use crate::rules;
 
 rules! {
     /// The rules of fast leader election and of Zab. `Default` is the correct protocol.

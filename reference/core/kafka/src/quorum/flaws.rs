@@ -4,7 +4,7 @@ use super::{
     BeginQuorum, Candidates, CheckQuorum, CommitGate, FetchCorrelation, FetchCount, FollowerHighWatermark,
     Identity, LeaderFlush, LogCheck, RestartRole, Rules, Search, VoteMemory,
 };
-use crate::rules::Flaw;
+use crate::Flaw;
 
 /// The flaws, sorted by id and named as in `specs/flaws`.
 pub const FLAWS: &[Flaw<Rules>] = &[

@@ -1,6 +1,6 @@
 //! The rules of replication, named as in the model `isr`.
 
-use crate::rules::rules;
+use crate::rules;
 
 rules! {
     /// The rules a replica follows. Each is a clause of `specs/isr.md`, and each has a flaw that breaks it.

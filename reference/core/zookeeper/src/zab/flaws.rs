@@ -3,7 +3,7 @@
 use super::{
     Commits, EpochProposal, EpochWrite, FailedSync, Forwarding, Rules, SettledVotes, SyncFlush, VoteOrder,
 };
-use crate::rules::Flaw;
+use crate::Flaw;
 
 /// The flaws, sorted by id and named as in `specs/flaws`.
 pub const FLAWS: &[Flaw<Rules>] = &[

@@ -1,7 +1,7 @@
 //! Known bugs, each with one rule switched off.
 
 use super::Rules;
-use crate::rules::Flaw;
+use crate::Flaw;
 
 /// The flaws, sorted by id and named as in `specs/flaws`.
 pub const FLAWS: &[Flaw<Rules>] = &[

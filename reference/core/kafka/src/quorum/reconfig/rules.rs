@@ -1,6 +1,6 @@
 //! The switches.
 
-use crate::rules::rules;
+use crate::rules;
 
 rules! {
     /// The rules of KIP-853, KIP-630 and KIP-996. `Default` is the correct protocol.

@@ -40,7 +40,6 @@ macro_rules! rules {
         }
     };
 }
-pub(crate) use rules;
 
 /// A historic bug, expressed as a change to one core's rules. It has the same id in the models and in
 /// `specs/flaws`.

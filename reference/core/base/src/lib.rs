@@ -1,0 +1,11 @@
+//! Ids, time and rule switches, shared by Kafka's and ZooKeeper's cores. Use them through `highwater-core`.
+#![no_std]
+
+#[doc(hidden)]
+pub mod collect;
+mod rules;
+mod types;
+
+#[cfg(feature = "flaws")]
+pub use rules::Flaw;
+pub use types::{Dice, Epoch, Instant, NO_EPOCH, NodeId, Offset, ServerId, Token, Uuid, Zxid};

@@ -1,0 +1,17 @@
+//! Kafka's cores. Use them through `highwater-core`, which states their contract.
+#![no_std]
+
+extern crate alloc;
+
+pub mod batch;
+pub mod controller;
+pub mod group;
+mod log_view;
+pub mod partition;
+pub mod producer;
+pub mod quorum;
+
+#[cfg(feature = "flaws")]
+use highwater_core_base::Flaw;
+use highwater_core_base::{Dice, Epoch, Instant, NO_EPOCH, NodeId, Offset, Token, Uuid, collect, rules};
+pub use log_view::{EpochCache, EpochEnd, EpochStart, Extent, LogView, OutOfOrder};

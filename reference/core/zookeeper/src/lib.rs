@@ -1,0 +1,11 @@
+//! ZooKeeper's cores. Use them through `highwater-core`, which states their contract.
+#![no_std]
+
+extern crate alloc;
+
+pub mod coordination;
+pub mod zab;
+
+#[cfg(feature = "flaws")]
+use highwater_core_base::Flaw;
+use highwater_core_base::{Instant, ServerId, Token, Zxid, rules};
