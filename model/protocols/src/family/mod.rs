@@ -8,6 +8,7 @@ use crate::check::Spec;
 use crate::trace::Storyboard;
 
 pub(crate) mod ghost_flags;
+pub(crate) mod tables;
 #[cfg(test)]
 pub(crate) mod testing;
 

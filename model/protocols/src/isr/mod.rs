@@ -173,7 +173,7 @@ impl Spec for Isr {
     }
 
     fn claims(&self) -> Vec<SpecProperty<Self>> {
-        properties::claims()
+        properties::all()
     }
 
     fn canonical(&self, state: &State) -> State {

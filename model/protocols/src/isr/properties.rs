@@ -1,6 +1,7 @@
 //! The model's properties, and witnesses that they are not vacuous.
 
 use crate::check::SpecProperty;
+use crate::family::tables::{applicable, property};
 
 use super::Isr;
 use super::state::{
@@ -9,132 +10,71 @@ use super::state::{
 };
 
 /// All properties, safety first.
-pub(super) fn claims() -> Vec<SpecProperty<Isr>> {
-    vec![
-        SpecProperty::always(
-            "strong-isr",
-            "isr/safety/1",
-            "every running member of the controller's ISR holds all records below any presumed leader's high watermark",
-            strong_isr,
-        ),
-        SpecProperty::always(
-            "candidate-completeness",
-            "isr/safety/2",
-            "every member of the ISR and ELR holds all acknowledged records, unless it is down after an \
-             unclean crash",
-            candidate_completeness,
-        ),
-        SpecProperty::always(
-            "leader-completeness",
-            "isr/safety/3",
-            "the leader of the newest epoch holds all acknowledged records",
-            leader_completeness,
-        ),
-        SpecProperty::always(
-            "durability",
-            "isr/safety/4",
-            "every acknowledged record is on the disk of a replica that may be elected",
-            durability,
-        ),
-        SpecProperty::always(
-            "read-stability",
-            "isr/safety/5",
-            "the leader of the newest epoch holds every record that a consumer may have read",
-            read_stability,
-        ),
-        SpecProperty::always(
-            "log-matching",
-            "isr/safety/6",
-            "logs with a record of the same offset and epoch are identical up to and including that record",
-            log_matching,
-        ),
-        SpecProperty::always(
-            "replication-quorum-superset",
-            "isr/safety/7",
-            "the replicas that the high watermark waits for include every replica that the controller may \
-             elect",
-            replication_quorum_superset,
-        ),
-        SpecProperty::always(
-            "no-truncation-below-high-watermark",
-            "isr/safety/8",
-            "no follower truncates below its own high watermark",
-            |_, state: &State| state.ghost.stain & GHOST_TRUNCATED_BELOW_HIGH_WATERMARK == 0,
-        ),
-        SpecProperty::always(
-            "leader-append-only",
-            "isr/safety/9",
-            "no presumed leader truncates its log",
-            |_, state: &State| state.ghost.stain & GHOST_LEADER_TRUNCATED == 0,
-        ),
-        SpecProperty::always(
-            "isr-unfenced",
-            "isr/safety/10",
-            "no fenced broker is in the ISR",
-            |_, state: &State| state.controller.isr & state.controller.fenced == 0,
-        ),
-        SpecProperty::leads_to(
-            "converges",
-            "isr/liveness/1",
-            "once faults stop, every replica ends up in the ISR with the same, fully committed log",
-            |_, state| state.ghost.stable != 0,
-            converged,
-        ),
-        SpecProperty::sometimes(
-            "acknowledged",
-            "isr/produce/1",
-            "a record is acknowledged",
-            |_, state: &State| state.ghost.acknowledged != 0,
-        ),
-        SpecProperty::sometimes(
-            "failover",
-            "isr/elect/1",
-            "a second leader commits its own record",
-            failover,
-        ),
-        SpecProperty::sometimes(
-            "zombie",
-            "isr/fetch/1",
-            "two replicas believe that they lead",
-            |_, state: &State| state.nodes.iter().filter(|node| node.leads()).count() > 1,
-        ),
-        SpecProperty::sometimes(
-            "stale-high-watermark",
-            "isr/isr/1",
-            "a new leader's high watermark is behind what was committed",
-            stale_high_watermark,
-        ),
-        SpecProperty::sometimes(
-            "pending",
-            "isr/commit/1",
-            "a leader's maximal ISR exceeds its committed one",
-            |_, s: &State| s.nodes.iter().any(|node| node.maximal_isr() != node.isr()),
-        ),
-        SpecProperty::sometimes(
-            "truncated",
-            "isr/truncate/1",
-            "a follower has truncated records",
-            |_, state: &State| state.ghost.stain & GHOST_TRUNCATED != 0,
-        ),
-        SpecProperty::sometimes(
-            "refused",
-            "isr/isr/3",
-            "the controller rejects an ineligible member",
-            |_, s: &State| s.messages.iter().any(|message| message.kind() == REFUSED),
-        ),
-        SpecProperty::sometimes(
-            "elr",
-            "isr/elr/1",
-            "the ISR is empty and the ELR is not",
-            |_, state: &State| state.controller.isr == 0 && state.controller.elr != 0,
-        ),
-        SpecProperty::sometimes(
-            "recovered",
-            "isr/elr/2",
-            "a replica that crashed uncleanly is in the ISR again",
-            |_, state: &State| state.ghost.stain & GHOST_RECOVERED != 0,
-        ),
-    ]
+pub(super) fn all() -> Vec<SpecProperty<Isr>> {
+    applicable(&[
+        property("strong-isr", "isr/safety/1")
+            .summary("every running member of the controller's ISR holds all records below any presumed leader's high watermark")
+            .always(strong_isr),
+        property("candidate-completeness", "isr/safety/2")
+            .summary("every member of the ISR and ELR holds all acknowledged records, unless it is down after an \
+             unclean crash")
+            .always(candidate_completeness),
+        property("leader-completeness", "isr/safety/3")
+            .summary("the leader of the newest epoch holds all acknowledged records")
+            .always(leader_completeness),
+        property("durability", "isr/safety/4")
+            .summary("every acknowledged record is on the disk of a replica that may be elected")
+            .always(durability),
+        property("read-stability", "isr/safety/5")
+            .summary("the leader of the newest epoch holds every record that a consumer may have read")
+            .always(read_stability),
+        property("log-matching", "isr/safety/6")
+            .summary("logs with a record of the same offset and epoch are identical up to and including that record")
+            .always(log_matching),
+        property("replication-quorum-superset", "isr/safety/7")
+            .summary("the replicas that the high watermark waits for include every replica that the controller may \
+             elect")
+            .always(replication_quorum_superset),
+        property("no-truncation-below-high-watermark", "isr/safety/8")
+            .summary("no follower truncates below its own high watermark")
+            .always(|_, state: &State| state.ghost.stain & GHOST_TRUNCATED_BELOW_HIGH_WATERMARK == 0),
+        property("leader-append-only", "isr/safety/9")
+            .summary("no presumed leader truncates its log")
+            .always(|_, state: &State| state.ghost.stain & GHOST_LEADER_TRUNCATED == 0),
+        property("isr-unfenced", "isr/safety/10")
+            .summary("no fenced broker is in the ISR")
+            .always(|_, state: &State| state.controller.isr & state.controller.fenced == 0),
+        property("converges", "isr/liveness/1")
+            .summary("once faults stop, every replica ends up in the ISR with the same, fully committed log")
+            .leads_to(|_, state: &State| state.ghost.stable != 0, converged),
+        property("acknowledged", "isr/produce/1")
+            .summary("a record is acknowledged")
+            .sometimes(|_, state: &State| state.ghost.acknowledged != 0),
+        property("failover", "isr/elect/1")
+            .summary("a second leader commits its own record")
+            .sometimes(failover),
+        property("zombie", "isr/fetch/1")
+            .summary("two replicas believe that they lead")
+            .sometimes(|_, state: &State| state.nodes.iter().filter(|node| node.leads()).count() > 1),
+        property("stale-high-watermark", "isr/isr/1")
+            .summary("a new leader's high watermark is behind what was committed")
+            .sometimes(stale_high_watermark),
+        property("pending", "isr/commit/1")
+            .summary("a leader's maximal ISR exceeds its committed one")
+            .sometimes(|_, state: &State| state.nodes.iter().any(|node| node.maximal_isr() != node.isr())),
+        property("truncated", "isr/truncate/1")
+            .summary("a follower has truncated records")
+            .sometimes(|_, state: &State| state.ghost.stain & GHOST_TRUNCATED != 0),
+        property("refused", "isr/isr/3")
+            .summary("the controller rejects an ineligible member")
+            .sometimes(|_, state: &State| state.messages.iter().any(|message| message.kind() == REFUSED)),
+        property("elr", "isr/elr/1")
+            .summary("the ISR is empty and the ELR is not")
+            .sometimes(|_, state: &State| state.controller.isr == 0 && state.controller.elr != 0),
+        property("recovered", "isr/elr/2")
+            .summary("a replica that crashed uncleanly is in the ISR again")
+            .sometimes(|_, state: &State| state.ghost.stain & GHOST_RECOVERED != 0),
+    ])
 }
 
 /// The leader of the newest epoch, once it knows that it leads.

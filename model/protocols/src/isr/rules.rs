@@ -1,5 +1,6 @@
 //! The rules of the protocol and the bounds of a search.
 
+use crate::family::tables::{bound, rule};
 use crate::family::{Bound, Granularity, Rule, Scale};
 
 use super::state::{EPOCHS_MAX, MESSAGES_MAX, NODES_MAX, RECORDS_MAX};
@@ -290,257 +291,105 @@ pub struct Bounds {
 
 /// The table of bounds.
 pub const BOUNDS: &[Bound<Bounds>] = &[
-    Bound {
-        name: "nodes",
-        summary: "replicas of the partition",
-        min: 1,
-        max: NODES_MAX as u8,
-        get: |b| b.nodes,
-        set: |b, v| b.nodes = v,
-    },
-    Bound {
-        name: "epochs",
-        summary: "leader epochs, including the first",
-        min: 1,
-        max: EPOCHS_MAX,
-        get: |b| b.epochs,
-        set: |b, v| b.epochs = v,
-    },
-    Bound {
-        name: "records",
-        summary: "records that the client produces",
-        min: 0,
-        max: RECORDS_MAX as u8,
-        get: |b| b.records,
-        set: |b, v| b.records = v,
-    },
-    Bound {
-        name: "messages",
-        summary: "fetches and responses in flight at a time; AlterPartition requests do not count",
-        min: 1,
-        max: MESSAGES_MAX as u8 - 1,
-        get: |b| b.messages,
-        set: |b, v| b.messages = v,
-    },
-    Bound {
-        name: "changes",
-        summary: "changes of leader, ISR or ELR by the controller",
-        min: 0,
-        max: 15,
-        get: |b| b.changes,
-        set: |b, v| b.changes = v,
-    },
-    Bound {
-        name: "crashes",
-        summary: "broker stops, clean or unclean",
-        min: 0,
-        max: 2,
-        get: |b| b.crashes,
-        set: |b, v| b.crashes = v,
-    },
-    Bound {
-        name: "min-isr",
-        summary: "min.insync.replicas; fewer than this many replicas crash uncleanly at a time",
-        min: 1,
-        max: NODES_MAX as u8,
-        get: |b| b.min_isr,
-        set: |b, v| b.min_isr = v,
-    },
-    Bound {
-        name: "unfence",
-        summary: "1: a running broker that is fenced is unfenced in a separate step",
-        min: 0,
-        max: 1,
-        get: |b| b.unfence,
-        set: |b, v| b.unfence = v,
-    },
-    Bound {
-        name: "atomic-fetch",
-        summary: "1: a fetch and its response are one step",
-        min: 0,
-        max: 1,
-        get: |b| b.atomic_fetch,
-        set: |b, v| b.atomic_fetch = v,
-    },
-    Bound {
-        name: "stabilise",
-        summary: "1: faults eventually stop for good",
-        min: 0,
-        max: 1,
-        get: |b| b.stabilise,
-        set: |b, v| b.stabilise = v,
-    },
+    bound!(nodes, 1, NODES_MAX as u8, "replicas of the partition"),
+    bound!(epochs, 1, EPOCHS_MAX, "leader epochs, including the first"),
+    bound!(records, 0, RECORDS_MAX as u8, "records that the client produces"),
+    bound!(
+        messages,
+        1,
+        MESSAGES_MAX as u8 - 1,
+        "fetches and responses in flight at a time; AlterPartition requests do not count"
+    ),
+    bound!(changes, 0, 15, "changes of leader, ISR or ELR by the controller"),
+    bound!(crashes, 0, 2, "broker stops, clean or unclean"),
+    bound!(
+        "min-isr",
+        min_isr,
+        1,
+        NODES_MAX as u8,
+        "min.insync.replicas; fewer than this many replicas crash uncleanly at a time"
+    ),
+    bound!(unfence, 0, 1, "1: a running broker that is fenced is unfenced in a separate step"),
+    bound!("atomic-fetch", atomic_fetch, 0, 1, "1: a fetch and its response are one step"),
+    bound!(stabilise, 0, 1, "1: faults eventually stop for good"),
 ];
-
-/// Builds a rule from its name, its clause and the change that turns it off.
-const fn rule(
-    name: &'static str,
-    clause: &'static str,
-    summary: &'static str,
-    off: fn(&mut Rules),
-) -> Rule<Rules> {
-    Rule { name, clause, summary, off }
-}
 
 /// The protocol's rules.
 pub const RULES: &[Rule<Rules>] = &[
-    rule(
-        "acks",
-        "isr/produce/1",
-        "acks=all: a record is acknowledged once it is below the high watermark",
-        |r| {
-            r.acks = Acks::Leader;
-        },
-    ),
-    rule("min-isr", "isr/produce/2", "an acknowledged record was on min.insync.replicas replicas", |r| {
-        r.min_isr = MinIsr::One;
-    }),
-    rule(
-        "maximal-isr",
-        "isr/commit/1",
-        "the high watermark waits for the committed and the proposed ISR",
-        |r| {
-            r.high_watermark_over = HighWatermarkOver::CommittedIsr;
-        },
-    ),
-    rule(
-        "high-watermark-gate",
-        "isr/commit/2",
-        "the high watermark does not advance while the ISR is below min.insync.replicas",
-        |r| {
-            r.high_watermark_gate = HighWatermarkGate::Open;
-        },
-    ),
-    rule(
-        "follower-state",
-        "isr/commit/3",
-        "a new leader knows nothing of its followers until they fetch in its epoch",
-        |r| {
-            r.follower_state = FollowerState::Kept;
-        },
-    ),
-    rule("read-limit", "isr/read/1", "consumers read only below the high watermark", |r| {
-        r.read_limit = ReadLimit::LogEnd;
-    }),
-    rule(
-        "follower-high-watermark",
-        "isr/read/2",
-        "a follower's high watermark covers only what the leader confirmed",
-        |r| {
-            r.follower_high_watermark = FollowerHighWatermark::AnyResponse;
-        },
-    ),
-    rule("fetch-fence", "isr/fetch/1", "a leader serves and counts only fetches of its own epoch", |r| {
-        r.fetch_fence = Fence::Open;
-    }),
-    rule(
-        "response-fence",
-        "isr/fetch/2",
-        "a follower accepts only responses from its own epoch, and only while it is a follower",
-        |r| {
-            r.response_fence = Fence::Open;
-        },
-    ),
-    rule(
-        "incarnation-fence",
-        "isr/fetch/3",
-        "a leader drops a fetch from an older broker incarnation than the latest it has seen",
-        |r| {
-            r.incarnation_fence = Fence::Open;
-        },
-    ),
-    rule(
-        "diverging-fetch",
-        "isr/fetch/4",
-        "a diverging fetch says nothing about what the follower holds",
-        |r| {
-            r.diverging_fetch = DivergingFetch::Counted;
-        },
-    ),
-    rule(
-        "truncation",
-        "isr/truncate/1",
-        "a follower truncates by leader epoch, never to its own high watermark",
-        |r| {
-            r.truncation = Truncation::ToHighWatermark;
-        },
-    ),
-    rule(
-        "divergence",
-        "isr/truncate/2",
-        "a diverging response carries the largest epoch up to the requested one, and its end offset",
-        |r| {
-            r.divergence = Divergence::EndOnly;
-        },
-    ),
-    rule(
-        "comparison",
-        "isr/truncate/3",
-        "a follower's log is checked against the leader's in every leader epoch",
-        |r| {
-            r.comparison = Comparison::NewLeaderOnly;
-        },
-    ),
-    rule(
-        "expansion",
-        "isr/isr/1",
-        "a follower joins the ISR only after reaching the high watermark and the start of the epoch",
-        |r| {
-            r.expansion = Expansion::HighWatermark;
-        },
-    ),
-    rule("partition-epoch", "isr/isr/2", "AlterPartition is a compare-and-set on the partition epoch", |r| {
-        r.partition_epoch = Fence::Open;
-    }),
-    rule(
-        "broker-epoch",
-        "isr/isr/3",
-        "AlterPartition carries each member's broker epoch, and a stale one is rejected",
-        |r| {
-            r.broker_epoch = Fence::Open;
-        },
-    ),
-    rule("fenced-member", "isr/isr/4", "no fenced broker enters the ISR", |r| {
-        r.fenced_member = Fence::Open;
-    }),
-    rule(
-        "refusal",
-        "isr/isr/7",
-        "rejecting a member bumps the partition epoch, so that no copy of the request is granted later",
-        |r| {
-            r.refusal = Refusal::LeavesEpoch;
-        },
-    ),
-    rule(
-        "election",
-        "isr/elect/1",
-        "a leader is elected from the ISR, or from the ELR if the ISR is empty",
-        |r| {
-            r.election = Election::Anyone;
-        },
-    ),
-    rule("last-member", "isr/elr/1", "even the last member leaves the ISR when it is fenced", |r| {
-        r.last_member = LastMember::Stays;
-    }),
-    rule(
-        "unclean-registration",
-        "isr/elr/2",
-        "a broker that registers after an unclean shutdown leaves the ELR",
-        |r| {
-            r.unclean_registration = UncleanRegistration::StaysInElr;
-        },
-    ),
-    rule("elr-life", "isr/elr/3", "the ELR is emptied when the ISR has min.insync.replicas members", |r| {
-        r.elr = ElrLife::Forever;
-    }),
-    rule(
-        "registration",
-        "isr/broker/1",
-        "a broker is fenced before it returns, and returns with a new broker epoch",
-        |r| {
-            r.registration = Registration::None;
-        },
-    ),
+    rule("acks", "isr/produce/1")
+        .summary("acks=all: a record is acknowledged once it is below the high watermark")
+        .off(|rules| rules.acks = Acks::Leader),
+    rule("min-isr", "isr/produce/2")
+        .summary("an acknowledged record was on min.insync.replicas replicas")
+        .off(|rules| rules.min_isr = MinIsr::One),
+    rule("maximal-isr", "isr/commit/1")
+        .summary("the high watermark waits for the committed and the proposed ISR")
+        .off(|rules| rules.high_watermark_over = HighWatermarkOver::CommittedIsr),
+    rule("high-watermark-gate", "isr/commit/2")
+        .summary("the high watermark does not advance while the ISR is below min.insync.replicas")
+        .off(|rules| rules.high_watermark_gate = HighWatermarkGate::Open),
+    rule("follower-state", "isr/commit/3")
+        .summary("a new leader knows nothing of its followers until they fetch in its epoch")
+        .off(|rules| rules.follower_state = FollowerState::Kept),
+    rule("read-limit", "isr/read/1")
+        .summary("consumers read only below the high watermark")
+        .off(|rules| rules.read_limit = ReadLimit::LogEnd),
+    rule("follower-high-watermark", "isr/read/2")
+        .summary("a follower's high watermark covers only what the leader confirmed")
+        .off(|rules| rules.follower_high_watermark = FollowerHighWatermark::AnyResponse),
+    rule("fetch-fence", "isr/fetch/1")
+        .summary("a leader serves and counts only fetches of its own epoch")
+        .off(|rules| rules.fetch_fence = Fence::Open),
+    rule("response-fence", "isr/fetch/2")
+        .summary("a follower accepts only responses from its own epoch, and only while it is a follower")
+        .off(|rules| rules.response_fence = Fence::Open),
+    rule("incarnation-fence", "isr/fetch/3")
+        .summary("a leader drops a fetch from an older broker incarnation than the latest it has seen")
+        .off(|rules| rules.incarnation_fence = Fence::Open),
+    rule("diverging-fetch", "isr/fetch/4")
+        .summary("a diverging fetch says nothing about what the follower holds")
+        .off(|rules| rules.diverging_fetch = DivergingFetch::Counted),
+    rule("truncation", "isr/truncate/1")
+        .summary("a follower truncates by leader epoch, never to its own high watermark")
+        .off(|rules| rules.truncation = Truncation::ToHighWatermark),
+    rule("divergence", "isr/truncate/2")
+        .summary("a diverging response carries the largest epoch up to the requested one, and its end offset")
+        .off(|rules| rules.divergence = Divergence::EndOnly),
+    rule("comparison", "isr/truncate/3")
+        .summary("a follower's log is checked against the leader's in every leader epoch")
+        .off(|rules| rules.comparison = Comparison::NewLeaderOnly),
+    rule("expansion", "isr/isr/1")
+        .summary("a follower joins the ISR only after reaching the high watermark and the start of the epoch")
+        .off(|rules| rules.expansion = Expansion::HighWatermark),
+    rule("partition-epoch", "isr/isr/2")
+        .summary("AlterPartition is a compare-and-set on the partition epoch")
+        .off(|rules| rules.partition_epoch = Fence::Open),
+    rule("broker-epoch", "isr/isr/3")
+        .summary("AlterPartition carries each member's broker epoch, and a stale one is rejected")
+        .off(|rules| rules.broker_epoch = Fence::Open),
+    rule("fenced-member", "isr/isr/4")
+        .summary("no fenced broker enters the ISR")
+        .off(|rules| rules.fenced_member = Fence::Open),
+    rule("refusal", "isr/isr/7")
+        .summary(
+            "rejecting a member bumps the partition epoch, so that no copy of the request is granted later",
+        )
+        .off(|rules| rules.refusal = Refusal::LeavesEpoch),
+    rule("election", "isr/elect/1")
+        .summary("a leader is elected from the ISR, or from the ELR if the ISR is empty")
+        .off(|rules| rules.election = Election::Anyone),
+    rule("last-member", "isr/elr/1")
+        .summary("even the last member leaves the ISR when it is fenced")
+        .off(|rules| rules.last_member = LastMember::Stays),
+    rule("unclean-registration", "isr/elr/2")
+        .summary("a broker that registers after an unclean shutdown leaves the ELR")
+        .off(|rules| rules.unclean_registration = UncleanRegistration::StaysInElr),
+    rule("elr-life", "isr/elr/3")
+        .summary("the ELR is emptied when the ISR has min.insync.replicas members")
+        .off(|rules| rules.elr = ElrLife::Forever),
+    rule("registration", "isr/broker/1")
+        .summary("a broker is fenced before it returns, and returns with a new broker epoch")
+        .off(|rules| rules.registration = Registration::None),
 ];
 
 /// The bounds of each scale.

@@ -3,53 +3,39 @@
 use super::state::{NONE, State, name};
 use super::{Kip320, Replica};
 use crate::check::SpecProperty;
+use crate::family::tables::{applicable, property};
 
 pub(super) fn all() -> Vec<SpecProperty<Kip320>> {
-    vec![
-        SpecProperty::always(
-            "strong-isr",
-            "kip320/safety/1",
-            "what a presumed leader considers committed is in the log of every member of the true ISR",
-            strong_isr,
-        ),
-        SpecProperty::always(
-            "weak-isr",
-            "kip320/safety/2",
-            "what a presumed leader considers committed is in the log of every member of its own view of \
+    applicable(&[
+        property("strong-isr", "kip320/safety/1")
+            .summary(
+                "what a presumed leader considers committed is in the log of every member of the true ISR",
+            )
+            .always(strong_isr),
+        property("weak-isr", "kip320/safety/2")
+            .summary(
+                "what a presumed leader considers committed is in the log of every member of its own view of \
              the ISR",
-            weak_isr,
-        ),
-        SpecProperty::always(
-            "leader-in-isr",
-            "kip320/safety/3",
-            "the leader that the quorum names is in the ISR",
-            leader_in_isr,
-        ),
-        SpecProperty::sometimes(
-            "commits",
-            "kip320/safety/1",
-            "a leader of the last epoch has committed every record, with the whole ISR in sync",
-            commits,
-        ),
-        SpecProperty::sometimes(
-            "zombie-commits",
-            "kip320/safety/2",
-            "a leader that the quorum has replaced considers a record committed, using an outdated ISR",
-            zombie_commits,
-        ),
-        SpecProperty::sometimes(
-            "isr-empties",
-            "kip320/controller/2",
-            "with no leader, the controller shrinks the ISR until it is empty",
-            isr_empties,
-        ),
-        SpecProperty::sometimes(
-            "diverges",
-            "kip320/follower/1",
-            "two logs hold different records at the same offset",
-            diverges,
-        ),
-    ]
+            )
+            .always(weak_isr),
+        property("leader-in-isr", "kip320/safety/3")
+            .summary("the leader that the quorum names is in the ISR")
+            .always(leader_in_isr),
+        property("commits", "kip320/safety/1")
+            .summary("a leader of the last epoch has committed every record, with the whole ISR in sync")
+            .sometimes(commits),
+        property("zombie-commits", "kip320/safety/2")
+            .summary(
+                "a leader that the quorum has replaced considers a record committed, using an outdated ISR",
+            )
+            .sometimes(zombie_commits),
+        property("isr-empties", "kip320/controller/2")
+            .summary("with no leader, the controller shrinks the ISR until it is empty")
+            .sometimes(isr_empties),
+        property("diverges", "kip320/follower/1")
+            .summary("two logs hold different records at the same offset")
+            .sometimes(diverges),
+    ])
 }
 
 fn presumed_leaders<'a>(model: &Kip320, state: &'a State) -> impl Iterator<Item = &'a Replica> + use<'a> {

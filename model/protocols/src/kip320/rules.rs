@@ -1,6 +1,7 @@
 //! The bounds of the model, and the rules that can be switched off.
 
 use super::state::{EPOCHS_MAX, LOG_MAX, REPLICAS_MAX};
+use crate::family::tables::with_defaults;
 
 /// The specification's constants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,40 +29,30 @@ impl Bounds {
     }
 }
 
-/// The rules that the properties depend on, all on by default. The first four come from KIP-320.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Rules {
-    /// `kip320/follower/2`: a leader serves fetches only from followers in its epoch.
-    ///
-    /// Off: it serves any replica that considers it the leader.
-    pub fetch_fenced: bool,
-    /// `kip320/follower/1`: a follower gets its truncation point only from a leader that is itself in the new
-    /// epoch.
-    ///
-    /// Off (KIP-279): it uses the leader's log in whatever state it is.
-    pub truncation_fenced: bool,
-    /// `kip320/leader/2`: only followers in the leader's epoch count towards its high watermark.
-    ///
-    /// Off: any follower that considers it the leader counts.
-    pub high_watermark_fenced: bool,
-    /// `kip320/leader/4`: the ISR expands only when the high watermark is in the leader's own epoch.
-    ///
-    /// Off (KAFKA-7128): as soon as the follower has reached the high watermark.
-    pub expansion_awaits_epoch: bool,
-    /// `kip320/controller/2`: a failed leader loses leadership.
-    ///
-    /// Off: it leaves the ISR but stays leader.
-    pub failed_leader_steps_down: bool,
-}
-
-impl Default for Rules {
-    fn default() -> Self {
-        Self {
-            fetch_fenced: true,
-            truncation_fenced: true,
-            high_watermark_fenced: true,
-            expansion_awaits_epoch: true,
-            failed_leader_steps_down: true,
-        }
+with_defaults! {
+    /// The rules that the properties depend on, all on by default. The first four come from KIP-320.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub struct Rules {
+        /// `kip320/follower/2`: a leader serves fetches only from followers in its epoch.
+        ///
+        /// Off: it serves any replica that considers it the leader.
+        pub fetch_fenced: bool = true,
+        /// `kip320/follower/1`: a follower gets its truncation point only from a leader that is itself in the new
+        /// epoch.
+        ///
+        /// Off (KIP-279): it uses the leader's log in whatever state it is.
+        pub truncation_fenced: bool = true,
+        /// `kip320/leader/2`: only followers in the leader's epoch count towards its high watermark.
+        ///
+        /// Off: any follower that considers it the leader counts.
+        pub high_watermark_fenced: bool = true,
+        /// `kip320/leader/4`: the ISR expands only when the high watermark is in the leader's own epoch.
+        ///
+        /// Off (KAFKA-7128): as soon as the follower has reached the high watermark.
+        pub expansion_awaits_epoch: bool = true,
+        /// `kip320/controller/2`: a failed leader loses leadership.
+        ///
+        /// Off: it leaves the ISR but stays leader.
+        pub failed_leader_steps_down: bool = true,
     }
 }

@@ -145,7 +145,7 @@ impl Spec for Kraft {
     }
 
     fn claims(&self) -> Vec<SpecProperty<Self>> {
-        properties::claims(&self.bounds)
+        properties::all(&self.bounds)
     }
 
     fn canonical(&self, state: &State) -> State {

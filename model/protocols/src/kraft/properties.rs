@@ -4,151 +4,87 @@ use super::Kraft;
 use super::rules::{Bounds, granularity};
 use super::state::{Node, State, ghost, kind, record_epoch, role};
 use crate::check::SpecProperty;
+use crate::family::tables::{applicable, property};
 use crate::voting::majority;
 
-/// All of the model's properties.
-pub(super) fn claims(bounds: &Bounds) -> Vec<SpecProperty<Kraft>> {
-    let mut claims = vec![
-        SpecProperty::always(
-            "election-safety",
-            "kraft/safety/1",
-            "at most one leader is ever elected in an epoch",
-            election_safety,
-        ),
-        SpecProperty::always(
-            "leader-append-only",
-            "kraft/safety/2",
-            "a leader never loses or replaces records of its own log while it leads",
-            |_, state: &State| state.stain & ghost::LEADER_LOG_CUT == 0,
-        ),
-        SpecProperty::always(
-            "unique-record",
-            "kraft/safety/3",
-            "an offset and an epoch identify one record",
-            unique_record,
-        ),
-        SpecProperty::always(
-            "log-matching",
-            "kraft/safety/4",
-            "logs with a record of the same offset and epoch are identical up to that record",
-            log_matching,
-        ),
-        SpecProperty::always(
-            "leader-completeness",
-            "kraft/safety/5",
-            "the leader of a later epoch holds every record that was committed before",
-            leader_completeness,
-        ),
-        SpecProperty::always(
-            "state-machine-safety",
-            "kraft/safety/6",
-            "the records below any voter's high watermark are the committed ones, and stay in its log",
-            state_machine_safety,
-        ),
-        SpecProperty::always(
-            "high-watermark-monotone",
-            "kraft/safety/7",
-            "a running voter's high watermark never decreases",
-            |_, state: &State| state.stain & ghost::HIGH_WATERMARK_BACK == 0,
-        ),
-        SpecProperty::always(
-            "committed-durable",
-            "kraft/safety/8",
-            "every record that a leader's high watermark has passed is on disk on a majority of the voters",
-            committed_durable,
-        ),
-    ];
-    claims.extend(witnesses(bounds));
-    if bounds.stable_after > 0 {
-        claims.push(SpecProperty::leads_to(
-            "leader-elected",
-            "kraft/liveness/1",
-            "once the network is stable, all running voters eventually follow one leader",
-            |_, state: &State| state.is_stable(),
-            followed_by_all,
-        ));
-        claims.push(SpecProperty::leads_to(
-            "record-committed-eventually",
-            "kraft/liveness/2",
-            "every record in a stable leader's log is eventually committed",
-            |model, state| state.is_stable() && followed_by_all(model, state),
-            all_committed,
-        ));
-    }
-    claims
-}
-
-/// Witnesses that the properties are not vacuous, as far as the bounds allow them.
-fn witnesses(bounds: &Bounds) -> Vec<SpecProperty<Kraft>> {
-    let mut witnesses = vec![
-        SpecProperty::sometimes(
-            "record-committed",
-            "kraft/commit/3",
-            "a leader's high watermark passes its LeaderChange record",
-            |_, state: &State| !state.committed.is_empty(),
-        ),
-        SpecProperty::sometimes(
-            "follower-learns-high-watermark",
-            "kraft/commit/5",
-            "a follower's high watermark advances",
-            |model, state| {
-                live(model, state).any(|node| node.role == role::FOLLOWER && node.high_watermark > 0)
-            },
-        ),
-    ];
-    if bounds.epochs > 1 {
-        witnesses.push(SpecProperty::sometimes(
-            "leader-of-a-later-epoch",
-            "kraft/safety/1",
-            "a leader is elected in epoch 2 or later",
-            |model, state| live(model, state).any(|node| node.leads() && node.ballot.epoch >= 2),
-        ));
-    }
+/// All properties. A witness is included only if the bounds allow it, and liveness only if faults stop.
+pub(super) fn all(bounds: &Bounds) -> Vec<SpecProperty<Kraft>> {
     // With two voters, a second leader needs the first one's vote, so the first one knows about it.
-    if bounds.epochs > 1 && bounds.nodes > 2 {
-        witnesses.push(SpecProperty::sometimes(
-            "two-leaders-of-different-epochs",
-            "kraft/epoch/1",
-            "an old leader does not yet know that there is a new one",
-            |model, state| {
+    let leaders_overlap = bounds.epochs > 1 && bounds.nodes > 2;
+    applicable(&[
+        property("election-safety", "kraft/safety/1")
+            .summary("at most one leader is ever elected in an epoch")
+            .always(election_safety),
+        property("leader-append-only", "kraft/safety/2")
+            .summary("a leader never loses or replaces records of its own log while it leads")
+            .always(|_, state: &State| state.stain & ghost::LEADER_LOG_CUT == 0),
+        property("unique-record", "kraft/safety/3")
+            .summary("an offset and an epoch identify one record")
+            .always(unique_record),
+        property("log-matching", "kraft/safety/4")
+            .summary("logs with a record of the same offset and epoch are identical up to that record")
+            .always(log_matching),
+        property("leader-completeness", "kraft/safety/5")
+            .summary("the leader of a later epoch holds every record that was committed before")
+            .always(leader_completeness),
+        property("state-machine-safety", "kraft/safety/6")
+            .summary("the records below any voter's high watermark are the committed ones, and stay in its log")
+            .always(state_machine_safety),
+        property("high-watermark-monotone", "kraft/safety/7")
+            .summary("a running voter's high watermark never decreases")
+            .always(|_, state: &State| state.stain & ghost::HIGH_WATERMARK_BACK == 0),
+        property("committed-durable", "kraft/safety/8")
+            .summary("every record that a leader's high watermark has passed is on disk on a majority of the voters")
+            .always(committed_durable),
+        property("record-committed", "kraft/commit/3")
+            .summary("a leader's high watermark passes its LeaderChange record")
+            .sometimes(|_, state: &State| !state.committed.is_empty()),
+        property("follower-learns-high-watermark", "kraft/commit/5")
+            .summary("a follower's high watermark advances")
+            .sometimes(|model, state| {
+                live(model, state).any(|node| node.role == role::FOLLOWER && node.high_watermark > 0)
+            }),
+        property("leader-of-a-later-epoch", "kraft/safety/1")
+            .summary("a leader is elected in epoch 2 or later")
+            .only_if(bounds.epochs > 1)
+            .sometimes(|model, state| live(model, state).any(|node| node.leads() && node.ballot.epoch >= 2)),
+        property("two-leaders-of-different-epochs", "kraft/epoch/1")
+            .summary("an old leader does not yet know that there is a new one")
+            .only_if(leaders_overlap)
+            .sometimes(|model, state| {
                 let mut epochs = live(model, state).filter(|node| node.leads()).map(|node| node.ballot.epoch);
                 epochs.next().is_some_and(|first| epochs.any(|other| other != first))
-            },
-        ));
-        witnesses.push(SpecProperty::sometimes(
-            "older-record-committed-by-a-later-epoch",
-            "kraft/commit/1",
-            "a record that its own leader never saw committed is committed by the leader of a later epoch",
-            committed_indirectly,
-        ));
-        if bounds.grain & granularity::ATOMIC_FETCH == 0 {
-            witnesses.push(SpecProperty::sometimes(
-                "truncation-ahead",
-                "kraft/fetch/3",
-                "a follower is about to learn that its log has diverged, and to truncate it",
-                truncation_ahead,
-            ));
-        }
-    }
-    if bounds.faults > 0 && bounds.resignations + bounds.restarts > 0 {
-        witnesses.push(SpecProperty::sometimes(
-            "leader-resigned",
-            "kraft/epoch/5",
-            "a leader has resigned",
-            |model, state| live(model, state).any(|node| node.role == role::RESIGNED),
-        ));
-    }
-    if bounds.faults > 0 && bounds.restarts > 0 {
-        witnesses.push(SpecProperty::sometimes(
-            "unflushed-tail",
-            "kraft/flush/1",
-            "a follower holds records that a crash would lose",
-            |model, state| {
+            }),
+        property("older-record-committed-by-a-later-epoch", "kraft/commit/1")
+            .summary("a record that its own leader never saw committed is committed by the leader of a later epoch")
+            .only_if(leaders_overlap)
+            .sometimes(committed_indirectly),
+        property("truncation-ahead", "kraft/fetch/3")
+            .summary("a follower is about to learn that its log has diverged, and to truncate it")
+            .only_if(leaders_overlap && bounds.grain & granularity::ATOMIC_FETCH == 0)
+            .sometimes(truncation_ahead),
+        property("leader-resigned", "kraft/epoch/5")
+            .summary("a leader has resigned")
+            .only_if(bounds.faults > 0 && bounds.resignations + bounds.restarts > 0)
+            .sometimes(|model, state| live(model, state).any(|node| node.role == role::RESIGNED)),
+        property("unflushed-tail", "kraft/flush/1")
+            .summary("a follower holds records that a crash would lose")
+            .only_if(bounds.faults > 0 && bounds.restarts > 0)
+            .sometimes(|model, state| {
                 live(model, state).any(|node| node.role == role::FOLLOWER && node.flushed < node.log.len())
-            },
-        ));
-    }
-    witnesses
+            }),
+        property("leader-elected", "kraft/liveness/1")
+            .summary("once the network is stable, all running voters eventually follow one leader")
+            .only_if(bounds.stable_after > 0)
+            .leads_to(|_, state: &State| state.is_stable(), followed_by_all),
+        property("record-committed-eventually", "kraft/liveness/2")
+            .summary("every record in a stable leader's log is eventually committed")
+            .only_if(bounds.stable_after > 0)
+            .leads_to(
+                |model, state: &State| state.is_stable() && followed_by_all(model, state),
+                all_committed,
+            ),
+    ])
 }
 
 /// The voters that still participate.

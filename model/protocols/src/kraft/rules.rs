@@ -1,86 +1,59 @@
 //! The protocol's rules, each correct by default, and the bounds that make the model finite.
 
+use crate::family::tables::{bound, rule, with_defaults};
 use crate::family::{Bound, Granularity, Rule};
 use crate::voting::{LogCheck, VoteRules};
 
-/// The rules of KRaft's consensus protocol. `Default` is the correct protocol.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Rules {
-    /// What a voter requires of a candidate's log (`kraft/vote/2`).
-    pub vote: VoteRules,
-    /// How long a vote is remembered (`kraft/vote/1`).
-    pub vote_memory: VoteMemory,
-    /// The vote is on disk before the response is sent (`kraft/vote/3`).
-    pub durable_vote: bool,
-    /// A candidate counts only votes of its own epoch (`kraft/vote/4`).
-    pub vote_epoch_check: bool,
-    /// When a voter grants a repeated request from the candidate it voted for (`kraft/vote/1`).
-    pub repeated_vote: RepeatedVote,
-    /// A candidate needs more than half of all voters (`kraft/vote/5`).
-    pub election_majority: bool,
-    /// A voter that sees a later epoch gives up its role (`kraft/epoch/1`).
-    pub step_down: bool,
-    /// A leader's role after a restart (`kraft/epoch/2`).
-    pub restart_role: RestartRole,
-    /// What identifies a voter (`kraft/epoch/3`).
-    pub identity: Identity,
-    /// What BeginQuorumEpoch does (`kraft/epoch/4`).
-    pub begin_quorum: BeginQuorum,
-    /// A new leader appends a LeaderChange record (`kraft/commit/2`).
-    pub leader_change: bool,
-    /// Which high watermarks a leader may move to (`kraft/commit/1`).
-    pub commit_gate: CommitGate,
-    /// A commit needs more than half of all voters (`kraft/commit/3`).
-    pub commit_majority: bool,
-    /// The high watermark never moves back (`kraft/commit/4`).
-    pub high_watermark_max: bool,
-    /// How a follower sets its high watermark (`kraft/commit/5`).
-    pub follower_high_watermark: FollowerHighWatermark,
-    /// What a new leader knows of the high watermark (`kraft/commit/4`).
-    pub leader_high_watermark: LeaderHighWatermark,
-    /// When a leader records a follower's progress (`kraft/fetch/1`).
-    pub fetch_count: FetchCount,
-    /// A leader answers only fetches of its own epoch (`kraft/fetch/2`).
-    pub fetch_request_fence: bool,
-    /// A leader compares the last fetched epoch with its own log (`kraft/fetch/3`).
-    pub divergence_check: bool,
-    /// How a follower matches a response to its outstanding fetch (`kraft/fetch/4`).
-    pub fetch_correlation: FetchCorrelation,
-    /// A follower flushes before its next fetch (`kraft/flush/1`).
-    pub follower_flush: bool,
-    /// A candidate flushes before it reports its log end (`kraft/flush/3`).
-    pub candidate_flush: bool,
-    /// When a leader flushes (`kraft/flush/2`).
-    pub leader_flush: LeaderFlush,
-}
-
-impl Default for Rules {
-    fn default() -> Self {
-        Self {
-            vote: VoteRules::default(),
-            vote_memory: VoteMemory::WholeEpoch,
-            durable_vote: true,
-            vote_epoch_check: true,
-            repeated_vote: RepeatedVote::WhileUnattached,
-            election_majority: true,
-            step_down: true,
-            restart_role: RestartRole::Resigned,
-            identity: Identity::DirectoryId,
-            begin_quorum: BeginQuorum::Once,
-            leader_change: true,
-            commit_gate: CommitGate::OwnEpochExclusive,
-            commit_majority: true,
-            high_watermark_max: true,
-            follower_high_watermark: FollowerHighWatermark::VerifiedEnd,
-            leader_high_watermark: LeaderHighWatermark::Carried,
-            fetch_count: FetchCount::AfterValidation,
-            fetch_request_fence: true,
-            divergence_check: true,
-            fetch_correlation: FetchCorrelation::Exact,
-            follower_flush: true,
-            candidate_flush: true,
-            leader_flush: LeaderFlush::BeforeCounting,
-        }
+with_defaults! {
+    /// The rules of KRaft's consensus protocol. `Default` is the correct protocol.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub struct Rules {
+        /// What a voter requires of a candidate's log (`kraft/vote/2`).
+        pub vote: VoteRules = VoteRules::default(),
+        /// How long a vote is remembered (`kraft/vote/1`).
+        pub vote_memory: VoteMemory = VoteMemory::WholeEpoch,
+        /// The vote is on disk before the response is sent (`kraft/vote/3`).
+        pub durable_vote: bool = true,
+        /// A candidate counts only votes of its own epoch (`kraft/vote/4`).
+        pub vote_epoch_check: bool = true,
+        /// When a voter grants a repeated request from the candidate it voted for (`kraft/vote/1`).
+        pub repeated_vote: RepeatedVote = RepeatedVote::WhileUnattached,
+        /// A candidate needs more than half of all voters (`kraft/vote/5`).
+        pub election_majority: bool = true,
+        /// A voter that sees a later epoch gives up its role (`kraft/epoch/1`).
+        pub step_down: bool = true,
+        /// A leader's role after a restart (`kraft/epoch/2`).
+        pub restart_role: RestartRole = RestartRole::Resigned,
+        /// What identifies a voter (`kraft/epoch/3`).
+        pub identity: Identity = Identity::DirectoryId,
+        /// What BeginQuorumEpoch does (`kraft/epoch/4`).
+        pub begin_quorum: BeginQuorum = BeginQuorum::Once,
+        /// A new leader appends a LeaderChange record (`kraft/commit/2`).
+        pub leader_change: bool = true,
+        /// Which high watermarks a leader may move to (`kraft/commit/1`).
+        pub commit_gate: CommitGate = CommitGate::OwnEpochExclusive,
+        /// A commit needs more than half of all voters (`kraft/commit/3`).
+        pub commit_majority: bool = true,
+        /// The high watermark never moves back (`kraft/commit/4`).
+        pub high_watermark_max: bool = true,
+        /// How a follower sets its high watermark (`kraft/commit/5`).
+        pub follower_high_watermark: FollowerHighWatermark = FollowerHighWatermark::VerifiedEnd,
+        /// What a new leader knows of the high watermark (`kraft/commit/4`).
+        pub leader_high_watermark: LeaderHighWatermark = LeaderHighWatermark::Carried,
+        /// When a leader records a follower's progress (`kraft/fetch/1`).
+        pub fetch_count: FetchCount = FetchCount::AfterValidation,
+        /// A leader answers only fetches of its own epoch (`kraft/fetch/2`).
+        pub fetch_request_fence: bool = true,
+        /// A leader compares the last fetched epoch with its own log (`kraft/fetch/3`).
+        pub divergence_check: bool = true,
+        /// How a follower matches a response to its outstanding fetch (`kraft/fetch/4`).
+        pub fetch_correlation: FetchCorrelation = FetchCorrelation::Exact,
+        /// A follower flushes before its next fetch (`kraft/flush/1`).
+        pub follower_flush: bool = true,
+        /// A candidate flushes before it reports its log end (`kraft/flush/3`).
+        pub candidate_flush: bool = true,
+        /// When a leader flushes (`kraft/flush/2`).
+        pub leader_flush: LeaderFlush = LeaderFlush::BeforeCounting,
     }
 }
 
@@ -203,135 +176,74 @@ pub enum LeaderFlush {
 
 /// The protocol's rules by name.
 pub const RULES: &[Rule<Rules>] = &[
-    Rule {
-        name: "log-check",
-        clause: "kraft/vote/2",
-        summary: "a vote goes only to a log at least as up to date: last epoch first, then end offset",
-        off: |rules| rules.vote.log_check = LogCheck::Absent,
-    },
-    Rule {
-        name: "vote-memory",
-        clause: "kraft/vote/1",
-        summary: "a voter votes once per epoch, and not at all once it knows the epoch's leader",
-        off: |rules| rules.vote_memory = VoteMemory::UntilFollowing,
-    },
-    Rule {
-        name: "durable-vote",
-        clause: "kraft/vote/3",
-        summary: "the epoch and the vote are on disk before the vote response is sent",
-        off: |rules| rules.durable_vote = false,
-    },
-    Rule {
-        name: "vote-reply-epoch",
-        clause: "kraft/vote/4",
-        summary: "a candidate counts only votes that were cast in its own epoch",
-        off: |rules| rules.vote_epoch_check = false,
-    },
-    Rule {
-        name: "election-majority",
-        clause: "kraft/vote/5",
-        summary: "a leader is elected by more than half of all voters",
-        off: |rules| rules.election_majority = false,
-    },
-    Rule {
-        name: "step-down",
-        clause: "kraft/epoch/1",
-        summary: "a voter that learns of a later epoch gives up its role in the earlier one",
-        off: |rules| rules.step_down = false,
-    },
-    Rule {
-        name: "restart-role",
-        clause: "kraft/epoch/2",
-        summary: "a leader that restarts comes back resigned: it neither leads nor votes in its epoch again",
-        off: |rules| rules.restart_role = RestartRole::Leader,
-    },
-    Rule {
-        name: "identity",
-        clause: "kraft/epoch/3",
-        summary: "a voter is identified by its id and directory id: with a blank disk it abstains",
-        off: |rules| rules.identity = Identity::IdOnly,
-    },
-    Rule {
-        name: "begin-quorum-epoch",
-        clause: "kraft/epoch/4",
-        summary: "a leader announces itself to every voter until each follows it",
-        off: |rules| rules.begin_quorum = BeginQuorum::Never,
-    },
-    Rule {
-        name: "leader-change",
-        clause: "kraft/commit/2",
-        summary: "a new leader appends a LeaderChange record, so that its epoch has something to commit",
-        off: |rules| rules.leader_change = false,
-    },
-    Rule {
-        name: "commit-gate",
-        clause: "kraft/commit/1",
-        summary: "a leader's high watermark advances only to offsets past the start of its own epoch",
-        off: |rules| rules.commit_gate = CommitGate::Off,
-    },
-    Rule {
-        name: "commit-majority",
-        clause: "kraft/commit/3",
-        summary: "the high watermark is an offset that more than half of all voters have reached",
-        off: |rules| rules.commit_majority = false,
-    },
-    Rule {
-        name: "high-watermark-max",
-        clause: "kraft/commit/4",
-        summary: "a leader's high watermark never decreases, even if the count of replicas does",
-        off: |rules| rules.high_watermark_max = false,
-    },
-    Rule {
-        name: "follower-high-watermark",
-        clause: "kraft/commit/5",
-        summary: "a follower's high watermark is the leader's, up to the end that the leader has verified",
-        off: |rules| rules.follower_high_watermark = FollowerHighWatermark::LogEnd,
-    },
-    Rule {
-        name: "fetch-count",
-        clause: "kraft/fetch/1",
-        summary: "a fetch counts as an acknowledgement only after its position is validated",
-        off: |rules| rules.fetch_count = FetchCount::BeforeValidation,
-    },
-    Rule {
-        name: "fetch-epoch",
-        clause: "kraft/fetch/2",
-        summary: "fetch requests and responses carry the epoch, and both sides drop those from another epoch",
-        off: |rules| {
+    rule("log-check", "kraft/vote/2")
+        .summary("a vote goes only to a log at least as up to date: last epoch first, then end offset")
+        .off(|rules| rules.vote.log_check = LogCheck::Absent),
+    rule("vote-memory", "kraft/vote/1")
+        .summary("a voter votes once per epoch, and not at all once it knows the epoch's leader")
+        .off(|rules| rules.vote_memory = VoteMemory::UntilFollowing),
+    rule("durable-vote", "kraft/vote/3")
+        .summary("the epoch and the vote are on disk before the vote response is sent")
+        .off(|rules| rules.durable_vote = false),
+    rule("vote-reply-epoch", "kraft/vote/4")
+        .summary("a candidate counts only votes that were cast in its own epoch")
+        .off(|rules| rules.vote_epoch_check = false),
+    rule("election-majority", "kraft/vote/5")
+        .summary("a leader is elected by more than half of all voters")
+        .off(|rules| rules.election_majority = false),
+    rule("step-down", "kraft/epoch/1")
+        .summary("a voter that learns of a later epoch gives up its role in the earlier one")
+        .off(|rules| rules.step_down = false),
+    rule("restart-role", "kraft/epoch/2")
+        .summary("a leader that restarts comes back resigned: it neither leads nor votes in its epoch again")
+        .off(|rules| rules.restart_role = RestartRole::Leader),
+    rule("identity", "kraft/epoch/3")
+        .summary("a voter is identified by its id and directory id: with a blank disk it abstains")
+        .off(|rules| rules.identity = Identity::IdOnly),
+    rule("begin-quorum-epoch", "kraft/epoch/4")
+        .summary("a leader announces itself to every voter until each follows it")
+        .off(|rules| rules.begin_quorum = BeginQuorum::Never),
+    rule("leader-change", "kraft/commit/2")
+        .summary("a new leader appends a LeaderChange record, so that its epoch has something to commit")
+        .off(|rules| rules.leader_change = false),
+    rule("commit-gate", "kraft/commit/1")
+        .summary("a leader's high watermark advances only to offsets past the start of its own epoch")
+        .off(|rules| rules.commit_gate = CommitGate::Off),
+    rule("commit-majority", "kraft/commit/3")
+        .summary("the high watermark is an offset that more than half of all voters have reached")
+        .off(|rules| rules.commit_majority = false),
+    rule("high-watermark-max", "kraft/commit/4")
+        .summary("a leader's high watermark never decreases, even if the count of replicas does")
+        .off(|rules| rules.high_watermark_max = false),
+    rule("follower-high-watermark", "kraft/commit/5")
+        .summary("a follower's high watermark is the leader's, up to the end that the leader has verified")
+        .off(|rules| rules.follower_high_watermark = FollowerHighWatermark::LogEnd),
+    rule("fetch-count", "kraft/fetch/1")
+        .summary("a fetch counts as an acknowledgement only after its position is validated")
+        .off(|rules| rules.fetch_count = FetchCount::BeforeValidation),
+    rule("fetch-epoch", "kraft/fetch/2")
+        .summary("fetch requests and responses carry the epoch, and both sides drop those from another epoch")
+        .off(|rules| {
             rules.fetch_request_fence = false;
             rules.fetch_correlation = FetchCorrelation::Offset;
-        },
-    },
-    Rule {
-        name: "divergence-check",
-        clause: "kraft/fetch/3",
-        summary: "a leader serves records only if its log matches the fetch's offset and last epoch",
-        off: |rules| rules.divergence_check = false,
-    },
-    Rule {
-        name: "fetch-correlation",
-        clause: "kraft/fetch/4",
-        summary: "a follower accepts only the response to its outstanding fetch: same leader, epoch and position",
-        off: |rules| rules.fetch_correlation = FetchCorrelation::Absent,
-    },
-    Rule {
-        name: "follower-flush",
-        clause: "kraft/flush/1",
-        summary: "a follower flushes records before its fetch acknowledges them",
-        off: |rules| rules.follower_flush = false,
-    },
-    Rule {
-        name: "leader-flush",
-        clause: "kraft/flush/2",
-        summary: "a leader counts itself only for records that it has flushed",
-        off: |rules| rules.leader_flush = LeaderFlush::Never,
-    },
-    Rule {
-        name: "candidate-flush",
-        clause: "kraft/flush/3",
-        summary: "a candidate flushes its log up to the end that its vote request reports",
-        off: |rules| rules.candidate_flush = false,
-    },
+        }),
+    rule("divergence-check", "kraft/fetch/3")
+        .summary("a leader serves records only if its log matches the fetch's offset and last epoch")
+        .off(|rules| rules.divergence_check = false),
+    rule("fetch-correlation", "kraft/fetch/4")
+        .summary(
+            "a follower accepts only the response to its outstanding fetch: same leader, epoch and position",
+        )
+        .off(|rules| rules.fetch_correlation = FetchCorrelation::Absent),
+    rule("follower-flush", "kraft/flush/1")
+        .summary("a follower flushes records before its fetch acknowledges them")
+        .off(|rules| rules.follower_flush = false),
+    rule("leader-flush", "kraft/flush/2")
+        .summary("a leader counts itself only for records that it has flushed")
+        .off(|rules| rules.leader_flush = LeaderFlush::Never),
+    rule("candidate-flush", "kraft/flush/3")
+        .summary("a candidate flushes its log up to the end that its vote request reports")
+        .off(|rules| rules.candidate_flush = false),
 ];
 
 /// The size of the model.
@@ -394,86 +306,22 @@ pub mod granularity {
 
 /// The bounds by name.
 pub const BOUNDS: &[Bound<Bounds>] = &[
-    Bound {
-        name: "nodes",
-        summary: "voters",
-        min: 2,
-        max: 4,
-        get: |bounds| bounds.nodes,
-        set: |bounds, value| bounds.nodes = value,
-    },
-    Bound {
-        name: "epochs",
-        summary: "the highest epoch that a candidate may campaign for",
-        min: 1,
-        max: 6,
-        get: |bounds| bounds.epochs,
-        set: |bounds, value| bounds.epochs = value,
-    },
-    Bound {
-        name: "records",
-        summary: "client records",
-        min: 0,
-        max: 3,
-        get: |bounds| bounds.records,
-        set: |bounds, value| bounds.records = value,
-    },
-    Bound {
-        name: "messages",
-        summary: "votes, fetches and responses in flight at a time",
-        min: 1,
-        max: 4,
-        get: |bounds| bounds.messages,
-        set: |bounds, value| bounds.messages = value,
-    },
-    Bound {
-        name: "restarts",
-        summary: "restarts, with or without losing unflushed records",
-        min: 0,
-        max: 3,
-        get: |bounds| bounds.restarts,
-        set: |bounds, value| bounds.restarts = value,
-    },
-    Bound {
-        name: "resignations",
-        summary: "leader resignations",
-        min: 0,
-        max: 7,
-        get: |bounds| bounds.resignations,
-        set: |bounds, value| bounds.resignations = value,
-    },
-    Bound {
-        name: "duplicates",
-        summary: "messages that are delivered and also stay in flight",
-        min: 0,
-        max: 3,
-        get: |bounds| bounds.duplicates,
-        set: |bounds, value| bounds.duplicates = value,
-    },
-    Bound {
-        name: "faults",
-        summary: "total of restarts, resignations and duplicates",
-        min: 0,
-        max: 9,
-        get: |bounds| bounds.faults,
-        set: |bounds, value| bounds.faults = value,
-    },
-    Bound {
-        name: "wipes",
-        summary: "disks lost",
-        min: 0,
-        max: 1,
-        get: |bounds| bounds.wipes,
-        set: |bounds, value| bounds.wipes = value,
-    },
-    Bound {
-        name: "stable-after",
-        summary: "the last epoch in which faults occur; 0: faults never stop (for liveness only)",
-        min: 0,
-        max: 3,
-        get: |bounds| bounds.stable_after,
-        set: |bounds, value| bounds.stable_after = value,
-    },
+    bound!(nodes, 2, 4, "voters"),
+    bound!(epochs, 1, 6, "the highest epoch that a candidate may campaign for"),
+    bound!(records, 0, 3, "client records"),
+    bound!(messages, 1, 4, "votes, fetches and responses in flight at a time"),
+    bound!(restarts, 0, 3, "restarts, with or without losing unflushed records"),
+    bound!(resignations, 0, 7, "leader resignations"),
+    bound!(duplicates, 0, 3, "messages that are delivered and also stay in flight"),
+    bound!(faults, 0, 9, "total of restarts, resignations and duplicates"),
+    bound!(wipes, 0, 1, "disks lost"),
+    bound!(
+        "stable-after",
+        stable_after,
+        0,
+        3,
+        "the last epoch in which faults occur; 0: faults never stop (for liveness only)"
+    ),
 ];
 
 /// The granularities other than the default, fine one.

@@ -7,16 +7,14 @@
 //! voters into the log, and snapshots that arrive in parts. Any voter may be removed, as in Kafka; the
 //! reference refuses some removals (`kraft/voters/5`).
 
+use crate::family::tables::bound;
 use crate::family::{Bound, Control, Flaw, Rule, Scale};
-use crate::reconfig::rules::bound;
 use crate::reconfig::state::{EPOCHS_MAX, NODES_MAX};
 use crate::reconfig::{Bounds, Protocol, Reconfig, Rules};
 
 mod flaws;
-mod properties;
+pub(crate) mod properties;
 mod rules;
-
-pub(crate) use properties::claims;
 
 /// The model.
 pub type KraftVoters = Reconfig<Kip853>;

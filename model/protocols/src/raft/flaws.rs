@@ -1,266 +1,124 @@
 //! Historical Raft bugs, each a change to one rule, and controls that break nothing.
 
-use crate::family::{Break, Control, Flaw};
-use crate::voting::LogCheck;
+use crate::family::tables::after;
+use crate::family::{Control, Flaw};
 
-use super::rules::{Acknowledgement, Bounds, CommitBound, Rules, Truncation};
+use super::rules::{Bounds, RULES, Rules, Truncation};
+
+/// Starts a flaw that turns off `rule`.
+const fn flaw(id: &'static str, name: &'static str, rule: &'static str) -> Flaw<Bounds, Rules> {
+    Flaw::new(id, name, rule, RULES)
+}
 
 /// The flaws, from [`Scale::Flaw`](crate::family::Scale::Flaw): three servers, two terms, no records, one
 /// message in flight.
 pub(crate) const FLAWS: &[Flaw<Bounds, Rules>] = &[
-    Flaw {
-        id: "A01",
-        name: "commit-old-epoch",
-        summary: "a leader commits entries of earlier terms by counting replicas (Figure 8)",
-        rule: "commit-gate",
-        change: |rules| rules.commit_gate = false,
-        bounds: |bounds| bounds.terms = 4,
-        breaks: &[
-            Break { claim: "leader-completeness", steps: 22 },
-            Break { claim: "state-machine-safety", steps: 25 },
-            Break { claim: "committed-on-majority", steps: 25 },
-        ],
-        keeps: &["election-safety", "log-matching", "leader-append-only", "commit-monotone"],
-        legal: false,
-        grain: None,
-        source: "Raft paper, Figure 8; logcabin#44; CCF#4485",
-    },
-    Flaw {
-        id: "E10",
-        name: "consistency-check-skipped",
-        summary: "a follower appends whatever it is sent, without checking the previous entry",
-        rule: "consistency-check",
-        change: |rules| rules.consistency = false,
-        bounds: |_| {},
-        breaks: &[
-            Break { claim: "log-matching", steps: 14 },
-            Break { claim: "state-machine-safety", steps: 13 },
-            Break { claim: "committed-on-majority", steps: 12 },
-        ],
-        keeps: &["election-safety"],
-        legal: false,
-        grain: None,
-        source: "Raft paper, 5.3; ours",
-    },
-    Flaw {
-        id: "E11",
-        name: "truncate-always",
-        summary: "a follower deletes everything after prevLogIndex, whether or not it conflicts",
-        rule: "truncation",
-        change: |rules| rules.truncation = Truncation::Always,
-        bounds: |bounds| (bounds.terms, bounds.records, bounds.messages) = (1, 1, 2),
-        breaks: &[
-            Break { claim: "committed-on-majority", steps: 8 },
-            Break { claim: "state-machine-safety", steps: 10 },
-        ],
-        keeps: &["election-safety", "log-matching"],
-        legal: false,
-        grain: None,
-        source: "SandTable: WRaft#1, RaftOS#2; conformance case DT-17",
-    },
-    Flaw {
-        id: "E12",
-        name: "conflict-kept",
-        summary: "a follower keeps a conflicting entry and reports success",
-        rule: "truncation",
-        change: |rules| rules.truncation = Truncation::Never,
-        bounds: |_| {},
-        breaks: &[
-            Break { claim: "committed-on-majority", steps: 11 },
-            Break { claim: "state-machine-safety", steps: 13 },
-        ],
-        keeps: &["election-safety"],
-        legal: false,
-        grain: None,
-        source: "Raft paper, 5.3; ours",
-    },
-    Flaw {
-        id: "E13",
-        name: "commit-unverified-tail",
-        summary: "a follower applies leaderCommit up to the end of its log, verified or not",
-        rule: "commit-bound",
-        change: |rules| rules.commit_bound = CommitBound::OwnEnd,
-        bounds: |_| {},
-        breaks: &[Break { claim: "state-machine-safety", steps: 12 }],
-        keeps: &["election-safety", "log-matching", "leader-completeness", "committed-on-majority"],
-        legal: false,
-        grain: None,
-        source: "copycat#265, scylladb#9965: the pushed form of A17",
-    },
-    Flaw {
-        id: "E14",
-        name: "vote-of-another-term",
-        summary: "a candidate counts a vote from an earlier term",
-        rule: "vote-of-term",
-        change: |rules| rules.vote_of_term = false,
-        bounds: |bounds| bounds.messages = 2,
-        breaks: &[Break { claim: "election-safety", steps: 9 }],
-        keeps: &[],
-        legal: false,
-        grain: None,
-        source: "little-raft#44, akka-raft#46: A11 in Raft",
-    },
-    Flaw {
-        id: "E15",
-        name: "acknowledge-own-end",
-        summary: "a follower acknowledges its whole log, including the unverified tail",
-        rule: "acknowledgement",
-        change: |rules| rules.acknowledgement = Acknowledgement::OwnEnd,
-        bounds: |_| {},
-        breaks: &[Break { claim: "committed-on-majority", steps: 9 }],
-        keeps: &["election-safety", "log-matching"],
-        legal: false,
-        grain: None,
-        source: "CCF#6016; conformance case KH-12",
-    },
-    Flaw {
-        id: "E16",
-        name: "commit-goes-back",
-        summary: "a follower adopts leaderCommit even when it is below its own commitIndex",
-        rule: "commit-grows",
-        change: |rules| rules.commit_grows = false,
-        bounds: |_| {},
-        breaks: &[Break { claim: "commit-monotone", steps: 11 }],
-        keeps: &["election-safety", "log-matching", "leader-completeness", "state-machine-safety"],
-        legal: false,
-        grain: None,
-        source: "SandTable: PySyncObj#2; conformance case KH-06",
-    },
-    Flaw {
-        id: "E17",
-        name: "stale-append-obeyed",
-        summary: "servers obey AppendEntries from an earlier term, even leaders",
-        rule: "stale-append",
-        change: |rules| rules.stale_append = false,
-        bounds: |_| {},
-        breaks: &[
-            Break { claim: "leader-append-only", steps: 10 },
-            Break { claim: "state-machine-safety", steps: 13 },
-            Break { claim: "committed-on-majority", steps: 13 },
-        ],
-        keeps: &["election-safety"],
-        legal: false,
-        grain: None,
-        source: "Raft paper, Figure 2, AppendEntries 1; ours",
-    },
-    Flaw {
-        id: "E18",
-        name: "no-no-op",
-        summary: "a leader begins its term without a no-op, so its predecessors' entries stay uncommitted \
-            until a client writes",
-        rule: "no-op",
-        change: |rules| rules.no_op = false,
-        bounds: |bounds| bounds.records = 1,
-        breaks: &[Break { claim: "log-committed", steps: 17 }, Break { claim: "logs-converge", steps: 11 }],
-        keeps: &["leader-elected"],
-        legal: false,
-        grain: None,
-        source: "Ongaro's thesis, 6.4; Raft paper, 8",
-    },
-    Flaw {
-        id: "E19",
-        name: "vote-twice",
-        summary: "a server grants every vote request, however many come in one term",
-        rule: "one-vote",
-        change: |rules| rules.one_vote = false,
-        bounds: |bounds| bounds.terms = 1,
-        breaks: &[Break { claim: "election-safety", steps: 8 }],
-        keeps: &[],
-        legal: false,
-        grain: None,
-        source: "Raft paper, 5.2; ours",
-    },
-    Flaw {
-        id: "E50",
-        name: "no-walk-back",
-        summary: "a rejection leaves nextIndex unchanged, so a log that lacks the previous entry is never repaired",
-        rule: "walk-back",
-        change: |rules| rules.walk_back = false,
-        bounds: |bounds| bounds.records = 1,
-        breaks: &[Break { claim: "logs-converge", steps: 10 }],
-        keeps: &["leader-elected"],
-        legal: false,
-        grain: None,
-        source: "Raft paper, 5.3; ours",
-    },
-    Flaw {
-        id: "E51",
-        name: "commit-by-half",
-        summary: "half of the servers are enough to commit",
-        rule: "commit-majority",
-        change: |rules| rules.majority = false,
-        bounds: |_| {},
-        breaks: &[Break { claim: "committed-on-majority", steps: 4 }],
-        keeps: &["election-safety"],
-        legal: false,
-        grain: None,
-        source: "Raft paper, 5.3; ours",
-    },
-    Flaw {
-        id: "E52",
-        name: "no-log-check",
-        summary: "a server votes without comparing logs",
-        rule: "log-check",
-        change: |rules| rules.log_check = LogCheck::Absent,
-        bounds: |_| {},
-        breaks: &[Break { claim: "leader-completeness", steps: 11 }],
-        keeps: &["election-safety"],
-        legal: false,
-        grain: None,
-        source: "Raft paper, 5.4.1: A06 in Raft",
-    },
-    Flaw {
-        id: "E53",
-        name: "ballot-forgotten",
-        summary: "term and vote are kept in memory only",
-        rule: "ballot-durable",
-        change: |rules| rules.ballot_durable = false,
-        bounds: |_| {},
-        breaks: &[Break { claim: "election-safety", steps: 7 }],
-        keeps: &[],
-        legal: false,
-        grain: None,
-        source: "nodedb#161, raft-java#57: A03 in Raft",
-    },
-    Flaw {
-        id: "E54",
-        name: "acknowledge-unflushed",
-        summary: "a server acknowledges entries that are not on its disk",
-        rule: "flush-before-ack",
-        change: |rules| rules.flush = false,
-        bounds: |_| {},
-        breaks: &[Break { claim: "committed-on-majority", steps: 7 }],
-        keeps: &["election-safety"],
-        legal: false,
-        grain: None,
-        source: "KAFKA-10533: A20 in Raft",
-    },
-    Flaw {
-        id: "E55",
-        name: "leader-stays",
-        summary: "a leader that learns of a later term adopts it and keeps leading",
-        rule: "step-down",
-        change: |rules| rules.step_down = false,
-        bounds: |_| {},
-        breaks: &[Break { claim: "election-safety", steps: 9 }],
-        keeps: &[],
-        legal: false,
-        grain: None,
-        source: "nebula#685: A13 in Raft",
-    },
-    Flaw {
-        id: "E56",
-        name: "same-term-again",
-        summary: "a candidate that times out campaigns again in the same term, so a split vote stays split",
-        rule: "new-term",
-        change: |rules| rules.new_term = false,
-        bounds: |bounds| bounds.records = 1,
-        breaks: &[Break { claim: "leader-elected", steps: 7 }],
-        keeps: &[],
-        legal: false,
-        grain: None,
-        source: "Raft paper, 5.2; ours",
-    },
+    flaw("A01", "commit-old-epoch", "commit-gate")
+        .summary("a leader commits entries of earlier terms by counting replicas (Figure 8)")
+        .source("Raft paper, Figure 8; logcabin#44; CCF#4485")
+        .bounds(|bounds| bounds.terms = 4)
+        .breaks(&[
+            after(22, "leader-completeness"),
+            after(25, "state-machine-safety"),
+            after(25, "committed-on-majority"),
+        ])
+        .keeps(&["election-safety", "log-matching", "leader-append-only", "commit-monotone"]),
+    flaw("E10", "consistency-check-skipped", "consistency-check")
+        .summary("a follower appends whatever it is sent, without checking the previous entry")
+        .source("Raft paper, 5.3; ours")
+        .breaks(&[
+            after(14, "log-matching"),
+            after(13, "state-machine-safety"),
+            after(12, "committed-on-majority"),
+        ])
+        .keeps(&["election-safety"]),
+    flaw("E11", "truncate-always", "truncation")
+        .summary("a follower deletes everything after prevLogIndex, whether or not it conflicts")
+        .source("SandTable: WRaft#1, RaftOS#2; conformance case DT-17")
+        .change(|rules| rules.truncation = Truncation::Always)
+        .bounds(|bounds| (bounds.terms, bounds.records, bounds.messages) = (1, 1, 2))
+        .breaks(&[after(8, "committed-on-majority"), after(10, "state-machine-safety")])
+        .keeps(&["election-safety", "log-matching"]),
+    flaw("E12", "conflict-kept", "truncation")
+        .summary("a follower keeps a conflicting entry and reports success")
+        .source("Raft paper, 5.3; ours")
+        .breaks(&[after(11, "committed-on-majority"), after(13, "state-machine-safety")])
+        .keeps(&["election-safety"]),
+    flaw("E13", "commit-unverified-tail", "commit-bound")
+        .summary("a follower applies leaderCommit up to the end of its log, verified or not")
+        .source("copycat#265, scylladb#9965: the pushed form of A17")
+        .breaks(&[after(12, "state-machine-safety")])
+        .keeps(&["election-safety", "log-matching", "leader-completeness", "committed-on-majority"]),
+    flaw("E14", "vote-of-another-term", "vote-of-term")
+        .summary("a candidate counts a vote from an earlier term")
+        .source("little-raft#44, akka-raft#46: A11 in Raft")
+        .bounds(|bounds| bounds.messages = 2)
+        .breaks(&[after(9, "election-safety")]),
+    flaw("E15", "acknowledge-own-end", "acknowledgement")
+        .summary("a follower acknowledges its whole log, including the unverified tail")
+        .source("CCF#6016; conformance case KH-12")
+        .breaks(&[after(9, "committed-on-majority")])
+        .keeps(&["election-safety", "log-matching"]),
+    flaw("E16", "commit-goes-back", "commit-grows")
+        .summary("a follower adopts leaderCommit even when it is below its own commitIndex")
+        .source("SandTable: PySyncObj#2; conformance case KH-06")
+        .breaks(&[after(11, "commit-monotone")])
+        .keeps(&["election-safety", "log-matching", "leader-completeness", "state-machine-safety"]),
+    flaw("E17", "stale-append-obeyed", "stale-append")
+        .summary("servers obey AppendEntries from an earlier term, even leaders")
+        .source("Raft paper, Figure 2, AppendEntries 1; ours")
+        .breaks(&[
+            after(10, "leader-append-only"),
+            after(13, "state-machine-safety"),
+            after(13, "committed-on-majority"),
+        ])
+        .keeps(&["election-safety"]),
+    flaw("E18", "no-no-op", "no-op")
+        .summary("a leader begins its term without a no-op, so its predecessors' entries stay uncommitted \
+            until a client writes")
+        .source("Ongaro's thesis, 6.4; Raft paper, 8")
+        .bounds(|bounds| bounds.records = 1)
+        .breaks(&[after(17, "log-committed"), after(11, "logs-converge")])
+        .keeps(&["leader-elected"]),
+    flaw("E19", "vote-twice", "one-vote")
+        .summary("a server grants every vote request, however many come in one term")
+        .source("Raft paper, 5.2; ours")
+        .bounds(|bounds| bounds.terms = 1)
+        .breaks(&[after(8, "election-safety")]),
+    flaw("E50", "no-walk-back", "walk-back")
+        .summary("a rejection leaves nextIndex unchanged, so a log that lacks the previous entry is never repaired")
+        .source("Raft paper, 5.3; ours")
+        .bounds(|bounds| bounds.records = 1)
+        .breaks(&[after(10, "logs-converge")])
+        .keeps(&["leader-elected"]),
+    flaw("E51", "commit-by-half", "commit-majority")
+        .summary("half of the servers are enough to commit")
+        .source("Raft paper, 5.3; ours")
+        .breaks(&[after(4, "committed-on-majority")])
+        .keeps(&["election-safety"]),
+    flaw("E52", "no-log-check", "log-check")
+        .summary("a server votes without comparing logs")
+        .source("Raft paper, 5.4.1: A06 in Raft")
+        .breaks(&[after(11, "leader-completeness")])
+        .keeps(&["election-safety"]),
+    flaw("E53", "ballot-forgotten", "ballot-durable")
+        .summary("term and vote are kept in memory only")
+        .source("nodedb#161, raft-java#57: A03 in Raft")
+        .breaks(&[after(7, "election-safety")]),
+    flaw("E54", "acknowledge-unflushed", "flush-before-ack")
+        .summary("a server acknowledges entries that are not on its disk")
+        .source("KAFKA-10533: A20 in Raft")
+        .breaks(&[after(7, "committed-on-majority")])
+        .keeps(&["election-safety"]),
+    flaw("E55", "leader-stays", "step-down")
+        .summary("a leader that learns of a later term adopts it and keeps leading")
+        .source("nebula#685: A13 in Raft")
+        .breaks(&[after(9, "election-safety")]),
+    flaw("E56", "same-term-again", "new-term")
+        .summary("a candidate that times out campaigns again in the same term, so a split vote stays split")
+        .source("Raft paper, 5.2; ours")
+        .bounds(|bounds| bounds.records = 1)
+        .breaks(&[after(7, "leader-elected")]),
 ];
 
 /// Changes that must violate nothing.

@@ -161,7 +161,7 @@ impl Spec for Raft {
     }
 
     fn claims(&self) -> Vec<SpecProperty<Self>> {
-        properties::claims()
+        properties::all()
     }
 
     fn canonical(&self, state: &State) -> State {

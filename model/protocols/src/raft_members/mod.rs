@@ -8,16 +8,14 @@
 //! `kraft-voters` has. A server need not catch up before it is added, and a leader may append during a transfer, since safety
 //! depends on neither.
 
+use crate::family::tables::bound;
 use crate::family::{Bound, Control, Flaw, Rule, Scale};
-use crate::reconfig::rules::bound;
 use crate::reconfig::state::{EPOCHS_MAX, NODES_MAX};
 use crate::reconfig::{Bounds, Protocol, Reconfig, Rules};
 
 mod flaws;
-mod properties;
+pub(crate) mod properties;
 mod rules;
-
-pub(crate) use properties::claims;
 
 /// The model.
 pub type RaftMembers = Reconfig<Dissertation>;

@@ -41,7 +41,7 @@ mod election;
 mod properties;
 mod readable;
 mod replication;
-pub(crate) mod rules;
+mod rules;
 pub(crate) mod state;
 mod step;
 mod story;
@@ -134,9 +134,9 @@ impl<P: Protocol> Spec for Reconfig<P> {
     fn claims(&self) -> Vec<SpecProperty<Self>> {
         let bounds = &self.machine.bounds;
         if self.machine.is_kraft {
-            crate::kraft_voters::claims(bounds)
+            crate::kraft_voters::properties::all(bounds)
         } else {
-            crate::raft_members::claims(bounds)
+            crate::raft_members::properties::all(bounds)
         }
     }
 

@@ -1,120 +1,107 @@
 //! The switches and bounds of the shared state machine. Each model lists those that apply to it, with their clauses.
 
 use super::state::LOG_MAX;
-use crate::family::Flaw;
+use crate::family::tables::with_defaults;
 
-/// Defines [`Rules`], with every switch on by default.
-macro_rules! switches {
-    ($($(#[$doc:meta])* $name:ident,)*) => {
-        /// The rules that can be broken. All are `true` in the correct protocols.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        #[non_exhaustive]
-        pub struct Rules {
-            $($(#[$doc])* pub $name: bool,)*
-        }
+with_defaults! {
+    /// The rules that can be broken. All are `true` in the correct protocols.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    #[non_exhaustive]
+    pub struct Rules {
+        /// A leader commits by counting only in its own epoch. Its flaw, A01, belongs to `kraft` and `raft`; here only a test turns it off.
+        pub commit_gate: bool = true,
 
-        impl Default for Rules {
-            fn default() -> Self {
-                Self { $($name: true,)* }
-            }
-        }
-    };
-}
+        /// A leader changes the voters only after it has committed a record of its own epoch.
+        pub own_epoch_commit: bool = true,
+        /// A change waits until the previous one is committed.
+        pub one_change_at_a_time: bool = true,
+        /// Without joint consensus, a change adds or removes one voter.
+        pub one_voter_per_change: bool = true,
+        /// A candidate counts votes in its latest voter set, committed or not.
+        pub elect_by_latest_set: bool = true,
+        /// Truncating a voter change restores the set before it.
+        pub truncation_reverts_voters: bool = true,
+        /// A restarted node reads the voter changes in its log.
+        pub restart_reads_voters: bool = true,
+        /// Only an observer that has caught up is added.
+        pub catch_up: bool = true,
+        /// An observer's acknowledgement does not count.
+        pub observers_not_counted: bool = true,
 
-switches! {
-    /// A leader commits by counting only in its own epoch. Its flaw, A01, belongs to `kraft` and `raft`; here only a test turns it off.
-    commit_gate,
+        /// A leader that has removed itself does not count its own log.
+        pub removed_leader_not_counted: bool = true,
+        /// A candidate outside its own voter set does not count its own vote.
+        pub removed_candidate_not_counted: bool = true,
+        /// A leader resigns once its removal is committed.
+        pub removed_leader_resigns: bool = true,
+        /// A voter may campaign until it knows that its removal is committed.
+        pub leaving_voter_campaigns: bool = true,
+        /// A node votes for candidates outside its voter set.
+        pub votes_for_outsiders: bool = true,
+        /// A node votes even if it is outside its own voter set.
+        pub observers_vote: bool = true,
 
-    /// A leader changes the voters only after it has committed a record of its own epoch.
-    own_epoch_commit,
-    /// A change waits until the previous one is committed.
-    one_change_at_a_time,
-    /// Without joint consensus, a change adds or removes one voter.
-    one_voter_per_change,
-    /// A candidate counts votes in its latest voter set, committed or not.
-    elect_by_latest_set,
-    /// Truncating a voter change restores the set before it.
-    truncation_reverts_voters,
-    /// A restarted node reads the voter changes in its log.
-    restart_reads_voters,
-    /// Only an observer that has caught up is added.
-    catch_up,
-    /// An observer's acknowledgement does not count.
-    observers_not_counted,
+        /// A vote counts only from the directory id in the voter set.
+        pub directory_in_votes: bool = true,
+        /// A fetch counts only from the directory id in the voter set.
+        pub directory_in_fetches: bool = true,
 
-    /// A leader that has removed itself does not count its own log.
-    removed_leader_not_counted,
-    /// A candidate outside its own voter set does not count its own vote.
-    removed_candidate_not_counted,
-    /// A leader resigns once its removal is committed.
-    removed_leader_resigns,
-    /// A voter may campaign until it knows that its removal is committed.
-    leaving_voter_campaigns,
-    /// A node votes for candidates outside its voter set.
-    votes_for_outsiders,
-    /// A node votes even if it is outside its own voter set.
-    observers_vote,
+        /// A snapshot covers only committed records.
+        pub snapshot_committed: bool = true,
+        /// A log with no record after its snapshot ends in the snapshot's epoch.
+        pub snapshot_epoch: bool = true,
+        /// A snapshot holds a voter set.
+        pub snapshot_has_voters: bool = true,
+        /// That set is the last one below the snapshot's end.
+        pub snapshot_voters_at_end: bool = true,
+        /// Installing a snapshot replaces the node's voter set.
+        pub install_replaces_voters: bool = true,
+        /// Installing a snapshot discards the whole log.
+        pub install_discards_log: bool = true,
+        /// A fetch at the log start is validated against the snapshot's epoch.
+        pub log_start_validated: bool = true,
 
-    /// A vote counts only from the directory id in the voter set.
-    directory_in_votes,
-    /// A fetch counts only from the directory id in the voter set.
-    directory_in_fetches,
+        /// A node raises its epoch only after winning a pre-vote.
+        pub pre_vote: bool = true,
+        /// A follower that hears from its leader rejects pre-votes.
+        pub follower_rejects_pre_vote: bool = true,
+        /// A leader rejects pre-votes.
+        pub leader_rejects_pre_vote: bool = true,
+        /// A pre-vote compares logs, as a vote does.
+        pub pre_vote_log_check: bool = true,
+        /// Pre-votes do not count as votes.
+        pub pre_vote_is_no_vote: bool = true,
+        /// A node keeps its vote when it starts a pre-vote.
+        pub pre_vote_keeps_vote: bool = true,
 
-    /// A snapshot covers only committed records.
-    snapshot_committed,
-    /// A log with no record after its snapshot ends in the snapshot's epoch.
-    snapshot_epoch,
-    /// A snapshot holds a voter set.
-    snapshot_has_voters,
-    /// That set is the last one below the snapshot's end.
-    snapshot_voters_at_end,
-    /// Installing a snapshot replaces the node's voter set.
-    install_replaces_voters,
-    /// Installing a snapshot discards the whole log.
-    install_discards_log,
-    /// A fetch at the log start is validated against the snapshot's epoch.
-    log_start_validated,
+        /// In a joint configuration an election needs a majority of C-old too.
+        pub joint_election: bool = true,
+        /// In a joint configuration a commit needs a majority of C-old too.
+        pub joint_commit: bool = true,
+        /// The two majorities are counted separately, not as one of the union.
+        pub separate_majorities: bool = true,
+        /// C-new is appended only after the joint configuration is committed.
+        pub joint_committed_first: bool = true,
 
-    /// A node raises its epoch only after winning a pre-vote.
-    pre_vote,
-    /// A follower that hears from its leader rejects pre-votes.
-    follower_rejects_pre_vote,
-    /// A leader rejects pre-votes.
-    leader_rejects_pre_vote,
-    /// A pre-vote compares logs, as a vote does.
-    pre_vote_log_check,
-    /// Pre-votes do not count as votes.
-    pre_vote_is_no_vote,
-    /// A node keeps its vote when it starts a pre-vote.
-    pre_vote_keeps_vote,
-
-    /// In a joint configuration an election needs a majority of C-old too.
-    joint_election,
-    /// In a joint configuration a commit needs a majority of C-old too.
-    joint_commit,
-    /// The two majorities are counted separately, not as one of the union.
-    separate_majorities,
-    /// C-new is appended only after the joint configuration is committed.
-    joint_committed_first,
-
-    /// A leader without recent responses from a quorum has no lease, and steps down.
-    check_quorum,
-    /// Only voters count towards that quorum.
-    check_quorum_voters_only,
-    /// A leader that has removed itself does not count towards it either.
-    check_quorum_without_removed_leader,
-    /// A follower that hears from its leader rejects votes.
-    sticky_leader,
-    /// A restarted node rejects votes for one election timeout.
-    sticky_after_restart,
-    /// The lease that a response grants ends before the follower's election timeout.
-    lease_within_timeout,
-    /// A leader serves reads only after it has committed a record of its own epoch.
-    read_after_own_commit,
-    /// Sending TimeoutNow ends the lease.
-    transfer_ends_lease,
-    /// The lease is not restored if the transfer times out.
-    no_lease_after_transfer,
+        /// A leader without recent responses from a quorum has no lease, and steps down.
+        pub check_quorum: bool = true,
+        /// Only voters count towards that quorum.
+        pub check_quorum_voters_only: bool = true,
+        /// A leader that has removed itself does not count towards it either.
+        pub check_quorum_without_removed_leader: bool = true,
+        /// A follower that hears from its leader rejects votes.
+        pub sticky_leader: bool = true,
+        /// A restarted node rejects votes for one election timeout.
+        pub sticky_after_restart: bool = true,
+        /// The lease that a response grants ends before the follower's election timeout.
+        pub lease_within_timeout: bool = true,
+        /// A leader serves reads only after it has committed a record of its own epoch.
+        pub read_after_own_commit: bool = true,
+        /// Sending TimeoutNow ends the lease.
+        pub transfer_ends_lease: bool = true,
+        /// The lease is not restored if the transfer times out.
+        pub no_lease_after_transfer: bool = true,
+    }
 }
 
 /// The parameters that make the state space finite.
@@ -177,33 +164,3 @@ impl Bounds {
         Ok(())
     }
 }
-
-/// A row of a model's table of bounds. The flag is the field's name.
-macro_rules! bound {
-    ($field:ident, $min:expr, $max:expr, $summary:literal) => {
-        $crate::family::Bound {
-            name: stringify!($field),
-            summary: $summary,
-            min: $min,
-            max: $max,
-            get: |bounds| bounds.$field,
-            set: |bounds, value| bounds.$field = value,
-        }
-    };
-}
-pub(crate) use bound;
-
-/// The defaults shared by both models' flaws, for struct update syntax.
-pub(crate) const FLAW: Flaw<Bounds, Rules> = Flaw {
-    id: "",
-    name: "",
-    summary: "",
-    rule: "",
-    change: |_| {},
-    bounds: |_| {},
-    breaks: &[],
-    keeps: &[],
-    legal: false,
-    grain: None,
-    source: "",
-};

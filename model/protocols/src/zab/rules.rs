@@ -1,68 +1,47 @@
 //! The protocol's rules, each with its known faulty variants, and the model's bounds.
 
 use super::state::{ROUNDS_MAX, SERVERS_MAX};
+use crate::family::tables::{bound, rule, with_defaults};
 use crate::family::{Bound, Granularity, Rule, Scale};
 
-/// The rules of Zab. `Default` is the correct protocol.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Rules {
-    /// How two votes are compared.
-    pub vote_order: VoteOrder,
-    /// Whether histories are compared by current epoch before zxid.
-    pub vote_epoch: bool,
-    /// Which epoch a leader proposes.
-    pub epoch_proposal: EpochProposal,
-    /// Whether a leader has the new epoch on disk before it proposes it.
-    pub epoch_stored_first: bool,
-    /// Whether a leader waits until a quorum has acknowledged its epoch.
-    pub epoch_quorum: bool,
-    /// Whether a learner drops what the leader lacks before it receives what it is missing.
-    pub truncation: bool,
-    /// When a learner starts receiving proposals.
-    pub forwarding: Forwarding,
-    /// When a learner starts receiving commits.
-    pub commits: Commits,
-    /// What a learner does with a proposal that it already has.
-    pub repeated_proposal: RepeatedProposal,
-    /// When a learner flushes the synchronised transactions.
-    pub sync_flush: SyncFlush,
-    /// When a learner writes its current epoch.
-    pub epoch_write: EpochWrite,
-    /// Which history a learner uses after an interrupted synchronisation.
-    pub failed_sync: FailedSync,
-    /// What a learner reports as its last zxid.
-    pub last_zxid: LastZxid,
-    /// Whether a server can pass on transactions that it received through synchronisation.
-    pub sync_listed: bool,
-    /// Whether a leader steps down when its counter is exhausted.
-    pub counter_limit: bool,
-    /// Whether an acknowledgement counts only while the transaction is on the follower's disk.
-    pub acks_end: bool,
-    /// Which servers the oracle lets lead.
-    pub oracle: Oracle,
-}
-
-impl Default for Rules {
-    fn default() -> Self {
-        Self {
-            vote_order: VoteOrder::Total,
-            vote_epoch: true,
-            epoch_proposal: EpochProposal::BeyondAll,
-            epoch_stored_first: true,
-            epoch_quorum: true,
-            truncation: true,
-            forwarding: Forwarding::SinceSync,
-            commits: Commits::SinceSync,
-            repeated_proposal: RepeatedProposal::Ignored,
-            sync_flush: SyncFlush::BeforeAck,
-            epoch_write: EpochWrite::AfterTransactions,
-            failed_sync: FailedSync::DiskCounts,
-            last_zxid: LastZxid::OfHistory,
-            sync_listed: true,
-            counter_limit: true,
-            acks_end: true,
-            oracle: Oracle::MostRecent,
-        }
+with_defaults! {
+    /// The rules of Zab. `Default` is the correct protocol.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub struct Rules {
+        /// How two votes are compared.
+        pub vote_order: VoteOrder = VoteOrder::Total,
+        /// Whether histories are compared by current epoch before zxid.
+        pub vote_epoch: bool = true,
+        /// Which epoch a leader proposes.
+        pub epoch_proposal: EpochProposal = EpochProposal::BeyondAll,
+        /// Whether a leader has the new epoch on disk before it proposes it.
+        pub epoch_stored_first: bool = true,
+        /// Whether a leader waits until a quorum has acknowledged its epoch.
+        pub epoch_quorum: bool = true,
+        /// Whether a learner drops what the leader lacks before it receives what it is missing.
+        pub truncation: bool = true,
+        /// When a learner starts receiving proposals.
+        pub forwarding: Forwarding = Forwarding::SinceSync,
+        /// When a learner starts receiving commits.
+        pub commits: Commits = Commits::SinceSync,
+        /// What a learner does with a proposal that it already has.
+        pub repeated_proposal: RepeatedProposal = RepeatedProposal::Ignored,
+        /// When a learner flushes the synchronised transactions.
+        pub sync_flush: SyncFlush = SyncFlush::BeforeAck,
+        /// When a learner writes its current epoch.
+        pub epoch_write: EpochWrite = EpochWrite::AfterTransactions,
+        /// Which history a learner uses after an interrupted synchronisation.
+        pub failed_sync: FailedSync = FailedSync::DiskCounts,
+        /// What a learner reports as its last zxid.
+        pub last_zxid: LastZxid = LastZxid::OfHistory,
+        /// Whether a server can pass on transactions that it received through synchronisation.
+        pub sync_listed: bool = true,
+        /// Whether a leader steps down when its counter is exhausted.
+        pub counter_limit: bool = true,
+        /// Whether an acknowledgement counts only while the transaction is on the follower's disk.
+        pub acks_end: bool = true,
+        /// Which servers the oracle lets lead.
+        pub oracle: Oracle = Oracle::MostRecent,
     }
 }
 
@@ -164,111 +143,62 @@ pub enum LastZxid {
 
 /// The protocol's rules by name.
 pub(super) const RULES: &[Rule<Rules>] = &[
-    Rule {
-        name: "vote-order",
-        clause: "zab/vote/1",
-        summary: "votes are totally ordered: by epoch, then zxid, then server",
-        off: |rules| rules.vote_order = VoteOrder::ServerBeforeEpoch,
-    },
-    Rule {
-        name: "vote-epoch",
-        clause: "zab/vote/2",
-        summary: "histories are compared by the servers' current epochs first, and only then by last zxid",
-        off: |rules| rules.vote_epoch = false,
-    },
-    Rule {
-        name: "epoch-beyond-all",
-        clause: "zab/discovery/2",
-        summary: "a new epoch is higher than every epoch that a member of the quorum has accepted",
-        off: |rules| rules.epoch_proposal = EpochProposal::NotBelowAll,
-    },
-    Rule {
-        name: "epoch-stored-first",
-        clause: "zab/discovery/3",
-        summary: "a leader has the new epoch on disk before it proposes it",
-        off: |rules| rules.epoch_stored_first = false,
-    },
-    Rule {
-        name: "epoch-quorum",
-        clause: "zab/discovery/5",
-        summary: "a leader proceeds only after a quorum has acknowledged its epoch",
-        off: |rules| rules.epoch_quorum = false,
-    },
-    Rule {
-        name: "truncation",
-        clause: "zab/sync/2",
-        summary: "a learner truncates what the leader lacks before it receives the missing transactions",
-        off: |rules| rules.truncation = false,
-    },
-    Rule {
-        name: "proposals-since-sync",
-        clause: "zab/sync/4",
-        summary: "a learner receives every proposal from the start of its synchronisation",
-        off: |rules| rules.forwarding = Forwarding::SinceAck,
-    },
-    Rule {
-        name: "commits-since-sync",
-        clause: "zab/sync/5",
-        summary: "a learner receives every commit from the start of its synchronisation",
-        off: |rules| rules.commits = Commits::SinceAck,
-    },
-    Rule {
-        name: "repeated-proposal",
-        clause: "zab/sync/6",
-        summary: "a learner ignores a proposal that it already has",
-        off: |rules| {
+    rule("vote-order", "zab/vote/1")
+        .summary("votes are totally ordered: by epoch, then zxid, then server")
+        .off(|rules| rules.vote_order = VoteOrder::ServerBeforeEpoch),
+    rule("vote-epoch", "zab/vote/2")
+        .summary("histories are compared by the servers' current epochs first, and only then by last zxid")
+        .off(|rules| rules.vote_epoch = false),
+    rule("epoch-beyond-all", "zab/discovery/2")
+        .summary("a new epoch is higher than every epoch that a member of the quorum has accepted")
+        .off(|rules| rules.epoch_proposal = EpochProposal::NotBelowAll),
+    rule("epoch-stored-first", "zab/discovery/3")
+        .summary("a leader has the new epoch on disk before it proposes it")
+        .off(|rules| rules.epoch_stored_first = false),
+    rule("epoch-quorum", "zab/discovery/5")
+        .summary("a leader proceeds only after a quorum has acknowledged its epoch")
+        .off(|rules| rules.epoch_quorum = false),
+    rule("truncation", "zab/sync/2")
+        .summary("a learner truncates what the leader lacks before it receives the missing transactions")
+        .off(|rules| rules.truncation = false),
+    rule("proposals-since-sync", "zab/sync/4")
+        .summary("a learner receives every proposal from the start of its synchronisation")
+        .off(|rules| rules.forwarding = Forwarding::SinceAck),
+    rule("commits-since-sync", "zab/sync/5")
+        .summary("a learner receives every commit from the start of its synchronisation")
+        .off(|rules| rules.commits = Commits::SinceAck),
+    rule("repeated-proposal", "zab/sync/6").summary("a learner ignores a proposal that it already has").off(
+        |rules| {
             rules.forwarding = Forwarding::Overlapping;
             rules.repeated_proposal = RepeatedProposal::Refused;
         },
-    },
-    Rule {
-        name: "sync-flush",
-        clause: "zab/sync/7",
-        summary: "a learner flushes the synchronised transactions before it acknowledges NEWLEADER",
-        off: |rules| rules.sync_flush = SyncFlush::AtUpToDate,
-    },
-    Rule {
-        name: "epoch-after-transactions",
-        clause: "zab/sync/8",
-        summary: "a learner writes its current epoch after the transactions that come with it",
-        off: |rules| rules.epoch_write = EpochWrite::BeforeTransactions,
-    },
-    Rule {
-        name: "epoch-at-new-leader",
-        clause: "zab/sync/9",
-        summary: "a learner has its current epoch on disk before it acknowledges NEWLEADER",
-        off: |rules| rules.epoch_write = EpochWrite::AtUpToDate,
-    },
-    Rule {
-        name: "failed-sync",
-        clause: "zab/sync/10",
-        summary: "a learner whose synchronisation was interrupted relies only on what is on its disk",
-        off: |rules| rules.failed_sync = FailedSync::MemoryCounts,
-    },
-    Rule {
-        name: "last-zxid",
-        clause: "zab/sync/11",
-        summary: "a learner's last zxid is that of a transaction that it has",
-        off: |rules| rules.last_zxid = LastZxid::OfDiff,
-    },
-    Rule {
-        name: "sync-listed",
-        clause: "zab/sync/12",
-        summary: "a server can pass on transactions that it got by synchronisation",
-        off: |rules| rules.sync_listed = false,
-    },
-    Rule {
-        name: "counter-limit",
-        clause: "zab/broadcast/2",
-        summary: "a leader steps down when its zxid counter is exhausted",
-        off: |rules| rules.counter_limit = false,
-    },
-    Rule {
-        name: "acks-end",
-        clause: "zab/broadcast/4",
-        summary: "a leader counts a follower only for what it has on disk now, not for what it once acknowledged",
-        off: |rules| rules.acks_end = false,
-    },
+    ),
+    rule("sync-flush", "zab/sync/7")
+        .summary("a learner flushes the synchronised transactions before it acknowledges NEWLEADER")
+        .off(|rules| rules.sync_flush = SyncFlush::AtUpToDate),
+    rule("epoch-after-transactions", "zab/sync/8")
+        .summary("a learner writes its current epoch after the transactions that come with it")
+        .off(|rules| rules.epoch_write = EpochWrite::BeforeTransactions),
+    rule("epoch-at-new-leader", "zab/sync/9")
+        .summary("a learner has its current epoch on disk before it acknowledges NEWLEADER")
+        .off(|rules| rules.epoch_write = EpochWrite::AtUpToDate),
+    rule("failed-sync", "zab/sync/10")
+        .summary("a learner whose synchronisation was interrupted relies only on what is on its disk")
+        .off(|rules| rules.failed_sync = FailedSync::MemoryCounts),
+    rule("last-zxid", "zab/sync/11")
+        .summary("a learner's last zxid is that of a transaction that it has")
+        .off(|rules| rules.last_zxid = LastZxid::OfDiff),
+    rule("sync-listed", "zab/sync/12")
+        .summary("a server can pass on transactions that it got by synchronisation")
+        .off(|rules| rules.sync_listed = false),
+    rule("counter-limit", "zab/broadcast/2")
+        .summary("a leader steps down when its zxid counter is exhausted")
+        .off(|rules| rules.counter_limit = false),
+    rule("acks-end", "zab/broadcast/4")
+        .summary(
+            "a leader counts a follower only for what it has on disk now, not for what it once acknowledged",
+        )
+        .off(|rules| rules.acks_end = false),
 ];
 
 /// The size of the model.
@@ -306,62 +236,13 @@ impl Bounds {
 
 /// The table of bounds.
 pub(super) const BOUNDS: &[Bound<Bounds>] = &[
-    Bound {
-        name: "servers",
-        summary: "servers",
-        min: 2,
-        max: SERVERS_MAX as u8,
-        get: |bounds| bounds.servers,
-        set: |bounds, value| bounds.servers = value,
-    },
-    Bound {
-        name: "epochs",
-        summary: "the highest epoch that may be proposed (in the full election: the highest round)",
-        min: 1,
-        max: 6,
-        get: |bounds| bounds.epochs,
-        set: |bounds, value| bounds.epochs = value,
-    },
-    Bound {
-        name: "transactions",
-        summary: "total transactions proposed, across all epochs",
-        min: 0,
-        max: 5,
-        get: |bounds| bounds.transactions,
-        set: |bounds, value| bounds.transactions = value,
-    },
-    Bound {
-        name: "counter",
-        summary: "transactions that fit in one epoch's counter",
-        min: 1,
-        max: 3,
-        get: |bounds| bounds.counter,
-        set: |bounds, value| bounds.counter = value,
-    },
-    Bound {
-        name: "restarts",
-        summary: "restarts, which lose whatever was only in memory",
-        min: 0,
-        max: 3,
-        get: |bounds| bounds.restarts,
-        set: |bounds, value| bounds.restarts = value,
-    },
-    Bound {
-        name: "snapshots",
-        summary: "snapshots sent where a DIFF would have been enough",
-        min: 0,
-        max: 2,
-        get: |bounds| bounds.snapshots,
-        set: |bounds, value| bounds.snapshots = value,
-    },
-    Bound {
-        name: "stabilise",
-        summary: "1: faults may stop for good, and liveness is checked from then on",
-        min: 0,
-        max: 1,
-        get: |bounds| bounds.stabilise,
-        set: |bounds, value| bounds.stabilise = value,
-    },
+    bound!(servers, 2, SERVERS_MAX as u8, "servers"),
+    bound!(epochs, 1, 6, "the highest epoch that may be proposed (in the full election: the highest round)"),
+    bound!(transactions, 0, 5, "total transactions proposed, across all epochs"),
+    bound!(counter, 1, 3, "transactions that fit in one epoch's counter"),
+    bound!(restarts, 0, 3, "restarts, which lose whatever was only in memory"),
+    bound!(snapshots, 0, 2, "snapshots sent where a DIFF would have been enough"),
+    bound!(stabilise, 0, 1, "1: faults may stop for good, and liveness is checked from then on"),
 ];
 
 /// The granularities other than the default, fine one.

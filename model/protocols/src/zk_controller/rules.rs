@@ -1,5 +1,6 @@
 //! The controller's rules, each with its known faulty variants, and the model's bounds.
 
+use crate::family::tables::{bound, rule};
 use crate::family::{Bound, Rule, Scale};
 
 use super::{BROKERS_MAX, EPOCHS_MAX, LEADER_EPOCHS_MAX, PARTITIONS_MAX, REQUESTS_MAX};
@@ -157,84 +158,45 @@ pub enum LeaderEpoch {
 
 /// Every rule, for `--without` and for the matrix.
 pub(super) const RULES: &[Rule<Rules>] = &[
-    Rule {
-        name: "request-fence",
-        clause: "zk-controller/fence/1",
-        summary: "a broker rejects a request with an older controller epoch than the latest it has seen",
-        off: |rules| rules.request_fence = RequestFence::Absent,
-    },
-    Rule {
-        name: "own-epoch",
-        clause: "zk-controller/fence/2",
-        summary: "a controller uses the epoch in which it won, and never adopts another",
-        off: |rules| rules.epoch_source = EpochSource::Watched,
-    },
-    Rule {
-        name: "tree-fence",
-        clause: "zk-controller/fence/3",
-        summary: "a controller's writes are conditional on the version of /controller_epoch",
-        off: |rules| rules.tree_fence = TreeFence::Absent,
-    },
-    Rule {
-        name: "node-owner",
-        clause: "zk-controller/registration/1",
-        summary: "a broker treats a node as its own only if its current session owns it",
-        off: |rules| rules.node_owner = NodeOwner::BrokerId,
-    },
-    Rule {
-        name: "elected-already",
-        clause: "zk-controller/race/2",
-        summary: "a broker that finds /controller owned by its own session is the controller",
-        off: |rules| rules.reelection = Reelection::TriesAgain,
-    },
-    Rule {
-        name: "new-session-resigns",
-        clause: "zk-controller/session/2",
-        summary: "a controller that learns that its session was replaced resigns",
-        off: |rules| rules.on_new_session = OnNewSession::GoesOn,
-    },
-    Rule {
-        name: "expiry-deletes",
-        clause: "zk-controller/session/1",
-        summary: "the service deletes a session's ephemeral nodes in the same step that ends the session",
-        off: |rules| rules.expiry = Expiry::LeavesNodes,
-    },
-    Rule {
-        name: "win-in-one",
-        clause: "zk-controller/race/1",
-        summary: "/controller is created and /controller_epoch incremented in one transaction",
-        off: |rules| rules.win = Win::CreateThenIncrement,
-    },
-    Rule {
-        name: "election-version",
-        clause: "zk-controller/election/3",
-        summary: "a controller's write of a partition's state is conditional on the version that it read",
-        off: |rules| rules.election_write = PartitionWrite::Unconditional,
-    },
-    Rule {
-        name: "isr-version",
-        clause: "zk-controller/partition/1",
-        summary: "a leader's ISR write is conditional on the version of the partition's state that it knows",
-        off: |rules| rules.isr_write = PartitionWrite::Unconditional,
-    },
-    Rule {
-        name: "broker-epoch",
-        clause: "zk-controller/registration/2",
-        summary: "a controller detects a restarted broker by the creation id of its node",
-        off: |rules| rules.bounce = Bounce::BrokerId,
-    },
-    Rule {
-        name: "elect-from-isr",
-        clause: "zk-controller/election/2",
-        summary: "a controller elects a live member of the ISR, or no leader",
-        off: |rules| rules.electorate = Electorate::Anyone,
-    },
-    Rule {
-        name: "leader-epoch-bump",
-        clause: "zk-controller/election/4",
-        summary: "every election increments the leader epoch",
-        off: |rules| rules.leader_epoch = LeaderEpoch::Kept,
-    },
+    rule("request-fence", "zk-controller/fence/1")
+        .summary("a broker rejects a request with an older controller epoch than the latest it has seen")
+        .off(|rules| rules.request_fence = RequestFence::Absent),
+    rule("own-epoch", "zk-controller/fence/2")
+        .summary("a controller uses the epoch in which it won, and never adopts another")
+        .off(|rules| rules.epoch_source = EpochSource::Watched),
+    rule("tree-fence", "zk-controller/fence/3")
+        .summary("a controller's writes are conditional on the version of /controller_epoch")
+        .off(|rules| rules.tree_fence = TreeFence::Absent),
+    rule("node-owner", "zk-controller/registration/1")
+        .summary("a broker treats a node as its own only if its current session owns it")
+        .off(|rules| rules.node_owner = NodeOwner::BrokerId),
+    rule("elected-already", "zk-controller/race/2")
+        .summary("a broker that finds /controller owned by its own session is the controller")
+        .off(|rules| rules.reelection = Reelection::TriesAgain),
+    rule("new-session-resigns", "zk-controller/session/2")
+        .summary("a controller that learns that its session was replaced resigns")
+        .off(|rules| rules.on_new_session = OnNewSession::GoesOn),
+    rule("expiry-deletes", "zk-controller/session/1")
+        .summary("the service deletes a session's ephemeral nodes in the same step that ends the session")
+        .off(|rules| rules.expiry = Expiry::LeavesNodes),
+    rule("win-in-one", "zk-controller/race/1")
+        .summary("/controller is created and /controller_epoch incremented in one transaction")
+        .off(|rules| rules.win = Win::CreateThenIncrement),
+    rule("election-version", "zk-controller/election/3")
+        .summary("a controller's write of a partition's state is conditional on the version that it read")
+        .off(|rules| rules.election_write = PartitionWrite::Unconditional),
+    rule("isr-version", "zk-controller/partition/1")
+        .summary("a leader's ISR write is conditional on the version of the partition's state that it knows")
+        .off(|rules| rules.isr_write = PartitionWrite::Unconditional),
+    rule("broker-epoch", "zk-controller/registration/2")
+        .summary("a controller detects a restarted broker by the creation id of its node")
+        .off(|rules| rules.bounce = Bounce::BrokerId),
+    rule("elect-from-isr", "zk-controller/election/2")
+        .summary("a controller elects a live member of the ISR, or no leader")
+        .off(|rules| rules.electorate = Electorate::Anyone),
+    rule("leader-epoch-bump", "zk-controller/election/4")
+        .summary("every election increments the leader epoch")
+        .off(|rules| rules.leader_epoch = LeaderEpoch::Kept),
 ];
 
 /// The parameters that make the state space finite.
@@ -267,70 +229,14 @@ impl Bounds {
 
 /// The table of bounds.
 pub(super) const BOUNDS: &[Bound<Bounds>] = &[
-    Bound {
-        name: "brokers",
-        summary: "brokers; each is a replica of every partition",
-        min: 1,
-        max: BROKERS_MAX as u8,
-        get: |bounds| bounds.brokers,
-        set: |bounds, value| bounds.brokers = value,
-    },
-    Bound {
-        name: "partitions",
-        summary: "partitions",
-        min: 1,
-        max: PARTITIONS_MAX as u8,
-        get: |bounds| bounds.partitions,
-        set: |bounds, value| bounds.partitions = value,
-    },
-    Bound {
-        name: "epochs",
-        summary: "controller epochs: wins of /controller",
-        min: 1,
-        max: EPOCHS_MAX,
-        get: |bounds| bounds.epochs,
-        set: |bounds, value| bounds.epochs = value,
-    },
-    Bound {
-        name: "leader-epochs",
-        summary: "leader epochs of each partition",
-        min: 1,
-        max: LEADER_EPOCHS_MAX,
-        get: |bounds| bounds.leader_epochs,
-        set: |bounds, value| bounds.leader_epochs = value,
-    },
-    Bound {
-        name: "shrinks",
-        summary: "times that a leader shrinks the ISR, per partition",
-        min: 0,
-        max: 2,
-        get: |bounds| bounds.shrinks,
-        set: |bounds, value| bounds.shrinks = value,
-    },
-    Bound {
-        name: "messages",
-        summary: "requests in flight from controllers to brokers",
-        min: 1,
-        max: REQUESTS_MAX as u8,
-        get: |bounds| bounds.messages,
-        set: |bounds, value| bounds.messages = value,
-    },
-    Bound {
-        name: "faults",
-        summary: "total of pauses, crashes and lost connections",
-        min: 0,
-        max: 6,
-        get: |bounds| bounds.faults,
-        set: |bounds, value| bounds.faults = value,
-    },
-    Bound {
-        name: "stabilise",
-        summary: "1: faults may stop for good, and liveness is checked from then on",
-        min: 0,
-        max: 1,
-        get: |bounds| bounds.stabilise,
-        set: |bounds, value| bounds.stabilise = value,
-    },
+    bound!(brokers, 1, BROKERS_MAX as u8, "brokers; each is a replica of every partition"),
+    bound!(partitions, 1, PARTITIONS_MAX as u8, "partitions"),
+    bound!(epochs, 1, EPOCHS_MAX, "controller epochs: wins of /controller"),
+    bound!("leader-epochs", leader_epochs, 1, LEADER_EPOCHS_MAX, "leader epochs of each partition"),
+    bound!(shrinks, 0, 2, "times that a leader shrinks the ISR, per partition"),
+    bound!(messages, 1, REQUESTS_MAX as u8, "requests in flight from controllers to brokers"),
+    bound!(faults, 0, 6, "total of pauses, crashes and lost connections"),
+    bound!(stabilise, 0, 1, "1: faults may stop for good, and liveness is checked from then on"),
 ];
 
 /// The bounds of each scale.

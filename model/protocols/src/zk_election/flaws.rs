@@ -1,199 +1,84 @@
 //! Historical bugs in this recipe and its clients, each a change to the rules.
 
-use crate::family::{Break, Control, Flaw};
+use crate::family::tables::after;
+use crate::family::{Control, Flaw};
 
-use super::rules::{
-    Bounds, CreateRetry, Expiry, Fence, NodeOwnership, OnEvent, OnExpiry, Predecessor, Rearm, Resignation,
-    Rules, Sequence, Watch, WatchRead,
-};
+use super::rules::{Bounds, RULES, Rules};
+
+/// Starts a flaw that turns off `rule`.
+const fn flaw(id: &'static str, name: &'static str, rule: &'static str) -> Flaw<Bounds, Rules> {
+    Flaw::new(id, name, rule, RULES)
+}
+
+/// All safety properties.
+const SAFETY: &[&str] =
+    &["mutual-exclusion", "belief", "ephemeral-session", "no-herd", "sequence-unique", "single-offer"];
 
 /// The flaws, ordered by id.
 pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
-    Flaw {
-        id: "D01",
-        name: "pause-without-fencing",
-        summary: "a leader pauses past its session, a successor writes, and the old leader's write is accepted",
-        rule: "fence",
-        change: |rules| rules.fence = Fence::Absent,
-        bounds: |_| {},
-        breaks: &[Break { claim: "mutual-exclusion", steps: 8 }],
-        keeps: &["belief", "ephemeral-session", "no-herd", "sequence-unique", "single-offer"],
-        legal: false,
-        grain: None,
-        source: "ZooKeeper session semantics; the fencing-token literature",
-    },
-    Flaw {
-        id: "D02",
-        name: "leads-by-former-session",
-        summary: "a restarted candidate mistakes its old session's offer for its own, leads, and loses the offer",
-        rule: "session-ownership",
-        change: |rules| rules.ownership = NodeOwnership::Name,
-        bounds: |_| {},
-        breaks: &[Break { claim: "belief", steps: 8 }],
-        keeps: &["mutual-exclusion", "ephemeral-session", "no-herd", "sequence-unique"],
-        legal: false,
-        grain: None,
-        source: "CURATOR-696 (regression of CURATOR-644 and 645)",
-    },
-    Flaw {
-        id: "D07",
-        name: "blind-create-retry",
-        summary: "a candidate misses the response to its create, creates a second offer, and waits behind its first",
-        rule: "find-own-offer",
-        change: |rules| rules.create_retry = CreateRetry::Blind,
-        bounds: |_| {},
-        breaks: &[Break { claim: "single-offer", steps: 3 }, Break { claim: "leader-eventually", steps: 7 }],
-        keeps: &["mutual-exclusion", "belief", "ephemeral-session", "sequence-unique"],
-        legal: false,
-        grain: None,
-        source: "ZooKeeper Recipes, \"Recoverable Errors and the GUID\"",
-    },
-    Flaw {
-        id: "D08",
-        name: "predecessor-gone-so-i-lead",
-        summary: "a candidate woken by its watch leads without reading the children again",
-        rule: "list-again",
-        change: |rules| rules.on_event = OnEvent::Lead,
-        bounds: |bounds| {
-            bounds.candidates = 3;
-            bounds.offers = 3;
-        },
-        breaks: &[Break { claim: "belief", steps: 8 }],
-        keeps: &["mutual-exclusion", "ephemeral-session", "no-herd", "sequence-unique", "single-offer"],
-        legal: false,
-        grain: None,
-        source: "ZooKeeper Recipes, \"Leader Election\"",
-    },
-    Flaw {
-        id: "D09",
-        name: "herd",
-        summary: "every candidate watches the parent, and one deletion wakes them all",
-        rule: "predecessor-watch",
-        change: |rules| rules.watch = Watch::Parent,
-        bounds: |bounds| {
-            bounds.candidates = 3;
-            bounds.offers = 3;
-        },
-        breaks: &[Break { claim: "no-herd", steps: 6 }],
-        keeps: &["mutual-exclusion", "belief", "ephemeral-session", "sequence-unique", "single-offer"],
-        legal: false,
-        grain: None,
-        source: "ZooKeeper Recipes, \"Leader Election\"",
-    },
-    Flaw {
-        id: "D10",
-        name: "watch-after-read",
-        summary: "a candidate's predecessor is deleted between the check and the watch, so nothing wakes it",
-        rule: "atomic-watch",
-        change: |rules| rules.watch_read = WatchRead::ReadThenWatch,
-        bounds: |_| {},
-        breaks: &[Break { claim: "leader-eventually", steps: 8 }],
-        keeps: &[
-            "mutual-exclusion",
-            "belief",
-            "ephemeral-session",
-            "no-herd",
-            "sequence-unique",
-            "single-offer",
-        ],
-        legal: false,
-        grain: None,
-        source: "the gap that `exists` with a watch closes; Kafka's form is KAFKA-1029",
-    },
-    Flaw {
-        id: "D17",
-        name: "reconnect-without-watches",
-        summary: "a client reconnects within its session without registering its watch again",
-        rule: "set-watches",
-        change: |rules| rules.rearm = Rearm::Forgotten,
-        bounds: |_| {},
-        breaks: &[Break { claim: "leader-eventually", steps: 9 }],
-        keeps: &[
-            "mutual-exclusion",
-            "belief",
-            "ephemeral-session",
-            "no-herd",
-            "sequence-unique",
-            "single-offer",
-        ],
-        legal: false,
-        grain: None,
-        source: "KAFKA-13461",
-    },
-    Flaw {
-        id: "E30",
-        name: "predecessor-by-arithmetic",
-        summary: "a candidate looks for its own number minus one, and mistakes a gap for the head of the queue",
-        rule: "predecessor-by-order",
-        change: |rules| rules.predecessor = Predecessor::ByArithmetic,
-        bounds: |bounds| {
-            bounds.candidates = 3;
-            bounds.offers = 3;
-        },
-        breaks: &[Break { claim: "belief", steps: 6 }],
-        keeps: &["mutual-exclusion", "ephemeral-session", "no-herd", "sequence-unique", "single-offer"],
-        legal: false,
-        grain: None,
-        source: "ours; ZooKeeper's LeaderElectionSupport warns that numbers may not be contiguous",
-    },
-    Flaw {
-        id: "E31",
-        name: "sequence-reused",
-        summary: "the service numbers offers from those that exist, so a number is reused and fences nothing",
-        rule: "sequence-counter",
-        change: |rules| rules.sequence = Sequence::LargestPlusOne,
-        bounds: |_| {},
-        breaks: &[
-            Break { claim: "sequence-unique", steps: 3 },
-            Break { claim: "mutual-exclusion", steps: 8 },
-        ],
-        keeps: &["belief", "ephemeral-session", "single-offer"],
-        legal: false,
-        grain: None,
-        source: "ours; the counter is the parent's cversion in ZooKeeper",
-    },
-    Flaw {
-        id: "E32",
-        name: "expiry-leaves-nodes",
-        summary: "the service ends a session but keeps its offers, so the queue never advances",
-        rule: "expiry-deletes",
-        change: |rules| rules.expiry = Expiry::LeavesNodes,
-        bounds: |_| {},
-        breaks: &[
-            Break { claim: "ephemeral-session", steps: 2 },
-            Break { claim: "leader-eventually", steps: 7 },
-        ],
-        keeps: &["mutual-exclusion", "belief", "no-herd", "sequence-unique", "single-offer"],
-        legal: false,
-        grain: None,
-        source: "ours; the effect of ZOOKEEPER-1208 and ZOOKEEPER-2355",
-    },
-    Flaw {
-        id: "E34",
-        name: "leads-on-after-expiry",
-        summary: "a leader learns that its session has expired, and keeps leading under the new one",
-        rule: "expiry-deposes",
-        change: |rules| rules.on_expiry = OnExpiry::KeepsLeading,
-        bounds: |_| {},
-        breaks: &[Break { claim: "belief", steps: 7 }],
-        keeps: &["mutual-exclusion", "ephemeral-session", "no-herd", "sequence-unique", "single-offer"],
-        legal: false,
-        grain: None,
-        source: "ours; Kafka's form is KAFKA-2437",
-    },
-    Flaw {
-        id: "E35",
-        name: "deletes-before-it-stops",
-        summary: "a resigning leader deletes its offer first, and leads alongside its successor",
-        rule: "stop-before-delete",
-        change: |rules| rules.resignation = Resignation::DeletesThenStops,
-        bounds: |_| {},
-        breaks: &[Break { claim: "belief", steps: 5 }],
-        keeps: &["mutual-exclusion", "ephemeral-session", "no-herd", "sequence-unique", "single-offer"],
-        legal: false,
-        grain: None,
-        source: "ours; LeaderElectionSupport's stop and Curator's close use the correct order",
-    },
+    flaw("D01", "pause-without-fencing", "fence")
+        .summary("a leader pauses past its session, a successor writes, and the old leader's write is accepted")
+        .source("ZooKeeper session semantics; the fencing-token literature")
+        .breaks(&[after(8, "mutual-exclusion")])
+        .keeps(&["belief", "ephemeral-session", "no-herd", "sequence-unique", "single-offer"]),
+    flaw("D02", "leads-by-former-session", "session-ownership")
+        .summary("a restarted candidate mistakes its old session's offer for its own, leads, and loses the offer")
+        .source("CURATOR-696 (regression of CURATOR-644 and 645)")
+        .breaks(&[after(8, "belief")])
+        .keeps(&["mutual-exclusion", "ephemeral-session", "no-herd", "sequence-unique"]),
+    flaw("D07", "blind-create-retry", "find-own-offer")
+        .summary("a candidate misses the response to its create, creates a second offer, and waits behind its first")
+        .source("ZooKeeper Recipes, \"Recoverable Errors and the GUID\"")
+        .breaks(&[after(3, "single-offer"), after(7, "leader-eventually")])
+        .keeps(&["mutual-exclusion", "belief", "ephemeral-session", "sequence-unique"]),
+    flaw("D08", "predecessor-gone-so-i-lead", "list-again")
+        .summary("a candidate woken by its watch leads without reading the children again")
+        .source("ZooKeeper Recipes, \"Leader Election\"")
+        .bounds(|bounds| *bounds = Bounds { candidates: 3, offers: 3, ..*bounds })
+        .breaks(&[after(8, "belief")])
+        .keeps(&["mutual-exclusion", "ephemeral-session", "no-herd", "sequence-unique", "single-offer"]),
+    flaw("D09", "herd", "predecessor-watch")
+        .summary("every candidate watches the parent, and one deletion wakes them all")
+        .source("ZooKeeper Recipes, \"Leader Election\"")
+        .bounds(|bounds| *bounds = Bounds { candidates: 3, offers: 3, ..*bounds })
+        .breaks(&[after(6, "no-herd")])
+        .keeps(&["mutual-exclusion", "belief", "ephemeral-session", "sequence-unique", "single-offer"]),
+    flaw("D10", "watch-after-read", "atomic-watch")
+        .summary("a candidate's predecessor is deleted between the check and the watch, so nothing wakes it")
+        .source("the gap that `exists` with a watch closes; Kafka's form is KAFKA-1029")
+        .breaks(&[after(8, "leader-eventually")])
+        .keeps(SAFETY),
+    flaw("D17", "reconnect-without-watches", "set-watches")
+        .summary("a client reconnects within its session without registering its watch again")
+        .source("KAFKA-13461")
+        .breaks(&[after(9, "leader-eventually")])
+        .keeps(SAFETY),
+    flaw("E30", "predecessor-by-arithmetic", "predecessor-by-order")
+        .summary("a candidate looks for its own number minus one, and mistakes a gap for the head of the queue")
+        .source("ours; ZooKeeper's LeaderElectionSupport warns that numbers may not be contiguous")
+        .bounds(|bounds| *bounds = Bounds { candidates: 3, offers: 3, ..*bounds })
+        .breaks(&[after(6, "belief")])
+        .keeps(&["mutual-exclusion", "ephemeral-session", "no-herd", "sequence-unique", "single-offer"]),
+    flaw("E31", "sequence-reused", "sequence-counter")
+        .summary("the service numbers offers from those that exist, so a number is reused and fences nothing")
+        .source("ours; the counter is the parent's cversion in ZooKeeper")
+        .breaks(&[after(3, "sequence-unique"), after(8, "mutual-exclusion")])
+        .keeps(&["belief", "ephemeral-session", "single-offer"]),
+    flaw("E32", "expiry-leaves-nodes", "expiry-deletes")
+        .summary("the service ends a session but keeps its offers, so the queue never advances")
+        .source("ours; the effect of ZOOKEEPER-1208 and ZOOKEEPER-2355")
+        .breaks(&[after(2, "ephemeral-session"), after(7, "leader-eventually")])
+        .keeps(&["mutual-exclusion", "belief", "no-herd", "sequence-unique", "single-offer"]),
+    flaw("E34", "leads-on-after-expiry", "expiry-deposes")
+        .summary("a leader learns that its session has expired, and keeps leading under the new one")
+        .source("ours; Kafka's form is KAFKA-2437")
+        .breaks(&[after(7, "belief")])
+        .keeps(&["mutual-exclusion", "ephemeral-session", "no-herd", "sequence-unique", "single-offer"]),
+    flaw("E35", "deletes-before-it-stops", "stop-before-delete")
+        .summary("a resigning leader deletes its offer first, and leads alongside its successor")
+        .source("ours; LeaderElectionSupport's stop and Curator's close use the correct order")
+        .breaks(&[after(5, "belief")])
+        .keeps(&["mutual-exclusion", "ephemeral-session", "no-herd", "sequence-unique", "single-offer"]),
 ];
 
 /// Changes that look like flaws but are harmless.

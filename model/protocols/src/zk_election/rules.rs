@@ -1,5 +1,6 @@
 //! The recipe's rules, each with its known faulty variants, and the model's bounds.
 
+use crate::family::tables::{bound, rule};
 use crate::family::{Bound, Rule, Scale};
 
 use super::{CANDIDATES_MAX, OFFERS_MAX};
@@ -155,78 +156,42 @@ pub enum Resignation {
 
 /// Every rule, for `--without` and for the matrix.
 pub(super) const RULES: &[Rule<Rules>] = &[
-    Rule {
-        name: "fence",
-        clause: "zk-election/resource/1",
-        summary: "the resource rejects a write whose creation id is below the largest that it has seen",
-        off: |rules| rules.fence = Fence::Absent,
-    },
-    Rule {
-        name: "session-ownership",
-        clause: "zk-election/offer/2",
-        summary: "a candidate treats an offer as its own only if its current session owns it",
-        off: |rules| rules.ownership = NodeOwnership::Name,
-    },
-    Rule {
-        name: "find-own-offer",
-        clause: "zk-election/offer/3",
-        summary: "a candidate that gets no response to its create looks for its offer before it creates another",
-        off: |rules| rules.create_retry = CreateRetry::Blind,
-    },
-    Rule {
-        name: "list-again",
-        clause: "zk-election/watch/3",
-        summary: "a candidate woken by its watch reads the children again before it decides anything",
-        off: |rules| rules.on_event = OnEvent::Lead,
-    },
-    Rule {
-        name: "predecessor-watch",
-        clause: "zk-election/watch/1",
-        summary: "a candidate watches the offer just below its own and nothing else",
-        off: |rules| rules.watch = Watch::Parent,
-    },
-    Rule {
-        name: "atomic-watch",
-        clause: "zk-election/watch/2",
-        summary: "checking that a node exists and watching it are one request",
-        off: |rules| rules.watch_read = WatchRead::ReadThenWatch,
-    },
-    Rule {
-        name: "predecessor-by-order",
-        clause: "zk-election/lead/2",
-        summary: "the predecessor is the largest smaller number, since gaps are legal",
-        off: |rules| rules.predecessor = Predecessor::ByArithmetic,
-    },
-    Rule {
-        name: "sequence-counter",
-        clause: "zk-election/offer/1",
-        summary: "the service never assigns a sequence number twice",
-        off: |rules| rules.sequence = Sequence::LargestPlusOne,
-    },
-    Rule {
-        name: "expiry-deletes",
-        clause: "zk-election/session/1",
-        summary: "the service deletes a session's ephemeral nodes in the same step that ends the session",
-        off: |rules| rules.expiry = Expiry::LeavesNodes,
-    },
-    Rule {
-        name: "set-watches",
-        clause: "zk-election/watch/4",
-        summary: "a client that reconnects within its session registers its watches again and receives the events that it missed",
-        off: |rules| rules.rearm = Rearm::Forgotten,
-    },
-    Rule {
-        name: "expiry-deposes",
-        clause: "zk-election/session/3",
-        summary: "a candidate that learns that its session has expired stops leading and starts over",
-        off: |rules| rules.on_expiry = OnExpiry::KeepsLeading,
-    },
-    Rule {
-        name: "stop-before-delete",
-        clause: "zk-election/lead/3",
-        summary: "a leader that resigns stops leading before it deletes its offer",
-        off: |rules| rules.resignation = Resignation::DeletesThenStops,
-    },
+    rule("fence", "zk-election/resource/1")
+        .summary("the resource rejects a write whose creation id is below the largest that it has seen")
+        .off(|rules| rules.fence = Fence::Absent),
+    rule("session-ownership", "zk-election/offer/2")
+        .summary("a candidate treats an offer as its own only if its current session owns it")
+        .off(|rules| rules.ownership = NodeOwnership::Name),
+    rule("find-own-offer", "zk-election/offer/3")
+        .summary("a candidate that gets no response to its create looks for its offer before it creates another")
+        .off(|rules| rules.create_retry = CreateRetry::Blind),
+    rule("list-again", "zk-election/watch/3")
+        .summary("a candidate woken by its watch reads the children again before it decides anything")
+        .off(|rules| rules.on_event = OnEvent::Lead),
+    rule("predecessor-watch", "zk-election/watch/1")
+        .summary("a candidate watches the offer just below its own and nothing else")
+        .off(|rules| rules.watch = Watch::Parent),
+    rule("atomic-watch", "zk-election/watch/2")
+        .summary("checking that a node exists and watching it are one request")
+        .off(|rules| rules.watch_read = WatchRead::ReadThenWatch),
+    rule("predecessor-by-order", "zk-election/lead/2")
+        .summary("the predecessor is the largest smaller number, since gaps are legal")
+        .off(|rules| rules.predecessor = Predecessor::ByArithmetic),
+    rule("sequence-counter", "zk-election/offer/1")
+        .summary("the service never assigns a sequence number twice")
+        .off(|rules| rules.sequence = Sequence::LargestPlusOne),
+    rule("expiry-deletes", "zk-election/session/1")
+        .summary("the service deletes a session's ephemeral nodes in the same step that ends the session")
+        .off(|rules| rules.expiry = Expiry::LeavesNodes),
+    rule("set-watches", "zk-election/watch/4")
+        .summary("a client that reconnects within its session registers its watches again and receives the events that it missed")
+        .off(|rules| rules.rearm = Rearm::Forgotten),
+    rule("expiry-deposes", "zk-election/session/3")
+        .summary("a candidate that learns that its session has expired stops leading and starts over")
+        .off(|rules| rules.on_expiry = OnExpiry::KeepsLeading),
+    rule("stop-before-delete", "zk-election/lead/3")
+        .summary("a leader that resigns stops leading before it deletes its offer")
+        .off(|rules| rules.resignation = Resignation::DeletesThenStops),
 ];
 
 /// The parameters that make the state space finite.
@@ -251,38 +216,10 @@ impl Bounds {
 
 /// The table of bounds.
 pub(super) const BOUNDS: &[Bound<Bounds>] = &[
-    Bound {
-        name: "candidates",
-        summary: "candidates for leadership",
-        min: 1,
-        max: CANDIDATES_MAX as u8,
-        get: |bounds| bounds.candidates,
-        set: |bounds, value| bounds.candidates = value,
-    },
-    Bound {
-        name: "offers",
-        summary: "total offers created by all candidates",
-        min: 1,
-        max: OFFERS_MAX as u8,
-        get: |bounds| bounds.offers,
-        set: |bounds, value| bounds.offers = value,
-    },
-    Bound {
-        name: "storms",
-        summary: "session storms: the service returns from an outage and every session has expired",
-        min: 0,
-        max: 3,
-        get: |bounds| bounds.storms,
-        set: |bounds, value| bounds.storms = value,
-    },
-    Bound {
-        name: "stabilise",
-        summary: "1: faults may stop for good, and liveness is checked from then on",
-        min: 0,
-        max: 1,
-        get: |bounds| bounds.stabilise,
-        set: |bounds, value| bounds.stabilise = value,
-    },
+    bound!(candidates, 1, CANDIDATES_MAX as u8, "candidates for leadership"),
+    bound!(offers, 1, OFFERS_MAX as u8, "total offers created by all candidates"),
+    bound!(storms, 0, 3, "session storms: the service returns from an outage and every session has expired"),
+    bound!(stabilise, 0, 1, "1: faults may stop for good, and liveness is checked from then on"),
 ];
 
 /// The bounds of each scale.
