@@ -10,6 +10,7 @@ pub mod isr;
 pub mod kip320;
 pub mod kraft;
 pub mod kraft_voters;
+mod narration;
 pub mod orders;
 pub mod raft;
 pub mod raft_members;

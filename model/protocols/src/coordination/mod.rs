@@ -74,6 +74,16 @@ impl Link {
         matches!(self, Self::UP | Self::LOST | Self::EXPIRED)
     }
 
+    /// The service's response when a client with this link connects, for stories.
+    #[inline]
+    pub(crate) fn connect_response(self) -> &'static str {
+        match self {
+            Self::LOST => "session resumed",
+            Self::EXPIRED => "session expired; new session",
+            _ => "new session",
+        }
+    }
+
     /// The value as a number, for signatures.
     pub fn code(self) -> u8 {
         self.0
@@ -103,6 +113,16 @@ impl Tie {
     /// The display name.
     pub fn name(self) -> &'static str {
         Self::NAMES[self as usize]
+    }
+
+    /// What a story adds to the name of a node's owner.
+    #[inline]
+    pub(crate) fn remark(self) -> &'static str {
+        match self {
+            Self::Present => "",
+            Self::Former => " (former session)",
+            Self::Orphan => " (no session)",
+        }
     }
 
     /// Looks up a tie by name.
@@ -147,6 +167,15 @@ impl Ephemeral {
     /// Whether the client created the node, in any session.
     pub fn made_by(self, client: u8) -> bool {
         self.client() == Some(client)
+    }
+
+    /// Whether the node is absent or its session is live, given each client's link.
+    pub(crate) fn has_live_session(self, link_of: impl FnOnce(usize) -> Link) -> bool {
+        match (self.client(), self.tie()) {
+            (None, _) | (Some(_), Tie::Former) => true,
+            (Some(client), Tie::Present) => link_of(client.into()).live(),
+            (Some(_), Tie::Orphan) => false,
+        }
     }
 
     /// Returns the node as it is after `client`'s current session is replaced.

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Isr;
 use super::state::{
-    ALTER, Controller, DIVERGING, EMPTY, FETCH, Follower, Ghost, LEADS, MESSAGES_MAX, Message, NOBODY,
-    NODES_MAX, Node, RECORDS, RECORDS_MAX, REFUSED, State, TRUSTING, UNCLEAN, UP, epoch_of, members, record,
-    value_of,
+    ALTER, Controller, DIVERGING, EMPTY, EPOCHS_MAX, FETCH, Follower, Ghost, LEADS, MESSAGES_MAX, Message,
+    NOBODY, NODES_MAX, Node, RECORDS, RECORDS_MAX, REFUSED, State, TRUSTING, UNCLEAN, UP, epoch_of, members,
+    record, value_of,
 };
 
 /// A state. Replicas are numbered from 1, as in stories. 0 means nobody, or the controller.
@@ -115,7 +115,8 @@ pub struct ReadableHistory {
     pub stable: bool,
 }
 
-const VALUES: [char; RECORDS_MAX] = ['x', 'y', 'z', 'w'];
+/// The names of the client's values, in production order.
+pub(super) const VALUES: [char; RECORDS_MAX] = ['x', 'y', 'z', 'w'];
 const MESSAGE_KINDS: [&str; 5] = ["fetch", "records", "diverging", "alter-partition", "ineligible"];
 
 #[inline]
@@ -129,8 +130,13 @@ fn number(node: u8) -> u8 {
 }
 
 #[inline]
-fn letters(mask: u8) -> String {
+pub(super) fn value_names(mask: u8) -> String {
     (0..RECORDS_MAX).filter(|bit| mask & 1 << bit != 0).map(|bit| VALUES[bit]).collect()
+}
+
+#[inline]
+pub(super) fn record_name(record: u8) -> String {
+    format!("{}@{}", VALUES[value_of(record) as usize], epoch_of(record))
 }
 
 /// The readable form of a state.
@@ -153,8 +159,8 @@ pub(super) fn read(model: &Isr, state: &State) -> Readable {
         messages: state.messages.iter().filter(|message| message.kind() != EMPTY).map(read_message).collect(),
         history: ReadableHistory {
             produced: state.ghost.produced,
-            acknowledged: letters(state.ghost.acknowledged),
-            exposed: letters(state.ghost.exposed),
+            acknowledged: value_names(state.ghost.acknowledged),
+            exposed: value_names(state.ghost.exposed),
             stain: state.ghost.stain,
             crashes: state.ghost.crashes,
             stable: state.ghost.stable != 0,
@@ -164,14 +170,13 @@ pub(super) fn read(model: &Isr, state: &State) -> Readable {
 
 #[inline]
 fn read_replica(node: &Node, nodes: usize) -> ReadableReplica {
-    let written = |&record: &u8| format!("{}@{}", VALUES[value_of(record) as usize], epoch_of(record));
     ReadableReplica {
         up: node.is_up(),
         leads: node.status & LEADS != 0,
         unclean: node.is_unclean(),
         trusting: node.status & TRUSTING != 0,
         epoch: node.epoch,
-        log: node.log[..node.leo() as usize].iter().map(written).collect(),
+        log: node.log[..node.leo() as usize].iter().copied().map(record_name).collect(),
         high_watermark: node.high_watermark,
         isr: list(node.isr()),
         proposed: list(node.pending()),
@@ -237,8 +242,8 @@ pub(super) fn write(model: &Isr, readable: &Readable) -> Result<State, String> {
     }
     state.ghost = Ghost {
         produced: at_most("produced", history.produced, model.bounds.records)?,
-        acknowledged: mask_of_letters(&history.acknowledged)?,
-        exposed: mask_of_letters(&history.exposed)?,
+        acknowledged: mask_of_values(&history.acknowledged)?,
+        exposed: mask_of_values(&history.exposed)?,
         stain: history.stain,
         crashes: at_most("crashes", history.crashes, model.bounds.crashes)?,
         stable: u8::from(history.stable),
@@ -261,7 +266,7 @@ fn write_replica(replica: &ReadableReplica, nodes: u8) -> Result<Node, String> {
         | flag(replica.unclean, UNCLEAN)
         | flag(replica.trusting, TRUSTING);
     node.high_watermark = at_most("high-watermark", replica.high_watermark, node.leo())?;
-    node.epoch = at_most("epoch", replica.epoch, super::state::EPOCHS_MAX)?;
+    node.epoch = at_most("epoch", replica.epoch, EPOCHS_MAX)?;
     node.isr_pending = mask_of(&replica.isr, nodes)? | mask_of(&replica.proposed, nodes)? << 4;
     node.partition_epoch = at_most("partition-epoch", replica.partition_epoch, 15)?;
     node.start = at_most("start", replica.start, RECORDS_MAX as u8)?;
@@ -284,7 +289,7 @@ fn write_record(text: &str) -> Result<u8, String> {
     let (value, epoch) = text.split_once('@').ok_or_else(wrong)?;
     let value = VALUES.iter().position(|letter| value == letter.to_string()).ok_or_else(wrong)?;
     let epoch: u8 = epoch.parse().map_err(|_| wrong())?;
-    if !(1..=super::state::EPOCHS_MAX).contains(&epoch) {
+    if !(1..=EPOCHS_MAX).contains(&epoch) {
         return Err(wrong());
     }
     Ok(record(epoch, value as u8))
@@ -325,7 +330,7 @@ fn write_message(readable: &ReadableMessage, nodes: u8) -> Result<Message, Strin
         kind,
         index_of(readable.from, nodes)?,
         index_of(readable.to, nodes)?,
-        at_most("message epoch", readable.epoch, super::state::EPOCHS_MAX)?,
+        at_most("message epoch", readable.epoch, EPOCHS_MAX)?,
         at_most("message broker-epoch", readable.broker_epoch, 3)?,
         at_most("message offset", readable.offset, RECORDS_MAX as u8)?,
     );
@@ -341,7 +346,7 @@ fn write_message(readable: &ReadableMessage, nodes: u8) -> Result<Message, Strin
         ));
     }
     let carries = kind == RECORDS && readable.body != 0;
-    let sound = (1..=super::state::EPOCHS_MAX).contains(&epoch_of(readable.body))
+    let sound = (1..=EPOCHS_MAX).contains(&epoch_of(readable.body))
         && (1..=RECORDS_MAX as u8).contains(&(readable.body & 0xf))
         && readable.offset < RECORDS_MAX as u8;
     if carries && !sound {
@@ -378,7 +383,7 @@ fn mask_of(numbers: &[u8], nodes: u8) -> Result<u8, String> {
 }
 
 #[inline]
-fn mask_of_letters(letters: &str) -> Result<u8, String> {
+fn mask_of_values(letters: &str) -> Result<u8, String> {
     letters.chars().try_fold(0, |mask, letter| {
         let bit = VALUES.iter().position(|&value| value == letter);
         bit.map(|bit| mask | 1 << bit).ok_or_else(|| format!("value {letter:?}: expected x, y, z or w"))

@@ -1,8 +1,10 @@
 //! Replication as a story, with one lane per replica and one for the controller.
 
 use crate::check::Walk;
+use crate::narration::{self, Narrator};
 use crate::trace::{Event, Lane, LaneKind, LaneView, LogView, Mark, RecordView, Storyboard};
 
+use super::readable::{VALUES, record_name, value_names};
 use super::state::{
     ALTER, DIVERGING, EMPTY, FETCH, Follower, Message, NOBODY, Node, RECORDS, State, epoch_of, members,
     value_of,
@@ -12,10 +14,7 @@ use super::{Action, Isr};
 impl Storyboard for Isr {
     #[inline]
     fn lanes(&self) -> Vec<Lane> {
-        let replica = |number: u8| Lane { name: format!("n{number}"), kind: LaneKind::Node };
-        let mut lanes: Vec<Lane> = (1..=self.bounds.nodes).map(replica).collect();
-        lanes.push(Lane { name: "controller".to_owned(), kind: LaneKind::Service });
-        lanes
+        narration::lanes("n", self.bounds.nodes, &[("controller", LaneKind::Service)])
     }
 
     #[inline]
@@ -28,36 +27,20 @@ impl Storyboard for Isr {
 
     #[inline]
     fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Event> {
-        let mut teller = Teller { controller: self.bounds.nodes as usize, before, after, events: Vec::new() };
-        teller.tell(action);
-        teller.events
+        Narrator::collect(self, before, after, |narrator| narrator.step(action))
     }
 
     #[inline]
     fn landmarks(&self, walk: &Walk<Self>) -> Vec<(usize, String)> {
-        let states: Vec<&State> =
-            std::iter::once(&walk.start).chain(walk.steps.iter().map(|(_, state)| state)).collect();
-        let zombies = |state: &&State| state.nodes.iter().filter(|node| node.leads()).count() > 1;
-        let empty = |state: &&State| state.controller.isr == 0;
-        let alone = |state: &&State| state.controller.isr.count_ones() == 1 && self.bounds.nodes > 1;
-        let mut landmarks = Vec::new();
-        let mut mark = |at: Option<usize>, name: &str| landmarks.extend(at.map(|at| (at, name.to_owned())));
-        mark(states.iter().position(alone), "last replica standing");
-        mark(states.iter().position(empty), "empty ISR");
-        mark(states.iter().position(zombies), "zombie leader");
-        landmarks
+        let alone = |state: &State| state.controller.isr.count_ones() == 1 && self.bounds.nodes > 1;
+        let zombies = |state: &State| state.nodes.iter().filter(|node| node.leads()).count() > 1;
+        let landmarks = [
+            narration::landmark(walk, "last replica standing", alone),
+            narration::landmark(walk, "empty ISR", |state| state.controller.isr == 0),
+            narration::landmark(walk, "zombie leader", zombies),
+        ];
+        landmarks.into_iter().flatten().collect()
     }
-}
-
-/// The value's letter: `x`, `y`, `z` or `w`, in production order.
-#[inline]
-fn value(value: u8) -> char {
-    ['x', 'y', 'z', 'w'][value as usize]
-}
-
-#[inline]
-fn values(mask: u8) -> String {
-    (0..4).filter(|bit| mask & 1 << bit != 0).map(value).collect()
 }
 
 #[inline]
@@ -69,11 +52,6 @@ fn name(node: u8) -> String {
 fn set(mask: u8) -> String {
     let names: Vec<String> = members(mask).map(name).collect();
     format!("{{{}}}", names.join(","))
-}
-
-#[inline]
-fn written(record: u8) -> String {
-    format!("{}@{}", value(value_of(record)), epoch_of(record))
 }
 
 #[inline]
@@ -108,7 +86,7 @@ fn replica(state: &State, index: u8, nodes: u8) -> LaneView {
     };
     let record = |&record: &u8| RecordView {
         epoch: u64::from(epoch_of(record)),
-        value: value(value_of(record)).to_string(),
+        value: VALUES[value_of(record) as usize].to_string(),
     };
     LaneView {
         up: node.is_up(),
@@ -138,17 +116,17 @@ fn controller(state: &State) -> LaneView {
     }
     field("partition epoch", controller.partition_epoch.to_string());
     if state.ghost.acknowledged != 0 {
-        field("acknowledged", values(state.ghost.acknowledged));
+        field("acknowledged", value_names(state.ghost.acknowledged));
     }
     if state.ghost.exposed != 0 {
-        field("readable so far", values(state.ghost.exposed));
+        field("readable so far", value_names(state.ghost.exposed));
     }
     LaneView { up: true, role: String::new(), fields, log: None }
 }
 
 /// The label of a message, identical wherever it appears.
 #[inline]
-fn words(message: &Message) -> String {
+fn label(message: &Message) -> String {
     match message.kind() {
         FETCH => format!(
             "Fetch epoch={} offset={} last={} broker={}",
@@ -158,7 +136,7 @@ fn words(message: &Message) -> String {
             message.broker_epoch()
         ),
         RECORDS => {
-            let records = if message.body == 0 { "-".to_owned() } else { written(message.body) };
+            let records = if message.body == 0 { "-".to_owned() } else { record_name(message.body) };
             format!(
                 "Records epoch={} offset={} [{records}] hw={}",
                 message.epoch(),
@@ -196,16 +174,9 @@ fn words(message: &Message) -> String {
     }
 }
 
-struct Teller<'a> {
-    controller: usize,
-    before: &'a State,
-    after: &'a State,
-    events: Vec<Event>,
-}
-
-impl Teller<'_> {
+impl Narrator<'_, Isr, State> {
     #[inline]
-    fn tell(&mut self, action: &Action) {
+    fn step(&mut self, action: &Action) {
         let handled = match *action {
             Action::HandleFetch { slot }
             | Action::HandleResponse { slot }
@@ -214,59 +185,59 @@ impl Teller<'_> {
             _ => None,
         };
         if let Some(message) = handled {
-            let (from, to, text) = self.ends(&message);
-            self.events.push(Event::Receive { from, to, text });
+            self.receive(self.lane(message.from()), self.lane(message.to()), &label(&message));
         }
-        self.tell_cause(action);
-        self.tell_controller();
-        for index in 0..self.controller {
-            self.tell_replica(index);
+        self.narrate_cause(action);
+        self.narrate_controller();
+        for index in 0..self.controller_lane() {
+            self.narrate_replica(index);
         }
         let fresh = self.after.ghost.acknowledged & !self.before.ghost.acknowledged;
         if fresh != 0 {
             let lane = handled.map_or(0, |message| self.lane(message.to()));
             let lane = if let Action::Produce { leader } = *action { self.lane(leader) } else { lane };
             let lane = if let Action::Learn { node } = *action { self.lane(node) } else { lane };
-            self.note(lane, Mark::Commit, format!("{} acknowledged", values(fresh)));
+            self.note(lane, Mark::Commit, format!("{} acknowledged", value_names(fresh)));
         }
-        self.tell_network(handled);
+        self.narrate_network(handled);
     }
 
     /// Narrates the part of an action that no state change shows.
     #[inline]
-    fn tell_cause(&mut self, action: &Action) {
+    fn narrate_cause(&mut self, action: &Action) {
         match *action {
             Action::Produce { leader } if leader == NOBODY => {
-                self.note(self.controller, Mark::Plain, "a record is sent and never arrives".to_owned());
+                self.note(self.controller_lane(), Mark::Plain, "a record is sent and never arrives")
             }
             Action::Shrink { leader, follower } => {
                 let text = format!("finds {} lagging", name(follower));
-                self.note(leader as usize, Mark::Timeout, text);
+                self.note(leader, Mark::Timeout, text);
             }
             Action::Expand { leader, follower } => {
                 let text = format!("finds {} caught up", name(follower));
-                self.note(leader as usize, Mark::Plain, text);
+                self.note(leader, Mark::Plain, text);
             }
-            Action::Learn { node } => self.tell_metadata(node as usize),
+            Action::Learn { node } => self.narrate_metadata(node as usize),
             Action::HandleAlter { slot }
                 if self.after.messages.contains(&self.before.messages[slot as usize]) =>
             {
-                let text = "rejects it; a copy of the request is still in flight".to_owned();
-                self.note(self.controller, Mark::Plain, text);
+                self.note(
+                    self.controller_lane(),
+                    Mark::Plain,
+                    "rejects it; a copy of the request is still in flight",
+                );
             }
             Action::Fence { node, .. } => {
                 let again = self.after.controller.fenced & 1 << node == 0;
                 let more = if again { " and a new one starts" } else { "" };
                 let text = format!("the session of {} ends{more}", name(node));
-                self.note(self.controller, Mark::Expire, text);
+                self.note(self.controller_lane(), Mark::Expire, text);
             }
             Action::Unfence { node } => {
                 let text = format!("heartbeat of {}: unfenced", name(node));
-                self.note(self.controller, Mark::Plain, text);
+                self.note(self.controller_lane(), Mark::Plain, text);
             }
-            Action::ShutDown { node } => {
-                self.note(node as usize, Mark::Crash, "shuts down cleanly".to_owned());
-            }
+            Action::ShutDown { node } => self.note(node, Mark::Crash, "shuts down cleanly"),
             Action::Crash { node, keep } => {
                 let lost = self.before.nodes[node as usize].leo() - keep;
                 let text = match lost {
@@ -274,22 +245,20 @@ impl Teller<'_> {
                     1 => "crashes and loses a record".to_owned(),
                     lost => format!("crashes and loses {lost} records"),
                 };
-                self.note(node as usize, Mark::Crash, text);
+                self.note(node, Mark::Crash, text);
             }
             Action::Restart { node } => {
                 let epoch = self.after.controller.broker_epochs[node as usize];
                 let text = format!("starts, broker epoch {epoch}");
-                self.note(node as usize, Mark::Restart, text);
+                self.note(node, Mark::Restart, text);
             }
-            Action::Stabilise => {
-                self.note(self.controller, Mark::Plain, "faults stop".to_owned());
-            }
+            Action::Stabilise => self.note(self.controller_lane(), Mark::Plain, "faults stop"),
             _ => {}
         }
     }
 
     #[inline]
-    fn tell_metadata(&mut self, node: usize) {
+    fn narrate_metadata(&mut self, node: usize) {
         let controller = &self.after.controller;
         let text = format!(
             "Metadata epoch={} leader={} isr={} version={}",
@@ -298,14 +267,12 @@ impl Teller<'_> {
             set(controller.isr),
             controller.partition_epoch
         );
-        let from = self.controller;
-        self.events.push(Event::Send { from, to: node, text: text.clone() });
-        self.events.push(Event::Receive { from, to: node, text });
+        self.message(self.controller_lane(), node, &text);
     }
 
     #[inline]
-    fn tell_controller(&mut self) {
-        let (before, after, lane) = (self.before.controller, self.after.controller, self.controller);
+    fn narrate_controller(&mut self) {
+        let (before, after, lane) = (self.before.controller, self.after.controller, self.controller_lane());
         if before.isr != after.isr {
             self.note(lane, Mark::Plain, format!("ISR {}", set(after.isr)));
         }
@@ -314,7 +281,7 @@ impl Teller<'_> {
         }
         if before.leader != after.leader || before.epoch != after.epoch {
             if after.leader == NOBODY {
-                self.note(lane, Mark::Deposed, "no leader".to_owned());
+                self.note(lane, Mark::Deposed, "no leader");
             } else {
                 let text = format!("elects {} for epoch {}", name(after.leader), after.epoch);
                 self.note(lane, Mark::Elected, text);
@@ -323,18 +290,18 @@ impl Teller<'_> {
     }
 
     #[inline]
-    fn tell_replica(&mut self, lane: usize) {
+    fn narrate_replica(&mut self, lane: usize) {
         let (before, after) = (self.before.nodes[lane], self.after.nodes[lane]);
         let crashed = before.is_up() && !after.is_up();
-        self.tell_role(lane, &before, &after, crashed);
+        self.narrate_role(lane, &before, &after, crashed);
         let (old, new) = (before.leo(), after.leo());
         if new > old {
-            let text = format!("appends {}", written(after.log[old as usize]));
+            let text = format!("appends {}", record_name(after.log[old as usize]));
             self.note(lane, Mark::Append, text);
         }
         if new < old && !crashed {
             let cut: Vec<String> =
-                before.log[new as usize..old as usize].iter().map(|&r| written(r)).collect();
+                before.log[new as usize..old as usize].iter().map(|&r| record_name(r)).collect();
             self.note(lane, Mark::Truncate, format!("truncates to {new}, dropping {}", cut.join(" ")));
         }
         if after.high_watermark > before.high_watermark {
@@ -343,7 +310,7 @@ impl Teller<'_> {
     }
 
     #[inline]
-    fn tell_role(&mut self, lane: usize, before: &Node, after: &Node, crashed: bool) {
+    fn narrate_role(&mut self, lane: usize, before: &Node, after: &Node, crashed: bool) {
         if after.leads() && after.epoch != before.epoch {
             self.note(lane, Mark::Elected, format!("leads epoch {}", after.epoch));
         } else if before.leads() && !after.leads() && !crashed {
@@ -356,7 +323,7 @@ impl Teller<'_> {
 
     /// Narrates new messages as sent, and those that vanished without being handled as lost.
     #[inline]
-    fn tell_network(&mut self, handled: Option<Message>) {
+    fn narrate_network(&mut self, handled: Option<Message>) {
         let mut gone: Vec<Message> = present(self.before);
         let mut new: Vec<Message> = Vec::new();
         for message in present(self.after) {
@@ -369,29 +336,22 @@ impl Teller<'_> {
             gone.swap_remove(at);
         }
         for message in new {
-            let (from, to, text) = self.ends(&message);
-            self.events.push(Event::Send { from, to, text });
+            self.send(self.lane(message.from()), self.lane(message.to()), &label(&message));
         }
         gone.sort_unstable();
         for message in gone {
-            let (from, to, text) = self.ends(&message);
-            self.events.push(Event::Lose { from, to, text });
+            self.lose(self.lane(message.from()), self.lane(message.to()), &label(&message));
         }
     }
 
     #[inline]
-    fn ends(&self, message: &Message) -> (usize, usize, String) {
-        (self.lane(message.from()), self.lane(message.to()), words(message))
+    fn controller_lane(&self) -> usize {
+        self.model.bounds.nodes.into()
     }
 
     #[inline]
     fn lane(&self, node: u8) -> usize {
-        if node == NOBODY { self.controller } else { node as usize }
-    }
-
-    #[inline]
-    fn note(&mut self, lane: usize, mark: Mark, text: String) {
-        self.events.push(Event::Note { lane, mark, text });
+        if node == NOBODY { self.controller_lane() } else { node as usize }
     }
 }
 

@@ -5,7 +5,8 @@ use super::action::Action;
 use super::rules::{BeginQuorum, granularity};
 use super::state::{Fields, Log, Message, Node, Record, State, kind, record_epoch, record_value, role};
 use crate::check::Walk;
-use crate::trace::{Event, Lane, LaneKind, LaneView, LogView, Mark, RecordView, Storyboard};
+use crate::narration::{self, Narrator};
+use crate::trace::{Event, Lane, LaneView, LogView, Mark, RecordView, Storyboard};
 use crate::voting::NOBODY;
 
 /// The name for a voter index: `n1` for 0.
@@ -50,8 +51,8 @@ fn message_text(fields: Fields) -> String {
 }
 
 #[inline]
-fn vote_text(candidate: usize, asking: &Node) -> String {
-    let Node { asked, asked_end, asked_last, .. } = asking;
+fn vote_text(candidate: usize, sender: &Node) -> String {
+    let Node { asked, asked_end, asked_last, .. } = sender;
     format!("Vote epoch={asked} candidate={} end={asked_end}@{asked_last}", node_name(candidate))
 }
 
@@ -68,9 +69,7 @@ fn end_text(epoch: u8, leader: u8) -> String {
 impl Storyboard for Kraft {
     #[inline]
     fn lanes(&self) -> Vec<Lane> {
-        (0..usize::from(self.bounds.nodes))
-            .map(|index| Lane { name: node_name(index), kind: LaneKind::Node })
-            .collect()
+        narration::lanes("n", self.bounds.nodes, &[])
     }
 
     #[inline]
@@ -80,24 +79,21 @@ impl Storyboard for Kraft {
 
     #[inline]
     fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Event> {
-        let mut events = Vec::new();
-        self.causes(before, *action, after, &mut events);
-        for index in 0..usize::from(self.bounds.nodes) {
-            self.effects(before, *action, after, index, &mut events);
-        }
-        let sent = |message: &Message| !before.in_flight().any(|known| known == *message);
-        for message in after.in_flight().filter(sent) {
-            let fields = message.fields();
-            events.push(Event::Send { from: fields.from, to: fields.to, text: message_text(fields) });
-        }
-        events
+        Narrator::collect(self, before, after, |narrator| {
+            narrator.causes(*action);
+            for index in 0..usize::from(self.bounds.nodes) {
+                narrator.effects(*action, index);
+            }
+            let sent = |message: &Message| !before.in_flight().any(|known| known == *message);
+            for fields in after.in_flight().filter(sent).map(Message::fields) {
+                narrator.send(fields.from, fields.to, &message_text(fields));
+            }
+        })
     }
 
     #[inline]
     fn landmarks(&self, walk: &Walk<Self>) -> Vec<(usize, String)> {
-        let states: Vec<&State> =
-            std::iter::once(&walk.start).chain(walk.steps.iter().map(|(_, state)| state)).collect();
-        self.figure_8(&states).unwrap_or_default()
+        self.figure_8(&narration::states(walk)).unwrap_or_default()
     }
 }
 
@@ -138,171 +134,6 @@ impl Kraft {
                 high_watermark: (node.high_watermark > 0).then_some(node.high_watermark.into()),
                 flushed: (node.flushed < node.log.len()).then_some(node.flushed.into()),
             }),
-        }
-    }
-
-    /// Narrates what triggered the step.
-    #[inline]
-    fn causes(&self, before: &State, action: Action, after: &State, events: &mut Vec<Event>) {
-        let note = |lane: u8, mark, text: String| Event::Note { lane: lane.into(), mark, text };
-        match action {
-            Action::FetchTimeout { node } => {
-                events.push(note(node, Mark::Timeout, "fetch timeout".to_owned()));
-            }
-            Action::ElectionTimeout { node } => {
-                events.push(note(node, Mark::Timeout, "election timeout".to_owned()));
-            }
-            Action::EndQuorumEpoch { node } => {
-                let Node { leader, ballot, .. } = before.nodes[usize::from(node)];
-                events.push(Event::Receive {
-                    from: usize::from(leader - 1),
-                    to: node.into(),
-                    text: end_text(ballot.epoch, leader),
-                });
-            }
-            Action::RequestVote { voter, candidate } => {
-                self.tell_vote(before, voter.into(), candidate.into(), after, events);
-            }
-            Action::BeginQuorumEpoch { voter, epoch } => {
-                let leader = before.leaders.get(epoch);
-                let text = begin_text(epoch, leader);
-                events.push(Event::Receive { from: usize::from(leader - 1), to: voter.into(), text });
-            }
-            Action::Fetch { node } => {
-                if self.bounds.grain & granularity::ATOMIC_FETCH != 0 {
-                    let leader = voter_name(before.nodes[usize::from(node)].leader);
-                    events.push(note(
-                        node,
-                        Mark::Plain,
-                        format!("fetches from {leader} and gets the response"),
-                    ));
-                }
-            }
-            Action::Deliver { message } | Action::Duplicate { message } => {
-                let fields = message.fields();
-                let text = message_text(fields);
-                events.push(Event::Receive { from: fields.from, to: fields.to, text });
-                if matches!(action, Action::Duplicate { .. }) {
-                    let text = "a copy of it stays in flight".to_owned();
-                    events.push(note(fields.to as u8, Mark::Plain, text));
-                }
-            }
-            Action::Lose { message } => {
-                let fields = message.fields();
-                events.push(Event::Lose { from: fields.from, to: fields.to, text: message_text(fields) });
-            }
-            Action::Append { node } => {
-                events.push(note(node, Mark::Plain, "receives a client record".to_owned()));
-            }
-            Action::Resign { node } => events.push(note(node, Mark::Deposed, "resigns".to_owned())),
-            Action::Restart { node, lost } => {
-                let (was, is) = (&before.nodes[usize::from(node)], &after.nodes[usize::from(node)]);
-                let text = if lost {
-                    format!("stops, losing unflushed records: {}", tail(was.log, is.log.len()))
-                } else {
-                    "stops".to_owned()
-                };
-                events.push(note(node, Mark::Crash, text));
-                let role = role::NAMES[usize::from(is.role)];
-                let text = format!("restarts as {role} in epoch {}", is.ballot.epoch);
-                events.push(note(node, Mark::Restart, text));
-            }
-            Action::Wipe { node } => {
-                events.push(note(node, Mark::Crash, "loses its disk".to_owned()));
-                let text = if after.nodes[usize::from(node)].role == role::GONE {
-                    "restarts with a blank disk and a new directory id, so it abstains"
-                } else {
-                    "restarts with a blank disk under its old identity"
-                };
-                events.push(note(node, Mark::Restart, text.to_owned()));
-            }
-            Action::Stabilise { stopped } => {
-                let text = "faults stop".to_owned();
-                if stopped == NOBODY {
-                    events.push(note(0, Mark::Plain, text));
-                } else {
-                    events.push(note(stopped - 1, Mark::Crash, "stops for good".to_owned()));
-                    events.push(note(stopped - 1, Mark::Plain, text));
-                }
-            }
-        }
-    }
-
-    #[inline]
-    fn tell_vote(
-        &self,
-        before: &State,
-        voter: usize,
-        candidate: usize,
-        after: &State,
-        events: &mut Vec<Event>,
-    ) {
-        let asking = &before.nodes[candidate];
-        let (was, is) = (&before.nodes[voter], &after.nodes[voter]);
-        events.push(Event::Receive { from: candidate, to: voter, text: vote_text(candidate, asking) });
-        let epoch = is.ballot.epoch;
-        if asking.asked < was.ballot.epoch {
-            let text = format!("VoteRejected epoch={epoch}");
-            events.push(Event::Send { from: voter, to: candidate, text: text.clone() });
-            events.push(Event::Receive { from: voter, to: candidate, text });
-            return;
-        }
-        let granted = is.ballot.voted == candidate as u8 + 1;
-        let text = if granted {
-            format!("votes for {} in epoch {epoch}", node_name(candidate))
-        } else {
-            format!("does not vote for {}", node_name(candidate))
-        };
-        events.push(Event::Note { lane: voter, mark: Mark::Plain, text });
-    }
-
-    /// Narrates the step's effects on one voter.
-    #[inline]
-    fn effects(&self, before: &State, action: Action, after: &State, index: usize, events: &mut Vec<Event>) {
-        let (was, is) = (&before.nodes[index], &after.nodes[index]);
-        let restarted = matches!(action, Action::Restart { .. } | Action::Wipe { .. });
-        let mut note = |mark, text: String| events.push(Event::Note { lane: index, mark, text });
-        let epoch = is.ballot.epoch;
-        if was.leads() && !is.leads() && !restarted && is.role != role::RESIGNED {
-            note(Mark::Deposed, format!("learns of epoch {epoch} and steps down"));
-        }
-        if is.role == role::CANDIDATE && (was.role, was.ballot.epoch) != (is.role, epoch)
-            || is.leads() && was.ballot.epoch != epoch
-        {
-            note(Mark::Plain, format!("is a candidate in epoch {epoch}"));
-        }
-        if is.role == role::FOLLOWER && (was.role, was.ballot.epoch) != (is.role, epoch) {
-            note(Mark::Plain, format!("follows {} in epoch {epoch}", voter_name(is.leader)));
-        }
-        let elected = is.leads() && !was.leads() && !restarted;
-        if elected {
-            note(Mark::Elected, format!("is elected leader of epoch {epoch}"));
-        }
-        if !is.log.starts_with(was.log) && !restarted {
-            let kept = was.log.first_difference(is.log);
-            note(Mark::Truncate, format!("truncates {} at offset {kept}", tail(was.log, kept)));
-        } else if is.log.len() > was.log.len() {
-            let end = was.log.len();
-            note(Mark::Append, format!("appends {} at offset {end}", tail(is.log, end)));
-        }
-        if is.high_watermark != was.high_watermark && !restarted {
-            note(Mark::Commit, format!("high watermark {} → {}", was.high_watermark, is.high_watermark));
-        }
-        let others = || {
-            (0..usize::from(self.bounds.nodes))
-                .filter(|to| *to != index && after.nodes[*to].role != role::GONE)
-        };
-        if is.asked > was.asked {
-            let text = vote_text(index, is);
-            events.extend(others().map(|to| Event::Send { from: index, to, text: text.clone() }));
-        }
-        if elected && self.rules.begin_quorum != BeginQuorum::Never {
-            let text = begin_text(epoch, index as u8 + 1);
-            events.extend(others().map(|to| Event::Send { from: index, to, text: text.clone() }));
-        }
-        if is.role == role::RESIGNED && was.leads() {
-            let text = end_text(epoch, index as u8 + 1);
-            events.extend(others().map(|to| Event::Send { from: index, to, text: text.clone() }));
         }
     }
 
@@ -358,6 +189,150 @@ impl Kraft {
             ),
             (d, format!("Figure 8 (d): {last} {again_or_not} without {record}, and will overwrite it")),
         ])
+    }
+}
+
+impl Narrator<'_, Kraft, State> {
+    /// Narrates what triggered the step.
+    #[inline]
+    fn causes(&mut self, action: Action) {
+        let (before, after) = (self.before, self.after);
+        match action {
+            Action::FetchTimeout { node } => self.note(node, Mark::Timeout, "fetch timeout"),
+            Action::ElectionTimeout { node } => self.note(node, Mark::Timeout, "election timeout"),
+            Action::EndQuorumEpoch { node } => {
+                let Node { leader, ballot, .. } = before.nodes[usize::from(node)];
+                self.receive(leader - 1, node, &end_text(ballot.epoch, leader));
+            }
+            Action::RequestVote { voter, candidate } => self.vote(voter.into(), candidate.into()),
+            Action::BeginQuorumEpoch { voter, epoch } => {
+                let leader = before.leaders.get(epoch);
+                let text = begin_text(epoch, leader);
+                self.receive(leader - 1, voter, &text);
+            }
+            Action::Fetch { node } => {
+                if self.model.bounds.grain & granularity::ATOMIC_FETCH != 0 {
+                    let leader = voter_name(before.nodes[usize::from(node)].leader);
+                    self.note(node, Mark::Plain, format!("fetches from {leader} and gets the response"));
+                }
+            }
+            Action::Deliver { message } | Action::Duplicate { message } => {
+                let fields = message.fields();
+                let text = message_text(fields);
+                self.receive(fields.from, fields.to, &text);
+                if matches!(action, Action::Duplicate { .. }) {
+                    self.note(fields.to, Mark::Plain, "a copy of it stays in flight");
+                }
+            }
+            Action::Lose { message } => {
+                let fields = message.fields();
+                self.lose(fields.from, fields.to, &message_text(fields));
+            }
+            Action::Append { node } => self.note(node, Mark::Plain, "receives a client record"),
+            Action::Resign { node } => self.note(node, Mark::Deposed, "resigns"),
+            Action::Restart { node, lost } => {
+                let (was, is) = (&before.nodes[usize::from(node)], &after.nodes[usize::from(node)]);
+                let text = if lost {
+                    format!("stops, losing unflushed records: {}", tail(was.log, is.log.len()))
+                } else {
+                    "stops".to_owned()
+                };
+                self.note(node, Mark::Crash, text);
+                let role = role::NAMES[usize::from(is.role)];
+                let text = format!("restarts as {role} in epoch {}", is.ballot.epoch);
+                self.note(node, Mark::Restart, text);
+            }
+            Action::Wipe { node } => {
+                self.note(node, Mark::Crash, "loses its disk");
+                let text = if after.nodes[usize::from(node)].role == role::GONE {
+                    "restarts with a blank disk and a new directory id, so it abstains"
+                } else {
+                    "restarts with a blank disk under its old identity"
+                };
+                self.note(node, Mark::Restart, text);
+            }
+            Action::Stabilise { stopped } => {
+                if stopped != NOBODY {
+                    self.note(stopped - 1, Mark::Crash, "stops for good");
+                }
+                self.note(stopped.max(1) - 1, Mark::Plain, "faults stop");
+            }
+        }
+    }
+
+    #[inline]
+    fn vote(&mut self, voter: usize, candidate: usize) {
+        let (before, after) = (self.before, self.after);
+        let sender = &before.nodes[candidate];
+        let (was, is) = (&before.nodes[voter], &after.nodes[voter]);
+        self.receive(candidate, voter, &vote_text(candidate, sender));
+        let epoch = is.ballot.epoch;
+        if sender.asked < was.ballot.epoch {
+            return self.message(voter, candidate, &format!("VoteRejected epoch={epoch}"));
+        }
+        let granted = is.ballot.voted == candidate as u8 + 1;
+        let text = if granted {
+            format!("votes for {} in epoch {epoch}", node_name(candidate))
+        } else {
+            format!("does not vote for {}", node_name(candidate))
+        };
+        self.note(voter, Mark::Plain, text);
+    }
+
+    /// Narrates the step's effects on one voter.
+    #[inline]
+    fn effects(&mut self, action: Action, index: usize) {
+        let (was, is) = (&self.before.nodes[index], &self.after.nodes[index]);
+        let restarted = matches!(action, Action::Restart { .. } | Action::Wipe { .. });
+        let epoch = is.ballot.epoch;
+        if was.leads() && !is.leads() && !restarted && is.role != role::RESIGNED {
+            self.note(index, Mark::Deposed, format!("learns of epoch {epoch} and steps down"));
+        }
+        if is.role == role::CANDIDATE && (was.role, was.ballot.epoch) != (is.role, epoch)
+            || is.leads() && was.ballot.epoch != epoch
+        {
+            self.note(index, Mark::Plain, format!("is a candidate in epoch {epoch}"));
+        }
+        if is.role == role::FOLLOWER && (was.role, was.ballot.epoch) != (is.role, epoch) {
+            self.note(index, Mark::Plain, format!("follows {} in epoch {epoch}", voter_name(is.leader)));
+        }
+        let elected = is.leads() && !was.leads() && !restarted;
+        if elected {
+            self.note(index, Mark::Elected, format!("is elected leader of epoch {epoch}"));
+        }
+        if !is.log.starts_with(was.log) && !restarted {
+            let kept = was.log.first_difference(is.log);
+            self.note(index, Mark::Truncate, format!("truncates {} at offset {kept}", tail(was.log, kept)));
+        } else if is.log.len() > was.log.len() {
+            let end = was.log.len();
+            self.note(index, Mark::Append, format!("appends {} at offset {end}", tail(is.log, end)));
+        }
+        if is.high_watermark != was.high_watermark && !restarted {
+            self.note(
+                index,
+                Mark::Commit,
+                format!("high watermark {} → {}", was.high_watermark, is.high_watermark),
+            );
+        }
+        if is.asked > was.asked {
+            self.broadcast(index, &vote_text(index, is));
+        }
+        if elected && self.model.rules.begin_quorum != BeginQuorum::Never {
+            self.broadcast(index, &begin_text(epoch, index as u8 + 1));
+        }
+        if is.role == role::RESIGNED && was.leads() {
+            self.broadcast(index, &end_text(epoch, index as u8 + 1));
+        }
+    }
+
+    /// Narrates a voter sending to all others that still participate.
+    #[inline]
+    fn broadcast(&mut self, from: usize, text: &str) {
+        for to in 0..usize::from(self.model.bounds.nodes) {
+            if to != from && self.after.nodes[to].role != role::GONE {
+                self.send(from, to, text);
+            }
+        }
     }
 }
 

@@ -4,12 +4,12 @@ use super::readable::{set_text, voters_text};
 use super::replication::Response;
 use super::state::{Log, Node, Nodes, State, each, has, role};
 use super::{Action, Machine, Protocol, Reconfig};
-use crate::trace::{Event, Lane, LaneKind, LaneView, LogView, Mark, RecordView, Storyboard};
+use crate::narration::{self, Narrator};
+use crate::trace::{Event, Lane, LaneView, LogView, Mark, RecordView, Storyboard};
 
 impl<P: Protocol> Storyboard for Reconfig<P> {
     fn lanes(&self) -> Vec<Lane> {
-        let lane = |node| Lane { name: format!("n{}", node + 1), kind: LaneKind::Node };
-        each(self.machine.all()).map(lane).collect()
+        narration::lanes("n", self.machine.bounds.nodes, &[])
     }
 
     fn view(&self, state: &State) -> Vec<LaneView> {
@@ -17,9 +17,7 @@ impl<P: Protocol> Storyboard for Reconfig<P> {
     }
 
     fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Event> {
-        let mut teller = Teller { machine: &self.machine, before, after, events: Vec::new() };
-        teller.step(*action);
-        teller.events
+        Narrator::collect(&self.machine, before, after, |narrator| narrator.step(*action))
     }
 }
 
@@ -82,18 +80,10 @@ impl Machine {
     }
 }
 
-/// Collects the events of one step.
-struct Teller<'a> {
-    machine: &'a Machine,
-    before: &'a State,
-    after: &'a State,
-    events: Vec<Event>,
-}
-
-impl Teller<'_> {
+impl Narrator<'_, Machine, State> {
     #[inline]
     fn step(&mut self, action: Action) {
-        let (machine, before, after) = (self.machine, self.before, self.after);
+        let (machine, before, after) = (self.model, self.before, self.after);
         match action {
             Action::Elect { node, votes } => self.election(node.into(), votes),
             Action::Append(node) | Action::Change(node, _) => self.changes(node.into()),
@@ -105,16 +95,16 @@ impl Teller<'_> {
             }
             Action::Restart(node) => {
                 let voters = voters_text(after.nodes[usize::from(node)].voters);
-                self.note(node.into(), Mark::Crash, "crashes");
-                self.note(node.into(), Mark::Restart, format!("restarts with voters {voters}"));
+                self.note(node, Mark::Crash, "crashes");
+                self.note(node, Mark::Restart, format!("restarts with voters {voters}"));
             }
             Action::Timeout(node) => {
                 for leader in each(before.leaders() & !after.leaders()) {
                     self.note(leader, Mark::Deposed, "has lost contact with its quorum, and steps down");
                 }
-                self.note(node.into(), Mark::Timeout, machine.word("fetch timeout", "election timeout"));
+                self.note(node, Mark::Timeout, machine.word("fetch timeout", "election timeout"));
                 if after.nodes[usize::from(node)].forgot_vote == 1 {
-                    self.note(node.into(), Mark::Plain, "forgets its vote");
+                    self.note(node, Mark::Plain, "forgets its vote");
                 }
             }
             Action::Depose { node, leader } => self.deposal(node.into(), leader.into()),
@@ -124,20 +114,16 @@ impl Teller<'_> {
                     "takes a snapshot at offset {snapshot}, with voters {}",
                     voters_text(snapshot_voters)
                 );
-                self.note(node.into(), Mark::Plain, text);
+                self.note(node, Mark::Plain, text);
             }
             Action::Wipe(node) => {
-                self.note(node.into(), Mark::Crash, "loses its disk");
-                self.note(
-                    node.into(),
-                    Mark::Restart,
-                    format!("restarts empty, with directory id {}'", node + 1),
-                );
+                self.note(node, Mark::Crash, "loses its disk");
+                self.note(node, Mark::Restart, format!("restarts empty, with directory id {}'", node + 1));
             }
             Action::Transfer { leader, successor } => {
-                self.message(leader.into(), successor.into(), "TimeoutNow".to_owned());
+                self.message(leader.into(), successor.into(), "TimeoutNow")
             }
-            Action::AbortTransfer(node) => self.note(node.into(), Mark::Timeout, "gives up the transfer"),
+            Action::AbortTransfer(node) => self.note(node, Mark::Timeout, "gives up the transfer"),
             Action::Read(node) => {
                 let leader = &before.nodes[usize::from(node)];
                 let text = format!(
@@ -145,14 +131,14 @@ impl Teller<'_> {
                     leader.commit,
                     before.committed.len()
                 );
-                self.note(node.into(), Mark::Plain, text);
+                self.note(node, Mark::Plain, text);
             }
         }
     }
 
     #[inline]
     fn election(&mut self, node: usize, votes: Nodes) {
-        let (machine, candidate) = (self.machine, &self.before.nodes[node]);
+        let (machine, candidate) = (self.model, &self.before.nodes[node]);
         let (word, epoch) = (machine.word("epoch", "term"), self.after.nodes[node].epoch);
         if candidate.leads() {
             self.note(node, Mark::Deposed, "steps down");
@@ -163,9 +149,9 @@ impl Teller<'_> {
             if machine.rules.pre_vote_is_no_vote { machine.word("Vote", "RequestVote") } else { "PreVote" };
         let forced = if candidate.role == role::SUCCESSOR { " transfer" } else { "" };
         for peer in each(votes) {
-            self.message(node, peer, format!("{name} {word}={epoch} {}{forced}", self.end(node)));
+            self.message(node, peer, &format!("{name} {word}={epoch} {}{forced}", self.end(node)));
             self.deposed(peer);
-            self.message(peer, node, "granted".to_owned());
+            self.message(peer, node, "granted");
         }
         self.note(node, Mark::Elected, format!("leads {word} {epoch}"));
         self.changes(node);
@@ -173,20 +159,20 @@ impl Teller<'_> {
 
     #[inline]
     fn deposal(&mut self, node: usize, leader: usize) {
-        let machine = self.machine;
+        let machine = self.model;
         let (word, epoch) = (machine.word("epoch", "term"), self.after.nodes[node].epoch);
         if machine.rules.pre_vote {
             for peer in each(machine.pre_votes(self.before, node)) {
-                self.message(node, peer, format!("PreVote {}", self.end(node)));
-                self.message(peer, node, "granted".to_owned());
+                self.message(node, peer, &format!("PreVote {}", self.end(node)));
+                self.message(peer, node, "granted");
             }
         }
         self.note(node, Mark::Timeout, format!("campaigns in {word} {epoch}"));
         if machine.is_kraft {
-            self.message(node, leader, format!("Vote epoch={epoch} {}", self.end(node)));
+            self.message(node, leader, &format!("Vote epoch={epoch} {}", self.end(node)));
         } else {
-            self.message(leader, node, format!("AppendEntries term={}", self.before.nodes[leader].epoch));
-            self.message(node, leader, format!("rejected term={epoch}"));
+            self.message(leader, node, &format!("AppendEntries term={}", self.before.nodes[leader].epoch));
+            self.message(node, leader, &format!("rejected term={epoch}"));
         }
         self.deposed(leader);
     }
@@ -194,13 +180,13 @@ impl Teller<'_> {
     #[inline]
     fn fetch(&mut self, follower: usize, leader: usize, answered: bool) {
         let (machine, server, client) =
-            (self.machine, &self.before.nodes[leader], &self.before.nodes[follower]);
+            (self.model, &self.before.nodes[leader], &self.before.nodes[follower]);
         let offset = client.log.len();
         if client.epoch < server.epoch {
-            self.message(leader, follower, format!("BeginQuorumEpoch epoch={}", server.epoch));
+            self.message(leader, follower, &format!("BeginQuorumEpoch epoch={}", server.epoch));
             self.deposed(follower);
         }
-        self.message(follower, leader, format!("Fetch epoch={} {}", server.epoch, self.end(follower)));
+        self.message(follower, leader, &format!("Fetch epoch={} {}", server.epoch, self.end(follower)));
         self.changes(leader);
         let response = machine.response(server, client);
         let text = match response {
@@ -214,10 +200,10 @@ impl Teller<'_> {
                 format!("Snapshot end={end}@{} voters={voters}", server.log.epoch_before(end))
             }
         };
+        self.transmit(leader, follower, &text, answered);
         if !answered {
-            return self.lost(leader, follower, text);
+            return;
         }
-        self.message(leader, follower, text);
         if response == Response::Snapshot {
             let Node { log, snapshot, voters, .. } = self.after.nodes[follower];
             let kept = match machine.records(log, snapshot, log.len()) {
@@ -236,20 +222,18 @@ impl Teller<'_> {
         let sender = &self.before.nodes[leader];
         let prev = Machine::agreed(sender, &self.before.nodes[follower]);
         let (entry, prev_term) =
-            (self.machine.records(sender.log, prev, prev + 1), sender.log.epoch_before(prev));
+            (self.model.records(sender.log, prev, prev + 1), sender.log.epoch_before(prev));
         let text = format!(
             "AppendEntries term={} prev={prev}@{prev_term} [{entry}] commit={}",
             sender.epoch, sender.commit
         );
-        self.message(leader, follower, text);
+        self.message(leader, follower, &text);
         self.deposed(follower);
         self.changes(follower);
         let text = format!("success match={}", sender.log.len().min(prev + 1));
+        self.transmit(follower, leader, &text, answered);
         if answered {
-            self.message(follower, leader, text);
             self.changes(leader);
-        } else {
-            self.lost(follower, leader, text);
         }
     }
 
@@ -264,7 +248,7 @@ impl Teller<'_> {
     /// Narrates the changes to a node's log and high watermark.
     #[inline]
     fn changes(&mut self, node: usize) {
-        let (machine, old, new) = (self.machine, &self.before.nodes[node], &self.after.nodes[node]);
+        let (machine, old, new) = (self.model, &self.before.nodes[node], &self.after.nodes[node]);
         let shared = old.log.shared(new.log);
         if shared < old.log.len() {
             self.note(
@@ -292,24 +276,7 @@ impl Teller<'_> {
     /// The end of a node's log, as it reports it.
     #[inline]
     fn end(&self, node: usize) -> String {
-        let (epoch, offset) = self.machine.log_end(&self.before.nodes[node]);
-        format!("{}={offset}@{epoch}", self.machine.word("end", "last"))
-    }
-
-    #[inline]
-    fn message(&mut self, from: usize, to: usize, text: String) {
-        self.events.push(Event::Send { from, to, text: text.clone() });
-        self.events.push(Event::Receive { from, to, text });
-    }
-
-    #[inline]
-    fn lost(&mut self, from: usize, to: usize, text: String) {
-        self.events.push(Event::Send { from, to, text: text.clone() });
-        self.events.push(Event::Lose { from, to, text });
-    }
-
-    #[inline]
-    fn note(&mut self, lane: usize, mark: Mark, text: impl Into<String>) {
-        self.events.push(Event::Note { lane, mark, text: text.into() });
+        let (epoch, offset) = self.model.log_end(&self.before.nodes[node]);
+        format!("{}={offset}@{epoch}", self.model.word("end", "last"))
     }
 }

@@ -6,7 +6,8 @@ use super::rules::{Commits, EpochWrite, Forwarding};
 use super::state::{
     History, Mode, Plan, SERVERS_MAX, Server, State, Zxid, counter_of, epoch_of, ghost, phase,
 };
-use crate::trace::{Event, Lane, LaneKind, LaneView, LogView, Mark, RecordView, Storyboard};
+use crate::narration::{self, Narrator};
+use crate::trace::{Event, Lane, LaneView, LogView, Mark, RecordView, Storyboard};
 
 /// The name for a server index: `n1` for 0.
 #[inline]
@@ -34,8 +35,7 @@ fn names(zxids: impl Iterator<Item = Zxid>) -> String {
 impl Storyboard for Zab {
     #[inline]
     fn lanes(&self) -> Vec<Lane> {
-        let lane = |index| Lane { name: server_name(index), kind: LaneKind::Node };
-        (0..usize::from(self.bounds.servers)).map(lane).collect()
+        narration::lanes("n", self.bounds.servers, &[])
     }
 
     #[inline]
@@ -45,13 +45,13 @@ impl Storyboard for Zab {
 
     #[inline]
     fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Event> {
-        let mut teller = Teller { model: self, before, after, events: Vec::new() };
-        teller.cause(*action);
-        for server in 0..usize::from(self.bounds.servers) {
-            teller.effects(*action, server);
-        }
-        teller.sendings(*action);
-        teller.events
+        Narrator::collect(self, before, after, |narrator| {
+            narrator.cause(*action);
+            for server in 0..usize::from(self.bounds.servers) {
+                narrator.effects(*action, server);
+            }
+            narrator.packets_sent(*action);
+        })
     }
 }
 
@@ -146,14 +146,7 @@ fn ack_epoch(learner: &Server) -> String {
     }
 }
 
-struct Teller<'a> {
-    model: &'a Zab,
-    before: &'a State,
-    after: &'a State,
-    events: Vec<Event>,
-}
-
-impl Teller<'_> {
+impl Narrator<'_, Zab, State> {
     /// Narrates what triggered the step.
     #[inline]
     fn cause(&mut self, action: Action) {
@@ -163,27 +156,22 @@ impl Teller<'_> {
             Action::Elect { leader, follower } | Action::Join { leader, follower } => {
                 if matches!(action, Action::Elect { .. }) {
                     let text = format!("is elected, with {}", server_name(follower.into()));
-                    self.note(leader.into(), Mark::Elected, text);
+                    self.note(leader, Mark::Elected, text);
                 } else {
                     let text = format!("finds the leader {}", server_name(leader.into()));
-                    self.note(follower.into(), Mark::Plain, text);
+                    self.note(follower, Mark::Plain, text);
                 }
-                let text = follower_info(&was(follower));
-                self.send(follower.into(), leader.into(), text.clone());
-                self.receive(follower.into(), leader.into(), text);
+                self.message(follower.into(), leader.into(), &follower_info(&was(follower)));
             }
-            Action::LeaderInfo { learner } => {
-                self.learner_gets(learner, |leader, _| leader_info(leader));
-            }
+            Action::LeaderInfo { learner } => self.learner_gets(learner, |leader, _| leader_info(leader)),
             Action::AckEpoch { learner, .. } => {
                 self.leader_gets(learner, ack_epoch(&was(learner)));
                 if self.after.servers[usize::from(learner)].phase == phase::LOOKING {
-                    let text = "is rejected: its history is more recent".to_owned();
-                    self.note(learner.into(), Mark::Deposed, text);
+                    self.note(learner, Mark::Deposed, "is rejected: its history is more recent");
                 }
             }
             Action::Sync { learner } => {
-                self.learner_gets(learner, |leader, at| opening_text(leader, Plan::unpack(at.plan)));
+                self.learner_gets(learner, |leader, at| opening_text(leader, Plan::unpack(at.plan)))
             }
             Action::NewLeader { learner } | Action::CrashInSync { learner } => {
                 let model = self.model;
@@ -191,8 +179,8 @@ impl Teller<'_> {
                 if matches!(action, Action::CrashInSync { .. }) {
                     let epoch_first = model.rules.epoch_write == EpochWrite::BeforeTransactions;
                     let wrote = if epoch_first { "its current epoch" } else { "the transactions" };
-                    self.note(learner.into(), Mark::Crash, format!("writes {wrote}, and crashes"));
-                    self.note(learner.into(), Mark::Restart, "restarts".to_owned());
+                    self.note(learner, Mark::Crash, format!("writes {wrote}, and crashes"));
+                    self.note(learner, Mark::Restart, "restarts");
                 }
             }
             Action::AckNewLeader { learner } => {
@@ -200,68 +188,58 @@ impl Teller<'_> {
                 self.leader_gets(learner, format!("ACK epoch={epoch}"));
             }
             Action::UpToDate { learner } => self.learner_gets(learner, |_, _| "UPTODATE".to_owned()),
-            Action::Propose { leader } => {
-                self.note(leader.into(), Mark::Plain, "receives a client request".to_owned());
-            }
+            Action::Propose { leader } => self.note(leader, Mark::Plain, "receives a client request"),
             Action::Proposal { learner } => {
                 let proposal = |leader: &Server, at: &Server| proposal(leader.log.get(at.received));
                 self.learner_gets(learner, proposal);
             }
             Action::Log { leader } => {
                 let text = format!("has {} on disk", zxid_name(was(leader).log.last()));
-                self.note(leader.into(), Mark::Plain, text);
+                self.note(leader, Mark::Plain, text);
             }
             Action::Ack { learner } => {
                 let leader = before.servers[before.leader_of(learner.into())];
                 self.leader_gets(learner, format!("ACK {}", zxid_name(leader.log.get(was(learner).acked))));
             }
             Action::Commit { learner } => {
-                self.learner_gets(learner, |leader, at| commit(leader.log.get(at.told)));
+                self.learner_gets(learner, |leader, at| commit(leader.log.get(at.told)))
             }
-            Action::Disconnect { learner } => {
-                self.note(learner.into(), Mark::Timeout, "loses its leader".to_owned());
-            }
-            Action::GiveUp { leader } => self.note(leader.into(), Mark::Deposed, "stops leading".to_owned()),
+            Action::Disconnect { learner } => self.note(learner, Mark::Timeout, "loses its leader"),
+            Action::GiveUp { leader } => self.note(leader, Mark::Deposed, "stops leading"),
             Action::Restart { server } => {
                 let (was, is) = (was(server), self.after.servers[usize::from(server)]);
                 let lost = was.log.zxids().filter(|zxid| !is.log.contains(*zxid));
                 let lost = names(lost);
                 let text =
                     if lost.is_empty() { "crashes".to_owned() } else { format!("crashes, losing {lost}") };
-                self.note(server.into(), Mark::Crash, text);
-                self.note(server.into(), Mark::Restart, "restarts".to_owned());
+                self.note(server, Mark::Crash, text);
+                self.note(server, Mark::Restart, "restarts");
             }
             Action::Notify { from, to } => {
-                let says = was(from);
-                let vote = format!("n{} round={}", says.ballot.vote(), says.ballot.round());
-                let text = match says.phase {
+                let sender = was(from);
+                let vote = format!("n{} round={}", sender.ballot.vote(), sender.ballot.round());
+                let text = match sender.phase {
                     phase::LOOKING => format!("LOOKING vote={vote}"),
                     phase::REGISTERED => format!("FOLLOWING leader={vote}"),
                     _ => format!("LEADING leader={vote}"),
                 };
-                self.send(from.into(), to.into(), text.clone());
-                self.receive(from.into(), to.into(), text);
+                self.message(from.into(), to.into(), &text);
             }
             Action::Decide { server, leader } => {
                 if usize::from(leader) == usize::from(server) + 1 {
-                    self.note(
-                        server.into(),
-                        Mark::Elected,
-                        "has the votes of a quorum, and leads".to_owned(),
-                    );
+                    self.note(server, Mark::Elected, "has the votes of a quorum, and leads");
                 } else {
-                    self.note(server.into(), Mark::Plain, format!("follows n{leader}"));
+                    self.note(server, Mark::Plain, format!("follows n{leader}"));
                 }
             }
             Action::Abandon { server } => {
-                self.note(server.into(), Mark::Timeout, "times out and looks for a leader again".to_owned());
+                self.note(server, Mark::Timeout, "times out and looks for a leader again")
             }
             Action::Stabilise { stopped } => {
-                let text = "faults stop".to_owned();
                 if stopped != 0 {
-                    self.note(usize::from(stopped - 1), Mark::Crash, "stops for good".to_owned());
+                    self.note(stopped - 1, Mark::Crash, "stops for good");
                 }
-                self.note(usize::from(stopped.max(1) - 1), Mark::Plain, text);
+                self.note(stopped.max(1) - 1, Mark::Plain, "faults stop");
             }
         }
     }
@@ -282,7 +260,7 @@ impl Teller<'_> {
                     | Action::Commit { .. }
             )
         {
-            self.note(server, Mark::Timeout, "leaves its leader".to_owned());
+            self.note(server, Mark::Timeout, "leaves its leader");
         }
         if was.accepted != is.accepted && is.is_up() {
             self.note(server, Mark::Plain, format!("accepts epoch {}", is.accepted));
@@ -305,15 +283,15 @@ impl Teller<'_> {
             let delivered = tail(is.log.prefix(is.delivered), was.delivered);
             self.note(server, Mark::Commit, format!("delivers {delivered}"));
         }
-        let stained = self.after.stain & !self.before.stain;
-        if stained & ghost::STREAM_BROKEN != 0 && was.learns() && was != is {
-            self.note(server, Mark::Plain, "received an unexpected packet".to_owned());
+        let new_flags = self.after.stain & !self.before.stain;
+        if new_flags & ghost::STREAM_BROKEN != 0 && was.learns() && was != is {
+            self.note(server, Mark::Plain, "received an unexpected packet");
         }
     }
 
     /// Narrates the packets that this step sends and a later one delivers.
     #[inline]
-    fn sendings(&mut self, action: Action) {
+    fn packets_sent(&mut self, action: Action) {
         if self.model.bounds.is_full_election() {
             return;
         }
@@ -326,43 +304,43 @@ impl Teller<'_> {
             let (led, leads) = (self.before.servers[leader], self.after.servers[leader]);
             let moved = was.phase != is.phase;
             match is.phase {
-                phase::REGISTERED if moved => self.send(leader, learner, leader_info(&leads)),
-                phase::ACCEPTED | phase::REPEATING if moved => self.send(learner, leader, ack_epoch(&is)),
+                phase::REGISTERED if moved => self.send(leader, learner, &leader_info(&leads)),
+                phase::ACCEPTED | phase::REPEATING if moved => self.send(learner, leader, &ack_epoch(&is)),
                 phase::SYNCING | phase::SYNCED if moved && was.phase != phase::SYNCING => {
                     let plan = Plan::unpack(is.plan);
                     if self.model.opens_alone(plan) {
-                        self.send(leader, learner, opening_text(&leads, plan));
+                        self.send(leader, learner, &opening_text(&leads, plan));
                     }
-                    self.send(leader, learner, self.model.sync_text(&leads, plan));
+                    self.send(leader, learner, &self.model.sync_text(&leads, plan));
                     if self.model.rules.forwarding != Forwarding::SinceAck {
                         for zxid in leads.log.zxids().skip(plan.to.into()) {
-                            self.send(leader, learner, proposal(zxid));
+                            self.send(leader, learner, &proposal(zxid));
                         }
                     }
                 }
-                phase::READY if moved => self.send(learner, leader, format!("ACK epoch={}", leads.epoch)),
+                phase::READY if moved => self.send(learner, leader, &format!("ACK epoch={}", leads.epoch)),
                 phase::JOINED if moved => {
-                    self.send(leader, learner, "UPTODATE".to_owned());
+                    self.send(leader, learner, "UPTODATE");
                     if self.model.rules.forwarding == Forwarding::Overlapping && is.received < is.log.len() {
-                        self.send(leader, learner, proposal(is.log.last()));
+                        self.send(leader, learner, &proposal(is.log.last()));
                     }
                 }
                 _ => {}
             }
             if matches!(action, Action::Proposal { .. }) && is.received > was.received {
-                self.send(learner, leader, format!("ACK {}", zxid_name(leads.log.get(was.received))));
+                self.send(learner, leader, &format!("ACK {}", zxid_name(leads.log.get(was.received))));
             }
             // The leader's broadcasts to the learners that it forwards to.
             let forwards = |late: bool| is.phase >= if late { phase::JOINED } else { phase::SYNCING };
             if leads.log.len() > led.log.len()
                 && forwards(self.model.rules.forwarding == Forwarding::SinceAck)
             {
-                self.send(leader, learner, proposal(leads.log.last()));
+                self.send(leader, learner, &proposal(leads.log.last()));
             }
             let commits = led.phase == phase::ESTABLISHED && leads.delivered > led.delivered;
             if commits && forwards(self.model.rules.commits == Commits::SinceAck) {
                 for zxid in leads.log.prefix(leads.delivered).zxids().skip(led.delivered.into()) {
-                    self.send(leader, learner, commit(zxid));
+                    self.send(leader, learner, &commit(zxid));
                 }
             }
         }
@@ -373,28 +351,13 @@ impl Teller<'_> {
     fn learner_gets(&mut self, learner: u8, text: impl Fn(&Server, &Server) -> String) {
         let leader = self.before.leader_of(learner.into());
         let text = text(&self.before.servers[leader], &self.before.servers[usize::from(learner)]);
-        self.receive(leader, learner.into(), text);
+        self.receive(leader, learner, &text);
     }
 
     /// Narrates a leader receiving a packet from a learner.
     #[inline]
     fn leader_gets(&mut self, learner: u8, text: String) {
-        self.receive(learner.into(), self.before.leader_of(learner.into()), text);
-    }
-
-    #[inline]
-    fn send(&mut self, from: usize, to: usize, text: String) {
-        self.events.push(Event::Send { from, to, text });
-    }
-
-    #[inline]
-    fn receive(&mut self, from: usize, to: usize, text: String) {
-        self.events.push(Event::Receive { from, to, text });
-    }
-
-    #[inline]
-    fn note(&mut self, lane: usize, mark: Mark, text: String) {
-        self.events.push(Event::Note { lane, mark, text });
+        self.receive(learner, self.before.leader_of(learner.into()), &text);
     }
 }
 

@@ -1,7 +1,7 @@
 //! The controller model's properties.
 
 use crate::check::SpecProperty;
-use crate::coordination::{Link, Tie};
+use crate::coordination::Link;
 use crate::family::tables::{applicable, property};
 
 use super::state::{
@@ -46,11 +46,8 @@ pub(super) fn all(bounds: &Bounds) -> Vec<SpecProperty<ZkController>> {
         property("ephemeral-session", "zk-controller/safety/7")
             .summary("every ephemeral node is owned by a live session")
             .always(|_, state: &State| {
-                state.ids.iter().chain([&state.controller]).all(|node| match (node.client(), node.tie()) {
-                    (None, _) | (Some(_), Tie::Former) => true,
-                    (Some(broker), Tie::Present) => state.brokers[usize::from(broker)].link.live(),
-                    (Some(_), Tie::Orphan) => false,
-                })
+                let mut nodes = state.ids.iter().chain([&state.controller]);
+nodes.all(|node| node.has_live_session(|broker| state.brokers[broker].link))
             }),
         property("registration", "zk-controller/safety/8")
             .summary("a broker that believes it is registered, and whose session is alive, owns its node through that session")

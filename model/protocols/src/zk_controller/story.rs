@@ -1,7 +1,8 @@
 //! The controller model as a story, with one lane per broker and one for the service.
 
 use crate::check::Walk;
-use crate::coordination::{Ephemeral, Link, Tie};
+use crate::coordination::{Ephemeral, Link};
+use crate::narration::{self, Narrator};
 use crate::trace::{Event, Lane, LaneKind, LaneView, Mark, Storyboard};
 
 use super::state::{
@@ -10,14 +11,14 @@ use super::state::{
 };
 use super::{Action, ZkController};
 
+// The labels of the two watch events.
+const CONTROLLER_DELETED: &str = "/controller deleted";
+const IDS_CHANGED: &str = "children of /brokers/ids changed";
+
 impl Storyboard for ZkController {
     #[inline]
     fn lanes(&self) -> Vec<Lane> {
-        let mut lanes: Vec<Lane> = (1..=self.bounds.brokers)
-            .map(|number| Lane { name: format!("b{number}"), kind: LaneKind::Node })
-            .collect();
-        lanes.push(Lane { name: "zk".to_owned(), kind: LaneKind::Service });
-        lanes
+        narration::lanes("b", self.bounds.brokers, &[("zk", LaneKind::Service)])
     }
 
     #[inline]
@@ -38,19 +39,18 @@ impl Storyboard for ZkController {
 
     #[inline]
     fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Event> {
-        let mut teller = Teller { zk: usize::from(self.bounds.brokers), before, after, events: Vec::new() };
-        teller.tell(action);
-        teller.stains();
-        teller.events
+        Narrator::collect(self, before, after, |narrator| {
+            narrator.step(action);
+            narrator.violations();
+        })
     }
 
     #[inline]
     fn landmarks(&self, walk: &Walk<Self>) -> Vec<(usize, String)> {
-        let states: Vec<&State> =
-            std::iter::once(&walk.start).chain(walk.steps.iter().map(|(_, state)| state)).collect();
         let believers = |state: &State| state.brokers.iter().filter(|broker| broker.phase.believes()).count();
-        let two = states.iter().position(|state| believers(state) >= 2);
-        two.map(|at| (at, "two brokers believe they are controller".to_owned())).into_iter().collect()
+        Vec::from_iter(narration::landmark(walk, "two brokers believe they are controller", |state| {
+            believers(state) >= 2
+        }))
     }
 }
 
@@ -80,7 +80,7 @@ impl ZkController {
             }
         }
         LaneView {
-            up: !matches!(broker.link, Link::PAUSED | Link::DOWN),
+            up: broker.link.runs(),
             role: match broker.phase {
                 Phase::ACTIVE => "controller".to_owned(),
                 phase => phase.name().to_owned(),
@@ -115,16 +115,11 @@ fn text(state: &PartitionState) -> String {
 #[inline]
 fn node(node: Ephemeral) -> String {
     let Some(broker) = node.client() else { return "-".to_owned() };
-    let session = match node.tie() {
-        Tie::Present => "",
-        Tie::Former => " (former session)",
-        Tie::Orphan => " (no session)",
-    };
-    format!("b{}{session}", broker + 1)
+    format!("b{}{}", broker + 1, node.tie().remark())
 }
 
 #[inline]
-fn request(request: &RequestState) -> String {
+fn request_text(request: &RequestState) -> String {
     let RequestState { controller_epoch, partition, state, .. } = request;
     let PartitionState { leader: number, epoch, isr, .. } = *state;
     format!(
@@ -134,44 +129,35 @@ fn request(request: &RequestState) -> String {
     )
 }
 
-struct Teller<'a> {
-    zk: usize,
-    before: &'a State,
-    after: &'a State,
-    events: Vec<Event>,
-}
-
-impl Teller<'_> {
+impl Narrator<'_, ZkController, State> {
+    /// The service's lane.
     #[inline]
-    fn tell(&mut self, action: &Action) {
-        let (before, after, zk) = (self.before, self.after, self.zk);
+    fn zk(&self) -> usize {
+        self.model.bounds.brokers.into()
+    }
+
+    #[inline]
+    fn step(&mut self, action: &Action) {
+        let (before, after, zk) = (self.before, self.after, self.zk());
         match *action {
             Action::Race { broker, answered } => self.race(broker, answered),
             Action::Increment { broker } => {
-                self.ask(broker, "increment /controller_epoch", &format!("epoch {}", after.epoch));
-                self.note(
-                    usize::from(broker),
-                    Mark::Elected,
-                    &format!("controller of epoch {}", after.epoch),
-                );
+                self.call(broker, zk, "increment /controller_epoch", &format!("epoch {}", after.epoch));
+                self.note(broker, Mark::Elected, format!("controller of epoch {}", after.epoch));
             }
             Action::Watch { broker } => {
-                let answer = if before.controller.exists() { "yes" } else { "no node" };
-                self.ask(broker, "exists /controller, watch", answer);
+                let response = if before.controller.exists() { "yes" } else { "no node" };
+                self.call(broker, zk, "exists /controller, watch", response);
             }
-            Action::Wake { broker } => self.events.push(Event::Receive {
-                from: zk,
-                to: usize::from(broker),
-                text: "/controller deleted".to_owned(),
-            }),
+            Action::Wake { broker } => self.receive(zk, broker, CONTROLLER_DELETED),
             Action::Register { broker } => {
                 let path = format!("/brokers/ids/{}", broker + 1);
                 if before.ids[usize::from(broker)].exists() {
-                    self.ask(broker, &format!("create {path}"), "node exists");
-                    self.note(usize::from(broker), Mark::Plain, "treats that as its registration");
+                    self.call(broker, zk, &format!("create {path}"), "node exists");
+                    self.note(broker, Mark::Plain, "treats that as its registration");
                 } else {
-                    self.ask(broker, &format!("create {path}"), "created");
-                    self.told();
+                    self.call(broker, zk, &format!("create {path}"), "created");
+                    self.broker_watches();
                 }
             }
             Action::Learn { broker } => {
@@ -184,26 +170,26 @@ impl Teller<'_> {
             }
             Action::Restore { broker } => {
                 let alive = set(before.registered());
-                self.ask(broker, "read /brokers/ids and all partitions", &format!("ids {alive}"));
-                self.note(usize::from(broker), Mark::Plain, "acts as controller");
+                self.call(broker, zk, "read /brokers/ids and all partitions", &format!("ids {alive}"));
+                self.note(broker, Mark::Plain, "acts as controller");
             }
             Action::Refresh { broker } => {
                 let lane = usize::from(broker);
-                let text = "children of /brokers/ids changed".to_owned();
-                self.events.push(Event::Receive { from: zk, to: lane, text });
-                self.ask(
+                self.receive(zk, lane, IDS_CHANGED);
+                self.call(
                     broker,
+                    zk,
                     "getChildren /brokers/ids, watch",
                     &format!("ids {}", set(before.registered())),
                 );
                 let lost = before.brokers[lane].alive & !after.brokers[lane].alive & 7;
                 if lost != 0 {
-                    self.note(lane, Mark::Plain, &format!("counts {} as failed", set(lost)));
+                    self.note(lane, Mark::Plain, format!("counts {} as failed", set(lost)));
                 }
             }
             Action::Adopt { broker } => {
-                self.ask(broker, "read /controller_epoch", &format!("epoch {}", after.epoch));
-                self.note(usize::from(broker), Mark::Plain, &format!("adopts epoch {}", after.epoch));
+                self.call(broker, zk, "read /controller_epoch", &format!("epoch {}", after.epoch));
+                self.note(broker, Mark::Plain, format!("adopts epoch {}", after.epoch));
             }
             Action::Elect { broker, partition, .. } => self.elect(broker, partition),
             Action::Send { broker, partition, to } => {
@@ -216,8 +202,7 @@ impl Teller<'_> {
                     partition,
                     state: me.cache[usize::from(partition)].unpack(),
                 };
-                let (from, to) = (usize::from(broker), usize::from(to));
-                self.events.push(Event::Send { from, to, text: request(&sent) });
+                self.send(broker, to, &request_text(&sent));
             }
             Action::Deliver { slot, .. } => {
                 if let Some(arrived) = before.requests[usize::from(slot)].unpack() {
@@ -226,37 +211,41 @@ impl Teller<'_> {
             }
             Action::Shrink { broker, partition, dropped } => {
                 let slot = usize::from(partition);
-                let question = format!("p{partition}: drop b{} from the ISR", dropped + 1);
-                self.ask(broker, &question, &format!("version {}", after.partitions[slot].unpack().version));
+                let request = format!("p{partition}: drop b{} from the ISR", dropped + 1);
+                self.call(
+                    broker,
+                    zk,
+                    &request,
+                    &format!("version {}", after.partitions[slot].unpack().version),
+                );
                 self.note(
                     zk,
                     Mark::Append,
-                    &format!("p{partition} {}", text(&after.partitions[slot].unpack())),
+                    format!("p{partition} {}", text(&after.partitions[slot].unpack())),
                 );
             }
             Action::Connect { broker } => self.connect(broker),
             Action::Disconnect { broker } => {
                 self.lose_events(broker);
-                self.note(usize::from(broker), Mark::Timeout, "connection lost");
+                self.note(broker, Mark::Timeout, "connection lost");
             }
-            Action::Pause { broker } => self.note(usize::from(broker), Mark::Timeout, "pauses"),
-            Action::Resume { broker } => self.note(usize::from(broker), Mark::Restart, "resumes"),
+            Action::Pause { broker } => self.note(broker, Mark::Timeout, "pauses"),
+            Action::Resume { broker } => self.note(broker, Mark::Restart, "resumes"),
             Action::Crash { broker } => {
                 self.lose_events(broker);
                 let lost = before.requests.iter().filter_map(|request| request.unpack());
                 for lost in lost.filter(|request| request.to == broker) {
-                    let (from, to) = (usize::from(lost.from), usize::from(lost.to));
-                    self.events.push(Event::Lose { from, to, text: request(&lost) });
+                    self.lose(lost.from, lost.to, &request_text(&lost));
                 }
-                self.note(usize::from(broker), Mark::Crash, "crashes");
+                self.note(broker, Mark::Crash, "crashes");
             }
             Action::Expire { broker } => {
                 self.lose_events(broker);
-                self.note(zk, Mark::Expire, &format!("session of b{} expires", broker + 1));
+                self.note(zk, Mark::Expire, format!("session of b{} expires", broker + 1));
                 self.deletions();
             }
             Action::ExpireFormer { broker } => {
-                self.note(zk, Mark::Expire, &format!("former session of b{} expires", broker + 1));
+                self.note(zk, Mark::Expire, format!("former session of b{} expires", broker + 1));
                 self.deletions();
             }
             Action::Stabilise => self.note(zk, Mark::Plain, "faults stop"),
@@ -265,23 +254,19 @@ impl Teller<'_> {
 
     #[inline]
     fn race(&mut self, broker: u8, answered: bool) {
-        let (before, after, lane, zk) = (self.before, self.after, usize::from(broker), self.zk);
+        let (before, after, lane, zk) = (self.before, self.after, usize::from(broker), self.zk());
         let request = "create /controller";
         if before.controller.exists() {
-            self.ask(broker, request, &format!("node exists: {}", node(before.controller)));
+            self.call(broker, zk, request, &format!("node exists: {}", node(before.controller)));
         } else {
-            self.go(lane, zk, request);
-            self.note(zk, Mark::Append, &format!("/controller=b{} epoch {}", broker + 1, after.epoch));
-            let text = "created".to_owned();
-            self.events.push(Event::Send { from: zk, to: lane, text: text.clone() });
-            self.events.push(match answered {
-                true => Event::Receive { from: zk, to: lane, text },
-                false => Event::Lose { from: zk, to: lane, text },
-            });
+            self.message(lane, zk, request);
+            self.note(zk, Mark::Append, format!("/controller=b{} epoch {}", broker + 1, after.epoch));
+
+            self.transmit(zk, lane, "created", answered);
         }
         if after.brokers[lane].phase == Phase::WON {
             let text = format!("controller of epoch {}", after.brokers[lane].epoch);
-            self.note(lane, Mark::Elected, &text);
+            self.note(lane, Mark::Elected, text);
         }
     }
 
@@ -291,17 +276,17 @@ impl Teller<'_> {
             (self.before, self.after, usize::from(broker), usize::from(partition));
         let me = &before.brokers[lane];
         let known = me.cache[slot].unpack();
-        let question =
+        let request =
             format!("p{partition}: elect, if controller epoch {} and version {}", me.epoch, known.version);
         if after.partitions[slot] != before.partitions[slot] {
-            self.ask(broker, &question, "done");
+            self.call(broker, self.zk(), &request, "done");
             let text = format!("p{partition} {}", text(&after.partitions[slot].unpack()));
-            self.note(self.zk, Mark::Append, &text);
+            self.note(self.zk(), Mark::Append, text);
         } else if after.brokers[lane].phase == Phase::STANDBY {
-            self.ask(broker, &question, "rejected: controller epoch");
+            self.call(broker, self.zk(), &request, "rejected: controller epoch");
             self.resigned(lane);
         } else {
-            self.ask(broker, &question, "rejected: version");
+            self.call(broker, self.zk(), &request, "rejected: version");
             self.note(lane, Mark::Plain, "reads it again");
         }
     }
@@ -309,7 +294,7 @@ impl Teller<'_> {
     #[inline]
     fn deliver(&mut self, arrived: &RequestState) {
         let (from, to) = (usize::from(arrived.from), usize::from(arrived.to));
-        self.events.push(Event::Receive { from, to, text: request(arrived) });
+        self.receive(from, to, &request_text(arrived));
         let slot = usize::from(arrived.partition);
         let (was, is) = (&self.before.brokers[to], &self.after.brokers[to]);
         let PartitionState { leader: number, epoch, .. } = arrived.state;
@@ -318,9 +303,9 @@ impl Teller<'_> {
             let text = if stale { "rejects it: older controller epoch" } else { "already has that state" };
             self.note(to, Mark::Plain, text);
         } else if usize::from(number) == to + 1 {
-            self.note(to, Mark::Elected, &format!("leads p{slot} in epoch {epoch}"));
+            self.note(to, Mark::Elected, format!("leads p{slot} in epoch {epoch}"));
         } else {
-            self.note(to, Mark::Plain, &format!("follows {} in p{slot}", leader(number)));
+            self.note(to, Mark::Plain, format!("follows {} in p{slot}", leader(number)));
         }
     }
 
@@ -328,17 +313,12 @@ impl Teller<'_> {
     fn connect(&mut self, broker: u8) {
         let lane = usize::from(broker);
         let (was, is) = (&self.before.brokers[lane], &self.after.brokers[lane]);
-        let answer = match was.link {
-            Link::LOST => "session resumed",
-            Link::EXPIRED => "session expired; new session",
-            _ => "new session",
-        };
-        self.ask(broker, "connect", answer);
+        self.call(lane, self.zk(), "connect", was.link.connect_response());
         if was.phase == Phase::WATCHING && is.phase == Phase::WOKEN {
-            self.send("/controller deleted", lane);
+            self.send(self.zk(), lane, CONTROLLER_DELETED);
         }
         if is.flags & super::BROKERS_CHANGED != 0 {
-            self.send("children of /brokers/ids changed", lane);
+            self.send(self.zk(), lane, IDS_CHANGED);
         }
     }
 
@@ -347,40 +327,40 @@ impl Teller<'_> {
     fn deletions(&mut self) {
         let (before, after) = (self.before, self.after);
         if before.controller.exists() && !after.controller.exists() {
-            self.note(self.zk, Mark::Expire, "/controller is deleted");
+            self.note(self.zk(), Mark::Expire, "/controller is deleted");
         }
-        for broker in 0..self.zk {
+        for broker in 0..self.zk() {
             if before.ids[broker].exists() && !after.ids[broker].exists() {
-                self.note(self.zk, Mark::Expire, &format!("/brokers/ids/{} is deleted", broker + 1));
+                self.note(self.zk(), Mark::Expire, format!("/brokers/ids/{} is deleted", broker + 1));
             }
             if before.brokers[broker].phase == Phase::WATCHING && after.brokers[broker].phase == Phase::WOKEN
             {
-                self.send("/controller deleted", broker);
+                self.send(self.zk(), broker, CONTROLLER_DELETED);
             }
         }
-        self.told();
+        self.broker_watches();
     }
 
     /// Narrates the `/brokers/ids` watch events sent to controllers in this step.
     #[inline]
-    fn told(&mut self) {
-        for broker in 0..self.zk {
+    fn broker_watches(&mut self) {
+        for broker in 0..self.zk() {
             let news = self.after.brokers[broker].flags & !self.before.brokers[broker].flags;
             if news & super::BROKERS_CHANGED != 0 {
-                self.send("children of /brokers/ids changed", broker);
+                self.send(self.zk(), broker, IDS_CHANGED);
             }
         }
     }
 
     #[inline]
     fn lose_events(&mut self, broker: u8) {
-        let (from, to) = (self.zk, usize::from(broker));
+        let (from, to) = (self.zk(), usize::from(broker));
         let was = &self.before.brokers[to];
         if was.phase == Phase::WOKEN {
-            self.events.push(Event::Lose { from, to, text: "/controller deleted".to_owned() });
+            self.lose(from, to, CONTROLLER_DELETED);
         }
         if was.is(super::BROKERS_CHANGED) {
-            self.events.push(Event::Lose { from, to, text: "children of /brokers/ids changed".to_owned() });
+            self.lose(from, to, IDS_CHANGED);
         }
     }
 
@@ -393,40 +373,18 @@ impl Teller<'_> {
 
     /// Narrates the violations that this step caused.
     #[inline]
-    fn stains(&mut self) {
+    fn violations(&mut self) {
         let new = self.after.stain & !self.before.stain;
-        let told = [
+        let texts = [
             (DEPOSED_ACTED, "a deposed controller's change took effect"),
             (TWO_LEADERS, "a second leader in the same leader epoch"),
             (NOT_IN_ISR, "the elected leader is not in the ISR"),
             (EPOCH_WENT_BACK, "the leader epoch decreased"),
         ];
-        for (bit, text) in told {
+        for (bit, text) in texts {
             if new & bit != 0 {
-                self.note(self.zk, Mark::Plain, text);
+                self.note(self.zk(), Mark::Plain, text);
             }
         }
-    }
-
-    #[inline]
-    fn ask(&mut self, broker: u8, question: &str, answer: &str) {
-        self.go(usize::from(broker), self.zk, question);
-        self.go(self.zk, usize::from(broker), answer);
-    }
-
-    #[inline]
-    fn send(&mut self, text: &str, to: usize) {
-        self.events.push(Event::Send { from: self.zk, to, text: text.to_owned() });
-    }
-
-    #[inline]
-    fn go(&mut self, from: usize, to: usize, text: &str) {
-        self.events.push(Event::Send { from, to, text: text.to_owned() });
-        self.events.push(Event::Receive { from, to, text: text.to_owned() });
-    }
-
-    #[inline]
-    fn note(&mut self, lane: usize, mark: Mark, text: &str) {
-        self.events.push(Event::Note { lane, mark, text: text.to_owned() });
     }
 }

@@ -1,7 +1,7 @@
 //! The election model's properties.
 
 use crate::check::SpecProperty;
-use crate::coordination::{Link, Tie};
+use crate::coordination::Link;
 use crate::family::tables::{applicable, property};
 
 use super::state::{HERD, Phase, REUSED, STALE_WRITE, State};
@@ -87,11 +87,7 @@ fn believers(state: &State, live: bool) -> usize {
 }
 
 fn owners_live(_: &ZkElection, state: &State) -> bool {
-    state.offers.iter().all(|offer| match (offer.client(), offer.tie()) {
-        (None, _) | (Some(_), Tie::Former) => true,
-        (Some(client), Tie::Present) => state.clients[usize::from(client)].link.live(),
-        (Some(_), Tie::Orphan) => false,
-    })
+    state.offers.iter().all(|offer| offer.has_live_session(|client| state.clients[client].link))
 }
 
 fn single(_: &ZkElection, state: &State) -> bool {

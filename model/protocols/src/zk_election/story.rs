@@ -1,7 +1,8 @@
 //! The election as a story, with a lane for each candidate, the service and the resource.
 
 use crate::check::Walk;
-use crate::coordination::{Link, Tie};
+use crate::coordination::Link;
+use crate::narration::{self, Narrator};
 use crate::trace::{Event, Lane, LaneKind, LaneView, Mark, Storyboard};
 
 use super::state::{Client, PARENT, Phase, STALE_WRITE, State};
@@ -10,12 +11,8 @@ use super::{Action, ZkElection};
 impl Storyboard for ZkElection {
     #[inline]
     fn lanes(&self) -> Vec<Lane> {
-        let mut lanes: Vec<Lane> = (1..=self.bounds.candidates)
-            .map(|number| Lane { name: format!("n{number}"), kind: LaneKind::Node })
-            .collect();
-        lanes.push(Lane { name: "zk".to_owned(), kind: LaneKind::Service });
-        lanes.push(Lane { name: "resource".to_owned(), kind: LaneKind::Client });
-        lanes
+        let others = [("zk", LaneKind::Service), ("resource", LaneKind::Client)];
+        narration::lanes("n", self.bounds.candidates, &others)
     }
 
     #[inline]
@@ -43,23 +40,15 @@ impl Storyboard for ZkElection {
 
     #[inline]
     fn narrate(&self, before: &State, action: &Action, after: &State) -> Vec<Event> {
-        let mut teller =
-            Teller { zk: usize::from(self.bounds.candidates), before, after, events: Vec::new() };
-        teller.tell(action);
-        teller.events
+        Narrator::collect(self, before, after, |narrator| narrator.step(action))
     }
 
     #[inline]
     fn landmarks(&self, walk: &Walk<Self>) -> Vec<(usize, String)> {
-        let states: Vec<&State> =
-            std::iter::once(&walk.start).chain(walk.steps.iter().map(|(_, state)| state)).collect();
         let believers = |state: &State| state.clients.iter().filter(|client| client.phase.believes()).count();
-        let two = states.iter().position(|state| believers(state) >= 2);
-        let storm = states.iter().position(|state| state.storms > 0);
-        let mut landmarks = Vec::new();
-        landmarks.extend(two.map(|at| (at, "two candidates believe they lead".to_owned())));
-        landmarks.extend(storm.map(|at| (at, "session storm".to_owned())));
-        landmarks
+        let two =
+            narration::landmark(walk, "two candidates believe they lead", |state| believers(state) >= 2);
+        two.into_iter().chain(narration::landmark(walk, "session storm", |state| state.storms > 0)).collect()
     }
 }
 
@@ -77,12 +66,7 @@ fn offers(state: &State) -> String {
     let offer = |offer: u8| {
         let node = state.offers[usize::from(offer) - 1];
         let owner = node.client().map_or(0, |client| client + 1);
-        let session = match node.tie() {
-            Tie::Present => "",
-            Tie::Former => " (former session)",
-            Tie::Orphan => " (no session)",
-        };
-        format!("{}=n{owner}{session}", name(state, offer))
+        format!("{}=n{owner}{}", name(state, offer), node.tie().remark())
     };
     let list: Vec<String> = state.children().map(offer).collect();
     format!("{{{}}}", list.join(", "))
@@ -97,25 +81,19 @@ fn candidate(state: &State, client: &Client) -> LaneView {
     if client.target != 0 {
         fields.push(("watch".to_owned(), name(state, client.target)));
     }
-    LaneView {
-        up: !matches!(client.link, Link::PAUSED | Link::DOWN),
-        role: client.phase.name().to_owned(),
-        fields,
-        log: None,
-    }
+    LaneView { up: client.link.runs(), role: client.phase.name().to_owned(), fields, log: None }
 }
 
-struct Teller<'a> {
-    zk: usize,
-    before: &'a State,
-    after: &'a State,
-    events: Vec<Event>,
-}
-
-impl Teller<'_> {
+impl Narrator<'_, ZkElection, State> {
+    /// The service's lane.
     #[inline]
-    fn tell(&mut self, action: &Action) {
-        let (before, after, zk) = (self.before, self.after, self.zk);
+    fn zk(&self) -> usize {
+        self.model.bounds.candidates.into()
+    }
+
+    #[inline]
+    fn step(&mut self, action: &Action) {
+        let (before, after, zk) = (self.before, self.after, self.zk());
         let is = |client: u8| after.clients[usize::from(client)];
         let was = |client: u8| before.clients[usize::from(client)];
         match *action {
@@ -123,19 +101,15 @@ impl Teller<'_> {
                 let lane = usize::from(client);
                 if after.created == before.created {
                     let own = name(after, is(client).own);
-                    self.ask(lane, "getChildren /election", &format!("{own} exists"));
-                    self.note(lane, Mark::Plain, &format!("treats {own} as its own"));
+                    self.call(lane, zk, "getChildren /election", &format!("{own} exists"));
+                    self.note(lane, Mark::Plain, format!("treats {own} as its own"));
                     return;
                 }
                 let own = name(after, after.created);
-                self.go(lane, zk, "create /election/n_");
-                self.note(zk, Mark::Append, &format!("{own} of n{}", client + 1));
+                self.message(lane, zk, "create /election/n_");
+                self.note(zk, Mark::Append, format!("{own} of n{}", client + 1));
                 let text = format!("created {own}");
-                self.events.push(Event::Send { from: zk, to: lane, text: text.clone() });
-                self.events.push(match answered {
-                    true => Event::Receive { from: zk, to: lane, text },
-                    false => Event::Lose { from: zk, to: lane, text },
-                });
+                self.transmit(zk, lane, &text, answered);
                 if !answered {
                     self.note(lane, Mark::Timeout, "connection lost");
                 }
@@ -143,38 +117,37 @@ impl Teller<'_> {
             Action::List { client } => {
                 let lane = usize::from(client);
                 let list: Vec<String> = before.children().map(|offer| name(before, offer)).collect();
-                self.ask(lane, "getChildren /election", &format!("children {}", list.join(" ")));
+                self.call(lane, zk, "getChildren /election", &format!("children {}", list.join(" ")));
                 match is(client).phase {
                     Phase::LEADING => self.note(lane, Mark::Elected, "leads"),
                     Phase::IDLE => self.note(lane, Mark::Plain, "its own offer is missing"),
                     _ => {
                         let text = format!("will watch {}", name(after, is(client).target));
-                        self.note(lane, Mark::Plain, &text);
+                        self.note(lane, Mark::Plain, text);
                     }
                 }
             }
             Action::Watch { client } => {
                 let lane = usize::from(client);
                 let target = name(before, was(client).target);
-                let question = match (was(client).phase, is(client).phase) {
+                let request = match (was(client).phase, is(client).phase) {
                     (_, Phase::CHECKED) => format!("exists {target}, no watch"),
                     (Phase::CHECKED, _) => format!("watch {target}"),
                     _ => format!("exists {target}, watch"),
                 };
                 let exists = before.exists(was(client).target);
-                self.ask(lane, &question, if exists { "yes" } else { "no node" });
+                self.call(lane, zk, &request, if exists { "yes" } else { "no node" });
             }
             Action::Wake { client } => {
                 let (lane, target) = (usize::from(client), was(client).target);
-                let text = changed(before, target);
-                self.events.push(Event::Receive { from: zk, to: lane, text });
+                self.receive(zk, lane, &changed(before, target));
                 if is(client).phase == Phase::LEADING {
                     self.note(lane, Mark::Elected, "leads without checking again");
                 }
             }
             Action::Write { client } => {
                 let stale = after.stain & !before.stain & STALE_WRITE != 0;
-                self.go(usize::from(client), zk + 1, &format!("write token={}", after.token));
+                self.message(usize::from(client), zk + 1, &format!("write token={}", after.token));
                 let text = if stale { "accepts the write of an older leader" } else { "accepts" };
                 self.note(zk + 1, Mark::Commit, text);
             }
@@ -182,12 +155,12 @@ impl Teller<'_> {
                 if is(client).phase == Phase::STEPPING {
                     self.delete(client, was(client).own);
                 } else {
-                    self.note(usize::from(client), Mark::Deposed, "stops leading");
+                    self.note(client, Mark::Deposed, "stops leading");
                 }
             }
             Action::Leave { client } => {
                 if was(client).phase == Phase::STEPPING {
-                    self.note(usize::from(client), Mark::Deposed, "stops leading");
+                    self.note(client, Mark::Deposed, "stops leading");
                 } else {
                     self.delete(client, was(client).own);
                 }
@@ -195,19 +168,19 @@ impl Teller<'_> {
             Action::Connect { client } => self.connect(client),
             Action::Disconnect { client } => {
                 self.lose_event(client);
-                self.note(usize::from(client), Mark::Timeout, "connection lost");
+                self.note(client, Mark::Timeout, "connection lost");
             }
-            Action::Pause { client } => self.note(usize::from(client), Mark::Timeout, "pauses"),
-            Action::Resume { client } => self.note(usize::from(client), Mark::Restart, "resumes"),
+            Action::Pause { client } => self.note(client, Mark::Timeout, "pauses"),
+            Action::Resume { client } => self.note(client, Mark::Restart, "resumes"),
             Action::Crash { client } => {
                 self.lose_event(client);
-                self.note(usize::from(client), Mark::Crash, "crashes");
+                self.note(client, Mark::Crash, "crashes");
             }
             Action::Expire { client } => {
                 self.lose_event(client);
-                self.note(zk, Mark::Expire, &format!("session of n{} expires", client + 1));
+                self.note(zk, Mark::Expire, format!("session of n{} expires", client + 1));
                 if was(client).link == Link::PAUSED {
-                    self.note(usize::from(client), Mark::Timeout, "is unaware that its session expired");
+                    self.note(client, Mark::Timeout, "is unaware that its session expired");
                 }
                 self.deletions();
             }
@@ -231,17 +204,11 @@ impl Teller<'_> {
 
     #[inline]
     fn connect(&mut self, client: u8) {
-        let (lane, link) = (usize::from(client), self.before.clients[usize::from(client)].link);
-        let answer = match link {
-            Link::LOST => "session resumed",
-            Link::EXPIRED => "session expired; new session",
-            _ => "new session",
-        };
-        self.ask(lane, "connect", answer);
+        let lane = usize::from(client);
+        self.call(lane, self.zk(), "connect", self.before.clients[lane].link.connect_response());
         let (was, is) = (self.before.clients[lane], self.after.clients[lane]);
         if is.phase == Phase::WOKEN {
-            let text = changed(self.before, is.target);
-            self.events.push(Event::Send { from: self.zk, to: lane, text });
+            self.send(self.zk(), lane, &changed(self.before, is.target));
         }
         if was.phase.believes() && !is.phase.believes() {
             self.note(lane, Mark::Deposed, "learns that it does not lead");
@@ -253,7 +220,7 @@ impl Teller<'_> {
 
     #[inline]
     fn delete(&mut self, client: u8, own: u8) {
-        self.go(usize::from(client), self.zk, &format!("delete {}", name(self.before, own)));
+        self.message(usize::from(client), self.zk(), &format!("delete {}", name(self.before, own)));
         self.deletions();
     }
 
@@ -261,13 +228,12 @@ impl Teller<'_> {
     #[inline]
     fn deletions(&mut self) {
         for offer in self.before.children().filter(|offer| !self.after.exists(*offer)) {
-            self.note(self.zk, Mark::Expire, &format!("{} is deleted", name(self.before, offer)));
+            self.note(self.zk(), Mark::Expire, format!("{} is deleted", name(self.before, offer)));
         }
-        for lane in 0..self.zk {
+        for lane in 0..self.zk() {
             let (was, is) = (self.before.clients[lane], self.after.clients[lane]);
             if was.phase == Phase::WAITING && is.phase == Phase::WOKEN {
-                let text = changed(self.before, was.target);
-                self.events.push(Event::Send { from: self.zk, to: lane, text });
+                self.send(self.zk(), lane, &changed(self.before, was.target));
             }
         }
     }
@@ -276,26 +242,8 @@ impl Teller<'_> {
     fn lose_event(&mut self, client: u8) {
         let was = self.before.clients[usize::from(client)];
         if was.phase == Phase::WOKEN {
-            let text = changed(self.before, was.target);
-            self.events.push(Event::Lose { from: self.zk, to: usize::from(client), text });
+            self.lose(self.zk(), client, &changed(self.before, was.target));
         }
-    }
-
-    #[inline]
-    fn ask(&mut self, lane: usize, question: &str, answer: &str) {
-        self.go(lane, self.zk, question);
-        self.go(self.zk, lane, answer);
-    }
-
-    #[inline]
-    fn go(&mut self, from: usize, to: usize, text: &str) {
-        self.events.push(Event::Send { from, to, text: text.to_owned() });
-        self.events.push(Event::Receive { from, to, text: text.to_owned() });
-    }
-
-    #[inline]
-    fn note(&mut self, lane: usize, mark: Mark, text: &str) {
-        self.events.push(Event::Note { lane, mark, text: text.to_owned() });
     }
 }
 
