@@ -1,7 +1,7 @@
 //! All models, by name.
 
 use super::entry::{Entry, Of};
-use super::request::{Usage, unknown};
+use super::request::{Usage, find_named};
 use crate::isr::Isr;
 use crate::kraft::Kraft;
 use crate::kraft_voters::KraftVoters;
@@ -29,10 +29,7 @@ pub fn catalogue() -> &'static [&'static dyn Entry] {
 
 /// The model with this name.
 pub fn find(name: &str) -> Result<&'static dyn Entry, Usage> {
-    catalogue().iter().copied().find(|entry| entry.name() == name).ok_or_else(|| {
-        let names = catalogue().iter().map(|entry| entry.name()).collect::<Vec<_>>();
-        Usage(unknown(&format!("there is no model {name}"), name, &names))
-    })
+    find_named(catalogue(), |entry| entry.name(), name, &format!("there is no model {name}")).copied()
 }
 
 /// The models that have a flaw with this id.

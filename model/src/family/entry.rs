@@ -7,7 +7,7 @@ use highwater_protocols::compiled::Compiled;
 use serde_json::{Map, Value};
 
 use super::matrix::{self, ControlReport, FlawReport};
-use super::request::{Request, Resolved, Searches, Switch, Usage, resolve, unknown};
+use super::request::{Request, Resolved, Searches, Switch, Usage, find_named, resolve};
 use super::{Family, PropertyReport, RunReport, Scale};
 use crate::check::{
     self, Charter, Checkpoints, DEADLOCK, Options, Outcome, Peers, PropertyOutcome, PropertyVerdict, Setting,
@@ -217,13 +217,13 @@ fn card<F: Family>() -> Card {
             .iter()
             .map(|rule| RuleCard { name: rule.name, clause: rule.clause, summary: rule.summary })
             .collect(),
-        claims: all_claims::<F>()
+        claims: all_properties::<F>()
             .iter()
-            .map(|claim| PropertyCard {
-                name: claim.name,
-                kind: claim.kind.name(),
-                clause: claim.clause,
-                summary: claim.summary,
+            .map(|property| PropertyCard {
+                name: property.name,
+                kind: property.kind.name(),
+                clause: property.clause,
+                summary: property.summary,
             })
             .collect(),
         flaws: F::flaws().iter().map(flaw).collect(),
@@ -233,21 +233,21 @@ fn card<F: Family>() -> Card {
 }
 
 /// The properties of the safety model, plus those that only the liveness model or another granularity has.
-pub(super) fn all_claims<F: Family>() -> Vec<SpecProperty<F>> {
+pub(super) fn all_properties<F: Family>() -> Vec<SpecProperty<F>> {
     let of_grains = F::grains().iter().map(|grain| {
         let mut bounds = (grain.bounds)();
         (grain.apply)(&mut bounds);
         bounds
     });
-    let mut claims: Vec<SpecProperty<F>> = Vec::new();
+    let mut properties: Vec<SpecProperty<F>> = Vec::new();
     for bounds in [Scale::Default, Scale::Liveness].map(F::bounds_at).into_iter().chain(of_grains) {
-        for claim in F::new(bounds, F::Rules::default()).claims() {
-            if !claims.iter().any(|known| known.name == claim.name) {
-                claims.push(claim);
+        for property in F::new(bounds, F::Rules::default()).claims() {
+            if !properties.iter().any(|known| known.name == property.name) {
+                properties.push(property);
             }
         }
     }
-    claims
+    properties
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -268,54 +268,46 @@ impl SearchKind {
 /// The property that a run targets: the requested one, or the first that its flaw violates.
 #[derive(Debug, Clone, Copy)]
 struct Goal {
-    claim: &'static str,
+    property: &'static str,
     /// The search that decides it.
     search: SearchKind,
 }
 
 fn goal<F: Family>(request: &Request, resolved: &Resolved<F>) -> Result<Option<Goal>, Usage> {
-    let claims = all_claims::<F>();
-    let named = match (&request.claim, resolved.flaw) {
-        (Some(name), _) => name.as_str(),
-        (None, Some(flaw)) => match flaw.breaks.first() {
-            Some(broken) => broken.claim,
-            None => return Ok(None),
-        },
-        (None, None) => return Ok(None),
-    };
+    let properties = all_properties::<F>();
+    let of_flaw = resolved.flaw.and_then(|flaw| flaw.breaks.first()).map(|broken| broken.claim);
+    let Some(named) = request.claim.as_deref().or(of_flaw) else { return Ok(None) };
     if named == DEADLOCK {
-        return Ok(Some(Goal { claim: DEADLOCK, search: SearchKind::Safety }));
+        return Ok(Some(Goal { property: DEADLOCK, search: SearchKind::Safety }));
     }
-    let found = claims.iter().find(|claim| claim.name == named).ok_or_else(|| {
-        let names = claims.iter().map(|claim| claim.name).collect::<Vec<_>>();
-        Usage(unknown(&format!("--property {named}: {} has no such property", F::NAME), named, &names))
-    })?;
+    let complaint = format!("--property {named}: {} has no such property", F::NAME);
+    let found = find_named(&properties, |property| property.name, named, &complaint)?;
     let search = if found.kind.is_live() { SearchKind::Liveness } else { SearchKind::Safety };
     let bounds = if found.kind.is_live() { resolved.liveness } else { resolved.safety };
-    if !F::new(bounds, resolved.rules).claims().iter().any(|claim| claim.name == found.name) {
+    if !F::new(bounds, resolved.rules).claims().iter().any(|property| property.name == found.name) {
         let grains = F::grains().iter().map(|grain| grain.name).collect::<Vec<_>>().join(", ");
         return Err(Usage(format!(
             "--property {named}: {} does not check it at these bounds; use larger bounds, or another --granularity ({grains})",
             F::NAME
         )));
     }
-    Ok(Some(Goal { claim: found.name, search }))
+    Ok(Some(Goal { property: found.name, search }))
 }
 
 fn wanted_searches<F: Family>(request: &Request, goal: Option<Goal>) -> Result<Vec<SearchKind>, Usage> {
-    let live = all_claims::<F>().iter().any(|claim| claim.kind.is_live());
+    let live = all_properties::<F>().iter().any(|property| property.kind.is_live());
     if let Some(goal) = goal {
         let kind = goal.search;
-        let asked = match request.searches {
+        let requested = match request.searches {
             Searches::Both => kind,
             Searches::Safety => SearchKind::Safety,
             Searches::Liveness => SearchKind::Liveness,
         };
-        if asked != kind {
+        if requested != kind {
             return Err(Usage(format!(
                 "--search {}: {} is decided by the {} search; omit --search",
-                asked.name(),
-                goal.claim,
+                requested.name(),
+                goal.property,
                 kind.name()
             )));
         }
@@ -336,10 +328,9 @@ fn wanted_searches<F: Family>(request: &Request, goal: Option<Goal>) -> Result<V
 
 fn seeded<F: Family>(model: F, from: Option<&str>) -> Result<F, Usage> {
     let Some(text) = from else { return Ok(model) };
-    let readable: F::Readable = serde_json::from_str(text)
-        .map_err(|error| Usage(format!("--from: not a state of {}: {error}", F::NAME)))?;
-    let state = model
-        .state_from(&readable)
+    let readable = serde_json::from_str(text).map_err(|error| error.to_string());
+    let state = readable
+        .and_then(|readable| model.state_from(&readable))
         .map_err(|error| Usage(format!("--from: not a state of {}: {error}", F::NAME)))?;
     Ok(model.starting_from(state))
 }
@@ -353,8 +344,8 @@ fn command_line<F: Family>(request: &Request) -> String {
         Switch::Without(names) => words.extend(names.iter().map(|name| format!("--without {name}"))),
         Switch::Control(name) => words.push(format!("--control {name}")),
     }
-    if let Some(claim) = &request.claim {
-        words.push(format!("--property {claim}"));
+    if let Some(property) = &request.claim {
+        words.push(format!("--property {property}"));
     }
     if let Some(grain) = &request.grain {
         words.push(format!("--granularity {grain}"));
@@ -389,9 +380,9 @@ impl<F: Compiled> Planned for Run<F> {
     }
 
     fn run(&self, options: &Options<'_>) -> RunReport {
-        let goal = self.goal.map(|goal| [goal.claim]);
+        let goal = self.goal.map(|goal| [goal.property]);
         let options = self.own_options(options, goal.as_ref());
-        self.told(&options, &run_search(&self.model, self.kind, &options))
+        self.report(&options, &run_search(&self.model, self.kind, &options))
     }
 
     fn charter(&self, options: &Options<'_>) -> Charter {
@@ -404,7 +395,7 @@ impl<F: Compiled> Planned for Run<F> {
             charter.add(&format!("--{name}"), value);
         }
         charter.add("what is switched", self.switched.as_deref().unwrap_or("nothing"));
-        charter.add("the claim", self.goal.map_or("all", |goal| goal.claim));
+        charter.add("the claim", self.goal.map_or("all", |goal| goal.property));
         charter.add("symmetry", if options.symmetry { "on" } else { "off" });
         charter.add("byte order", if cfg!(target_endian = "big") { "big" } else { "little" });
         charter.add(
@@ -427,11 +418,11 @@ impl<F: Compiled> Planned for Run<F> {
             ));
         }
         let charter = self.charter(options);
-        let goal = self.goal.map(|goal| [goal.claim]);
+        let goal = self.goal.map(|goal| [goal.property]);
         let options = self.own_options(options, goal.as_ref());
         let setting = Setting { charter: &charter, peers, checkpoints };
         let outcome = self.model.search_in(&options, setting).map_err(Usage)?;
-        Ok(self.told(&options, &outcome))
+        Ok(self.report(&options, &outcome))
     }
 }
 
@@ -444,12 +435,10 @@ impl<F: Family> Run<F> {
         }
     }
 
-    fn told(&self, options: &Options<'_>, outcome: &Outcome<F>) -> RunReport {
-        let told = told(outcome, self.goal.map(|goal| goal.claim));
-        let story = told.and_then(|claim| self.story(claim));
-        let mut report =
-            report(&self.model, self.kind, self.grain, self.switched.clone(), options, outcome, story);
-        let is_goal = |property: &PropertyReport| self.goal.is_some_and(|goal| property.name == goal.claim);
+    fn report(&self, options: &Options<'_>, outcome: &Outcome<F>) -> RunReport {
+        let mut report = self.plain_report(options, outcome);
+        let is_goal =
+            |property: &PropertyReport| self.goal.is_some_and(|goal| property.name == goal.property);
         if !self.owes_witnesses && report.verdict == Verdict::Violated {
             // Only a complete search can refute a witness, so the remaining properties are decided.
             let is_violated = |property: &PropertyReport| property.verdict == PropertyVerdict::Violated;
@@ -474,6 +463,39 @@ impl<F: Family> Run<F> {
         report
     }
 
+    /// The outcome as it is, with the story of one property.
+    fn plain_report(&self, options: &Options<'_>, outcome: &Outcome<F>) -> RunReport {
+        let shown = shown(outcome, self.goal.map(|goal| goal.property));
+        let property = |property: &PropertyOutcome<F>| PropertyReport {
+            name: property.name.to_owned(),
+            kind: property.kind.to_owned(),
+            clause: property.clause.to_owned(),
+            verdict: property.verdict,
+            steps: property.walk.as_ref().map(|walk| walk.steps.len()),
+        };
+        RunReport {
+            model: F::NAME.to_owned(),
+            search: self.kind.name().to_owned(),
+            grain: self.grain.to_owned(),
+            bounds: bounds_by_name(&self.model),
+            switched: self.switched.clone(),
+            symmetry: options.symmetry && self.kind == SearchKind::Safety,
+            verdict: outcome.verdict,
+            cut: outcome.cut,
+            checkpoint: outcome.checkpoint,
+            generated: outcome.generated,
+            unique: outcome.unique,
+            depth: outcome.depth,
+            terminal: outcome.terminal,
+            seconds: outcome.elapsed.as_secs_f64(),
+            memory_bytes_peak: outcome.memory_bytes_peak,
+            collision_probability: outcome.collision_probability,
+            properties: outcome.claims.iter().map(property).collect(),
+            actions: outcome.actions.clone(),
+            counterexample: shown.and_then(|property| self.story(property)),
+        }
+    }
+
     fn story(&self, outcome: &PropertyOutcome<F>) -> Option<Story> {
         let walk = outcome.walk.as_ref()?;
         let heading = Heading {
@@ -491,26 +513,26 @@ impl<F: Family> Run<F> {
     }
 }
 
-fn summary_of<F: Family>(model: &F, claim: &str) -> &'static str {
-    let claims = model.claims();
-    claims
+fn summary_of<F: Family>(model: &F, property: &str) -> &'static str {
+    let properties = model.claims();
+    properties
         .iter()
-        .find(|known| known.name == claim)
+        .find(|known| known.name == property)
         .map_or("every state has a successor or is a valid final state", |known| known.summary)
 }
 
 /// The property that the story shows: the goal if it is decided, otherwise the first one violated.
-fn told<'o, F: Family>(outcome: &'o Outcome<F>, goal: Option<&str>) -> Option<&'o PropertyOutcome<F>> {
-    let with_walk = |claim: &&PropertyOutcome<F>| claim.walk.is_some();
+fn shown<'o, F: Family>(outcome: &'o Outcome<F>, goal: Option<&str>) -> Option<&'o PropertyOutcome<F>> {
+    let with_walk = |property: &&PropertyOutcome<F>| property.walk.is_some();
     let at_goal =
-        goal.and_then(|goal| outcome.claims.iter().filter(with_walk).find(|claim| claim.name == goal));
+        goal.and_then(|goal| outcome.claims.iter().filter(with_walk).find(|property| property.name == goal));
     let violated = || {
         outcome
             .claims
             .iter()
             .filter(with_walk)
-            .filter(|claim| claim.verdict == PropertyVerdict::Violated)
-            .min_by_key(|claim| claim.walk.as_ref().map(|walk| walk.steps.len()))
+            .filter(|property| property.verdict == PropertyVerdict::Violated)
+            .min_by_key(|property| property.walk.as_ref().map(|walk| walk.steps.len()))
     };
     at_goal.or_else(violated)
 }
@@ -519,45 +541,6 @@ pub(super) fn run_search<F: Compiled>(model: &F, kind: SearchKind, options: &Opt
     match kind {
         SearchKind::Safety => model.search(options),
         SearchKind::Liveness => model.liveness(options),
-    }
-}
-
-pub(super) fn report<F: Family>(
-    model: &F,
-    kind: SearchKind,
-    grain: &str,
-    switched: Option<String>,
-    options: &Options<'_>,
-    outcome: &Outcome<F>,
-    counterexample: Option<Story>,
-) -> RunReport {
-    let property = |claim: &PropertyOutcome<F>| PropertyReport {
-        name: claim.name.to_owned(),
-        kind: claim.kind.to_owned(),
-        clause: claim.clause.to_owned(),
-        verdict: claim.verdict,
-        steps: claim.walk.as_ref().map(|walk| walk.steps.len()),
-    };
-    RunReport {
-        model: F::NAME.to_owned(),
-        search: kind.name().to_owned(),
-        grain: grain.to_owned(),
-        bounds: bounds_by_name(model),
-        switched,
-        symmetry: options.symmetry && kind == SearchKind::Safety,
-        verdict: outcome.verdict,
-        cut: outcome.cut,
-        checkpoint: outcome.checkpoint,
-        generated: outcome.generated,
-        unique: outcome.unique,
-        depth: outcome.depth,
-        terminal: outcome.terminal,
-        seconds: outcome.elapsed.as_secs_f64(),
-        memory_bytes_peak: outcome.memory_bytes_peak,
-        collision_probability: outcome.collision_probability,
-        properties: outcome.claims.iter().map(property).collect(),
-        actions: outcome.actions.clone(),
-        counterexample,
     }
 }
 

@@ -4,7 +4,7 @@
 use highwater_protocols::compiled::Compiled;
 use serde::Serialize;
 
-use super::entry::{SearchKind, all_claims, run_search};
+use super::entry::{SearchKind, all_properties, run_search};
 use super::request::{Request, Switch, Usage, resolve};
 use super::{Break, Family};
 use crate::check::{Options, Outcome, PropertyVerdict, Stop, Verdict};
@@ -70,7 +70,7 @@ pub struct ControlReport {
 pub(super) fn check_flaw<F: Compiled>(id: &str, options: &Options<'_>) -> Result<FlawReport, Usage> {
     let resolved = resolve::<F>(&Request { switch: Switch::Flaw(id.to_owned()), ..Request::default() })?;
     let flaw = resolved.flaw.expect("a request for a flaw resolves to it");
-    let live = live_claims::<F>();
+    let live = liveness_properties::<F>();
     let mut report = FlawReport {
         id: flaw.id.to_owned(),
         model: F::NAME.to_owned(),
@@ -81,9 +81,9 @@ pub(super) fn check_flaw<F: Compiled>(id: &str, options: &Options<'_>) -> Result
         incomplete: false,
     };
     for kind in [SearchKind::Safety, SearchKind::Liveness] {
-        let here = |claim: &str| live.contains(&claim) == (kind == SearchKind::Liveness);
+        let here = |property: &str| live.contains(&property) == (kind == SearchKind::Liveness);
         let breaks: Vec<&Break> = flaw.breaks.iter().filter(|broken| here(broken.claim)).collect();
-        let keeps: Vec<&'static str> = flaw.keeps.iter().copied().filter(|claim| here(claim)).collect();
+        let keeps: Vec<&'static str> = flaw.keeps.iter().copied().filter(|property| here(property)).collect();
         if breaks.is_empty() && keeps.is_empty() {
             continue;
         }
@@ -96,7 +96,7 @@ pub(super) fn check_flaw<F: Compiled>(id: &str, options: &Options<'_>) -> Result
         report.unique += outcome.unique;
         report.incomplete |= outcome.cut.is_some();
         report.breaks.extend(breaks.iter().map(|broken| broken_of(broken, &outcome)));
-        report.keeps.extend(keeps.iter().map(|claim| kept_of(claim, &outcome)));
+        report.keeps.extend(keeps.iter().map(|property| kept_of(property, &outcome)));
     }
     report.killed = !report.breaks.is_empty()
         && report.breaks.iter().all(|broken| {
@@ -106,23 +106,30 @@ pub(super) fn check_flaw<F: Compiled>(id: &str, options: &Options<'_>) -> Result
     Ok(report)
 }
 
-fn live_claims<F: Family>() -> Vec<&'static str> {
-    all_claims::<F>().iter().filter(|claim| claim.kind.is_live()).map(|claim| claim.name).collect()
+fn liveness_properties<F: Family>() -> Vec<&'static str> {
+    all_properties::<F>()
+        .iter()
+        .filter(|property| property.kind.is_live())
+        .map(|property| property.name)
+        .collect()
 }
 
 fn broken_of<F: Family>(broken: &Break, outcome: &Outcome<F>) -> Broken {
-    let found = outcome.claims.iter().find(|claim| claim.name == broken.claim);
+    let found = outcome.claims.iter().find(|property| property.name == broken.claim);
     Broken {
         claim: broken.claim.to_owned(),
-        verdict: found.map_or(PropertyVerdict::Unknown, |claim| claim.verdict),
+        verdict: found.map_or(PropertyVerdict::Unknown, |property| property.verdict),
         steps_expected: broken.steps,
-        steps: found.and_then(|claim| claim.walk.as_ref()).map(|walk| walk.steps.len()),
+        steps: found.and_then(|property| property.walk.as_ref()).map(|walk| walk.steps.len()),
     }
 }
 
-fn kept_of<F: Family>(claim: &'static str, outcome: &Outcome<F>) -> Kept {
-    let found = outcome.claims.iter().find(|known| known.name == claim);
-    Kept { claim: claim.to_owned(), verdict: found.map_or(PropertyVerdict::Unknown, |known| known.verdict) }
+fn kept_of<F: Family>(property: &'static str, outcome: &Outcome<F>) -> Kept {
+    let found = outcome.claims.iter().find(|known| known.name == property);
+    Kept {
+        claim: property.to_owned(),
+        verdict: found.map_or(PropertyVerdict::Unknown, |known| known.verdict),
+    }
 }
 
 pub(super) fn check_control<F: Compiled>(name: &str, options: &Options<'_>) -> Result<ControlReport, Usage> {
@@ -135,8 +142,8 @@ pub(super) fn check_control<F: Compiled>(name: &str, options: &Options<'_>) -> R
     let violated: Vec<String> = outcome
         .claims
         .iter()
-        .filter(|claim| claim.verdict == PropertyVerdict::Violated && claim.kind != "sometimes")
-        .map(|claim| claim.name.to_owned())
+        .filter(|property| property.verdict == PropertyVerdict::Violated && property.kind != "sometimes")
+        .map(|property| property.name.to_owned())
         .collect();
     Ok(ControlReport {
         name: name.to_owned(),

@@ -1,6 +1,6 @@
 //! A user's request for a model, and how it resolves to a model, bounds and rules, or to an error.
 
-use super::{Bound, Control, Family, Flaw, Granularity, Rule, Scale};
+use super::{Bound, Family, Flaw, Granularity, Scale};
 
 /// A request to run one model.
 #[derive(Debug, Clone, Default)]
@@ -102,7 +102,8 @@ pub(super) fn resolve<F: Family>(request: &Request) -> Result<Resolved<F>, Usage
         Switch::Without(names) => {
             let mut off: Vec<&str> = Vec::new();
             for name in names {
-                let rule = find_rule::<F>(name)?;
+                let complaint = format!("--without {name}: {} has no such rule", F::NAME);
+                let rule = find_named(F::rules(), |rule| rule.name, name, &complaint)?;
                 if off.contains(&rule.name) {
                     return Err(Usage(format!("--without {name} is given twice; remove one")));
                 }
@@ -112,7 +113,8 @@ pub(super) fn resolve<F: Family>(request: &Request) -> Result<Resolved<F>, Usage
             switched = Some(format!("without {}", off.join(", ")));
         }
         Switch::Control(name) => {
-            let found = find_control::<F>(name)?;
+            let complaint = format!("{} has no control {name}", F::NAME);
+            let found = find_named(F::controls(), |control| control.name, name, &complaint)?;
             (found.change)(&mut rules);
             switched = Some(format!("control {}", found.name));
             control = Some(found);
@@ -202,22 +204,6 @@ fn find_flaw<F: Family>(id: &str) -> Result<&'static Flaw<F::Bounds, F::Rules>, 
     })
 }
 
-fn find_rule<F: Family>(name: &str) -> Result<&'static Rule<F::Rules>, Usage> {
-    let rules = F::rules();
-    rules.iter().find(|rule| rule.name == name).ok_or_else(|| {
-        let names = rules.iter().map(|rule| rule.name).collect::<Vec<_>>();
-        Usage(unknown(&format!("--without {name}: {} has no such rule", F::NAME), name, &names))
-    })
-}
-
-fn find_control<F: Family>(name: &str) -> Result<&'static Control<F::Bounds, F::Rules>, Usage> {
-    let controls = F::controls();
-    controls.iter().find(|control| control.name == name).ok_or_else(|| {
-        let names = controls.iter().map(|control| control.name).collect::<Vec<_>>();
-        Usage(unknown(&format!("{} has no control {name}", F::NAME), name, &names))
-    })
-}
-
 fn find_grain<F: Family>(name: &str) -> Result<Option<&'static Granularity<F::Bounds>>, Usage> {
     if name == FINE {
         return Ok(None);
@@ -229,8 +215,19 @@ fn find_grain<F: Family>(name: &str) -> Result<Option<&'static Granularity<F::Bo
     })
 }
 
+/// The one of `items` whose `name` is `wanted`. The error starts with `complaint`.
+pub(super) fn find_named<'a, T>(
+    items: &'a [T],
+    name: fn(&T) -> &'static str,
+    wanted: &str,
+    complaint: &str,
+) -> Result<&'a T, Usage> {
+    let found = items.iter().find(|item| name(item) == wanted);
+    found.ok_or_else(|| Usage(unknown(complaint, wanted, &Vec::from_iter(items.iter().map(name)))))
+}
+
 /// Formats `complaint`, followed by the name in `known` nearest to `found` and the full list.
-pub(super) fn unknown(complaint: &str, found: &str, known: &[&str]) -> String {
+fn unknown(complaint: &str, found: &str, known: &[&str]) -> String {
     let closeness =
         |name: &&&str| (strsim::jaro_winkler(&found.to_lowercase(), &name.to_lowercase()) * 1e6) as u64;
     match known.iter().max_by_key(closeness) {
