@@ -169,6 +169,12 @@ pub struct Granularity<B> {
     pub bounds: fn() -> B,
 }
 
+/// The error for a name in a readable state that is none of the `known` ones.
+#[inline]
+pub(crate) fn unknown(what: &str, found: &str, known: &[&str]) -> String {
+    format!("unknown {what} `{found}`; expected one of {}", known.join(", "))
+}
+
 // The former name.
 #[doc(hidden)]
 pub use Granularity as Grain;

@@ -1,4 +1,4 @@
-//! Builders for the entries of a model's tables of bounds, rules, properties and flaws.
+//! Builders for a model's tables: bounds, action kinds, rules, properties and flaws.
 
 use stateright::Model;
 
@@ -43,6 +43,68 @@ macro_rules! with_defaults {
     };
 }
 pub(crate) use with_defaults;
+
+/// Defines `KINDS` and `Action::kind` for a model in which each variant of `Action` is one kind.
+macro_rules! action_kinds {
+    ($vis:vis fn kind { $($variant:ident => $name:literal,)* }) => {
+        /// The names of the action kinds.
+        pub(super) const KINDS: &[&str] = &[$($name),*];
+
+        impl Action {
+            /// The action's index in `KINDS`.
+            $vis fn kind(&self) -> usize {
+                enum Kind {
+                    $($variant),*
+                }
+                match self {
+                    $(Self::$variant { .. } => Kind::$variant as usize,)*
+                }
+            }
+        }
+    };
+}
+pub(crate) use action_kinds;
+
+/// Implements the methods of [`Family`](super::Family) that only forward to a model's field `bounds` and its
+/// modules `rules`, `flaws` and `readable`. Use it inside the model's `impl Family`.
+macro_rules! forward_to_modules {
+    () => {
+        fn bounds(&self) -> Self::Bounds {
+            self.bounds
+        }
+
+        fn bound_table() -> &'static [$crate::family::Bound<Self::Bounds>] {
+            rules::BOUNDS
+        }
+
+        fn bounds_at(scale: $crate::family::Scale) -> Self::Bounds {
+            rules::bounds_at(scale)
+        }
+
+        fn rules() -> &'static [$crate::family::Rule<Self::Rules>] {
+            rules::RULES
+        }
+
+        fn flaws() -> &'static [$crate::family::Flaw<Self::Bounds, Self::Rules>] {
+            flaws::FLAWS
+        }
+
+        fn controls() -> &'static [$crate::family::Control<Self::Bounds, Self::Rules>] {
+            flaws::CONTROLS
+        }
+
+        #[inline]
+        fn readable(&self, state: &Self::State) -> Self::Readable {
+            readable::read(self, state)
+        }
+
+        #[inline]
+        fn state_from(&self, readable: &Self::Readable) -> Result<Self::State, String> {
+            readable::write(self, readable)
+        }
+    };
+}
+pub(crate) use forward_to_modules;
 
 /// Starts the rule with this name and clause.
 pub(crate) const fn rule<R>(name: &'static str, clause: &'static str) -> Rule<R> {

@@ -1,12 +1,16 @@
 //! Assertions and helpers shared by the tests of all models.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use stateright::Checker;
 
-use super::{Family, Scale};
-use crate::check::{self, Options, Outcome, PropertyKind, PropertyVerdict, Spec, Stop, Verdict};
+use super::{Family, Flaw, Scale};
+use crate::check::{self, Options, Outcome, PropertyKind, PropertyVerdict, Spec, Stop, Verdict, Walk};
+use crate::narration;
 use crate::trace::Event;
+
+pub(crate) const SCALES: [Scale; 5] =
+    [Scale::Test, Scale::Default, Scale::Deep, Scale::Liveness, Scale::Flaw];
 
 pub(crate) fn exhausted(symmetry: bool) -> Options<'static> {
     Options { symmetry, stop: Stop::Exhausted, ..Options::default() }
@@ -24,11 +28,26 @@ pub(crate) fn changed<F: Family>(change: fn(&mut F::Rules)) -> F::Rules {
     rules
 }
 
+/// The bounds of `scale` with `change` applied.
+pub(crate) fn adjusted<F: Family>(scale: Scale, change: fn(&mut F::Bounds)) -> F::Bounds {
+    let mut bounds = F::bounds_at(scale);
+    change(&mut bounds);
+    bounds
+}
+
+/// The flaw with this id.
+pub(crate) fn flaw<F: Family>(id: &str) -> &'static Flaw<F::Bounds, F::Rules> {
+    F::flaws().iter().find(|flaw| flaw.id == id).expect("a flaw of the catalogue")
+}
+
+/// The model with a flaw, at the flaw's bounds.
+pub(crate) fn flawed<F: Family>(flaw: &Flaw<F::Bounds, F::Rules>) -> F {
+    F::new(adjusted::<F>(Scale::Flaw, flaw.bounds), changed::<F>(flaw.change))
+}
+
 /// Runs the safety search under `rules`, at the flaw bounds adjusted by `change`.
 pub(crate) fn safety<F: Family>(rules: F::Rules, change: fn(&mut F::Bounds)) -> Outcome<F> {
-    let mut bounds = F::bounds_at(Scale::Flaw);
-    change(&mut bounds);
-    check::search(&F::new(bounds, rules), &exhausted(true))
+    check::search(&F::new(adjusted::<F>(Scale::Flaw, change), rules), &exhausted(true))
 }
 
 /// Runs the liveness search under `rules`.
@@ -37,14 +56,37 @@ pub(crate) fn liveness<F: Family>(rules: F::Rules) -> Outcome<F> {
 }
 
 pub(crate) fn verdicts<M: Spec>(outcome: &Outcome<M>) -> Vec<(&'static str, PropertyVerdict)> {
-    outcome.claims.iter().map(|claim| (claim.name, claim.verdict)).collect()
+    outcome.claims.iter().map(|property| (property.name, property.verdict)).collect()
 }
 
-/// The length of the shortest counterexample to `claim`, if it is violated.
-pub(crate) fn steps<M: Spec>(outcome: &Outcome<M>, claim: &str) -> Option<usize> {
-    let claim = outcome.claims.iter().find(|outcome| outcome.name == claim)?;
-    match claim.verdict {
-        PropertyVerdict::Violated => claim.walk.as_ref().map(|walk| walk.steps.len()),
+/// The violated properties other than witnesses, each with the length of its shortest counterexample.
+pub(crate) fn violated<M: Spec>(outcome: &Outcome<M>) -> BTreeSet<(&'static str, usize)> {
+    let properties = outcome.claims.iter().filter(|property| property.kind != "sometimes");
+    let violated = properties.filter(|property| property.verdict == PropertyVerdict::Violated);
+    violated
+        .map(|property| (property.name, property.walk.as_ref().map_or(0, |walk| walk.steps.len())))
+        .collect()
+}
+
+/// The counterexample to a property, which must have one.
+pub(crate) fn counterexample<'a, M: Spec>(outcome: &'a Outcome<M>, name: &str) -> &'a Walk<M> {
+    let property = outcome.claims.iter().find(|property| property.name == name).expect(name);
+    assert_eq!(property.verdict, PropertyVerdict::Violated, "{name}");
+    property.walk.as_ref().expect("a violation has a path")
+}
+
+/// Asserts that every step of a path narrates an event.
+pub(crate) fn assert_path_narrated<F: Family>(model: &F, walk: &Walk<F>) {
+    for (before, (action, after)) in narration::states(walk).into_iter().zip(&walk.steps) {
+        assert!(!model.narrate(before, action, after).is_empty(), "{action:?}");
+    }
+}
+
+/// The length of the shortest counterexample to a property, if it is violated.
+pub(crate) fn steps<M: Spec>(outcome: &Outcome<M>, name: &str) -> Option<usize> {
+    let property = outcome.claims.iter().find(|property| property.name == name)?;
+    match property.verdict {
+        PropertyVerdict::Violated => property.walk.as_ref().map(|walk| walk.steps.len()),
         _ => None,
     }
 }
@@ -91,6 +133,18 @@ pub(crate) fn assert_symmetry<F: Family>(bounds: F::Bounds, rules: F::Rules, orb
     assert!(reduced.unique < full.unique && reduced.unique * orbit >= full.unique);
 }
 
+/// Asserts that each of the first `count` states has the same representative as its `renamings`, and that a
+/// representative is its own.
+pub(crate) fn assert_canonical<M: Spec>(model: &M, count: usize, renamings: fn(&M::State) -> Vec<M::State>) {
+    for state in reachable(model, count) {
+        let representative = model.canonical(&state);
+        assert_eq!(model.canonical(&representative), representative);
+        for renamed in renamings(&state) {
+            assert_eq!(model.canonical(&renamed), representative, "{state:?}");
+        }
+    }
+}
+
 /// Compares the safety verdicts of the model and its `unreduced` form, for every flaw and for the correct protocol, at the bounds of
 /// each flaw after `shrink`. The model must find every counterexample that the unreduced form finds.
 ///
@@ -102,8 +156,7 @@ pub(crate) fn compare_reductions<F: Family>(
     let (mut broken, mut differing) = (0, Vec::new());
     let mut correct_bounds = Vec::new();
     for flaw in F::flaws() {
-        let mut bounds = F::bounds_at(Scale::Flaw);
-        (flaw.bounds)(&mut bounds);
+        let mut bounds = adjusted::<F>(Scale::Flaw, flaw.bounds);
         shrink(flaw.id, &mut bounds);
         let search = |model: &F| {
             let outcome =
@@ -117,23 +170,48 @@ pub(crate) fn compare_reductions<F: Family>(
         for (reduced, full) in reduced.claims.iter().zip(&full.claims) {
             assert!(full.walk.is_none() || reduced.walk.is_some(), "{}: {}", flaw.id, full.name);
         }
-        broken += usize::from(full.claims.iter().any(|claim| claim.walk.is_some()));
+        broken += usize::from(full.claims.iter().any(|property| property.walk.is_some()));
         differing.extend((verdicts(&reduced) != verdicts(&full)).then_some(flaw.id));
         if !correct_bounds.contains(&bounds) {
             correct_bounds.push(bounds);
             let [reduced, full] = both(F::Rules::default());
             assert_eq!(verdicts(&reduced), verdicts(&full), "{bounds:?}");
-            assert!(full.claims.iter().all(|claim| claim.walk.is_none()), "{bounds:?}");
+            assert!(full.claims.iter().all(|property| property.walk.is_none()), "{bounds:?}");
             assert!(reduced.unique < full.unique, "{bounds:?}");
         }
     }
     (broken, differing)
 }
 
+/// Asserts that a flaw changes the rules, that the violations `found` are exactly those that it lists, and
+/// that it keeps none of them.
+pub(crate) fn assert_breaks_exactly<F: Family>(
+    flaw: &Flaw<F::Bounds, F::Rules>,
+    found: &BTreeSet<(&str, usize)>,
+) {
+    assert_ne!(changed::<F>(flaw.change), F::Rules::default(), "{}", flaw.id);
+    assert_eq!(
+        *found,
+        flaw.breaks.iter().map(|broken| (broken.claim, broken.steps)).collect(),
+        "{}",
+        flaw.id
+    );
+    for kept in flaw.keeps {
+        assert!(found.iter().all(|(name, _)| name != kept), "{}: {kept}", flaw.id);
+    }
+}
+
+/// Asserts that every property that a flaw keeps holds in `outcome`.
+pub(crate) fn assert_keeps<F: Family>(flaw: &Flaw<F::Bounds, F::Rules>, outcome: &Outcome<F>) {
+    for kept in flaw.keeps {
+        assert!(verdicts(outcome).contains(&(kept, PropertyVerdict::Holds)), "{} keeps {kept}", flaw.id);
+    }
+}
+
 /// Asserts that each flaw violates the listed properties in the listed number of steps, and preserves those
 /// in `keeps`.
 pub(crate) fn assert_flaws<F: Family>() {
-    let live: HashSet<&str> = properties::<F>(PropertyKind::is_live).collect();
+    let live = liveness_properties::<F>();
     for flaw in F::flaws() {
         let rules = changed::<F>(flaw.change);
         let safety = safety::<F>(rules, flaw.bounds);
@@ -143,28 +221,43 @@ pub(crate) fn assert_flaws<F: Family>() {
                 .or_else(|| live.as_ref().and_then(|live| steps(live, broken.claim)));
             assert_eq!(found, Some(broken.steps), "{} breaks {}", flaw.id, broken.claim);
         }
-        for kept in flaw.keeps {
-            let verdict = verdicts(&safety).into_iter().find(|(name, _)| name == kept);
-            assert_eq!(verdict, Some((*kept, PropertyVerdict::Holds)), "{} keeps {kept}", flaw.id);
-        }
+        assert_keeps(flaw, &safety);
     }
 }
 
-/// Asserts the converse: every rule has a flaw, and some flaw violates every property that must hold.
-pub(crate) fn assert_matrix<F: Family>() {
+/// Asserts the converse: every rule has a flaw, and some flaw violates every property that must hold at any
+/// of `bounds`.
+pub(crate) fn assert_matrix<F: Family>(bounds: &[F::Bounds]) {
     let flawed: HashSet<&str> = F::flaws().iter().map(|flaw| flaw.rule).collect();
-    let rules: HashSet<&str> = F::rules().iter().map(|rule| rule.name).collect();
-    assert_eq!(flawed, rules);
+    assert_eq!(flawed, F::rules().iter().map(|rule| rule.name).collect());
+    for rule in F::rules() {
+        assert_ne!(changed::<F>(rule.off), F::Rules::default(), "{}", rule.name);
+    }
     let broken: HashSet<&str> =
         F::flaws().iter().flat_map(|flaw| flaw.breaks).map(|broken| broken.claim).collect();
-    let must_hold = properties::<F>(|kind| !matches!(kind, PropertyKind::Sometimes(_)));
-    assert_eq!(must_hold.collect::<HashSet<_>>(), broken);
+    let properties = bounds.iter().flat_map(|bounds| F::new(*bounds, F::Rules::default()).claims());
+    let must_hold = properties.filter(|property| !matches!(property.kind, PropertyKind::Sometimes(_)));
+    assert_eq!(broken, must_hold.map(|property| property.name).collect());
 }
 
-/// The names of the safety and liveness properties whose kind is `wanted`.
-fn properties<F: Family>(wanted: fn(&PropertyKind<F>) -> bool) -> impl Iterator<Item = &'static str> {
-    let claims = correct::<F>(Scale::Liveness).claims();
-    claims.into_iter().filter(move |claim| wanted(&claim.kind)).map(|claim| claim.name)
+/// The names of the liveness properties.
+pub(crate) fn liveness_properties<F: Family>() -> HashSet<&'static str> {
+    let properties = correct::<F>(Scale::Liveness).claims().into_iter();
+    properties.filter(|property| property.kind.is_live()).map(|property| property.name).collect()
+}
+
+/// Asserts that the initial state is refused with `complaint` once `spoil` has changed its readable form.
+pub(crate) fn assert_refused<F: Family>(model: &F, complaint: &str, spoil: fn(&mut F::Readable)) {
+    let mut readable = model.readable(&model.init_states()[0]);
+    spoil(&mut readable);
+    let error = model.state_from(&readable).expect_err(complaint);
+    assert!(error.contains(complaint), "{error}");
+}
+
+/// Asserts that `bounds` are refused with `complaint`.
+pub(crate) fn assert_bounds_refused<F: Family>(bounds: F::Bounds, complaint: &str) {
+    let error = F::admit(&bounds, &F::Rules::default()).expect_err(complaint);
+    assert!(error.contains(complaint), "{error}");
 }
 
 /// Asserts that the first `count` states round-trip through their readable form.
@@ -178,7 +271,7 @@ pub(crate) fn assert_lossless<F: Family>(model: &F, count: usize) {
 
 /// Asserts that every step from the first `count` states narrates an event, and that each message travels
 /// between existing lanes that `may_go` allows.
-pub(crate) fn assert_told<F: Family>(model: &F, count: usize, may_go: fn(usize, usize) -> bool) {
+pub(crate) fn assert_narrated<F: Family>(model: &F, count: usize, may_go: fn(usize, usize) -> bool) {
     let lanes = model.lanes().len();
     let mut actions = Vec::new();
     for state in reachable(model, count) {

@@ -5,6 +5,7 @@ use super::rules::{Acks, Election, Fence, LastMember, Registration, reserve};
 use super::state::{
     ALTER, DIVERGING, EMPTY, FETCH, Follower, Message, NOBODY, NODES_MAX, REFUSED, State, UNCLEAN, members,
 };
+use crate::family::tables::action_kinds;
 
 /// One step. Slots are indices into [`State::messages`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -101,49 +102,25 @@ pub enum Action {
     Stabilise,
 }
 
-/// The names of the action kinds, indexed by [`Action::kind`].
-pub(super) const KINDS: &[&str] = &[
-    "produce",
-    "fetch",
-    "handle-fetch",
-    "handle-response",
-    "handle-alter",
-    "handle-refusal",
-    "lose",
-    "shrink",
-    "expand",
-    "learn",
-    "fence",
-    "unfence",
-    "elect",
-    "shut-down",
-    "crash",
-    "restart",
-    "stabilise",
-];
-
-impl Action {
-    /// The action's index in `KINDS`.
-    pub fn kind(&self) -> usize {
-        match self {
-            Self::Produce { .. } => 0,
-            Self::Fetch { .. } => 1,
-            Self::HandleFetch { .. } => 2,
-            Self::HandleResponse { .. } => 3,
-            Self::HandleAlter { .. } => 4,
-            Self::HandleRefusal { .. } => 5,
-            Self::Lose { .. } => 6,
-            Self::Shrink { .. } => 7,
-            Self::Expand { .. } => 8,
-            Self::Learn { .. } => 9,
-            Self::Fence { .. } => 10,
-            Self::Unfence { .. } => 11,
-            Self::Elect { .. } => 12,
-            Self::ShutDown { .. } => 13,
-            Self::Crash { .. } => 14,
-            Self::Restart { .. } => 15,
-            Self::Stabilise => 16,
-        }
+action_kinds! {
+    pub fn kind {
+        Produce => "produce",
+        Fetch => "fetch",
+        HandleFetch => "handle-fetch",
+        HandleResponse => "handle-response",
+        HandleAlter => "handle-alter",
+        HandleRefusal => "handle-refusal",
+        Lose => "lose",
+        Shrink => "shrink",
+        Expand => "expand",
+        Learn => "learn",
+        Fence => "fence",
+        Unfence => "unfence",
+        Elect => "elect",
+        ShutDown => "shut-down",
+        Crash => "crash",
+        Restart => "restart",
+        Stabilise => "stabilise",
     }
 }
 

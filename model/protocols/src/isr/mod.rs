@@ -96,7 +96,8 @@ pub use state::{Controller, Follower, Ghost, Message, Node, State};
 use stateright::{Model, Property};
 
 use crate::check::{Spec, SpecProperty, stateright_properties};
-use crate::family::{Bound, Control, Family, Flaw, Granularity, Rule, Scale};
+use crate::family::tables::forward_to_modules;
+use crate::family::{Family, Granularity};
 
 /// The model: replication of one partition.
 #[derive(Debug, Clone, Copy)]
@@ -211,10 +212,6 @@ impl Family for Isr {
         Self { bounds, rules, start: None, literal: false }
     }
 
-    fn bounds(&self) -> Bounds {
-        self.bounds
-    }
-
     fn starting_from(self, state: State) -> Self {
         Self { start: Some(state), ..self }
     }
@@ -223,37 +220,9 @@ impl Family for Isr {
         rules::admit(bounds)
     }
 
-    fn bound_table() -> &'static [Bound<Bounds>] {
-        BOUNDS
-    }
-
-    fn bounds_at(scale: Scale) -> Bounds {
-        rules::bounds_at(scale)
-    }
-
-    fn rules() -> &'static [Rule<Rules>] {
-        RULES
-    }
-
-    fn flaws() -> &'static [Flaw<Bounds, Rules>] {
-        flaws::FLAWS
-    }
-
-    fn controls() -> &'static [Control<Bounds, Rules>] {
-        flaws::CONTROLS
-    }
-
     fn grains() -> &'static [Granularity<Bounds>] {
         rules::GRANULARITIES
     }
 
-    #[inline]
-    fn readable(&self, state: &State) -> Readable {
-        readable::read(self, state)
-    }
-
-    #[inline]
-    fn state_from(&self, readable: &Readable) -> Result<State, String> {
-        readable::write(self, readable)
-    }
+    forward_to_modules!();
 }

@@ -448,16 +448,5 @@ pub(super) const GRANULARITIES: &[Granularity<Bounds>] = &[Granularity {
     name: "atomic-fetch",
     summary: "a fetch and its response are one step, so neither can be stale",
     apply: |bounds| bounds.atomic_fetch = 1,
-    bounds: || Bounds {
-        nodes: 3,
-        epochs: 3,
-        records: 2,
-        messages: 1,
-        changes: 4,
-        crashes: 1,
-        min_isr: 2,
-        unfence: 0,
-        atomic_fetch: 1,
-        stabilise: 0,
-    },
+    bounds: || Bounds { messages: 1, atomic_fetch: 1, ..bounds_at(Scale::Deep) },
 }];

@@ -221,11 +221,8 @@ impl Narrator<'_, Isr, State> {
             Action::HandleAlter { slot }
                 if self.after.messages.contains(&self.before.messages[slot as usize]) =>
             {
-                self.note(
-                    self.controller_lane(),
-                    Mark::Plain,
-                    "rejects it; a copy of the request is still in flight",
-                );
+                let text = "rejects it; a copy of the request is still in flight";
+                self.note(self.controller_lane(), Mark::Plain, text);
             }
             Action::Fence { node, .. } => {
                 let again = self.after.controller.fenced & 1 << node == 0;

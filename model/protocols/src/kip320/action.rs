@@ -2,6 +2,7 @@
 
 use super::Kip320;
 use super::state::{NONE, State, name};
+use crate::family::tables::action_kinds;
 
 /// One step of one component. Replicas are indices, and epochs count from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,31 +71,17 @@ pub enum Reason {
     Lag,
 }
 
-impl Action {
-    pub(super) const KINDS: [&'static str; 9] = [
-        "elect-leader",
-        "controller-shrink-isr",
-        "become-leader",
-        "become-follower",
-        "write",
-        "advance-high-watermark",
-        "shrink-isr",
-        "expand-isr",
-        "fetch",
-    ];
-
-    pub(super) const fn kind(self) -> usize {
-        match self {
-            Self::ElectLeader { .. } => 0,
-            Self::ControllerShrinkIsr { .. } => 1,
-            Self::BecomeLeader { .. } => 2,
-            Self::BecomeFollower { .. } => 3,
-            Self::Write { .. } => 4,
-            Self::AdvanceHighWatermark { .. } => 5,
-            Self::ShrinkIsr { .. } => 6,
-            Self::ExpandIsr { .. } => 7,
-            Self::Fetch { .. } => 8,
-        }
+action_kinds! {
+    pub(super) fn kind {
+        ElectLeader => "elect-leader",
+        ControllerShrinkIsr => "controller-shrink-isr",
+        BecomeLeader => "become-leader",
+        BecomeFollower => "become-follower",
+        Write => "write",
+        AdvanceHighWatermark => "advance-high-watermark",
+        ShrinkIsr => "shrink-isr",
+        ExpandIsr => "expand-isr",
+        Fetch => "fetch",
     }
 }
 

@@ -138,7 +138,7 @@ impl Model for Kip320 {
 
 impl Spec for Kip320 {
     fn action_kinds(&self) -> &'static [&'static str] {
-        &Action::KINDS
+        action::KINDS
     }
 
     fn kind_of(&self, action: &Action) -> usize {

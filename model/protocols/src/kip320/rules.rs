@@ -37,8 +37,8 @@ with_defaults! {
         ///
         /// Off: it serves any replica that considers it the leader.
         pub fetch_fenced: bool = true,
-        /// `kip320/follower/1`: a follower gets its truncation point only from a leader that is itself in the new
-        /// epoch.
+        /// `kip320/follower/1`: a follower gets its truncation point only from a leader that is itself in the
+        /// new epoch.
         ///
         /// Off (KIP-279): it uses the leader's log in whatever state it is.
         pub truncation_fenced: bool = true,

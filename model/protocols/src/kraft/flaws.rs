@@ -1,42 +1,12 @@
 //! Historical bugs and harmless controls, each a change to the rules.
 
 use super::rules::{
-    BeginQuorum, Bounds, CommitGate, FetchCorrelation, LeaderFlush, LeaderHighWatermark, RULES, RepeatedVote,
-    RestartRole, Rules,
+    BeginQuorum, Bounds, CommitGate, FetchCorrelation, LIVENESS_BOUNDS, LeaderFlush, LeaderHighWatermark,
+    RULES, RepeatedVote, RestartRole, Rules,
 };
 use crate::family::tables::after;
 use crate::family::{Control, Flaw};
 use crate::voting::LogCheck;
-
-/// The bounds of [`Scale::Flaw`](crate::family::Scale::Flaw), the smallest that are interesting.
-pub(super) const FLAW_BOUNDS: Bounds = Bounds {
-    nodes: 3,
-    epochs: 2,
-    records: 0,
-    messages: 2,
-    restarts: 0,
-    resignations: 0,
-    duplicates: 0,
-    faults: 1,
-    wipes: 0,
-    stable_after: 0,
-    grain: 0,
-};
-
-/// The bounds of [`Scale::Liveness`](crate::family::Scale::Liveness): two epochs with faults, then three in reserve.
-pub(super) const LIVENESS_BOUNDS: Bounds = Bounds {
-    nodes: 3,
-    epochs: 5,
-    records: 1,
-    messages: 2,
-    restarts: 0,
-    resignations: 1,
-    duplicates: 0,
-    faults: 1,
-    wipes: 0,
-    stable_after: 2,
-    grain: 0,
-};
 
 /// Starts a flaw that turns off `rule`.
 const fn flaw(id: &'static str, name: &'static str, rule: &'static str) -> Flaw<Bounds, Rules> {

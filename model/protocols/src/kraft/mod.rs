@@ -85,8 +85,8 @@ pub use state::State;
 use stateright::{Model, Property};
 
 use crate::check::{Spec, SpecProperty, stateright_properties};
-use crate::family::{Bound, Control, Family, Flaw, Granularity, Rule, Scale};
-use rules::{BOUNDS, DEFAULT_BOUNDS, GRANULARITIES, RULES};
+use crate::family::tables::forward_to_modules;
+use crate::family::{Family, Granularity};
 use state::{LOG_MAX, role};
 
 /// The model of a KRaft controller quorum.
@@ -187,15 +187,11 @@ impl Family for Kraft {
         }
     }
 
-    fn bounds(&self) -> Bounds {
-        self.bounds
-    }
-
     fn starting_from(self, state: State) -> Self {
         Self { start: state, ..self }
     }
 
-    fn admit(bounds: &Bounds, rules: &Rules) -> Result<(), String> {
+    fn admit(bounds: &Bounds, _rules: &Rules) -> Result<(), String> {
         let Bounds { nodes, epochs, records, messages, wipes, stable_after, .. } = *bounds;
         if epochs + records > LOG_MAX {
             let left = LOG_MAX - epochs;
@@ -212,47 +208,12 @@ impl Family for Kraft {
                 stable_after + 3
             ));
         }
-        let _ = rules;
         Ok(())
     }
 
-    fn bound_table() -> &'static [Bound<Bounds>] {
-        BOUNDS
-    }
-
-    fn bounds_at(scale: Scale) -> Bounds {
-        match scale {
-            Scale::Test => rules::TEST_BOUNDS,
-            Scale::Default => DEFAULT_BOUNDS,
-            Scale::Deep => rules::DEEP_BOUNDS,
-            Scale::Liveness => flaws::LIVENESS_BOUNDS,
-            Scale::Flaw => flaws::FLAW_BOUNDS,
-        }
-    }
-
-    fn rules() -> &'static [Rule<Rules>] {
-        RULES
-    }
-
-    fn flaws() -> &'static [Flaw<Bounds, Rules>] {
-        flaws::FLAWS
-    }
-
-    fn controls() -> &'static [Control<Bounds, Rules>] {
-        flaws::CONTROLS
-    }
-
     fn grains() -> &'static [Granularity<Bounds>] {
-        GRANULARITIES
+        rules::GRANULARITIES
     }
 
-    #[inline]
-    fn readable(&self, state: &State) -> ReadableState {
-        self.write(state)
-    }
-
-    #[inline]
-    fn state_from(&self, readable: &ReadableState) -> Result<State, String> {
-        self.read(readable)
-    }
+    forward_to_modules!();
 }

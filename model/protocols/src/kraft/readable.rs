@@ -136,25 +136,67 @@ const GHOST_FLAGS: [GhostFlag; 3] = [
     (ghost::HIGH_WATERMARK_BACK, "high-watermark-back"),
 ];
 
-impl Kraft {
-    #[inline]
-    pub(super) fn write(&self, state: &State) -> ReadableState {
-        let epochs = (1..=7).rev().find(|epoch| state.leaders.get(*epoch) != NOBODY).unwrap_or(0);
-        ReadableState {
-            voters: (0..usize::from(self.bounds.nodes)).map(|index| self.voter(state, index)).collect(),
-            messages: state.in_flight().map(|message| message_to_readable(message.fields())).collect(),
-            committed: state.committed.records().map(record_name).collect(),
-            committed_in: state.committed_in,
-            leaders: (1..=epochs).map(|epoch| voter_name(state.leaders.get(epoch))).collect(),
-            stains: ghost_flags::names(&GHOST_FLAGS, state.stain),
-            produced: state.produced,
-            restarts: state.restarts,
-            resignations: state.resignations,
-            duplicates: state.duplicates,
-            stable: state.is_stable(),
-        }
+#[inline]
+pub(super) fn read(model: &Kraft, state: &State) -> ReadableState {
+    let epochs = (1..=7).rev().find(|epoch| state.leaders.get(*epoch) != NOBODY).unwrap_or(0);
+    ReadableState {
+        voters: (0..usize::from(model.bounds.nodes)).map(|index| model.voter(state, index)).collect(),
+        messages: state.in_flight().map(|message| message_to_readable(message.fields())).collect(),
+        committed: state.committed.records().map(record_name).collect(),
+        committed_in: state.committed_in,
+        leaders: (1..=epochs).map(|epoch| voter_name(state.leaders.get(epoch))).collect(),
+        stains: ghost_flags::names(&GHOST_FLAGS, state.stain),
+        produced: state.produced,
+        restarts: state.restarts,
+        resignations: state.resignations,
+        duplicates: state.duplicates,
+        stable: state.is_stable(),
     }
+}
 
+#[inline]
+pub(super) fn write(model: &Kraft, readable: &ReadableState) -> Result<State, String> {
+    let voters = usize::from(model.bounds.nodes);
+    if readable.voters.len() != voters {
+        return Err(format!("voters: {} given, but --nodes is {voters}", readable.voters.len()));
+    }
+    let mut state: State = bytemuck::Zeroable::zeroed();
+    for (index, voter) in readable.voters.iter().enumerate() {
+        let name = node_name(index);
+        state.nodes[index] = model.node(voter).map_err(|error| format!("{name}: {error}"))?;
+        state.wiped |= u8::from(voter.wiped) << index;
+        state.calm |= u8::from(voter.fired) << index;
+    }
+    if readable.messages.len() > usize::from(model.bounds.messages) {
+        let given = readable.messages.len();
+        return Err(format!("messages: {given} in flight, but --messages is {}", model.bounds.messages));
+    }
+    for message in &readable.messages {
+        state.send(model.message(message)?);
+    }
+    state.committed = log(&readable.committed).map_err(|error| format!("committed: {error}"))?;
+    state.committed_in = model.epoch(readable.committed_in)?;
+    if readable.leaders.len() > usize::from(model.bounds.epochs) {
+        return Err(format!("leaders: more than --epochs {}", model.bounds.epochs));
+    }
+    let mut leaders = Leaders::default();
+    for (epoch, leader) in (1..).zip(&readable.leaders) {
+        leaders.set(epoch, model.voter_id(leader)?);
+    }
+    state.leaders = leaders;
+    for name in &readable.stains {
+        let bit = ghost_flags::bit(&GHOST_FLAGS, name);
+        state.stain |= bit.ok_or_else(|| format!("stains: unknown ghost flag {name}"))?;
+    }
+    state.produced = at_most("produced", readable.produced, 3)?;
+    state.restarts = at_most("restarts", readable.restarts, model.bounds.restarts)?;
+    state.resignations = at_most("resignations", readable.resignations, model.bounds.resignations)?;
+    state.duplicates = at_most("duplicates", readable.duplicates, model.bounds.duplicates)?;
+    state.calm |= if readable.stable { STABLE } else { 0 };
+    Ok(state)
+}
+
+impl Kraft {
     #[inline]
     fn voter(&self, state: &State, index: usize) -> ReadableVoter {
         let node = &state.nodes[index];
@@ -173,48 +215,6 @@ impl Kraft {
             wiped: state.wiped >> index & 1 == 1,
             fired: state.calm >> index & 1 == 1,
         }
-    }
-
-    #[inline]
-    pub(super) fn read(&self, readable: &ReadableState) -> Result<State, String> {
-        let voters = usize::from(self.bounds.nodes);
-        if readable.voters.len() != voters {
-            return Err(format!("voters: {} given, but --nodes is {voters}", readable.voters.len()));
-        }
-        let mut state: State = bytemuck::Zeroable::zeroed();
-        for (index, voter) in readable.voters.iter().enumerate() {
-            let name = node_name(index);
-            state.nodes[index] = self.node(voter).map_err(|error| format!("{name}: {error}"))?;
-            state.wiped |= u8::from(voter.wiped) << index;
-            state.calm |= u8::from(voter.fired) << index;
-        }
-        if readable.messages.len() > usize::from(self.bounds.messages) {
-            let given = readable.messages.len();
-            return Err(format!("messages: {given} in flight, but --messages is {}", self.bounds.messages));
-        }
-        for message in &readable.messages {
-            state.send(self.message(message)?);
-        }
-        state.committed = log(&readable.committed).map_err(|error| format!("committed: {error}"))?;
-        state.committed_in = self.epoch(readable.committed_in)?;
-        if readable.leaders.len() > usize::from(self.bounds.epochs) {
-            return Err(format!("leaders: more than --epochs {}", self.bounds.epochs));
-        }
-        let mut leaders = Leaders::default();
-        for (epoch, leader) in (1..).zip(&readable.leaders) {
-            leaders.set(epoch, self.voter_id(leader)?);
-        }
-        state.leaders = leaders;
-        for name in &readable.stains {
-            let bit = ghost_flags::bit(&GHOST_FLAGS, name);
-            state.stain |= bit.ok_or_else(|| format!("stains: unknown ghost flag {name}"))?;
-        }
-        state.produced = at_most("produced", readable.produced, 3)?;
-        state.restarts = at_most("restarts", readable.restarts, self.bounds.restarts)?;
-        state.resignations = at_most("resignations", readable.resignations, self.bounds.resignations)?;
-        state.duplicates = at_most("duplicates", readable.duplicates, self.bounds.duplicates)?;
-        state.calm |= if readable.stable { STABLE } else { 0 };
-        Ok(state)
     }
 
     #[inline]

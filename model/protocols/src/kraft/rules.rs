@@ -1,7 +1,7 @@
 //! The protocol's rules, each correct by default, and the bounds that make the model finite.
 
 use crate::family::tables::{bound, rule, with_defaults};
-use crate::family::{Bound, Granularity, Rule};
+use crate::family::{Bound, Granularity, Rule, Scale};
 use crate::voting::{LogCheck, VoteRules};
 
 with_defaults! {
@@ -347,7 +347,7 @@ pub const GRANULARITIES: &[Granularity<Bounds>] = &[
     },
 ];
 
-/// The bounds of [`Scale::Default`](crate::family::Scale::Default).
+/// The bounds of [`Scale::Default`].
 pub const DEFAULT_BOUNDS: Bounds = Bounds {
     nodes: 3,
     epochs: 4,
@@ -362,11 +362,30 @@ pub const DEFAULT_BOUNDS: Bounds = Bounds {
     grain: 0,
 };
 
-/// The bounds of [`Scale::Test`](crate::family::Scale::Test).
+/// The bounds of [`Scale::Test`].
 pub const TEST_BOUNDS: Bounds = Bounds { epochs: 2, records: 1, resignations: 1, wipes: 1, ..DEFAULT_BOUNDS };
 
-/// The bounds of [`Scale::Deep`](crate::family::Scale::Deep).
+/// The bounds of [`Scale::Deep`].
 pub const DEEP_BOUNDS: Bounds = Bounds { messages: 3, faults: 2, ..DEFAULT_BOUNDS };
+
+/// The bounds of [`Scale::Flaw`], the smallest that are interesting.
+const FLAW_BOUNDS: Bounds =
+    Bounds { epochs: 2, records: 0, restarts: 0, resignations: 0, duplicates: 0, ..DEFAULT_BOUNDS };
+
+/// The bounds of [`Scale::Liveness`]: two epochs with faults, then three in reserve.
+pub(super) const LIVENESS_BOUNDS: Bounds =
+    Bounds { epochs: 5, records: 1, resignations: 1, stable_after: 2, ..FLAW_BOUNDS };
+
+/// The bounds of each scale.
+pub(super) fn bounds_at(scale: Scale) -> Bounds {
+    match scale {
+        Scale::Test => TEST_BOUNDS,
+        Scale::Default => DEFAULT_BOUNDS,
+        Scale::Deep => DEEP_BOUNDS,
+        Scale::Liveness => LIVENESS_BOUNDS,
+        Scale::Flaw => FLAW_BOUNDS,
+    }
+}
 
 // Former names.
 #[doc(hidden)]

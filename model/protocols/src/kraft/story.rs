@@ -207,8 +207,7 @@ impl Narrator<'_, Kraft, State> {
             Action::RequestVote { voter, candidate } => self.vote(voter.into(), candidate.into()),
             Action::BeginQuorumEpoch { voter, epoch } => {
                 let leader = before.leaders.get(epoch);
-                let text = begin_text(epoch, leader);
-                self.receive(leader - 1, voter, &text);
+                self.receive(leader - 1, voter, &begin_text(epoch, leader));
             }
             Action::Fetch { node } => {
                 if self.model.bounds.grain & granularity::ATOMIC_FETCH != 0 {
@@ -218,8 +217,7 @@ impl Narrator<'_, Kraft, State> {
             }
             Action::Deliver { message } | Action::Duplicate { message } => {
                 let fields = message.fields();
-                let text = message_text(fields);
-                self.receive(fields.from, fields.to, &text);
+                self.receive(fields.from, fields.to, &message_text(fields));
                 if matches!(action, Action::Duplicate { .. }) {
                     self.note(fields.to, Mark::Plain, "a copy of it stays in flight");
                 }
@@ -308,11 +306,8 @@ impl Narrator<'_, Kraft, State> {
             self.note(index, Mark::Append, format!("appends {} at offset {end}", tail(is.log, end)));
         }
         if is.high_watermark != was.high_watermark && !restarted {
-            self.note(
-                index,
-                Mark::Commit,
-                format!("high watermark {} → {}", was.high_watermark, is.high_watermark),
-            );
+            let text = format!("high watermark {} → {}", was.high_watermark, is.high_watermark);
+            self.note(index, Mark::Commit, text);
         }
         if is.asked > was.asked {
             self.broadcast(index, &vote_text(index, is));

@@ -1,9 +1,12 @@
+use std::collections::BTreeSet;
+
 use stateright::{Checker, Model};
 
 use super::state::{Log, Message, record};
 use super::*;
-use crate::check::{Options, Outcome, PropertyVerdict, Stop, Verdict, liveness, search};
-use crate::family::testing;
+use crate::check::{Options, Stop, Verdict, liveness, search};
+use crate::family::Scale;
+use crate::family::testing::{self, assert_refused, changed, flawed, violated};
 use crate::trace::Storyboard;
 
 const THREADS: usize = 2;
@@ -16,17 +19,8 @@ fn correct(bounds: Bounds) -> Kraft {
     Kraft::new(bounds, Rules::default())
 }
 
-fn violated(outcome: &Outcome<Kraft>) -> Vec<(&'static str, usize)> {
-    outcome
-        .claims
-        .iter()
-        .filter(|claim| claim.verdict == PropertyVerdict::Violated && claim.kind != "sometimes")
-        .map(|claim| (claim.name, claim.walk.as_ref().map_or(0, |walk| walk.steps.len())))
-        .collect()
-}
-
 /// The safety properties that `rules` violate, plus the liveness properties if these are liveness bounds.
-fn broken(bounds: Bounds, rules: Rules) -> Vec<(&'static str, usize)> {
+fn broken(bounds: Bounds, rules: Rules) -> BTreeSet<(&'static str, usize)> {
     if bounds.stable_after == 0 {
         return violated(&search(&Kraft::new(bounds, rules), &options(true)));
     }
@@ -37,9 +31,7 @@ fn broken(bounds: Bounds, rules: Rules) -> Vec<(&'static str, usize)> {
 }
 
 fn flaw_bounds(change: fn(&mut Bounds)) -> Bounds {
-    let mut bounds = Kraft::bounds_at(Scale::Flaw);
-    change(&mut bounds);
-    bounds
+    testing::adjusted::<Kraft>(Scale::Flaw, change)
 }
 
 #[test]
@@ -60,10 +52,7 @@ fn test_bounds_hold_with_pinned_counts() {
 #[test]
 fn symmetry_keeps_verdicts_and_lengths_of_flaws() {
     for id in ["A01", "A06", "A08", "A14", "A23", "E09"] {
-        let flaw = Kraft::flaws().iter().find(|flaw| flaw.id == id).expect("a flaw of the catalogue");
-        let mut rules = Rules::default();
-        (flaw.change)(&mut rules);
-        let model = Kraft::new(flaw_bounds(flaw.bounds), rules);
+        let model: Kraft = flawed(testing::flaw::<Kraft>(id));
         let (full, reduced) = (search(&model, &options(false)), search(&model, &options(true)));
         assert_eq!(violated(&full), violated(&reduced), "{id}");
         assert!(reduced.unique * 6 >= full.unique, "{id}");
@@ -73,39 +62,21 @@ fn symmetry_keeps_verdicts_and_lengths_of_flaws() {
 #[test]
 fn representative_is_the_same_for_every_renaming() {
     let bounds = Bounds { epochs: 2, wipes: 1, ..Kraft::bounds_at(Scale::Flaw) };
-    let model = correct(bounds);
-    for state in testing::reachable(&model, 3000) {
-        let representative = model.canonical(&state);
-        assert_eq!(model.canonical(&representative), representative);
-        for renamed in symmetry::renamings(&state, 3) {
-            assert_eq!(model.canonical(&renamed), representative, "{state:?}");
-        }
-    }
+    testing::assert_canonical(&correct(bounds), 3000, |state| symmetry::renamings(state, 3).collect());
 }
 
 #[test]
 fn every_flaw_breaks_what_it_says_and_nothing_that_it_keeps() {
     for flaw in Kraft::flaws() {
-        let mut rules = Rules::default();
-        (flaw.change)(&mut rules);
-        assert_ne!(rules, Rules::default(), "{}", flaw.id);
-        let broken = broken(flaw_bounds(flaw.bounds), rules);
-        let mut said: Vec<_> = flaw.breaks.iter().map(|claim| (claim.claim, claim.steps)).collect();
-        let mut found = broken.clone();
-        said.sort_unstable();
-        found.sort_unstable();
-        assert_eq!(found, said, "{}", flaw.id);
-        for kept in flaw.keeps {
-            assert!(broken.iter().all(|(name, _)| name != kept), "{}: {kept}", flaw.id);
-        }
+        let found = broken(flaw_bounds(flaw.bounds), changed::<Kraft>(flaw.change));
+        testing::assert_breaks_exactly::<Kraft>(flaw, &found);
     }
 }
 
 #[test]
 fn every_rule_is_needed() {
-    for rule in RULES {
-        let mut rules = Rules::default();
-        (rule.off)(&mut rules);
+    for rule in Kraft::rules() {
+        let rules = changed::<Kraft>(rule.off);
         let flaws = Kraft::flaws().iter().filter(|flaw| flaw.rule == rule.name);
         let mut at: Vec<Bounds> = flaws.map(|flaw| flaw_bounds(flaw.bounds)).collect();
         at.push(flaw_bounds(|bounds| bounds.records = 1));
@@ -114,21 +85,14 @@ fn every_rule_is_needed() {
 }
 
 #[test]
-fn every_claim_is_broken_by_some_flaw() {
-    for claim in correct(Kraft::bounds_at(Scale::Liveness)).claims() {
-        if matches!(claim.kind, crate::check::PropertyKind::Sometimes(_)) {
-            continue;
-        }
-        let breaks = Kraft::flaws().iter().flat_map(|flaw| flaw.breaks);
-        assert!(breaks.into_iter().any(|broken| broken.claim == claim.name), "{}", claim.name);
-    }
+fn every_property_is_broken_by_some_flaw() {
+    testing::assert_matrix::<Kraft>(&[Kraft::bounds_at(Scale::Liveness)]);
 }
 
 #[test]
 fn controls_stay_green() {
     for control in Kraft::controls() {
-        let mut rules = Rules::default();
-        (control.change)(&mut rules);
+        let rules = changed::<Kraft>(control.change);
         assert_ne!(rules, Rules::default(), "{}", control.name);
         let outcome = search(&Kraft::new(flaw_bounds(control.bounds), rules), &options(true));
         assert_eq!(outcome.verdict, Verdict::Holds, "{}: {:?}", control.name, violated(&outcome));
@@ -152,13 +116,8 @@ fn small_bounds_of_every_shape_hold() {
                         continue;
                     }
                     let outcome = search(&correct(bounds), &options(true));
-                    let unseen: Vec<_> = outcome
-                        .claims
-                        .iter()
-                        .filter(|claim| claim.verdict != PropertyVerdict::Holds)
-                        .map(|claim| claim.name)
-                        .collect();
-                    assert_eq!(outcome.verdict, Verdict::Holds, "{bounds:?}: {unseen:?}");
+                    let verdicts = testing::verdicts(&outcome);
+                    assert_eq!(outcome.verdict, Verdict::Holds, "{bounds:?}: {verdicts:?}");
                 }
             }
         }
@@ -174,12 +133,8 @@ fn liveness_holds() {
 
 #[test]
 fn atomic_fetch_hides_figure_8() {
-    let figure_8 = Kraft::flaws().iter().find(|flaw| flaw.id == "A01").expect("a flaw of the catalogue");
-    let mut rules = Rules::default();
-    (figure_8.change)(&mut rules);
-    let mut bounds = flaw_bounds(figure_8.bounds);
-    bounds.grain = rules::granularity::ATOMIC_FETCH;
-    assert_eq!(broken(bounds, rules), []);
+    let Kraft { bounds, rules, .. } = flawed(testing::flaw::<Kraft>("A01"));
+    assert_eq!(broken(Bounds { grain: rules::granularity::ATOMIC_FETCH, ..bounds }, rules), BTreeSet::new());
 }
 
 #[test]
@@ -195,22 +150,14 @@ fn every_grain_holds() {
 
 #[test]
 fn figure_8_is_named_in_its_counterexample() {
-    let figure_8 = Kraft::flaws().iter().find(|flaw| flaw.id == "A01").expect("a flaw of the catalogue");
-    let mut rules = Rules::default();
-    (figure_8.change)(&mut rules);
-    let model = Kraft::new(flaw_bounds(figure_8.bounds), rules);
+    let model: Kraft = flawed(testing::flaw::<Kraft>("A01"));
     let outcome = search(&model, &options(true));
-    let claim = outcome.claims.iter().find(|claim| claim.name == "leader-completeness").expect("a claim");
-    let walk = claim.walk.as_ref().expect("a counterexample");
+    let walk = testing::counterexample(&outcome, "leader-completeness");
     let landmarks = model.landmarks(walk);
-    let letters: Vec<&str> = landmarks.iter().map(|(_, name)| &name[..12]).collect();
-    assert_eq!(letters, ["Figure 8 (a)", "Figure 8 (b)", "Figure 8 (c)", "Figure 8 (d)"]);
+    let stages: Vec<&str> = landmarks.iter().map(|(_, name)| &name[..12]).collect();
+    assert_eq!(stages, ["Figure 8 (a)", "Figure 8 (b)", "Figure 8 (c)", "Figure 8 (d)"]);
     assert!(landmarks.is_sorted_by_key(|(at, _)| *at));
-    let mut before = walk.start;
-    for (action, after) in &walk.steps {
-        assert!(!model.narrate(&before, action, after).is_empty(), "{action:?}");
-        before = *after;
-    }
+    testing::assert_path_narrated(&model, walk);
 }
 
 #[test]
@@ -223,30 +170,22 @@ fn readable_state_reads_back() {
 #[test]
 fn readable_state_refuses_what_cannot_be() {
     let model = correct(Kraft::bounds_at(Scale::Flaw));
-    let start = model.init_states()[0];
-    let refused = |change: fn(&mut ReadableState), message: &str| {
-        let mut readable = model.readable(&start);
-        change(&mut readable);
-        let error = model.state_from(&readable).expect_err(message);
-        assert!(error.contains(message), "{error}");
-    };
-    refused(|state| state.voters.truncate(2), "--nodes");
-    refused(|state| state.voters[0].epoch = 9, "epoch");
-    refused(|state| state.voters[1].role = "king".to_owned(), "no such role: king");
-    refused(|state| state.voters[1].role = "follower".to_owned(), "leader is missing");
-    refused(|state| state.voters[2].log = vec!["x1".to_owned()], "invalid record x1");
-    refused(|state| state.voters[2].flushed = 1, "flushed");
-    refused(|state| state.leaders = vec!["n4".to_owned()], "no such voter: n4");
-    refused(|state| state.stains = vec!["rust".to_owned()], "unknown ghost flag rust");
+    assert_refused(&model, "--nodes", |state| state.voters.truncate(2));
+    assert_refused(&model, "epoch", |state| state.voters[0].epoch = 9);
+    assert_refused(&model, "no such role: king", |state| state.voters[1].role = "king".to_owned());
+    assert_refused(&model, "leader is missing", |state| state.voters[1].role = "follower".to_owned());
+    assert_refused(&model, "invalid record x1", |state| state.voters[2].log = vec!["x1".to_owned()]);
+    assert_refused(&model, "flushed", |state| state.voters[2].flushed = 1);
+    assert_refused(&model, "no such voter: n4", |state| state.leaders = vec!["n4".to_owned()]);
+    assert_refused(&model, "unknown ghost flag rust", |state| state.stains = vec!["rust".to_owned()]);
 }
 
 #[test]
 fn bounds_that_do_not_fit_are_refused() {
-    let refused = |bounds: Bounds| Kraft::admit(&bounds, &Rules::default()).expect_err("it does not fit");
     let fitting = Kraft::bounds_at(Scale::Default);
-    assert!(refused(Bounds { epochs: 5, ..fitting }).contains("--records 1"));
-    assert!(refused(Bounds { stable_after: 3, ..fitting }).contains("--epochs 6"));
-    for scale in [Scale::Test, Scale::Default, Scale::Deep, Scale::Liveness, Scale::Flaw] {
+    testing::assert_bounds_refused::<Kraft>(Bounds { epochs: 5, ..fitting }, "--records 1");
+    testing::assert_bounds_refused::<Kraft>(Bounds { stable_after: 3, ..fitting }, "--epochs 6");
+    for scale in testing::SCALES {
         assert_eq!(Kraft::admit(&Kraft::bounds_at(scale), &Rules::default()), Ok(()));
     }
 }
@@ -280,8 +219,7 @@ fn messages_stay_sorted_and_unique() {
 #[test]
 fn shortest_counterexamples_do_not_grow_with_room_in_flight() {
     for flaw in Kraft::flaws().iter().filter(|flaw| flaw_bounds(flaw.bounds).stable_after == 0) {
-        let mut rules = Rules::default();
-        (flaw.change)(&mut rules);
+        let rules = changed::<Kraft>(flaw.change);
         let goal = flaw.breaks[0].claim;
         let mut shortest = usize::MAX;
         for messages in 2..=4 {

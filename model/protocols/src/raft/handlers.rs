@@ -6,6 +6,7 @@
 use super::Raft;
 use super::rules::{Bounds, Rules};
 use super::state::{ENTRIES_MAX, Entry, Kind, Message, RECORDS_MAX, Role, State, TERMS_MAX};
+use crate::family::Family;
 
 /// The model's servers, numbered from 0.
 #[derive(Debug, Clone)]
@@ -35,7 +36,7 @@ pub struct Server {
 impl Servers {
     /// Creates blank servers. Only the number of nodes is used from the bounds.
     pub fn new(bounds: Bounds, rules: Rules) -> Self {
-        let model = Raft { forgets: false, ..Raft::with(bounds, rules) };
+        let model = Raft { forgets: false, ..Raft::new(bounds, rules) };
         Self { state: model.start, model }
     }
 

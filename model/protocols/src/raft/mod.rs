@@ -57,7 +57,8 @@
 use stateright::{Model, Property};
 
 use crate::check::{Spec, SpecProperty, stateright_properties};
-use crate::family::{Bound, Control, Family, Flaw, Granularity, Rule, Scale};
+use crate::family::tables::forward_to_modules;
+use crate::family::{Family, Granularity};
 use crate::voting::LogCheck;
 
 mod action;
@@ -101,30 +102,6 @@ impl Raft {
             return false;
         }
         true
-    }
-
-    /// The model with these parameters and a blank initial state.
-    fn with(bounds: Bounds, rules: Rules) -> Self {
-        let forgets = rules.one_vote
-            && rules.ballot_durable
-            && rules.vote_of_term
-            && rules.new_term
-            && rules.step_down
-            && rules.stale_append
-            && rules.reply_of_term
-            && rules.truncation == Truncation::OnConflict
-            && rules.consistency
-            && rules.commit_grows
-            && rules.flush
-            && rules.log_check == LogCheck::EpochThenOffset;
-        Self {
-            bounds,
-            rules,
-            start: bytemuck::Zeroable::zeroed(),
-            forgets,
-            #[cfg(test)]
-            literal: false,
-        }
     }
 }
 
@@ -195,11 +172,26 @@ impl Family for Raft {
     type Readable = ReadableState;
 
     fn new(bounds: Bounds, rules: Rules) -> Self {
-        Self::with(bounds, rules)
-    }
-
-    fn bounds(&self) -> Bounds {
-        self.bounds
+        let forgets = rules.one_vote
+            && rules.ballot_durable
+            && rules.vote_of_term
+            && rules.new_term
+            && rules.step_down
+            && rules.stale_append
+            && rules.reply_of_term
+            && rules.truncation == Truncation::OnConflict
+            && rules.consistency
+            && rules.commit_grows
+            && rules.flush
+            && rules.log_check == LogCheck::EpochThenOffset;
+        Self {
+            bounds,
+            rules,
+            start: bytemuck::Zeroable::zeroed(),
+            forgets,
+            #[cfg(test)]
+            literal: false,
+        }
     }
 
     fn starting_from(self, start: State) -> Self {
@@ -210,37 +202,9 @@ impl Family for Raft {
         rules::admit(bounds, rules)
     }
 
-    fn bound_table() -> &'static [Bound<Bounds>] {
-        rules::BOUNDS
-    }
-
-    fn bounds_at(scale: Scale) -> Bounds {
-        rules::bounds_at(scale)
-    }
-
-    fn rules() -> &'static [Rule<Rules>] {
-        rules::RULES
-    }
-
-    fn flaws() -> &'static [Flaw<Bounds, Rules>] {
-        flaws::FLAWS
-    }
-
-    fn controls() -> &'static [Control<Bounds, Rules>] {
-        flaws::CONTROLS
-    }
-
     fn grains() -> &'static [Granularity<Bounds>] {
         rules::GRANULARITIES
     }
 
-    #[inline]
-    fn readable(&self, state: &State) -> ReadableState {
-        self.to_readable(state)
-    }
-
-    #[inline]
-    fn state_from(&self, readable: &ReadableState) -> Result<State, String> {
-        self.state_of(readable)
-    }
+    forward_to_modules!();
 }

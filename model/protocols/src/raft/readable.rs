@@ -164,69 +164,70 @@ pub(crate) fn entry_text(entry: Entry) -> String {
     format!("{}@{}", value_of(entry), entry.term())
 }
 
+#[inline]
+pub(super) fn read(model: &Raft, state: &State) -> ReadableState {
+    let nodes = usize::from(model.bounds.nodes);
+    let committed = |index| ReadableCommit {
+        entry: entry_text(state.committed.get(index)),
+        in_term: state.committed_in(index),
+    };
+    ReadableState {
+        servers: (0..nodes).map(|server| readable_server(state, server, nodes)).collect(),
+        messages: state.in_flight().map(|message| readable_message(message.parts())).collect(),
+        committed: (1..=state.committed.len()).map(committed).collect(),
+        won: (0..8).filter(|term| state.won >> term & 1 != 0).collect(),
+        produced: state.produced,
+        broken: ghost_flags::names(&GHOST_FLAGS, state.stain),
+        stable: state.is_stable(),
+        fired: members(u32::from(state.calm & 0x1f)),
+    }
+}
+
+#[inline]
+pub(super) fn write(model: &Raft, readable: &ReadableState) -> Result<State, String> {
+    let nodes = model.bounds.nodes;
+    if readable.servers.len() != usize::from(nodes) {
+        let servers = readable.servers.len();
+        return Err(format!(
+            "the state has {servers} servers, but the bounds allow {nodes}: try --nodes {servers}"
+        ));
+    }
+    let mut state: State = bytemuck::Zeroable::zeroed();
+    for (server, written) in readable.servers.iter().enumerate() {
+        model
+            .read_server(&mut state, server, written)
+            .map_err(|why| format!("server {}: {why}", server + 1))?;
+    }
+    for (at, message) in readable.messages.iter().enumerate() {
+        let message = model.read_message(message).map_err(|why| format!("message {}: {why}", at + 1))?;
+        if !state.post(message, model.bounds.messages) {
+            let found = readable.messages.len();
+            return Err(format!("{found} messages are in flight: try --messages {found}"));
+        }
+    }
+    for commit in &readable.committed {
+        let index = state.committed.len() + 1;
+        state.committed = model.pushed(state.committed, &commit.entry)?;
+        let term = model.term(commit.in_term)?;
+        state.committed_in |= u32::from(term) << (3 * (index - 1));
+    }
+    for &term in &readable.won {
+        state.won |= 1 << model.term(term)?;
+    }
+    if readable.produced > model.bounds.records {
+        let produced = readable.produced;
+        return Err(format!("clients have appended {produced} records: try --records {produced}"));
+    }
+    state.produced = readable.produced;
+    for broken in &readable.broken {
+        let bit = ghost_flags::bit(&GHOST_FLAGS, broken);
+        state.stain |= bit.ok_or_else(|| format!("broken: unknown ghost flag {broken}"))?;
+    }
+    state.calm = model.set_of(&readable.fired)? as u8 | if readable.stable { STABILISED } else { 0 };
+    Ok(state)
+}
+
 impl Raft {
-    #[inline]
-    pub(crate) fn to_readable(&self, state: &State) -> ReadableState {
-        let nodes = usize::from(self.bounds.nodes);
-        let committed = |index| ReadableCommit {
-            entry: entry_text(state.committed.get(index)),
-            in_term: state.committed_in(index),
-        };
-        ReadableState {
-            servers: (0..nodes).map(|server| readable_server(state, server, nodes)).collect(),
-            messages: state.in_flight().map(|message| readable_message(message.parts())).collect(),
-            committed: (1..=state.committed.len()).map(committed).collect(),
-            won: (0..8).filter(|term| state.won >> term & 1 != 0).collect(),
-            produced: state.produced,
-            broken: ghost_flags::names(&GHOST_FLAGS, state.stain),
-            stable: state.is_stable(),
-            fired: members(u32::from(state.calm & 0x1f)),
-        }
-    }
-
-    #[inline]
-    pub(crate) fn state_of(&self, readable: &ReadableState) -> Result<State, String> {
-        let nodes = self.bounds.nodes;
-        if readable.servers.len() != usize::from(nodes) {
-            let servers = readable.servers.len();
-            return Err(format!(
-                "the state has {servers} servers, but the bounds allow {nodes}: try --nodes {servers}"
-            ));
-        }
-        let mut state: State = bytemuck::Zeroable::zeroed();
-        for (server, written) in readable.servers.iter().enumerate() {
-            self.read_server(&mut state, server, written)
-                .map_err(|why| format!("server {}: {why}", server + 1))?;
-        }
-        for (at, message) in readable.messages.iter().enumerate() {
-            let message = self.read_message(message).map_err(|why| format!("message {}: {why}", at + 1))?;
-            if !state.post(message, self.bounds.messages) {
-                let found = readable.messages.len();
-                return Err(format!("{found} messages are in flight: try --messages {found}"));
-            }
-        }
-        for commit in &readable.committed {
-            let index = state.committed.len() + 1;
-            state.committed = self.pushed(state.committed, &commit.entry)?;
-            let term = self.term(commit.in_term)?;
-            state.committed_in |= u32::from(term) << (3 * (index - 1));
-        }
-        for &term in &readable.won {
-            state.won |= 1 << self.term(term)?;
-        }
-        if readable.produced > self.bounds.records {
-            let produced = readable.produced;
-            return Err(format!("clients have appended {produced} records: try --records {produced}"));
-        }
-        state.produced = readable.produced;
-        for broken in &readable.broken {
-            let bit = ghost_flags::bit(&GHOST_FLAGS, broken);
-            state.stain |= bit.ok_or_else(|| format!("broken: unknown ghost flag {broken}"))?;
-        }
-        state.calm = self.set_of(&readable.fired)? as u8 | if readable.stable { STABILISED } else { 0 };
-        Ok(state)
-    }
-
     #[inline]
     fn read_server(&self, state: &mut State, server: usize, written: &ReadableServer) -> Result<(), String> {
         let voted = written.voted.map_or(Ok(NOBODY), |voted| self.server(voted).map(|_| voted))?;

@@ -152,15 +152,7 @@ pub(crate) const GRANULARITIES: &[Granularity<Bounds>] = &[Granularity {
     summary: "a request, its handling and its response are one step, so no message is late, lost or \
         duplicated. Still shows Figure 8, because each AppendEntries carries one entry",
     apply: |bounds| bounds.atomic = true,
-    bounds: || Bounds {
-        nodes: 5,
-        terms: 3,
-        records: 1,
-        messages: 1,
-        restarts: 1,
-        stabilises: 0,
-        atomic: true,
-    },
+    bounds: || Bounds { nodes: 5, terms: 3, messages: 1, atomic: true, ..bounds_at(Scale::Default) },
 }];
 
 /// The rules, as the command lists them.

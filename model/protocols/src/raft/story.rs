@@ -106,9 +106,7 @@ impl Narrator<'_, Raft, State> {
                 self.arrival(&state, message);
             }
             Action::Duplicate(message) => self.arrival(before, message),
-            Action::Lose(message) => {
-                self.lose(message.from(), message.to(), &text_of(message));
-            }
+            Action::Lose(message) => self.lose(message.from(), message.to(), &text_of(message)),
             Action::Restart(server) => {
                 self.note(server, Mark::Crash, "crashes");
                 self.note(server, Mark::Restart, "restarts as a follower");
@@ -219,8 +217,8 @@ fn text_of(message: Message) -> String {
     }
 }
 
-/// The stages of the paper's Figure 8 in a trace. An old leader replicates its entry in a later term. The leader
-/// of a term in between then overwrites the entry or, with the commit gate, cannot.
+/// The stages of the paper's Figure 8 in a trace. An old leader replicates its entry in a later term. The
+/// leader of a term in between then overwrites the entry or, with the commit gate, cannot.
 #[inline]
 fn figure_8(model: &Raft, states: &[&State]) -> Option<Vec<(usize, char)>> {
     let nodes = usize::from(model.bounds.nodes);

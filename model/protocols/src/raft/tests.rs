@@ -4,7 +4,9 @@ use stateright::{Checker, Model};
 
 use super::*;
 use crate::check::{Options, Outcome, PropertyVerdict, Stop, Verdict, liveness, search};
-use crate::family::testing;
+use crate::family::Scale;
+use crate::family::testing::{self, adjusted, changed};
+use crate::narration;
 use crate::trace::{Event, Mark, Storyboard};
 
 fn small() -> Bounds {
@@ -16,30 +18,9 @@ fn exhaust(model: &Raft, symmetry: bool) -> Outcome<Raft> {
     if model.bounds.stabilises == 1 { liveness(model, &options) } else { search(model, &options) }
 }
 
-fn steps(outcome: &Outcome<Raft>, claim: &str) -> Option<usize> {
-    let found = outcome.claims.iter().find(|found| found.name == claim)?;
-    assert_eq!(found.verdict, PropertyVerdict::Violated, "{claim}");
-    found.walk.as_ref().map(|walk| walk.steps.len())
-}
-
-fn verdict(outcome: &Outcome<Raft>, claim: &str) -> PropertyVerdict {
-    outcome
-        .claims
-        .iter()
-        .find(|found| found.name == claim)
-        .map_or(PropertyVerdict::Unknown, |found| found.verdict)
-}
-
-fn broken(rule: &str, bounds: Bounds) -> Raft {
-    let mut rules = Rules::default();
-    let rule = Raft::rules().iter().find(|known| known.name == rule).expect("a rule of that name");
-    (rule.off)(&mut rules);
-    Raft::with(bounds, rules)
-}
-
 #[test]
 fn test_scale_holds_with_the_counts_of_stateright() {
-    let model = Raft::with(small(), Rules::default());
+    let model = Raft::new(small(), Rules::default());
     let ours = exhaust(&model, false);
     let theirs = model.checker().spawn_bfs().join();
     assert_eq!(ours.verdict, Verdict::Holds);
@@ -49,7 +30,7 @@ fn test_scale_holds_with_the_counts_of_stateright() {
 
 #[test]
 fn test_scale_holds_under_symmetry() {
-    let model = Raft::with(Raft::bounds_at(Scale::Test), Rules::default());
+    let model = Raft::new(Raft::bounds_at(Scale::Test), Rules::default());
     let outcome = exhaust(&model, true);
     assert_eq!(outcome.verdict, Verdict::Holds);
     assert_eq!((outcome.unique, outcome.depth), (39_432, 35));
@@ -59,7 +40,7 @@ fn test_scale_holds_under_symmetry() {
 fn symmetry_finds_the_same_in_fewer_states() {
     let bounds = Bounds { terms: 1, records: 2, ..small() };
     for rules in [Rules::default(), Rules { one_vote: false, ..Rules::default() }] {
-        let model = Raft::with(bounds, rules);
+        let model = Raft::new(bounds, rules);
         let (full, reduced) = (exhaust(&model, false), exhaust(&model, true));
         assert!(reduced.unique < full.unique);
         // Three servers and two records have at most 3! · 2! renamings.
@@ -77,45 +58,36 @@ fn symmetry_finds_the_same_in_fewer_states() {
 #[test]
 fn every_flaw_breaks_what_it_says() {
     for flaw in Raft::flaws() {
-        let live = flaw
-            .breaks
-            .iter()
-            .any(|broken| ["leader-elected", "log-committed", "logs-converge"].contains(&broken.claim));
-        let mut bounds = Raft::bounds_at(if live { Scale::Liveness } else { Scale::Flaw });
-        (flaw.bounds)(&mut bounds);
-        let mut rules = Rules::default();
-        (flaw.change)(&mut rules);
+        let live =
+            flaw.breaks.iter().any(|broken| testing::liveness_properties::<Raft>().contains(broken.claim));
+        let bounds = adjusted::<Raft>(if live { Scale::Liveness } else { Scale::Flaw }, flaw.bounds);
         let goals: Vec<&'static str> = flaw.breaks.iter().map(|broken| broken.claim).collect();
         let stop = if flaw.keeps.is_empty() { Stop::Decided(&goals) } else { Stop::Exhausted };
         let options = Options { threads: 2, stop, ..Options::default() };
-        let model = Raft::with(bounds, rules);
+        let model = Raft::new(bounds, changed::<Raft>(flaw.change));
         let outcome = if live { liveness(&model, &options) } else { search(&model, &options) };
         for broken in flaw.breaks {
-            assert_eq!(steps(&outcome, broken.claim), Some(broken.steps), "{} {}", flaw.id, broken.claim);
+            let steps = testing::steps(&outcome, broken.claim);
+            assert_eq!(steps, Some(broken.steps), "{} {}", flaw.id, broken.claim);
         }
-        for kept in flaw.keeps {
-            assert_eq!(verdict(&outcome, kept), PropertyVerdict::Holds, "{} {kept}", flaw.id);
-        }
+        testing::assert_keeps(flaw, &outcome);
     }
 }
 
 #[test]
 fn controls_stay_green() {
     for control in Raft::controls() {
-        let (mut bounds, mut rules) = (Raft::bounds_at(Scale::Flaw), Rules::default());
-        (control.bounds)(&mut bounds);
-        (control.change)(&mut rules);
-        let outcome = exhaust(&Raft::with(bounds, rules), true);
-        let claims = outcome.claims.iter().filter(|claim| claim.kind != "sometimes");
-        for claim in claims {
-            assert_eq!(claim.verdict, PropertyVerdict::Holds, "{} {}", control.name, claim.name);
+        let bounds = adjusted::<Raft>(Scale::Flaw, control.bounds);
+        let outcome = exhaust(&Raft::new(bounds, changed::<Raft>(control.change)), true);
+        for property in outcome.claims.iter().filter(|property| property.kind != "sometimes") {
+            assert_eq!(property.verdict, PropertyVerdict::Holds, "{} {}", control.name, property.name);
         }
     }
 }
 
 #[test]
 fn a_stable_network_elects_and_commits() {
-    let outcome = exhaust(&Raft::with(Raft::bounds_at(Scale::Liveness), Rules::default()), false);
+    let outcome = exhaust(&Raft::new(Raft::bounds_at(Scale::Liveness), Rules::default()), false);
     assert_eq!(outcome.verdict, Verdict::Holds);
     assert_eq!(outcome.unique, 166_070);
 }
@@ -123,29 +95,23 @@ fn a_stable_network_elects_and_commits() {
 #[test]
 fn figure_8_from_nothing_passes_a_to_d() {
     let bounds = Bounds { terms: 4, ..Raft::bounds_at(Scale::Flaw) };
-    let model = broken("commit-gate", bounds);
+    let model = Raft::new(bounds, Rules { commit_gate: false, ..Rules::default() });
     let outcome = search(&model, &Options { threads: 2, ..Options::default() });
-    let claim = outcome.claims.iter().find(|claim| claim.name == "leader-completeness").expect("claimed");
-    let walk = claim.walk.as_ref().expect("a walk");
+    let walk = testing::counterexample(&outcome, "leader-completeness");
     let names: Vec<String> = model.landmarks(walk).into_iter().map(|(_, name)| name).collect();
     assert_eq!(names, ["Figure 8 (a)", "Figure 8 (b)", "Figure 8 (c)", "Figure 8 (d)"]);
-    let mut before = walk.start;
-    let mut elections = 0;
-    for (action, after) in &walk.steps {
-        let elected = |event: &Event| matches!(event, Event::Note { mark: Mark::Elected, .. });
-        elections += model.narrate(&before, action, after).iter().filter(|event| elected(event)).count();
-        before = *after;
-    }
-    assert_eq!(elections, 4);
+    let steps = narration::states(walk).into_iter().zip(&walk.steps);
+    let events = steps.flat_map(|(before, (action, after))| model.narrate(before, action, after));
+    assert_eq!(events.filter(|event| matches!(event, Event::Note { mark: Mark::Elected, .. })).count(), 4);
 }
 
 /// Models whose states together cover every feature of a state.
 fn varied() -> [Raft; 3] {
     let bounds = Bounds { terms: 1, records: 1, messages: 1, ..small() };
     [
-        Raft::with(bounds, Rules::default()),
-        Raft::with(bounds, Rules { flush: false, one_vote: false, ..Rules::default() }),
-        Raft::with(Bounds { nodes: 2, terms: 3, stabilises: 1, ..bounds }, Rules::default()),
+        Raft::new(bounds, Rules::default()),
+        Raft::new(bounds, Rules { flush: false, one_vote: false, ..Rules::default() }),
+        Raft::new(Bounds { nodes: 2, terms: 3, stabilises: 1, ..bounds }, Rules::default()),
     ]
 }
 
@@ -158,26 +124,19 @@ fn readable_is_lossless() {
 #[ignore = "takes a minute: .ci/slow-tests"]
 fn every_state_reads_back() {
     for model in varied() {
-        let mut seen = std::collections::HashSet::from([model.start]);
-        let mut queue = vec![model.start];
-        while let Some(state) = queue.pop() {
-            let json = serde_json::to_string(&model.readable(&state)).expect("JSON");
-            assert_eq!(model.state_from(&serde_json::from_str(&json).expect("a state")), Ok(state));
+        testing::assert_lossless(&model, usize::MAX);
+        for state in testing::reachable(&model, usize::MAX) {
             assert_eq!(model.view(&state).len(), model.lanes().len());
-            queue.extend(model.next_states(&state).into_iter().filter(|next| seen.insert(*next)));
         }
     }
 }
 
 #[test]
 fn bounds_that_do_not_fit_are_refused() {
-    let rules = Rules::default();
     let default = Raft::bounds_at(Scale::Default);
-    assert_eq!(Raft::admit(&default, &rules), Ok(()));
-    let full = Raft::admit(&Bounds { records: 3, ..default }, &rules).expect_err("too many");
-    assert!(full.contains("--records 2"), "{full}");
-    let late = Raft::admit(&Bounds { terms: 3, stabilises: 1, ..default }, &rules).expect_err("too few");
-    assert!(late.contains("--epochs 4"), "{late}");
+    assert_eq!(Raft::admit(&default, &Rules::default()), Ok(()));
+    testing::assert_bounds_refused::<Raft>(Bounds { records: 3, ..default }, "--records 2");
+    testing::assert_bounds_refused::<Raft>(Bounds { terms: 3, stabilises: 1, ..default }, "--epochs 4");
 }
 
 #[test]

@@ -251,18 +251,12 @@ impl Narrator<'_, Machine, State> {
         let (machine, old, new) = (self.model, &self.before.nodes[node], &self.after.nodes[node]);
         let shared = old.log.shared(new.log);
         if shared < old.log.len() {
-            self.note(
-                node,
-                Mark::Truncate,
-                format!("truncates {}", machine.records(old.log, shared, old.log.len())),
-            );
+            let text = format!("truncates {}", machine.records(old.log, shared, old.log.len()));
+            self.note(node, Mark::Truncate, text);
         }
         if shared < new.log.len() {
-            self.note(
-                node,
-                Mark::Append,
-                format!("appends {}", machine.records(new.log, shared, new.log.len())),
-            );
+            let text = format!("appends {}", machine.records(new.log, shared, new.log.len()));
+            self.note(node, Mark::Append, text);
         }
         if new.commit > old.commit {
             let name = machine.word("high watermark", "commitIndex");

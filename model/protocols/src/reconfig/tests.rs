@@ -88,8 +88,7 @@ fn correct_protocols_hold_at_the_bounds_of_every_flaw() {
             Bounds { nodes: 4, changes: 1, ..Bounds::PLAIN },
         ];
         for flaw in P::FLAWS {
-            let mut bounds = P::bounds_at(Scale::Flaw);
-            (flaw.bounds)(&mut bounds);
+            let bounds = testing::adjusted::<Reconfig<P>>(Scale::Flaw, flaw.bounds);
             if !all.contains(&bounds) {
                 all.push(bounds);
             }
@@ -212,11 +211,11 @@ fn elections_in_one_step_reach_the_same_logs_as_vote_by_vote() {
 }
 
 #[test]
-fn states_read_back_and_steps_are_told() {
+fn states_read_back_and_steps_are_narrated() {
     fn check<P: Protocol>() {
         for model in [rich::<P>(), correct(P::bounds_at(Scale::Test))] {
             testing::assert_lossless(&model, 4_000);
-            testing::assert_told(&model, 1_000, |from, to| from != to);
+            testing::assert_narrated(&model, 1_000, |from, to| from != to);
         }
     }
     for_both!(check);

@@ -3,6 +3,7 @@
 use super::Zab;
 use super::rules::{Bounds, FailedSync, LastZxid, Oracle};
 use super::state::{Mode, Plan, SERVERS_MAX, Server, State, phase};
+use crate::family::tables::action_kinds;
 
 /// One atomic step of a server, a link or the environment. Servers are indices from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,59 +55,33 @@ pub enum Action {
     Stabilise { stopped: u8 },
 }
 
-/// The names of the action kinds.
-pub(super) const KINDS: &[&str] = &[
-    "elect",
-    "join",
-    "leader-info",
-    "ack-epoch",
-    "sync",
-    "new-leader",
-    "ack-new-leader",
-    "up-to-date",
-    "propose",
-    "proposal",
-    "log",
-    "ack",
-    "commit",
-    "disconnect",
-    "give-up",
-    "restart",
-    "crash-in-sync",
-    "notify",
-    "decide",
-    "abandon",
-    "stabilise",
-];
+action_kinds! {
+    pub(super) fn kind {
+        Elect => "elect",
+        Join => "join",
+        LeaderInfo => "leader-info",
+        AckEpoch => "ack-epoch",
+        Sync => "sync",
+        NewLeader => "new-leader",
+        AckNewLeader => "ack-new-leader",
+        UpToDate => "up-to-date",
+        Propose => "propose",
+        Proposal => "proposal",
+        Log => "log",
+        Ack => "ack",
+        Commit => "commit",
+        Disconnect => "disconnect",
+        GiveUp => "give-up",
+        Restart => "restart",
+        CrashInSync => "crash-in-sync",
+        Notify => "notify",
+        Decide => "decide",
+        Abandon => "abandon",
+        Stabilise => "stabilise",
+    }
+}
 
 impl Action {
-    /// The index of its kind in [`KINDS`].
-    pub(super) const fn kind(self) -> usize {
-        match self {
-            Self::Elect { .. } => 0,
-            Self::Join { .. } => 1,
-            Self::LeaderInfo { .. } => 2,
-            Self::AckEpoch { .. } => 3,
-            Self::Sync { .. } => 4,
-            Self::NewLeader { .. } => 5,
-            Self::AckNewLeader { .. } => 6,
-            Self::UpToDate { .. } => 7,
-            Self::Propose { .. } => 8,
-            Self::Proposal { .. } => 9,
-            Self::Log { .. } => 10,
-            Self::Ack { .. } => 11,
-            Self::Commit { .. } => 12,
-            Self::Disconnect { .. } => 13,
-            Self::GiveUp { .. } => 14,
-            Self::Restart { .. } => 15,
-            Self::CrashInSync { .. } => 16,
-            Self::Notify { .. } => 17,
-            Self::Decide { .. } => 18,
-            Self::Abandon { .. } => 19,
-            Self::Stabilise { .. } => 20,
-        }
-    }
-
     /// The weak-fairness class. There is one for each thing that a live server or an intact link must
     /// eventually do.
     pub(super) const fn fairness(self) -> Option<u8> {

@@ -104,7 +104,8 @@ pub use state::State;
 use stateright::{Model, Property};
 
 use crate::check::{Spec, SpecProperty, stateright_properties};
-use crate::family::{Bound, Control, Family, Flaw, Granularity, Rule, Scale};
+use crate::family::tables::forward_to_modules;
+use crate::family::{Family, Granularity};
 use state::{HISTORY_MAX, ROUNDS_MAX};
 
 /// The model of a ZooKeeper ensemble.
@@ -195,10 +196,6 @@ impl Family for Zab {
         Self { bounds, rules, start: None }
     }
 
-    fn bounds(&self) -> Bounds {
-        self.bounds
-    }
-
     fn starting_from(self, state: State) -> Self {
         Self { start: Some(state), ..self }
     }
@@ -224,37 +221,9 @@ impl Family for Zab {
         Ok(())
     }
 
-    fn bound_table() -> &'static [Bound<Bounds>] {
-        rules::BOUNDS
-    }
-
-    fn bounds_at(scale: Scale) -> Bounds {
-        rules::bounds_at(scale)
-    }
-
-    fn rules() -> &'static [Rule<Rules>] {
-        rules::RULES
-    }
-
-    fn flaws() -> &'static [Flaw<Bounds, Rules>] {
-        flaws::FLAWS
-    }
-
-    fn controls() -> &'static [Control<Bounds, Rules>] {
-        flaws::CONTROLS
-    }
-
     fn grains() -> &'static [Granularity<Bounds>] {
         rules::GRANULARITIES
     }
 
-    #[inline]
-    fn readable(&self, state: &State) -> ReadableState {
-        readable::read(self, state)
-    }
-
-    #[inline]
-    fn state_from(&self, readable: &ReadableState) -> Result<State, String> {
-        readable::write(self, readable)
-    }
+    forward_to_modules!();
 }

@@ -9,6 +9,7 @@ use super::state::{
 };
 use super::story::zxid_name;
 use crate::family::ghost_flags::{self, GhostFlag};
+use crate::family::unknown;
 
 /// A state, for display and for `--from`. Transactions are written like `x@2`, the first of epoch 2.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -223,20 +224,14 @@ pub(super) fn write(model: &Zab, readable: &ReadableState) -> Result<State, Stri
     state.restarts = readable.restarts;
     state.snapshots = readable.snapshots;
     state.stable = u8::from(readable.stable);
-    for stain in &readable.stains {
-        let names = GHOST_FLAGS.map(|(_, name)| name).join(", ");
-        let bit = ghost_flags::bit(&GHOST_FLAGS, stain);
-        state.stain |= bit.ok_or_else(|| format!("unknown ghost flag `{stain}`; expected one of {names}"))?;
-    }
+    state.stain = ghost_flags::bits(&GHOST_FLAGS, &readable.stains)?;
     Ok(state)
 }
 
 #[inline]
 fn write_server(readable: &ReadableServer, servers: u8) -> Result<Server, String> {
     let phase = phase::NAMES.iter().position(|name| *name == readable.phase);
-    let phase = phase.ok_or_else(|| {
-        format!("unknown phase `{}`; expected one of {}", readable.phase, phase::NAMES.join(", "))
-    })?;
+    let phase = phase.ok_or_else(|| unknown("phase", &readable.phase, &phase::NAMES))?;
     let log = history(&readable.log)?;
     let disk = readable.disk.as_ref().map_or(Ok(log), |disk| history(disk))?;
     let written = Server {

@@ -3,13 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use stateright::Model;
-
 use super::rules::Oracle;
 use super::state::{History, Plan, zxid};
 use super::*;
-use crate::check::{Outcome, PropertyKind, PropertyVerdict, Verdict, liveness, search};
-use crate::family::testing::{self, correct, exhausted};
+use crate::check::{PropertyVerdict, Verdict, liveness, search};
+use crate::family::testing::{self, assert_refused, correct, exhausted, violated};
+use crate::family::{Flaw, Scale};
 
 /// The bounds at which a flaw is shown.
 fn bounds_of(flaw: &Flaw<Bounds, Rules>, scale: Scale) -> Bounds {
@@ -22,16 +21,7 @@ fn bounds_of(flaw: &Flaw<Bounds, Rules>, scale: Scale) -> Bounds {
 }
 
 fn full_election(scale: Scale) -> Bounds {
-    let mut bounds = Zab::bounds_at(scale);
-    (Zab::grains()[0].apply)(&mut bounds);
-    bounds
-}
-
-/// The violated properties, each with the length of its shortest counterexample.
-fn broken(outcome: &Outcome<Zab>) -> BTreeSet<(&'static str, usize)> {
-    let claims = outcome.claims.iter().filter(|claim| claim.kind != "sometimes");
-    let violated = claims.filter(|claim| claim.verdict == PropertyVerdict::Violated);
-    violated.map(|claim| (claim.name, claim.walk.as_ref().map_or(0, |walk| walk.steps.len()))).collect()
+    testing::adjusted::<Zab>(scale, Zab::grains()[0].apply)
 }
 
 /// Stateright's own search gets the same counts as ours.
@@ -53,14 +43,9 @@ fn symmetry_agrees() {
 /// A representative is the same for every renaming, and is its own representative.
 #[test]
 fn canonical_is_the_same_for_every_renaming() {
-    let model: Zab = correct(Scale::Test);
-    for state in testing::reachable(&model, 4_000) {
-        let canonical = model.canonical(&state);
-        assert_eq!(canonical, model.canonical(&canonical));
-        for renamed in symmetry::renamings(&state, 3) {
-            assert_eq!(canonical, model.canonical(&renamed));
-        }
-    }
+    testing::assert_canonical(&correct::<Zab>(Scale::Test), 4_000, |state| {
+        symmetry::renamings(state, 3).collect()
+    });
 }
 
 #[test]
@@ -85,29 +70,19 @@ fn leader_is_established_in_both_grains() {
 fn flaws_break_what_they_say_and_nothing_else() {
     for flaw in Zab::flaws() {
         let rules = testing::changed::<Zab>(flaw.change);
-        let mut found = broken(&search(&Zab::new(bounds_of(flaw, Scale::Flaw), rules), &exhausted(true)));
-        if flaw.breaks.iter().any(|claim| claim.claim == "leader-established") {
+        let mut found = violated(&search(&Zab::new(bounds_of(flaw, Scale::Flaw), rules), &exhausted(true)));
+        if flaw.breaks.iter().any(|broken| broken.claim == "leader-established") {
             let bounds = bounds_of(flaw, Scale::Liveness);
-            found.extend(broken(&liveness(&Zab::new(bounds, rules), &exhausted(false))));
+            found.extend(violated(&liveness(&Zab::new(bounds, rules), &exhausted(false))));
         }
-        let said: BTreeSet<_> = flaw.breaks.iter().map(|claim| (claim.claim, claim.steps)).collect();
-        assert_eq!(found, said, "{}", flaw.id);
-        assert!(flaw.keeps.iter().all(|kept| found.iter().all(|(name, _)| name != kept)), "{}", flaw.id);
+        testing::assert_breaks_exactly::<Zab>(flaw, &found);
     }
 }
 
 /// The converse: every rule has a flaw, and some flaw violates every property that must hold.
 #[test]
-fn every_rule_and_claim_is_broken_by_a_flaw() {
-    let flawed: BTreeSet<&str> = Zab::flaws().iter().map(|flaw| flaw.rule).collect();
-    assert_eq!(flawed, Zab::rules().iter().map(|rule| rule.name).collect());
-    let broken: BTreeSet<&str> =
-        Zab::flaws().iter().flat_map(|flaw| flaw.breaks).map(|claim| claim.claim).collect();
-    let claims = [Zab::bounds_at(Scale::Liveness), full_election(Scale::Test)]
-        .into_iter()
-        .flat_map(|bounds| Zab::new(bounds, Rules::default()).claims());
-    let must_hold = claims.filter(|claim| !matches!(claim.kind, PropertyKind::Sometimes(_)));
-    assert_eq!(must_hold.map(|claim| claim.name).collect::<BTreeSet<_>>(), broken);
+fn every_rule_and_property_is_broken_by_a_flaw() {
+    testing::assert_matrix::<Zab>(&[Zab::bounds_at(Scale::Liveness), full_election(Scale::Test)]);
 }
 
 #[test]
@@ -115,7 +90,7 @@ fn controls_break_nothing() {
     for control in Zab::controls() {
         let rules = testing::changed::<Zab>(control.change);
         let outcome = testing::safety::<Zab>(rules, control.bounds);
-        assert_eq!(broken(&outcome), BTreeSet::new(), "{}", control.name);
+        assert_eq!(violated(&outcome), BTreeSet::new(), "{}", control.name);
     }
 }
 
@@ -147,39 +122,32 @@ fn readable_is_lossless() {
 #[test]
 fn impossible_states_are_refused() {
     let model: Zab = correct(Scale::Test);
-    let good = model.readable(&model.init_states()[0]);
-    let refused = |spoil: fn(&mut ReadableState)| {
-        let mut bad = good.clone();
-        spoil(&mut bad);
-        model.state_from(&bad).expect_err("an impossible state")
-    };
-    assert!(refused(|state| state.servers.truncate(2)).contains("--servers 2"));
-    assert!(refused(|state| state.servers[0].phase = "asleep".to_owned()).contains("looking"));
-    assert!(refused(|state| state.servers[1].phase = "serving".to_owned()).contains("server 2"));
-    assert!(refused(|state| state.servers[2].log = vec!["w@1".to_owned()]).contains("x@1"));
-    assert!(refused(|state| state.servers[2].delivered = 1).contains("delivered"));
-    assert!(refused(|state| state.stains = vec!["ink".to_owned()]).contains("stream-broken"));
+    assert_refused(&model, "--servers 2", |state| state.servers.truncate(2));
+    assert_refused(&model, "looking", |state| state.servers[0].phase = "asleep".to_owned());
+    assert_refused(&model, "server 2", |state| state.servers[1].phase = "serving".to_owned());
+    assert_refused(&model, "x@1", |state| state.servers[2].log = vec!["w@1".to_owned()]);
+    assert_refused(&model, "delivered", |state| state.servers[2].delivered = 1);
+    assert_refused(&model, "stream-broken", |state| state.stains = vec!["ink".to_owned()]);
     let follows_a_looker = |state: &mut ReadableState| {
         (state.servers[0].phase, state.servers[0].leader) = ("serving".to_owned(), 2);
     };
-    assert!(refused(follows_a_looker).contains("is not a leader"));
+    assert_refused(&model, "is not a leader", follows_a_looker);
 }
 
 /// Every step from many states narrates an event on existing lanes, and no server sends to itself.
 #[test]
-fn every_step_is_told() {
+fn every_step_is_narrated() {
     for bounds in [Zab::bounds_at(Scale::Test), full_election(Scale::Test)] {
-        testing::assert_told(&Zab::new(bounds, Rules::default()), 10_000, |from, to| from != to);
+        testing::assert_narrated(&Zab::new(bounds, Rules::default()), 10_000, |from, to| from != to);
     }
 }
 
 #[test]
 fn bounds_that_do_not_fit_are_refused() {
-    let refused = |bounds: Bounds| Zab::admit(&bounds, &Rules::default()).expect_err("it does not fit");
     let stable = Bounds { epochs: 2, ..Zab::bounds_at(Scale::Liveness) };
-    assert!(refused(stable).contains("--epochs 3"));
-    assert!(refused(Bounds { epochs: 4, ..full_election(Scale::Test) }).contains("--epochs 3"));
-    for scale in [Scale::Test, Scale::Default, Scale::Deep, Scale::Liveness, Scale::Flaw] {
+    testing::assert_bounds_refused::<Zab>(stable, "--epochs 3");
+    testing::assert_bounds_refused::<Zab>(Bounds { epochs: 4, ..full_election(Scale::Test) }, "--epochs 3");
+    for scale in testing::SCALES {
         assert_eq!(Zab::admit(&Zab::bounds_at(scale), &Rules::default()), Ok(()));
         assert_eq!(Zab::admit(&full_election(scale), &Rules::default()), Ok(()));
     }

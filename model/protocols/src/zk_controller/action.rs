@@ -1,5 +1,7 @@
 //! The model's actions.
 
+use crate::family::tables::action_kinds;
+
 /// One atomic step. Brokers and partitions are counted from 0, leaders from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Action {
@@ -123,58 +125,33 @@ pub enum Action {
     Stabilise,
 }
 
-/// The names of the action kinds.
-pub(super) const KINDS: &[&str] = &[
-    "race",
-    "increment",
-    "watch",
-    "wake",
-    "register",
-    "learn",
-    "restore",
-    "refresh",
-    "adopt",
-    "elect",
-    "send",
-    "deliver",
-    "shrink",
-    "connect",
-    "disconnect",
-    "pause",
-    "resume",
-    "crash",
-    "expire",
-    "expire-former",
-    "stabilise",
-];
+action_kinds! {
+    pub(super) fn kind {
+        Race => "race",
+        Increment => "increment",
+        Watch => "watch",
+        Wake => "wake",
+        Register => "register",
+        Learn => "learn",
+        Restore => "restore",
+        Refresh => "refresh",
+        Adopt => "adopt",
+        Elect => "elect",
+        Send => "send",
+        Deliver => "deliver",
+        Shrink => "shrink",
+        Connect => "connect",
+        Disconnect => "disconnect",
+        Pause => "pause",
+        Resume => "resume",
+        Crash => "crash",
+        Expire => "expire",
+        ExpireFormer => "expire-former",
+        Stabilise => "stabilise",
+    }
+}
 
 impl Action {
-    pub(super) fn kind(&self) -> usize {
-        match self {
-            Self::Race { .. } => 0,
-            Self::Increment { .. } => 1,
-            Self::Watch { .. } => 2,
-            Self::Wake { .. } => 3,
-            Self::Register { .. } => 4,
-            Self::Learn { .. } => 5,
-            Self::Restore { .. } => 6,
-            Self::Refresh { .. } => 7,
-            Self::Adopt { .. } => 8,
-            Self::Elect { .. } => 9,
-            Self::Send { .. } => 10,
-            Self::Deliver { .. } => 11,
-            Self::Shrink { .. } => 12,
-            Self::Connect { .. } => 13,
-            Self::Disconnect { .. } => 14,
-            Self::Pause { .. } => 15,
-            Self::Resume { .. } => 16,
-            Self::Crash { .. } => 17,
-            Self::Expire { .. } => 18,
-            Self::ExpireFormer { .. } => 19,
-            Self::Stabilise => 20,
-        }
-    }
-
     /// The weak-fairness class. A broker's own steps, deliveries, reconnection, the end of a pause and the
     /// expiry of former sessions must eventually happen. Faults need not, and no leader has to shrink its
     /// ISR.

@@ -105,7 +105,8 @@ pub use state::{
 use stateright::{Model, Property};
 
 use crate::check::{self, Spec, SpecProperty};
-use crate::family::{Bound, Control, Family, Flaw, Rule, Scale};
+use crate::family::Family;
+use crate::family::tables::forward_to_modules;
 
 /// The maximum number of brokers in a state.
 pub const BROKERS_MAX: usize = 3;
@@ -195,10 +196,6 @@ impl Family for ZkController {
         Self { bounds, rules, start: State::initial(bounds.brokers, bounds.partitions) }
     }
 
-    fn bounds(&self) -> Bounds {
-        self.bounds
-    }
-
     fn starting_from(self, state: State) -> Self {
         Self { start: state, ..self }
     }
@@ -221,33 +218,5 @@ impl Family for ZkController {
         Ok(())
     }
 
-    fn bound_table() -> &'static [Bound<Bounds>] {
-        rules::BOUNDS
-    }
-
-    fn bounds_at(scale: Scale) -> Bounds {
-        rules::bounds_at(scale)
-    }
-
-    fn rules() -> &'static [Rule<Rules>] {
-        rules::RULES
-    }
-
-    fn flaws() -> &'static [Flaw<Bounds, Rules>] {
-        flaws::FLAWS
-    }
-
-    fn controls() -> &'static [Control<Bounds, Rules>] {
-        flaws::CONTROLS
-    }
-
-    #[inline]
-    fn readable(&self, state: &State) -> ReadableState {
-        readable::read(self, state)
-    }
-
-    #[inline]
-    fn state_from(&self, readable: &ReadableState) -> Result<State, String> {
-        readable::write(self, readable)
-    }
+    forward_to_modules!();
 }

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::coordination::{Ephemeral, Link, Tie};
 use crate::family::ghost_flags::{self, GhostFlag};
+use crate::family::unknown;
 
 use super::state::{
     BROKERS_CHANGED, Broker, DEPOSED_ACTED, EPOCH_WENT_BACK, NOT_IN_ISR, Partition, PartitionState, Phase,
@@ -260,11 +261,7 @@ pub(super) fn write(model: &ZkController, readable: &ReadableState) -> Result<St
     state.wins = epoch(readable.wins)?;
     state.faults = readable.faults;
     state.stabilised = u8::from(readable.stabilised);
-    for stain in &readable.stains {
-        let names = GHOST_FLAGS.map(|(_, name)| name).join(", ");
-        let bit = ghost_flags::bit(&GHOST_FLAGS, stain);
-        state.stain |= bit.ok_or_else(|| format!("unknown ghost flag `{stain}`; expected one of {names}"))?;
-    }
+    state.stain = ghost_flags::bits(&GHOST_FLAGS, &readable.stains)?;
     Ok(state)
 }
 
@@ -276,12 +273,9 @@ fn write_broker(model: &ZkController, readable: &ReadableBroker) -> Result<Broke
     };
     let flag = |set: bool, flag: u8| if set { flag } else { 0 };
     let mut broker = Broker {
-        link: Link::named(&readable.link).ok_or_else(|| {
-            format!("unknown link `{}`; expected one of {}", readable.link, Link::NAMES.join(", "))
-        })?,
-        phase: Phase::named(&readable.phase).ok_or_else(|| {
-            format!("unknown phase `{}`; expected one of {}", readable.phase, Phase::NAMES.join(", "))
-        })?,
+        link: Link::named(&readable.link).ok_or_else(|| unknown("link", &readable.link, &Link::NAMES))?,
+        phase: Phase::named(&readable.phase)
+            .ok_or_else(|| unknown("phase", &readable.phase, &Phase::NAMES))?,
         flags: flag(readable.unaware, UNAWARE)
             | flag(readable.registered, REGISTERED)
             | flag(readable.brokers_changed, BROKERS_CHANGED),
@@ -320,9 +314,7 @@ fn write_partition(model: &ZkController, readable: &ReadablePartition) -> Result
 #[inline]
 fn write_node(model: &ZkController, readable: Option<&ReadableNode>) -> Result<Ephemeral, String> {
     let Some(node) = readable else { return Ok(Ephemeral::ABSENT) };
-    let tie = Tie::named(&node.session).ok_or_else(|| {
-        format!("unknown session `{}`; expected one of {}", node.session, Tie::NAMES.join(", "))
-    })?;
+    let tie = Tie::named(&node.session).ok_or_else(|| unknown("session", &node.session, &Tie::NAMES))?;
     Ok(Ephemeral::of(broker_index(model, node.broker)?, tie))
 }
 

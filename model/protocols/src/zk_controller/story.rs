@@ -176,12 +176,8 @@ impl Narrator<'_, ZkController, State> {
             Action::Refresh { broker } => {
                 let lane = usize::from(broker);
                 self.receive(zk, lane, IDS_CHANGED);
-                self.call(
-                    broker,
-                    zk,
-                    "getChildren /brokers/ids, watch",
-                    &format!("ids {}", set(before.registered())),
-                );
+                let ids = format!("ids {}", set(before.registered()));
+                self.call(broker, zk, "getChildren /brokers/ids, watch", &ids);
                 let lost = before.brokers[lane].alive & !after.brokers[lane].alive & 7;
                 if lost != 0 {
                     self.note(lane, Mark::Plain, format!("counts {} as failed", set(lost)));
@@ -210,19 +206,10 @@ impl Narrator<'_, ZkController, State> {
                 }
             }
             Action::Shrink { broker, partition, dropped } => {
-                let slot = usize::from(partition);
+                let written = after.partitions[usize::from(partition)].unpack();
                 let request = format!("p{partition}: drop b{} from the ISR", dropped + 1);
-                self.call(
-                    broker,
-                    zk,
-                    &request,
-                    &format!("version {}", after.partitions[slot].unpack().version),
-                );
-                self.note(
-                    zk,
-                    Mark::Append,
-                    format!("p{partition} {}", text(&after.partitions[slot].unpack())),
-                );
+                self.call(broker, zk, &request, &format!("version {}", written.version));
+                self.note(zk, Mark::Append, format!("p{partition} {}", text(&written)));
             }
             Action::Connect { broker } => self.connect(broker),
             Action::Disconnect { broker } => {
@@ -261,7 +248,6 @@ impl Narrator<'_, ZkController, State> {
         } else {
             self.message(lane, zk, request);
             self.note(zk, Mark::Append, format!("/controller=b{} epoch {}", broker + 1, after.epoch));
-
             self.transmit(zk, lane, "created", answered);
         }
         if after.brokers[lane].phase == Phase::WON {

@@ -4,7 +4,8 @@
 use super::*;
 use crate::check::Verdict;
 use crate::coordination::Ephemeral;
-use crate::family::testing::{self, correct, exhausted, liveness, reachable, safety};
+use crate::family::Scale;
+use crate::family::testing::{self, assert_refused, correct, exhausted, liveness, reachable, safety};
 
 /// Stateright's own search gets the same counts as ours.
 #[test]
@@ -45,21 +46,15 @@ fn symmetry_agrees() {
 fn canonical_is_the_same_for_every_renaming() {
     let bounds = Bounds { brokers: 3, partitions: 2, messages: 2, ..ZkController::bounds_at(Scale::Test) };
     let model = ZkController::new(bounds, Rules::default());
-    for state in reachable(&model, 20_000) {
-        let canonical = model.canonical(&state);
-        assert_eq!(canonical, model.canonical(&canonical));
-        for renamed in state.renamings(3) {
-            assert_eq!(canonical, model.canonical(&renamed));
-        }
-    }
+    testing::assert_canonical(&model, 20_000, |state| state.renamings(3).collect());
 }
 
 #[test]
 fn liveness_holds() {
     let outcome = liveness::<ZkController>(Rules::default());
     assert_eq!(outcome.verdict, Verdict::Holds);
-    let claims: Vec<&str> = outcome.claims.iter().map(|claim| claim.name).collect();
-    assert_eq!(claims, ["controller-eventually", "partition-led-eventually"]);
+    let properties: Vec<&str> = outcome.claims.iter().map(|property| property.name).collect();
+    assert_eq!(properties, ["controller-eventually", "partition-led-eventually"]);
 }
 
 /// Each flaw violates the listed properties in the listed number of steps, and preserves those in `keeps`.
@@ -70,8 +65,8 @@ fn flaws_break_what_they_must() {
 
 /// The converse: every rule has a flaw, and some flaw violates every property that must hold.
 #[test]
-fn every_rule_and_claim_is_broken_by_a_flaw() {
-    testing::assert_matrix::<ZkController>();
+fn every_rule_and_property_is_broken_by_a_flaw() {
+    testing::assert_matrix::<ZkController>(&[ZkController::bounds_at(Scale::Liveness)]);
 }
 
 #[test]
@@ -94,23 +89,17 @@ fn readable_is_lossless() {
 #[test]
 fn impossible_states_are_refused() {
     let model: ZkController = correct(Scale::Test);
-    let good = model.readable(&model.start);
-    let refused = |spoil: fn(&mut ReadableState)| {
-        let mut bad = good.clone();
-        spoil(&mut bad);
-        model.state_from(&bad).expect_err("an impossible state")
-    };
-    assert!(refused(|state| state.brokers.truncate(1)).contains("--brokers 1"));
-    assert!(refused(|state| state.brokers[0].phase = "king".to_owned()).contains("standby"));
-    assert!(refused(|state| state.partitions[0].leader = 3).contains("above 2"));
-    assert!(refused(|state| state.controller_epoch = 9).contains("limit of 7"));
-    assert!(refused(|state| state.stains = vec!["ink".to_owned()]).contains("deposed-acted"));
+    assert_refused(&model, "--brokers 1", |state| state.brokers.truncate(1));
+    assert_refused(&model, "standby", |state| state.brokers[0].phase = "king".to_owned());
+    assert_refused(&model, "above 2", |state| state.partitions[0].leader = 3);
+    assert_refused(&model, "limit of 7", |state| state.controller_epoch = 9);
+    assert_refused(&model, "deposed-acted", |state| state.stains = vec!["ink".to_owned()]);
 }
 
 /// Every step from many states narrates an event on existing lanes.
 #[test]
-fn every_step_is_told() {
-    testing::assert_told(&correct::<ZkController>(Scale::Test), 10_000, |_, _| true);
+fn every_step_is_narrated() {
+    testing::assert_narrated(&correct::<ZkController>(Scale::Test), 10_000, |_, _| true);
 }
 
 /// A broker never uses a former session's znode to register or to act as controller.

@@ -89,7 +89,8 @@ pub use step::Action;
 use stateright::{Model, Property};
 
 use crate::check::{self, Spec, SpecProperty};
-use crate::family::{Bound, Control, Family, Flaw, Rule, Scale};
+use crate::family::Family;
+use crate::family::tables::forward_to_modules;
 
 /// The maximum number of candidates in a state.
 pub const CANDIDATES_MAX: usize = 4;
@@ -173,10 +174,6 @@ impl Family for ZkElection {
         Self { bounds, rules, start: State::initial(bounds.candidates) }
     }
 
-    fn bounds(&self) -> Bounds {
-        self.bounds
-    }
-
     fn starting_from(self, state: State) -> Self {
         Self { start: state, ..self }
     }
@@ -194,33 +191,5 @@ impl Family for ZkElection {
         Ok(())
     }
 
-    fn bound_table() -> &'static [Bound<Bounds>] {
-        rules::BOUNDS
-    }
-
-    fn bounds_at(scale: Scale) -> Bounds {
-        rules::bounds_at(scale)
-    }
-
-    fn rules() -> &'static [Rule<Rules>] {
-        rules::RULES
-    }
-
-    fn flaws() -> &'static [Flaw<Bounds, Rules>] {
-        flaws::FLAWS
-    }
-
-    fn controls() -> &'static [Control<Bounds, Rules>] {
-        flaws::CONTROLS
-    }
-
-    #[inline]
-    fn readable(&self, state: &State) -> ReadableState {
-        readable::read(self, state)
-    }
-
-    #[inline]
-    fn state_from(&self, readable: &ReadableState) -> Result<State, String> {
-        readable::write(self, readable)
-    }
+    forward_to_modules!();
 }

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::coordination::{Ephemeral, Link, Tie};
 use crate::family::ghost_flags::{self, GhostFlag};
+use crate::family::unknown;
 
 use super::state::{Client, HERD, PARENT, Phase, REUSED, STALE_WRITE, State};
 use super::{OFFERS_MAX, ZkElection};
@@ -104,12 +105,10 @@ pub(super) fn write(model: &ZkElection, readable: &ReadableState) -> Result<Stat
     }
     let mut state = State::initial(model.bounds.candidates);
     for (index, candidate) in readable.candidates.iter().enumerate() {
-        let link = Link::named(&candidate.link).ok_or_else(|| {
-            format!("unknown link `{}`; expected one of {}", candidate.link, Link::NAMES.join(", "))
-        })?;
-        let phase = Phase::named(&candidate.phase).ok_or_else(|| {
-            format!("unknown phase `{}`; expected one of {}", candidate.phase, Phase::NAMES.join(", "))
-        })?;
+        let link =
+            Link::named(&candidate.link).ok_or_else(|| unknown("link", &candidate.link, &Link::NAMES))?;
+        let phase = Phase::named(&candidate.phase)
+            .ok_or_else(|| unknown("phase", &candidate.phase, &Phase::NAMES))?;
         let known = |offer: u8| usize::from(offer) <= created;
         if !known(candidate.own) || !(known(candidate.target) || candidate.target == PARENT) {
             return Err(format!("candidate {} knows an offer that was never created", index + 1));
@@ -124,9 +123,7 @@ pub(super) fn write(model: &ZkElection, readable: &ReadableState) -> Result<Stat
         state.offers[index] = match (offer.owner, &offer.session) {
             (None, None) => Ephemeral::ABSENT,
             (Some(owner), Some(session)) if owner >= 1 && usize::from(owner) <= candidates => {
-                let tie = Tie::named(session).ok_or_else(|| {
-                    format!("unknown session `{session}`; expected one of {}", Tie::NAMES.join(", "))
-                })?;
+                let tie = Tie::named(session).ok_or_else(|| unknown("session", session, &Tie::NAMES))?;
                 Ephemeral::of(owner - 1, tie)
             }
             _ => {
@@ -146,10 +143,6 @@ pub(super) fn write(model: &ZkElection, readable: &ReadableState) -> Result<Stat
     state.token = readable.token;
     state.latest = readable.accepted;
     state.stabilised = u8::from(readable.stabilised);
-    for stain in &readable.stains {
-        let names = GHOST_FLAGS.map(|(_, name)| name).join(", ");
-        let bit = ghost_flags::bit(&GHOST_FLAGS, stain);
-        state.stain |= bit.ok_or_else(|| format!("unknown ghost flag `{stain}`; expected one of {names}"))?;
-    }
+    state.stain = ghost_flags::bits(&GHOST_FLAGS, &readable.stains)?;
     Ok(state)
 }

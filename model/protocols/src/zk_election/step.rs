@@ -1,6 +1,7 @@
 //! The steps of candidates, the service and the resource.
 
 use crate::coordination::{Ephemeral, Link, Tie};
+use crate::family::tables::action_kinds;
 
 use super::rules::{
     CreateRetry, Expiry, Fence, NodeOwnership, OnEvent, OnExpiry, Predecessor, Rearm, Resignation, Sequence,
@@ -96,50 +97,29 @@ pub enum Action {
     Stabilise,
 }
 
-/// The names of the action kinds.
-pub(super) const KINDS: &[&str] = &[
-    "offer",
-    "list",
-    "watch",
-    "wake",
-    "write",
-    "resign",
-    "leave",
-    "connect",
-    "disconnect",
-    "pause",
-    "resume",
-    "crash",
-    "expire",
-    "expire-former",
-    "outage",
-    "return",
-    "stabilise",
-];
+action_kinds! {
+    pub(super) fn kind {
+        Offer => "offer",
+        List => "list",
+        Watch => "watch",
+        Wake => "wake",
+        Write => "write",
+        Resign => "resign",
+        Leave => "leave",
+        Connect => "connect",
+        Disconnect => "disconnect",
+        Pause => "pause",
+        Resume => "resume",
+        Crash => "crash",
+        Expire => "expire",
+        ExpireFormer => "expire-former",
+        Outage => "outage",
+        Return => "return",
+        Stabilise => "stabilise",
+    }
+}
 
 impl Action {
-    pub(super) fn kind(&self) -> usize {
-        match self {
-            Self::Offer { .. } => 0,
-            Self::List { .. } => 1,
-            Self::Watch { .. } => 2,
-            Self::Wake { .. } => 3,
-            Self::Write { .. } => 4,
-            Self::Resign { .. } => 5,
-            Self::Leave { .. } => 6,
-            Self::Connect { .. } => 7,
-            Self::Disconnect { .. } => 8,
-            Self::Pause { .. } => 9,
-            Self::Resume { .. } => 10,
-            Self::Crash { .. } => 11,
-            Self::Expire { .. } => 12,
-            Self::ExpireFormer { .. } => 13,
-            Self::Outage => 14,
-            Self::Return { .. } => 15,
-            Self::Stabilise => 16,
-        }
-    }
-
     /// The weak-fairness class. A candidate's own steps, deliveries, reconnection, the end of a pause, the
     /// service's return and the expiry of unattended sessions must eventually happen. Faults, writes and
     /// resignations need not.

@@ -3,7 +3,8 @@
 
 use super::*;
 use crate::check::{PropertyVerdict, Verdict};
-use crate::family::testing::{self, correct, liveness, reachable, safety, verdicts};
+use crate::family::Scale;
+use crate::family::testing::{self, assert_refused, correct, liveness, safety, verdicts};
 
 /// Stateright's own search gets the same counts as ours.
 #[test]
@@ -23,17 +24,9 @@ fn symmetry_agrees() {
 /// A representative is the same for every renaming, and is its own representative.
 #[test]
 fn canonical_is_the_same_for_every_renaming() {
-    let model: ZkElection = correct(Scale::Test);
-    for state in reachable(&model, 4_000) {
-        let mut swapped = state;
-        swapped.clients.swap(0, 1);
-        for offer in &mut swapped.offers {
-            *offer = offer.renamed(&[1, 0, 2, 3]);
-        }
-        let canonical = model.canonical(&state);
-        assert_eq!(canonical, model.canonical(&swapped));
-        assert_eq!(canonical, model.canonical(&canonical));
-    }
+    testing::assert_canonical(&correct::<ZkElection>(Scale::Test), 4_000, |state| {
+        state.renamings(2).collect()
+    });
 }
 
 #[test]
@@ -51,8 +44,8 @@ fn flaws_break_what_they_must() {
 
 /// The converse: every rule has a flaw, and some flaw violates every property that must hold.
 #[test]
-fn every_rule_and_claim_is_broken_by_a_flaw() {
-    testing::assert_matrix::<ZkElection>();
+fn every_rule_and_property_is_broken_by_a_flaw() {
+    testing::assert_matrix::<ZkElection>(&[ZkElection::bounds_at(Scale::Liveness)]);
 }
 
 #[test]
@@ -75,21 +68,15 @@ fn readable_is_lossless() {
 #[test]
 fn impossible_states_are_refused() {
     let model: ZkElection = correct(Scale::Test);
-    let good = model.readable(&model.start);
-    let refused = |spoil: fn(&mut ReadableState)| {
-        let mut bad = good.clone();
-        spoil(&mut bad);
-        model.state_from(&bad).expect_err("an impossible state")
-    };
-    assert!(refused(|state| state.candidates.truncate(1)).contains("--candidates 1"));
-    assert!(refused(|state| state.candidates[0].link = "away".to_owned()).contains("expired"));
-    assert!(refused(|state| state.candidates[1].own = 1).contains("candidate 2"));
-    assert!(refused(|state| state.accepted = 3).contains("never created"));
-    assert!(refused(|state| state.stains = vec!["ink".to_owned()]).contains("herd"));
+    assert_refused(&model, "--candidates 1", |state| state.candidates.truncate(1));
+    assert_refused(&model, "expired", |state| state.candidates[0].link = "away".to_owned());
+    assert_refused(&model, "candidate 2", |state| state.candidates[1].own = 1);
+    assert_refused(&model, "never created", |state| state.accepted = 3);
+    assert_refused(&model, "herd", |state| state.stains = vec!["ink".to_owned()]);
 }
 
 /// Every step from many states narrates an event on existing lanes, and no lane sends to itself.
 #[test]
-fn every_step_is_told() {
-    testing::assert_told(&correct::<ZkElection>(Scale::Test), 4_000, |from, to| from != to);
+fn every_step_is_narrated() {
+    testing::assert_narrated(&correct::<ZkElection>(Scale::Test), 4_000, |from, to| from != to);
 }
