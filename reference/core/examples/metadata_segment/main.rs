@@ -14,22 +14,29 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::Path;
-use std::time::Duration;
 use std::{env, fs};
 
 use highwater_core::batch::{BatchBuilder, ControlRecord, RecordBatch, batches, control_batch};
 use highwater_core::controller::{
-    Config, ConfigChange, ConfigOperation, ConfigResource, Controller, ControllerRequest, Effect, Endpoint,
-    Heartbeat, Image, MetadataRecord, MetadataVersion, NewTopic, RegisterBroker, Rules, Timer,
-    TopicReference,
+    Config, ConfigResource, ControllerRequest, Heartbeat, Image, MetadataRecord, NewTopic, RegisterBroker,
+    Rules, Timer, TopicReference,
 };
-use highwater_core::partition::{AlterPartition, LeaderRecovery};
 use highwater_core::quorum::ReplicaKey;
-use highwater_core::{Dice, Extent, Instant, NodeId, Uuid};
+use highwater_core::{NodeId, Uuid};
 
+#[path = "../../tests/controller/requests.rs"]
+mod requests;
 mod retrace;
 #[path = "../../tests/controller/samples.rs"]
 mod samples;
+#[path = "../../tests/controller/world.rs"]
+#[allow(dead_code, reason = "shared with the controller's tests")]
+mod world;
+
+use requests::{
+    alter_partition, assigned_topic, broker_epoch, create_topic, nodes, registration, set_config,
+};
+use world::{World, config_with_elr};
 
 /// 2024-01-01, in milliseconds since 1970.
 const TIMESTAMP: i64 = 1_704_067_200_000;
@@ -52,14 +59,8 @@ fn write(file: &Path) -> Result<(), Box<dyn Error>> {
     let mut segment = first_batch();
     let mut base = 1;
     for samples in samples::samples().chunks(3) {
-        let mut batch = BatchBuilder::new(base, 1);
-        for (record, version) in samples {
-            let mut value = Vec::new();
-            record.encode(*version, &mut value);
-            batch.record(TIMESTAMP, None, Some(&value));
-        }
+        segment.extend(batch(base, samples.iter().map(|(record, version)| (record, *version))));
         base += samples.len() as i64;
-        segment.extend_from_slice(&batch.build());
     }
     fs::write(file, segment)?;
     Ok(())
@@ -72,145 +73,65 @@ fn first_batch() -> Vec<u8> {
     control_batch(0, 1, TIMESTAMP, &[leader_change])
 }
 
-/// An active controller and the segment that it writes.
-struct Life {
-    controller: Controller,
-    segment: Vec<u8>,
-    end: i64,
-    token: u64,
+/// A batch of epoch 1, with each record at its version.
+fn batch<'a>(base: i64, records: impl Iterator<Item = (&'a MetadataRecord, u16)>) -> Vec<u8> {
+    let mut batch = BatchBuilder::new(base, 1);
+    for (record, version) in records {
+        let mut value = Vec::new();
+        record.encode(version, &mut value);
+        batch.record(TIMESTAMP, None, Some(&value));
+    }
+    batch.build()
 }
 
-impl Life {
-    fn ask(&mut self, request: ControllerRequest) {
-        self.token += 1;
-        self.controller.handle(Instant::default(), self.token, request);
-        self.settle();
-    }
+/// Registers a broker in a rack of its own, and unfences it.
+fn join(world: &mut World, id: i32, incarnation: u128) {
+    let request = RegisterBroker { rack: Some(format!("rack-{id}")), ..registration(id, incarnation, -1) };
+    world.ask(ControllerRequest::RegisterBroker(request));
+    world.ask(ControllerRequest::Heartbeat(world.heartbeat(id)));
+}
 
-    fn settle(&mut self) {
-        while let Some(effect) = self.controller.poll() {
-            let Effect::Append { epoch, records, metadata_version } = effect else { continue };
-            let base = self.end;
-            let mut batch = BatchBuilder::new(base, epoch);
-            for record in &records {
-                let mut value = Vec::new();
-                record.encode(metadata_version.of(record), &mut value);
-                batch.record(TIMESTAMP, None, Some(&value));
-            }
-            self.end += records.len() as i64;
-            self.segment.extend_from_slice(&batch.build());
-            self.controller.appended(Extent { epoch, base, end: self.end });
-            self.controller.committed(Instant::default(), self.end);
-        }
-    }
-
-    fn register(&mut self, id: i32, incarnation: u128) {
-        let registration = RegisterBroker {
-            id: NodeId(id),
-            cluster: "highwater".into(),
-            incarnation: Uuid(incarnation),
-            previous_broker_epoch: -1,
-            listeners: vec![Endpoint {
-                name: "PLAINTEXT".into(),
-                host: "localhost".into(),
-                port: 9092,
-                security_protocol: 0,
-            }],
-            features: BTreeMap::from([
-                (MetadataVersion::FEATURE.into(), (MetadataVersion::LOWEST.0, MetadataVersion::HIGHEST.0)),
-                ("eligible.leader.replicas.version".into(), (0, 1)),
-            ]),
-            rack: Some(format!("rack-{id}")),
-            directories: vec![Uuid(1000 + id as u128)],
-        };
-        self.ask(ControllerRequest::RegisterBroker(registration));
-    }
-
-    fn heartbeat(&mut self, id: i32, want_fence: bool, want_shut_down: bool) {
-        let broker_epoch = self.controller.image().broker(NodeId(id)).map_or(-1, |broker| broker.epoch);
-        let (id, metadata_offset) = (NodeId(id), self.end);
-        let heartbeat = Heartbeat { id, broker_epoch, metadata_offset, want_fence, want_shut_down };
-        self.ask(ControllerRequest::Heartbeat(heartbeat));
-    }
-
-    fn create(&mut self, name: &str, assignments: &[&[i32]], configs: &[(&str, &str)]) {
-        let nodes = |ids: &&[i32]| ids.iter().copied().map(NodeId).collect();
-        let topic = NewTopic {
-            name: name.into(),
-            partitions: -1,
-            replication_factor: -1,
-            assignments: assignments.iter().map(nodes).collect(),
-            configs: configs.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect(),
-        };
-        self.ask(ControllerRequest::CreateTopics { topics: vec![topic], validate_only: false });
-    }
-
-    fn alter(&mut self, name: &str, isr: &[i32]) -> Option<()> {
-        let image = self.controller.image();
-        let topic = image.topic_id(name)?;
-        let state = image.partition(topic, 0)?;
-        let leader = state.leader?;
-        let epoch = |id: NodeId| image.broker(id).map_or(-1, |broker| broker.epoch);
-        let wish = AlterPartition {
-            leader,
-            broker_epoch: epoch(leader),
-            leader_epoch: state.leader_epoch,
-            partition_epoch: state.partition_epoch,
-            isr: isr.iter().map(|&id| (NodeId(id), epoch(NodeId(id)))).collect(),
-            recovery: LeaderRecovery::Recovered,
-        };
-        self.ask(ControllerRequest::AlterPartitions(vec![(topic, 0, wish)]));
-        Some(())
-    }
+fn create(world: &mut World, name: &str, assignments: &[&[i32]], configs: &[(&str, &str)]) {
+    let configs = configs.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
+    world.ask(create_topic(NewTopic { configs, ..assigned_topic(name, assignments) }));
 }
 
 /// Runs a scenario with registrations, topics, fencing, eligible leader replicas, an unclean election, a
 /// transaction, configuration and producer ids.
 fn decide(file: &Path) -> Result<(), Box<dyn Error>> {
-    let config = Config {
-        cluster: "highwater".into(),
-        session_timeout: Duration::from_secs(9),
-        rebalance_interval: None,
-        default_partitions: 1,
-        default_replication_factor: 3,
-        min_isr: 2,
-        unclean_election: false,
-        last_known_leader: true,
-        records_per_batch_max: 4,
-        bootstrap_features: BTreeMap::from([
-            (MetadataVersion::FEATURE.into(), MetadataVersion::DEFAULT.0),
-            ("eligible.leader.replicas.version".into(), 1),
-        ]),
-    };
-    let now = Instant::default();
-    let controller = Controller::open(config, Rules::default(), Image::default(), 0, Dice::new(1), now);
-    let mut life = Life { controller, segment: first_batch(), end: 1, token: 0 };
-    life.controller.lead(now, 1, 0);
-    life.settle();
+    let world = &mut World::new(Config { records_per_batch_max: 4, ..config_with_elr() }, Rules::default());
+    world.lead(0, 0);
     for id in 1..=3 {
-        life.register(id, id as u128);
-        life.heartbeat(id, false, false);
+        join(world, id, id as u128);
     }
-    life.create("orders", &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2], &[1, 2, 3]], &[("min.insync.replicas", "3")]);
-    life.create("careless", &[&[1, 2]], &[("unclean.leader.election.enable", "true")]);
-    life.create("gone", &[&[1]], &[]);
-    life.ask(ControllerRequest::DeleteTopics(vec![TopicReference::Name("gone".into())]));
-    life.alter("careless", &[1]).ok_or("nobody leads")?;
-    life.ask(ControllerRequest::AllocateProducerIds { broker: NodeId(9), broker_epoch: 0 });
-    let broker_epoch = life.controller.image().broker(NodeId(2)).map_or(-1, |broker| broker.epoch);
-    life.ask(ControllerRequest::AllocateProducerIds { broker: NodeId(2), broker_epoch });
-    life.controller.expire(now, Timer::Session(NodeId(1)));
-    life.settle();
-    life.register(1, 11);
-    life.heartbeat(1, false, false);
-    life.heartbeat(3, false, true);
-    life.controller.expire(now, Timer::Session(NodeId(2)));
-    life.settle();
-    let change = ConfigChange { key: "retention.ms".into(), operation: ConfigOperation::Set("1000".into()) };
-    let changes = vec![(ConfigResource::Topic("orders".into()), vec![change])];
-    life.ask(ControllerRequest::AlterConfigs { changes, validate_only: false });
-    fs::write(file, &life.segment)?;
-    print_partitions(life.controller.image());
+    create(
+        world,
+        "orders",
+        &[&[1, 2, 3], &[2, 3, 1], &[3, 1, 2], &[1, 2, 3]],
+        &[("min.insync.replicas", "3")],
+    );
+    create(world, "careless", &[&[1, 2]], &[("unclean.leader.election.enable", "true")]);
+    create(world, "gone", &[&[1]], &[]);
+    world.ask(ControllerRequest::DeleteTopics(vec![TopicReference::Name("gone".into())]));
+    let careless = world.image().topic_id("careless").ok_or("no topic")?;
+    let state = world.image().partition(careless, 0).filter(|state| state.leader.is_some());
+    let shrink = alter_partition(world.image(), state.ok_or("nobody leads")?, &nodes(&[1]));
+    world.ask(ControllerRequest::AlterPartitions(vec![(careless, 0, shrink)]));
+    world.ask(ControllerRequest::AllocateProducerIds { broker: NodeId(9), broker_epoch: 0 });
+    let broker_epoch = broker_epoch(world.image(), NodeId(2));
+    world.ask(ControllerRequest::AllocateProducerIds { broker: NodeId(2), broker_epoch });
+    world.expire(Timer::Session(NodeId(1)));
+    join(world, 1, 11);
+    world.ask(ControllerRequest::Heartbeat(Heartbeat { want_shut_down: true, ..world.heartbeat(3) }));
+    world.expire(Timer::Session(NodeId(2)));
+    world.ask(set_config(ConfigResource::Topic("orders".into()), "retention.ms", "1000"));
+    let mut segment = first_batch();
+    for decided in &world.log[1..] {
+        let records = decided.records.iter().map(|record| (record, decided.version.of(record)));
+        segment.extend(batch(decided.end - decided.records.len() as i64, records));
+    }
+    fs::write(file, segment)?;
+    print_partitions(world.image());
     Ok(())
 }
 

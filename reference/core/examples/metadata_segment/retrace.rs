@@ -9,7 +9,6 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs;
-use std::time::Duration;
 
 use highwater_core::batch::batches;
 use highwater_core::controller::{
@@ -20,8 +19,11 @@ use highwater_core::controller::{
 use highwater_core::partition::{AlterPartition, LeaderRecovery};
 use highwater_core::{Dice, Extent, Instant, NodeId, Offset};
 
+use crate::requests::{CLUSTER, alter_partition, broker_epoch};
+use crate::world::config;
+
 /// The event that Kafka's controller was handling.
-enum Question {
+enum Event {
     SessionEnded(NodeId),
     /// One of these requests. The log does not say which.
     Request(&'static str, Vec<ControllerRequest>),
@@ -65,8 +67,8 @@ fn retrace_batch(
     base: Offset,
     records: &[MetadataRecord],
 ) -> Result<Vec<&'static str>, Box<dyn Error>> {
-    let Some(question) = question(image, records) else { return Ok(Vec::new()) };
-    let error = match again(image, base, question, records) {
+    let Some(event) = infer_event(image, records) else { return Ok(Vec::new()) };
+    let error = match again(image, base, event, records) {
         Ok(kind) => return Ok(vec![kind]),
         Err(error) => error,
     };
@@ -122,7 +124,7 @@ fn broker_of(record: &MetadataRecord) -> Option<NodeId> {
 }
 
 /// Infers the event behind a batch, if it concerns brokers, leaders or ISRs.
-fn question(image: &Image, records: &[MetadataRecord]) -> Option<Question> {
+fn infer_event(image: &Image, records: &[MetadataRecord]) -> Option<Event> {
     if image.is_in_transaction() {
         return None;
     }
@@ -131,7 +133,7 @@ fn question(image: &Image, records: &[MetadataRecord]) -> Option<Question> {
         MetadataRecord::BrokerRegistrationChange(record) if record.fenced == 1 => {
             // Kafka fences an already fenced broker again when its leftover session expires.
             let is_new = image.broker(record.broker).is_some_and(|broker| !broker.fenced);
-            is_new.then_some(Question::SessionEnded(record.broker))
+            is_new.then_some(Event::SessionEnded(record.broker))
         }
         MetadataRecord::BrokerRegistrationChange(record) => {
             let (comes, goes) = (record.fenced == -1, record.in_controlled_shutdown == 1);
@@ -143,7 +145,7 @@ fn question(image: &Image, records: &[MetadataRecord]) -> Option<Question> {
                 want_shut_down: goes,
             };
             let kind = if comes { "broker comes" } else { "broker wants to stop" };
-            (comes || goes).then(|| Question::Request(kind, vec![ControllerRequest::Heartbeat(heartbeat)]))
+            (comes || goes).then(|| Event::Request(kind, vec![ControllerRequest::Heartbeat(heartbeat)]))
         }
         _ => None,
     });
@@ -151,12 +153,12 @@ fn question(image: &Image, records: &[MetadataRecord]) -> Option<Question> {
 }
 
 /// The log does not record whether the broker had shut down cleanly, so both variants are tried.
-fn registered(image: &Image, record: &RegisterBrokerRecord) -> Question {
-    let before = image.broker(record.broker).map_or(-1, |broker| broker.epoch);
+fn registered(image: &Image, record: &RegisterBrokerRecord) -> Event {
+    let before = broker_epoch(image, record.broker);
     let request = |previous_broker_epoch| {
         ControllerRequest::RegisterBroker(RegisterBroker {
             id: record.broker,
-            cluster: String::new(),
+            cluster: CLUSTER.into(),
             incarnation: record.incarnation,
             previous_broker_epoch,
             listeners: record.endpoints.clone(),
@@ -169,10 +171,10 @@ fn registered(image: &Image, record: &RegisterBrokerRecord) -> Question {
             directories: record.directories.clone(),
         })
     };
-    Question::Request("registration", vec![request(-1), request(before)])
+    Event::Request("registration", vec![request(-1), request(before)])
 }
 
-fn about_partitions(image: &Image, records: &[MetadataRecord]) -> Option<Question> {
+fn about_partitions(image: &Image, records: &[MetadataRecord]) -> Option<Event> {
     let changes: Vec<&PartitionChangeRecord> = records
         .iter()
         .filter_map(|record| match record {
@@ -188,46 +190,37 @@ fn about_partitions(image: &Image, records: &[MetadataRecord]) -> Option<Questio
         let partitions = Some(changes.iter().filter_map(named).collect());
         let elect = |kind| ControllerRequest::ElectLeaders { kind, partitions: Clone::clone(&partitions) };
         let either = vec![elect(ElectionKind::Preferred), elect(ElectionKind::Unclean)];
-        return Some(Question::Request("election", either));
+        return Some(Event::Request("election", either));
     }
-    let wish = |change: &&PartitionChangeRecord| {
-        let state = image.partition(change.topic, change.partition)?;
-        let leader = state.leader?;
-        let isr = change.isr.as_ref().unwrap_or(&state.isr);
-        let epoch = |id: NodeId| image.broker(id).map_or(-1, |broker| broker.epoch);
-        let wish = AlterPartition {
-            leader,
-            broker_epoch: epoch(leader),
-            leader_epoch: state.leader_epoch,
-            partition_epoch: state.partition_epoch,
-            isr: isr.iter().map(|&id| (id, epoch(id))).collect(),
-            recovery: match change.recovery {
-                NO_RECOVERY_CHANGE => state.recovery,
-                1 => LeaderRecovery::Recovering,
-                _ => LeaderRecovery::Recovered,
-            },
+    let request_for = |change: &&PartitionChangeRecord| {
+        let state = image.partition(change.topic, change.partition).filter(|state| state.leader.is_some())?;
+        let recovery = match change.recovery {
+            NO_RECOVERY_CHANGE => state.recovery,
+            1 => LeaderRecovery::Recovering,
+            _ => LeaderRecovery::Recovered,
         };
-        Some((change.topic, change.partition, wish))
+        let request = alter_partition(image, state, change.isr.as_ref().unwrap_or(&state.isr));
+        Some((change.topic, change.partition, AlterPartition { recovery, ..request }))
     };
-    let wishes = changes.iter().filter_map(wish).collect();
-    Some(Question::Request("other ISRs", vec![ControllerRequest::AlterPartitions(wishes)]))
+    let requests = changes.iter().filter_map(request_for).collect();
+    Some(Event::Request("other ISRs", vec![ControllerRequest::AlterPartitions(requests)]))
 }
 
 /// Replays the event on our controller and compares the records.
 fn again(
     image: &Image,
     base: Offset,
-    question: Question,
+    event: Event,
     expected: &[MetadataRecord],
 ) -> Result<&'static str, Box<dyn Error>> {
-    let (kind, decided) = match question {
-        Question::SessionEnded(broker) => {
+    let (kind, decided) = match event {
+        Event::SessionEnded(broker) => {
             let decided = decide(image, base, |controller| {
                 controller.expire(Instant::default(), Timer::Session(broker))
             });
             ("broker goes", vec![decided])
         }
-        Question::Request(kind, requests) => {
+        Event::Request(kind, requests) => {
             let ask = |request: ControllerRequest| {
                 decide(image, base, |controller| controller.handle(Instant::default(), 1, request))
             };
@@ -246,18 +239,8 @@ fn again(
 }
 
 fn decide(image: &Image, base: Offset, ask: impl FnOnce(&mut Controller)) -> Vec<MetadataRecord> {
-    let config = Config {
-        cluster: String::new(),
-        session_timeout: Duration::from_secs(9),
-        rebalance_interval: None,
-        default_partitions: 1,
-        default_replication_factor: 1,
-        min_isr: 1,
-        unclean_election: false,
-        last_known_leader: true,
-        records_per_batch_max: 10_000,
-        bootstrap_features: BTreeMap::new(),
-    };
+    let config =
+        Config { default_replication_factor: 1, min_isr: 1, bootstrap_features: BTreeMap::new(), ..config() };
     let now = Instant::default();
     // Its epoch starts with one record, so that its decisions land at the same offsets as Kafka's.
     let mut controller =

@@ -5,19 +5,19 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use highwater_core::Zxid;
-use highwater_core::coordination::{Database, Loader, Settings};
+use highwater_core::coordination::Database;
 use highwater_jute::snapshot::{FILE_VERSION, FileHeader, LOG_MAGIC, SNAPSHOT_MAGIC};
 use highwater_jute::txn::TxnDigest;
 use highwater_jute::{Record, Transaction};
 
-const SETTINGS: fn() -> Settings = || Settings { ttl_nodes: true, ..Settings::default() };
+use crate::world::{load, settings};
 
 pub(crate) fn run(directory: &Path) -> Result<(), Box<dyn Error>> {
     let mut transactions = Vec::new();
     for (_, path) in files(directory, "log.")? {
         transactions.extend(log(&path)?);
     }
-    let compared = replay(Database::new(SETTINGS()), &transactions, 0)?;
+    let compared = replay(Database::new(settings()), &transactions, 0)?;
     println!("{} transactions from an empty tree, {compared} digests: all the same", transactions.len());
     let mut fuzzy = 0;
     let snapshots = files(directory, "snapshot.")?;
@@ -82,26 +82,12 @@ fn snapshot(path: &Path, zxid: i64) -> Result<(Database, i64), Box<dyn Error>> {
     let bytes = fs::read(path)?;
     let mut rest = &bytes[..];
     header(&mut rest, SNAPSHOT_MAGIC)?;
-    let mut loader = Loader::new(SETTINGS());
-    // Feed it in chunks, as if from a socket.
-    let mut given = 0;
-    loop {
-        given = (given + 1000).min(rest.len());
-        let progress = loader.read(&rest[..given])?;
-        rest = &rest[progress.used..];
-        given -= progress.used;
-        if progress.is_complete {
-            break;
-        }
-        if given == rest.len() {
-            return Err(format!("{} ends early", path.display()).into());
-        }
-    }
+    let database = load(&mut rest, Zxid::from(zxid), 1000)?;
+    let database = database.ok_or_else(|| format!("{} ends early", path.display()))?;
     // A checksum and `/` come next, then the digest and the zxid that it applies to.
     let _checksum = i64::read(&mut rest)?;
     let _end = String::read(&mut rest)?;
     let end = i64::read(&mut rest)?;
-    let database = loader.finish(Zxid::from(zxid)).ok_or("a snapshot that has not ended")?;
     Ok((database, end))
 }
 

@@ -5,14 +5,14 @@ use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
 use highwater_core::Token;
-use highwater_core::coordination::{Settings, password};
+use highwater_core::coordination::password;
 use highwater_jute::request::AuthRequest;
 use highwater_jute::response::{MultiResponse, OpResult};
 use highwater_jute::{Request, Response, Stat};
 
 use crate::requests::Requests;
 use crate::wire::Wire;
-use crate::world::{Frame, World};
+use crate::world::{Frame, World, settings};
 
 const CLIENTS: usize = 3;
 
@@ -22,7 +22,7 @@ struct Pair {
 }
 
 pub(crate) fn run(address: &str, seed: u64, count: usize) -> Result<(), Box<dyn Error>> {
-    let mut world = World::new(Settings { ttl_nodes: true, ..Settings::default() });
+    let mut world = World::new(settings());
     let mut requests = Requests::new(seed, true);
     let mut next_token = 0;
     let mut pairs = Vec::new();

@@ -49,10 +49,7 @@ impl Wire {
     fn send(&mut self, frames: &[Vec<u8>]) -> io::Result<()> {
         let mut out = Vec::new();
         for frame in frames {
-            encode(&(frame.len() as i32))
-                .into_iter()
-                .chain(frame.iter().copied())
-                .for_each(|byte| out.push(byte));
+            frame.write(&mut out);
         }
         self.stream.write_all(&out)
     }

@@ -15,7 +15,7 @@ fn encoded(record: &MetadataRecord, version: u16) -> Vec<u8> {
     bytes
 }
 
-fn hex(bytes: &[u8]) -> String {
+pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
@@ -142,11 +142,9 @@ fn tagged_fields_out_of_order_are_refused() {
 
 #[test]
 fn string_that_is_null_or_no_text_is_refused() {
-    let mut bytes = vec![1, 2, 0, 0];
-    bytes.extend([0; 17]);
+    let bytes = [vec![1, 2, 0, 0], vec![0; 17]].concat();
     assert_eq!(MetadataRecord::decode(&bytes), Err(DecodeError::Null { what: "a string" }));
-    let mut bytes = vec![1, 2, 0, 2, 0xff];
-    bytes.extend([0; 17]);
+    let bytes = [vec![1, 2, 0, 2, 0xff], vec![0; 17]].concat();
     assert_eq!(MetadataRecord::decode(&bytes), Err(DecodeError::Utf8));
 }
 

@@ -1,10 +1,9 @@
 //! Failover of a broker that hosts many partitions. All of its partitions change, and no others.
 
 use highwater_core::NodeId;
-use highwater_core::controller::{
-    ControllerRequest, ControllerResponse, MetadataRecord, NewTopic, Rules, Timer,
-};
+use highwater_core::controller::{ControllerResponse, MetadataRecord, Rules, Timer};
 
+use crate::controller::requests::{assigned_topic, create_topic};
 use crate::controller::world::{Event, World, config_with_elr};
 
 /// A cluster with `hosted` partitions that have broker 1 as a replica, and `elsewhere` more that do not.
@@ -12,12 +11,8 @@ fn cluster(hosted: usize, elsewhere: usize) -> World {
     let mut world = World::with_brokers(config_with_elr(), Rules::default(), 6);
     let mut fill = |name: &str, count: usize, brokers: [i32; 3]| {
         for (at, size) in sizes(count).enumerate() {
-            let assignments = vec![brokers.map(NodeId).to_vec(); size];
-            let name = format!("{name}-{at}");
-            let (partitions, replication_factor, configs) = (-1, -1, Vec::new());
-            let topic = NewTopic { name, partitions, replication_factor, assignments, configs };
-            let created =
-                world.answer(ControllerRequest::CreateTopics { topics: vec![topic], validate_only: false });
+            let topic = assigned_topic(&format!("{name}-{at}"), &vec![&brokers[..]; size]);
+            let created = world.answer(create_topic(topic));
             assert!(matches!(created, ControllerResponse::CreateTopics(Ok(topics)) if topics[0].is_ok()));
         }
     };

@@ -2,21 +2,21 @@
 
 use highwater_core::controller::{
     AbortTransactionRecord, ApplyError, BeginTransactionRecord, Change, ConfigKey, ConfigRecord,
-    EndTransactionRecord, FeatureLevelRecord, Image, MetadataRecord, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE,
-    PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
+    EndTransactionRecord, FeatureLevelRecord, Image, MetadataRecord, PartitionChangeRecord, PartitionRecord,
+    RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
 };
 use highwater_core::{NodeId, Uuid};
 use proptest::prelude::*;
 
-use crate::controller::samples::samples;
+use crate::controller::samples::{no_change, samples};
 
-const TOPIC: Uuid = Uuid(77);
+pub(super) const TOPIC: Uuid = Uuid(77);
 
-fn topic() -> MetadataRecord {
+pub(super) fn topic() -> MetadataRecord {
     TopicRecord { name: "t".into(), topic: TOPIC }.into()
 }
 
-fn partition() -> PartitionRecord {
+pub(super) fn partition() -> PartitionRecord {
     PartitionRecord {
         partition: 0,
         topic: TOPIC,
@@ -34,22 +34,6 @@ fn partition() -> PartitionRecord {
     }
 }
 
-fn change() -> PartitionChangeRecord {
-    PartitionChangeRecord {
-        partition: 0,
-        topic: TOPIC,
-        isr: None,
-        leader: NO_LEADER_CHANGE,
-        replicas: None,
-        removing: None,
-        adding: None,
-        recovery: NO_RECOVERY_CHANGE,
-        elr: None,
-        last_known_elr: None,
-        directories: None,
-    }
-}
-
 fn image(records: &[MetadataRecord]) -> Image {
     let mut image = Image::default();
     for record in records {
@@ -63,7 +47,7 @@ fn change_says_where_to_look() {
     let mut image = Image::default();
     assert_eq!(image.apply(&topic()), Ok(Change::TopicCreated(TOPIC)));
     assert_eq!(image.apply(&partition().into()), Ok(Change::Partition(TOPIC, 0)));
-    assert_eq!(image.apply(&change().into()), Ok(Change::Partition(TOPIC, 0)));
+    assert_eq!(image.apply(&no_change(TOPIC, 0).into()), Ok(Change::Partition(TOPIC, 0)));
     let config = ConfigRecord {
         resource_type: ConfigKey::TOPIC,
         resource_name: "t".into(),
@@ -79,7 +63,7 @@ fn change_says_where_to_look() {
 #[test]
 fn named_leader_begins_an_epoch_even_if_it_is_the_same() {
     let mut image = image(&[topic(), partition().into()]);
-    image.apply(&PartitionChangeRecord { leader: 1, ..change() }.into()).expect("a change");
+    image.apply(&PartitionChangeRecord { leader: 1, ..no_change(TOPIC, 0) }.into()).expect("a change");
     let state = image.partition(TOPIC, 0).expect("a partition");
     assert_eq!((state.leader, state.leader_epoch, state.partition_epoch), (Some(NodeId(1)), 1, 1));
 }
@@ -107,7 +91,8 @@ fn transaction_that_is_aborted_never_was() {
 
 #[test]
 fn transaction_whose_last_record_does_not_fit_changes_nothing() {
-    let mut image = image(&[BeginTransactionRecord { name: None }.into(), topic(), change().into()]);
+    let mut image =
+        image(&[BeginTransactionRecord { name: None }.into(), topic(), no_change(TOPIC, 0).into()]);
     let before = image.clone();
     let ended = image.apply(&EndTransactionRecord {}.into());
     assert_eq!(ended, Err(ApplyError::UnknownPartition(TOPIC, 0)));
@@ -123,9 +108,12 @@ fn record_that_does_not_fit_says_why() {
         (topic(), ApplyError::TopicExists("t".into(), TOPIC)),
         (RemoveTopicRecord { topic: Uuid(5) }.into(), ApplyError::UnknownTopic(Uuid(5))),
         (PartitionRecord { topic: Uuid(5), ..partition() }.into(), ApplyError::UnknownTopic(Uuid(5))),
-        (PartitionChangeRecord { partition: 3, ..change() }.into(), ApplyError::UnknownPartition(TOPIC, 3)),
         (
-            PartitionChangeRecord { leader: -3, ..change() }.into(),
+            PartitionChangeRecord { partition: 3, ..no_change(TOPIC, 0) }.into(),
+            ApplyError::UnknownPartition(TOPIC, 3),
+        ),
+        (
+            PartitionChangeRecord { leader: -3, ..no_change(TOPIC, 0) }.into(),
             ApplyError::Meaningless { field: "leader", value: -3 },
         ),
         (
@@ -140,7 +128,7 @@ fn record_that_does_not_fit_says_why() {
     }
     let mut exhausted = image(&[topic(), late.into()]);
     let field = "the partition epoch";
-    assert_eq!(exhausted.apply(&change().into()), Err(ApplyError::Exhausted { field }));
+    assert_eq!(exhausted.apply(&no_change(TOPIC, 0).into()), Err(ApplyError::Exhausted { field }));
 }
 
 proptest! {

@@ -108,6 +108,11 @@ fn check_steps(image: &Image, before: &mut Before) -> Result<(), String> {
     Ok(())
 }
 
+/// Names the first rule that does not hold.
+fn all_hold(rules: &[(&str, bool)]) -> Result<(), String> {
+    rules.iter().find(|(_, holds)| !holds).map_or(Ok(()), |(name, _)| Err(format!("not so: {name}")))
+}
+
 fn check_step(old: &PartitionState, new: &PartitionState) -> Result<(), String> {
     let had_all = |id: &NodeId| old.isr.contains(id) || old.elr.contains(id);
     let is_clean = old.recovery == LeaderRecovery::Recovered && new.recovery == LeaderRecovery::Recovered;
@@ -121,10 +126,7 @@ fn check_step(old: &PartitionState, new: &PartitionState) -> Result<(), String> 
         ("a change raises the partition epoch", new == old || new.partition_epoch > old.partition_epoch),
         ("who leads had everything", !is_clean || new.leader == old.leader || new.leader.iter().all(had_all)),
     ];
-    match rules.into_iter().find(|(_, holds)| !holds) {
-        Some((name, _)) => Err(format!("not so: {name}")),
-        None => Ok(()),
-    }
+    all_hold(&rules)
 }
 
 fn check_partition(world: &World, topic: &str, partition: &PartitionRegistration) -> Result<(), String> {
@@ -158,10 +160,7 @@ fn check_partition(world: &World, topic: &str, partition: &PartitionRegistration
         ("the ISR is not empty without ELR", has_elr || !state.isr.is_empty()),
         ("who recovers is alone", state.recovery == LeaderRecovery::Recovered || state.isr.len() <= 1),
     ];
-    match rules.into_iter().find(|(_, holds)| !holds) {
-        Some((name, _)) => Err(format!("not so: {name}")),
-        None => Ok(()),
-    }
+    all_hold(&rules)
 }
 
 /// Encoding and decoding a snapshot reproduces the image.

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_core::controller::{
-    Config, ConfigChange, ConfigOperation, ConfigResource, ControllerRequest, ElectionKind, MorePartitions,
-    NewTopic, RegisterBroker, Rules, Timer, TopicReference,
+    Config, ConfigResource, ControllerRequest, ElectionKind, MorePartitions, RegisterBroker, Rules, Timer,
+    TopicReference,
 };
-use highwater_core::partition::{AlterPartition, LeaderRecovery};
+use highwater_core::partition::LeaderRecovery;
 use highwater_core::{NodeId, Offset};
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -16,7 +16,10 @@ use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 
 use crate::controller::invariants::{self, Before};
-use crate::controller::world::{World, config, config_with_elr, registration};
+use crate::controller::requests::{
+    alter_partition, assigned_topic, broker_epoch, create_topic, placed_topic, registration, set_config,
+};
+use crate::controller::world::{World, config, config_with_elr};
 
 /// One step. A step that does not apply in the current state does nothing.
 #[derive(Debug, Clone)]
@@ -81,22 +84,24 @@ fn step() -> impl Strategy<Value = Step> {
 pub(crate) fn run() -> impl Strategy<Value = (Config, Vec<Step>)> {
     let set_up =
         (any::<bool>(), any::<bool>(), any::<bool>(), 3..8usize).prop_map(|(elr, unclean, last, batch)| {
-            let mut config = if elr { config_with_elr() } else { config() };
-            config.unclean_election = unclean;
-            config.last_known_leader = last;
-            config.records_per_batch_max = batch;
-            config
+            let base = if elr { config_with_elr() } else { config() };
+            Config {
+                unclean_election: unclean,
+                last_known_leader: last,
+                records_per_batch_max: batch,
+                ..base
+            }
         });
     (set_up, prop::collection::vec(step(), 1..80))
 }
 
-/// Plays a run and returns the first violation, if any.
-pub(crate) fn play(config: Config, rules: Rules, steps: &[Step]) -> Result<(), String> {
-    watch(config, rules, steps, |_| {})
-}
-
-/// Like [`play`], but calls `see` with the world after every step.
-fn watch(config: Config, rules: Rules, steps: &[Step], mut see: impl FnMut(&World)) -> Result<(), String> {
+/// Plays a run and returns the first violation, if any. Calls `see` with the world after every step.
+pub(crate) fn play(
+    config: Config,
+    rules: Rules,
+    steps: &[Step],
+    mut see: impl FnMut(&World),
+) -> Result<(), String> {
     let mut world = World::with_brokers(config, rules, 4);
     let mut before = Before::new();
     for (at, step) in steps.iter().enumerate() {
@@ -114,8 +119,7 @@ fn watch(config: Config, rules: Rules, steps: &[Step], mut see: impl FnMut(&Worl
 fn take(world: &mut World, step: &Step) {
     match step.clone() {
         Step::Register { broker, incarnation, clean } => {
-            let known = world.image().broker(NodeId(broker)).map_or(-1, |broker| broker.epoch);
-            let previous = if clean { known } else { -1 };
+            let previous = if clean { broker_epoch(world.image(), NodeId(broker)) } else { -1 };
             let incarnation = 16 * broker as u128 + u128::from(incarnation);
             world.ask(ControllerRequest::RegisterBroker(registration(broker, incarnation, previous)));
         }
@@ -126,26 +130,15 @@ fn take(world: &mut World, step: &Step) {
             heartbeat.metadata_offset = if caught_up { heartbeat.metadata_offset } else { 0 };
             world.ask(ControllerRequest::Heartbeat(heartbeat));
         }
-        Step::Expire { broker } => {
-            world.expire(Timer::Session(NodeId(broker)));
-        }
-        Step::ExpireTogether => {
-            world.elapse(Duration::from_secs(20));
-        }
-        Step::Elapse => {
-            world.elapse(Duration::from_secs(3));
-        }
-        Step::Unregister { broker } => {
-            world.ask(ControllerRequest::UnregisterBroker(NodeId(broker)));
-        }
+        Step::Expire { broker } => _ = world.expire(Timer::Session(NodeId(broker))),
+        Step::ExpireTogether => _ = world.elapse(Duration::from_secs(20)),
+        Step::Elapse => _ = world.elapse(Duration::from_secs(3)),
+        Step::Unregister { broker } => _ = world.ask(ControllerRequest::UnregisterBroker(NodeId(broker))),
         Step::Create { name, partitions, replicas } => {
-            let topic = NewTopic { partitions, replication_factor: replicas, ..topic(name) };
-            world.ask(ControllerRequest::CreateTopics { topics: vec![topic], validate_only: false });
+            world.ask(create_topic(placed_topic(&self::name(name), partitions, replicas)));
         }
         Step::Assign { name, replicas } => {
-            let assignments = vec![replicas.into_iter().map(NodeId).collect()];
-            let topic = NewTopic { partitions: -1, replication_factor: -1, assignments, ..topic(name) };
-            world.ask(ControllerRequest::CreateTopics { topics: vec![topic], validate_only: false });
+            world.ask(create_topic(assigned_topic(&self::name(name), &[&replicas])));
         }
         Step::Delete { name } => {
             world.ask(ControllerRequest::DeleteTopics(vec![TopicReference::Name(self::name(name))]));
@@ -172,21 +165,11 @@ fn take(world: &mut World, step: &Step) {
             } else {
                 ("unclean.leader.election.enable", (value % 2 == 0).to_string())
             };
-            let changes = vec![ConfigChange { key: key.into(), operation: ConfigOperation::Set(value) }];
-            let changes = vec![(resource, changes)];
-            world.ask(ControllerRequest::AlterConfigs { changes, validate_only: false });
+            world.ask(set_config(resource, key, &value));
         }
-        Step::Lead { controller, keeps } => {
-            let uncommitted = world.end() - world.high_watermark;
-            let keeps = world.high_watermark + keeps.index(uncommitted as usize + 1) as Offset;
-            world.lead(controller, keeps);
-        }
+        Step::Lead { controller, keeps } => _ = world.lead(controller, uncommitted_offset(world, keeps)),
         Step::Restart { controller, from_snapshot } => world.restart(controller, from_snapshot),
-        Step::Commit { upto } => {
-            let uncommitted = world.end() - world.high_watermark;
-            let upto = world.high_watermark + upto.index(uncommitted as usize + 1) as Offset;
-            world.commit(upto);
-        }
+        Step::Commit { upto } => _ = world.commit(uncommitted_offset(world, upto)),
         Step::Hold => world.commits = false,
         Step::Release => {
             world.commits = true;
@@ -199,14 +182,9 @@ fn name(name: u8) -> String {
     format!("topic-{name}")
 }
 
-fn topic(name: u8) -> NewTopic {
-    NewTopic {
-        name: self::name(name),
-        partitions: 1,
-        replication_factor: 3,
-        assignments: Vec::new(),
-        configs: Vec::new(),
-    }
+/// An offset from the high watermark to the end of the log.
+fn uncommitted_offset(world: &World, which: Index) -> Offset {
+    world.high_watermark + which.index((world.end() - world.high_watermark) as usize + 1) as Offset
 }
 
 fn alter(world: &mut World, partition: Index, isr: u8, stale: bool, old_epochs: bool, recovered: bool) {
@@ -220,18 +198,14 @@ fn alter(world: &mut World, partition: Index, isr: u8, stale: bool, old_epochs: 
     let (topic, (&index, registration)) = all[partition.index(all.len())];
     let state = &registration.state;
     let leader = state.leader.unwrap_or(NodeId(1));
-    let epoch = |id: NodeId| image.broker(id).map_or(-1, |broker| broker.epoch);
     let chosen = state.replicas.iter().enumerate();
     let chosen = chosen.filter(|&(at, &id)| id == leader || isr >> at & 1 == 1).map(|(_, &id)| id);
-    let wish = AlterPartition {
-        leader,
-        broker_epoch: epoch(leader),
-        leader_epoch: state.leader_epoch - i32::from(old_epochs),
-        partition_epoch: state.partition_epoch - i32::from(old_epochs),
-        isr: chosen.map(|id| (id, epoch(id) - i64::from(stale && id != leader))).collect(),
-        recovery: if recovered { LeaderRecovery::Recovered } else { state.recovery },
-    };
-    world.ask(ControllerRequest::AlterPartitions(vec![(topic, index, wish)]));
+    let mut request = alter_partition(image, state, &chosen.collect::<Vec<_>>());
+    request.leader_epoch -= i32::from(old_epochs);
+    request.partition_epoch -= i32::from(old_epochs);
+    request.isr.iter_mut().for_each(|(id, epoch)| *epoch -= i64::from(stale && *id != leader));
+    request.recovery = if recovered { LeaderRecovery::Recovered } else { state.recovery };
+    world.ask(ControllerRequest::AlterPartitions(vec![(topic, index, request)]));
 }
 
 proptest! {
@@ -239,7 +213,7 @@ proptest! {
 
     #[test]
     fn random_run_keeps_what_always_holds((config, steps) in run()) {
-        let played = play(config, Rules::default(), &steps);
+        let played = play(config, Rules::default(), &steps, |_| {});
         prop_assert!(played.is_ok(), "{}", played.unwrap_err());
     }
 
@@ -259,8 +233,7 @@ proptest! {
                 world.ask(ControllerRequest::Heartbeat(world.heartbeat(id)));
             }
         }
-        let topic = NewTopic { partitions, replication_factor: replicas, ..topic(0) };
-        world.ask(ControllerRequest::CreateTopics { topics: vec![topic], validate_only: false });
+        world.ask(create_topic(placed_topic(&name(0), partitions, replicas)));
         let topic = world.image().topics().values().next();
         let possible = replicas as usize <= brokers.len() && brokers.iter().any(|&(_, unfenced)| unfenced);
         prop_assert_eq!(topic.is_some(), possible);
@@ -295,7 +268,7 @@ pub(crate) fn runs(count: usize) -> impl Iterator<Item = (Config, Vec<Step>)> {
 fn random_runs_come_to_what_they_are_about() {
     let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
     for (config, steps) in runs(300) {
-        let played = watch(config, Rules::default(), &steps, |world| {
+        let played = play(config, Rules::default(), &steps, |world| {
             for witness in witnesses(world) {
                 *seen.entry(witness).or_default() += 1;
             }

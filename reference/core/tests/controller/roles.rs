@@ -2,11 +2,13 @@
 
 use highwater_core::controller::{
     BeginTransactionRecord, Config, Controller, ControllerError, ControllerRequest, ControllerResponse,
-    Effect, Image, NewTopic, PartitionRecord, Rules, Timer, TopicRecord,
+    Effect, Image, PartitionRecord, Rules, Timer,
 };
-use highwater_core::{Dice, Instant, NodeId, Uuid};
+use highwater_core::{Dice, Instant, NodeId};
 
-use crate::controller::world::{World, config, config_with_elr, registration};
+use crate::controller::image::{TOPIC, partition, topic};
+use crate::controller::requests::{create_topic, nodes, placed_topic, registration};
+use crate::controller::world::{World, config, config_with_elr};
 
 const NOW: Instant = Instant(0);
 
@@ -18,14 +20,7 @@ fn standby() -> (Controller, World) {
 }
 
 fn create() -> ControllerRequest {
-    let topic = NewTopic {
-        name: "t".into(),
-        partitions: 1,
-        replication_factor: 3,
-        assignments: Vec::new(),
-        configs: Vec::new(),
-    };
-    ControllerRequest::CreateTopics { topics: vec![topic], validate_only: false }
+    create_topic(placed_topic("t", 1, 3))
 }
 
 #[test]
@@ -154,29 +149,14 @@ fn same_requests_with_the_same_dice_make_the_same_controller() {
 fn partition_without_epochs_left_stays_as_it_is() {
     let (_, world) = standby();
     let mut image = world.image().clone();
-    let topic = Uuid(77);
-    image.apply(&TopicRecord { name: "old".into(), topic }.into()).expect("a topic");
-    let partition = PartitionRecord {
-        partition: 0,
-        topic,
-        replicas: vec![NodeId(1), NodeId(2)],
-        isr: vec![NodeId(1), NodeId(2)],
-        removing: Vec::new(),
-        adding: Vec::new(),
-        leader: 1,
-        leader_epoch: 0,
-        partition_epoch: i32::MAX,
-        directories: Vec::new(),
-        recovery: 0,
-        elr: None,
-        last_known_elr: None,
-    };
+    image.apply(&topic()).expect("a topic");
+    let partition = PartitionRecord { isr: nodes(&[1, 2]), partition_epoch: i32::MAX, ..partition() };
     image.apply(&partition.into()).expect("a partition");
     let mut controller = Controller::open(config(), Rules::default(), image, 50, Dice::new(5), NOW);
     controller.lead(NOW, 2, 50);
     controller.expire(NOW, Timer::Session(NodeId(1)));
     assert!(controller.image().broker(NodeId(1)).is_some_and(|broker| broker.fenced));
-    assert_eq!(controller.image().partition(topic, 0).and_then(|state| state.leader), Some(NodeId(1)));
+    assert_eq!(controller.image().partition(TOPIC, 0).and_then(|state| state.leader), Some(NodeId(1)));
 }
 
 #[test]

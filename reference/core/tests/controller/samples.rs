@@ -10,13 +10,11 @@ use highwater_core::controller::{
 };
 use highwater_core::{NodeId, Uuid};
 
+use super::requests::nodes;
+
 const TOPIC: Uuid = Uuid(0x0102_0304_0506_0708_090a_0b0c_0d0e_0f10);
 const DIRECTORY: Uuid = Uuid(0x1122_3344_5566_7788_99aa_bbcc_ddee_ff00);
 const OTHER_DIRECTORY: Uuid = Uuid(0x2122_3344_5566_7788_99aa_bbcc_ddee_ff00);
-
-fn nodes(ids: &[i32]) -> Vec<NodeId> {
-    ids.iter().copied().map(NodeId).collect()
-}
 
 fn endpoints() -> Vec<Endpoint> {
     let endpoint = |name: &str, port, security_protocol| Endpoint {
@@ -94,6 +92,23 @@ fn broker_samples(samples: &mut Vec<(MetadataRecord, u16)>) {
     samples.push((controller.into(), 0));
 }
 
+/// A change that leaves every field as it is.
+pub(crate) fn no_change(topic: Uuid, partition: i32) -> PartitionChangeRecord {
+    PartitionChangeRecord {
+        partition,
+        topic,
+        isr: None,
+        leader: NO_LEADER_CHANGE,
+        replicas: None,
+        removing: None,
+        adding: None,
+        recovery: NO_RECOVERY_CHANGE,
+        elr: None,
+        last_known_elr: None,
+        directories: None,
+    }
+}
+
 fn partition_samples(samples: &mut Vec<(MetadataRecord, u16)>) {
     samples.push((TopicRecord { name: "orders".into(), topic: TOPIC }.into(), 0));
     let partition = PartitionRecord {
@@ -134,18 +149,7 @@ fn partition_samples(samples: &mut Vec<(MetadataRecord, u16)>) {
         last_known_elr: Some(nodes(&[1])),
         directories: Some(vec![DIRECTORY, Uuid(2), OTHER_DIRECTORY]),
     };
-    let nothing = PartitionChangeRecord {
-        isr: None,
-        leader: NO_LEADER_CHANGE,
-        replicas: None,
-        removing: None,
-        adding: None,
-        recovery: NO_RECOVERY_CHANGE,
-        elr: None,
-        last_known_elr: None,
-        directories: None,
-        ..change.clone()
-    };
+    let nothing = no_change(TOPIC, 11);
     let leaderless = PartitionChangeRecord {
         isr: Some(Vec::new()),
         leader: NO_LEADER,

@@ -11,8 +11,9 @@ use highwater_core::{NodeId, Uuid};
 use highwater_lab::transcript::{Args, Outcome, Script, check_folder};
 
 use crate::controller::invariants::{self, Before};
+use crate::controller::requests::{broker_epoch, registration};
 use crate::controller::tell;
-use crate::controller::world::{Event, World, config, config_with_elr, registration};
+use crate::controller::world::{Event, World, config, config_with_elr};
 
 /// Checks the invariants after every command.
 struct Session {
@@ -39,8 +40,7 @@ impl Script for Session {
             "feature" => self.feature(args)?,
             "producer-ids" => {
                 let broker = node(args)?;
-                let known = self.world.image().broker(broker).map_or(-1, |broker| broker.epoch);
-                let broker_epoch = args.key_or("epoch", known)?;
+                let broker_epoch = args.key_or("epoch", broker_epoch(self.world.image(), broker))?;
                 self.world.ask(ControllerRequest::AllocateProducerIds { broker, broker_epoch })
             }
             "elapse" => self.world.elapse(Duration::from_secs_f64(args.pos("seconds")?)),
@@ -52,17 +52,11 @@ impl Script for Session {
                 self.world.commits = true;
                 self.world.settle()
             }
-            "commit" => {
-                let end = self.world.end();
-                let upto = args.key_or("upto", end)?;
-                self.world.commit(upto)
-            }
+            "commit" => self.world.commit(args.key_or("upto", self.world.end())?),
             "lead" => self.lead(args)?,
             "unlead" => self.world.unlead(),
             "restart" => {
-                let at = args.pos("controller")?;
-                let from_snapshot = args.flag("snapshot");
-                self.world.restart(at, from_snapshot);
+                self.world.restart(args.pos("controller")?, args.flag("snapshot"));
                 Vec::new()
             }
             "show" => return self.show(args),
@@ -80,11 +74,10 @@ impl Session {
     /// `cluster brokers=3 [min-isr=2] [batch=10000] [elr] [unclean] [waits]`
     fn cluster(&mut self, args: &mut Args<'_>) -> Outcome<Vec<Event>> {
         let brokers = args.key_or("brokers", 3)?;
-        let (min_isr, batch) = (args.key_or("min-isr", 2)?, args.key_or("batch", 10_000)?);
         let rebalance = args.key_or("rebalance", 0)?;
         let mut config = if args.flag("elr") { config_with_elr() } else { config() };
-        config.min_isr = min_isr;
-        config.records_per_batch_max = batch;
+        config.min_isr = args.key_or("min-isr", 2)?;
+        config.records_per_batch_max = args.key_or("batch", 10_000)?;
         config.unclean_election = args.flag("unclean");
         config.last_known_leader = !args.flag("waits");
         config.rebalance_interval = (rebalance > 0).then(|| Duration::from_secs(rebalance));
@@ -150,7 +143,7 @@ impl Session {
         let state = image.partition(topic, index);
         let leader =
             NodeId(args.key_or("by", state.and_then(|state| state.leader).map_or(1, |leader| leader.0))?);
-        let known = |id: NodeId| image.broker(id).map_or(-1, |broker| broker.epoch);
+        let known = |id| broker_epoch(image, id);
         let isr = args.take_key("isr").ok_or("isr?")?.split(',').filter(|member| !member.is_empty());
         let isr = isr.map(|member| {
             let (id, epoch) = member.split_once('@').map_or((member, None), |(id, epoch)| (id, Some(epoch)));
@@ -249,10 +242,9 @@ impl Session {
         }
         for topic in image.topics().values().filter(|topic| what.is_none_or(|name| name == topic.name)) {
             for (index, partition) in &topic.partitions {
-                let replicas: Vec<String> =
-                    partition.state.replicas.iter().map(|id| id.0.to_string()).collect();
-                let state = tell::partition(&partition.state);
-                text += &format!("{}-{index} replicas={} {state}\n", topic.name, replicas.join(","));
+                let (replicas, state) =
+                    (tell::ids(&partition.state.replicas), tell::partition(&partition.state));
+                text += &format!("{}-{index} replicas={replicas} {state}\n", topic.name);
             }
         }
         Ok(text)

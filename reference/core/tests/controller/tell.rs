@@ -12,7 +12,7 @@ use highwater_core::partition::{LeaderRecovery, PartitionState};
 use crate::controller::world::Event;
 
 /// `1,2,3`
-fn ids(list: &[NodeId]) -> String {
+pub(crate) fn ids(list: &[NodeId]) -> String {
     let ids: Vec<String> = list.iter().map(|id| id.0.to_string()).collect();
     ids.join(",")
 }
@@ -103,9 +103,11 @@ fn answer(response: &ControllerResponse) -> String {
             Err(error) => format!("error {}: {}", error.code, error.message),
         }
     }
-    fn each<T>(results: &[Result<T, ControllerError>]) -> String {
-        let each: Vec<String> = results.iter().map(|one| result(one, |_| "ok".into())).collect();
-        each.join("; ")
+    fn each<T>(response: &Result<Vec<T>, ControllerError>, one: impl Fn(&T) -> String) -> String {
+        result(response, |results| results.iter().map(one).collect::<Vec<_>>().join("; "))
+    }
+    fn done<T>(outcome: &Result<T, ControllerError>) -> String {
+        result(outcome, |_| "ok".into())
     }
     match response {
         ControllerResponse::RegisterBroker(response) => {
@@ -121,29 +123,18 @@ fn answer(response: &ControllerResponse) -> String {
             if said.is_empty() { "unfenced, behind".into() } else { said.join(", ") }
         }),
         ControllerResponse::UnregisterBroker(response) | ControllerResponse::UpdateFeatures(response) => {
-            result(response, |()| "ok".into())
+            done(response)
         }
-        ControllerResponse::AlterPartitions(response) => result(response, |results| {
-            let each: Vec<String> = results
-                .iter()
-                .map(|(_, _, one)| match one {
-                    Ok(state) => partition(state),
-                    Err(error) => format!("{error:?}"),
-                })
-                .collect();
-            each.join("; ")
-        }),
-        ControllerResponse::CreateTopics(response) => result(response, |results| each(results)),
+        ControllerResponse::AlterPartitions(response) => {
+            each(response, |(_, _, one)| one.as_ref().map_or_else(|error| format!("{error:?}"), partition))
+        }
+        ControllerResponse::CreateTopics(response) => each(response, done),
         ControllerResponse::DeleteTopics(response)
         | ControllerResponse::CreatePartitions(response)
-        | ControllerResponse::AlterConfigs(response) => result(response, |results| each(results)),
-        ControllerResponse::ElectLeaders(response) => result(response, |results| {
-            let one = |(name, index, one): &(String, i32, Result<(), ControllerError>)| {
-                format!("{name}-{index} {}", result(one, |()| "ok".into()))
-            };
-            let each: Vec<String> = results.iter().map(one).collect();
-            each.join("; ")
-        }),
+        | ControllerResponse::AlterConfigs(response) => each(response, done),
+        ControllerResponse::ElectLeaders(response) => {
+            each(response, |(name, index, one)| format!("{name}-{index} {}", done(one)))
+        }
         ControllerResponse::AllocateProducerIds(response) => {
             result(response, |(first, count)| format!("{count} ids from {first}"))
         }

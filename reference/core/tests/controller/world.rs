@@ -5,13 +5,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_core::controller::{
-    Config, Controller, ControllerRequest, ControllerResponse, Effect, Endpoint, Heartbeat, Image,
-    MetadataRecord, MetadataVersion, RegisterBroker, Rules, Timer,
+    Config, Controller, ControllerRequest, ControllerResponse, Effect, Heartbeat, Image, MetadataRecord,
+    MetadataVersion, Rules, Timer,
 };
-use highwater_core::{Dice, Epoch, Extent, Instant, NodeId, Offset, Token, Uuid};
+use highwater_core::{Dice, Epoch, Extent, Instant, NodeId, Offset, Token};
 
-/// The cluster id used by all tests.
-pub(crate) const CLUSTER: &str = "highwater-test";
+use super::requests::{CLUSTER, broker_epoch, registration};
 
 /// The session timeout used by all tests.
 pub(crate) const SESSION: Duration = Duration::from_secs(9);
@@ -22,6 +21,9 @@ pub(crate) struct Batch {
     pub(crate) epoch: Epoch,
     pub(crate) end: Offset,
     pub(crate) records: Vec<MetadataRecord>,
+    /// The version to encode them at.
+    #[allow(dead_code, reason = "only the example that includes this file writes them")]
+    pub(crate) version: MetadataVersion,
 }
 
 /// An output of the controllers.
@@ -76,28 +78,6 @@ pub(crate) fn config_with_elr() -> Config {
     config
 }
 
-/// The registration request of broker `id` in this incarnation.
-pub(crate) fn registration(id: i32, incarnation: u128, previous_broker_epoch: i64) -> RegisterBroker {
-    RegisterBroker {
-        id: NodeId(id),
-        cluster: CLUSTER.into(),
-        incarnation: Uuid(incarnation),
-        previous_broker_epoch,
-        listeners: vec![Endpoint {
-            name: "PLAINTEXT".into(),
-            host: "localhost".into(),
-            port: 9092,
-            security_protocol: 0,
-        }],
-        features: BTreeMap::from([
-            (MetadataVersion::FEATURE.into(), (MetadataVersion::LOWEST.0, MetadataVersion::HIGHEST.0)),
-            ("eligible.leader.replicas.version".into(), (0, 1)),
-        ]),
-        rack: None,
-        directories: vec![Uuid(1000 + id as u128)],
-    }
-}
-
 impl World {
     pub(crate) fn new(config: Config, rules: Rules) -> Self {
         let open = |seed| {
@@ -132,14 +112,9 @@ impl World {
 
     /// A heartbeat from a broker that is caught up and wants to serve.
     pub(crate) fn heartbeat(&self, id: i32) -> Heartbeat {
-        let broker_epoch = self.image().broker(NodeId(id)).map_or(-1, |broker| broker.epoch);
-        Heartbeat {
-            id: NodeId(id),
-            broker_epoch,
-            metadata_offset: self.end(),
-            want_fence: false,
-            want_shut_down: false,
-        }
+        let (id, metadata_offset) = (NodeId(id), self.end());
+        let broker_epoch = broker_epoch(self.image(), id);
+        Heartbeat { id, broker_epoch, metadata_offset, want_fence: false, want_shut_down: false }
     }
 
     /// The image of the leader, or of the first controller.
@@ -199,7 +174,8 @@ impl World {
         self.epoch += 1;
         self.leader = Some(controller);
         let start = self.end();
-        self.log.push(Batch { epoch: self.epoch, end: start + 1, records: Vec::new() });
+        let version = MetadataVersion::DEFAULT;
+        self.log.push(Batch { epoch: self.epoch, end: start + 1, records: Vec::new(), version });
         self.controllers[controller].lead(self.now, self.epoch, start);
         events.append(&mut self.settle());
         events
@@ -227,20 +203,18 @@ impl World {
     }
 
     fn snapshot(&self) -> (Image, Offset) {
-        let mut applied = 0;
         let mut image = Image::default();
         let mut good = (Image::default(), 0);
         for batch in self.log.iter().take_while(|batch| batch.end <= self.high_watermark) {
             for record in &batch.records {
                 image.apply(record).expect("a log of controllers");
             }
-            applied = batch.end.max(applied);
             if !image.is_in_transaction() {
                 let mut copy = Image::default();
                 for record in image.records() {
                     copy.apply(&record).expect("a snapshot");
                 }
-                good = (copy, applied);
+                good = (copy, batch.end);
             }
         }
         good
@@ -290,10 +264,12 @@ impl World {
         while let Some(effect) = self.controllers[at].poll() {
             match effect {
                 Effect::Reply { token, response } => events.push(Event::Answered(token, response)),
-                Effect::Append { epoch, records, .. } if self.leader == Some(at) && epoch == self.epoch => {
+                Effect::Append { epoch, records, metadata_version }
+                    if self.leader == Some(at) && epoch == self.epoch =>
+                {
                     let base = self.end();
                     let end = base + records.len() as Offset;
-                    let batch = Batch { epoch, end, records };
+                    let batch = Batch { epoch, end, records, version: metadata_version };
                     self.log.push(batch.clone());
                     self.controllers[at].appended(Extent { epoch, base, end });
                     events.push(Event::Appended(batch, base));

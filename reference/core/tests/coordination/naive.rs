@@ -109,9 +109,8 @@ impl Naive {
         above.children_created += 1;
         above.children_modified = zxid;
         let session = if mode.is_ephemeral() { session } else { 0 };
-        let (created, modified, children_modified) = (zxid, zxid, zxid);
-        let node =
-            Node { data: data.clone(), created, modified, children_modified, session, ..Node::default() };
+        let mut node = Node { data: data.clone(), session, ..Node::default() };
+        (node.created, node.modified, node.children_modified) = (zxid, zxid, zxid);
         self.nodes.insert(path.clone(), node);
         Ok(vec![path])
     }

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use crate::coordination::naive::Naive;
 use crate::coordination::requests::Requests;
 use crate::coordination::snapshots::dump;
-use crate::coordination::world::{Frame, World};
+use crate::coordination::world::{Frame, World, settings};
 
 /// Extracts the created paths or the error from a response.
 fn outcome(response: &Result<Response, ErrorCode>) -> Result<Vec<String>, ErrorCode> {
@@ -44,7 +44,7 @@ proptest! {
     #[test]
     fn writes_under_way_do_what_they_would_do_one_by_one(seed: u64) {
         let mut requests = Requests::new(seed, false);
-        let mut world = World::new(Settings { ttl_nodes: true, seed, ..Settings::default() });
+        let mut world = World::new(Settings { seed, ..settings() });
         let mut naive = Naive::new();
         let mut session = 0;
         let mut sessions = [0; 3];

@@ -1,6 +1,7 @@
 //! Random requests over a small set of paths, so that they conflict.
 
 use highwater_core::Dice;
+use highwater_core::coordination::authenticate;
 use highwater_jute::data::perms;
 use highwater_jute::request::*;
 use highwater_jute::{Acl, CreateMode, Id, Request};
@@ -81,12 +82,9 @@ impl Requests {
         let who = |scheme: &str, id: &str| Id { scheme: scheme.to_owned(), id: id.to_owned() };
         let all = |id| Acl { perms: perms::ALL, id };
         let digest = |name: &str| {
-            let ids = highwater_core::coordination::authenticate(
-                "digest",
-                format!("{name}:{name}").as_bytes(),
-                None,
-            );
-            ids.expect("digest is known").remove(0)
+            authenticate("digest", format!("{name}:{name}").as_bytes(), None)
+                .expect("digest is known")
+                .remove(0)
         };
         let readers = Acl::world(perms::READ);
         let lists = [

@@ -14,7 +14,7 @@ use highwater_jute::response::OpResult;
 use highwater_jute::{Acl, CreateMode, Id, Request, Response, Stat};
 use highwater_lab::transcript::{Args, Outcome, Script, check_folder};
 
-use crate::coordination::world::{Frame, World};
+use crate::coordination::world::{Frame, World, settings};
 
 pub(crate) struct Session {
     world: World,
@@ -22,8 +22,7 @@ pub(crate) struct Session {
 
 impl Session {
     pub(crate) fn new(rules: Rules) -> Self {
-        let settings = Settings { rules, ttl_nodes: true, ..Settings::default() };
-        Self { world: World::new(settings) }
+        Self { world: World::new(Settings { rules, ..settings() }) }
     }
 
     /// Runs a client's command.
@@ -128,17 +127,12 @@ fn request(words: &[&str]) -> Outcome<Request> {
     let version = key("version").map_or(Ok(-1), str::parse)?;
     let watch = key("watch").is_some();
     let data = |text: Option<&&str>| text.map(|text| text.as_bytes().to_vec());
+    let authenticated = Acl { perms: perms::ALL, id: Id { scheme: "auth".to_owned(), id: String::new() } };
     let acl = match key("acl") {
         None => Acl::open(),
         Some("read") => vec![Acl::world(perms::READ)],
-        Some("auth") => {
-            vec![Acl { perms: perms::ALL, id: Id { scheme: "auth".to_owned(), id: String::new() } }]
-        }
-        Some("auth,read") => {
-            let mut acl = vec![Acl::world(perms::READ)];
-            acl.push(Acl { perms: perms::ALL, id: Id { scheme: "auth".to_owned(), id: String::new() } });
-            acl
-        }
+        Some("auth") => vec![authenticated],
+        Some("auth,read") => vec![Acl::world(perms::READ), authenticated],
         Some(other) => return Err(format!("unknown ACL {other}").into()),
     };
     let path = plain.get(1).map(|path| (*path).to_owned()).unwrap_or_default();

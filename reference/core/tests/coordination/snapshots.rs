@@ -1,16 +1,14 @@
 //! Snapshots taken while transactions continue (`coordination/snapshot/1`, `coordination/snapshot/2`).
 
 use highwater_core::Zxid;
-use highwater_core::coordination::{Client, Database, Loader, Settings, Snapshot, SnapshotError};
+use highwater_core::coordination::{Client, Database, Loader, Snapshot};
 use highwater_jute::request::{PathRequest, ReadRequest};
 use highwater_jute::txn::{CloseSessionTxn, CreateTxn, DeleteTxn, SetDataTxn};
 use highwater_jute::{Acl, Id, Request, Response, Stat, Transaction, Txn, TxnHeader};
 use proptest::prelude::*;
 
 use crate::coordination::requests::Requests;
-use crate::coordination::world::World;
-
-const SETTINGS: fn() -> Settings = || Settings { ttl_nodes: true, ..Settings::default() };
+use crate::coordination::world::{World, load, settings};
 
 /// A node's full state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,29 +53,14 @@ pub(crate) fn dump(database: &mut Database) -> Vec<Dumped> {
     nodes
 }
 
-fn load(bytes: &[u8], zxid: Zxid, piece: usize) -> Result<Database, SnapshotError> {
-    let mut loader = Loader::new(SETTINGS());
-    let mut rest = bytes;
-    let mut given = 0;
-    loop {
-        given = (given + piece).min(rest.len());
-        let progress = loader.read(&rest[..given])?;
-        rest = &rest[progress.used..];
-        given -= progress.used;
-        if progress.is_complete {
-            assert!(rest.is_empty(), "{} bytes follow the snapshot", rest.len());
-            return Ok(loader.finish(zxid).expect("it is complete"));
-        }
-        assert!(given < rest.len(), "the snapshot ends early");
-    }
-}
-
-fn busy(seed: u64, hostile: bool) -> (World, Requests) {
-    let mut world = World::new(SETTINGS());
+/// A world after `count` random requests from three clients.
+fn busy(seed: u64, hostile: bool, count: u64) -> (World, Requests) {
+    let (mut world, mut requests) = (World::new(settings()), Requests::new(seed, hostile));
     for client in 1..=3 {
         world.connect(client, client as i64, 10_000);
     }
-    (world, Requests::new(seed, hostile))
+    work(&mut world, &mut requests, count);
+    (world, requests)
 }
 
 fn work(world: &mut World, requests: &mut Requests, count: u64) {
@@ -99,8 +82,7 @@ proptest! {
 
     #[test]
     fn snapshot_taken_under_change_leads_to_the_same_tree(seed: u64) {
-        let (mut world, mut requests) = busy(seed, true);
-        work(&mut world, &mut requests, 150);
+        let (mut world, mut requests) = busy(seed, true, 150);
         // Two concurrent snapshots, written in chunks of different sizes.
         let mut snapshots: Vec<(Option<Snapshot>, Vec<u8>, Zxid)> = Vec::new();
         for _ in 0..2 {
@@ -126,7 +108,9 @@ proptest! {
         work(&mut world, &mut requests, 5);
         let expected = dump(&mut world.database);
         for (_, bytes, zxid) in &snapshots {
-            let mut database = load(bytes, *zxid, 100).expect("a snapshot");
+            let mut rest = &bytes[..];
+            let mut database = load(&mut rest, *zxid, 100).expect("a snapshot").expect("it is complete");
+            prop_assert!(rest.is_empty(), "{} bytes follow the snapshot", rest.len());
             for transaction in world.log.iter().filter(|transaction| transaction.header.zxid > i64::from(*zxid)) {
                 database.catch_up(transaction.clone());
             }
@@ -145,8 +129,7 @@ proptest! {
 
     #[test]
     fn damaged_snapshot_is_refused_or_read(seed: u64) {
-        let (mut world, mut requests) = busy(seed, true);
-        work(&mut world, &mut requests, 50);
+        let (mut world, mut requests) = busy(seed, true, 50);
         let mut snapshot = world.database.begin_snapshot();
         let mut bytes = Vec::new();
         prop_assert!(!world.database.write_snapshot(&mut snapshot, usize::MAX, &mut bytes));
@@ -155,7 +138,7 @@ proptest! {
             let at = requests.below(damaged.len() as u64) as usize;
             damaged[at] = requests.below(256) as u8;
             // The loader must not panic, whatever it makes of the bytes.
-            let mut loader = Loader::new(SETTINGS());
+            let mut loader = Loader::new(settings());
             if loader.read(&damaged).is_ok_and(|progress| progress.is_complete) {
                 let mut database = loader.finish(Zxid::ZERO).expect("it is complete");
                 for transaction in &world.log {
@@ -170,7 +153,7 @@ proptest! {
 #[test]
 fn transactions_with_odd_paths_do_no_harm() {
     let odd = ["", "/", "//", "//a", "/a//", "/a/", "a", "/a/b", "/a//b", "/zookeeper", "/\0"];
-    let mut database = Database::new(SETTINGS());
+    let mut database = Database::new(settings());
     let mut zxid = 0;
     let mut apply = |database: &mut Database, txn: Txn| {
         zxid += 1;
@@ -194,13 +177,12 @@ fn transactions_with_odd_paths_do_no_harm() {
 
 #[test]
 fn snapshot_that_is_cut_off_is_not_complete() {
-    let (mut world, mut requests) = busy(1, false);
-    work(&mut world, &mut requests, 50);
+    let (mut world, _) = busy(1, false, 50);
     let mut snapshot = world.database.begin_snapshot();
     let mut bytes = Vec::new();
     assert!(!world.database.write_snapshot(&mut snapshot, usize::MAX, &mut bytes));
     for end in 0..bytes.len() {
-        let mut loader = Loader::new(SETTINGS());
+        let mut loader = Loader::new(settings());
         assert!(!loader.read(&bytes[..end]).expect("what is there is sound").is_complete);
         assert!(loader.finish(Zxid::ZERO).is_none());
     }

@@ -3,11 +3,33 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use highwater_core::coordination::{Asked, Client, Database, Proposer, Settings, authenticate, is_proposed};
+use highwater_core::coordination::{
+    Asked, Client, Database, Loader, Proposer, Settings, SnapshotError, authenticate, is_proposed,
+};
 use highwater_core::{Instant, ServerId, Token, Zxid};
 use highwater_jute::connect::WatcherEvent;
 use highwater_jute::request::CreateSessionRequest;
 use highwater_jute::{ErrorCode, Id, Request, Response, Transaction};
+
+/// The default settings, with TTL nodes.
+pub(crate) fn settings() -> Settings {
+    Settings { ttl_nodes: true, ..Settings::default() }
+}
+
+/// Feeds a snapshot to a loader in pieces, as if from a socket, and advances `input` past it. Returns `None` if it ends early.
+pub(crate) fn load(input: &mut &[u8], zxid: Zxid, piece: usize) -> Result<Option<Database>, SnapshotError> {
+    let mut loader = Loader::new(settings());
+    let mut given = 0;
+    loop {
+        given = (given + piece).min(input.len());
+        let progress = loader.read(&input[..given])?;
+        *input = &input[progress.used..];
+        given -= progress.used;
+        if progress.is_complete || given == input.len() {
+            return Ok(loader.finish(zxid));
+        }
+    }
+}
 
 /// ZooKeeper's `tickTime`.
 pub(crate) const TICK: Duration = Duration::from_secs(2);

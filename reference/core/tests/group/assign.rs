@@ -9,9 +9,7 @@ use highwater_core::group::assign::{
 };
 use proptest::prelude::*;
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
+use crate::controller::bytes::hex;
 
 fn of(topic: &str, partitions: &[i32]) -> TopicPartitions {
     TopicPartitions { topic: topic.into(), partitions: partitions.into() }
@@ -102,7 +100,7 @@ fn topics(counts: &[(&str, i32)]) -> BTreeMap<String, i32> {
     counts.iter().map(|(topic, count)| ((*topic).into(), *count)).collect()
 }
 
-fn told(assigned: &Assigned) -> String {
+fn shown(assigned: &Assigned) -> String {
     let list = |(id, list): (&String, &Vec<Partition>)| {
         let names: Vec<String> = list.iter().map(|(topic, index)| format!("{topic}-{index}")).collect();
         format!("{id}=[{}]", names.join(", "))
@@ -122,13 +120,13 @@ fn members() -> Vec<Member> {
 #[test]
 fn range_is_kafkas() {
     let assigned = range(&members(), &topics(&[("a", 5), ("b", 3), ("c", 1), ("unread", 4)]));
-    assert_eq!(told(&assigned), "{m1=[a-2, a-3, b-0, b-1], m2=[a-4, b-2], m3=[a-0, a-1, c-0]}");
+    assert_eq!(shown(&assigned), "{m1=[a-2, a-3, b-0, b-1], m2=[a-4, b-2], m3=[a-0, a-1, c-0]}");
 }
 
 #[test]
 fn round_robin_is_kafkas() {
     let assigned = round_robin(&members(), &topics(&[("a", 5), ("b", 3), ("c", 1), ("unread", 4)]));
-    assert_eq!(told(&assigned), "{m1=[a-1, a-4, b-1], m2=[a-2, b-0, b-2], m3=[a-0, a-3, c-0]}");
+    assert_eq!(shown(&assigned), "{m1=[a-1, a-4, b-1], m2=[a-2, b-0, b-2], m3=[a-0, a-3, c-0]}");
 }
 
 #[test]
@@ -147,9 +145,9 @@ fn sticky_owner_of_the_later_generation_keeps() {
     };
     let partitions = topics(&[("a", 2)]);
     let late = sticky(&[claims("m1", 3), claims("m2", 4), claims("m3", 3)], &partitions);
-    assert_eq!(late["m2"].len(), 1, "it had both, and gives one away: {}", told(&late));
+    assert_eq!(late["m2"].len(), 1, "it had both, and gives one away: {}", shown(&late));
     let assigned = sticky(&[claims("m1", 4), claims("m2", 4)], &partitions);
-    assert_eq!(told(&assigned), "{m1=[a-0], m2=[a-1]}", "two say so of one generation");
+    assert_eq!(shown(&assigned), "{m1=[a-0], m2=[a-1]}", "two say so of one generation");
 }
 
 /// The members, each owning what `assigned` gave it.
@@ -196,9 +194,10 @@ fn some_topics() -> impl Strategy<Value = BTreeMap<String, i32>> {
     proptest::collection::btree_map("[abcd]", 0..9, 0..4)
 }
 
-fn loads(assigned: &Assigned) -> (usize, usize) {
+/// Whether the numbers of partitions differ by at most one.
+fn is_even(assigned: &Assigned) -> bool {
     let sizes = assigned.values().map(Vec::len);
-    (sizes.clone().min().unwrap_or(0), sizes.max().unwrap_or(0))
+    sizes.clone().max().unwrap_or(0) - sizes.min().unwrap_or(0) <= 1
 }
 
 proptest! {
@@ -239,19 +238,16 @@ proptest! {
         let equals: Vec<Member> =
             (0..=count).map(|index| member(&format!("m{index}"), None, &names)).collect();
         let before = sticky(&as_they_are(&equals[..count], &Assigned::new()), &topics);
-        let (least, most) = loads(&before);
-        prop_assert!(most - least <= 1);
+        prop_assert!(is_even(&before));
         // A member joins. Only the partitions it receives move.
         let joined = sticky(&as_they_are(&equals, &before), &topics);
-        let (least, most) = loads(&joined);
-        prop_assert!(most - least <= 1);
+        prop_assert!(is_even(&joined));
         for old in &equals[..count] {
             prop_assert!(joined[&old.member_id].iter().all(|partition| before[&old.member_id].contains(partition)));
         }
         // A member leaves. The others keep everything they have.
         let left = sticky(&as_they_are(&equals[1..], &joined), &topics);
-        let (least, most) = loads(&left);
-        prop_assert!(most - least <= 1);
+        prop_assert!(is_even(&left));
         for stays in &equals[1..] {
             prop_assert!(joined[&stays.member_id].iter().all(|partition| left[&stays.member_id].contains(partition)));
         }

@@ -16,14 +16,13 @@ use std::time::Duration;
 use highwater_core::Dice;
 use highwater_core::group::{
     Config, GroupError, GroupRequest, GroupResponse, Heartbeat, JoinGroup, LeaveGroup, LeavingMember,
-    NO_GENERATION, OffsetCommit, OffsetCommitPartition, OffsetCommitTopic, OffsetDelete, OffsetFetch,
-    OffsetFetchTopic, SyncGroup,
+    OffsetDelete, OffsetFetch, OffsetFetchTopic, SyncGroup,
 };
 use highwater_core::partition::PartitionError;
 use proptest::prelude::*;
 
 use crate::group::tell;
-use crate::group::world::{World, group_ids, look};
+use crate::group::world::{World, group_ids, look, offset_commit, one_offset};
 
 const GROUPS: [&str; 2] = ["g", "h"];
 const CLIENTS: usize = 5;
@@ -91,8 +90,8 @@ impl Run {
         }
     }
 
-    fn breaks(&mut self, claim: &str, why: String) {
-        self.broken.push(format!("{claim}: {why}"));
+    fn breaks(&mut self, property: &str, why: String) {
+        self.broken.push(format!("{property}: {why}"));
     }
 
     fn ask(&mut self, index: usize, request: GroupRequest) {
@@ -167,36 +166,20 @@ impl Run {
     fn commit(&mut self, index: usize, partition: i32, as_member: bool) {
         self.next_offset += 1;
         let client = &self.clients[index];
-        let place = OffsetCommitPartition {
-            partition_index: partition,
-            committed_offset: self.next_offset,
-            committed_leader_epoch: -1,
-            committed_metadata: None,
-        };
         let history = self.offsets.entry((client.group.into(), partition)).or_default();
         history.possible.push(Some(self.next_offset));
-        let request = OffsetCommit {
-            group_id: client.group.into(),
-            generation_id: if as_member { client.generation } else { NO_GENERATION },
-            member_id: if as_member { client.member_id.clone() } else { String::new() },
-            group_instance_id: client.instance.clone().filter(|_| as_member),
-            retention_time_ms: -1,
-            names_missing_group: true,
-            topics: vec![OffsetCommitTopic {
-                name: "t".into(),
-                partitions: vec![place],
-                ..Default::default()
-            }],
-        };
+        let mut request =
+            offset_commit(client.group, vec![one_offset("t", partition, self.next_offset, None)]);
+        if as_member {
+            (request.generation_id, request.member_id) = (client.generation, client.member_id.clone());
+            request.group_instance_id = client.instance.clone();
+        }
         self.ask(index, GroupRequest::OffsetCommit(request));
     }
 
     fn fetch(&mut self, index: usize, require_stable: bool) {
-        let topic = OffsetFetchTopic {
-            name: "t".into(),
-            partition_indexes: (0..PARTITIONS).collect(),
-            ..Default::default()
-        };
+        let partition_indexes = (0..PARTITIONS).collect();
+        let topic = OffsetFetchTopic { name: "t".into(), partition_indexes, ..Default::default() };
         let group_id = self.clients[index].group.into();
         let request = OffsetFetch { group_id, topics: Some(vec![topic]), require_stable };
         self.ask(index, GroupRequest::OffsetFetch(request));
@@ -238,7 +221,7 @@ impl Run {
             }
             70..=75 => self.world.elapse(Duration::from_millis(u64::from(detail % 2000))),
             76..=85 => self.world.append(None),
-            86..=94 => self.world.commit(),
+            86..=94 => self.world.commit_as(None),
             95 => {
                 let errors = [
                     PartitionError::NotEnoughReplicas,
@@ -378,46 +361,23 @@ impl Run {
 
     /// Completes all in-flight writes, then checks that a fresh coordinator loads the same state.
     fn check_loaded(&mut self) {
-        while !self.world.asked.is_empty() || !self.world.appended.is_empty() {
-            self.world.append(None);
-            self.world.commit();
-        }
+        self.world.complete_all();
         // A write that timed out is committed by any later write.
-        let place = OffsetCommitPartition {
-            partition_index: 0,
-            committed_offset: 0,
-            committed_leader_epoch: -1,
-            committed_metadata: None,
-        };
-        let topics = vec![OffsetCommitTopic { partitions: vec![place], ..Default::default() }];
-        let request = OffsetCommit {
-            group_id: "other".into(),
-            generation_id: NO_GENERATION,
-            member_id: String::new(),
-            group_instance_id: None,
-            retention_time_ms: -1,
-            names_missing_group: true,
-            topics,
-        };
-        self.ask(0, GroupRequest::OffsetCommit(request));
-        self.world.append(None);
-        self.world.commit();
+        self.ask(0, GroupRequest::OffsetCommit(offset_commit("other", vec![one_offset("", 0, 0, None)])));
+        self.world.complete();
         self.listen();
         let (mut fresh, _) = self.world.fresh().expect("what was written can be read");
         let now = self.world.now;
         for id in GROUPS {
             let fetch = GroupRequest::OffsetFetch(OffsetFetch { group_id: id.into(), ..Default::default() });
-            let known = look(&mut self.world.core, now, fetch.clone());
-            let loaded = look(&mut fresh, now, fetch);
-            if known != loaded {
-                self.breaks("loaded-same", format!("{known:?} is loaded as {loaded:?}"));
-            }
-            let describe = GroupRequest::Describe(vec![id.into()]);
-            let known = look(&mut self.world.core, now, describe.clone());
-            let loaded = look(&mut fresh, now, describe);
-            let GroupResponse::Describe(groups) = &known else { continue };
-            if groups[0].group_state == "Stable" && known != loaded {
-                self.breaks("loaded-same", format!("{known:?} is loaded as {loaded:?}"));
+            for request in [fetch, GroupRequest::Describe(vec![id.into()])] {
+                let known = look(&mut self.world.core, now, request.clone());
+                let loaded = look(&mut fresh, now, request);
+                let is_unstable =
+                    matches!(&known, GroupResponse::Describe(groups) if groups[0].group_state != "Stable");
+                if !is_unstable && known != loaded {
+                    self.breaks("loaded-same", format!("{known:?} is loaded as {loaded:?}"));
+                }
             }
         }
         if !group_ids(&mut fresh, now).is_subset(&group_ids(&mut self.world.core, now)) {
@@ -430,10 +390,7 @@ impl Run {
     fn calm_down(&mut self) {
         self.world.holds = false;
         self.is_calm = true;
-        while !self.world.asked.is_empty() || !self.world.appended.is_empty() {
-            self.world.append(None);
-            self.world.commit();
-        }
+        self.world.complete_all();
         // Let all earlier requests time out.
         self.world.elapse(Duration::from_secs(20));
         self.listen();

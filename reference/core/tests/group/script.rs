@@ -8,16 +8,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_core::Uuid;
+use highwater_core::group::assign::Subscription;
 use highwater_core::group::{
     Config, GroupRequest, GroupResponse, Heartbeat, JoinGroup, LeaveGroup, LeavingMember, ListGroups,
-    NO_GENERATION, OffsetCommit, OffsetCommitPartition, OffsetCommitTopic, OffsetDelete, OffsetFetch,
-    OffsetFetchTopic, SyncGroup,
+    OffsetCommitTopic, OffsetDelete, OffsetFetch, OffsetFetchTopic, SyncGroup,
 };
 use highwater_core::partition::PartitionError;
 use highwater_lab::transcript::{Args, Outcome, Script, check_folder};
 
 use crate::group::bytes;
-use crate::group::world::World;
+use crate::group::world::{World, offset_commit, one_offset};
 
 /// A client's identity in its group.
 #[derive(Clone, Default)]
@@ -42,16 +42,9 @@ impl Script for Session {
                 let who: String = args.pos("client")?;
                 let (member_id, generation_id) = self.identity(&who, args)?;
                 let group_instance_id = args.take_key("instance").map(Into::into);
-                let group_id = group(args);
-                self.world.ask(
-                    &who,
-                    GroupRequest::Heartbeat(Heartbeat {
-                        group_id,
-                        generation_id,
-                        member_id,
-                        group_instance_id,
-                    }),
-                );
+                let request =
+                    Heartbeat { group_id: group(args), generation_id, member_id, group_instance_id };
+                self.world.ask(&who, GroupRequest::Heartbeat(request));
             }
             "leave" => self.leave(args)?,
             "commit" => self.commit(args)?,
@@ -71,8 +64,8 @@ impl Script for Session {
                 let group_id = group(args);
                 let mut topics = Vec::new();
                 while let Some(place) = args.next_pos() {
-                    let (topic, index) = place.split_once('/').ok_or("topic/partition")?;
-                    topics.push((topic.to_string(), vec![index.parse()?]));
+                    let (topic, index) = topic_partition(place)?;
+                    topics.push((topic.to_string(), vec![index]));
                 }
                 self.world.ask("admin", GroupRequest::OffsetDelete(OffsetDelete { group_id, topics }));
             }
@@ -83,22 +76,14 @@ impl Script for Session {
             }
             "elapse" => self.world.elapse(Duration::from_millis(args.key("ms")?)),
             "hold" => self.world.holds = true,
-            "release" => {
+            "release" | "go" => {
+                self.world.holds &= name == "release";
                 let refusal = args.next_pos().map(error).transpose()?;
                 while !self.world.asked.is_empty() {
                     self.release(refusal);
                 }
             }
-            "go" => {
-                self.world.holds = false;
-                while !self.world.asked.is_empty() {
-                    self.release(None);
-                }
-            }
-            "release-one" => {
-                let refusal = args.next_pos().map(error).transpose()?;
-                self.release(refusal);
-            }
+            "release-one" => self.release(args.next_pos().map(error).transpose()?),
             "fail-over" => {
                 let loaded = self.world.fail_over(self.world.log.len())?;
                 self.world.tell(|_| format!("loaded {} records", loaded.applied));
@@ -142,24 +127,19 @@ impl Session {
                 self.world.commit_as(Some(error));
             }
             Some(error) => self.world.append(Some(error)),
-            None => {
-                self.world.append(None);
-                self.world.commit();
-            }
+            None => self.world.complete(),
         }
     }
 
     fn coordinator(&mut self, args: &mut Args<'_>) -> Outcome {
         let mut config = config();
-        let mut millis = |key: &str, into: &mut Duration| -> Outcome {
-            if let Some(value) = args.take_key(key) {
-                *into = Duration::from_millis(value.parse()?);
-            }
-            Ok(())
-        };
-        millis("delay", &mut config.initial_rebalance_delay)?;
-        millis("retention", &mut config.offsets_retention)?;
-        millis("check", &mut config.offsets_retention_check_interval)?;
+        for (key, duration) in [
+            ("delay", &mut config.initial_rebalance_delay),
+            ("retention", &mut config.offsets_retention),
+            ("check", &mut config.offsets_retention_check_interval),
+        ] {
+            *duration = Duration::from_millis(args.key_or(key, duration.as_millis() as u64)?);
+        }
         config.group_max_size = args.key_or("max-size", 100)?;
         config.offset_metadata_max = args.key_or("metadata-max", 4096)?;
         self.world = World::new(config);
@@ -201,9 +181,10 @@ impl Session {
             (name.to_string(), metadata.as_bytes().into())
         };
         let version: i16 = args.key_or("version", 9)?;
-        let subscription = args.take_key("subscribes").map(|topics| subscription(&split(topics, ',')));
         let mut protocols: Vec<_> = protocols.iter().filter(|text| !text.is_empty()).map(protocol).collect();
-        if let Some(subscription) = subscription {
+        if let Some(topics) = args.take_key("subscribes") {
+            let subscription =
+                Subscription { topics: split(topics, ','), ..Subscription::default() }.encode(0);
             protocols = vec![("range".to_string(), subscription.as_slice().into())];
         }
         let request = JoinGroup {
@@ -227,21 +208,18 @@ impl Session {
     fn sync(&mut self, args: &mut Args<'_>) -> Outcome {
         let who: String = args.pos("client")?;
         let (member_id, generation_id) = self.identity(&who, args)?;
-        let request = SyncGroup {
+        let mut request = SyncGroup {
             group_id: group(args),
             generation_id,
             member_id,
             group_instance_id: args.take_key("instance").map(Into::into),
             protocol_type: Some(args.take_key("type").unwrap_or("consumer").into()),
             protocol_name: args.take_key("protocol").map(Into::into),
-            assignments: {
-                let mut assignments = Vec::new();
-                while let Some((member, what)) = args.next_key() {
-                    assignments.push((self.world.names.long(member), what.as_bytes().into()));
-                }
-                assignments
-            },
+            assignments: Vec::new(),
         };
+        while let Some((member, what)) = args.next_key() {
+            request.assignments.push((self.world.names.long(member), what.as_bytes().into()));
+        }
         self.world.ask(&who, GroupRequest::Sync(request));
         Ok(())
     }
@@ -253,53 +231,34 @@ impl Session {
         if let Some(instance) = args.take_key("instance") {
             members.push(LeavingMember { group_instance_id: Some(instance.into()), ..Default::default() });
         }
-        let mut names = Vec::new();
-        while let Some(who) = args.next_pos() {
-            let member_id = self.clients.get(who).cloned().unwrap_or_default().member_id;
-            names.push(who);
+        let names = args.rest();
+        for who in &names {
+            let member_id = self.clients.get(*who).cloned().unwrap_or_default().member_id;
             members.push(LeavingMember { member_id, ..Default::default() });
         }
-        let who = names.first().copied().unwrap_or("admin").to_string();
-        self.world.ask(&who, GroupRequest::Leave(LeaveGroup { group_id, members }));
+        self.world
+            .ask(names.first().unwrap_or(&"admin"), GroupRequest::Leave(LeaveGroup { group_id, members }));
         Ok(())
     }
 
     /// `commit a t/0=5` commits as a member, `commit nobody t/0=5` from outside the group.
     fn commit(&mut self, args: &mut Args<'_>) -> Outcome {
         let who: String = args.pos("client")?;
-        let (mut member_id, mut generation_id) = self.identity(&who, args)?;
-        if who == "nobody" {
-            (member_id, generation_id) = (String::new(), NO_GENERATION);
+        let identity = self.identity(&who, args)?;
+        let mut request = offset_commit(&group(args), Vec::new());
+        if who != "nobody" {
+            (request.member_id, request.generation_id) = identity;
         }
-        let group_id = group(args);
-        let metadata = args.take_key("metadata").map(str::to_string);
-        let topic_id = Uuid(args.key_or("topic-id", 0)?);
-        let request = OffsetCommit {
-            group_id,
-            generation_id,
-            member_id,
-            group_instance_id: args.take_key("instance").map(Into::into),
-            retention_time_ms: args.key_or("retention", -1)?,
-            names_missing_group: args.key_or("version", 9)? >= 9,
-            topics: {
-                let mut topics = Vec::new();
-                while let Some((place, offset)) = args.next_key() {
-                    let (name, index) = place.split_once('/').ok_or("topic/partition=offset")?;
-                    let partition = OffsetCommitPartition {
-                        partition_index: index.parse()?,
-                        committed_offset: offset.parse()?,
-                        committed_leader_epoch: -1,
-                        committed_metadata: metadata.clone(),
-                    };
-                    topics.push(OffsetCommitTopic {
-                        name: name.into(),
-                        topic_id,
-                        partitions: vec![partition],
-                    });
-                }
-                topics
-            },
-        };
+        request.group_instance_id = args.take_key("instance").map(Into::into);
+        request.retention_time_ms = args.key_or("retention", -1)?;
+        request.names_missing_group = args.key_or("version", 9)? >= 9;
+        let (metadata, topic_id) = (args.take_key("metadata"), Uuid(args.key_or("topic-id", 0)?));
+        while let Some((place, offset)) = args.next_key() {
+            let (name, index) = topic_partition(place)?;
+            request
+                .topics
+                .push(OffsetCommitTopic { topic_id, ..one_offset(name, index, offset.parse()?, metadata) });
+        }
         self.world.ask(&who, GroupRequest::OffsetCommit(request));
         Ok(())
     }
@@ -310,12 +269,8 @@ impl Session {
         let topic_id = Uuid(args.key_or("topic-id", 0)?);
         let mut topics = Vec::new();
         while let Some(place) = args.next_pos() {
-            let (name, index) = place.split_once('/').ok_or("topic/partition")?;
-            topics.push(OffsetFetchTopic {
-                name: name.into(),
-                topic_id,
-                partition_indexes: vec![index.parse()?],
-            });
+            let (name, index) = topic_partition(place)?;
+            topics.push(OffsetFetchTopic { name: name.into(), topic_id, partition_indexes: vec![index] });
         }
         let topics = (!topics.is_empty()).then_some(topics);
         self.world.ask("reader", GroupRequest::OffsetFetch(OffsetFetch { group_id, topics, require_stable }));
@@ -328,20 +283,14 @@ fn config() -> Config {
     Config { initial_rebalance_delay: Duration::ZERO, ..Config::default() }
 }
 
-/// A ConsumerProtocolSubscription, version 0.
-fn subscription(topics: &[String]) -> Vec<u8> {
-    let mut bytes = vec![0, 0];
-    bytes.extend((topics.len() as i32).to_be_bytes());
-    for topic in topics {
-        bytes.extend((topic.len() as i16).to_be_bytes());
-        bytes.extend(topic.as_bytes());
-    }
-    bytes.extend((-1_i32).to_be_bytes());
-    bytes
-}
-
 fn group(args: &mut Args<'_>) -> String {
     args.take_key("group").unwrap_or("g").into()
+}
+
+/// Parses `t/0`.
+fn topic_partition(text: &str) -> Outcome<(&str, i32)> {
+    let (topic, index) = text.split_once('/').ok_or("topic/partition")?;
+    Ok((topic, index.parse()?))
 }
 
 fn split(text: &str, by: char) -> Vec<String> {

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use highwater_core::group::{
-    Config, Effect, GroupRecord, GroupRequest, GroupResponse, Groups, LoadError, Loaded,
+    Config, Effect, GroupRecord, GroupRequest, GroupResponse, Groups, LoadError, Loaded, NO_GENERATION,
+    OffsetCommit, OffsetCommitPartition, OffsetCommitTopic,
 };
 use highwater_core::partition::PartitionError;
 use highwater_core::{Dice, Instant, Token};
@@ -91,8 +92,7 @@ impl World {
                     self.tell(|names| tell::append(names, write, &records));
                     self.asked.push_back((write, records));
                     if !self.holds {
-                        self.append(None);
-                        self.commit();
+                        self.complete();
                     }
                 }
                 Effect::Reply { token, response } => match self.waiting.remove(&token) {
@@ -118,9 +118,17 @@ impl World {
         self.appended.push_back((write, self.log.len()));
     }
 
-    /// Commits the oldest write in the log.
-    pub(crate) fn commit(&mut self) {
+    /// Appends and commits the oldest write.
+    pub(crate) fn complete(&mut self) {
+        self.append(None);
         self.commit_as(None);
+    }
+
+    /// Completes all writes in flight.
+    pub(crate) fn complete_all(&mut self) {
+        while !self.asked.is_empty() || !self.appended.is_empty() {
+            self.complete();
+        }
     }
 
     /// Commits the oldest write in the log, possibly with an error for too few replicas.
@@ -192,4 +200,28 @@ pub(crate) fn group_ids(core: &mut Groups, now: Instant) -> BTreeSet<String> {
         GroupResponse::List(list) => list.groups.into_iter().map(|group| group.group_id).collect(),
         other => panic!("a list, not {other:?}"),
     }
+}
+
+/// A request from outside the group to commit offsets.
+pub(crate) fn offset_commit(group_id: &str, topics: Vec<OffsetCommitTopic>) -> OffsetCommit {
+    OffsetCommit {
+        group_id: group_id.into(),
+        generation_id: NO_GENERATION,
+        member_id: String::new(),
+        group_instance_id: None,
+        retention_time_ms: -1,
+        names_missing_group: true,
+        topics,
+    }
+}
+
+/// The offset of one partition, without a leader epoch.
+pub(crate) fn one_offset(topic: &str, index: i32, offset: i64, metadata: Option<&str>) -> OffsetCommitTopic {
+    let partition = OffsetCommitPartition {
+        partition_index: index,
+        committed_offset: offset,
+        committed_leader_epoch: -1,
+        committed_metadata: metadata.map(Into::into),
+    };
+    OffsetCommitTopic { name: topic.into(), partitions: vec![partition], ..Default::default() }
 }

@@ -211,32 +211,27 @@ proptest! {
     }
 }
 
+fn cache(starts: &[(Epoch, Offset)]) -> Option<EpochCache> {
+    EpochCache::from_starts(starts.iter().map(|&(epoch, start)| EpochStart { epoch, start }).collect())
+}
+
 #[test]
 fn recovered_contradictions_refused() {
-    let cache = |starts: &[(Epoch, Offset)]| {
-        EpochCache::from_starts(starts.iter().map(|&(epoch, start)| EpochStart { epoch, start }).collect())
-            .unwrap()
+    let recovered = |start, end, base_epoch, starts: &[_]| {
+        LogView::recovered(start, end, base_epoch, cache(starts).expect("they grow"))
     };
-    let none = EpochCache::default;
-    assert_eq!(LogView::recovered(3, 2, NO_EPOCH, none()), None, "the end is before the start");
-    assert_eq!(LogView::recovered(-1, -1, NO_EPOCH, none()), None, "offsets are counted from 0");
-    assert_eq!(LogView::recovered(0, 2, NO_EPOCH, none()), None, "records of no epoch");
-    assert_eq!(LogView::recovered(0, 2, NO_EPOCH, cache(&[(1, 1)])), None, "the first record is of no epoch");
-    assert_eq!(
-        LogView::recovered(0, 2, NO_EPOCH, cache(&[(1, 0), (2, 2)])),
-        None,
-        "an epoch without records"
-    );
-    assert_eq!(LogView::recovered(2, 4, 3, cache(&[(2, 2)])), None, "epochs never go back");
-    assert!(LogView::recovered(2, 4, 1, cache(&[(2, 2)])).is_some());
-    assert!(LogView::recovered(2, 2, 1, none()).is_some());
+    assert_eq!(recovered(3, 2, NO_EPOCH, &[]), None, "the end is before the start");
+    assert_eq!(recovered(-1, -1, NO_EPOCH, &[]), None, "offsets are counted from 0");
+    assert_eq!(recovered(0, 2, NO_EPOCH, &[]), None, "records of no epoch");
+    assert_eq!(recovered(0, 2, NO_EPOCH, &[(1, 1)]), None, "the first record is of no epoch");
+    assert_eq!(recovered(0, 2, NO_EPOCH, &[(1, 0), (2, 2)]), None, "an epoch without records");
+    assert_eq!(recovered(2, 4, 3, &[(2, 2)]), None, "epochs never go back");
+    assert!(recovered(2, 4, 1, &[(2, 2)]).is_some());
+    assert!(recovered(2, 2, 1, &[]).is_some());
 }
 
 #[test]
 fn epoch_cache_disorder_refused() {
-    let cache = |starts: &[(Epoch, Offset)]| {
-        EpochCache::from_starts(starts.iter().map(|&(epoch, start)| EpochStart { epoch, start }).collect())
-    };
     assert_eq!(cache(&[(1, 0), (1, 2)]), None);
     assert_eq!(cache(&[(2, 0), (1, 2)]), None);
     assert_eq!(cache(&[(1, 2), (2, 2)]), None);

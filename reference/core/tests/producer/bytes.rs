@@ -8,14 +8,8 @@ use crate::producer::world::{Batch, World};
 /// Two producers, one of them in a transaction.
 fn world() -> World {
     let mut world = World::default();
-    let batch = Batch {
-        producer: 7,
-        epoch: 3,
-        sequence: 0,
-        count: 2,
-        timestamp: 1_700_000_000_000,
-        transactional: false,
-    };
+    let timestamp = 1_700_000_000_000;
+    let batch = Batch { producer: 7, epoch: 3, count: 2, timestamp, ..Batch::default() };
     world.append(batch.bytes(0));
     let other =
         Batch { producer: 4_000_000_001, epoch: 0, sequence: 5, count: 1, transactional: true, ..batch };

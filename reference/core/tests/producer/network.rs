@@ -38,8 +38,7 @@ fn event() -> impl Strategy<Value = Event> {
 
 fn batch(number: usize) -> Batch {
     // Two records each, so that sequences differ from batch numbers.
-    let sequence = number as i32 * 2;
-    Batch { producer: 7, epoch: 0, sequence, count: 2, timestamp: 0, transactional: false }
+    Batch { producer: 7, sequence: number as i32 * 2, count: 2, ..Batch::default() }
 }
 
 /// The numbers of the batches in the log.

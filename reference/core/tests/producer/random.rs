@@ -84,7 +84,7 @@ fn step() -> impl Strategy<Value = Step> {
     let producer = 0..3_i64;
     let sequence = prop_oneof![0..12, Just(i32::MAX - 1), Just(i32::MAX)];
     let any = (producer.clone(), 0..3_i16, sequence, 1..4).prop_map(|(producer, epoch, sequence, count)| {
-        Step::Any(Batch { producer, epoch, sequence, count, timestamp: 0, transactional: false })
+        Step::Any(Batch { producer, epoch, sequence, count, ..Batch::default() })
     });
     prop_oneof![
         6 => (producer.clone(), 1..4).prop_map(|(producer, count)| Step::Next { producer, count }),
@@ -97,20 +97,27 @@ fn step() -> impl Strategy<Value = Step> {
 
 /// The batch that a step sends, if any.
 fn batch(oracle: &Oracle, step: &Step) -> Option<Batch> {
-    let (timestamp, transactional) = (0, false);
     match step {
         Step::Next { producer, count } => {
             let known = oracle.producers.get(producer);
             let (epoch, sequence) = known.map_or((0, 0), |known| (known.epoch, known.next()));
-            Some(Batch { producer: *producer, epoch, sequence, count: *count, timestamp, transactional })
+            Some(Batch { producer: *producer, epoch, sequence, count: *count, ..Batch::default() })
         }
         Step::Again { producer, back } => {
             let known = oracle.producers.get(producer)?;
             let (sequence, count, _) = *known.batches.iter().rev().nth(*back)?;
-            Some(Batch { producer: *producer, epoch: known.epoch, sequence, count, timestamp, transactional })
+            Some(Batch { producer: *producer, epoch: known.epoch, sequence, count, ..Batch::default() })
         }
         Step::Any(batch) => Some(*batch),
         Step::Snapshot | Step::Truncate { .. } => None,
+    }
+}
+
+/// Gives the step's batch, if it has one, to both the replica and the oracle.
+fn send(world: &mut World, oracle: &mut Oracle, step: &Step) {
+    if let Some(batch) = batch(oracle, step) {
+        let _ = oracle.take(&batch, world.end());
+        let _ = world.send(&[batch]);
     }
 }
 
@@ -150,13 +157,7 @@ proptest! {
                     cut = true;
                     world.truncate(kept);
                 }
-                step => {
-                    if let Some(batch) = batch(&oracle, step) {
-                        let end = world.end();
-                        let _ = oracle.take(&batch, end);
-                        let _ = world.send(&[batch]);
-                    }
-                }
+                step => send(&mut world, &mut oracle, step),
             }
             let mut anew = Producers::new(0);
             anew.append(&world.log.concat());
@@ -176,11 +177,7 @@ proptest! {
     fn snapshot_is_what_was_saved(steps in prop::collection::vec(step(), 0..40)) {
         let (mut world, mut oracle) = (World::default(), Oracle::default());
         for step in &steps {
-            if let Some(batch) = batch(&oracle, step) {
-                let end = world.end();
-                let _ = oracle.take(&batch, end);
-                let _ = world.send(&[batch]);
-            }
+            send(&mut world, &mut oracle, step);
         }
         let snapshot = world.state.snapshot();
         prop_assert_eq!(Snapshot::decode(&snapshot.encode()), Ok(snapshot.clone()));

@@ -4,7 +4,7 @@
 
 use highwater_core::batch::ControlRecord;
 use highwater_core::partition::PartitionError;
-use highwater_core::producer::{Appended, Producer, Verdict};
+use highwater_core::producer::{Appended, Verdict};
 use highwater_lab::transcript::{Args, Outcome, Script, check_folder};
 
 use crate::producer::world::{Batch, World, marker};
@@ -40,10 +40,7 @@ impl Script for World {
     fn run(&mut self, verb: &str, args: &mut Args<'_>) -> Outcome<String> {
         let mut output = String::new();
         match verb {
-            "send" => {
-                let batch = Self::batch(args)?;
-                output = self.answer(&[batch]);
-            }
+            "send" => output = self.answer(&[Self::batch(args)?]),
             "send-together" => {
                 let mut batches = Vec::new();
                 let (count, timestamp, transactional) = (1, 0, false);
@@ -53,11 +50,7 @@ impl Script for World {
                 }
                 output = self.answer(&batches);
             }
-            "replicate" => {
-                let batch = Self::batch(args)?;
-                let end = self.end();
-                self.append(batch.bytes(end));
-            }
+            "replicate" => self.append(Self::batch(args)?.bytes(self.end())),
             "end-transaction" => {
                 let (producer, epoch) = name(args)?;
                 let coordinator_epoch = args.key_or("coordinator", 0)?;
@@ -66,17 +59,13 @@ impl Script for World {
                     Some("commit") => ControlRecord::Commit { coordinator_epoch },
                     _ => ControlRecord::Abort { coordinator_epoch },
                 };
-                let end = self.end();
-                self.append(marker(end, producer, epoch, timestamp, &record));
+                self.append(marker(self.end(), producer, epoch, timestamp, &record));
             }
             "snapshot" => self.take_snapshot(),
             "truncate" => self.truncate(args.pos("offset")?),
             "forget-before" => self.forget_before(args.pos("offset")?),
             "restart" => self.rebuild(),
-            "expire" => {
-                let (now, after) = (args.key_or("now", 0)?, args.key_or("after", 0)?);
-                self.state.expire(now, after);
-            }
+            "expire" => self.state.expire(args.key_or("now", 0)?, args.key_or("after", 0)?),
             "status" => output = status(self),
             other => return Err(format!("unknown command {other}").into()),
         }
@@ -94,15 +83,10 @@ fn status(world: &World) -> String {
         if let Some(start) = producer.transaction_start() {
             output.push_str(&format!(" in transaction from {start}"));
         }
-        output.push_str(&told(producer));
-        output.push('\n');
+        let batches: Vec<String> = producer.batches().iter().map(batch).collect();
+        output.push_str(&format!(" [{}]\n", batches.join(", ")));
     }
     output
-}
-
-fn told(producer: &Producer) -> String {
-    let batches: Vec<String> = producer.batches().iter().map(batch).collect();
-    format!(" [{}]", batches.join(", "))
 }
 
 fn batch(known: &Appended) -> String {

@@ -5,7 +5,7 @@ use highwater_core::batch::{self, BatchBuilder, BatchHeader, ControlRecord, cont
 use highwater_core::producer::{ProducerError, Producers, Snapshot, Verdict};
 
 /// A batch that a producer sends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(crate) struct Batch {
     pub(crate) producer: i64,
     pub(crate) epoch: i16,
