@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 
 use highwater_core::Offset;
 use highwater_core::batch::{self, BatchBuilder};
-use highwater_log::disk::{RealDisk, SimulatedDisk};
+use highwater_log::disk::{Disk, RealDisk, SimulatedDisk};
 use highwater_log::{Log, LogConfig, Recorded};
 
 const MIB: usize = 1 << 20;
@@ -60,6 +60,13 @@ fn sample(records: usize, value_bytes: usize) -> Vec<u8> {
     batch.build()
 }
 
+/// Appends a copy of these batches, with the next offsets.
+fn append_copy(log: &mut Log<impl Disk>, template: &[u8]) {
+    let mut batches = template.to_vec();
+    batch::assign(&mut batches, log.view().end(), 0).expect("assigned");
+    log.append(&batches).expect("appended");
+}
+
 fn best(mut run: impl FnMut() -> Duration) -> Duration {
     (0..ROUNDS).map(|_| run()).min().unwrap_or_default()
 }
@@ -82,15 +89,9 @@ fn codec() {
         let times = (256 * MIB / bytes.len()).clamp(1, 400_000);
         let each =
             |run: &dyn Fn()| rate(bytes.len() * times, best(|| timed(|| (0..times).for_each(|_| run()))));
-        let checksum = each(&|| {
-            black_box(batch::crc32c(black_box(&bytes)));
-        });
-        let check = each(&|| {
-            let _ = black_box(batch::batches(black_box(&bytes)).next());
-        });
-        let taken_apart = each(&|| {
-            let _ = black_box(batch::produced(black_box(&bytes)));
-        });
+        let checksum = each(&|| _ = black_box(batch::crc32c(black_box(&bytes))));
+        let check = each(&|| _ = black_box(batch::batches(black_box(&bytes)).next()));
+        let taken_apart = each(&|| _ = black_box(batch::produced(black_box(&bytes))));
         let value = vec![7; value_bytes];
         let build = each(&|| {
             let mut batch = BatchBuilder::new(0, 0);
@@ -113,13 +114,7 @@ fn simulated() {
         Log::open(&SimulatedDisk::new(1), "topic-0", config, Recorded::default()).expect("opened");
     let template = sample(1, 20);
     for _ in 0..TIMES / 100 {
-        append += timed(|| {
-            for _ in 0..100 {
-                let mut piece = template.clone();
-                batch::assign(&mut piece, log.view().end(), 0).expect("assigned");
-                log.append(&piece).expect("appended");
-            }
-        });
+        append += timed(|| (0..100).for_each(|_| append_copy(&mut log, &template)));
         flush += timed(|| (0..100).for_each(|_| assert!(log.flush().is_ok())));
         let end = log.view().end();
         read += timed(|| (0..100).for_each(|_| drop(log.read(end - 1, end, 1000).expect("read"))));
@@ -155,13 +150,7 @@ fn append_and_read(directory: &Path, what: &str, records: usize, value_bytes: us
         let path = directory.join("log");
         let _ = fs::remove_dir_all(&path);
         let mut log = open(&path);
-        timed(|| {
-            for _ in 0..appends {
-                let mut piece = piece.clone();
-                batch::assign(&mut piece, log.view().end(), 0).expect("assigned");
-                log.append(&piece).expect("appended");
-            }
-        })
+        timed(|| (0..appends).for_each(|_| append_copy(&mut log, &piece)))
     };
     let (mut plain_write, mut log_write) = (Duration::MAX, Duration::MAX);
     for _ in 0..ROUNDS {
@@ -204,9 +193,7 @@ fn recovery(directory: &Path) {
     let mut log = open(&path);
     let template = sample(100, 1000);
     while log.size() + (template.len() as u64) < GIB {
-        let mut batch = template.clone();
-        batch::assign(&mut batch, log.view().end(), 0).expect("assigned");
-        log.append(&batch).expect("appended");
+        append_copy(&mut log, &template);
     }
     log.flush().expect("flushed");
     let end = log.view().end();

@@ -58,7 +58,6 @@ pub(crate) struct Index<E, D: Disk> {
     count: usize,
     /// How many of them are in the file.
     written: usize,
-    entry: PhantomData<E>,
 }
 
 /// A reader's handle to an index that no longer grows.
@@ -71,13 +70,9 @@ pub(crate) struct Frozen<E, D: Disk> {
 }
 
 impl<E: Entry, D: Disk> Frozen<E, D> {
-    fn entry(&self, index: usize) -> Result<E, LogError> {
-        read_entry(&self.path, &*self.file, index)
-    }
-
     /// As [`Index::last_before`].
     pub(crate) fn last_before(&self, after: impl Fn(&E) -> bool) -> Result<Option<E>, LogError> {
-        last_before(self.count, |index| self.entry(index), after)
+        last_before(self.count, |index| read_entry(&self.path, &*self.file, index), after)
     }
 }
 
@@ -120,14 +115,7 @@ impl<E: Entry, D: Disk> Index<E, D> {
     /// Creates an empty index for an active segment.
     pub(crate) fn create(disk: &D, path: String) -> Result<Self, LogError> {
         disk.create(&path).map_err(LogError::io(&path, "create it"))?;
-        Ok(Self {
-            path,
-            disk: disk.clone(),
-            memory: Some(Vec::new()),
-            count: 0,
-            written: 0,
-            entry: PhantomData,
-        })
+        Ok(Self { path, disk: disk.clone(), memory: Some(Vec::new()), count: 0, written: 0 })
     }
 
     /// Opens an existing index. Returns `None` if it is missing, or if its size or last entries are invalid.
@@ -150,7 +138,7 @@ impl<E: Entry, D: Disk> Index<E, D> {
             }
         }
         let disk = disk.clone();
-        Ok(Some(Self { path, disk, memory: None, count, written: count, entry: PhantomData }))
+        Ok(Some(Self { path, disk, memory: None, count, written: count }))
     }
 
     fn file(&self) -> Result<D::File, LogError> {

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_core::Uuid;
 
-use super::{SIZE_MAX, uuid};
-use crate::disk::{Disk, read_whole, replace};
-use crate::{Damage, LogError};
+use super::uuid;
+use crate::LogError;
+use crate::disk::{Disk, replace};
 
 /// The file's name.
 pub const NAME: &str = "log-directories";
@@ -59,11 +59,9 @@ pub fn encode(directories: &LogDirectories) -> Vec<u8> {
 
 /// Loads the file. The result is empty for a node with one directory.
 pub fn load<D: Disk>(disk: &D) -> Result<LogDirectories, LogError> {
-    let bytes = read_whole(disk, NAME, SIZE_MAX).map_err(LogError::io(NAME, "read it"))?;
-    let Some(bytes) = bytes else { return Ok(LogDirectories::default()) };
     let expected = "version 1, then lines `member ID PATH` or `adopted ID`";
     let cure = "Correct it; or check that log.dirs lists every directory of this node, and remove it.";
-    Ok(decode(&bytes).map_err(|found| Damage::new(NAME, found, expected, cure))?)
+    Ok(super::load(disk, NAME, decode, expected, cure)?.unwrap_or_default())
 }
 
 /// Replaces the file.

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use highwater_core::{NodeId, Uuid};
 
-use super::{SIZE_MAX, uuid};
-use crate::disk::{Disk, read_whole, replace};
-use crate::{Damage, LogError};
+use super::uuid;
+use crate::LogError;
+use crate::disk::{Disk, replace};
 
 /// The file's name, in the data directory.
 pub const NAME: &str = "meta.properties";
@@ -116,14 +116,9 @@ fn escaped(value: &str) -> String {
 
 /// Loads the file, or returns `None` if the directory is not formatted.
 pub fn load<D: Disk>(disk: &D) -> Result<Option<MetaProperties>, LogError> {
-    let bytes = read_whole(disk, NAME, SIZE_MAX).map_err(LogError::io(NAME, "read it"))?;
-    let Some(bytes) = bytes else { return Ok(None) };
-    let decoded = decode(&bytes).map_err(|found| {
-        let cure =
-            "If this is the right directory, restore the file; if you do not need its data, format a new one.";
-        Damage::new(NAME, found, EXPECTED, cure)
-    })?;
-    Ok(Some(decoded))
+    let cure =
+        "If this is the right directory, restore the file; if you do not need its data, format a new one.";
+    super::load(disk, NAME, decode, EXPECTED, cure)
 }
 
 /// Writes the file into a directory that is being formatted.

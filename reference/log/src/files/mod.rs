@@ -31,5 +31,30 @@ pub(crate) mod restart;
 pub mod snapshot;
 pub mod uuid;
 
+use crate::disk::{Disk, read_whole};
+use crate::{Damage, LogError};
+
 /// The maximum size of these files, except for checkpoints.
 const SIZE_MAX: u64 = 1 << 20;
+
+/// Reads and decodes a file, if it exists. An invalid one is reported with what was `expected`, and the `cure`.
+fn load<D: Disk, T>(
+    disk: &D,
+    path: &str,
+    decode: fn(&[u8]) -> Result<T, String>,
+    expected: &str,
+    cure: &str,
+) -> Result<Option<T>, LogError> {
+    let bytes = read_whole(disk, path, SIZE_MAX).map_err(LogError::io(path, "read it"))?;
+    let decoded = bytes.map(|bytes| decode(&bytes)).transpose();
+    Ok(decoded.map_err(|found| Damage::new(path, found, expected, cure))?)
+}
+
+/// What `parse` makes of the names in a directory, which need not exist.
+fn list<D: Disk, T>(disk: &D, directory: &str, parse: fn(&str) -> Option<T>) -> Result<Vec<T>, LogError> {
+    match disk.list(directory) {
+        Ok(names) => Ok(names.iter().filter_map(|name| parse(name)).collect()),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(LogError::io(directory, "list it")(error)),
+    }
+}

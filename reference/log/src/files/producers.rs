@@ -30,11 +30,7 @@ pub fn parse_name(name: &str) -> Option<Offset> {
 
 /// The snapshots in the directory of a log, oldest first.
 pub fn list<D: Disk>(disk: &D, directory: &str) -> Result<Vec<Offset>, LogError> {
-    match disk.list(directory) {
-        Ok(names) => Ok(names.iter().filter_map(|name| parse_name(name)).collect()),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
-        Err(error) => Err(LogError::io(directory, "list it")(error)),
-    }
+    super::list(disk, directory, parse_name)
 }
 
 /// Loads a snapshot.

@@ -4,9 +4,9 @@ use highwater_core::quorum::{ElectionState, ReplicaKey};
 use highwater_core::{NodeId, Uuid};
 use serde::Deserialize;
 
-use super::{SIZE_MAX, uuid};
-use crate::disk::{Disk, join, read_whole, replace};
-use crate::{Damage, LogError};
+use super::uuid;
+use crate::LogError;
+use crate::disk::{Disk, join, replace};
 
 /// The file's name, in the directory of the metadata log.
 pub const NAME: &str = "quorum-state";
@@ -84,15 +84,9 @@ pub fn encode_version_0(state: &ElectionState, voters: &[NodeId]) -> Vec<u8> {
 
 /// Loads the file. Returns `None` if it does not exist, which only happens before the first election.
 pub fn load<D: Disk>(disk: &D, directory: &str) -> Result<Option<ElectionState>, LogError> {
-    let path = join(directory, NAME);
-    let bytes = read_whole(disk, &path, SIZE_MAX).map_err(LogError::io(&path, "read it"))?;
-    let Some(bytes) = bytes else { return Ok(None) };
-    let decoded = decode(&bytes).map_err(|found| {
-        let cure = "Restore the file. Without it this voter has forgotten its vote and must not take part. As a last resort, \
-            remove the whole directory and let the node rejoin as a new voter.";
-        Damage::new(&path, found, EXPECTED, cure)
-    })?;
-    Ok(Some(decoded))
+    let cure = "Restore the file. Without it this voter has forgotten its vote and must not take part. As a last resort, \
+        remove the whole directory and let the node rejoin as a new voter.";
+    super::load(disk, &join(directory, NAME), decode, EXPECTED, cure)
 }
 
 /// Saves the file durably and atomically.

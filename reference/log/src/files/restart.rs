@@ -4,9 +4,8 @@
 
 use highwater_core::Offset;
 
-use super::SIZE_MAX;
-use crate::disk::{Disk, join, read_whole, replace};
-use crate::{Damage, LogError};
+use crate::LogError;
+use crate::disk::{Disk, join, replace};
 
 /// The file's name, in the directory of the log.
 const NAME: &str = "restart-offset";
@@ -26,15 +25,10 @@ pub(crate) fn done<D: Disk>(disk: &D, directory: &str) -> Result<(), LogError> {
 
 /// Returns the offset of an unfinished restart, if there is one.
 pub(crate) fn begun<D: Disk>(disk: &D, directory: &str) -> Result<Option<Offset>, LogError> {
-    let path = join(directory, NAME);
-    let bytes = read_whole(disk, &path, SIZE_MAX).map_err(LogError::io(&path, "read it"))?;
-    let Some(bytes) = bytes else { return Ok(None) };
-    let text = String::from_utf8_lossy(&bytes);
-    match text.trim_end().parse() {
-        Ok(start) if start >= 0 => Ok(Some(start)),
-        _ => {
-            let cure = "Remove the log's directory so that the replica is copied from the leader again.";
-            Err(Damage::new(&path, format!("{text:?}"), "an offset", cure).into())
-        }
-    }
+    let decode = |bytes: &[u8]| {
+        let text = String::from_utf8_lossy(bytes);
+        text.trim_end().parse().ok().filter(|start| *start >= 0).ok_or_else(|| format!("{text:?}"))
+    };
+    let cure = "Remove the log's directory so that the replica is copied from the leader again.";
+    super::load(disk, &join(directory, NAME), decode, "an offset", cure)
 }

@@ -131,11 +131,7 @@ pub fn decode(bytes: &[u8], mut take: impl FnMut(&Record<'_>)) -> Result<i64, (u
 
 /// The snapshots of a log, oldest first.
 pub fn list<D: Disk>(disk: &D, directory: &str) -> Result<Vec<SnapshotId>, LogError> {
-    match disk.list(directory) {
-        Ok(names) => Ok(names.iter().filter_map(|name| parse_name(name)).collect()),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
-        Err(error) => Err(LogError::io(directory, "list it")(error)),
-    }
+    super::list(disk, directory, parse_name)
 }
 
 /// The latest snapshot of a log. [`INITIAL`] does not count.

@@ -73,11 +73,9 @@ impl Delayed {
         let mut waiting = self.lock();
         waiting.reached = waiting.reached.max(offset);
         let mut woken = Vec::new();
-        while let Some((target, token)) = waiting.by_target.first() {
-            if *target > waiting.reached {
-                break;
-            }
-            let token = *token;
+        while let Some(&(target, token)) = waiting.by_target.first()
+            && target <= waiting.reached
+        {
             waiting.take(token);
             woken.push(token);
         }
@@ -88,11 +86,9 @@ impl Delayed {
     pub fn expired(&self, now: Instant) -> Vec<Token> {
         let mut waiting = self.lock();
         let mut expired = Vec::new();
-        while let Some((deadline, token)) = waiting.by_deadline.first() {
-            if *deadline > now {
-                break;
-            }
-            let token = *token;
+        while let Some(&(deadline, token)) = waiting.by_deadline.first()
+            && deadline <= now
+        {
             waiting.take(token);
             expired.push(token);
         }

@@ -18,11 +18,14 @@
 
 #[expect(deprecated)]
 mod delayed;
+#[expect(deprecated)]
 mod published;
+#[expect(deprecated)]
 mod reader;
 
 #[expect(deprecated)]
 pub use delayed::{Delayed, Registered};
+#[expect(deprecated)]
 pub use published::{Bounds, Published};
 pub use reader::LogReader;
 pub(crate) use reader::Shared;

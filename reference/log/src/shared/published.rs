@@ -12,6 +12,7 @@ use crate::sync::{AtomicBool, AtomicI64, Ordering};
 /// before the end. If the high watermark must decrease (an unclean election lost committed records), no
 /// ordering works, so the owner retires this instance and publishes a new one.
 #[derive(Debug)]
+#[deprecated(note = "no server reads a log from another thread; use `Log::view`")]
 pub struct Published {
     end: AtomicI64,
     high_watermark: AtomicI64,

@@ -1,5 +1,7 @@
 //! The fuzz targets, one per decoder.
 
+use std::fmt::Debug;
+
 use highwater_core::batch::{
     self, BatchBuilder, BatchHeader, ControlRecord, RecordBatch, Voter, VoterEndpoint, control_batch,
 };
@@ -11,7 +13,7 @@ use highwater_core::group::{self, Decoded, GroupRecord, GroupRequest, Groups};
 use highwater_core::producer::{Producers, Snapshot};
 use highwater_core::quorum::{ElectionState, ReplicaKey, SnapshotId};
 use highwater_core::{Dice, EpochCache, EpochStart, Instant, NodeId, Offset, Uuid};
-use highwater_log::disk::{Disk, File, SimulatedDisk};
+use highwater_log::disk::SimulatedDisk;
 use highwater_log::files::meta_properties::{self, MetaProperties};
 use highwater_log::files::offsets::{self, OffsetMap};
 use highwater_log::files::{
@@ -20,7 +22,7 @@ use highwater_log::files::{
 use highwater_log::{Log, LogConfig, Recorded};
 
 use crate::Target;
-use crate::support::batch;
+use crate::support::{batch, write};
 
 /// All targets.
 pub(crate) const ALL: &[Target] = &[
@@ -41,6 +43,22 @@ pub(crate) const ALL: &[Target] = &[
     Target { name: "metadata", examples: metadata, run: run_metadata },
     Target { name: "group", examples: groups, run: run_group },
 ];
+
+/// Checks that whatever `input` decodes to comes back equal after encoding it.
+fn round_trip<T: PartialEq + Debug, E: PartialEq + Debug>(
+    input: &[u8],
+    decode: fn(&[u8]) -> Result<T, E>,
+    encode: fn(&T) -> Vec<u8>,
+) {
+    if let Ok(value) = decode(input) {
+        assert_eq!(decode(&encode(&value)), Ok(value));
+    }
+}
+
+fn from_hex(digits: &str) -> Vec<u8> {
+    let byte = |at: usize| u8::from_str_radix(&digits[at..at + 2], 16).expect("hexadecimal digits");
+    (0..digits.len()).step_by(2).map(byte).collect()
+}
 
 fn buffers() -> Vec<Vec<u8>> {
     let mut rich = BatchBuilder::new(3, 1).producer(7, 1, 0);
@@ -112,21 +130,17 @@ fn sound_controls() -> Vec<ControlRecord> {
     let endpoint = VoterEndpoint { name: "CONTROLLER".into(), host: "h".into(), port: 9 };
     let voter = Voter { key, endpoints: vec![endpoint], kraft_version_min: 0, kraft_version_max: 1 };
     let bare = ReplicaKey { id: NodeId(2), directory: Uuid::ZERO };
+    let leader_change = |version, leader, voters, granting| ControlRecord::LeaderChange {
+        version,
+        leader: NodeId(leader),
+        voters,
+        granting,
+    };
     vec![
         ControlRecord::Abort { coordinator_epoch: 1 },
         ControlRecord::Commit { coordinator_epoch: 1 },
-        ControlRecord::LeaderChange {
-            version: 0,
-            leader: NodeId(2),
-            voters: vec![bare],
-            granting: vec![bare, bare],
-        },
-        ControlRecord::LeaderChange {
-            version: 1,
-            leader: NodeId(1),
-            voters: vec![key, key],
-            granting: vec![],
-        },
+        leader_change(0, 2, vec![bare], vec![bare, bare]),
+        leader_change(1, 1, vec![key, key], vec![]),
         ControlRecord::SnapshotHeader { last_contained_timestamp: 4 },
         ControlRecord::SnapshotFooter,
         ControlRecord::KRaftVersion { version: 1 },
@@ -143,15 +157,11 @@ fn run_control(input: &[u8]) {
     let (key, value) = input.split_at(input.len().min(4));
     let mut batch = BatchBuilder::default();
     batch.record(0, Some(key), Some(value));
-    let bytes = batch.build();
-    let batch = RecordBatch::parse(&bytes).expect("sound");
-    let record = batch.records().expect("not compressed").next().expect("one").expect("sound");
-    if let Ok(control) = ControlRecord::decode(&record) {
-        let again = control_batch(0, 0, 0, std::slice::from_ref(&control));
-        let batch = RecordBatch::parse(&again).expect("sound");
-        let record = batch.records().expect("not compressed").next().expect("one").expect("sound");
-        assert_eq!(ControlRecord::decode(&record), Ok(control));
-    }
+    let decode = |bytes: &[u8]| {
+        let batch = RecordBatch::parse(bytes).expect("sound");
+        ControlRecord::decode(&batch.records().expect("not compressed").next().expect("one").expect("sound"))
+    };
+    round_trip(&batch.build(), decode, |control| control_batch(0, 0, 0, std::slice::from_ref(control)));
 }
 
 /// Opens a single-segment log with one of its files replaced by `input`.
@@ -162,8 +172,7 @@ fn opened_with(suffix: &str, input: &[u8], clean: bool) {
     let (mut log, _) = open(Recorded::default()).expect("opened");
     log.append(&buffers()[1]).expect("appended");
     log.close().expect("closed");
-    let path = format!("topic-0/{:020}{suffix}", 0);
-    disk.create(&path).and_then(|file| file.write_at(0, input)).expect("written");
+    write(&disk, &format!("topic-0/{:020}{suffix}", 0), input);
     if let Ok((mut log, _)) = open(Recorded { clean, ..Recorded::default() }) {
         for offset in log.view().start()..log.view().end().min(20) {
             let _ = log.read(offset, Offset::MAX, 1000);
@@ -203,9 +212,7 @@ fn epoch_files() -> Vec<Vec<u8>> {
 }
 
 fn run_epochs(input: &[u8]) {
-    if let Ok(cache) = epochs::decode(input) {
-        assert_eq!(epochs::decode(&epochs::encode(&cache)), Ok(cache));
-    }
+    round_trip(input, epochs::decode, epochs::encode);
 }
 
 fn offset_files() -> Vec<Vec<u8>> {
@@ -213,9 +220,7 @@ fn offset_files() -> Vec<Vec<u8>> {
 }
 
 fn run_offsets(input: &[u8]) {
-    if let Ok(map) = offsets::decode(input) {
-        assert_eq!(offsets::decode(&offsets::encode(&map)), Ok(map));
-    }
+    round_trip(input, offsets::decode, offsets::encode);
 }
 
 fn quorum_states() -> Vec<Vec<u8>> {
@@ -225,9 +230,7 @@ fn quorum_states() -> Vec<Vec<u8>> {
 }
 
 fn run_quorum_state(input: &[u8]) {
-    if let Ok(state) = quorum_state::decode(input) {
-        assert_eq!(quorum_state::decode(&quorum_state::encode(&state)), Ok(state));
-    }
+    round_trip(input, quorum_state::decode, quorum_state::encode);
 }
 
 fn properties() -> Vec<Vec<u8>> {
@@ -240,9 +243,7 @@ fn properties() -> Vec<Vec<u8>> {
 }
 
 fn run_properties(input: &[u8]) {
-    if let Ok(properties) = meta_properties::decode(input) {
-        assert_eq!(meta_properties::decode(&meta_properties::encode(&properties)), Ok(properties));
-    }
+    round_trip(input, meta_properties::decode, meta_properties::encode);
 }
 
 fn partition_files() -> Vec<Vec<u8>> {
@@ -250,9 +251,7 @@ fn partition_files() -> Vec<Vec<u8>> {
 }
 
 fn run_partition(input: &[u8]) {
-    if let Ok(topic) = partition_metadata::decode(input) {
-        assert_eq!(partition_metadata::decode(&partition_metadata::encode(topic)), Ok(topic));
-    }
+    round_trip(input, partition_metadata::decode, |topic| partition_metadata::encode(*topic));
 }
 
 fn shutdowns() -> Vec<Vec<u8>> {
@@ -336,14 +335,7 @@ fn run_names(input: &[u8]) {
 /// their meaning.
 fn metadata() -> Vec<Vec<u8>> {
     let samples = include_str!("../../../core/tests/controller/samples.txt");
-    let byte = |pair: &[u8]| {
-        u8::from_str_radix(std::str::from_utf8(pair).expect("ASCII"), 16).expect("two hexadecimal digits")
-    };
-    let bytes = |line: &str| {
-        let (digits, _) = line.split_once(' ').expect("bytes and what they say");
-        digits.as_bytes().chunks(2).map(byte).collect()
-    };
-    samples.lines().map(bytes).collect()
+    samples.lines().map(|line| from_hex(line.split_once(' ').expect("bytes and their meaning").0)).collect()
 }
 
 fn run_metadata(input: &[u8]) {
@@ -362,17 +354,11 @@ fn run_metadata(input: &[u8]) {
 /// Also the messages that group members exchange.
 fn groups() -> Vec<Vec<u8>> {
     let samples = include_str!("../../../core/tests/group/samples.txt");
-    let bytes = |digits: &str| -> Vec<u8> {
-        let pairs = digits.as_bytes().chunks_exact(2);
-        let byte =
-            |pair| u8::from_str_radix(std::str::from_utf8(pair).expect("ASCII"), 16).expect("hexadecimal");
-        pairs.map(byte).collect()
-    };
     let record = |line: &str| {
         let (key, value) = line.split_once(' ').expect("key and value");
-        let key = bytes(key);
+        let key = from_hex(key);
         let length = u8::try_from(key.len()).expect("a short key");
-        [vec![length], key, bytes(value.trim_matches('-'))].concat()
+        [vec![length], key, from_hex(value.trim_matches('-'))].concat()
     };
     let owned = vec![TopicPartitions { topic: "t".into(), partitions: vec![1, 2] }];
     let topics = vec!["t".into(), "u".into()];
@@ -385,15 +371,9 @@ fn groups() -> Vec<Vec<u8>> {
 }
 
 fn run_group(input: &[u8]) {
-    if let Ok(subscription) = Subscription::decode(input) {
-        assert_eq!(Subscription::decode(&subscription.encode(3)), Ok(subscription));
-    }
-    if let Ok(assignment) = Assignment::decode(input) {
-        assert_eq!(Assignment::decode(&assignment.encode(3)), Ok(assignment));
-    }
-    if let Ok((owned, generation)) = decode_sticky(input) {
-        assert_eq!(decode_sticky(&encode_sticky(&owned, generation)), Ok((owned, generation)));
-    }
+    round_trip(input, Subscription::decode, |subscription| subscription.encode(3));
+    round_trip(input, Assignment::decode, |assignment| assignment.encode(3));
+    round_trip(input, decode_sticky, |(owned, generation)| encode_sticky(owned, *generation));
     let Some((length, rest)) = input.split_first() else { return };
     let (key, value) = rest.split_at(rest.len().min(usize::from(*length)));
     let value = Some(value).filter(|value| !value.is_empty());

@@ -3,13 +3,13 @@
 use highwater_core::batch::{ControlRecord, control_batch};
 use highwater_core::quorum::{ElectionState, ReplicaKey, SnapshotId};
 use highwater_core::{EpochCache, EpochStart, NodeId, Uuid};
-use highwater_log::disk::{Disk, File, SimulatedDisk};
+use highwater_log::disk::SimulatedDisk;
 use highwater_log::files::meta_properties::{self, MetaProperties};
 use highwater_log::files::offsets::{self, OffsetMap};
 use highwater_log::files::{clean_shutdown, epochs, partition_metadata, quorum_state, snapshot};
 use highwater_log::{DataDirectory, LogError};
 
-use crate::support::on_both_disks;
+use crate::support::{data_directory, on_both_disks, write};
 
 const KAFKAS: Uuid = Uuid(0x27c6_803d_c7cb_42dd_9baa_cd49_4ffa_cc81);
 
@@ -21,23 +21,16 @@ fn properties() -> MetaProperties {
     }
 }
 
-fn write(disk: &impl Disk, path: &str, bytes: &[u8]) {
-    disk.create(path).and_then(|file| file.write_at(0, bytes)).expect("written");
-}
-
 /// Returns the error's message.
-fn told<T: std::fmt::Debug>(result: Result<T, LogError>) -> String {
+fn refusal<T: std::fmt::Debug>(result: Result<T, LogError>) -> String {
     result.expect_err("refused").to_string()
 }
 
 #[test]
 fn quorum_state_reads_kafkas_version_1() {
     let text = br#"{"leaderId":-1,"leaderEpoch":2,"votedId":1,"votedDirectoryId":"J8aAPcfLQt2bqs1JT_rMgQ","data_version":1}"#;
-    let state = ElectionState {
-        epoch: 2,
-        leader: None,
-        voted: Some(ReplicaKey { id: NodeId(1), directory: KAFKAS }),
-    };
+    let voted = Some(ReplicaKey { id: NodeId(1), directory: KAFKAS });
+    let state = ElectionState { epoch: 2, leader: None, voted };
     assert_eq!(quorum_state::decode(text), Ok(state));
     assert_eq!(quorum_state::encode(&state), text);
 }
@@ -54,61 +47,48 @@ on_both_disks! {
     fn quorum_state_of_another_version_is_refused_and_kept(disk) {
         let text = br#"{"leaderId":1,"leaderEpoch":2,"votedId":-1,"data_version":2}"#;
         write(disk, "quorum-state", text);
-        let told = told(quorum_state::load(disk, ""));
-        assert!(told.starts_with("quorum-state: found data_version 2, expected one JSON object"), "{told}");
+        let message = refusal(quorum_state::load(disk, ""));
+        assert!(message.starts_with("quorum-state: found data_version 2, expected one JSON object"), "{message}");
         assert_eq!(highwater_log::disk::read_whole(disk, "quorum-state", 999).ok().flatten().as_deref(), Some(&text[..]));
     }
-}
 
-on_both_disks! {
     fn quorum_state_saved_is_loaded(disk) {
         assert_eq!(quorum_state::load(disk, "").ok(), Some(None));
         let state = ElectionState { epoch: 7, leader: Some(NodeId(2)), voted: None };
         quorum_state::save(disk, "", &state).expect("saved");
         assert_eq!(quorum_state::load(disk, "").ok(), Some(Some(state)));
     }
-}
 
-on_both_disks! {
     fn directory_of_another_cluster_is_refused(disk) {
         DataDirectory::format(disk, &properties()).expect("formatted");
-        let told = told(DataDirectory::open(disk, "other", NodeId(3)));
+        let message = refusal(DataDirectory::open(disk, "other", NodeId(3)));
         assert_eq!(
-            told,
+            message,
             "meta.properties: found cluster.id=J8aAPcfLQt2bqs1JT_rMgQ, expected cluster.id=other. This data directory \
              belongs to another node or cluster: mount the right one, or correct the configuration."
         );
     }
-}
 
-on_both_disks! {
     fn directory_of_another_node_is_refused(disk) {
         DataDirectory::format(disk, &properties()).expect("formatted");
-        let told = told(DataDirectory::open(disk, &properties().cluster_id, NodeId(4)));
-        assert!(told.starts_with("meta.properties: found node.id=3, expected node.id=4. "), "{told}");
+        let message = refusal(DataDirectory::open(disk, &properties().cluster_id, NodeId(4)));
+        assert!(message.starts_with("meta.properties: found node.id=3, expected node.id=4. "), "{message}");
     }
-}
 
-on_both_disks! {
     fn directory_that_was_never_formatted_is_refused(disk) {
-        let told = told(DataDirectory::open(disk, "x", NodeId(3)));
-        assert!(told.starts_with("meta.properties: found no such file, expected this node's file. Format"), "{told}");
+        let message = refusal(DataDirectory::open(disk, "x", NodeId(3)));
+        assert!(message.starts_with("meta.properties: found no such file, expected this node's file. Format"), "{message}");
     }
-}
 
-on_both_disks! {
     fn directory_with_a_foreign_directory_is_refused(disk) {
         DataDirectory::format(disk, &properties()).expect("formatted");
         disk.create_directory("pictures").expect("made");
-        let told = told(DataDirectory::open(disk, &properties().cluster_id, NodeId(3)));
-        assert!(told.starts_with("pictures: found a directory that is not a log, expected TOPIC-PARTITION. "), "{told}");
+        let message = refusal(DataDirectory::open(disk, &properties().cluster_id, NodeId(3)));
+        assert!(message.starts_with("pictures: found a directory that is not a log, expected TOPIC-PARTITION. "), "{message}");
     }
-}
 
-on_both_disks! {
     fn directory_tells_its_partitions_and_forgets_removed_ones(disk) {
-        DataDirectory::format(disk, &properties()).expect("formatted");
-        let mut directory = DataDirectory::open(disk, &properties().cluster_id, NodeId(3)).expect("opened");
+        let mut directory = data_directory(disk);
         directory.create("a-b", 2, Uuid(5)).expect("made");
         directory.create("topic", 0, Uuid(6)).expect("made");
         let names = |directory: &DataDirectory<_>| -> Vec<_> {
@@ -119,20 +99,15 @@ on_both_disks! {
         directory.remove(&["a-b-2"]).expect("removed");
         assert_eq!(names(&directory), [("topic-0".into(), Some(Uuid(6)))]);
     }
-}
 
-on_both_disks! {
     fn directory_of_a_topic_made_anew_under_its_name_is_refused(disk) {
-        DataDirectory::format(disk, &properties()).expect("formatted");
-        let mut directory = DataDirectory::open(disk, &properties().cluster_id, NodeId(3)).expect("opened");
+        let mut directory = data_directory(disk);
         directory.create("topic", 0, Uuid(6)).expect("made");
         directory.create("topic", 0, Uuid(6)).expect("already there");
-        let told = told(directory.create("topic", 0, Uuid(7)));
-        assert!(told.contains("The topic was deleted and recreated"), "{told}");
+        let message = refusal(directory.create("topic", 0, Uuid(7)));
+        assert!(message.contains("The topic was deleted and recreated"), "{message}");
     }
-}
 
-on_both_disks! {
     fn clean_shutdown_counts_once(disk) {
         DataDirectory::format(disk, &properties()).expect("formatted");
         let open = || DataDirectory::open(disk, &properties().cluster_id, NodeId(3)).expect("opened");
@@ -231,7 +206,7 @@ fn snapshot_that_is_not_whole_does_not_get_its_name() {
     let mut writer = snapshot::SnapshotWriter::create(&disk, "", id).expect("begun");
     let footer = control_batch(2, 3, 1, &[ControlRecord::SnapshotFooter]);
     writer.write(bytes.strip_suffix(&footer[..]).expect("the footer is last")).expect("written");
-    let told = told(writer.finish());
-    assert!(told.contains("found no footer"), "{told}");
+    let message = refusal(writer.finish());
+    assert!(message.contains("found no footer"), "{message}");
     assert!(snapshot::list(&disk, "").expect("listed").is_empty());
 }

@@ -2,27 +2,34 @@
 
 use highwater_core::Uuid;
 use highwater_log::disk::{Disk, Loss, SimulatedDisk};
-use highwater_log::files::meta_properties::MetaProperties;
 use highwater_log::files::partition_metadata;
-use highwater_log::{DataDirectory, Log, LogConfig, Recorded};
+use highwater_log::{Log, LogConfig, Recorded};
 
-use crate::support;
+use crate::support::{self, data_directory, open};
 
 fn batch(base: i64, count: usize, epoch: i32) -> Vec<u8> {
     support::batch(base, epoch, count, 10)
 }
 
-fn created(disk: &SimulatedDisk) -> Log<SimulatedDisk> {
+/// A log that was just created, and its disk.
+fn empty() -> (SimulatedDisk, Log<SimulatedDisk>) {
+    let disk = SimulatedDisk::new(1);
     disk.create_directory("topic-0").expect("made");
-    partition_metadata::save(disk, "topic-0", Uuid(7)).expect("saved");
-    Log::create(disk, "topic-0", LogConfig::default()).expect("created")
+    partition_metadata::save(&disk, "topic-0", Uuid(7)).expect("saved");
+    let log = Log::create(&disk, "topic-0", LogConfig::default()).expect("created");
+    (disk, log)
+}
+
+/// The same, with two records that are not flushed.
+fn unflushed() -> (SimulatedDisk, Log<SimulatedDisk>) {
+    let (disk, mut log) = empty();
+    log.append(&batch(0, 2, 0)).expect("appended");
+    (disk, log)
 }
 
 #[test]
 fn flusher_claims_what_there_was_when_it_was_made() {
-    let disk = SimulatedDisk::new(1);
-    let mut log = created(&disk);
-    log.append(&batch(0, 2, 0)).expect("appended");
+    let (_, mut log) = unflushed();
     let flusher = log.flusher().expect("sound").expect("something to flush");
     log.append(&batch(2, 2, 0)).expect("appended");
     assert_eq!(log.flushed(flusher.flush()).expect("flushed"), 2);
@@ -31,9 +38,7 @@ fn flusher_claims_what_there_was_when_it_was_made() {
 
 #[test]
 fn flusher_claims_nothing_after_a_truncation() {
-    let disk = SimulatedDisk::new(1);
-    let mut log = created(&disk);
-    log.append(&batch(0, 2, 0)).expect("appended");
+    let (_, mut log) = unflushed();
     log.append(&batch(2, 2, 0)).expect("appended");
     let flusher = log.flusher().expect("sound").expect("something to flush");
     let flushed = flusher.flush();
@@ -45,9 +50,7 @@ fn flusher_claims_nothing_after_a_truncation() {
 
 #[test]
 fn flusher_of_a_segment_that_ended_claims_no_more_than_that() {
-    let disk = SimulatedDisk::new(1);
-    let mut log = created(&disk);
-    log.append(&batch(0, 2, 0)).expect("appended");
+    let (_, mut log) = unflushed();
     let flusher = log.flusher().expect("sound").expect("something to flush");
     log.set_config(LogConfig { segment_bytes: 14, ..LogConfig::default() });
     log.append(&batch(2, 2, 0)).expect("appended");
@@ -57,9 +60,7 @@ fn flusher_of_a_segment_that_ended_claims_no_more_than_that() {
 
 #[test]
 fn log_that_was_never_flushed_may_be_gone_after_a_crash() {
-    let disk = SimulatedDisk::new(1);
-    let mut log = created(&disk);
-    log.append(&batch(0, 2, 0)).expect("appended");
+    let (disk, log) = unflushed();
     drop(log);
     disk.crash(Loss::Everything);
     assert!(disk.list("topic-0").is_err());
@@ -68,9 +69,7 @@ fn log_that_was_never_flushed_may_be_gone_after_a_crash() {
 #[test]
 fn log_that_was_flushed_is_there_after_a_crash_and_so_is_whose_it_is() {
     for off_step in [false, true] {
-        let disk = SimulatedDisk::new(1);
-        let mut log = created(&disk);
-        log.append(&batch(0, 2, 0)).expect("appended");
+        let (disk, mut log) = unflushed();
         if off_step {
             let flusher = log.flusher().expect("sound").expect("something to flush");
             log.flushed(flusher.flush()).expect("flushed");
@@ -80,8 +79,7 @@ fn log_that_was_flushed_is_there_after_a_crash_and_so_is_whose_it_is() {
         drop(log);
         disk.crash(Loss::Everything);
         assert_eq!(partition_metadata::load(&disk, "topic-0").expect("sound"), Some(Uuid(7)));
-        let opened = Log::open(&disk, "topic-0", LogConfig::default(), Recorded::default());
-        assert_eq!(opened.expect("opened").0.view().end(), 2);
+        assert_eq!(open(&disk, LogConfig::default()).0.view().end(), 2);
     }
 }
 
@@ -91,9 +89,7 @@ fn file_of_a_topics_id_that_a_crash_tore_counts_as_missing_and_other_damage_is_r
     disk.create_directory("topic-0").expect("made");
     let whole = partition_metadata::encode(Uuid(7));
     let write = |bytes: &[u8]| {
-        use highwater_log::disk::File;
-        let file = disk.create("topic-0/partition.metadata").expect("made");
-        file.write_at(0, bytes).expect("written");
+        support::write(&disk, "topic-0/partition.metadata", bytes);
         partition_metadata::load(&disk, "topic-0")
     };
     for length in 0..whole.len() {
@@ -112,9 +108,7 @@ fn file_of_a_topics_id_that_a_crash_tore_counts_as_missing_and_other_damage_is_r
 
 #[test]
 fn what_a_process_left_in_the_page_cache_counts_as_not_flushed_where_that_is_wanted() {
-    let disk = SimulatedDisk::new(1);
-    let mut log = created(&disk);
-    log.append(&batch(0, 2, 0)).expect("appended");
+    let (disk, mut log) = unflushed();
     log.flush().expect("flushed");
     log.append(&batch(2, 2, 0)).expect("appended");
     drop(log);
@@ -127,15 +121,12 @@ fn what_a_process_left_in_the_page_cache_counts_as_not_flushed_where_that_is_wan
     assert_eq!(log.flush().expect("flushed"), 4);
     drop(log);
     disk.crash(Loss::Everything);
-    let (log, _) = Log::open(&disk, "topic-0", LogConfig::default(), Recorded::default()).expect("opened");
-    assert_eq!(log.view().end(), 4);
+    assert_eq!(open(&disk, LogConfig::default()).0.view().end(), 4);
 }
 
 #[test]
 fn syncs_that_are_put_off_are_done_at_the_end_of_the_deferral() {
-    let disk = SimulatedDisk::new(1);
-    let mut log = created(&disk);
-    log.append(&batch(0, 2, 0)).expect("appended");
+    let (disk, mut log) = unflushed();
     let syncs = disk.operations().syncs;
     disk.begin_deferral();
     log.close_files().expect("closed");
@@ -144,15 +135,14 @@ fn syncs_that_are_put_off_are_done_at_the_end_of_the_deferral() {
     assert_eq!(disk.operations().syncs, syncs + 1);
     drop(log);
     disk.crash(Loss::Everything);
-    let clean = Recorded { clean: true, ..Recorded::default() };
-    let (log, recovery) = Log::open(&disk, "topic-0", LogConfig::default(), clean).expect("opened");
+    let (log, recovery) =
+        Log::open(&disk, "topic-0", LogConfig::default(), support::clean()).expect("opened");
     assert_eq!((log.view().end(), recovery.scanned_bytes), (2, 0));
 }
 
 #[test]
 fn segment_ends_when_an_index_is_full() {
-    let disk = SimulatedDisk::new(1);
-    let mut log = created(&disk);
+    let (_, mut log) = empty();
     // Room for two time index entries, one of which is the final one.
     log.set_config(LogConfig { index_interval_bytes: 0, index_bytes_max: 24, ..LogConfig::default() });
     for base in 0..20 {
@@ -169,8 +159,7 @@ fn segment_ends_when_an_index_is_full() {
 
 #[test]
 fn bytes_between_offsets_are_those_of_whole_batches_over_all_segments() {
-    let disk = SimulatedDisk::new(1);
-    let mut log = created(&disk);
+    let (_, mut log) = empty();
     let size = batch(0, 2, 0).len() as u64;
     for (index, base) in [0, 2, 4, 6].into_iter().enumerate() {
         let segment_bytes = if index == 2 { 14 } else { 1 << 20 };
@@ -188,14 +177,7 @@ fn bytes_between_offsets_are_those_of_whole_batches_over_all_segments() {
 
 #[test]
 fn directory_of_a_replica_is_made_once() {
-    let disk = SimulatedDisk::new(1);
-    let properties = MetaProperties {
-        cluster_id: "a-cluster".to_owned(),
-        node_id: highwater_core::NodeId(1),
-        directory_id: None,
-    };
-    DataDirectory::format(&disk, &properties).expect("formatted");
-    let mut directory = DataDirectory::open(&disk, "a-cluster", highwater_core::NodeId(1)).expect("opened");
+    let mut directory = data_directory(&SimulatedDisk::new(1));
     assert!(directory.create("topic", 0, Uuid(7)).expect("made"));
     assert!(!directory.create("topic", 0, Uuid(7)).expect("there"));
     assert!(directory.create("topic", 0, Uuid(8)).is_err());

@@ -1,16 +1,14 @@
 //! What Kafka leaves in a data directory: gaps in offsets, old formats, directories that are not served.
 
-use highwater_core::{NodeId, Offset, Uuid};
-use highwater_log::disk::{Disk, File, Loss, RealDisk, SimulatedDisk};
-use highwater_log::files::meta_properties::MetaProperties;
-use highwater_log::{DataDirectory, Log, LogError, METADATA, Recorded};
+use highwater_core::{Offset, Uuid};
+use highwater_log::disk::{Disk, Loss, RealDisk, SimulatedDisk};
+use highwater_log::{Log, LogError, METADATA, Recorded};
 
-use crate::support::{Directory, all, batch, open, shape, small};
+use crate::support::{self, Directory, all, batch, data_directory, open, reopen, shape, small};
 
 fn write(disk: &impl Disk, directory: &str, base: Offset, bytes: &[u8]) {
     disk.create_directory(directory).expect("made");
-    let file = disk.create(&format!("{directory}/{base:020}.log")).expect("made");
-    file.write_at(0, bytes).expect("written");
+    support::write(disk, &format!("{directory}/{base:020}.log"), bytes);
 }
 
 /// Batches of two records at these offsets, with a new leader epoch every ten offsets.
@@ -27,7 +25,7 @@ fn gaps_before_between_and_inside_segments_lose_nothing() {
     let bases = [3, 12, 21, 23, 40, 50];
     for (clean, recovery_point) in [(false, 0), (true, 52), (false, 52)] {
         let recorded = Recorded { clean, recovery_point, ..Recorded::default() };
-        let (mut log, recovery) = Log::open(&disk, "topic-0", small(), recorded).expect("opened");
+        let (mut log, recovery) = reopen(&disk, recorded).expect("opened");
         assert_eq!((recovery.cut, log.view().start(), all(&log)), (None, 0, at(&bases)));
         for from in 0..52 {
             let read = log.read(from, Offset::MAX, 1).expect("read");
@@ -62,7 +60,7 @@ fn damaged_base_offset_of_the_last_flushed_batch_is_refused() {
             disk.flip_bit("topic-0/00000000000000000000.log", last + u64::from(bit / 8), bit % 8);
             let recorded =
                 Recorded { clean, recovery_point: 2 * bases.len() as Offset, ..Recorded::default() };
-            let opened = Log::open(&disk, "topic-0", small(), recorded);
+            let opened = reopen(&disk, recorded);
             assert!(matches!(opened, Err(LogError::Damaged(_))), "{bases:?}, clean {clean}, bit {bit}");
         }
     }
@@ -86,7 +84,7 @@ fn intact_records_of_an_old_kafka_are_refused_and_not_cut() {
         let disk = SimulatedDisk::new(1);
         write(&disk, "topic-0", 0, &bytes);
         let before = disk.files();
-        let opened = Log::open(&disk, "topic-0", small(), Recorded::default());
+        let opened = reopen(&disk, Recorded::default());
         assert!(matches!(opened, Err(LogError::Damaged(_))));
         assert_eq!(disk.files(), before);
     }
@@ -95,12 +93,11 @@ fn intact_records_of_an_old_kafka_are_refused_and_not_cut() {
 #[test]
 fn directories_that_are_not_served_are_left_alone() {
     let disk = SimulatedDisk::new(1);
-    let properties = MetaProperties { cluster_id: "c".to_owned(), node_id: NodeId(1), directory_id: None };
-    DataDirectory::format(&disk, &properties).expect("formatted");
+    data_directory(&disk);
     for name in ["t-0.1f-stray", "t-0.1f-future", "t-0.1f-delete", "remote-log-index-cache", ".snapshot"] {
         write(&disk, name, 0, &at(&[0]));
     }
-    let mut directory = DataDirectory::open(&disk, "c", NodeId(1)).expect("opened");
+    let mut directory = data_directory(&disk);
     for topic in [".hidden", "t-stray"] {
         directory.create(topic, 0, Uuid(7)).expect("made");
     }
@@ -113,19 +110,19 @@ fn directories_that_are_not_served_are_left_alone() {
 fn replicated_log_may_start_inside_a_batch_and_skip_any_distance() {
     let disk = SimulatedDisk::new(1);
     let recorded = Recorded { start: 1, ..Recorded::default() };
-    let (mut log, _) = Log::open(&disk, "topic-0", small(), recorded).expect("opened");
+    let (mut log, _) = reopen(&disk, recorded).expect("opened");
     let bytes = at(&[0, 15, 1 << 32]);
     log.append_replicated(&bytes).expect("appended");
     assert!(log.append_replicated(&at(&[(1 << 32) + 1])).is_err(), "an overlap");
     log.flush().expect("flushed");
     disk.crash(Loss::Everything);
-    let (mut log, _) = Log::open(&disk, "topic-0", small(), recorded).expect("opened");
+    let (mut log, _) = reopen(&disk, recorded).expect("opened");
     assert_eq!((log.view().start(), all(&log)), (1, bytes));
     assert_eq!(log.truncate(7).expect("cut in a gap"), 7);
     // An empty batch marks the end.
     assert_eq!(shape(&log.read(1, 7, 1 << 20).expect("read")), [(0, 0, 2), (6, 0, 0)]);
     disk.crash(Loss::Everything);
-    assert_eq!(Log::open(&disk, "topic-0", small(), recorded).expect("opened").0.view().end(), 7);
+    assert_eq!(reopen(&disk, recorded).expect("opened").0.view().end(), 7);
 }
 
 #[test]

@@ -15,9 +15,7 @@ on_both_disks! {
         assert_eq!(&log.read(0, Offset::MAX, 1 << 20).expect("read")[..], &bytes[..]);
         assert_eq!((log.view().start(), log.view().end(), log.view().last_epoch()), (0, 4, 2));
     }
-}
 
-on_both_disks! {
     fn reopen_after_a_stop_gives_all_that_was_flushed(disk) {
         let (mut log, _) = open(disk, small());
         for base in 0..40 {
@@ -31,25 +29,19 @@ on_both_disks! {
         assert_eq!((all(&log), log.view()), (before, &view));
         assert_eq!(recovery.cut, None);
     }
-}
 
-on_both_disks! {
     fn read_in_the_midst_of_a_batch_gives_the_whole_batch(disk) {
         let (mut log, _) = open(disk, small());
         log.append(&[batch(0, 0, 5, 10), batch(5, 0, 5, 10)].concat()).expect("appended");
         assert_eq!(shape(&log.read(7, Offset::MAX, 1).expect("read")), [(5, 0, 5)]);
     }
-}
 
-on_both_disks! {
     fn read_outside_of_the_log_is_out_of_range(disk) {
         let (log, _) = open(disk, small());
         assert!(matches!(log.read(1, Offset::MAX, 1), Err(LogError::OutOfRange { offset: 1, start: 0, end: 0 })));
         assert!(matches!(log.read(-1, Offset::MAX, 1), Err(LogError::OutOfRange { offset: -1, start: 0, end: 0 })));
     }
-}
 
-on_both_disks! {
     fn append_that_does_not_follow_is_refused_and_changes_nothing(disk) {
         let (mut log, _) = open(disk, small());
         log.append(&batch(0, 2, 1, 10)).expect("appended");
@@ -61,9 +53,7 @@ on_both_disks! {
         assert!(matches!(log.append(&damaged), Err(LogError::Batch(BatchError::Checksum { .. }))));
         assert_eq!(shape(&all(&log)), [(0, 2, 1)]);
     }
-}
 
-on_both_disks! {
     fn read_stops_at_the_limit_and_gives_at_least_a_batch(disk) {
         let (mut log, _) = open(disk, small());
         for base in 0..4 {
@@ -75,9 +65,7 @@ on_both_disks! {
         assert_eq!(read(0, 1, 1000), []);
         assert_eq!(read(2, 8, 1), [(2, 0, 2)], "never less than a batch");
     }
-}
 
-on_both_disks! {
     fn truncate_in_the_midst_of_a_batch_takes_all_of_it(disk) {
         let (mut log, _) = open(disk, small());
         log.append(&[batch(0, 0, 2, 10), batch(2, 1, 4, 10)].concat()).expect("appended");
@@ -86,9 +74,7 @@ on_both_disks! {
         log.append(&batch(2, 3, 1, 10)).expect("appended");
         assert_eq!(shape(&all(&log)), [(0, 0, 2), (2, 3, 1)]);
     }
-}
 
-on_both_disks! {
     fn segment_ends_when_its_records_span_too_much_time(disk) {
         let (mut log, _) = open(disk, LogConfig { segment_ms: Some(100), ..LogConfig::default() });
         for (base, timestamp) in [(0, 1000), (1, 1100), (2, 1101), (3, 1150)] {
@@ -96,9 +82,7 @@ on_both_disks! {
         }
         assert_eq!(log.segment_bases().collect::<Vec<_>>(), [0, 2]);
     }
-}
 
-on_both_disks! {
     fn retention_by_size_keeps_at_least_that_much_and_what_is_not_committed(disk) {
         let retention = Retention { bytes: Some(1500), ms: None };
         let (mut log, _) = open(disk, LogConfig { retention, ..small() });
@@ -112,9 +96,7 @@ on_both_disks! {
         assert!(log.size() >= 1500 && log.size() < 2600, "{}", log.size());
         assert!(!log.retain(0, Offset::MAX).expect("retained"));
     }
-}
 
-on_both_disks! {
     fn retention_by_time_looks_at_the_newest_record_of_a_segment(disk) {
         let retention = Retention { bytes: None, ms: Some(100) };
         let (mut log, _) = open(disk, LogConfig { retention, ..small() });
@@ -128,9 +110,7 @@ on_both_disks! {
         log.retain(1_000_000, Offset::MAX).expect("retained");
         assert_eq!((log.view().start(), log.size()), (30, 0), "the last segment goes too");
     }
-}
 
-on_both_disks! {
     fn flush_is_due_by_records_and_by_time(disk) {
         let flush = FlushPolicy { records: Some(3), interval_ms: Some(50) };
         let (mut log, _) = open(disk, LogConfig { flush, ..small() });
@@ -142,9 +122,7 @@ on_both_disks! {
         assert_eq!((log.view().flushed(), log.flush().expect("flushed")), (0, 3));
         assert!(!log.flush_is_due(1000));
     }
-}
 
-on_both_disks! {
     fn restart_goes_on_empty_after_the_epoch_it_was_given(disk) {
         let (mut log, _) = open(disk, small());
         log.append(&batch(0, 1, 3, 10)).expect("appended");
@@ -156,9 +134,7 @@ on_both_disks! {
         assert!(log.append(&batch(50, 6, 1, 10)).is_err());
         log.append(&batch(50, 7, 1, 10)).expect("appended");
     }
-}
 
-on_both_disks! {
     fn reader_beside_the_owner_reads_what_was_appended_after_it_was_made(disk) {
         let (mut log, _) = open(disk, small());
         #[expect(deprecated)]

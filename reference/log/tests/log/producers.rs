@@ -1,14 +1,14 @@
 //! A log's producer state must match its contents after any operation or crash.
 
 use highwater_core::batch::BatchBuilder;
-use highwater_core::producer::Producers;
+use highwater_core::producer::{Producer, Producers};
 use highwater_core::{NO_EPOCH, Offset};
 use highwater_log::disk::{Disk, File, Loss, SimulatedDisk};
 use highwater_log::files::producers as files;
 use highwater_log::{Damage, Log, LogError, LogProducers, Recorded};
 use proptest::prelude::*;
 
-use crate::support::{all, cases, on_both_disks, small};
+use crate::support::{all, cases, on_both_disks, reopen};
 
 const DIRECTORY: &str = "topic-0";
 
@@ -26,9 +26,16 @@ struct Pair<D: Disk> {
 
 impl<D: Disk> Pair<D> {
     fn open(disk: &D, clean: bool) -> Result<Self, LogError> {
-        let (log, _) = Log::open(disk, DIRECTORY, small(), Recorded { clean, ..Recorded::default() })?;
+        let (log, _) = reopen(disk, Recorded { clean, ..Recorded::default() })?;
         let (producers, damages) = LogProducers::open(&log, clean)?;
         Ok(Self { log, producers, damages, serial: 0, deleted: 0 })
+    }
+
+    /// A new log with batches in several segments.
+    fn filled(disk: &D) -> Self {
+        let mut pair = Self::open(disk, false).expect("opened");
+        pair.append(12, 200).expect("appended");
+        pair
     }
 
     /// Appends batches, rotating among four producers.
@@ -83,12 +90,9 @@ impl<D: Disk> Pair<D> {
         let state = self.producers.state();
         assert_eq!(state.end(), end);
         for (id, producer) in anew.iter() {
-            let known = state.get(id).and_then(|known| known.newest());
-            let newest = producer.newest();
-            assert_eq!(
-                known.map(|batch| (batch.last_sequence, batch.last_offset)),
-                newest.map(|batch| (batch.last_sequence, batch.last_offset))
-            );
+            let last =
+                |producer: &Producer| producer.newest().map(|batch| (batch.last_sequence, batch.last_offset));
+            assert_eq!(state.get(id).and_then(last), last(producer));
         }
         for (id, producer) in state.iter().filter(|(id, _)| anew.get(*id).is_none()) {
             let newest = producer.newest().expect("a batch");
@@ -106,8 +110,7 @@ fn snapshots<D: Disk>(disk: &D) -> Vec<Offset> {
 
 on_both_disks! {
     fn snapshot_is_taken_where_a_segment_begins(disk) {
-        let mut pair = Pair::open(disk, false).expect("opened");
-        pair.append(12, 200).expect("appended");
+        let pair = Pair::filled(disk);
         let bases: Vec<Offset> = pair.log.segment_bases().collect();
         assert!(bases.len() > 3, "{bases:?}");
         // The newest two are kept.
@@ -119,9 +122,7 @@ on_both_disks! {
         }
         pair.check();
     }
-}
 
-on_both_disks! {
     fn snapshot_is_taken_at_the_end_when_the_log_is_closed(disk) {
         let mut pair = Pair::open(disk, false).expect("opened");
         pair.append(3, 10).expect("appended");
@@ -132,9 +133,7 @@ on_both_disks! {
         assert!(pair.damages.is_empty());
         pair.check();
     }
-}
 
-on_both_disks! {
     fn log_without_producers_has_no_snapshot_when_it_is_closed(disk) {
         let mut pair = Pair::open(disk, false).expect("opened");
         pair.log.append(&crate::support::batch(0, 0, 3, 10)).expect("appended");
@@ -143,12 +142,9 @@ on_both_disks! {
         let pair = Pair::open(disk, true).expect("opened");
         assert_eq!(pair.producers.state(), &{ let mut none = Producers::new(0); none.advance(3); none });
     }
-}
 
-on_both_disks! {
     fn snapshot_that_is_damaged_is_removed_and_an_older_one_taken(disk) {
-        let mut pair = Pair::open(disk, false).expect("opened");
-        pair.append(12, 200).expect("appended");
+        let pair = Pair::filled(disk);
         let taken = snapshots(disk);
         drop(pair);
         let path = format!("{DIRECTORY}/{}", files::name(taken[1]));
@@ -167,12 +163,9 @@ on_both_disks! {
         assert_eq!(pair.damages.len(), 1);
         pair.check();
     }
-}
 
-on_both_disks! {
     fn snapshot_above_the_end_is_removed_before_the_log_grows_again(disk) {
-        let mut pair = Pair::open(disk, false).expect("opened");
-        pair.append(12, 200).expect("appended");
+        let mut pair = Pair::filled(disk);
         pair.truncate(snapshots(disk)[0]).expect("truncated");
         pair.check();
         assert_eq!(snapshots(disk), [pair.log.view().end()]);
@@ -180,12 +173,9 @@ on_both_disks! {
         pair.check();
         assert!(snapshots(disk).is_empty());
     }
-}
 
-on_both_disks! {
     fn producers_are_known_beyond_their_records(disk) {
-        let mut pair = Pair::open(disk, false).expect("opened");
-        pair.append(12, 200).expect("appended");
+        let mut pair = Pair::filled(disk);
         let end = pair.log.view().end();
         pair.forget_before(end).expect("forgotten");
         pair.check();
@@ -195,19 +185,16 @@ on_both_disks! {
         let pair = Pair::open(disk, true).expect("opened");
         assert_eq!(pair.producers.state().len(), 4, "by the snapshot at the start");
     }
-}
 
-on_both_disks! {
     fn snapshot_below_the_start_is_not_believed(disk) {
-        let mut pair = Pair::open(disk, false).expect("opened");
-        pair.append(12, 200).expect("appended");
+        let pair = Pair::filled(disk);
         let end = pair.log.view().end();
         assert!(snapshots(disk).last() < Some(&end));
         drop(pair);
         // The deleted records extend past the newest snapshot. Trusting it would make a producer's next
         // sequence look too high.
         let recorded = Recorded { start: end, ..Recorded::default() };
-        let (log, _) = Log::open(disk, DIRECTORY, small(), recorded).expect("opened");
+        let (log, _) = reopen(disk,  recorded).expect("opened");
         assert_eq!((log.view().start(), log.view().end()), (end, end));
         let (producers, _) = LogProducers::open(&log, false).expect("opened");
         assert!(producers.state().is_empty(), "{:?}", producers.state());
@@ -231,26 +218,14 @@ fn names_of_snapshots_are_kafkas() {
 
 #[derive(Debug, Clone, Copy)]
 enum Step {
-    Append {
-        batches: usize,
-        size: usize,
-    },
+    Append { batches: usize, size: usize },
     Flush,
-    Truncate {
-        percent: i64,
-    },
-    Forget {
-        percent: i64,
-    },
-    Restart {
-        further: i64,
-    },
+    Truncate { percent: i64 },
+    Forget { percent: i64 },
+    Restart { further: i64 },
     Close,
     Crash(Loss),
-    /// Cuts the power after this many more disk operations.
-    PowerCut {
-        after: u64,
-    },
+    PowerCut { operations_left: u64 },
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -263,7 +238,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => (-20..20_i64).prop_map(|further| Step::Restart { further }),
         1 => Just(Step::Close),
         2 => loss.prop_map(Step::Crash),
-        2 => (0..30_u64).prop_map(|after| Step::PowerCut { after }),
+        2 => (0..30_u64).prop_map(|operations_left| Step::PowerCut { operations_left }),
     ]
 }
 
@@ -289,8 +264,8 @@ proptest! {
         let disk = SimulatedDisk::new(seed);
         let mut pair = Pair::open(&disk, false).expect("opened");
         for step in steps {
-            if let Step::PowerCut { after } = step {
-                disk.cut_power_after(after);
+            if let Step::PowerCut { operations_left } = step {
+                disk.cut_power_after(operations_left);
             }
             let done = act(&mut pair, step);
             prop_assert!(done.is_ok() || disk.is_off(), "{:?}", done);

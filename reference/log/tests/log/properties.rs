@@ -23,6 +23,13 @@ fn recorded(log: &Log<impl Disk>, clean: bool) -> Recorded {
     Recorded { clean, recovery_point, start: view.start(), base, ..Recorded::default() }
 }
 
+/// A log and its model after these steps.
+fn played(steps: &[Step], config: LogConfig) -> (Log<SimulatedDisk>, Model) {
+    let (mut log, mut model) = (open(&SimulatedDisk::new(1), config).0, Model::default());
+    steps.iter().for_each(|step| model.apply(*step).act(&mut log).expect("done"));
+    (log, model)
+}
+
 fn run_and_reopen(disk: &impl Disk, steps: &[Step], config: &LogConfig) {
     let mut model = Model::default();
     let (mut log, _) = open(disk, config.clone());
@@ -71,11 +78,7 @@ proptest! {
     fn reads_through_the_index_equal_a_linear_scan(
         steps in prop::collection::vec(step(), 1..20), interval in 0..800_u32, bytes_max in 0..3000_usize,
     ) {
-        let (mut log, _) = open(&SimulatedDisk::new(1), config(4000, interval));
-        let mut model = Model::default();
-        for step in steps {
-            model.apply(step).act(&mut log).expect("done");
-        }
+        let (log, model) = played(&steps, config(4000, interval));
         for from in model.start..model.end {
             for limit in [model.end, (from + 3).min(model.end)] {
                 let read = log.read(from, limit, bytes_max).expect("read");
@@ -91,12 +94,7 @@ proptest! {
     fn timestamps_through_the_index_equal_a_linear_scan(
         steps in prop::collection::vec(step(), 1..20), interval in 0..800_u32,
     ) {
-        let (mut log, _) = open(&SimulatedDisk::new(1), config(2000, interval));
-        let mut model = Model::default();
-        for step in steps {
-            model.apply(step).act(&mut log).expect("done");
-        }
-        assert_timestamps(&log, 3);
+        assert_timestamps(&played(&steps, config(2000, interval)).0, 3);
     }
 }
 

@@ -1,36 +1,29 @@
 //! The data directory's checkpoints must never overstate, because recovery checks each log against them after
 //! a crash.
 
-use highwater_core::{NodeId, Offset, Uuid};
+use highwater_core::{Offset, Uuid};
 use highwater_log::disk::{Disk, Loss, SimulatedDisk};
-use highwater_log::files::meta_properties::MetaProperties;
 use highwater_log::{DataDirectory, Log, Recorded};
 
-use crate::support::{all, batch, shape, small};
+use crate::support::{all, batch, data_directory, shape, small};
 
 const LOG: &str = "topic-0";
 
-fn directory(disk: &SimulatedDisk) -> DataDirectory<SimulatedDisk> {
-    let properties = MetaProperties { cluster_id: "c".into(), node_id: NodeId(1), directory_id: None };
-    DataDirectory::format(disk, &properties).expect("formatted");
-    DataDirectory::open(disk, "c", NodeId(1)).expect("opened")
-}
-
 /// Recovery point, start and high watermark of the log.
 fn recorded(disk: &SimulatedDisk) -> (Offset, Offset, Offset) {
-    let directory = directory(disk);
+    let directory = data_directory(disk);
     let Recorded { recovery_point, start, .. } = directory.recorded(LOG);
     (recovery_point, start, directory.high_watermark(LOG))
 }
 
 fn open(disk: &SimulatedDisk) -> Log<SimulatedDisk> {
-    Log::open(disk, LOG, small(), directory(disk).recorded(LOG)).expect("opened").0
+    Log::open(disk, LOG, small(), data_directory(disk).recorded(LOG)).expect("opened").0
 }
 
 /// A flushed log with offsets 0 to 10 in two batches of epoch 0. Its start of 2 and high watermark of 8 are
 /// checkpointed.
 fn recorded_log(disk: &SimulatedDisk) -> (DataDirectory<SimulatedDisk>, Log<SimulatedDisk>) {
-    let mut directory = directory(disk);
+    let mut directory = data_directory(disk);
     directory.create("topic", 0, Uuid(6)).expect("made");
     let mut log = open(disk);
     log.append(&[batch(0, 0, 5, 10), batch(5, 0, 5, 10)].concat()).expect("appended");
@@ -130,7 +123,7 @@ fn log_made_anew_where_somebody_removed_one_has_nothing_recorded() {
     drop(log);
     disk.remove_directory(LOG).and_then(|()| disk.sync_directory("")).expect("removed");
     assert_eq!(recorded(&disk), (10, 2, 8));
-    directory(&disk).create("topic", 0, Uuid(6)).expect("made");
+    data_directory(&disk).create("topic", 0, Uuid(6)).expect("made");
     assert_eq!(recorded(&disk), (0, 0, 0));
 }
 

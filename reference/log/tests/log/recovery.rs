@@ -6,7 +6,7 @@ use highwater_log::disk::{Disk, Failure, File, Operation, SimulatedDisk};
 use highwater_log::{Log, LogConfig, LogError, Recorded};
 use proptest::prelude::*;
 
-use crate::support::{all, batch, cases, on_both_disks, open, shape, small};
+use crate::support::{all, batch, cases, clean, on_both_disks, open, reopen, shape, small, write};
 
 const LAST: &str = "topic-0/00000000000000000000.log";
 
@@ -35,6 +35,13 @@ fn many_segments(disk: &impl Disk) -> (Vec<u8>, Vec<Offset>) {
     (bytes, bases)
 }
 
+fn one_record() -> (SimulatedDisk, Log<SimulatedDisk>) {
+    let disk = SimulatedDisk::new(1);
+    let (mut log, _) = open(&disk, small());
+    log.append(&batch(0, 0, 1, 10)).expect("appended");
+    (disk, log)
+}
+
 fn path(base: Offset, suffix: &str) -> String {
     format!("topic-0/{base:020}{suffix}")
 }
@@ -59,10 +66,8 @@ fn tail_cut_at_every_byte_leaves_the_whole_batches_before() {
         match recovery.cut {
             None => assert_eq!(whole, size),
             Some(cut) => {
-                assert_eq!(
-                    (cut.file.as_str(), cut.position, cut.bytes),
-                    (LAST, whole as u64, (size - whole) as u64)
-                );
+                assert_eq!((cut.file.as_str(), cut.position), (LAST, whole as u64));
+                assert_eq!(cut.bytes, (size - whole) as u64);
                 assert!(matches!(cut.found, BatchError::Truncated { .. }) && !cut.sound_behind, "{cut:?}");
             }
         }
@@ -124,7 +129,7 @@ proptest! {
         }
         let recorded = Recorded { clean, ..Recorded::default() };
         // Opening and reading may fail, but must not panic.
-        if let Ok((log, _)) = Log::open(&disk, "topic-0", small(), recorded) {
+        if let Ok((log, _)) = reopen(&disk, recorded) {
             // A flipped bit in the last base offset reads as a gap, which may be billions of offsets wide.
             let (start, end) = (log.view().start(), log.view().end());
             for from in (start..end).take(500).chain((start..end).rev().take(10)) {
@@ -144,7 +149,7 @@ fn damage_before_the_last_segment_is_refused_and_left_alone() {
     let (_, bases) = many_segments(&disk);
     disk.flip_bit(&path(bases[1], ".log"), 300, 0);
     let before = disk.files();
-    let damage = damage(Log::open(&disk, "topic-0", small(), Recorded::default()));
+    let damage = damage(reopen(&disk, Recorded::default()));
     assert_eq!((damage.file, damage.expected.as_str()), (path(bases[1], ".log"), "a valid batch"));
     assert!(damage.position.is_some() && damage.found.contains("checksum"), "{}", damage.found);
     assert!(damage.cure.contains("copied from the leader again"));
@@ -158,7 +163,7 @@ fn damage_below_the_recovery_point_is_refused() {
     disk.flip_bit(LAST, 30, 0);
     let before = disk.files();
     let recorded = Recorded { recovery_point: 1, ..Recorded::default() };
-    damage(Log::open(&disk, "topic-0", small(), recorded));
+    damage(reopen(&disk, recorded));
     assert_eq!(disk.files(), before);
     let (log, recovery) = open(&disk, small());
     assert_eq!((log.view().end(), recovery.cut.map(|cut| cut.sound_behind)), (0, Some(true)));
@@ -169,7 +174,7 @@ fn damage_after_a_clean_stop_is_refused() {
     let disk = SimulatedDisk::new(1);
     let (bytes, _) = one_segment(&disk);
     disk.open(LAST).and_then(|file| file.truncate(bytes.len() as u64 - 1)).expect("cut");
-    damage(Log::open(&disk, "topic-0", small(), Recorded { clean: true, ..Recorded::default() }));
+    damage(reopen(&disk, clean()));
 }
 
 #[test]
@@ -178,7 +183,7 @@ fn epoch_that_flipped_below_the_recovery_point_is_refused() {
     let (_, ends) = one_segment(&disk);
     disk.flip_bit(LAST, ends[1] as u64 + 15, 2);
     let recorded = Recorded { recovery_point: 12, ..Recorded::default() };
-    let damage = damage(Log::open(&disk, "topic-0", small(), recorded));
+    let damage = damage(reopen(&disk, recorded));
     assert_eq!(
         (damage.found.as_str(), damage.expected.as_str()),
         ("leader epoch 4", "0, according to the checkpoint")
@@ -190,7 +195,7 @@ fn message_sets_of_old_kafka_are_refused_by_name() {
     let disk = SimulatedDisk::new(1);
     many_segments(&disk);
     disk.open(LAST).and_then(|file| file.write_at(16, &[1])).expect("written");
-    let damage = damage(Log::open(&disk, "topic-0", small(), Recorded::default()));
+    let damage = damage(reopen(&disk, Recorded::default()));
     assert_eq!(damage.found, "message format 1 (Kafka before 0.11), expected record batch format 2");
 }
 
@@ -200,50 +205,40 @@ on_both_disks! {
         for suffix in [".index", ".timeindex"] {
             disk.remove(&path(bases[1], suffix)).expect("removed");
         }
-        let (log, recovery) =
-            Log::open(disk, "topic-0", small(), Recorded { clean: true, ..Recorded::default() }).expect("opened");
+        let (log, recovery) = reopen(disk, clean()).expect("opened");
         assert_eq!(recovery.rebuilt, [path(bases[1], ".index"), path(bases[1], ".timeindex")]);
         assert_eq!(all(&log), bytes);
         assert_eq!(log.view().epochs().starts().len(), 4);
     }
-}
 
-on_both_disks! {
     fn index_that_leads_astray_is_not_believed(disk) {
         let (bytes, bases) = many_segments(disk);
         for base in &bases {
             // Entries that increase but are all wrong.
             let entries: Vec<u8> = (1..5_u32).flat_map(|at| [at.to_be_bytes(), (at * 60).to_be_bytes()].concat()).collect();
-            disk.create(&path(*base, ".index")).and_then(|file| file.write_at(0, &entries)).expect("written");
+            write(disk, &path(*base, ".index"), &entries);
         }
-        let (log, _) = Log::open(disk, "topic-0", small(), Recorded { clean: true, ..Recorded::default() }).expect("opened");
+        let (log, _) = reopen(disk, clean()).expect("opened");
         assert_eq!(all(&log), bytes);
         for from in 0..40 {
             assert_eq!(shape(&log.read(from, Offset::MAX, 1).expect("read"))[0].0, from);
         }
     }
-}
 
-on_both_disks! {
     fn epochs_that_are_gone_or_wrong_are_made_anew(disk) {
-        let (_, _) = many_segments(disk);
+        many_segments(disk);
         for content in [None, Some(&b"nonsense"[..]), Some(b"0\n1\n7 0\n")] {
             match content {
                 None => disk.remove("topic-0/leader-epoch-checkpoint").expect("removed"),
-                Some(content) => {
-                    disk.create("topic-0/leader-epoch-checkpoint").and_then(|file| file.write_at(0, content)).expect("written");
-                }
+                Some(content) => write(disk, "topic-0/leader-epoch-checkpoint", content),
             }
-            let recorded = Recorded { clean: true, ..Recorded::default() };
-            let (log, recovery) = Log::open(disk, "topic-0", small(), recorded).expect("opened");
+            let (log, recovery) = reopen(disk, clean()).expect("opened");
             assert!(recovery.epochs_rebuilt);
             let starts: Vec<_> = log.view().epochs().starts().iter().map(|entry| (entry.epoch, entry.start)).collect();
             assert_eq!(starts, [(0, 0), (1, 10), (2, 20), (3, 30)]);
         }
     }
-}
 
-on_both_disks! {
     fn leftovers_are_removed(disk) {
         let (bytes, _) = many_segments(disk);
         for name in ["00000000000000009999.index", "00000000000000000000.log.deleted", "leader-epoch-checkpoint.tmp"] {
@@ -252,13 +247,11 @@ on_both_disks! {
         let (log, recovery) = open(disk, small());
         assert_eq!((recovery.removed.len(), all(&log)), (3, bytes));
     }
-}
 
-on_both_disks! {
     fn log_that_ends_before_its_recorded_start_goes_on_there(disk) {
         many_segments(disk);
         let recorded = Recorded { start: 100, ..Recorded::default() };
-        let (mut log, _) = Log::open(disk, "topic-0", small(), recorded).expect("opened");
+        let (mut log, _) = reopen(disk, recorded).expect("opened");
         assert_eq!((log.view().start(), log.view().end()), (100, 100));
         log.append(&batch(100, 3, 1, 1)).expect("appended");
     }
@@ -267,9 +260,7 @@ on_both_disks! {
 #[test]
 fn write_that_fails_poisons_the_log() {
     for operation in [Operation::Write, Operation::Sync] {
-        let disk = SimulatedDisk::new(1);
-        let (mut log, _) = open(&disk, small());
-        log.append(&batch(0, 0, 1, 10)).expect("appended");
+        let (disk, mut log) = one_record();
         disk.fail(Failure { operation, path: String::new(), after: 0, times: 1 });
         let first = log.append(&batch(1, 0, 1, 10)).and_then(|()| log.flush().map(|_| ()));
         assert!(matches!(first, Err(LogError::Io { .. })), "{first:?}");
@@ -283,9 +274,7 @@ fn write_that_fails_poisons_the_log() {
 
 #[test]
 fn read_that_fails_does_not_poison_the_log() {
-    let disk = SimulatedDisk::new(1);
-    let (mut log, _) = open(&disk, small());
-    log.append(&batch(0, 0, 1, 10)).expect("appended");
+    let (disk, log) = one_record();
     disk.fail(Failure { operation: Operation::Read, path: "topic-0/".into(), after: 0, times: 1 });
     assert!(matches!(log.read(0, Offset::MAX, 1), Err(LogError::Io { .. })));
     assert_eq!(shape(&log.read(0, Offset::MAX, 1).expect("read")), [(0, 0, 1)]);
@@ -293,9 +282,7 @@ fn read_that_fails_does_not_poison_the_log() {
 
 #[test]
 fn full_disk_poisons_the_log_and_recovery_cuts_what_was_half_written() {
-    let disk = SimulatedDisk::new(1);
-    let (mut log, _) = open(&disk, small());
-    log.append(&batch(0, 0, 1, 10)).expect("appended");
+    let (disk, mut log) = one_record();
     disk.set_capacity(disk.used() + 20);
     assert!(matches!(log.append(&batch(1, 0, 1, 10)), Err(LogError::Io { .. })));
     drop(log);

@@ -6,9 +6,10 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use highwater_core::batch::{BatchBuilder, batches};
-use highwater_core::{Epoch, Offset};
-use highwater_log::disk::{Disk, RealDisk};
-use highwater_log::{Log, LogConfig, Recorded, Recovery};
+use highwater_core::{Epoch, NodeId, Offset};
+use highwater_log::disk::{Disk, File, RealDisk};
+use highwater_log::files::meta_properties::MetaProperties;
+use highwater_log::{DataDirectory, Log, LogConfig, LogError, Recorded, Recovery};
 use proptest::prelude::ProptestConfig;
 
 /// A batch of `count` records, each with a value of `size` bytes that contains its offset.
@@ -42,8 +43,31 @@ pub(crate) fn small() -> LogConfig {
     LogConfig { segment_bytes: 1000, index_interval_bytes: 100, ..LogConfig::default() }
 }
 
+/// Opens the log `topic-0`, of which nothing is recorded.
 pub(crate) fn open<D: Disk>(disk: &D, config: LogConfig) -> (Log<D>, Recovery) {
     Log::open(disk, "topic-0", config, Recorded::default()).expect("the log opens")
+}
+
+/// Opens the log `topic-0` with small segments.
+pub(crate) fn reopen<D: Disk>(disk: &D, recorded: Recorded) -> Result<(Log<D>, Recovery), LogError> {
+    Log::open(disk, "topic-0", small(), recorded)
+}
+
+/// What is recorded after a clean shutdown.
+pub(crate) fn clean() -> Recorded {
+    Recorded { clean: true, ..Recorded::default() }
+}
+
+/// Formats the disk for node 1 of cluster `c`, unless it is formatted, and opens it.
+pub(crate) fn data_directory<D: Disk>(disk: &D) -> DataDirectory<D> {
+    let properties = MetaProperties { cluster_id: "c".into(), node_id: NodeId(1), directory_id: None };
+    DataDirectory::format(disk, &properties).expect("formatted");
+    DataDirectory::open(disk, "c", NodeId(1)).expect("opened")
+}
+
+/// Creates or replaces a file.
+pub(crate) fn write(disk: &impl Disk, path: &str, bytes: &[u8]) {
+    disk.create(path).and_then(|file| file.write_at(0, bytes)).expect("written");
 }
 
 /// All batches of a log.
@@ -94,10 +118,9 @@ impl Drop for Directory {
     }
 }
 
-/// Runs the same generic code on a disk of each kind.
+/// Declares tests that run the same generic code on a disk of each kind.
 macro_rules! on_both_disks {
-    ($(#[$meta:meta])* fn $name:ident($disk:ident) $body:block) => {
-        $(#[$meta])*
+    ($(fn $name:ident($disk:ident) $body:block)*) => {$(
         #[test]
         fn $name() {
             fn on($disk: &impl highwater_log::disk::Disk) $body
@@ -105,6 +128,6 @@ macro_rules! on_both_disks {
             let directory = crate::support::Directory::new();
             on(&directory.disk());
         }
-    };
+    )*};
 }
 pub(crate) use on_both_disks;

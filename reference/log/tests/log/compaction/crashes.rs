@@ -2,9 +2,10 @@
 
 use highwater_core::batch::BatchBuilder;
 use highwater_log::LogError;
-use highwater_log::disk::{Disk, Failure, File, Loss, Operation, SimulatedDisk};
+use highwater_log::disk::{Disk, Failure, Loss, Operation, SimulatedDisk};
 
 use super::{RETENTION_MS, Replica, Written, batch, table};
+use crate::support::write;
 
 const SEGMENT_BYTES: u32 = 250;
 
@@ -114,7 +115,7 @@ fn swap_that_kafka_left_is_completed_unless_it_is_uncommitted_or_damaged() {
     let new = cleaned.disk.files()[&format!("{first}.log")].clone();
     let open = |log: &[u8], other: &str| {
         let disk = old.snapshot();
-        disk.create(&format!("{first}.log.swap")).and_then(|file| file.write_at(0, log)).expect("written");
+        write(&disk, &format!("{first}.log.swap"), log);
         disk.create(&format!("{first}{other}")).expect("made");
         let shown = Replica::open(&disk, 1000).map(|replica| replica.shown());
         (shown.map_err(|error| error.to_string()), disk.exists(&format!("{first}.txnindex")))
