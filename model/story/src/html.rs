@@ -3,235 +3,241 @@
 //! The page is self-contained, including its style and script. Without the script, all states are listed in
 //! order. With it, one is shown at a time, selected by ←, →, Home, End, the buttons, a click on the diagram,
 //! or `#step-5` in the URL.
+//!
+//! maud escapes every value that is not `PreEscaped`.
 
-mod markup;
+mod card;
 
+use std::borrow::Cow;
+
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+
+use super::layout::{Frame, layout};
+use super::messages::{Fate, Message, Moment, Post};
+use super::words::{self, Ending, Repeat, clean};
+use super::{Event, Mark, Story, svg};
+
+const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; base-uri 'none'; form-action 'none'";
+
+/// The `head` of a self-contained page. The conformance report uses it too; it is not a stable interface.
 #[doc(hidden)]
-pub use markup::head;
-
-use super::layout::{Frame, hue, layout};
-use super::messages::{End, Fate, Message, Moment, Post};
-use super::words::{self, Ending, Repeat};
-use super::{Event, LaneKind, LaneView, LogView, Mark, Scene, Story, svg};
+pub fn head(title: &str, style: &str) -> Markup {
+    html! {
+        head {
+            meta charset="utf-8";
+            meta name="viewport" content="width=device-width, initial-scale=1";
+            meta name="color-scheme" content="light dark";
+            meta http-equiv="Content-Security-Policy" content=(POLICY);
+            title { (title) }
+            style { (PreEscaped(style)) }
+        }
+    }
+}
 
 /// Renders `story` as an HTML page.
 pub fn render(story: &Story) -> String {
-    markup::page(&Page::of(story)).into_string()
+    let title: Vec<&str> = [Some(&story.model), story.switched.as_ref(), Some(&story.claim)]
+        .into_iter()
+        .flatten()
+        .map(String::as_str)
+        .collect();
+    let (ending, lead) = match words::ending(story) {
+        Ending::Violation => ("violation", "Highwater counterexample"),
+        Ending::Witness => ("witness", "Highwater witness"),
+    };
+    let diagram = svg::draw(story, &layout(story, &Frame { standalone: false, ..Frame::default() }));
+    let post = Post::of(story);
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            (head(&clean(&title.join(" · ")), include_str!("../templates/story.css")))
+            body class=(ending) {
+                (header(story, lead))
+                main {
+                    div class="diagram" id="diagram" { (PreEscaped(diagram)) }
+                    div class="panel" id="panel" {
+                        (navigation(story))
+                        @for index in 0..=story.steps.len() { (section(story, &post, index)) }
+                        p class="help" id="help" hidden {
+                            kbd { "←" } " " kbd { "→" } " one step, "
+                            kbd { "Home" } " " kbd { "End" } " first and last step, or click in the diagram."
+                        }
+                    }
+                }
+                script { (PreEscaped(include_str!("../templates/story.js"))) }
+            }
+        }
+        "\n"
+    };
+    page.into_string()
 }
 
-struct Page {
-    title: String,
-    style: &'static str,
-    script: &'static str,
-    ending: &'static str,
-    lead: &'static str,
-    subject: String,
-    outcome: String,
-    claim: String,
-    clause: String,
-    summary: String,
-    found: String,
-    command: String,
-    landmarks: Vec<(usize, String)>,
-    diagram: String,
-    states: Vec<State>,
-    loop_back: Option<String>,
-    loop_step: Option<usize>,
+fn header(story: &Story, lead: &str) -> Markup {
+    let landmarks: Vec<_> =
+        (0..=story.steps.len()).filter_map(|index| Some((index, landmark(story, index)?))).collect();
+    html! {
+        header class="page" {
+            p class="kind" { (lead) }
+            h1 { (clean(&words::subject(story))) }
+            p class="outcome" { (clean(&words::outcome(story))) }
+            dl class="claim" {
+                div { dt { "Property" } dd { strong { (clean(&story.claim)) } (code(&story.clause)) } }
+                div { dt { "Expected" } dd { (clean(&story.summary)) } }
+                div { dt { "Found" } dd { (clean(&words::found(story))) } }
+                @if !story.command.is_empty() {
+                    div {
+                        dt { "Reproduce" }
+                        dd class="command" {
+                            code id="command" { (clean(&story.command)) }
+                            button type="button" id="copy" hidden { "Copy" }
+                        }
+                    }
+                }
+            }
+            @if !landmarks.is_empty() {
+                p class="landmarks" {
+                    @for (step, name) in &landmarks { a href={ "#step-" (step) } { (name) } }
+                }
+            }
+        }
+    }
+}
+
+fn navigation(story: &Story) -> Markup {
+    html! {
+        nav aria-label="Steps" {
+            div class="buttons" id="buttons" hidden {
+                button type="button" id="first" title="Start (Home)" aria-label="Start" { "⇤" }
+                button type="button" id="back" title="Previous step (←)" aria-label="Previous step" { "←" }
+                output id="position" aria-live="polite" {}
+                button type="button" id="forward" title="Next step (→)" aria-label="Next step" { "→" }
+                button type="button" id="last" title="End (End)" aria-label="End" { "⇥" }
+            }
+            ol class="ticks" start="0" {
+                @for index in 0..=story.steps.len() {
+                    li {
+                        a href={ "#step-" (index) } class=(classes(story, index))
+                            title={ (name(index)) @if let Some(name) = landmark(story, index) { ": " (name) } }
+                        { (index) }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn name(index: usize) -> String {
+    if index == 0 { "Start".to_string() } else { format!("Step {index}") }
+}
+
+fn landmark(story: &Story, index: usize) -> Option<Cow<'_, str>> {
+    words::scene(story, index).landmark.as_deref().map(clean)
+}
+
+/// The first step of the loop, if the story ends in one.
+fn loop_start(story: &Story) -> Option<usize> {
+    if let Some(Repeat::Steps { first, .. }) = words::repeats(story) { Some(first) } else { None }
+}
+
+fn classes(story: &Story, index: usize) -> String {
+    let is_looped = loop_start(story).is_some_and(|first| index >= first);
+    let is_landmark = landmark(story, index).is_some();
+    class_list(&[(is_landmark, "landmark"), (is_looped, "looped"), (index == story.steps.len(), "final")])
+}
+
+/// The classes that apply, separated by spaces.
+fn class_list(classes: &[(bool, &str)]) -> String {
+    classes.iter().filter(|(applies, _)| *applies).map(|(_, name)| *name).collect::<Vec<_>>().join(" ")
 }
 
 /// One state: the step that led to it, and every lane after that step.
-struct State {
-    index: usize,
-    name: String,
-    action: String,
-    landmark: Option<String>,
-    loop_begins: bool,
-    last: bool,
-    classes: String,
-    events: Vec<EventText>,
-    lanes: Vec<Card>,
-    json: String,
-}
-
-/// The text of an event.
-struct EventText {
-    class: &'static str,
-    sign: char,
-    what: String,
-    text: String,
-    aside: String,
-}
-
-/// The full state of a lane.
-struct Card {
-    name: String,
-    kind: &'static str,
-    role: String,
-    role_was: Option<String>,
-    leads: bool,
-    up: bool,
-    changed: bool,
-    fields: Vec<Field>,
-    log: Option<Log>,
-}
-
-struct Field {
-    name: String,
-    value: String,
-    was: Option<String>,
-}
-
-struct Log {
-    records: Vec<Record>,
-    empty: bool,
-    changed: bool,
-    caption: String,
-}
-
-struct Record {
-    class: String,
-    value: String,
-    epoch: u64,
-    title: String,
-}
-
-impl Page {
-    fn of(story: &Story) -> Self {
-        let clean = |text: &str| words::clean(text).into_owned();
-        let ending = words::ending(story);
-        let repeat = words::repeats(story);
-        let post = Post::of(story);
-        let states: Vec<State> =
-            (0..=story.steps.len()).map(|index| State::of(story, &post, index)).collect();
-        let landmark = |state: &State| state.landmark.clone().map(|name| (state.index, name));
-        let switched = story.switched.iter().map(String::as_str);
-        let parts: Vec<&str> =
-            std::iter::once(story.model.as_str()).chain(switched).chain([story.claim.as_str()]).collect();
-        Self {
-            title: clean(&parts.join(" · ")),
-            style: include_str!("../templates/story.css"),
-            script: include_str!("../templates/story.js"),
-            ending: if ending == Ending::Violation { "violation" } else { "witness" },
-            lead: if ending == Ending::Violation { "Highwater counterexample" } else { "Highwater witness" },
-            subject: clean(&words::subject(story)),
-            outcome: clean(&words::outcome(story)),
-            claim: clean(&story.claim),
-            clause: clean(&story.clause),
-            summary: clean(&story.summary),
-            found: clean(&words::found(story)),
-            command: clean(&story.command),
-            landmarks: states.iter().filter_map(landmark).collect(),
-            diagram: svg::draw(story, &layout(story, &Frame { standalone: false, ..Frame::default() })),
-            states,
-            loop_back: repeat.map(|repeat| match repeat {
-                Repeat::Steps { first, .. } => format!("Repeats from step {first} for ever."),
-                Repeat::Stays => "The state never changes again.".to_string(),
-            }),
-            loop_step: repeat.and_then(|repeat| match repeat {
-                Repeat::Steps { first, .. } => Some(first),
-                Repeat::Stays => None,
-            }),
-        }
-    }
-}
-
-impl State {
-    fn of(story: &Story, post: &Post<'_>, index: usize) -> Self {
-        let scene = words::scene(story, index);
-        let step = index.checked_sub(1).and_then(|step| story.steps.get(step));
-        let last = index == story.steps.len();
-        let looped = match words::repeats(story) {
-            Some(Repeat::Steps { first, .. }) => index >= first,
-            _ => false,
-        };
-        let mut classes = Vec::new();
-        classes.extend(scene.landmark.is_some().then_some("landmark"));
-        classes.extend(looped.then_some("looped"));
-        classes.extend(last.then_some("final"));
-        let before: Option<&Scene> = index.checked_sub(1).map(|before| words::scene(story, before));
-        let lanes = scene.lanes.iter().enumerate().map(|(lane, view)| {
-            Card::of(story, lane, view, before.and_then(|before| before.lanes.get(lane)))
-        });
-        let events = step.map_or(&[][..], |step| &step.events);
-        let told = events.iter().enumerate().filter_map(|(place, event)| {
-            let moment = Moment { step: index, event: place };
-            let at_once = post.ends_at_once(moment);
-            let told_by_the_other = match event {
-                Event::Send { .. } => at_once == Some(Fate::Lost),
-                Event::Receive { .. } => post.ended_at_once(moment),
-                _ => false,
-            };
-            (!told_by_the_other).then(|| EventText::of(story, event, post.at(moment), at_once.is_some()))
-        });
-        Self {
-            index,
-            name: if index == 0 { "Start".to_string() } else { format!("Step {index}") },
-            action: step.map_or_else(String::new, |step| words::clean(&step.action).into_owned()),
-            landmark: scene.landmark.as_deref().map(|name| words::clean(name).into_owned()),
-            loop_begins: matches!(words::repeats(story), Some(Repeat::Steps { first, .. }) if first == index),
-            last,
-            classes: classes.join(" "),
-            events: told.collect(),
-            lanes: lanes.collect(),
-            json: serde_json::to_string_pretty(&scene.state).unwrap_or_default(),
-        }
-    }
-}
-
-impl EventText {
-    fn of(story: &Story, event: &Event, post: Option<(&Message<'_>, Option<End>)>, at_once: bool) -> Self {
-        let name = |lane: &usize| words::clean(&words::lane_name(story, *lane)).into_owned();
-        let text = |text: &str| words::clean(text).into_owned();
-        let sent = post.map_or_else(String::new, |(message, _)| match message.sent {
-            Some(sent) => format!("sent in step\u{a0}{}", sent.step),
-            None => "in flight at the start".to_string(),
-        });
-        match event {
-            Event::Send { from, to, text: says } => Self {
-                class: "send",
-                sign: if at_once { '⇒' } else { '→' },
-                what: if at_once {
-                    format!("{} to {}, delivered immediately", name(from), name(to))
-                } else {
-                    format!("{} sends to {}", name(from), name(to))
-                },
-                text: text(says),
-                aside: match post {
-                    Some((message, _)) if !at_once || message.ends.len() > 1 => future(message),
-                    _ => String::new(),
-                },
-            },
-            Event::Receive { from, to, text: says } => {
-                let again = post.and_then(|(_, end)| end).is_some_and(|end| end.fate == Fate::Again);
-                Self {
-                    class: "receive",
-                    sign: '⇥',
-                    what: format!("{} receives from {}", name(to), name(from)),
-                    text: text(says),
-                    aside: if again { format!("a duplicate, {sent}") } else { sent },
+fn section(story: &Story, post: &Post<'_>, index: usize) -> Markup {
+    let scene = words::scene(story, index);
+    let step = index.checked_sub(1).map(|step| &story.steps[step]);
+    let before = index.checked_sub(1).map_or(&[][..], |before| &words::scene(story, before).lanes);
+    let events = step.iter().flat_map(|step| step.events.iter().enumerate());
+    let events: Vec<Markup> =
+        events.filter_map(|(at, one)| event(story, post, Moment { step: index, event: at }, one)).collect();
+    html! {
+        "\n"
+        section id={ "step-" (index) } class={ "state " (classes(story, index)) } data-name=(name(index)) {
+            h2 {
+                (name(index))
+                @if let Some(step) = step.filter(|step| !step.action.is_empty()) {
+                    " " span class="action" { (clean(&step.action)) }
                 }
             }
-            Event::Lose { from, to, text: says } => Self {
-                class: "lost alarm",
-                sign: '✗',
-                what: format!("lost on its way from {} to {}", name(from), name(to)),
-                text: text(says),
-                aside: sent,
-            },
-            Event::Note { lane, mark, text: says } => Self {
-                class: match mark {
-                    Mark::Crash | Mark::Truncate | Mark::Expire => "alarm",
-                    Mark::Elected => "elected",
-                    Mark::Commit => "commit",
-                    _ => "note",
-                },
-                sign: words::sign(*mark),
-                what: format!("{} {}", name(lane), text(says)),
-                text: String::new(),
-                aside: String::new(),
-            },
+            @if let Some(name) = landmark(story, index) { p class="badge landmark" { (name) } }
+            @if loop_start(story) == Some(index) {
+                p class="badge loop" { "The loop starts here and repeats forever." }
+            }
+            @if !events.is_empty() {
+                ul class="events" { @for event in events { (event) } }
+            } @else if index > 0 {
+                p class="quiet" { "No visible events." }
+            }
+            @for (lane, view) in scene.lanes.iter().enumerate() {
+                (card::card(story, lane, view, before.get(lane)))
+            }
+            @if index == story.steps.len() { (verdict(story)) }
+            details {
+                summary { "This state as JSON" @if !story.command.is_empty() { ", for " code { "--from" } } }
+                pre { (serde_json::to_string_pretty(&scene.state).unwrap_or_default()) }
+            }
         }
     }
+}
+
+/// An event as a list item. A message that ends as soon as it is sent has only one.
+fn event(story: &Story, post: &Post<'_>, moment: Moment, event: &Event) -> Option<Markup> {
+    let name = |lane: &usize| clean(&words::lane_name(story, *lane)).into_owned();
+    let (at_once, known) = (post.ends_at_once(moment), post.at(moment));
+    let sent = known.map_or_else(String::new, |(message, _)| match message.sent {
+        Some(sent) => format!("sent in step\u{a0}{}", sent.step),
+        None => "in flight at the start".to_string(),
+    });
+    let item = |class: &str, sign: char, what: String, text: &str, aside: &str| {
+        html! {
+            li class=(class) {
+                span class="sign" aria-hidden="true" { (sign) }
+                span class="what" { (what) }
+                (code(text))
+                @if !aside.is_empty() { " " span class="aside" { (aside) } }
+            }
+        }
+    };
+    Some(match event {
+        Event::Send { .. } if at_once == Some(Fate::Lost) => return None,
+        Event::Receive { .. } if post.ended_at_once(moment) => return None,
+        Event::Send { from, to, text } => {
+            let (sign, what) = match at_once {
+                Some(_) => ('⇒', format!("{} to {}, delivered immediately", name(from), name(to))),
+                None => ('→', format!("{} sends to {}", name(from), name(to))),
+            };
+            let goes_on = known.filter(|(message, _)| at_once.is_none() || message.ends.len() > 1);
+            item("send", sign, what, text, &goes_on.map(|(message, _)| future(message)).unwrap_or_default())
+        }
+        Event::Receive { from, to, text } => {
+            let aside = if post.is_again(moment) { format!("a duplicate, {sent}") } else { sent };
+            item("receive", '⇥', format!("{} receives from {}", name(to), name(from)), text, &aside)
+        }
+        Event::Lose { from, to, text } => item(
+            "lost alarm",
+            '✗',
+            format!("lost on its way from {} to {}", name(from), name(to)),
+            text,
+            &sent,
+        ),
+        Event::Note { lane, mark, text } => {
+            let class = match mark {
+                Mark::Crash | Mark::Truncate | Mark::Expire => "alarm",
+                Mark::Elected => "elected",
+                Mark::Commit => "commit",
+                _ => "note",
+            };
+            item(class, words::sign(*mark), format!("{} {}", name(lane), clean(text)), "", "")
+        }
+    })
 }
 
 /// Describes what happens to a message after it is sent.
@@ -251,87 +257,26 @@ fn future(message: &Message<'_>) -> String {
     ends.join(", ")
 }
 
-impl Card {
-    fn of(story: &Story, lane: usize, view: &LaneView, before: Option<&LaneView>) -> Self {
-        let clean = |text: &str| words::clean(text).into_owned();
-        let changes = before.map(|before| words::changes(before, view)).unwrap_or_default();
-        let was: std::collections::HashMap<&str, &str> =
-            changes.iter().map(|change| (change.name.as_str(), change.before.as_str())).collect();
-        let was = |name: &str| was.get(name).map(|was| clean(was));
-        let log_changed = before.is_some_and(|before| before.log != view.log);
-        // A field may also be named `role`, so compare the roles directly to detect a change.
-        let role_was = before.map(words::role).filter(|was| *was != words::role(view));
-        let fields = view.fields.iter().map(|(name, value)| Field {
-            name: clean(name),
-            value: if value.is_empty() { "-".to_string() } else { clean(value) },
-            was: was(name),
-        });
-        Self {
-            name: clean(&words::lane_name(story, lane)),
-            kind: match story.lanes.get(lane).map(|lane| lane.kind) {
-                Some(LaneKind::Service) => "service",
-                Some(LaneKind::Client) => "client",
-                Some(LaneKind::Node) | None => "node",
-            },
-            role: clean(&words::role(view)),
-            role_was: role_was.map(|was| if was.is_empty() { "-".to_string() } else { clean(&was) }),
-            leads: words::leads(view),
-            up: view.up,
-            changed: !changes.is_empty() || log_changed,
-            fields: fields.collect(),
-            log: view.log.as_ref().map(|log| Log::of(log, before.and_then(|before| before.log.as_ref()))),
+fn verdict(story: &Story) -> Markup {
+    html! {
+        @if words::repeats(story).is_some() {
+            p class="badge loop" {
+                @if let Some(first) = loop_start(story) {
+                    a href={ "#step-" (first) } { "Repeats from step " (first) " for ever." }
+                } @else {
+                    "The state never changes again."
+                }
+            }
+        }
+        div class="verdict" {
+            p { strong { (clean(&words::outcome(story))) } (code(&story.clause)) }
+            p { "Expected: " (clean(&story.summary)) }
+            p { "Found: " (clean(&words::found(story))) "." }
         }
     }
 }
 
-impl Log {
-    fn of(log: &LogView, before: Option<&LogView>) -> Self {
-        let kept = match before {
-            Some(before) => before.records.iter().zip(&log.records).take_while(|(was, is)| was == is).count(),
-            None => log.records.len(),
-        };
-        let end = log.records.len() as u64;
-        let record = |(offset, record): (u64, &super::RecordView)| {
-            let committed = log.high_watermark.is_some_and(|mark| offset < mark);
-            let flushed = log.flushed.is_none_or(|flushed| offset < flushed);
-            let mut class = format!("h{}", hue(record.epoch));
-            let mut add = |when: bool, name: &str| {
-                if when {
-                    class.push(' ');
-                    class.push_str(name);
-                }
-            };
-            add(committed, "committed");
-            add(
-                log.high_watermark
-                    .is_some_and(|mark| mark == offset + 1 || (mark > end && offset + 1 == end)),
-                "mark",
-            );
-            add(log.high_watermark == Some(0) && offset == 0, "zero");
-            add(!flushed, "unflushed");
-            add(offset >= kept as u64, "fresh");
-            let mut title = format!("offset {offset}, epoch {}", record.epoch);
-            title.push_str(if committed { ", known here to be committed" } else { "" });
-            title.push_str(if flushed { "" } else { ", not on disk" });
-            Record { class, value: words::clean(&record.value).into_owned(), epoch: record.epoch, title }
-        };
-        let mut records: Vec<Record> = (0..).zip(&log.records).map(record).collect();
-        for (offset, cut) in before.iter().flat_map(|before| before.records.iter().enumerate().skip(kept)) {
-            records.push(Record {
-                class: "cut".to_string(),
-                value: words::clean(&cut.value).into_owned(),
-                epoch: cut.epoch,
-                title: format!("was at offset {offset}, epoch {}; truncated in this step", cut.epoch),
-            });
-        }
-        let mut caption: Vec<String> = vec![format!("end {end}")];
-        caption.extend(log.high_watermark.map(|mark| format!("high watermark {mark}")));
-        caption.extend(log.flushed.map(|flushed| format!("on disk below {flushed}")));
-        Self {
-            empty: records.is_empty(),
-            records,
-            changed: before.is_some_and(|before| before != log),
-            caption: caption.join(" · "),
-        }
-    }
+/// A space followed by `text` as code, or nothing if `text` is empty.
+fn code(text: &str) -> Markup {
+    html! { @if !text.is_empty() { " " code { (clean(text)) } } }
 }

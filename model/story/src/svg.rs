@@ -34,9 +34,7 @@ pub(super) fn draw(story: &Story, layout: &Layout) -> String {
     layout.bands.iter().for_each(|band| draw_band(&mut out, band));
     layout.rails.iter().for_each(|rail| draw_rail(&mut out, rail));
     layout.arrows.iter().for_each(|arrow| draw_arrow(&mut out, arrow));
-    for plate in &layout.plates {
-        let _ = writeln!(out, "<rect class=\"{}\" {}/>", band_class(plate.kind), place(plate.area));
-    }
+    layout.plates.iter().for_each(|plate| draw_rect(&mut out, band_class(plate.kind), plate.area, None));
     if let Some(lasso) = layout.lasso {
         let (x, top, bottom) = (lasso.x, lasso.top, lasso.bottom);
         let _ = writeln!(
@@ -55,7 +53,7 @@ pub(super) fn draw(story: &Story, layout: &Layout) -> String {
     layout.boxes.iter().for_each(|label| draw_label(&mut out, label));
     layout.records.iter().for_each(|record| draw_record(&mut out, record));
     for area in layout.watermarks.iter().flat_map(|mark| mark.bar.iter().chain(&mark.line)) {
-        let _ = writeln!(out, "<rect class=\"hw-mark\" {}/>", place(*area));
+        draw_rect(&mut out, "hw-mark", *area, None);
     }
     layout.texts.iter().for_each(|text| draw_text(&mut out, text));
     let _ = writeln!(
@@ -108,33 +106,23 @@ fn draw_band(out: &mut String, band: &Band) {
 
 fn draw_rail(out: &mut String, rail: &Rail) {
     let Rail { x, top, bottom, .. } = rail;
-    let down = if rail.up { "" } else { " hw-down" };
-    let line = format!("d=\"M{x} {top}V{bottom}\"");
-    match rail.leads {
-        Some(hue) if rail.up => {
-            let _ = writeln!(out, "<path class=\"hw-h{hue} hw-leads\" {line}/>");
-        }
-        _ => {
-            let _ = writeln!(out, "<path class=\"hw-rail{down}\" {line}/>");
-        }
-    }
+    let class = match rail.leads {
+        _ if !rail.up => "hw-rail hw-down".to_owned(),
+        Some(hue) => format!("hw-h{hue} hw-leads"),
+        None => "hw-rail".to_owned(),
+    };
+    let _ = writeln!(out, "<path class=\"{class}\" d=\"M{x} {top}V{bottom}\"/>");
 }
 
 fn draw_arrow(out: &mut String, arrow: &Arrow) {
     let Arrow { from, to, .. } = arrow;
-    let class = match arrow.fate {
-        Some(Fate::Received) => "hw-arrow",
-        Some(Fate::Again) => "hw-arrow hw-again",
-        Some(Fate::Lost) => "hw-arrow hw-lost",
-        None => "hw-arrow hw-never",
+    let (class, fate) = match arrow.fate {
+        Some(Fate::Received) => ("hw-arrow", ""),
+        Some(Fate::Again) => ("hw-arrow hw-again", " (again)"),
+        Some(Fate::Lost) => ("hw-arrow hw-lost", " (lost)"),
+        None => ("hw-arrow hw-never", " (never delivered)"),
     };
     let ended = arrow.ended.map(|state| format!(" data-ended=\"{state}\"")).unwrap_or_default();
-    let fate = match arrow.fate {
-        Some(Fate::Received) => "",
-        Some(Fate::Again) => " (again)",
-        Some(Fate::Lost) => " (lost)",
-        None => " (never delivered)",
-    };
     let _ = write!(
         out,
         "<g class=\"hw-message-line\" data-sent=\"{}\"{ended}><title>{}{fate}</title><path class=\"{class}\" \
@@ -149,7 +137,7 @@ fn draw_arrow(out: &mut String, arrow: &Arrow) {
     let _ = write!(out, "<circle class=\"hw-tip\" cx=\"{}\" cy=\"{}\" r=\"2.6\"/>", from.x, from.y);
     match arrow.fate {
         Some(Fate::Received | Fate::Again) => draw_tip(out, *from, *to),
-        Some(Fate::Lost) => draw_cross(out, *to, 5),
+        Some(Fate::Lost) => draw_cross(out, *to),
         None => {}
     }
     out.push_str("</g>\n");
@@ -171,19 +159,12 @@ fn draw_tip(out: &mut String, from: Point, to: Point) {
     );
 }
 
-fn draw_cross(out: &mut String, at: Point, size: i32) {
-    let Point { x, y } = at;
-    let wide = 2 * size;
-    let _ = write!(
-        out,
-        "<path class=\"hw-cross\" d=\"M{} {}l{wide} {wide}m0 -{wide}l-{wide} {wide}\"/>",
-        x - size,
-        y - size
-    );
+fn draw_cross(out: &mut String, Point { x, y }: Point) {
+    let _ = write!(out, "<path class=\"hw-cross\" d=\"M{} {}l10 10m0 -10l-10 10\"/>", x - 5, y - 5);
 }
 
 fn draw_label(out: &mut String, label: &LabelBox) {
-    let Area { x, y, height, .. } = label.area;
+    let Area { x, y, width, height } = label.area;
     match label.kind {
         LabelKind::Lane(kind) => {
             let round = match kind {
@@ -191,16 +172,14 @@ fn draw_label(out: &mut String, label: &LabelBox) {
                 LaneKind::Service => 0,
                 LaneKind::Client => height / 2,
             };
-            let _ = writeln!(out, "<rect class=\"hw-name\" {} rx=\"{round}\"/>", place(label.area));
+            draw_rect(out, "hw-name", label.area, Some(round));
             if kind == LaneKind::Service {
-                let inner =
-                    Area { x: x + 3, y: y + 3, width: label.area.width - 6, height: label.area.height - 6 };
-                let _ = writeln!(out, "<rect class=\"hw-frame\" {}/>", place(inner));
+                let inner = Area { x: x + 3, y: y + 3, width: width - 6, height: height - 6 };
+                draw_rect(out, "hw-frame", inner, None);
             }
         }
         LabelKind::Card { up } => {
-            let down = if up { "" } else { " hw-down" };
-            let _ = writeln!(out, "<rect class=\"hw-card{down}\" {} rx=\"5\"/>", place(label.area));
+            draw_rect(out, if up { "hw-card" } else { "hw-card hw-down" }, label.area, Some(5));
         }
         LabelKind::Note(mark) => {
             let alarm = match mark {
@@ -208,14 +187,8 @@ fn draw_label(out: &mut String, label: &LabelBox) {
                 Mark::Commit => " hw-committed",
                 _ => "",
             };
-            match label.hue {
-                Some(hue) => {
-                    let _ = writeln!(out, "<rect class=\"hw-h{hue}\" {} rx=\"6\"/>", place(label.area));
-                }
-                None => {
-                    let _ = writeln!(out, "<rect class=\"hw-box{alarm}\" {} rx=\"6\"/>", place(label.area));
-                }
-            }
+            let class = label.hue.map_or_else(|| format!("hw-box{alarm}"), |hue| format!("hw-h{hue}"));
+            draw_rect(out, &class, label.area, Some(6));
             draw_sign(out, mark, Point { x: x + 12, y: y + 10 }, alarm);
         }
     }
@@ -223,17 +196,13 @@ fn draw_label(out: &mut String, label: &LabelBox) {
 
 /// Draws a note's icon in a 12-pixel square centred on `at`.
 fn draw_sign(out: &mut String, mark: Mark, at: Point, tone: &str) {
+    const STAR: &str = "m0 -6l1.8 3.9l4.2 .5l-3.1 2.9l.8 4.2l-3.7 -2.1l-3.7 2.1l.8 -4.2l-3.1 -2.9l4.2 -.5z";
     let Point { x, y } = at;
     let (class, path) = match mark {
         Mark::Plain => ("hw-sign-fill", "m-2.5 0a2.5 2.5 0 1 0 5 0a2.5 2.5 0 1 0 -5 0"),
         Mark::Timeout => ("hw-sign", "m-5 0a5 5 0 1 0 10 0a5 5 0 1 0 -10 0m5 -3v3l2.2 1.6"),
-        Mark::Elected => (
-            "hw-sign-fill",
-            "m0 -6l1.8 3.9l4.2 .5l-3.1 2.9l.8 4.2l-3.7 -2.1l-3.7 2.1l.8 -4.2l-3.1 -2.9l4.2 -.5z",
-        ),
-        Mark::Deposed => {
-            ("hw-sign", "m0 -6l1.8 3.9l4.2 .5l-3.1 2.9l.8 4.2l-3.7 -2.1l-3.7 2.1l.8 -4.2l-3.1 -2.9l4.2 -.5z")
-        }
+        Mark::Elected => ("hw-sign-fill", STAR),
+        Mark::Deposed => ("hw-sign", STAR),
         Mark::Append => ("hw-sign", "m-4.5 0h9m-4.5 -4.5v9"),
         Mark::Truncate => ("hw-sign", "m-4.5 -5v10m9.5 -5h-6.5m2.6 -2.6l-2.6 2.6l2.6 2.6"),
         Mark::Commit => ("hw-sign", "m-4.5 .5l3 3.5l6 -7.5"),
@@ -254,10 +223,9 @@ fn draw_record(out: &mut String, record: &RecordBox) {
     let fresh = if record.fresh { " hw-fresh" } else { "" };
     let unflushed = if record.flushed { "" } else { " hw-unflushed" };
     if record.cut {
-        let _ = writeln!(out, "<rect class=\"hw-ground\" {} rx=\"3\"/>", place(record.area));
+        draw_rect(out, "hw-ground", record.area, Some(3));
     }
-    let _ =
-        writeln!(out, "<rect class=\"hw-record {hue}{fresh}{unflushed}\" {} rx=\"3\"/>", place(record.area));
+    draw_rect(out, &format!("hw-record {hue}{fresh}{unflushed}"), record.area, Some(3));
     if record.cut {
         let _ = writeln!(out, "<path class=\"hw-cut\" d=\"M{x} {}L{} {y}\"/>", y + height, x + width);
     }
@@ -292,6 +260,11 @@ fn draw_text(out: &mut String, text: &TextBox) {
         text.font.size,
         escape(&text.text)
     );
+}
+
+fn draw_rect(out: &mut String, class: &str, area: Area, radius: Option<i32>) {
+    let rounded = radius.map(|radius| format!(" rx=\"{radius}\"")).unwrap_or_default();
+    let _ = writeln!(out, "<rect class=\"{class}\" {}{rounded}/>", place(area));
 }
 
 fn place(area: Area) -> String {

@@ -182,11 +182,8 @@ fn tell_event(
             page.line(4, 8, &parts);
         }
         Event::Lose { from, to, text } => {
-            page.line(
-                4,
-                8,
-                &[(STRUCK, format!("{} → {} {text}", name(*from), name(*to))), (RED, " ✗ lost".into())],
-            );
+            let message = format!("{} → {} {text}", name(*from), name(*to));
+            page.line(4, 8, &[(STRUCK, message), (RED, " ✗ lost".into())]);
         }
         Event::Note { lane, mark, text } => {
             let tone = match mark {

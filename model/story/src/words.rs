@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::{Event, LaneView, LogView, Mark, Story};
+use super::{Event, LaneView, LogView, Mark, RecordView, Story};
 
 /// How a story ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -254,4 +254,11 @@ pub fn clean(text: &str) -> Cow<'_, str> {
         character => character,
     };
     Cow::Owned(text.chars().map(mend).collect())
+}
+
+/// How many records a log has kept since `before`, and those that it has lost.
+pub(super) fn kept_and_cut<'a>(log: &LogView, before: Option<&'a LogView>) -> (usize, &'a [RecordView]) {
+    let Some(before) = before else { return (log.records.len(), &[]) };
+    let kept = before.records.iter().zip(&log.records).take_while(|(was, is)| was == is).count();
+    (kept, &before.records[kept..])
 }

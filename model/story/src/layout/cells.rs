@@ -33,24 +33,39 @@ impl Column {
 }
 
 impl Layout {
+    /// Adds one line of text in a box that starts at `x` and `y`.
+    pub(super) fn text(
+        &mut self,
+        (x, y, width): (i32, i32, i32),
+        text: String,
+        font: Font,
+        align: Align,
+        tone: Tone,
+    ) -> i32 {
+        self.texts.push(TextBox { area: Area { x, y, width, height: font.line() }, text, font, align, tone });
+        y + font.line()
+    }
+
+    /// Adds the text of a frame, `inset` below its top.
+    pub(super) fn centred(&mut self, frame: Area, inset: i32, text: String, font: Font, tone: Tone) {
+        self.text((frame.x, frame.y + inset, frame.width), text, font, Align::Middle, tone);
+    }
+
     /// Adds centred lines of text to a column, starting at `y`.
-    pub(super) fn lines(
+    fn lines(
         &mut self,
         column: Column,
-        y: i32,
+        mut y: i32,
         text: &str,
         font: Font,
         tone: Tone,
         lines_max: usize,
     ) -> i32 {
-        let mut y = y;
         for line in font.wrap(&words::clean(text), column.room(), lines_max) {
             // Drop an item separator at the end of a line.
             let line = line.trim_end_matches("\u{a0}·").to_string();
             let width = font.width(&line).min(column.room());
-            let area = Area { x: column.centre - width / 2, y, width, height: font.line() };
-            self.texts.push(TextBox { area, text: line, font, align: Align::Middle, tone });
-            y += font.line();
+            y = self.text((column.centre - width / 2, y, width), line, font, Align::Middle, tone);
         }
         y
     }
@@ -83,13 +98,8 @@ impl Layout {
             _ => Tone::Ink,
         };
         for (line, text) in (0..).zip(lines) {
-            let area = Area {
-                x: area.x + SIGN,
-                y: y + 2 + line * font.line(),
-                width: width - SIGN - END / 2,
-                height: font.line(),
-            };
-            self.texts.push(TextBox { area, text, font, align: Align::Left, tone });
+            let place = (area.x + SIGN, y + 2 + line * font.line(), width - SIGN - END / 2);
+            self.text(place, text, font, Align::Left, tone);
         }
         y + height + 4
     }
@@ -152,14 +162,10 @@ impl Layout {
     /// Adds a log as a row of boxes. Given `before`, it highlights new records and still shows truncated
     /// ones.
     pub(super) fn log(&mut self, column: Column, y: i32, log: &LogView, before: Option<&LogView>) -> i32 {
-        let kept = match before {
-            Some(before) => before.records.iter().zip(&log.records).take_while(|(was, is)| was == is).count(),
-            None => log.records.len(),
-        };
-        let cut = before.map_or(&[][..], |before| &before.records[kept..]);
-        let all = log.records.iter().chain(cut);
+        let (kept, cut) = words::kept_and_cut(log, before);
+        let all: Vec<_> = log.records.iter().chain(cut).collect();
         let texts: Vec<String> = all
-            .clone()
+            .iter()
             .map(|record| words::clean(&format!("{}@{}", record.value, record.epoch)).into_owned())
             .collect();
         let room = column.room();
@@ -171,14 +177,7 @@ impl Layout {
             let width = 52.min(room);
             let area = Area { x: column.centre - width / 2, y, width, height: RECORD_HEIGHT };
             self.records.push(RecordBox { area, hue: None, fresh: false, cut: false, flushed: true });
-            let text = TextBox {
-                area: Area { y: area.y + 3, height: SMALL.line(), ..area },
-                text: "empty".into(),
-                font: SMALL,
-                align: Align::Middle,
-                tone: Tone::Muted,
-            };
-            self.texts.push(text);
+            self.centred(area, 3, "empty".into(), SMALL, Tone::Muted);
             return y + RECORD_PITCH;
         }
 
@@ -199,25 +198,19 @@ impl Layout {
             let mut committed = None;
             for index in at..end {
                 let is_cut = index >= log.records.len();
-                let epoch = all_epoch(log, cut, index);
                 let area = Area { x, y, width: widths[index], height: RECORD_HEIGHT };
                 if log.high_watermark == Some(offset) && !is_cut {
                     line = Some(x - RECORD_GAP / 2);
                 }
                 self.records.push(RecordBox {
                     area,
-                    hue: Some(hue(epoch)),
+                    hue: Some(hue(all[index].epoch)),
                     fresh: !is_cut && index >= kept,
                     cut: is_cut,
                     flushed: is_cut || log.flushed.is_none_or(|flushed| offset < flushed),
                 });
-                self.texts.push(TextBox {
-                    area: Area { y: y + 3, height: MONO.line(), ..area },
-                    text: MONO.wrap(&texts[index], area.width - 4, 1).pop().unwrap_or_default(),
-                    font: MONO,
-                    align: Align::Middle,
-                    tone: if is_cut { Tone::Cut } else { Tone::Record },
-                });
+                let text = MONO.wrap(&texts[index], area.width - 4, 1).pop().unwrap_or_default();
+                self.centred(area, 3, text, MONO, if is_cut { Tone::Cut } else { Tone::Record });
                 x += widths[index] + RECORD_GAP;
                 offset += 1;
                 let mark = log.high_watermark.unwrap_or(0);
@@ -230,15 +223,10 @@ impl Layout {
                     }
                 }
             }
-            self.watermarks.push(Watermark {
-                line: line.map(|x| watermark_line(x, y)),
-                bar: committed.map(|end| Area {
-                    x: left,
-                    y: y + RECORD_HEIGHT + 2,
-                    width: end - left,
-                    height: 3,
-                }),
-            });
+            let line = line.map(|x| Area { x: x - 1, y: y - 3, width: 2, height: RECORD_HEIGHT + 8 });
+            let bar =
+                committed.map(|end| Area { x: left, y: y + RECORD_HEIGHT + 2, width: end - left, height: 3 });
+            self.watermarks.push(Watermark { line, bar });
             y += RECORD_PITCH;
             at = end;
         }
@@ -253,13 +241,4 @@ impl Layout {
         });
         widths.fold(0, i32::saturating_add).saturating_add(2 * MARGIN)
     }
-}
-
-fn all_epoch(log: &LogView, cut: &[super::super::RecordView], index: usize) -> u64 {
-    let record = log.records.get(index).or_else(|| cut.get(index - log.records.len()));
-    record.map_or(0, |record| record.epoch)
-}
-
-fn watermark_line(x: i32, y: i32) -> Area {
-    Area { x: x - 1, y: y - 3, width: 2, height: RECORD_HEIGHT + 8 }
 }

@@ -41,7 +41,7 @@ impl Default for Frame {
 }
 
 /// A diagram with every element positioned.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct Layout {
     /// Width in pixels.
     pub width: i32,

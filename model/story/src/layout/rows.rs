@@ -8,9 +8,7 @@ use super::super::words::{self, Ending, Repeat};
 use super::super::{Event, LaneView, Mark, Scene, Step, Story};
 use super::cells::{Column, NOTE, SMALL, STRONG};
 use super::sendings::Sendings;
-use super::{
-    Align, Area, Band, BandKind, Font, Frame, LabelBox, LabelKind, Lasso, Layout, Point, TextBox, Tone,
-};
+use super::{Align, Area, Band, BandKind, Font, Frame, LabelBox, LabelKind, Lasso, Layout, Point, Tone};
 
 const TITLE: Font = Font { size: 16, mono: false, bold: true };
 const MESSAGE: Font = Font { size: 11, mono: false, bold: false };
@@ -62,17 +60,8 @@ impl<'a> Builder<'a> {
         let columns: Vec<Column> = (0..count).take(story.lanes.len()).map(column).collect();
         let out = Layout {
             width: GUTTER + count * pitch + right,
-            height: 0,
             lanes: columns.iter().map(|column| column.centre).collect(),
-            bands: Vec::new(),
-            rails: Vec::new(),
-            plates: Vec::new(),
-            arrows: Vec::new(),
-            boxes: Vec::new(),
-            records: Vec::new(),
-            watermarks: Vec::new(),
-            texts: Vec::new(),
-            lasso: None,
+            ..Layout::default()
         };
         let origins = vec![None; post.messages.len()];
         let tips =
@@ -108,13 +97,13 @@ impl<'a> Builder<'a> {
                 && first == number
             {
                 loop_top = Some(self.y + 10);
-                self.banner(BandKind::Loop, index, "the loop starts here", Tone::Landmark);
+                self.banner(BandKind::Loop, index, "the loop starts here");
             }
             self.step(number, step, &words::scene(story, index).lanes);
             match &step.scene.landmark {
                 // The final snapshot shows all lanes anyway.
                 Some(name) if number == story.steps.len() && repeat.is_none() => {
-                    self.banner(BandKind::Landmark, number, name, Tone::Landmark);
+                    self.banner(BandKind::Landmark, number, name);
                 }
                 Some(name) => self.landmark(name, number, &step.scene),
                 None => {}
@@ -128,13 +117,11 @@ impl<'a> Builder<'a> {
             Some(Repeat::Steps { first, .. }) => {
                 let bottom = self.y + 12;
                 let text = format!("repeats from step {first} for ever");
-                self.banner(BandKind::Loop, last, &text, Tone::Landmark);
+                self.banner(BandKind::Loop, last, &text);
                 let x = self.out.width - EDGE - 4;
                 self.out.lasso = loop_top.map(|top| Lasso { x, top, bottom });
             }
-            Some(Repeat::Stays) => {
-                self.banner(BandKind::Loop, last, "the state never changes again", Tone::Landmark);
-            }
+            Some(Repeat::Stays) => self.banner(BandKind::Loop, last, "the state never changes again"),
             None => {}
         }
         self.end();
@@ -164,9 +151,7 @@ impl<'a> Builder<'a> {
     fn wide(&mut self, text: &str, font: Font, tone: Tone, lines_max: usize) {
         let room = self.out.width - 2 * EDGE;
         for line in font.wrap(&words::clean(text), room, lines_max) {
-            let area = Area { x: EDGE, y: self.y, width: room, height: font.line() };
-            self.out.texts.push(TextBox { area, text: line, font, align: Align::Left, tone });
-            self.y += font.line();
+            self.y = self.out.text((EDGE, self.y, room), line, font, Align::Left, tone);
         }
     }
 
@@ -178,13 +163,7 @@ impl<'a> Builder<'a> {
             let width = (STRONG.width(&name) + 24).max(48);
             let area = Area { x: column.centre - width / 2, y: self.y, width, height: 24 };
             self.out.boxes.push(LabelBox { area, kind: LabelKind::Lane(lane.kind), hue: None });
-            self.out.texts.push(TextBox {
-                area: Area { y: area.y + 4, height: STRONG.line(), ..area },
-                text: name,
-                font: STRONG,
-                align: Align::Middle,
-                tone: Tone::Ink,
-            });
+            self.out.centred(area, 4, name, STRONG, Tone::Ink);
         }
         self.y += 24 + 8;
     }
@@ -192,11 +171,11 @@ impl<'a> Builder<'a> {
     fn start(&mut self) {
         let story = self.story;
         if let Some(name) = &story.start.landmark {
-            self.banner(BandKind::Landmark, 0, name, Tone::Landmark);
+            self.banner(BandKind::Landmark, 0, name);
         }
         let top = self.y;
         self.turns.push(vec![top; self.columns.len()]);
-        self.gutter(top + 6, "start", NUMBER, "");
+        self.gutter(top + 6, "start", "");
         self.y = self.snapshot(top + 6, &story.start);
         // Messages in flight at the start originate here.
         let flying = self.post.messages.iter().enumerate().filter(|(_, message)| message.sent.is_none());
@@ -214,7 +193,7 @@ impl<'a> Builder<'a> {
         let bad = number == self.story.steps.len()
             && words::ending(self.story) == Ending::Violation
             && self.story.loop_to.is_none();
-        let gutter = self.gutter(top + 6, &number.to_string(), NUMBER, &step.action);
+        let gutter = self.gutter(top + 6, &number.to_string(), &step.action);
         self.y = top + 6;
         let phases = self.phases(number, step);
         let homes = self.homes(step, &phases);
@@ -321,9 +300,8 @@ impl<'a> Builder<'a> {
             let room = self.pitch * 45 / 100 - 16;
             if let Some(text) = SMALL.wrap(&words::clean(&label), room, 1).pop() {
                 let x = if outward > 0 { edge } else { edge - room };
-                let area = Area { x, y: y - 2, width: room, height: SMALL.line() };
                 let align = if outward > 0 { Align::Left } else { Align::Right };
-                self.out.texts.push(TextBox { area, text, font: SMALL, align, tone });
+                self.out.text((x, y - 2, room), text, SMALL, align, tone);
             }
         }
         self.y += stack.values().copied().max().unwrap_or(0);
@@ -402,16 +380,8 @@ impl<'a> Builder<'a> {
                 let room = self.pitch - 24;
                 for line in MESSAGE.wrap(&words::clean(&text), room, 2) {
                     let x = if right { from + 12 } else { from - 12 - room };
-                    let area = Area { x, y, width: room, height: MESSAGE.line() };
                     let align = if right { Align::Left } else { Align::Right };
-                    self.out.texts.push(TextBox {
-                        area,
-                        text: line,
-                        font: MESSAGE,
-                        align,
-                        tone: Tone::Message,
-                    });
-                    y += MESSAGE.line();
+                    y = self.out.text((x, y, room), line, MESSAGE, align, Tone::Message);
                 }
                 // A message with an empty label still needs a start point.
                 y = y.max(top + 4);
@@ -430,22 +400,22 @@ impl<'a> Builder<'a> {
     /// Adds a well-known state: its name and a snapshot of all lanes.
     fn landmark(&mut self, name: &str, state: usize, scene: &Scene) {
         let top = self.y;
-        self.banner_text(name, Tone::Landmark, BandKind::Landmark, state);
+        self.banner_text(BandKind::Landmark, state, name);
         self.y = self.snapshot(self.y, scene);
         self.band(BandKind::Landmark, state, top);
     }
 
     /// Adds a row that contains only text.
-    fn banner(&mut self, kind: BandKind, state: usize, text: &str, tone: Tone) {
+    fn banner(&mut self, kind: BandKind, state: usize, text: &str) {
         let top = self.y;
-        self.banner_text(text, tone, kind, state);
+        self.banner_text(kind, state, text);
         self.band(kind, state, top);
     }
 
-    fn banner_text(&mut self, text: &str, tone: Tone, kind: BandKind, state: usize) {
+    fn banner_text(&mut self, kind: BandKind, state: usize, text: &str) {
         let top = self.y;
         self.y += 5;
-        self.wide(text, STRONG, tone, 2);
+        self.wide(text, STRONG, Tone::Landmark, 2);
         self.y += 5;
         self.plate(kind, state, top);
     }
@@ -486,23 +456,12 @@ impl<'a> Builder<'a> {
     }
 
     /// Adds a step's number and kind. Returns the y below them.
-    fn gutter(&mut self, y: i32, number: &str, font: Font, action: &str) -> i32 {
-        let area = Area { x: EDGE, y, width: GUTTER - EDGE - 4, height: font.line() };
-        self.out.texts.push(TextBox {
-            area,
-            text: number.into(),
-            font,
-            align: Align::Left,
-            tone: Tone::Plain,
-        });
-        let mut y = y + font.line();
+    fn gutter(&mut self, y: i32, number: &str, action: &str) -> i32 {
+        const ROOM: i32 = GUTTER - EDGE - 4;
+        let mut y = self.out.text((EDGE, y, ROOM), number.into(), NUMBER, Align::Left, Tone::Plain);
         // Action kinds are hyphenated, and may wrap after a hyphen.
-        let broken = words::clean(action).replace('-', "- ");
-        for line in SMALL.wrap(&broken, GUTTER - EDGE - 4, 3) {
-            let area = Area { x: EDGE, y, width: GUTTER - EDGE - 4, height: SMALL.line() };
-            let text = line.replace("- ", "-");
-            self.out.texts.push(TextBox { area, text, font: SMALL, align: Align::Left, tone: Tone::Quiet });
-            y += SMALL.line();
+        for line in SMALL.wrap(&words::clean(action).replace('-', "- "), ROOM, 3) {
+            y = self.out.text((EDGE, y, ROOM), line.replace("- ", "-"), SMALL, Align::Left, Tone::Quiet);
         }
         y
     }
@@ -515,25 +474,20 @@ impl<'a> Builder<'a> {
     /// Adds the legend and the command that reproduces the story.
     fn legend(&mut self) {
         self.y += 8;
-        let out = &self.out;
-        let fates = |fate| out.arrows.iter().any(|arrow| arrow.fate == fate);
+        let Layout { arrows, records, watermarks, rails, .. } = &self.out;
+        let fates = |fate| arrows.iter().any(|arrow| arrow.fate == fate);
+        let has_records = records.iter().any(|record| record.hue.is_some());
         let parts = [
+            (has_records, "x@2: record x, written in epoch 2. Colour shows the epoch."),
             (
-                out.records.iter().any(|record| record.hue.is_some()),
-                "x@2: record x, written in epoch 2. Colour shows the epoch.",
-            ),
-            (
-                out.watermarks.iter().any(|mark| mark.bar.is_some()),
+                watermarks.iter().any(|mark| mark.bar.is_some()),
                 "Underlined: known to this lane to be committed.",
             ),
-            (
-                out.watermarks.iter().any(|mark| mark.line.is_some()),
-                "Vertical green line: the high watermark.",
-            ),
-            (out.records.iter().any(|record| !record.flushed), "Dashed record: not on disk."),
-            (out.records.iter().any(|record| record.cut), "Struck-out record: truncated in this step."),
-            (out.rails.iter().any(|rail| rail.leads.is_some()), "Thick lane: leader."),
-            (out.rails.iter().any(|rail| !rail.up), "Dashed lane: down."),
+            (watermarks.iter().any(|mark| mark.line.is_some()), "Vertical green line: the high watermark."),
+            (records.iter().any(|record| !record.flushed), "Dashed record: not on disk."),
+            (records.iter().any(|record| record.cut), "Struck-out record: truncated in this step."),
+            (rails.iter().any(|rail| rail.leads.is_some()), "Thick lane: leader."),
+            (rails.iter().any(|rail| !rail.up), "Dashed lane: down."),
             (fates(Some(Fate::Again)), "Dashed arrow: delivered again."),
             (fates(None), "Dotted stub: not delivered."),
         ];

@@ -124,20 +124,11 @@ proptest! {
 
 #[test]
 fn empty_story_is_rendered_and_self_contained() {
-    let scene = Scene { landmark: None, lanes: Vec::new(), state: json!(null) };
-    let story = Story {
-        model: String::new(),
-        switched: None,
-        claim: String::new(),
-        kind: String::new(),
-        clause: String::new(),
-        summary: String::new(),
-        command: String::new(),
-        lanes: Vec::new(),
-        start: scene,
-        steps: Vec::new(),
-        loop_to: None,
-    };
+    let empty = json!({
+        "model": "", "claim": "", "kind": "", "clause": "", "summary": "", "command": "",
+        "lanes": [], "start": { "lanes": [], "state": null }, "steps": [],
+    });
+    let story: Story = serde_json::from_value(empty).unwrap();
     assert_self_contained(&svg::render(&story, &Frame::default()));
     assert_self_contained(&html::render(&story));
 }
