@@ -15,9 +15,10 @@ mod support;
 
 use std::process::{Command, Stdio};
 
-use highwater_model::check::{self, Fired, Options, Spec, Stop, Verdict};
-use highwater_model::family::{self, Request, RunScale, Searches};
+use highwater_model::check::{self, Fired, Options, Outcome, Spec, Stop, Verdict};
+use highwater_model::family::{self, Request, RunReport, RunScale, Searches};
 use highwater_model::kip320::{Bounds, Kip320};
+use serde::{Deserialize, Serialize};
 use stateright::Checker;
 use support::{Sample, meter, table};
 
@@ -36,8 +37,8 @@ const ONE_RUN: &str = "--one-run";
 fn main() {
     let mut arguments: Vec<String> = std::env::args().skip(1).collect();
     if arguments.first().is_some_and(|first| first == ONE_RUN) {
-        let case = Case::parse(&arguments[1..]).expect("written by this benchmark");
-        println!("{}", case.run().line());
+        let case: Case<'_> = serde_json::from_str(&arguments[1]).expect("written by this benchmark");
+        println!("{}", serde_json::json!(case.run()));
         return;
     }
     // Cargo passes `--bench` only when benchmarking. `cargo test --all-targets` also runs this, and needs no
@@ -65,15 +66,8 @@ fn main() {
 fn kip320() {
     table::head("kip320: 3 replicas, LogSize 2, MaxRecords 2, MaxLeaderEpoch 2");
     let case = |engine, threads| Case { engine, threads, symmetry: false, ..Case::own(KIP320) };
-    let samples = take_turns(
-        5,
-        &[
-            case(Engine::Own, 1),
-            case(Engine::Own, 2),
-            case(Engine::Stateright, 1),
-            case(Engine::Stateright, 2),
-        ],
-    );
+    let cases = [Engine::Own, Engine::Stateright].map(|engine| [case(engine, 1), case(engine, 2)]);
+    let samples = take_turns(5, cases.as_flattened());
     assert_same(&samples[..2]);
     for sample in &samples {
         assert_eq!((sample.unique, sample.generated), (TLC_COUNTS.0, TLC_COUNTS.1), "not TLC's counts");
@@ -108,7 +102,7 @@ fn deep_runs(name: &str) {
 }
 
 /// One search to measure.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Case<'n> {
     /// [`KIP320`] or a name from the catalogue.
     model: &'n str,
@@ -119,7 +113,7 @@ struct Case<'n> {
 }
 
 /// The bounds to use. `kip320` has only one set.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 enum Scale {
     Test,
     Default,
@@ -127,7 +121,7 @@ enum Scale {
 }
 
 /// The search engine.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 enum Engine {
     Own,
     Stateright,
@@ -136,31 +130,6 @@ enum Engine {
 impl<'n> Case<'n> {
     fn own(model: &'n str) -> Self {
         Self { model, scale: Scale::Default, engine: Engine::Own, threads: 1, symmetry: true }
-    }
-
-    fn words(self) -> [String; 5] {
-        let scale = match self.scale {
-            Scale::Test => "test",
-            Scale::Default => "default",
-            Scale::Deep => "deep",
-        };
-        let Self { model, threads, symmetry, .. } = self;
-        [model, scale, self.engine_name(), &threads.to_string(), &symmetry.to_string()].map(str::to_owned)
-    }
-
-    fn parse(words: &'n [String]) -> Option<Self> {
-        let [model, scale, engine, threads, symmetry] = words else { return None };
-        Some(Self {
-            model,
-            scale: match scale.as_str() {
-                "test" => Scale::Test,
-                "deep" => Scale::Deep,
-                _ => Scale::Default,
-            },
-            engine: if engine == "stateright" { Engine::Stateright } else { Engine::Own },
-            threads: threads.parse().ok()?,
-            symmetry: symmetry.parse().ok()?,
-        })
     }
 
     const fn engine_name(self) -> &'static str {
@@ -182,15 +151,10 @@ impl<'n> Case<'n> {
         let model = Kip320::new(Bounds::COMPARISON);
         let options = Options { stop: Stop::Exhausted, ..self.options() };
         let (outcome, cost) = meter::measure(|| check::search(&model, &options));
-        assert_eq!(outcome.verdict, Verdict::Holds, "{self:?}");
-        Sample {
-            unique: outcome.unique,
-            generated: outcome.generated,
-            depth: u64::from(outcome.depth),
-            table_bytes: outcome.memory_bytes_peak,
-            cost,
-            fired: counts(&outcome.actions),
-        }
+        let Outcome { verdict, unique, generated, depth, memory_bytes_peak: table_bytes, actions, .. } =
+            outcome;
+        assert_eq!(verdict, Verdict::Holds, "{self:?}");
+        Sample { unique, generated, depth: depth.into(), table_bytes, cost, fired: counts(&actions) }
     }
 
     fn run_of_catalogue(self) -> Sample {
@@ -203,15 +167,10 @@ impl<'n> Case<'n> {
         let entry = family::find(self.model).expect("a name of the catalogue");
         let plan = entry.plan(&request).expect("the model's own bounds make sense");
         let (report, cost) = meter::measure(|| plan[0].run(&self.options()));
-        assert_eq!(report.verdict, Verdict::Holds, "{self:?}");
-        Sample {
-            unique: report.unique,
-            generated: report.generated,
-            depth: u64::from(report.depth),
-            table_bytes: report.memory_bytes_peak,
-            cost,
-            fired: counts(&report.actions),
-        }
+        let RunReport { verdict, unique, generated, depth, memory_bytes_peak: table_bytes, actions, .. } =
+            report;
+        assert_eq!(verdict, Verdict::Holds, "{self:?}");
+        Sample { unique, generated, depth: depth.into(), table_bytes, cost, fired: counts(&actions) }
     }
 
     fn options(self) -> Options<'static> {
@@ -234,14 +193,13 @@ impl<'n> Case<'n> {
     fn sample(self) -> Sample {
         let program = std::env::current_exe().expect("this very program");
         let output = Command::new(program)
-            .arg(ONE_RUN)
-            .args(self.words())
+            .args([ONE_RUN, &serde_json::json!(self).to_string()])
             .stderr(Stdio::inherit())
             .output()
             .expect("this very program runs again");
         assert!(output.status.success(), "{self:?} failed");
         let line = String::from_utf8_lossy(&output.stdout);
-        Sample::parse(&line).unwrap_or_else(|| panic!("{self:?} printed {line:?}"))
+        serde_json::from_str(&line).unwrap_or_else(|_| panic!("{self:?} printed {line:?}"))
     }
 }
 

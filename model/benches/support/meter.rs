@@ -7,7 +7,7 @@ use rustix::time::{ClockId, clock_gettime};
 use super::machine;
 
 /// The resources that a run used.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Cost {
     /// Wall time.
     pub(crate) wall: Duration,

@@ -6,19 +6,8 @@ use super::Sample;
 pub(crate) fn head(title: &str) {
     println!("\n{title}");
     println!(
-        "{:<16} {:>7} {:>8} {:>11} {:>13} {:>5} {:>8} {:>8} {:>9} {:>9} {:>11} {:>9}",
-        "search",
-        "threads",
-        "symmetry",
-        "unique",
-        "generated",
-        "depth",
-        "wall s",
-        "CPU s",
-        "unique/s",
-        "per CPU s",
-        "table bytes",
-        "RSS bytes"
+        "search           threads symmetry      unique     generated depth   wall s    CPU s  unique/s \
+         per CPU s table bytes RSS bytes"
     );
 }
 

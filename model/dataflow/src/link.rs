@@ -52,20 +52,12 @@ impl Watch {
         self.lost.get().or(self.left.get())
     }
 
-    fn leave(&self, process: usize) {
+    /// Records a peer's end in `first`, unless it is expected.
+    fn note_end(&self, first: &OnceLock<(usize, String)>, process: usize, how: impl ToString) {
         if self.finishing.load(Relaxed) {
             self.deserted.store(true, Relaxed);
         } else {
-            let how = "it ended the search; see its own output for the reason".to_owned();
-            self.left.get_or_init(|| (process, how));
-        }
-    }
-
-    fn lose(&self, process: usize, how: impl ToString) {
-        if self.finishing.load(Relaxed) {
-            self.deserted.store(true, Relaxed);
-        } else {
-            self.lost.get_or_init(|| (process, how.to_string()));
+            first.get_or_init(|| (process, how.to_string()));
         }
     }
 
@@ -104,7 +96,7 @@ impl Link {
 
     fn lose(&mut self, how: impl ToString) {
         self.gone = true;
-        self.watch.lose(self.process, how);
+        self.watch.note_end(&self.watch.lost, self.process, how);
     }
 
     /// Pads the truncated message with zeros, then produces the end-of-stream message.
@@ -127,7 +119,8 @@ impl Read for Link {
                 Ok(length) => {
                     self.place.follow(&buffer[..length]);
                     if self.place.ended {
-                        self.watch.leave(self.process);
+                        let how = "it ended the search; see its own output for the reason";
+                        self.watch.note_end(&self.watch.left, self.process, how);
                     }
                     return Ok(length);
                 }

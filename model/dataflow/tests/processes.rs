@@ -9,17 +9,21 @@ use highwater_dataflow::{Flow, Meeting, meet};
 use highwater_model::check::{Charter, Cut, Options, Peers};
 use highwater_model::family::{Request, RunReport, RunScale, Searches, Switch, find};
 
-/// Connects one process per charter and runs `work` in each.
-fn processes<T: Send>(
-    charters: &[Charter],
-    patience: Duration,
-    work: impl Fn(Result<Flow, String>) -> T + Sync,
-) -> Vec<T> {
+/// Binds `count` free ports.
+fn listen(count: usize) -> (Vec<TcpListener>, Vec<String>) {
     let listeners: Vec<_> =
-        charters.iter().map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-    let addresses: Vec<String> =
+        (0..count).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
+    let addresses =
         listeners.iter().map(|listener| listener.local_addr().expect("an address").to_string()).collect();
-    processes_at(&addresses, listeners, charters, patience, work)
+    (listeners, addresses)
+}
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Connects one process per charter and runs `work` in each.
+fn processes<T: Send>(charters: &[Charter], work: impl Fn(Result<Flow, String>) -> T + Sync) -> Vec<T> {
+    let (listeners, addresses) = listen(charters.len());
+    processes_at(&addresses, listeners, charters, PATIENCE, work)
 }
 
 fn processes_at<T: Send>(
@@ -73,7 +77,7 @@ fn report_is_the_same_in_one_two_and_four_processes() {
     for request in [exhausted, violated] {
         let alone = same(run(&request, &Options::default(), None));
         for count in [1, 2, 4] {
-            let reports = processes(&vec![charter(4); count], Duration::from_secs(60), |flow| {
+            let reports = processes(&vec![charter(4); count], |flow| {
                 let mut flow = flow.expect("all are there");
                 same(run(&request, &Options::default(), Some(&mut flow)))
             });
@@ -84,7 +88,7 @@ fn report_is_the_same_in_one_two_and_four_processes() {
 
 #[test]
 fn processes_that_search_different_things_refuse_each_other() {
-    let refusals = processes(&[charter(3), charter(4)], Duration::from_secs(60), |flow| flow.err());
+    let refusals = processes(&[charter(3), charter(4)], |flow| flow.err());
     for (refusal, (here, there)) in refusals.into_iter().zip([(3, 4), (4, 3)]) {
         let refusal = refusal.expect("a refusal");
         assert!(refusal.contains(&format!("--epochs is {there} there and {here} here")), "{refusal}");
@@ -94,9 +98,7 @@ fn processes_that_search_different_things_refuse_each_other() {
 /// The first attempt timed out, for example because the other machine stalled.
 #[test]
 fn process_that_gave_up_a_call_and_calls_again_is_no_other() {
-    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
-    let addresses =
-        listeners.each_ref().map(|listener| listener.local_addr().expect("an address").to_string());
+    let (listeners, addresses) = listen(2);
     let mut agreed = charter(4);
     agreed.add("the number of processes", 2);
     let text = serde_json::to_vec(&serde_json::json!({ "index": 1, "charter": agreed })).expect("JSON");
@@ -104,28 +106,17 @@ fn process_that_gave_up_a_call_and_calls_again_is_no_other() {
     let length = (text.len() as u32).to_le_bytes();
     given_up.write_all(&[b"highwater check\n", &length[..], &text].concat()).expect("an introduction");
     drop(given_up);
-    let met =
-        processes_at(&addresses, listeners, &[charter(4), charter(4)], Duration::from_secs(60), |flow| {
-            flow.err()
-        });
+    let met = processes_at(&addresses, listeners, &[charter(4), charter(4)], PATIENCE, Result::err);
     assert_eq!(met, [None, None]);
 }
 
 #[test]
 fn process_that_does_not_come_is_named_after_the_limit() {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let own = listener.local_addr().expect("an address").to_string();
-    let began = Instant::now();
-    let refusal = meet(Meeting {
-        index: 0,
-        addresses: &[own, "127.0.0.1:9".to_owned()],
-        listener: Some(listener),
-        charter: &charter(4),
-        patience: Duration::from_millis(300),
-        tell: &|_| {},
-        given_up: &|| None,
-    });
-    let refusal = refusal.err().expect("a refusal");
+    let (listeners, mut addresses) = listen(1);
+    addresses.push("127.0.0.1:9".to_owned());
+    let (began, patience) = (Instant::now(), Duration::from_millis(300));
+    let refusal = processes_at(&addresses, listeners, &[charter(4)], patience, Result::err).remove(0);
+    let refusal = refusal.expect("a refusal");
     assert!(refusal.contains("process 1 (127.0.0.1:9)"), "{refusal}");
     assert!(began.elapsed() < Duration::from_secs(10));
 }
@@ -133,7 +124,7 @@ fn process_that_does_not_come_is_named_after_the_limit() {
 #[test]
 fn time_limit_of_one_process_ends_all() {
     let request = Request { searches: Searches::Safety, ..Request::default() };
-    let cuts = processes(&[charter(4), charter(4)], Duration::from_secs(60), |flow| {
+    let cuts = processes(&[charter(4), charter(4)], |flow| {
         let mut flow = flow.expect("all are there");
         let time_max = (flow.index() == 1).then_some(Duration::from_millis(300));
         run(&request, &Options { time_max, ..Options::default() }, Some(&mut flow)).cut

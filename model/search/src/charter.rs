@@ -66,7 +66,7 @@ pub fn signature<M: Spec>(model: &M, symmetry: bool) -> u64 {
 }
 
 /// Hashes whole words without the length prefix that a slice adds.
-struct Words<'w>(&'w [u64]);
+pub(crate) struct Words<'w>(pub(crate) &'w [u64]);
 
 impl Hash for Words<'_> {
     fn hash<H: std::hash::Hasher>(&self, hasher: &mut H) {

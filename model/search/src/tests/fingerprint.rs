@@ -1,18 +1,10 @@
 //! Checks that fingerprints are distributed like random numbers, even for nearly identical states.
 
 use std::collections::HashSet;
-use std::hash::{Hash, Hasher};
 
 use super::random::Random;
+use crate::charter::Words;
 use crate::fingerprint::fingerprint;
-
-struct Words([u64; 8]);
-
-impl Hash for Words {
-    fn hash<H: Hasher>(&self, hasher: &mut H) {
-        self.0.iter().for_each(|word| hasher.write_u64(*word));
-    }
-}
 
 const STATES: usize = 24usize.pow(4);
 
@@ -24,7 +16,7 @@ fn counting_states(at: [usize; 4]) -> impl Iterator<Item = u64> {
             bytes[at] = (number % 24) as u8;
             number /= 24;
         }
-        fingerprint(&Words(bytemuck::cast(bytes)))
+        fingerprint(&Words(&bytemuck::cast::<_, [u64; 8]>(bytes)))
     })
 }
 
@@ -57,7 +49,7 @@ fn one_bit_of_the_state_changes_half_the_fingerprint() {
                 let words: [u64; 8] = std::array::from_fn(|_| random.next());
                 let mut other = words;
                 other[bit / 64] ^= 1 << (bit % 64);
-                (fingerprint(&Words(words)) ^ fingerprint(&Words(other))).count_ones()
+                (fingerprint(&Words(&words)) ^ fingerprint(&Words(&other))).count_ones()
             })
             .sum();
         // Each pair differs in 32 ± 4 of 64 bits, so 256 pairs give 8,192 ± 64.
@@ -67,6 +59,6 @@ fn one_bit_of_the_state_changes_half_the_fingerprint() {
 
 #[test]
 fn fingerprint_stays_the_same_from_build_to_build() {
-    assert_eq!(fingerprint(&Words([1, 2, 3, 4, 5, 6, 7, 8])), 9_586_666_334_017_536_373);
+    assert_eq!(fingerprint(&Words(&[1, 2, 3, 4, 5, 6, 7, 8])), 9_586_666_334_017_536_373);
     assert_eq!(fingerprint(&(1u8, 2u16, 3u32, "four", [5u8; 11])), 12_738_124_373_791_611_055);
 }

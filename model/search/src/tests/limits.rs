@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use super::models::{Commit, Counters, Drawing, Puzzle};
-use super::{claim, transcript, verdict};
+use super::shared::Interrupter;
+use super::{FULL, claim, transcript, verdict};
 use crate::{Cut, Observer, Options, Progress, PropertyVerdict, Stop, Verdict, liveness, search};
 
 /// More states than any test has time for.
@@ -15,12 +16,8 @@ fn memory_limit_ends_as_incomplete_at_any_number_of_threads() {
     let full = search(&Puzzle, &Options { stop: Stop::Exhausted, ..Options::default() });
     for threads in 1..=4 {
         for memory_bytes_max in [0, 1, 200_000, 500_000, 1_000_000, 2_000_000] {
-            let options = Options {
-                threads,
-                stop: Stop::Exhausted,
-                memory_bytes_max: Some(memory_bytes_max),
-                ..Options::default()
-            };
+            let options =
+                Options { threads, symmetry: true, memory_bytes_max: Some(memory_bytes_max), ..FULL };
             let outcome = search(&Puzzle, &options);
             assert_eq!(outcome.cut, Some(Cut::Memory), "{memory_bytes_max}");
             assert_ne!(outcome.verdict, Verdict::Holds);
@@ -47,12 +44,7 @@ fn memory_that_just_suffices_changes_nothing() {
 #[test]
 fn violation_found_before_the_cut_is_reported_as_such() {
     let model = Counters { forbidden_sum: Some(3), ..ENDLESS };
-    let options = Options {
-        stop: Stop::Exhausted,
-        symmetry: false,
-        memory_bytes_max: Some(4_000_000),
-        ..Options::default()
-    };
+    let options = Options { memory_bytes_max: Some(4_000_000), ..FULL };
     let outcome = search(&model, &options);
     assert_eq!((outcome.verdict, outcome.cut), (Verdict::Violated, Some(Cut::Memory)));
     assert_eq!(claim(&outcome, "sum").walk.as_ref().unwrap().steps.len(), 3);
@@ -92,34 +84,11 @@ fn time_limit_is_honoured_at_any_number_of_threads() {
     assert_eq!((outcome.verdict, outcome.cut), (Verdict::Incomplete, Some(Cut::Time)));
 }
 
-/// Interrupts the search once it has found a given number of states.
-struct Interrupter {
-    at: u64,
-    cancel: AtomicBool,
-    calls: AtomicU64,
-}
-
-impl Observer for Interrupter {
-    fn progress(&self, progress: &Progress) {
-        self.calls.fetch_add(1, Relaxed);
-        if progress.unique >= self.at {
-            self.cancel.store(true, Relaxed);
-        }
-    }
-}
-
 #[test]
 fn interrupt_ends_as_incomplete() {
     for threads in 1..=3 {
-        let interrupter =
-            Interrupter { at: 10_000, cancel: AtomicBool::new(false), calls: AtomicU64::new(0) };
-        let options = Options {
-            threads,
-            symmetry: false,
-            cancel: Some(&interrupter.cancel),
-            observer: Some(&interrupter),
-            ..Options::default()
-        };
+        let interrupter = Interrupter::at(10_000);
+        let options = interrupter.options(Options { threads, symmetry: false, ..Options::default() });
         let outcome = search(&ENDLESS, &options);
         assert_eq!((outcome.verdict, outcome.cut), (Verdict::Incomplete, Some(Cut::Interrupted)));
         assert!(interrupter.calls.load(Relaxed) >= 4, "at least one a level");

@@ -22,6 +22,13 @@ fn drawing_of_classes(edges: &[(u32, u32, Option<u8>)]) -> Drawing {
     Drawing { edges: edges.to_vec(), ..drawing(&[]) }
 }
 
+/// A graph with edges of class 0, then edges of class 1.
+fn classes(first: &[(u32, u32)], second: &[(u32, u32)]) -> Drawing {
+    let mut drawing = drawing(first);
+    drawing.edges.extend(second.iter().map(|(from, to)| (*from, *to, Some(1))));
+    drawing
+}
+
 fn check(drawing: &Drawing) -> Outcome<Drawing> {
     liveness(drawing, &Options::default())
 }
@@ -75,17 +82,8 @@ fn two_classes_each_disabled_somewhere_violate() {
 #[test]
 fn cycle_goes_out_of_its_way_to_where_a_class_is_disabled() {
     // A cycle of just 0 and 1 is unfair to class 1, which is disabled only in node 3, two steps away.
-    let edges = [
-        (0, 1, Some(0)),
-        (1, 0, Some(0)),
-        (1, 2, Some(0)),
-        (2, 3, Some(0)),
-        (3, 0, Some(0)),
-        (0, 9, Some(1)),
-        (1, 9, Some(1)),
-        (2, 9, Some(1)),
-    ];
-    assert_eq!(refutation(&drawing_of_classes(&edges)), (vec![0, 1, 2, 3, 0], 0));
+    let drawing = classes(&[(0, 1), (1, 0), (1, 2), (2, 3), (3, 0)], &[(0, 9), (1, 9), (2, 9)]);
+    assert_eq!(refutation(&drawing), (vec![0, 1, 2, 3, 0], 0));
 }
 
 #[test]
@@ -155,9 +153,7 @@ fn unreachable_debt_holds() {
 #[test]
 fn component_inside_an_unfair_one_does_not_violate() {
     // Two cycles join at node 1. Class 1 exits from every state, so no part of them can repeat forever.
-    let mut edges = vec![(0, 1, Some(0)), (1, 0, Some(0)), (1, 2, Some(0)), (2, 1, Some(0))];
-    edges.extend((0..3).map(|node| (node, 9, Some(1))));
-    assert_holds(&drawing_of_classes(&edges));
+    assert_holds(&classes(&[(0, 1), (1, 0), (1, 2), (2, 1)], &[(0, 9), (1, 9), (2, 9)]));
 }
 
 #[test]

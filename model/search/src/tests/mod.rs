@@ -12,9 +12,21 @@ mod table;
 
 use std::fmt::Write;
 
-use stateright::Checker;
+use stateright::{Checker, HasDiscoveries};
 
 use super::{Options, Outcome, PropertyVerdict, Spec, Stop, Walk, search};
+
+/// An exhaustive search without symmetry.
+const FULL: Options<'_> = Options {
+    threads: 1,
+    symmetry: false,
+    stop: Stop::Exhausted,
+    witness: None,
+    memory_bytes_max: None,
+    time_max: None,
+    cancel: None,
+    observer: None,
+};
 
 /// The parts of an outcome that must not depend on how the search was run.
 fn transcript<M: Spec>(outcome: &Outcome<M>) -> String {
@@ -69,20 +81,15 @@ fn walk_of<'a, M: Spec>(model: &M, outcome: &'a Outcome<M>, name: &str) -> &'a W
 /// searches.
 fn assert_agrees_with_stateright<M: Spec>(make: impl Fn() -> M) -> Outcome<M> {
     let model = make();
-    let options = Options { symmetry: false, stop: Stop::Exhausted, ..Options::default() };
-    let ours = search(&model, &options);
+    let ours = search(&model, &FULL);
     // Stateright stops once every property is decided, so wait for one that never is.
-    let breadth_first =
-        make().checker().finish_when(stateright::HasDiscoveries::AllOf(NEVER.into())).spawn_bfs().join();
-    let depth_first =
-        make().checker().finish_when(stateright::HasDiscoveries::AllOf(NEVER.into())).spawn_dfs().join();
+    let never = HasDiscoveries::AllOf(["a name that no property has"].into());
+    let breadth_first = make().checker().finish_when(never.clone()).spawn_bfs().join();
+    let depth_first = make().checker().finish_when(never).spawn_dfs().join();
     assert_eq!(ours.unique, breadth_first.unique_state_count() as u64);
     assert_eq!(ours.unique, depth_first.unique_state_count() as u64);
     assert_eq!(ours.generated, breadth_first.state_count() as u64);
-    for claim in &ours.claims {
-        if claim.kind == "deadlock" {
-            continue;
-        }
+    for claim in ours.claims.iter().filter(|claim| claim.kind != "deadlock") {
         let found = breadth_first.discovery(claim.name).is_some();
         assert_eq!(found, depth_first.discovery(claim.name).is_some(), "{}", claim.name);
         let expected = if found == (claim.kind == "always") {
@@ -94,5 +101,3 @@ fn assert_agrees_with_stateright<M: Spec>(make: impl Fn() -> M) -> Outcome<M> {
     }
     ours
 }
-
-const NEVER: [&str; 1] = ["a name that no property has"];

@@ -105,7 +105,7 @@ pub(super) struct Commit {
 }
 
 /// Sets of managers as bits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub(super) struct Transaction {
     /// Working, prepared, committed or aborted.
     managers: [Manager; 8],
@@ -116,23 +116,25 @@ pub(super) struct Transaction {
     abort_sent: bool,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 enum Manager {
+    #[default]
     Working,
     Prepared,
     Committed,
     Aborted,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 enum Decision {
+    #[default]
     Open,
     Committed,
     Aborted,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Deed {
+pub(super) enum Action {
     HearPrepared(u8),
     Commit,
     Abort,
@@ -144,63 +146,50 @@ pub(super) enum Deed {
 
 impl Model for Commit {
     type State = Transaction;
-    type Action = Deed;
+    type Action = Action;
 
     fn init_states(&self) -> Vec<Transaction> {
-        vec![Transaction {
-            managers: [Manager::Working; 8],
-            decision: Decision::Open,
-            heard: 0,
-            messages: 0,
-            commit_sent: false,
-            abort_sent: false,
-        }]
+        vec![Transaction::default()]
     }
 
-    fn actions(&self, state: &Transaction, actions: &mut Vec<Deed>) {
+    fn actions(&self, state: &Transaction, actions: &mut Vec<Action>) {
         let open = state.decision == Decision::Open;
         if open && state.heard.count_ones() == u32::from(self.managers) {
-            actions.push(Deed::Commit);
+            actions.push(Action::Commit);
         }
         if open {
-            actions.push(Deed::Abort);
+            actions.push(Action::Abort);
         }
         for manager in 0..self.managers {
             if open && state.messages & 1 << manager != 0 {
-                actions.push(Deed::HearPrepared(manager));
+                actions.push(Action::HearPrepared(manager));
             }
             if state.managers[usize::from(manager)] == Manager::Working {
-                actions.push(Deed::Prepare(manager));
-                actions.push(Deed::ChooseAbort(manager));
+                actions.push(Action::Prepare(manager));
+                actions.push(Action::ChooseAbort(manager));
             }
             if state.commit_sent {
-                actions.push(Deed::HearCommit(manager));
+                actions.push(Action::HearCommit(manager));
             }
             if state.abort_sent {
-                actions.push(Deed::HearAbort(manager));
+                actions.push(Action::HearAbort(manager));
             }
         }
     }
 
-    fn next_state(&self, state: &Transaction, deed: Deed) -> Option<Transaction> {
+    fn next_state(&self, state: &Transaction, action: Action) -> Option<Transaction> {
         let mut next = *state;
-        match deed {
-            Deed::HearPrepared(manager) => next.heard |= 1 << manager,
-            Deed::Commit => {
-                next.decision = Decision::Committed;
-                next.commit_sent = true;
-            }
-            Deed::Abort => {
-                next.decision = Decision::Aborted;
-                next.abort_sent = true;
-            }
-            Deed::Prepare(manager) => {
+        match action {
+            Action::HearPrepared(manager) => next.heard |= 1 << manager,
+            Action::Commit => (next.decision, next.commit_sent) = (Decision::Committed, true),
+            Action::Abort => (next.decision, next.abort_sent) = (Decision::Aborted, true),
+            Action::Prepare(manager) => {
                 next.managers[usize::from(manager)] = Manager::Prepared;
                 next.messages |= 1 << manager;
             }
-            Deed::ChooseAbort(manager) => next.managers[usize::from(manager)] = Manager::Aborted,
-            Deed::HearCommit(manager) => next.managers[usize::from(manager)] = Manager::Committed,
-            Deed::HearAbort(manager) => next.managers[usize::from(manager)] = Manager::Aborted,
+            Action::ChooseAbort(manager) => next.managers[usize::from(manager)] = Manager::Aborted,
+            Action::HearCommit(manager) => next.managers[usize::from(manager)] = Manager::Committed,
+            Action::HearAbort(manager) => next.managers[usize::from(manager)] = Manager::Aborted,
         }
         Some(next)
     }
@@ -215,21 +204,20 @@ impl Spec for Commit {
         &["coordinator", "manager"]
     }
 
-    fn kind_of(&self, deed: &Deed) -> usize {
-        usize::from(!matches!(deed, Deed::HearPrepared(_) | Deed::Commit | Deed::Abort))
+    fn kind_of(&self, action: &Action) -> usize {
+        usize::from(!matches!(action, Action::HearPrepared(_) | Action::Commit | Action::Abort))
     }
 
     fn claims(&self) -> Vec<SpecProperty<Self>> {
+        fn all_are(model: &Commit, state: &Transaction, wanted: Manager) -> bool {
+            state.managers[..usize::from(model.managers)].iter().all(|manager| *manager == wanted)
+        }
         vec![
-            SpecProperty::sometimes("aborts", "test/1", "All abort.", |model, state: &Transaction| {
-                state.managers[..usize::from(model.managers)]
-                    .iter()
-                    .all(|manager| *manager == Manager::Aborted)
+            SpecProperty::sometimes("aborts", "test/1", "All abort.", |model, state| {
+                all_are(model, state, Manager::Aborted)
             }),
-            SpecProperty::sometimes("commits", "test/2", "All commit.", |model, state: &Transaction| {
-                state.managers[..usize::from(model.managers)]
-                    .iter()
-                    .all(|manager| *manager == Manager::Committed)
+            SpecProperty::sometimes("commits", "test/2", "All commit.", |model, state| {
+                all_are(model, state, Manager::Committed)
             }),
             SpecProperty::always(
                 "consistent",

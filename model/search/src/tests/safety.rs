@@ -5,19 +5,8 @@ use std::collections::HashSet;
 use stateright::{Checker, Model};
 
 use super::models::{Commit, Counters, Drawing, Puzzle};
-use super::{assert_agrees_with_stateright, claim, transcript, verdict, walk_of};
+use super::{FULL, assert_agrees_with_stateright, claim, transcript, verdict, walk_of};
 use crate::{Options, PropertyVerdict, Spec, Stop, Verdict, search};
-
-const FULL: Options<'_> = Options {
-    threads: 1,
-    symmetry: false,
-    stop: Stop::Exhausted,
-    witness: None,
-    memory_bytes_max: None,
-    time_max: None,
-    cancel: None,
-    observer: None,
-};
 
 #[test]
 fn counters_agree_with_arithmetic_and_stateright() {
@@ -206,14 +195,11 @@ fn more_initial_states_than_the_table_holds_at_first() {
         initial: (0..200_000).chain(0..100).collect(),
         edges: vec![(0, 200_000, None)],
         seen: vec![200_000],
-        ends: (0..=200_000).collect(),
         ..Drawing::default()
     };
-    // Looking a node up in `ends` is a linear scan, so clear it.
-    let quick = Drawing { ends: Vec::new(), ..drawing };
-    let outcome = search(&quick, &Options { witness: Some("seen"), ..FULL });
+    let outcome = search(&drawing, &Options { witness: Some("seen"), ..FULL });
     assert_eq!((outcome.generated, outcome.unique, outcome.depth), (200_101, 200_001, 2));
-    assert_eq!(walk_of(&quick, &outcome, "seen").steps.len(), 1);
+    assert_eq!(walk_of(&drawing, &outcome, "seen").steps.len(), 1);
 }
 
 #[test]

@@ -10,9 +10,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytemuck::Pod;
+use tempfile::TempDir;
 
 use super::models::{Counters, Puzzle};
-use super::{transcript, verdict};
+use super::{FULL, transcript, verdict};
 use crate::{
     Charter, Checkpoints, Cut, Observer, Options, Outcome, Parcel, Peers, Progress, PropertyVerdict, Saved,
     Setting, Spec, Stop, Verdict, search, search_in,
@@ -130,28 +131,20 @@ where
     })
 }
 
-/// Creates a scratch directory for a test.
-pub(super) fn scratch(name: &str) -> PathBuf {
-    let directory = std::env::temp_dir().join(format!("highwater-{}-{name}", std::process::id()));
-    let _ = fs::remove_dir_all(&directory);
-    fs::create_dir_all(&directory).expect("a directory");
-    directory
+/// A scratch directory for a test, removed on drop.
+pub(super) fn scratch() -> TempDir {
+    tempfile::tempdir().expect("a directory")
 }
 
 pub(super) fn every_level(directory: &Path) -> Checkpoints<'_> {
     Checkpoints { directory, every: Duration::ZERO, resume: false }
 }
 
-pub(super) const EXHAUSTED: Options<'_> = Options {
-    threads: 1,
-    symmetry: false,
-    stop: Stop::Exhausted,
-    witness: Some("half"),
-    memory_bytes_max: None,
-    time_max: None,
-    cancel: None,
-    observer: None,
-};
+pub(super) fn resuming(directory: &Path) -> Option<Checkpoints<'_>> {
+    Some(Checkpoints { resume: true, ..every_level(directory) })
+}
+
+pub(super) const EXHAUSTED: Options<'_> = Options { witness: Some("half"), ..FULL };
 
 #[test]
 fn outcome_is_the_same_in_any_number_of_processes() {
@@ -187,15 +180,27 @@ fn memory_limit_of_one_process_ends_all() {
 
 /// Interrupts a search once it has found a given number of states, and records its checkpoints.
 #[derive(Default)]
-struct Interrupter {
+pub(super) struct Interrupter {
     at: u64,
-    cancel: AtomicBool,
+    pub(super) cancel: AtomicBool,
+    pub(super) calls: AtomicU64,
     saved: Mutex<Vec<u32>>,
     failed: Mutex<Vec<String>>,
 }
 
+impl Interrupter {
+    pub(super) fn at(at: u64) -> Self {
+        Self { at, ..Self::default() }
+    }
+
+    pub(super) fn options<'a>(&'a self, options: Options<'a>) -> Options<'a> {
+        Options { cancel: Some(&self.cancel), observer: Some(self), ..options }
+    }
+}
+
 impl Observer for Interrupter {
     fn progress(&self, progress: &Progress) {
+        self.calls.fetch_add(1, SeqCst);
         if progress.unique >= self.at {
             self.cancel.store(true, SeqCst);
         }
@@ -211,9 +216,8 @@ impl Observer for Interrupter {
 
 /// Searches half of the puzzle in `count` processes, and leaves a checkpoint.
 fn interrupted(directory: &Path, count: usize) -> u32 {
-    let interrupter = Interrupter { at: 90_000, ..Interrupter::default() };
-    let options = Options { cancel: Some(&interrupter.cancel), observer: Some(&interrupter), ..EXHAUSTED };
-    let outcomes = shared(&Puzzle, count, &options, Some(every_level(directory)));
+    let interrupter = Interrupter::at(90_000);
+    let outcomes = shared(&Puzzle, count, &interrupter.options(EXHAUSTED), Some(every_level(directory)));
     let levels: Vec<Option<u32>> =
         outcomes.into_iter().map(|outcome| outcome.expect("a search").checkpoint).collect();
     let saved = interrupter.saved.lock().unwrap().iter().copied().max();
@@ -225,21 +229,18 @@ fn interrupted(directory: &Path, count: usize) -> u32 {
 fn search_goes_on_from_a_checkpoint_in_another_number_of_processes() {
     let whole = transcript(&search(&Puzzle, &EXHAUSTED));
     for (before, after) in [(1, 1), (1, 3), (3, 2), (2, 5)] {
-        let directory = scratch(&format!("resumed-{before}-{after}"));
-        assert!(interrupted(&directory, before) > 15);
-        let checkpoints = Checkpoints { resume: true, ..every_level(&directory) };
-        for outcome in shared(&Puzzle, after, &EXHAUSTED, Some(checkpoints)) {
+        let directory = scratch();
+        assert!(interrupted(directory.path(), before) > 15);
+        for outcome in shared(&Puzzle, after, &EXHAUSTED, resuming(directory.path())) {
             assert_eq!(transcript(&outcome.expect("a sound checkpoint")), whole, "{before} then {after}");
         }
         // A search that ran to completion leaves no checkpoint.
-        assert_eq!(fs::read_dir(&directory).expect("the directory").count(), 0);
-        fs::remove_dir_all(&directory).expect("the directory");
+        assert_eq!(fs::read_dir(directory.path()).expect("the directory").count(), 0);
     }
 }
 
 fn resumed(directory: &Path, count: usize) -> String {
-    let checkpoints = Checkpoints { resume: true, ..every_level(directory) };
-    let refusals: Vec<String> = shared(&Puzzle, count, &EXHAUSTED, Some(checkpoints))
+    let refusals: Vec<String> = shared(&Puzzle, count, &EXHAUSTED, resuming(directory))
         .into_iter()
         .map(|outcome| outcome.err().expect("a refusal"))
         .collect();
@@ -257,32 +258,31 @@ fn file(directory: &Path, kind: &str) -> PathBuf {
 fn damaged_checkpoint_is_refused_by_name() {
     for kind in ["visited", "waiting", "manifest"] {
         for count in [1, 2] {
-            let directory = scratch(&format!("damaged-{kind}-{count}"));
-            interrupted(&directory, 2);
-            let path = file(&directory, kind);
+            let directory = scratch();
+            interrupted(directory.path(), 2);
+            let path = file(directory.path(), kind);
             let name = path.file_name().expect("a name").to_string_lossy().into_owned();
             let sound = fs::read(&path).expect("the file");
             let mut bytes = sound.clone();
             let middle = bytes.len() / 2;
             bytes[middle] ^= 1;
             fs::write(&path, &bytes).expect("the file");
-            let refusal = resumed(&directory, count);
+            let refusal = resumed(directory.path(), count);
             assert!(refusal.contains(&name) && refusal.contains("damaged"), "{refusal}");
             fs::write(&path, &sound[..sound.len() - 3]).expect("the file");
-            let refusal = resumed(&directory, count);
+            let refusal = resumed(directory.path(), count);
             assert!(refusal.contains(&name), "{refusal}");
             assert!(refusal.contains("torn") || refusal.contains("damaged"), "{refusal}");
             fs::write(&path, b"").expect("the file");
-            let refusal = resumed(&directory, count);
+            let refusal = resumed(directory.path(), count);
             assert!(refusal.contains(&name) && refusal.contains("torn"), "{refusal}");
             fs::remove_file(&path).expect("the file");
-            let refusal = resumed(&directory, count);
+            let refusal = resumed(directory.path(), count);
             assert!(
                 refusal.contains("is missing from every process's directory")
                     || refusal.contains("has no checkpoint"),
                 "{refusal}"
             );
-            fs::remove_dir_all(&directory).expect("the directory");
         }
     }
 }
@@ -290,84 +290,78 @@ fn damaged_checkpoint_is_refused_by_name() {
 #[test]
 fn checkpoint_that_does_not_fit_into_memory_is_incomplete_and_stays() {
     for count in [1, 2] {
-        let directory = scratch(&format!("too-large-{count}"));
-        let level = interrupted(&directory, count);
+        let directory = scratch();
+        let level = interrupted(directory.path(), count);
         let options = Options { memory_bytes_max: Some(1 << 18), ..EXHAUSTED };
-        let checkpoints = Checkpoints { resume: true, ..every_level(&directory) };
-        for outcome in shared(&Puzzle, count, &options, Some(checkpoints)) {
+        for outcome in shared(&Puzzle, count, &options, resuming(directory.path())) {
             let outcome = outcome.expect("nothing is refused");
             let found = (outcome.verdict, outcome.cut, outcome.checkpoint);
             assert_eq!(found, (Verdict::Incomplete, Some(Cut::Memory), Some(level)));
         }
-        let later = shared(&Puzzle, 1, &EXHAUSTED, Some(checkpoints)).remove(0).expect("it is still sound");
+        let later =
+            shared(&Puzzle, 1, &EXHAUSTED, resuming(directory.path())).remove(0).expect("it is still sound");
         assert_eq!(transcript(&later), transcript(&search(&Puzzle, &EXHAUSTED)));
-        fs::remove_dir_all(&directory).expect("the directory");
     }
 }
 
 #[test]
 fn checkpoint_of_another_search_is_refused_and_one_in_the_way_too() {
-    let directory = scratch("foreign");
-    interrupted(&directory, 1);
+    let directory = scratch();
+    interrupted(directory.path(), 1);
     let charter = Charter(vec![("the model".to_owned(), "another".to_owned())]);
     let refusal = |resume| {
-        let checkpoints = Some(Checkpoints { resume, ..every_level(&directory) });
+        let checkpoints = Some(Checkpoints { resume, ..every_level(directory.path()) });
         let setting = Setting { charter: &charter, peers: None, checkpoints };
         search_in(&Puzzle, &EXHAUSTED, setting).err().expect("a refusal")
     };
     assert!(refusal(true).contains("the model is the same there and another here"), "{}", refusal(true));
     assert!(refusal(false).contains("has a checkpoint"), "{}", refusal(false));
-    fs::remove_dir_all(&directory).expect("the directory");
 }
 
 #[test]
 fn checkpoint_that_cannot_be_written_leaves_the_search_alone() {
-    let directory = scratch("unwritable");
+    let directory = scratch();
     // Put a directory where a file should go.
-    fs::create_dir(directory.join("waiting.partial-1")).expect("a directory");
-    let observer = Interrupter { at: u64::MAX, ..Interrupter::default() };
+    fs::create_dir(directory.path().join("waiting.partial-1")).expect("a directory");
+    let observer = Interrupter::at(u64::MAX);
     let options = Options { observer: Some(&observer), ..EXHAUSTED };
     let whole = transcript(&search(&Puzzle, &EXHAUSTED));
-    for outcome in shared(&Puzzle, 2, &options, Some(every_level(&directory))) {
+    for outcome in shared(&Puzzle, 2, &options, Some(every_level(directory.path()))) {
         assert_eq!(transcript(&outcome.expect("a search")), whole);
     }
     let failed = observer.failed.lock().unwrap();
     assert!(failed.len() == 2 && failed[0].contains("waiting.partial-1: cannot be written"), "{failed:?}");
-    fs::remove_dir_all(&directory).expect("the directory");
 }
 
 /// Simulates a file system that loses writes after any step of a checkpoint.
 #[test]
 fn crash_at_any_moment_leaves_a_checkpoint_to_go_on_from() {
-    let directory = scratch("crashed");
+    let directory = scratch();
     let whole = transcript(&search(&Puzzle, &EXHAUSTED));
-    let level = interrupted(&directory, 2);
+    let level = interrupted(directory.path(), 2);
     // A crash leaves some of the next checkpoint's files, and temporary files.
     for leftover in ["visited.partial-0", "waiting.partial-1"] {
-        fs::write(directory.join(leftover), b"torn").expect("a file");
+        fs::write(directory.path().join(leftover), b"torn").expect("a file");
     }
-    fs::write(directory.join(format!("level-{}.process-0.visited", level + 1)), b"torn").expect("a file");
-    fs::write(directory.join(format!("level-{}.manifest.partial-0", level + 1)), b"{").expect("a file");
-    let checkpoints = Checkpoints { resume: true, ..every_level(&directory) };
-    for outcome in shared(&Puzzle, 2, &EXHAUSTED, Some(checkpoints)) {
+    fs::write(directory.path().join(format!("level-{}.process-0.visited", level + 1)), b"torn")
+        .expect("a file");
+    fs::write(directory.path().join(format!("level-{}.manifest.partial-0", level + 1)), b"{")
+        .expect("a file");
+    for outcome in shared(&Puzzle, 2, &EXHAUSTED, resuming(directory.path())) {
         assert_eq!(transcript(&outcome.expect("a sound checkpoint")), whole);
     }
-    fs::remove_dir_all(&directory).expect("the directory");
 }
 
 #[test]
 fn violation_found_before_the_checkpoint_is_told_after_it() {
     let model = Counters { counters: 5, top: 8, forbidden_sum: Some(6) };
-    let directory = scratch("violated");
-    let interrupter = Interrupter { at: 20_000, ..Interrupter::default() };
-    let options = Options { cancel: Some(&interrupter.cancel), observer: Some(&interrupter), ..EXHAUSTED };
-    for outcome in shared(&model, 2, &options, Some(every_level(&directory))) {
+    let directory = scratch();
+    let interrupter = Interrupter::at(20_000);
+    for outcome in shared(&model, 2, &interrupter.options(EXHAUSTED), Some(every_level(directory.path()))) {
         assert_eq!(outcome.expect("a search").verdict, Verdict::Violated);
     }
-    let checkpoints = Checkpoints { resume: true, ..every_level(&directory) };
     let whole = transcript(&search(&model, &EXHAUSTED));
-    for outcome in shared(&model, 3, &EXHAUSTED, Some(checkpoints)) {
+    for outcome in shared(&model, 3, &EXHAUSTED, resuming(directory.path())) {
         assert_eq!(transcript(&outcome.expect("a sound checkpoint")), whole);
     }
-    fs::remove_dir_all(&directory).expect("the directory");
 }

@@ -6,9 +6,9 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 
 use super::models::{Counters, Puzzle};
-use super::shared::{EXHAUSTED, every_level, scratch, shared};
-use super::transcript;
-use crate::{Checkpoints, Cut, Observer, Options, Progress, Stop, Verdict, search};
+use super::shared::{EXHAUSTED, every_level, resuming, scratch, shared};
+use super::{FULL, transcript};
+use crate::{Cut, Observer, Options, Progress, Stop, Verdict, search};
 
 /// Counts spills, and interrupts the search once it has found a given number of states.
 #[derive(Default)]
@@ -39,8 +39,8 @@ impl Observer for Disk {
 }
 
 impl Disk {
-    fn new(name: &str) -> Self {
-        Self { directory: scratch(name), ..Self::default() }
+    fn new() -> Self {
+        Self { directory: scratch().keep(), ..Self::default() }
     }
 
     fn options<'a>(&'a self, bytes: u64, options: Options<'a>) -> Options<'a> {
@@ -59,13 +59,11 @@ const MEMORY: u64 = 1 << 20;
 /// Every move of the puzzle is reversible, so half of each level's successors are already on disk.
 #[test]
 fn counts_and_paths_are_those_of_a_search_in_memory() {
-    let options = Options { witness: None, ..EXHAUSTED };
-    let whole = search(&Puzzle, &options);
+    let whole = search(&Puzzle, &FULL);
     assert!(whole.memory_bytes_peak > 2 * MEMORY && whole.claims.iter().any(|claim| claim.walk.is_some()));
     for (threads, processes) in [(1, 1), (3, 1), (2, 2)] {
-        let disk = Disk::new(&format!("spilled-{threads}-{processes}"));
-        for outcome in shared(&Puzzle, processes, &disk.options(MEMORY, Options { threads, ..options }), None)
-        {
+        let disk = Disk::new();
+        for outcome in shared(&Puzzle, processes, &disk.options(MEMORY, Options { threads, ..FULL }), None) {
             let outcome = outcome.unwrap();
             assert_eq!(transcript(&outcome), transcript(&whole), "{threads} threads, {processes} processes");
             assert!(outcome.memory_bytes_peak <= MEMORY * processes as u64, "{}", outcome.memory_bytes_peak);
@@ -79,7 +77,7 @@ fn counts_and_paths_are_those_of_a_search_in_memory() {
 fn counterexample_is_the_same_after_spills_within_a_level() {
     let counters = Counters { counters: 7, top: 5, forbidden_sum: Some(17) };
     for (stop, threads) in [(Stop::FirstViolation, 1), (Stop::Exhausted, 2)] {
-        let (options, disk) = (Options { stop, threads, ..EXHAUSTED }, Disk::new(&format!("wide-{threads}")));
+        let (options, disk) = (Options { stop, threads, ..EXHAUSTED }, Disk::new());
         let outcome = shared(&counters, 1, &disk.options(5 * MEMORY / 4, options), None).remove(0).unwrap();
         assert_eq!(outcome.verdict, Verdict::Violated);
         assert_eq!(transcript(&outcome), transcript(&search(&counters, &options)));
@@ -89,25 +87,22 @@ fn counterexample_is_the_same_after_spills_within_a_level() {
 
 #[test]
 fn checkpoint_is_written_and_resumed_within_the_memory() {
-    let (model, checkpoints) =
-        (Counters { counters: 7, top: 5, forbidden_sum: None }, scratch("spill-checkpoints"));
-    let (options, first) =
-        (Options { witness: None, ..EXHAUSTED }, Disk { interrupt_at: Some(150_000), ..Disk::new("before") });
-    let half = shared(&model, 1, &first.options(MEMORY, options), Some(every_level(&checkpoints)))
-        .remove(0)
-        .unwrap();
+    let (model, checkpoints) = (Counters { counters: 7, top: 5, forbidden_sum: None }, scratch());
+    let run = |disk: &Disk, checkpoints| {
+        shared(&model, 1, &disk.options(MEMORY, FULL), checkpoints).remove(0).unwrap()
+    };
+    let (first, second) = (Disk { interrupt_at: Some(150_000), ..Disk::new() }, Disk::new());
+    let half = run(&first, Some(every_level(checkpoints.path())));
     assert_eq!(half.cut, Some(Cut::Interrupted));
     first.finish();
-    let (second, resumed) = (Disk::new("after"), Checkpoints { resume: true, ..every_level(&checkpoints) });
-    let outcome = shared(&model, 1, &second.options(MEMORY, options), Some(resumed)).remove(0).unwrap();
-    assert_eq!(transcript(&outcome), transcript(&search(&model, &options)));
+    assert_eq!(transcript(&run(&second, resuming(checkpoints.path()))), transcript(&search(&model, &FULL)));
     second.finish();
-    fs::remove_dir(&checkpoints).unwrap();
+    fs::remove_dir(checkpoints.path()).unwrap();
 }
 
 #[test]
 fn disk_that_fails_ends_the_search_with_the_cause() {
-    let disk = Disk::new("gone");
+    let disk = Disk::new();
     fs::remove_dir(&disk.directory).unwrap();
     let outcome = shared(&Puzzle, 1, &disk.options(MEMORY, EXHAUSTED), None).remove(0).unwrap();
     assert_eq!((outcome.verdict, outcome.cut), (Verdict::Incomplete, Some(Cut::Memory)));

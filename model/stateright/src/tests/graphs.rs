@@ -200,12 +200,8 @@ fn fairness_is_not_limited_to_64_actions() {
 #[test]
 fn ignore_cycles_leaves_only_paths_that_end() {
     let verdict = |edges: &[(u8, u8, u8)]| {
-        Graph { edges: edges.to_vec(), goal: 1 << 3 }
-            .highwater()
-            .ignore_cycles()
-            .spawn_bfs()
-            .results()
-            .verdict()
+        let graph = Graph { edges: edges.to_vec(), goal: 1 << 3 };
+        graph.highwater().ignore_cycles().spawn_bfs().results().verdict()
     };
     assert_eq!(verdict(&[(0, 0, 1), (1, 0, 0)]), Verdict::Holds);
     // Stateright misses this one, because it first reaches state 1 through the goal.
