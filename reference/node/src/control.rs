@@ -7,11 +7,12 @@ use highwater_core::controller::{
     Controller, ControllerError, ControllerRequest, ControllerResponse, Effect, MetadataRecord,
     MetadataVersion,
 };
-use highwater_core::{Epoch, Instant, Token};
+use highwater_core::{Epoch, Instant, NodeId, Token};
 use highwater_log::disk::Disk;
 
+use crate::message::PeerRequest;
 use crate::node::Node;
-use crate::ports::{Caller, Fatal};
+use crate::ports::{Asked, Caller, Fatal};
 
 /// A controller core and its pending requests.
 ///
@@ -48,7 +49,7 @@ impl Control {
 }
 
 /// The error for a request that arrives when too many are pending.
-pub(crate) fn too_many() -> ControllerError {
+fn too_many() -> ControllerError {
     /// Kafka's `REQUEST_TIMED_OUT`, the closest match among its errors.
     const REQUEST_TIMED_OUT: i16 = 7;
     let message = "too many requests are pending; try again later".to_owned();
@@ -107,7 +108,7 @@ impl<D: Disk> Node<D> {
     /// Sends a request to the active controller, whether that is this node or another.
     pub(crate) fn ask_controller(&mut self, caller: Caller, request: ControllerRequest) -> Result<(), Fatal> {
         if self.config.zookeeper {
-            return self.ask_elected(crate::zookeeper_metadata::ELECTED, caller, request);
+            return self.send_to_controller(crate::zookeeper_metadata::ELECTED, caller, request);
         }
         let Some(leader) = self.metadata.quorum.core().leader() else {
             return self.controller_answered(caller, None);
@@ -121,7 +122,17 @@ impl<D: Disk> Node<D> {
             self.ports.answer_from_controller(Caller::Peer(token), Some(refused));
             return Ok(());
         }
-        let is_own = !matches!(caller, Caller::Client(_));
+        self.send_to_controller(leader, caller, request)
+    }
+
+    /// Sends a request through the driver. In ZooKeeper mode `to` is this node if the driver runs the controller itself.
+    fn send_to_controller(
+        &mut self,
+        to: NodeId,
+        caller: Caller,
+        request: ControllerRequest,
+    ) -> Result<(), Fatal> {
+        let is_own = !matches!(caller, Caller::Client(_) | Caller::Peer(_));
         if !is_own && self.ports.outstanding() >= self.config.waiting_requests_max {
             return self.controller_answered(caller, Some(request.refused(too_many())));
         }
@@ -129,8 +140,7 @@ impl<D: Disk> Node<D> {
             Caller::Register(_) | Caller::Heartbeat(_) => self.config.broker_session_timeout / 2,
             _ => self.config.controller_request_timeout,
         };
-        let asked = crate::ports::Asked::Controller(caller);
-        self.ports.send(leader, crate::message::PeerRequest::Controller(request), asked, patience);
+        self.ports.send(to, PeerRequest::Controller(request), Asked::Controller(caller), patience);
         Ok(())
     }
 
@@ -141,7 +151,7 @@ impl<D: Disk> Node<D> {
         request: ControllerRequest,
     ) -> Result<(), Fatal> {
         if self.config.zookeeper {
-            return self.ask_elected(self.config.node_id, caller, request);
+            return self.send_to_controller(self.config.node_id, caller, request);
         }
         let refused = match &mut self.control {
             None => Some(request.refused(ControllerError::not_controller())),

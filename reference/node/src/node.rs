@@ -316,13 +316,11 @@ impl<D: Disk> Node<D> {
     }
 
     fn run_out_of(&mut self, timer: Timer) -> Result<(), Fatal> {
-        if let Timer::Request(correlation) = timer {
-            return match self.ports.give_up(correlation) {
-                Some(sent) => self.unanswered(correlation, sent.to, sent.asked),
-                None => Ok(()),
-            };
-        }
         match timer {
+            Timer::Request(correlation) => {
+                let Some(sent) = self.ports.give_up(correlation) else { return Ok(()) };
+                return self.unanswered(correlation, sent.to, sent.asked);
+            }
             Timer::Checkpoint => {
                 self.checkpoint_armed = None;
                 return self.checkpoint();

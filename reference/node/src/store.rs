@@ -159,13 +159,9 @@ pub(crate) fn open_replicas<D: Disk>(
         let (mut log, recovery) = Log::open(directory.disk(), &name, settings.log.clone(), recorded)?;
         log.resume_compaction(directory.cleaned_to(&name))?;
         report(&name, &recovery, ports);
-        found.push(FoundReplica {
-            id: TopicPartition { topic: topic_id, partition: partition.partition },
-            topic: partition.topic,
-            log,
-            high_watermark: directory.high_watermark(&name),
-            settings,
-        });
+        let id = TopicPartition { topic: topic_id, partition: partition.partition };
+        let high_watermark = directory.high_watermark(&name);
+        found.push(FoundReplica { id, topic: partition.topic, log, high_watermark, settings });
     }
     Ok(found)
 }

@@ -17,17 +17,16 @@ use std::collections::BTreeSet;
 
 use highwater_core::collect::CollectTree;
 use highwater_core::controller::{
-    ConfigKey, ConfigRecord, ControllerRequest, Image, MetadataRecord, NO_LEADER, PartitionRecord,
-    RegisterBrokerRecord, RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
+    ConfigKey, ConfigRecord, Image, MetadataRecord, NO_LEADER, PartitionRecord, RegisterBrokerRecord,
+    RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
 };
 use highwater_core::partition::PartitionState;
 use highwater_core::{NO_EPOCH, NodeId};
 use highwater_log::disk::Disk;
 
-use crate::control::too_many;
-use crate::message::{PeerRequest, ReplicaFetch, Told, ToldBrokers, ToldTopic};
+use crate::message::{ReplicaFetch, Told, ToldBrokers, ToldTopic};
 use crate::node::Node;
-use crate::ports::{Asked, Caller, Fatal};
+use crate::ports::Fatal;
 
 /// The destination of controller requests from a node without a quorum. The driver resolves it to the active
 /// controller.
@@ -122,26 +121,6 @@ impl<D: Disk> Node<D> {
                 self.learn(partition(told, *index, state).into())?;
             }
         }
-        Ok(())
-    }
-
-    /// Sends a request to the active controller through the driver. If the driver runs the controller itself,
-    /// `to` is this node.
-    pub(crate) fn ask_elected(
-        &mut self,
-        to: NodeId,
-        caller: Caller,
-        request: ControllerRequest,
-    ) -> Result<(), Fatal> {
-        let is_own = !matches!(caller, Caller::Client(_) | Caller::Peer(_));
-        if !is_own && self.ports.outstanding() >= self.config.waiting_requests_max {
-            return self.controller_answered(caller, Some(request.refused(too_many())));
-        }
-        let patience = match caller {
-            Caller::Register(_) | Caller::Heartbeat(_) => self.config.broker_session_timeout / 2,
-            _ => self.config.controller_request_timeout,
-        };
-        self.ports.send(to, PeerRequest::Controller(request), Asked::Controller(caller), patience);
         Ok(())
     }
 }

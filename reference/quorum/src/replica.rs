@@ -164,10 +164,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         let latest = snapshot::latest(&disk, METADATA)?;
         // Load it before opening the log, so that a damaged snapshot is rejected before anything is repaired.
         let loaded = latest.map(|id| load_snapshot(&disk, id)).transpose()?;
-        let (machine, contained) = match &loaded {
-            Some((state, contained)) => (restore(latest, state)?, *contained),
-            None => (blank, -1),
-        };
+        let (machine, contained) = loaded.unwrap_or((blank, -1));
         let directory = DataDirectory::open(&disk, &config.cluster_id, config.id)?;
         let directory_id = directory.properties().directory_id.unwrap_or_default();
         let mut recorded = directory.recorded(METADATA);
@@ -583,11 +580,9 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
 
     fn restarted(&mut self, snapshot: SnapshotId) -> Result<(), Fatal> {
         if self.applied < snapshot.end {
-            let (state, contained) = load_snapshot(self.directory.disk(), snapshot)?;
-            self.machine = restore(Some(snapshot), &state)?;
+            (self.machine, self.applied_ms) = load_snapshot(self.directory.disk(), snapshot)?;
             self.applied = snapshot.end;
             self.applied_epoch = snapshot.epoch;
-            self.applied_ms = contained;
         }
         Ok(())
     }
@@ -614,22 +609,18 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
     }
 }
 
-/// Returns the state bytes in a snapshot and the timestamp of its last record.
-fn load_snapshot<D: Disk>(disk: &D, id: SnapshotId) -> Result<(Vec<u8>, i64), Fatal> {
+/// Returns the state machine in a snapshot, and the timestamp of its last record.
+fn load_snapshot<D: Disk, S: StateMachine>(disk: &D, id: SnapshotId) -> Result<(S, i64), Fatal> {
     let name = snapshot::name(id);
     let reader = SnapshotReader::open(disk, METADATA, id)?;
     let reader =
         reader.ok_or_else(|| Fatal::new(&name, "found no such file, expected the latest snapshot"))?;
     let mut state = Vec::new();
     let contained = reader.load(|record| state.extend_from_slice(record.value.unwrap_or_default()))?;
-    Ok((state, contained))
-}
-
-fn restore<S: StateMachine>(id: Option<SnapshotId>, mut state: &[u8]) -> Result<S, Fatal> {
-    let name = id.map(snapshot::name).unwrap_or_default();
-    S::restore(&mut state).map_err(|error| {
+    let machine = S::restore(&mut &state[..]).map_err(|error| {
         Fatal::new(name, format!("found a state that the program does not understand: {error}. Start the version of the program that wrote it"))
-    })
+    })?;
+    Ok((machine, contained))
 }
 
 /// Rejects inconsistent settings.

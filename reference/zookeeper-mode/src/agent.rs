@@ -10,7 +10,7 @@ use highwater_core::controller::{
 use highwater_core::{Dice, Instant, NodeId, Token, Uuid};
 use highwater_node::NodeConfig;
 use highwater_node::message::Told;
-use highwater_wire::ErrorCode;
+use highwater_wire::{ErrorCode, Str};
 
 use crate::elected::{Elected, not_controller};
 use crate::member::{self, Look, Seat};
@@ -198,12 +198,7 @@ impl Agent {
         self.expire();
         self.session = Some(session);
         self.ask(Ask::Children(tree::CONFIG_CHANGES.to_owned()), Purpose::Notices);
-        for (kind, path) in
-            [(ConfigKey::TOPIC, tree::TOPIC_CONFIGS), (ConfigKey::BROKER, tree::BROKER_CONFIGS)]
-        {
-            let number = self.ask(Ask::Children(path.to_owned()), Purpose::AllConfigs(kind));
-            self.unread_configs.insert(number);
-        }
+        [ConfigKey::TOPIC, ConfigKey::BROKER].into_iter().for_each(|kind| self.read_all_configs(kind));
     }
 
     /// Drops all state that belongs to the session (zk-controller/session/2).
@@ -251,6 +246,7 @@ impl Agent {
             return;
         };
         let id = self.config.node.node_id;
+        let blocks_orders = self.unread_configs.remove(&number);
         match purpose {
             Purpose::Register(token) => {
                 // Whatever the result, what counts is who owns the znode.
@@ -270,37 +266,22 @@ impl Agent {
             Purpose::Race => self.look_at_controller(),
             Purpose::SeeController => self.see_controller(session, &answer),
             Purpose::AllConfigs(kind) => {
-                let Answer::Children(nodes) = answer else {
-                    // Retry, because all orders wait for this read.
-                    let path =
-                        if kind == ConfigKey::TOPIC { tree::TOPIC_CONFIGS } else { tree::BROKER_CONFIGS };
-                    let again = self.ask(Ask::Children(path.to_owned()), Purpose::AllConfigs(kind));
-                    self.unread_configs.remove(&number);
-                    self.unread_configs.insert(again);
-                    return;
-                };
+                // Retry on failure, because all orders wait for this read.
+                let Answer::Children(nodes) = answer else { return self.read_all_configs(kind) };
                 let configs = nodes.into_iter().map(|(name, node)| {
                     let name = if kind == ConfigKey::TOPIC { &name } else { tree::configured_broker(&name) };
                     (ConfigKey { kind, name: name.to_owned() }, Some(node))
                 });
                 self.tell_configs(configs.collect());
-                self.unread_configs.remove(&number);
             }
             Purpose::Notices => self.take_notices(answer),
-            Purpose::Configs(keys) => {
-                let nodes = match answer {
-                    Answer::Nodes(nodes) => nodes,
-                    _ => {
-                        let again = self.read_configs(keys);
-                        if self.unread_configs.remove(&number) {
-                            self.unread_configs.insert(again);
-                        }
-                        return;
-                    }
-                };
-                self.tell_configs(keys.into_iter().zip(nodes).collect());
-                self.unread_configs.remove(&number);
-            }
+            Purpose::Configs(keys) => match answer {
+                Answer::Nodes(nodes) => self.tell_configs(keys.into_iter().zip(nodes).collect()),
+                _ => {
+                    let again = self.read_configs(keys);
+                    self.unread_configs.extend(blocks_orders.then_some(again));
+                }
+            },
         }
     }
 
@@ -462,24 +443,26 @@ impl Agent {
 
     /// Returns the order's topics that this broker has not seen before, and marks them as seen.
     fn new_topics(&mut self, order: &Order) -> Vec<ConfigKey> {
-        let named: Vec<(Uuid, String)> = match order {
-            Order::LeaderAndIsr(request) => request
-                .topic_states
-                .iter()
-                .map(|topic| (topic.topic_id, topic.topic_name.to_string()))
-                .collect(),
-            Order::UpdateMetadata(request) => request
-                .topic_states
-                .iter()
-                .map(|topic| (topic.topic_id, topic.topic_name.to_string()))
-                .collect(),
+        let new = |(id, name): (Uuid, &Str)| self.topics.insert(id).then(|| ConfigKey::topic(name));
+        match order {
+            Order::LeaderAndIsr(request) => {
+                request.topic_states.iter().map(|it| (it.topic_id, &it.topic_name)).filter_map(new).collect()
+            }
+            Order::UpdateMetadata(request) => {
+                request.topic_states.iter().map(|it| (it.topic_id, &it.topic_name)).filter_map(new).collect()
+            }
             Order::StopReplica(_) => Vec::new(),
-        };
-        let new = named.into_iter().filter(|(id, _)| self.topics.insert(*id));
-        new.map(|(_, name)| ConfigKey::topic(&name)).collect()
+        }
     }
 
     // ---- configuration ----
+
+    /// Reads all configuration of one kind. Orders wait for the response.
+    fn read_all_configs(&mut self, kind: i8) {
+        let path = if kind == ConfigKey::TOPIC { tree::TOPIC_CONFIGS } else { tree::BROKER_CONFIGS };
+        let number = self.ask(Ask::Children(path.to_owned()), Purpose::AllConfigs(kind));
+        self.unread_configs.insert(number);
+    }
 
     fn read_configs(&mut self, keys: Vec<ConfigKey>) -> u64 {
         let path = |key: &ConfigKey| match key.kind {
@@ -524,9 +507,7 @@ impl Agent {
         for (name, node) in notices.iter().filter(|(name, _)| *name > seen) {
             match tree::decode_config_change(&node.data) {
                 Ok(entity) => match entity.split_once('/') {
-                    Some(("topics", topic)) => {
-                        keys.insert(ConfigKey::topic(topic));
-                    }
+                    Some(("topics", topic)) => _ = keys.insert(ConfigKey::topic(topic)),
                     Some(("brokers", broker)) => {
                         let name = tree::configured_broker(broker).to_owned();
                         keys.insert(ConfigKey { kind: ConfigKey::BROKER, name });

@@ -68,11 +68,11 @@ fn leader(id: i32) -> Option<NodeId> {
 }
 
 /// Topics had no ids before 2.8. A controller assigns one before it sends a topic to brokers (KIP-516).
-fn topic(name: &Str, id: Uuid) -> Result<ToldTopic, ErrorCode> {
+fn topic(name: &Str, id: Uuid, partitions: Vec<(i32, PartitionState)>) -> Result<ToldTopic, ErrorCode> {
     if id == Uuid::ZERO {
         return Err(ErrorCode::INVALID_REQUEST);
     }
-    Ok(ToldTopic { name: name.to_string(), id, partitions: Vec::new() })
+    Ok(ToldTopic { name: name.to_string(), id, partitions })
 }
 
 fn leader_and_isr(request: &LeaderAndIsrRequest) -> Result<Told, ErrorCode> {
@@ -97,9 +97,8 @@ fn leader_and_isr(request: &LeaderAndIsrRequest) -> Result<Told, ErrorCode> {
     };
     let mut topics = Vec::with_capacity(request.topic_states.len());
     for told in &request.topic_states {
-        let mut topic = topic(&told.topic_name, told.topic_id)?;
-        topic.partitions = told.partition_states.iter().map(state).collect();
-        topics.push(topic);
+        let partitions = told.partition_states.iter().map(state).collect();
+        topics.push(topic(&told.topic_name, told.topic_id, partitions)?);
     }
     Ok(Told { controller: Some(NodeId(request.controller_id)), topics, ..Told::default() })
 }
@@ -127,9 +126,8 @@ fn update_metadata(request: &UpdateMetadataRequest, registered: Option<i64>) -> 
             removed.push(told.topic_name.to_string());
             continue;
         }
-        let mut topic = topic(&told.topic_name, told.topic_id)?;
-        topic.partitions = told.partition_states.iter().map(state).collect();
-        topics.push(topic);
+        let partitions = told.partition_states.iter().map(state).collect();
+        topics.push(topic(&told.topic_name, told.topic_id, partitions)?);
     }
     let endpoint = |endpoint: &update_metadata::request::Endpoint| Endpoint {
         name: endpoint.listener.to_string(),

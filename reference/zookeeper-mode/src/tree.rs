@@ -138,7 +138,7 @@ fn nodes(value: Option<&Value>) -> Result<Vec<NodeId>, String> {
     ids.flatten().ok_or_else(|| format!("found {value:?}, expected a list of broker ids"))
 }
 
-fn ids(nodes: &[NodeId]) -> Vec<i32> {
+pub(crate) fn ids(nodes: &[NodeId]) -> Vec<i32> {
     nodes.iter().map(|id| id.0).collect()
 }
 

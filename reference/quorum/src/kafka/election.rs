@@ -71,21 +71,20 @@ pub fn whole(name: &str, code: i16) -> Result<(), Untranslatable> {
     }
 }
 
-/// Extracts the metadata log's partition from a message, which must contain no other.
+/// The item of a list that has exactly one.
+pub(super) fn only<T>(items: Vec<T>) -> Option<T> {
+    <[T; 1]>::try_from(items).ok().map(|[item]| item)
+}
+
+/// Extracts the metadata log's partition from the message called `$what`, which must contain no other.
 macro_rules! only_partition {
-    ($topics:expr, $name:ident, $index:ident) => {{
-        let mut topics = $topics.into_iter();
-        match (topics.next(), topics.next()) {
-            (Some(topic), None) if topic.$name == METADATA_TOPIC => {
-                let mut partitions = topic.partitions.into_iter();
-                match (partitions.next(), partitions.next()) {
-                    (Some(partition), None) if partition.$index == 0 => Some(partition),
-                    _ => None,
-                }
-            }
-            _ => None,
-        }
-    }};
+    ($what:expr, $topics:expr, $name:ident, $index:ident) => {
+        only($topics)
+            .filter(|topic| topic.$name == METADATA_TOPIC)
+            .and_then(|topic| only(topic.partitions))
+            .filter(|partition| partition.$index == 0)
+            .ok_or_else(|| elsewhere($what))
+    };
 }
 pub(super) use only_partition;
 
@@ -117,13 +116,11 @@ pub fn vote(asked: &VoteRequest, speaker: &Speaker) -> vote::VoteRequest {
 
 /// Parses the wire request.
 pub fn vote_asked(request: vote::VoteRequest) -> Result<VoteRequest, Untranslatable> {
-    let voter = NodeId(request.voter_id);
-    let partition = only_partition!(request.topics, topic_name, partition_index);
-    let partition = partition.ok_or_else(|| elsewhere("Vote"))?;
+    let partition = only_partition!("Vote", request.topics, topic_name, partition_index)?;
     Ok(VoteRequest {
         epoch: partition.replica_epoch,
         candidate: ReplicaKey { id: NodeId(partition.replica_id), directory: partition.replica_directory_id },
-        voter: ReplicaKey { id: voter, directory: partition.voter_directory_id },
+        voter: ReplicaKey { id: NodeId(request.voter_id), directory: partition.voter_directory_id },
         last_epoch: partition.last_offset_epoch,
         last_offset: partition.last_offset,
         pre_vote: partition.pre_vote,
@@ -146,8 +143,7 @@ pub fn vote_answer(answer: &VoteResponse) -> vote::VoteResponse {
 /// Parses the wire response.
 pub fn vote_answered(response: vote::VoteResponse) -> Result<VoteResponse, Untranslatable> {
     whole("Vote", response.error_code)?;
-    let partition = only_partition!(response.topics, topic_name, partition_index);
-    let partition = partition.ok_or_else(|| elsewhere("the answer to Vote"))?;
+    let partition = only_partition!("the answer to Vote", response.topics, topic_name, partition_index)?;
     Ok(VoteResponse {
         error: quorum_error(partition.error_code)?,
         epoch: partition.leader_epoch,
@@ -175,8 +171,8 @@ macro_rules! epoch_answers {
         /// Parses the wire response.
         pub fn $answered(response: $module::$Response) -> Result<EpochResponse, Untranslatable> {
             whole($name, response.error_code)?;
-            let partition = only_partition!(response.topics, topic_name, partition_index);
-            let partition = partition.ok_or_else(|| elsewhere(concat!("the answer to ", $name)))?;
+            let what = concat!("the answer to ", $name);
+            let partition = only_partition!(what, response.topics, topic_name, partition_index)?;
             Ok(EpochResponse {
                 error: quorum_error(partition.error_code)?,
                 epoch: partition.leader_epoch,
@@ -212,13 +208,11 @@ pub fn begin(
 pub fn begin_asked(
     request: begin_quorum_epoch::BeginQuorumEpochRequest,
 ) -> Result<BeginQuorumEpochRequest, Untranslatable> {
-    let voter = NodeId(request.voter_id);
-    let partition = only_partition!(request.topics, topic_name, partition_index);
-    let partition = partition.ok_or_else(|| elsewhere("BeginQuorumEpoch"))?;
+    let partition = only_partition!("BeginQuorumEpoch", request.topics, topic_name, partition_index)?;
     Ok(BeginQuorumEpochRequest {
         epoch: partition.leader_epoch,
         leader: NodeId(partition.leader_id),
-        voter: ReplicaKey { id: voter, directory: partition.voter_directory_id },
+        voter: ReplicaKey { id: NodeId(request.voter_id), directory: partition.voter_directory_id },
     })
 }
 
@@ -254,8 +248,7 @@ pub fn end(asked: &EndQuorumEpochRequest, speaker: &Speaker) -> end_quorum_epoch
 pub fn end_asked(
     request: end_quorum_epoch::EndQuorumEpochRequest,
 ) -> Result<EndQuorumEpochRequest, Untranslatable> {
-    let partition = only_partition!(request.topics, topic_name, partition_index);
-    let partition = partition.ok_or_else(|| elsewhere("EndQuorumEpoch"))?;
+    let partition = only_partition!("EndQuorumEpoch", request.topics, topic_name, partition_index)?;
     let candidates = partition.preferred_candidates.iter().map(|candidate| candidate.candidate_id);
     let successors = candidates.chain(partition.preferred_successors.iter().copied()).map(NodeId);
     Ok(EndQuorumEpochRequest {

@@ -12,7 +12,7 @@ use highwater_wire::messages::fetch::response::{
 use highwater_wire::messages::{fetch, fetch_snapshot};
 
 use super::election::{
-    METADATA_TOPIC, code, elsewhere, last_epoch, leader, leader_id, only_partition, quorum_error, whole,
+    METADATA_TOPIC, code, elsewhere, last_epoch, leader, leader_id, only, only_partition, quorum_error, whole,
 };
 use super::{Speaker, Untranslatable};
 
@@ -86,18 +86,13 @@ pub fn quorum(asked: &FetchRequest, speaker: &Speaker) -> fetch::FetchRequest {
 
 /// Parses the wire request.
 pub fn quorum_asked(request: fetch::FetchRequest) -> Result<FetchRequest, Untranslatable> {
-    let of = || elsewhere("Fetch");
     let (id, _) =
         fetcher(&request).ok_or_else(|| Untranslatable("Fetch does not identify its sender".to_owned()))?;
     let max_wait_ms = unsigned(request.max_wait_ms);
     let is_metadata = is_of_metadata(&request);
-    let mut topics = request.topics.into_iter();
-    let (Some(topic), None) = (topics.next(), topics.next()) else { return Err(of()) };
-    let mut partitions = topic.partitions.into_iter();
-    let (Some(partition), None) = (partitions.next(), partitions.next()) else { return Err(of()) };
-    if !is_metadata || partition.partition != 0 {
-        return Err(of());
-    }
+    let partition = only(request.topics).filter(|_| is_metadata).and_then(|topic| only(topic.partitions));
+    let partition =
+        partition.filter(|partition| partition.partition == 0).ok_or_else(|| elsewhere("Fetch"))?;
     Ok(FetchRequest {
         replica: ReplicaKey { id, directory: partition.replica_directory_id },
         epoch: partition.current_leader_epoch,
@@ -137,15 +132,10 @@ pub fn quorum_answer(answer: &FetchResponse, records: Bytes) -> fetch::FetchResp
 
 /// Parses the wire response and returns it with the record bytes, which the node parses.
 pub fn quorum_answered(response: fetch::FetchResponse) -> Result<(FetchResponse, Bytes), Untranslatable> {
-    let of = || elsewhere("the answer to Fetch");
     whole("Fetch", response.error_code)?;
-    let mut topics = response.responses.into_iter();
-    let (Some(topic), None) = (topics.next(), topics.next()) else { return Err(of()) };
-    let mut partitions = topic.partitions.into_iter();
-    let (Some(partition), None) = (partitions.next(), partitions.next()) else { return Err(of()) };
-    if topic.topic_id != Uuid::METADATA || partition.partition_index != 0 {
-        return Err(of());
-    }
+    let topic = only(response.responses).filter(|topic| topic.topic_id == Uuid::METADATA);
+    let partition = topic.and_then(|topic| only(topic.partitions)).filter(|one| one.partition_index == 0);
+    let partition = partition.ok_or_else(|| elsewhere("the answer to Fetch"))?;
     let snapshot = &partition.snapshot_id;
     let answer = FetchResponse {
         error: quorum_error(partition.error_code)?,
@@ -186,8 +176,7 @@ pub fn snapshot_asked(
     request: fetch_snapshot::FetchSnapshotRequest,
 ) -> Result<FetchSnapshotRequest, Untranslatable> {
     let id = NodeId(request.replica_id);
-    let partition = only_partition!(request.topics, name, partition);
-    let partition = partition.ok_or_else(|| elsewhere("FetchSnapshot"))?;
+    let partition = only_partition!("FetchSnapshot", request.topics, name, partition)?;
     let position = u64::try_from(partition.position).map_err(|_| {
         Untranslatable(format!("FetchSnapshot from position {}, expected 0 or more", partition.position))
     })?;
@@ -225,8 +214,7 @@ pub fn snapshot_answered(
     response: fetch_snapshot::FetchSnapshotResponse,
 ) -> Result<(FetchSnapshotResponse, Bytes), Untranslatable> {
     whole("FetchSnapshot", response.error_code)?;
-    let partition = only_partition!(response.topics, name, index);
-    let partition = partition.ok_or_else(|| elsewhere("the answer to FetchSnapshot"))?;
+    let partition = only_partition!("the answer to FetchSnapshot", response.topics, name, index)?;
     let size = |number: i64| {
         let found =
             || Untranslatable(format!("the answer to FetchSnapshot has a size or position of {number}"));

@@ -186,7 +186,7 @@ pub fn asked_located(
 ) -> Result<Asked, Untranslatable> {
     /// Decodes and translates a request, or rejects it with a top-level error code.
     macro_rules! read {
-        ($request:ident, $response:ident, $kind:ident, $translate:path $(, $endpoints:ident)?) => {{
+        ($request:ident, $kind:ident, $translate:path $(, $endpoints:ident)?) => {{
             let request = body_of::<wire::$request>(header, body)?;
             $(for endpoint in &request.$endpoints {
                 let (name, host) = (endpoint.name.to_string(), endpoint.host.to_string());
@@ -198,33 +198,22 @@ pub fn asked_located(
                 Ok(asked) => return Ok(Asked::Request(Request::$kind(asked))),
                 Err(_) => ErrorCode::INVALID_REQUEST,
             };
-            let response = wire::$response { error_code: refused.0, ..Default::default() };
+            let mut response = <wire::$request as Asks>::Response::default();
+            response.error_code = refused.0;
             respond::<wire::$request>(&response, header).map(Asked::Refused)
         }};
     }
     match header.api {
-        Api::Vote => read!(VoteRequest, VoteResponse, Vote, election::vote_asked),
+        Api::Vote => read!(VoteRequest, Vote, election::vote_asked),
         Api::BeginQuorumEpoch => {
-            read!(
-                BeginQuorumEpochRequest,
-                BeginQuorumEpochResponse,
-                BeginQuorumEpoch,
-                election::begin_asked,
-                leader_endpoints
-            )
+            read!(BeginQuorumEpochRequest, BeginQuorumEpoch, election::begin_asked, leader_endpoints)
         }
         Api::EndQuorumEpoch => {
-            read!(
-                EndQuorumEpochRequest,
-                EndQuorumEpochResponse,
-                EndQuorumEpoch,
-                election::end_asked,
-                leader_endpoints
-            )
+            read!(EndQuorumEpochRequest, EndQuorumEpoch, election::end_asked, leader_endpoints)
         }
-        Api::Fetch => read!(FetchRequest, FetchResponse, Fetch, fetch::quorum_asked),
+        Api::Fetch => read!(FetchRequest, Fetch, fetch::quorum_asked),
         Api::FetchSnapshot => {
-            read!(FetchSnapshotRequest, FetchSnapshotResponse, FetchSnapshot, fetch::snapshot_asked)
+            read!(FetchSnapshotRequest, FetchSnapshot, fetch::snapshot_asked)
         }
         other => untranslatable(format!(
             "{} is not a quorum API; expected Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch or FetchSnapshot",

@@ -198,10 +198,8 @@ impl<S: StateMachine> Member<S> {
     /// After [`ProposeError::Unknown`] or [`ProposeError::Stopped`] the record may or may not be committed.
     /// After any other error it is not.
     pub async fn propose(&self, record: impl Into<Bytes>) -> Result<Committed<S::Answer>, ProposeError> {
-        let (reply, answer) = oneshot::channel();
         let record = record.into();
-        self.events.send(Event::Propose { record, reply }).map_err(|_| ProposeError::Stopped)?;
-        answer.await.map_err(|_| ProposeError::Stopped)?
+        self.call(|reply| Event::Propose { record, reply }).await.unwrap_or(Err(ProposeError::Stopped))
     }
 
     /// A linearizable read: the state includes every record acknowledged before this call. It goes through
@@ -215,13 +213,10 @@ impl<S: StateMachine> Member<S> {
         &self,
         look: impl FnOnce(&S) -> R + Send + 'static,
     ) -> Result<R, ProposeError> {
-        let (reply, answer) = oneshot::channel();
-        let read: Read<S> = Box::new(move |machine| {
-            // The caller may have stopped waiting.
-            let _ = reply.send(machine.map(look));
-        });
-        self.events.send(Event::Read(read)).map_err(|_| ProposeError::Stopped)?;
-        answer.await.map_err(|_| ProposeError::Stopped)?
+        let read = |reply: oneshot::Sender<_>| {
+            Event::Read(Box::new(move |machine| _ = reply.send(machine.map(look))))
+        };
+        self.call(read).await.unwrap_or(Err(ProposeError::Stopped))
     }
 
     /// Reads the locally applied state, which may be stale, and the member's status. Works on any member,
@@ -233,12 +228,8 @@ impl<S: StateMachine> Member<S> {
         &self,
         look: impl FnOnce(&S, Status) -> R + Send + 'static,
     ) -> Result<R, Stopped> {
-        let (reply, answer) = oneshot::channel();
-        let look: Look<S> = Box::new(move |machine, status| {
-            let _ = reply.send(look(machine, status));
-        });
-        self.events.send(Event::Look(look)).map_err(|_| Stopped)?;
-        answer.await.map_err(|_| Stopped)
+        self.call(|reply| Event::Look(Box::new(move |machine, status| _ = reply.send(look(machine, status)))))
+            .await
     }
 
     /// The member's status.
@@ -268,9 +259,14 @@ impl<S: StateMachine> Member<S> {
     }
 
     async fn change(&self, change: VoterChange) -> Result<(), VoterError> {
-        let (reply, answer) = oneshot::channel();
-        self.events.send(Event::Change { change, reply }).map_err(|_| VoterError::Unknown)?;
-        answer.await.map_err(|_| VoterError::Unknown)?
+        self.call(|reply| Event::Change { change, reply }).await.unwrap_or(Err(VoterError::Unknown))
+    }
+
+    /// Sends an event to the member's thread, and waits for the reply. The thread ignores a caller that has stopped waiting.
+    async fn call<R>(&self, event: impl FnOnce(oneshot::Sender<R>) -> Event<S>) -> Result<R, Stopped> {
+        let (reply, response) = oneshot::channel();
+        self.events.send(event(reply)).map_err(|_| Stopped)?;
+        response.await.map_err(|_| Stopped)
     }
 
     /// The voters according to this member's log, ordered by id. The last change may not be committed yet.
@@ -278,9 +274,7 @@ impl<S: StateMachine> Member<S> {
     /// # Errors
     /// If the member has stopped.
     pub async fn voters(&self) -> Result<Vec<ReplicaKey>, Stopped> {
-        let (reply, answer) = oneshot::channel();
-        self.events.send(Event::Voters(reply)).map_err(|_| Stopped)?;
-        answer.await.map_err(|_| Stopped)
+        self.call(Event::Voters).await
     }
 
     /// Resigns if it is the leader, and names the most up-to-date voters as successors.

@@ -178,7 +178,7 @@ impl Elected {
         out.report(format!("the controller of epoch {} is reloading the tree: {why}", self.win.epoch));
         self.refuse_all(now, out);
         // With no request in flight, every response is ignored.
-        self.state = State::Restoring(Box::new(Restore::idle()));
+        self.state = State::Restoring(Box::default());
         self.retry_at = Some(now + RETRY);
     }
 
@@ -289,7 +289,7 @@ impl Elected {
                     EpochSource::OwnWin => return Err(Deposed),
                     EpochSource::Watched => {
                         self.refuse_all(now, out);
-                        self.state = State::Restoring(Box::new(Restore::idle()));
+                        self.state = State::Restoring(Box::default());
                         self.adopting = Some(out.ask(Ask::Get(vec![tree::CONTROLLER_EPOCH.to_owned()])));
                     }
                 }

@@ -34,8 +34,8 @@ const VERSION: MetadataVersion = MetadataVersion(11);
 /// A partition by topic and index.
 type Named = (String, i32);
 
-/// A restore in progress.
-#[derive(Debug)]
+/// A restore in progress. The default has sent no requests, and waits to be restarted.
+#[derive(Debug, Default)]
 pub(crate) struct Restore {
     asked: BTreeSet<u64>,
     got: Vec<Answer>,
@@ -86,12 +86,7 @@ impl Restore {
             Ask::Names(tree::DELETE_TOPICS.to_owned()),
         ];
         let asked = asks.into_iter().map(|ask| out.ask(ask)).collect_tree();
-        Self { asked, got: Vec::new(), found: None, missing: Vec::new() }
-    }
-
-    /// A restore that has sent no requests and is waiting to be restarted.
-    pub(crate) fn idle() -> Self {
-        Self { asked: BTreeSet::new(), got: Vec::new(), found: None, missing: Vec::new() }
+        Self { asked, ..Self::default() }
     }
 
     /// Handles the next response. Returns the restored state once it is complete.
@@ -237,10 +232,7 @@ fn restored(found: Found, missing: &[Named], there: &[bool], dice: &mut Dice) ->
         let mut registrations = Vec::new();
         for (index, (assignment, state)) in partitions {
             let is_missing = state.is_none();
-            let state = match state {
-                Some(state) => state,
-                None => first_state(assignment.replicas.clone(), &brokers),
-            };
+            let state = state.unwrap_or_else(|| first_state(assignment.replicas.clone(), &brokers));
             if is_missing {
                 if state.leader.is_none() && !is_doomed {
                     waits_for_brokers = true;

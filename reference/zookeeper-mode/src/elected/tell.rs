@@ -22,6 +22,7 @@ use highwater_wire::messages::{
 use super::Live;
 use crate::message::Order;
 use crate::subject::{FULL, LEADER_DURING_DELETE};
+use crate::tree::ids;
 
 /// A deleted topic: its name, its id, and each partition's index, replicas and leader epoch.
 pub(crate) type Removed = (String, Uuid, Vec<(i32, Vec<NodeId>, i32)>);
@@ -59,10 +60,6 @@ impl Changes {
             || !self.partitions.is_empty()
             || !self.removed.is_empty()
     }
-}
-
-fn ids(nodes: &[NodeId]) -> Vec<i32> {
-    nodes.iter().map(|id| id.0).collect()
 }
 
 /// Groups partitions by topic. They must be sorted by topic.
