@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use zookeeper_client::{Acls, Client, CreateMode, EnsembleUpdate, Error, EventType};
+use zookeeper_client::{Acls, Client, CreateMode, CreateOptions, EnsembleUpdate, Error, EventType};
 
 /// The timeout for every wait in these tests.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -24,12 +24,22 @@ async fn start(directory: &TempDir, text: &str) -> Server {
     Server::start(config).await.unwrap()
 }
 
-async fn alone() -> (TempDir, Server) {
-    let directory = tempfile::tempdir().unwrap();
-    let mut server = start(&directory, "clientPort=0\n").await;
+/// A standalone server that is serving, with these lines in its configuration.
+async fn alone_in(directory: &TempDir, text: &str) -> Server {
+    let mut server = start(directory, &format!("clientPort=0\n{text}")).await;
     within("a server alone", server.serves()).await.unwrap();
-    (directory, server)
+    server
 }
+
+/// Such a server in a new directory, and a client of it.
+async fn alone(text: &str) -> (TempDir, Server, Client) {
+    let directory = tempfile::tempdir().unwrap();
+    let server = alone_in(&directory, text).await;
+    let client = client(server.address()).await;
+    (directory, server, client)
+}
+
+const OPEN: CreateOptions<'_> = CreateMode::Persistent.with_acls(Acls::anyone_all());
 
 async fn client(address: SocketAddr) -> Client {
     within("a session", Client::connect(&address.to_string())).await.unwrap()
@@ -54,10 +64,9 @@ async fn closed(mut stream: TcpStream) {
 
 #[tokio::test]
 async fn a_watch_tells_of_what_another_client_does() {
-    let (_directory, server) = alone().await;
-    let (one, other) = (client(server.address()).await, client(server.address()).await);
-    let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
-    one.create("/a", b"1", &options).await.unwrap();
+    let (_directory, server, one) = alone("").await;
+    let other = client(server.address()).await;
+    one.create("/a", b"1", &OPEN).await.unwrap();
     let (data, stat, watcher) = one.get_and_watch_data("/a").await.unwrap();
     assert_eq!((data.as_slice(), stat.version), (&b"1"[..], 0));
     other.set_data("/a", b"2", Some(0)).await.unwrap();
@@ -67,19 +76,17 @@ async fn a_watch_tells_of_what_another_client_does() {
 
 #[tokio::test]
 async fn what_was_acknowledged_is_there_after_a_restart() {
-    let (directory, server) = alone().await;
-    let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
-    client(server.address()).await.create("/kept", b"x", &options).await.unwrap();
+    let (directory, server, first) = alone("").await;
+    first.create("/kept", b"x", &OPEN).await.unwrap();
+    drop(first);
     within("the end", server.stop()).await.unwrap();
-    let mut server = start(&directory, "clientPort=0\n").await;
-    within("the second start", server.serves()).await.unwrap();
+    let server = alone_in(&directory, "").await;
     assert_eq!(client(server.address()).await.get_data("/kept").await.unwrap().0, b"x");
 }
 
 #[tokio::test]
 async fn a_connection_that_makes_no_sense_ends_and_no_other_does() {
-    let (_directory, server) = alone().await;
-    let good = client(server.address()).await;
+    let (_directory, server, good) = alone("").await;
     let hostile: [&[u8]; 5] = [
         // A length above jute.maxbuffer, a negative length, an invalid ConnectRequest, an empty frame, and
         // HTTP.
@@ -99,8 +106,7 @@ async fn a_connection_that_makes_no_sense_ends_and_no_other_does() {
 
 #[tokio::test]
 async fn words_are_answered_if_they_are_allowed() {
-    let (_directory, server) = alone().await;
-    let _client = client(server.address()).await;
+    let (_directory, server, _client) = alone("").await;
     assert_eq!(word(server.address(), "ruok").await, "imok");
     assert!(word(server.address(), "srvr").await.contains("Mode: standalone\n"));
     assert!(word(server.address(), "mntr").await.contains("zk_server_state\tstandalone\n"));
@@ -114,10 +120,8 @@ async fn words_are_answered_if_they_are_allowed() {
 
 #[tokio::test]
 async fn more_connections_of_an_address_than_allowed_are_closed() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut server = start(&directory, "clientPort=0\nmaxClientCnxns=2\n").await;
-    within("a server alone", server.serves()).await.unwrap();
-    let (one, other) = (client(server.address()).await, client(server.address()).await);
+    let (_directory, server, one) = alone("maxClientCnxns=2\n").await;
+    let other = client(server.address()).await;
     closed(TcpStream::connect(server.address()).await.unwrap()).await;
     for client in [one, other] {
         assert!(client.check_stat("/").await.unwrap().is_some());
@@ -156,11 +160,10 @@ async fn three_servers_go_on_without_their_leader() {
     );
     let addresses: Vec<String> = servers.iter().map(|server| server.address().to_string()).collect();
     let client = within("a session", Client::connect(&addresses.join(","))).await.unwrap();
-    let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
-    client.create("/before", b"", &options).await.unwrap();
+    client.create("/before", b"", &OPEN).await.unwrap();
     within("the leader's end", servers.remove(leader.expect("one leads")).stop()).await.unwrap();
     let written = async {
-        while let Err(error) = client.create("/after", b"", &options).await {
+        while let Err(error) = client.create("/after", b"", &OPEN).await {
             assert!(matches!(error, Error::ConnectionLoss), "{error}");
         }
     };
@@ -170,13 +173,9 @@ async fn three_servers_go_on_without_their_leader() {
 
 #[tokio::test]
 async fn pipelined_reads_of_a_large_node_are_all_answered_in_order() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut server =
-        start(&directory, "clientPort=0\nminSessionTimeout=60000\nmaxSessionTimeout=60000\n").await;
-    within("a server alone", server.serves()).await.unwrap();
-    let client = client(server.address()).await;
+    let (_directory, _server, client) = alone("minSessionTimeout=60000\nmaxSessionTimeout=60000\n").await;
     let data = vec![7; 1_000_000];
-    client.create("/large", &data, &CreateMode::Persistent.with_acls(Acls::anyone_all())).await.unwrap();
+    client.create("/large", &data, &OPEN).await.unwrap();
     for _ in 0..200 {
         client.check_stat("/").await.unwrap();
     }
@@ -200,8 +199,7 @@ async fn pipelined_reads_of_a_large_node_are_all_answered_in_order() {
 
 #[tokio::test]
 async fn ip_authentication_succeeds_and_grants_no_other_address() {
-    let (_directory, server) = alone().await;
-    let client = client(server.address()).await;
+    let (_directory, _server, client) = alone("").await;
     client.auth("ip", b"127.0.0.2").await.unwrap();
     let users = client.list_auth_users().await.unwrap();
     assert_eq!(users.iter().map(|user| user.user()).collect::<Vec<_>>(), ["127.0.0.1"]);
@@ -209,8 +207,7 @@ async fn ip_authentication_succeeds_and_grants_no_other_address() {
 
 #[tokio::test]
 async fn reconfig_is_answered_as_disabled() {
-    let (_directory, server) = alone().await;
-    let client = client(server.address()).await;
+    let (_directory, _server, client) = alone("").await;
     let update = EnsembleUpdate::New { ensemble: ["server.1=127.0.0.1:1:2"].into_iter() };
     assert_eq!(client.update_ensemble(update, None).await.unwrap_err(), Error::ReconfigDisabled);
     assert!(client.check_stat("/").await.unwrap().is_some());
@@ -218,13 +215,9 @@ async fn reconfig_is_answered_as_disabled() {
 
 #[tokio::test]
 async fn ttl_nodes_expire_once_they_are_switched_on() {
-    let directory = tempfile::tempdir().unwrap();
-    let mut server = start(&directory, "clientPort=0\nextendedTypesEnabled=true\n").await;
-    within("a server alone", server.serves()).await.unwrap();
-    let client = client(server.address()).await;
+    let (_directory, _server, client) = alone("extendedTypesEnabled=true\n").await;
     for (path, ttl) in [("/long", Duration::from_secs(3600)), ("/short", Duration::from_millis(1))] {
-        let options = CreateMode::Persistent.with_acls(Acls::anyone_all()).with_ttl(ttl);
-        client.create(path, b"", &options).await.unwrap();
+        client.create(path, b"", &OPEN.with_ttl(ttl)).await.unwrap();
     }
     if let (Some(_), watcher) = client.check_and_watch_stat("/short").await.unwrap() {
         assert_eq!(within("the expiry", watcher.changed()).await.event_type, EventType::NodeDeleted);
@@ -237,16 +230,14 @@ async fn standalone_server_starts_with_a_myid_as_editors_save_it() {
     for myid in [&b"2\n"[..], b"\xef\xbb\xbf2\r\n", b"\xff\xfe2\0\r\0\n\0"] {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("myid"), myid).unwrap();
-        let mut server = start(&directory, "clientPort=0\n").await;
-        within("a server alone", server.serves()).await.unwrap();
+        let server = alone_in(&directory, "").await;
         assert_eq!(server.config().id.0, 2);
     }
 }
 
 #[tokio::test]
 async fn identities_cannot_blow_up_a_transaction() {
-    let (_directory, server) = alone().await;
-    let client = client(server.address()).await;
+    let (_directory, _server, client) = alone("").await;
     client.auth("digest", &vec![b'u'; 60_000]).await.unwrap();
     let own = CreateMode::Persistent.with_acls(Acls::creator_all());
     let mut multi = client.new_multi_writer();

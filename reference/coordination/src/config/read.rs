@@ -51,7 +51,7 @@ pub(super) fn read(
         } else {
             // ZooKeeper accepts any key, so real files contain stray and misspelt ones.
             let hint = table::nearest(&key).map(|near| format!("; did you mean {near}?")).unwrap_or_default();
-            reader.warn(place, &key, format!("is an unknown key and has no effect{hint}"));
+            reader.findings.warn(place, &key, format!("is an unknown key and has no effect{hint}"));
         }
     }
     reader.end()
@@ -91,43 +91,38 @@ impl Reader {
                 Some(near) => format!("Did you mean {near}?"),
                 None => "Remove it.".to_owned(),
             };
-            return self.fault(place, &name, "an unknown key", "a ZooKeeper 3.9 key", cure);
+            return self.findings.fault(place, &name, "an unknown key", "a ZooKeeper 3.9 key", cure);
         };
         if let Err(expected) = key.kind.check(&value) {
-            self.fault(place, &name, shown(&value), expected, "Correct it.");
+            self.findings.fault(place, &name, shown(&value), expected, "Correct it.");
             return self.spoilt.push(name);
         }
         if let (Kind::Clamped(least, most), Some(number)) = (key.kind, table::integer(&value))
             && !(least..=most).contains(&number)
         {
             value = number.clamp(least, most).to_string();
-            self.warn(place, &name, format!("{number} is out of range; using {value}"));
+            self.findings.warn(place, &name, format!("{number} is out of range; using {value}"));
         }
         match key.support {
             Support::Full => {}
-            Support::NoEffect(why) => self.warn(place, &name, format!("has no effect: {why}")),
+            Support::NoEffect(why) => self.findings.warn(place, &name, format!("has no effect: {why}")),
             Support::Only(only, cure) if !value.eq_ignore_ascii_case(only) => {
                 let expected = if only.is_empty() { "no value" } else { only };
-                self.fault(place, &name, shown(&value), expected, cure);
+                self.findings.fault(place, &name, shown(&value), expected, cure);
             }
             Support::Only(..) => {}
         }
         self.set.insert(name, (value, place));
     }
 
-    fn fault(
-        &mut self,
-        place: Place,
-        key: &str,
-        found: impl Into<String>,
-        expected: impl Into<String>,
-        cure: impl Into<String>,
-    ) {
-        self.findings.fault(place, key, found, expected, cure);
+    /// Records an error about a key, at the place where it is set.
+    fn fault(&mut self, key: &str, found: &str, expected: &str, cure: &str) {
+        self.findings.fault(self.place(key), key, found, expected, cure);
     }
 
-    fn warn(&mut self, place: Place, key: &str, message: impl Into<String>) {
-        self.findings.warn(place, key, message);
+    /// Records a warning about a key, at the place where it is set.
+    fn warn(&mut self, key: &str, message: impl Into<String>) {
+        self.findings.warn(self.place(key), key, message);
     }
 
     fn place(&self, key: &str) -> Place {
@@ -159,7 +154,7 @@ impl Reader {
     fn build(&mut self) -> ServiceConfig {
         let data_directory = PathBuf::from(self.text("dataDir").unwrap_or_default());
         if self.is_missing("dataDir") {
-            self.fault(Place::Unset, "dataDir", "nothing", "a directory", "Set it to the data directory.");
+            self.fault("dataDir", "nothing", "a directory", "Set it to the data directory.");
         }
         let log_directory = self.text("dataLogDir").map_or_else(|| data_directory.clone(), PathBuf::from);
         self.take_dynamic_file();
@@ -212,22 +207,16 @@ impl Reader {
         });
         let lines = lines.unwrap_or_else(|error| {
             for fault in error.faults {
-                self.fault(
-                    place,
-                    KEY,
-                    format!("in {}: {}", error.file, fault.found),
-                    fault.expected,
-                    fault.cure,
-                );
+                self.fault(KEY, &format!("in {}: {}", error.file, fault.found), &fault.expected, &fault.cure);
             }
             BTreeMap::new()
         });
         for (key, (_, value)) in lines.into_iter().filter(|(key, _)| key != "version") {
             let found = format!("{key} in {}", path.display());
             if !["server.", "group.", "weight."].iter().any(|prefix| key.starts_with(prefix)) {
-                self.fault(place, KEY, found, "only server.N lines", "Move it to the main file.");
+                self.fault(KEY, &found, "only server.N lines", "Move it to the main file.");
             } else if self.text(&key).is_some_and(|other| other != value) {
-                self.fault(place, KEY, found, "each server in one file only", "Remove one of the two lines.");
+                self.fault(KEY, &found, "each server in one file only", "Remove one of the two lines.");
             } else {
                 self.take(place, key, value);
             }
@@ -235,37 +224,24 @@ impl Reader {
     }
 
     fn members(&mut self) -> Vec<Member> {
-        let lines: Vec<(String, String, Place)> = self
-            .set
-            .iter()
-            .filter_map(|(key, (value, place))| {
-                Some((key.strip_prefix("server.")?.to_owned(), value.clone(), *place))
-            })
-            .collect();
         let mut members = Vec::new();
-        for (number, value, place) in lines {
-            let key = format!("server.{number}");
+        for (key, (value, place)) in &self.set {
+            let Some(number) = key.strip_prefix("server.") else { continue };
+            let mut fault = |found, expected, cure| self.findings.fault(*place, key, found, expected, cure);
             let Ok(id) = number.parse() else {
-                self.fault(place, &key, format!("the number {number:?}"), "0 to 255", "Correct it.");
+                fault(format!("the number {number:?}"), "0 to 255", "Correct it.");
                 continue;
             };
-            match Member::parse(ServerId(id), &value) {
+            match Member::parse(ServerId(id), value) {
                 Ok(member) => members.push(member),
-                Err(found) => {
-                    self.fault(place, &key, found, FORM, "Use a value such as 10.0.0.1:2888:3888.");
-                }
+                Err(found) => fault(found, FORM, "Use a value such as 10.0.0.1:2888:3888."),
             }
         }
         members.sort_by_key(|member| member.id);
         let voters = members.iter().filter(|member| !member.is_observer).count();
         if voters == 0 && !members.is_empty() {
-            self.fault(
-                Place::Unset,
-                "server.N",
-                "observers only",
-                "at least one voting server",
-                "Add the voting servers.",
-            );
+            let (expected, cure) = ("at least one voting server", "Add the voting servers.");
+            self.findings.fault(Place::Unset, "server.N", "observers only", expected, cure);
         }
         members
     }
@@ -277,11 +253,7 @@ impl Reader {
             return None;
         }
         let key = format!("server.{}", members[0].id.0);
-        self.warn(
-            self.place(&key),
-            &key,
-            "is the only server: running standalone, without the ensemble ports",
-        );
+        self.warn(&key, "is the only server: running standalone, without the ensemble ports");
         members.pop()
     }
 
@@ -289,13 +261,7 @@ impl Reader {
         for (key, usual) in [("initLimit", 10), ("syncLimit", 5)] {
             if self.is_missing(key) {
                 let expected = "a number of ticks, which an ensemble requires";
-                self.fault(
-                    Place::Unset,
-                    key,
-                    "nothing",
-                    expected,
-                    format!("A typical value is {key}={usual}."),
-                );
+                self.fault(key, "nothing", expected, &format!("A typical value is {key}={usual}."));
             }
         }
     }
@@ -311,7 +277,7 @@ impl Reader {
             _ if has_last_id => "they need server ids below 255",
             _ => return true,
         };
-        self.warn(self.place(KEY), KEY, format!("TTL nodes stay off: {problem}"));
+        self.warn(KEY, format!("TTL nodes stay off: {problem}"));
         false
     }
 
@@ -327,8 +293,7 @@ impl Reader {
             Err(found) => found,
         };
         if !data_directory.as_os_str().is_empty() {
-            let place = self.place("dataDir");
-            self.fault(place, "dataDir", format!("in {}: {found}", path.display()), expected, cure);
+            self.fault("dataDir", &format!("in {}: {found}", path.display()), &expected, &cure);
         }
         // The client port may be in this server's line, which cannot be identified, so do not report it as
         // missing.
@@ -345,40 +310,36 @@ impl Reader {
             && port != *other
         {
             let expected = format!("{other}, as in this server's server.N line");
-            let place = self.place("clientPort");
-            self.fault(place, "clientPort", port.to_string(), expected, "Remove one of them.");
+            self.fault("clientPort", &port.to_string(), &expected, "Remove one of them.");
         }
         let Some(port) = port.or(in_line.as_ref().map(|(_, port)| *port)) else {
             if self.is_missing("clientPort") {
                 let cure = "A typical value is clientPort=2181.";
-                self.fault(Place::Unset, "clientPort", "nothing", "the client port", cure);
+                self.fault("clientPort", "nothing", "the client port", cure);
             }
             return (LOOPBACK.to_owned(), 0);
         };
         let host = address.or(in_line.map(|(host, _)| host).filter(|host| !host.is_empty()));
         if host.is_none() && own.is_some_and(|own| !is_loopback(&own.host)) {
             let message = "serving clients on 127.0.0.1 only; to accept others, set clientPortAddress (0.0.0.0 for all addresses)";
-            self.warn(self.place("clientPort"), "clientPort", message);
+            self.warn("clientPort", message);
         }
         (host.unwrap_or_else(|| LOOPBACK.to_owned()), port)
     }
 
     fn words(&mut self) -> BTreeSet<String> {
         let mut words: BTreeSet<String> = [Word::Srvr.name().to_owned()].into();
-        let (given, place) = match self.set.get("4lw.commands.whitelist") {
-            Some((given, place)) => (given.clone(), *place),
-            None => return words,
-        };
+        let Some((given, _)) = self.set.get("4lw.commands.whitelist").cloned() else { return words };
+        let known = Word::ALL.map(|(_, name)| name);
         for name in given.split(',').map(str::trim).filter(|name| !name.is_empty()) {
             if name == "*" {
-                words.extend(Word::ALL.iter().map(|word| word.name().to_owned()));
-            } else if Word::ALL.iter().any(|word| word.name() == name) {
+                words.extend(known.map(str::to_owned));
+            } else if known.contains(&name) {
                 words.insert(name.to_owned());
             } else {
-                let known: Vec<&str> = Word::ALL.iter().map(|word| word.name()).collect();
                 let message =
                     format!("{name} is not supported; the supported commands are {}", known.join(", "));
-                self.warn(place, "4lw.commands.whitelist", message);
+                self.warn("4lw.commands.whitelist", message);
             }
         }
         words
@@ -424,15 +385,13 @@ impl Reader {
         if self.number("autopurge.purgeInterval").unwrap_or_default() > 0 {
             let kept = self.number("autopurge.snapRetainCount").unwrap_or(SNAPSHOTS_MIN);
             if kept < SNAPSHOTS_MIN {
-                let key = "autopurge.snapRetainCount";
-                self.warn(self.place(key), key, format!("is too low: keeping {SNAPSHOTS_MIN}"));
+                self.warn("autopurge.snapRetainCount", format!("is too low: keeping {SNAPSHOTS_MIN}"));
             }
             config.snapshots_kept = usize::try_from(kept.max(SNAPSHOTS_MIN)).ok();
         }
         if least > most {
-            let key = "minSessionTimeout";
             let expected = format!("at most maxSessionTimeout, which is {most:?}");
-            self.fault(self.place(key), key, format!("{least:?}"), expected, "Correct one of them.");
+            self.fault("minSessionTimeout", &format!("{least:?}"), &expected, "Correct one of them.");
         }
         config
     }

@@ -37,42 +37,29 @@ pub(crate) enum Word {
 }
 
 impl Word {
-    /// All words.
-    pub(crate) const ALL: [Self; 12] = [
-        Self::Ruok,
-        Self::Srvr,
-        Self::Stat,
-        Self::Mntr,
-        Self::Conf,
-        Self::Envi,
-        Self::Cons,
-        Self::Dump,
-        Self::Wchs,
-        Self::Isro,
-        Self::Srst,
-        Self::Crst,
+    /// All words, each with its spelling, in the order of their declaration.
+    pub(crate) const ALL: [(Self, &str); 12] = [
+        (Self::Ruok, "ruok"),
+        (Self::Srvr, "srvr"),
+        (Self::Stat, "stat"),
+        (Self::Mntr, "mntr"),
+        (Self::Conf, "conf"),
+        (Self::Envi, "envi"),
+        (Self::Cons, "cons"),
+        (Self::Dump, "dump"),
+        (Self::Wchs, "wchs"),
+        (Self::Isro, "isro"),
+        (Self::Srst, "srst"),
+        (Self::Crst, "crst"),
     ];
 
     /// The word's spelling.
     pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Ruok => "ruok",
-            Self::Srvr => "srvr",
-            Self::Stat => "stat",
-            Self::Mntr => "mntr",
-            Self::Conf => "conf",
-            Self::Envi => "envi",
-            Self::Cons => "cons",
-            Self::Dump => "dump",
-            Self::Wchs => "wchs",
-            Self::Isro => "isro",
-            Self::Srst => "srst",
-            Self::Crst => "crst",
-        }
+        Self::ALL[self as usize].1
     }
 
     /// The word that these bytes spell, if any. Read as a frame length, a word would exceed any limit.
     pub(crate) fn find(bytes: [u8; 4]) -> Option<Self> {
-        Self::ALL.into_iter().find(|word| word.name().as_bytes() == bytes)
+        Self::ALL.into_iter().find(|(_, name)| name.as_bytes() == bytes).map(|(word, _)| word)
     }
 }

@@ -31,17 +31,31 @@ fn open(disk: &SimulatedDisk, settings: LogSettings) -> (TransactionLog<Simulate
     TransactionLog::open(disk, settings, Zxid::ZERO, 0).unwrap()
 }
 
+/// Appends a transaction with ten bytes of data.
+fn append(log: &mut TransactionLog<SimulatedDisk>, epoch: u32, counter: u32) {
+    log.append(zxid(epoch, counter), transaction(zxid(epoch, counter), 10)).unwrap();
+}
+
 /// A flushed log of `count` transactions in epoch 1, with the second half in its own file.
-fn filled(disk: &SimulatedDisk, count: u32) -> TransactionLog<SimulatedDisk> {
-    let (mut log, _) = open(disk, SETTINGS);
+fn filled(count: u32) -> (SimulatedDisk, TransactionLog<SimulatedDisk>) {
+    let disk = disk();
+    let (mut log, _) = open(&disk, SETTINGS);
     for counter in 1..=count {
         if counter == count / 2 + 1 {
             log.roll().unwrap();
         }
-        log.append(zxid(1, counter), transaction(zxid(1, counter), 10)).unwrap();
+        append(&mut log, 1, counter);
     }
     log.flush().unwrap();
-    log
+    (disk, log)
+}
+
+/// Returns the error of a log that does not open, after checking that nothing was changed.
+fn refusal(disk: &SimulatedDisk) -> String {
+    let before = disk.files();
+    let error = TransactionLog::open(disk, SETTINGS, Zxid::ZERO, 0).unwrap_err();
+    assert_eq!(disk.files(), before, "nothing is changed");
+    error.to_string()
 }
 
 fn numbers(read: &[(Zxid, Bytes)]) -> Vec<u32> {
@@ -50,8 +64,7 @@ fn numbers(read: &[(Zxid, Bytes)]) -> Vec<u32> {
 
 #[test]
 fn log_reads_any_part_of_itself() {
-    let disk = disk();
-    let mut log = filled(&disk, 20);
+    let (_, mut log) = filled(20);
     let mut read =
         |after, through, bytes| numbers(&log.read(zxid(1, after), zxid(1, through), bytes).unwrap());
     assert_eq!(read(0, 4, 10_000), [1, 2, 3, 4], "from the files");
@@ -64,9 +77,8 @@ fn log_reads_any_part_of_itself() {
 
 #[test]
 fn torn_end_of_the_log_is_cut_and_reported() {
-    let disk = disk();
-    let mut log = filled(&disk, 4);
-    log.append(zxid(1, 5), transaction(zxid(1, 5), 10)).unwrap();
+    let (disk, mut log) = filled(4);
+    append(&mut log, 1, 5);
     log.write().unwrap();
     drop(log);
     let name = path("log", zxid(1, 3));
@@ -80,17 +92,12 @@ fn torn_end_of_the_log_is_cut_and_reported() {
 
 #[test]
 fn damage_before_the_last_file_is_refused_with_its_place() {
-    let disk = disk();
-    drop(filled(&disk, 8));
+    let (disk, _) = filled(8);
     let name = path("log", zxid(1, 1));
     disk.flip_bit(&name, 16 + 20, 3);
-    let before = disk.files();
-    let error = TransactionLog::open(&disk, SETTINGS, Zxid::ZERO, 0).unwrap_err().to_string();
-    assert!(
-        error.starts_with(&format!("{name}, byte 16: found a transaction with a wrong checksum")),
-        "{error}"
-    );
-    assert_eq!(disk.files(), before, "nothing is changed");
+    let error = refusal(&disk);
+    let expected = format!("{name}, byte 16: found a transaction with a wrong checksum");
+    assert!(error.starts_with(&expected), "{error}");
 }
 
 /// Other servers may rely on the flushed part of the last file. A crash cannot have damaged it, so it must
@@ -98,17 +105,13 @@ fn damage_before_the_last_file_is_refused_with_its_place() {
 #[test]
 fn damage_of_what_was_flushed_is_refused_in_the_last_file_too() {
     let refused = |harm: fn(&SimulatedDisk, &str)| {
-        let disk = disk();
-        let mut log = filled(&disk, 8);
+        let (disk, mut log) = filled(8);
         // Never flushed.
-        log.append(zxid(1, 9), transaction(zxid(1, 9), 10)).unwrap();
+        append(&mut log, 1, 9);
         log.write().unwrap();
         drop(log);
         harm(&disk, &path("log", zxid(1, 5)));
-        let before = disk.files();
-        let error = TransactionLog::open(&disk, SETTINGS, Zxid::ZERO, 0).map(|_| ()).unwrap_err();
-        assert_eq!(disk.files(), before, "nothing is changed");
-        error.to_string()
+        refusal(&disk)
     };
     let entry = 13 + 32 + 10;
     let flipped = refused(|disk, name| disk.flip_bit(name, 16 + 20, 3));
@@ -127,7 +130,7 @@ fn log_that_zookeeper_cut_and_went_on_with_is_read() {
     let disk = disk();
     let (mut log, _) = open(&disk, SETTINGS);
     for counter in 1..=4 {
-        log.append(zxid(1, counter), transaction(zxid(1, counter), 10)).unwrap();
+        append(&mut log, 1, counter);
     }
     log.flush().unwrap();
     drop(log);
@@ -141,21 +144,19 @@ fn log_that_zookeeper_cut_and_went_on_with_is_read() {
 
 #[test]
 fn log_opens_after_two_failed_attempts_to_begin_a_file() {
-    let disk = disk();
-    drop(filled(&disk, 4));
+    let (disk, _) = filled(4);
     disk.create(&path("log", zxid(1, 5))).unwrap().write_at(0, &HEADER).unwrap();
     let (mut log, _) = open(&disk, SETTINGS);
-    log.append(zxid(1, 5), transaction(zxid(1, 5), 10)).unwrap();
+    append(&mut log, 1, 5);
     drop(log);
     assert_eq!(open(&disk, SETTINGS).1.history.last(), zxid(1, 4));
 }
 
 #[test]
 fn missing_file_of_the_log_is_refused() {
-    let disk = disk();
-    drop(filled(&disk, 8));
+    let (disk, _) = filled(8);
     disk.remove(&path("log", zxid(1, 1))).unwrap();
-    let error = TransactionLog::open(&disk, SETTINGS, Zxid::ZERO, 0).unwrap_err().to_string();
+    let error = refusal(&disk);
     assert!(error.contains("transaction 1.5, expected what follows 0.0") || error.contains("1.5"), "{error}");
 }
 
@@ -168,12 +169,11 @@ fn known_from(disk: &SimulatedDisk, base: Zxid, reach: u64) -> (Zxid, Vec<String
 
 #[test]
 fn log_before_the_snapshot_is_known_as_far_as_it_would_be_sent() {
-    let disk = disk();
-    let mut log = filled(&disk, 8);
+    let (disk, mut log) = filled(8);
     snapshot(&disk, Zxid::ZERO, b"nodes");
     for counter in 1..=4 {
         log.roll().unwrap();
-        log.append(zxid(2, counter), transaction(zxid(2, counter), 10)).unwrap();
+        append(&mut log, 2, counter);
     }
     log.flush().unwrap();
     snapshot(&disk, zxid(2, 3), b"nodes");
@@ -188,14 +188,13 @@ fn log_before_the_snapshot_is_known_as_far_as_it_would_be_sent() {
 
 #[test]
 fn log_is_not_believed_across_a_snapshot_that_came_from_the_leader() {
-    let disk = disk();
-    let mut log = filled(&disk, 8);
+    let (disk, mut log) = filled(8);
     snapshot(&disk, Zxid::ZERO, b"nodes");
     // The log lacks the last transaction of epoch 1.
     snapshot(&disk, zxid(1, 9), b"nodes");
     log.restart(zxid(1, 9)).unwrap();
     for counter in 1..=4 {
-        log.append(zxid(2, counter), transaction(zxid(2, counter), 10)).unwrap();
+        append(&mut log, 2, counter);
     }
     log.flush().unwrap();
     snapshot(&disk, zxid(2, 3), b"nodes");
@@ -232,8 +231,7 @@ fn place_is_found_after_which_there_is_no_more_than_so_much() {
 
 #[test]
 fn file_that_zookeeper_left_torn_is_read_like_one_that_ends_there() {
-    let disk = disk();
-    drop(filled(&disk, 8));
+    let (disk, _) = filled(8);
     let file = disk.open(&path("log", zxid(1, 1))).unwrap();
     let size = file.size().unwrap();
     // The beginning of an entry, and padding.
@@ -349,8 +347,7 @@ fn half_a_snapshot_is_passed_over() {
 
 #[test]
 fn old_snapshots_and_the_log_before_them_are_forgotten() {
-    let disk = disk();
-    let mut log = filled(&disk, 8);
+    let (disk, mut log) = filled(8);
     for counter in [2, 5, 8] {
         snapshot(&disk, zxid(1, counter), b"nodes");
     }

@@ -6,6 +6,7 @@
 //! Servers before 3.4.6 omit everything from the version on, and those before 3.3 also the epoch. They are
 //! not supported.
 
+use bytes::Buf;
 use highwater_core::ServerId;
 use highwater_core::zab::{Notification, ServerState, Vote};
 
@@ -34,22 +35,17 @@ pub(crate) fn encode(notification: &Notification, members: &str) -> Vec<u8> {
 
 /// Decodes a notification, or explains why it is invalid.
 pub(crate) fn decode(frame: &[u8]) -> Result<Notification, String> {
-    let Some((fixed, _)) = frame.split_first_chunk::<36>() else {
+    let Some(mut fixed) = frame.get(..36) else {
         return Err(format!("a notification of {} bytes, expected at least 36", frame.len()));
     };
-    let number = |at: usize| {
-        let mut bytes = [0; 8];
-        bytes.copy_from_slice(&fixed[at..at + 8]);
-        i64::from_be_bytes(bytes)
-    };
-    let state = match i32::from_be_bytes([fixed[0], fixed[1], fixed[2], fixed[3]]) {
+    let state = match fixed.get_i32() {
         0 => ServerState::Looking,
         1 => ServerState::Following,
         2 => ServerState::Leading,
         3 => ServerState::Observing,
         other => return Err(format!("a notification with state {other}, expected 0 to 3")),
     };
-    let (leader, zxid, epoch) = (number(4), number(12), number(28));
+    let [leader, zxid, round, epoch] = std::array::from_fn(|_| fixed.get_i64());
     let vote = match (u8::try_from(leader), u32::try_from(epoch)) {
         (Ok(leader), Ok(epoch)) => Some(Vote { epoch, zxid: zxid.into(), leader: ServerId(leader) }),
         _ if leader == NONE => None,
@@ -59,7 +55,7 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Notification, String> {
             ));
         }
     };
-    Ok(Notification { state, vote, round: number(20) as u64 })
+    Ok(Notification { state, vote, round: round as u64 })
 }
 
 #[cfg(test)]

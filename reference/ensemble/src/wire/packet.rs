@@ -50,17 +50,10 @@ pub(crate) fn read(raw: Raw, from_learner: bool) -> Result<Heard, String> {
         || if zxid.counter == 0 { Err(unfit("transaction has zxid counter 0")) } else { Ok(Run::one(zxid)) };
     let packet = match kind {
         packet::FOLLOWER_INFO | packet::OBSERVER_INFO => {
-            let Ok(info) = LearnerInfo::read(&mut &data[..]) else {
-                return Err(unfit("learner id is missing"));
-            };
-            let Ok(id) = u8::try_from(info.server_id) else {
-                return Err(unfit("learner id is not from 0 to 255"));
-            };
-            Packet::LearnerInfo {
-                from: ServerId(id),
-                observer: kind == packet::OBSERVER_INFO,
-                accepted: zxid.epoch,
-            }
+            let info = LearnerInfo::read(&mut &data[..]).map_err(|_| unfit("learner id is missing"))?;
+            let id = u8::try_from(info.server_id).map_err(|_| unfit("learner id is not from 0 to 255"))?;
+            let observer = kind == packet::OBSERVER_INFO;
+            Packet::LearnerInfo { from: ServerId(id), observer, accepted: zxid.epoch }
         }
         packet::LEADER_INFO => Packet::LeaderInfo { epoch: zxid.epoch },
         packet::ACK_EPOCH => {
@@ -81,10 +74,8 @@ pub(crate) fn read(raw: Raw, from_learner: bool) -> Result<Heard, String> {
             let (mut rest, mut sessions) =
                 (&data[..], Vec::with_capacity(data.len() / SessionTimeout::LEAST));
             while !rest.is_empty() {
-                let Ok(session) = SessionTimeout::read(&mut rest) else {
-                    return Err(unfit("session list is truncated"));
-                };
-                sessions.push(session);
+                sessions
+                    .push(SessionTimeout::read(&mut rest).map_err(|_| unfit("session list is truncated"))?);
             }
             return Ok(Heard::Touched(Packet::Ping { last: zxid }, sessions));
         }
@@ -99,9 +90,7 @@ pub(crate) fn read(raw: Raw, from_learner: bool) -> Result<Heard, String> {
         }
         packet::REVALIDATE => return Ok(Heard::Revalidate(data)),
         packet::SYNC => return Ok(Heard::Synced),
-        _ => {
-            return Err(unfit("meaning is unknown: adding and removing servers is not supported"));
-        }
+        _ => return Err(unfit("meaning is unknown: adding and removing servers is not supported")),
     };
     Ok(Heard::Zab(packet, None))
 }
