@@ -29,15 +29,10 @@ pub(crate) fn print(name: &str, threads: usize, symmetry: bool, sample: &Sample)
 
 /// Formats `737794` as `737,794`.
 pub(crate) fn grouped(number: u64) -> String {
-    let digits = number.to_string();
-    let mut text = String::new();
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
+    match number / 1000 {
+        0 => number.to_string(),
+        thousands => format!("{},{:03}", grouped(thousands), number % 1000),
     }
-    text
 }
 
 fn per_state(bytes: u64, states: u64) -> String {
