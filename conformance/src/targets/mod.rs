@@ -301,6 +301,22 @@ pub trait System {
     }
 }
 
+/// Writes the accessors of a [`System`] that implements the traits itself. An accessor with `where` returns
+/// `None` unless that predicate holds for the system. Exported only for the crate `wire`.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! accessors {
+    ($($name:ident: $interface:path $(where $predicate:expr)?;)*) => {$(
+        fn $name(&mut self) -> Option<&mut dyn $interface> {
+            $(let is_supported: fn(&Self) -> bool = $predicate;
+            if !is_supported(self) {
+                return None;
+            })?
+            Some(self)
+        }
+    )*};
+}
+
 /// Stopping and starting nodes.
 pub trait Lifecycle {
     /// Kills the process. Everything it wrote survives.

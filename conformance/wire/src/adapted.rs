@@ -8,7 +8,7 @@ use highwater_conformance::targets::{Builder, Capability, Extension, Fault, Setu
 
 use crate::Place;
 use crate::build::is_cluster;
-use crate::nodes::Injection;
+use crate::faults::Injection;
 use crate::settings::ClientSettings;
 use crate::system::{Cluster, Kept};
 use crate::wire::Wire;

@@ -51,6 +51,7 @@ mod build;
 mod client;
 mod compat;
 mod ensemble;
+mod faults;
 mod launch;
 mod nodes;
 mod offers;

@@ -9,7 +9,8 @@ use highwater_conformance::targets::Fault;
 
 use crate::Launch;
 use crate::ensemble::{runtime, wait_for_leader};
-use crate::nodes::{Injection, Nodes};
+use crate::faults::Injection;
+use crate::nodes::Nodes;
 use crate::ready::wait_for_brokers;
 use crate::starter::Starter;
 use crate::wire::Wire;

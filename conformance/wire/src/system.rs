@@ -16,7 +16,8 @@ use highwater_conformance::targets::{Fault, Lifecycle, System};
 use tokio::runtime::Runtime;
 
 use crate::adapted::Injector;
-use crate::nodes::{Injection, Nodes};
+use crate::faults::{Injection, impl_faults};
+use crate::nodes::Nodes;
 use crate::ready::{LOOK, unready, wait_for_brokers};
 use crate::settings::ClientSettings;
 use crate::wire::Wire;
@@ -139,7 +140,11 @@ impl Cluster {
         self.topics.get(topic).cloned().unwrap_or_else(|| topic.to_owned())
     }
 
-    fn act(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
+    fn inject(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
+        self.is_clean &= !matches!(injection, Injection::Wipe);
+        if let Injection::Cut(to) | Injection::Heal(to) = injection {
+            self.wire.id(to)?;
+        }
         self.check()?;
         self.wire.id(node)?;
         let done = match (&mut self.nodes, &mut self.adapter) {
@@ -190,65 +195,19 @@ impl Drop for Cluster {
 }
 
 impl System for Cluster {
-    fn lifecycle(&mut self) -> Option<&mut dyn Lifecycle> {
-        if self.has_faults() { Some(self) } else { None }
-    }
-
-    fn partitions(&mut self) -> Option<&mut dyn Partitions> {
-        Some(self)
-    }
-
-    fn clients(&mut self) -> Option<&mut dyn Clients> {
-        Some(self)
-    }
-
-    fn clock(&mut self) -> Option<&mut dyn Clock> {
-        Some(self)
-    }
-
-    fn links(&mut self) -> Option<&mut dyn Links> {
-        if self.adapter.is_some() || self.nodes.as_ref().is_some_and(Nodes::is_linked) {
-            Some(self)
-        } else {
-            None
-        }
-    }
-
-    fn pauses(&mut self) -> Option<&mut dyn Pauses> {
-        if self.has_faults() { Some(self) } else { None }
-    }
-
-    fn voters(&mut self) -> Option<&mut dyn Voters> {
-        Some(self)
-    }
-
-    fn probes(&mut self) -> Option<&mut dyn Probes> {
-        Some(self)
+    highwater_conformance::accessors! {
+        lifecycle: Lifecycle where Self::has_faults;
+        partitions: Partitions;
+        clients: Clients;
+        clock: Clock;
+        links: Links where |it| it.adapter.is_some() || it.nodes.as_ref().is_some_and(Nodes::is_linked);
+        pauses: Pauses where Self::has_faults;
+        voters: Voters;
+        probes: Probes;
     }
 }
 
-impl Lifecycle for Cluster {
-    fn kill(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Injection::Kill)
-    }
-
-    fn stop(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Injection::Stop)
-    }
-
-    fn crash(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Injection::Crash)
-    }
-
-    fn start(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Injection::Start)
-    }
-
-    fn wipe(&mut self, node: Member) -> Result<(), Fault> {
-        self.is_clean = false;
-        self.act(node, Injection::Wipe)
-    }
-}
+impl_faults!(Cluster);
 
 impl Partitions for Cluster {
     fn create(&mut self, topic: &Topic) -> Result<(), Fault> {
@@ -353,34 +312,5 @@ impl Probes for Cluster {
     ) -> Result<Option<i64>, Fault> {
         let topic = topic.map(|topic| self.real(topic));
         self.of_node(node, async |wire| wire.landmark(node, topic.as_deref(), landmark).await)
-    }
-}
-
-impl Clock for Cluster {
-    fn pass(&mut self, time: Duration) -> Result<(), Fault> {
-        std::thread::sleep(time);
-        self.check()
-    }
-}
-
-impl Links for Cluster {
-    fn cut(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        self.wire.id(to)?;
-        self.act(from, Injection::Cut(to))
-    }
-
-    fn heal(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        self.wire.id(to)?;
-        self.act(from, Injection::Heal(to))
-    }
-}
-
-impl Pauses for Cluster {
-    fn pause(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Injection::Pause)
-    }
-
-    fn resume(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Injection::Resume)
     }
 }

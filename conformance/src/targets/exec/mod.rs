@@ -45,6 +45,7 @@ use std::sync::{Arc, Mutex};
 
 use serde::de::DeserializeOwned;
 
+use Capability as C;
 pub use check::{Finding, Judgement, Report, check};
 pub use cluster::ClusterAct;
 pub use ensemble::{EnsembleAct, Reign};
@@ -109,7 +110,6 @@ struct Session {
 /// The number of kinds of system that an adapter builds. With several, a declared capability may apply to
 /// only one, so `unsupported` is not misbehaviour.
 fn kinds(capabilities: &BTreeSet<Capability>, is_live: bool) -> usize {
-    use Capability as C;
     let kinds: [&[C]; 3] = [&[C::Quorum], &[C::Cluster], &[C::Ensemble, C::Candidates]];
     kinds.iter().filter(|kind| kind.iter().any(|one| capabilities.contains(one))).count()
         + usize::from(is_live)
@@ -330,82 +330,26 @@ impl Remote {
 }
 
 impl System for Remote {
-    fn lifecycle(&mut self) -> Option<&mut dyn Lifecycle> {
-        use Capability as C;
-        self.can(&[C::Processes, C::LostTails, C::LostDisks, C::GracefulStop]).then_some(self)
-    }
-
-    fn timers(&mut self) -> Option<&mut dyn Timers> {
-        self.can(&[Capability::Timers]).then_some(self)
-    }
-
-    fn messages(&mut self) -> Option<&mut dyn Messages> {
-        self.can(&[Capability::Messages]).then_some(self)
-    }
-
-    fn quorum(&mut self) -> Option<&mut dyn Quorum> {
-        self.can(&[Capability::Quorum]).then_some(self)
-    }
-
-    fn live(&mut self) -> Option<&mut dyn Live> {
-        self.is_live().then_some(self)
-    }
-
-    fn voters(&mut self) -> Option<&mut dyn Voters> {
-        self.extensions.contains(&Extension::VoterChanges).then_some(self)
-    }
-
-    fn events(&mut self) -> Option<&mut dyn Events> {
-        self.can(&[Capability::Events]).then_some(self)
-    }
-
-    fn partitions(&mut self) -> Option<&mut dyn Partitions> {
-        self.can(&[Capability::Cluster]).then_some(self)
-    }
-
-    fn clients(&mut self) -> Option<&mut dyn Clients> {
-        self.can(&[Capability::Cluster]).then_some(self)
-    }
-
-    fn clock(&mut self) -> Option<&mut dyn Clock> {
-        use Capability as C;
-        (self.is_live() || self.can(&[C::Cluster, C::Ensemble, C::Candidates])).then_some(self)
-    }
-
-    fn links(&mut self) -> Option<&mut dyn Links> {
-        self.can(&[Capability::Links]).then_some(self)
-    }
-
-    fn pauses(&mut self) -> Option<&mut dyn Pauses> {
-        self.can(&[Capability::Pauses]).then_some(self)
-    }
-
-    fn letters(&mut self) -> Option<&mut dyn Letters> {
-        self.can(&[Capability::LateMessages]).then_some(self)
-    }
-
-    fn servers(&mut self) -> Option<&mut dyn Servers> {
-        self.can(&[Capability::Ensemble]).then_some(self)
-    }
-
-    fn sessions(&mut self) -> Option<&mut dyn Sessions> {
-        self.can(&[Capability::Ensemble, Capability::Candidates]).then_some(self)
-    }
-
-    fn candidates(&mut self) -> Option<&mut dyn Candidates> {
-        self.can(&[Capability::Candidates]).then_some(self)
-    }
-
-    fn lines(&mut self) -> Option<&mut dyn Lines> {
-        self.can(&[Capability::Lines]).then_some(self)
-    }
-
-    fn probes(&mut self) -> Option<&mut dyn Probes> {
-        self.can(&[Capability::Probes]).then_some(self)
-    }
-
-    fn forgeries(&mut self) -> Option<&mut dyn Forgeries> {
-        self.can(&[Capability::Forgeries]).then_some(self)
+    crate::accessors! {
+        lifecycle: Lifecycle where |it| it.can(&[C::Processes, C::LostTails, C::LostDisks, C::GracefulStop]);
+        timers: Timers where |it| it.can(&[C::Timers]);
+        messages: Messages where |it| it.can(&[C::Messages]);
+        quorum: Quorum where |it| it.can(&[C::Quorum]);
+        live: Live where Self::is_live;
+        voters: Voters where |it| it.extensions.contains(&Extension::VoterChanges);
+        events: Events where |it| it.can(&[C::Events]);
+        partitions: Partitions where |it| it.can(&[C::Cluster]);
+        clients: Clients where |it| it.can(&[C::Cluster]);
+        clock: Clock where |it| it.is_live() || it.can(&[C::Cluster, C::Ensemble, C::Candidates]);
+        links: Links where |it| it.can(&[C::Links]);
+        pauses: Pauses where |it| it.can(&[C::Pauses]);
+        letters: Letters where |it| it.can(&[C::LateMessages]);
+        servers: Servers where |it| it.can(&[C::Ensemble]);
+        sessions: Sessions where |it| it.can(&[C::Ensemble, C::Candidates]);
+        candidates: Candidates where |it| it.can(&[C::Candidates]);
+        lines: Lines where |it| it.can(&[C::Lines]);
+        probes: Probes where |it| it.can(&[C::Probes]);
+        forgeries: Forgeries where |it| it.can(&[C::Forgeries]);
     }
 }
 

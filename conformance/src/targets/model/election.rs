@@ -182,16 +182,10 @@ impl Driven {
 }
 
 impl System for Driven {
-    fn clock(&mut self) -> Option<&mut dyn Clock> {
-        Some(self)
-    }
-
-    fn sessions(&mut self) -> Option<&mut dyn Sessions> {
-        Some(self)
-    }
-
-    fn candidates(&mut self) -> Option<&mut dyn Candidates> {
-        Some(self)
+    crate::accessors! {
+        clock: Clock;
+        sessions: Sessions;
+        candidates: Candidates;
     }
 }
 

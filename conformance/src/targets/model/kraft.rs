@@ -280,20 +280,11 @@ impl Driven {
 }
 
 impl System for Driven {
-    fn lifecycle(&mut self) -> Option<&mut dyn Lifecycle> {
-        Some(self)
-    }
-
-    fn timers(&mut self) -> Option<&mut dyn Timers> {
-        Some(self)
-    }
-
-    fn messages(&mut self) -> Option<&mut dyn Messages> {
-        Some(self)
-    }
-
-    fn quorum(&mut self) -> Option<&mut dyn Quorum> {
-        Some(self)
+    crate::accessors! {
+        lifecycle: Lifecycle;
+        timers: Timers;
+        messages: Messages;
+        quorum: Quorum;
     }
 }
 

@@ -223,36 +223,15 @@ impl System for Cluster {
         Ok(())
     }
 
-    fn lifecycle(&mut self) -> Option<&mut dyn Lifecycle> {
-        Some(self)
-    }
-
-    fn partitions(&mut self) -> Option<&mut dyn Partitions> {
-        Some(self)
-    }
-
-    fn clients(&mut self) -> Option<&mut dyn Clients> {
-        Some(self)
-    }
-
-    fn clock(&mut self) -> Option<&mut dyn Clock> {
-        Some(self)
-    }
-
-    fn links(&mut self) -> Option<&mut dyn Links> {
-        Some(self)
-    }
-
-    fn pauses(&mut self) -> Option<&mut dyn Pauses> {
-        Some(self)
-    }
-
-    fn letters(&mut self) -> Option<&mut dyn Letters> {
-        Some(self)
-    }
-
-    fn probes(&mut self) -> Option<&mut dyn Probes> {
-        Some(self)
+    crate::accessors! {
+        lifecycle: Lifecycle;
+        partitions: Partitions;
+        clients: Clients;
+        clock: Clock;
+        links: Links;
+        pauses: Pauses;
+        letters: Letters;
+        probes: Probes;
     }
 }
 

@@ -18,7 +18,8 @@ use tokio::runtime::Runtime;
 use super::client::{Beliefs, Client};
 use super::edition::Edition;
 use super::server::{Server, expire};
-use crate::nodes::{Injection, Nodes};
+use crate::faults::{Injection, impl_faults};
+use crate::nodes::Nodes;
 use crate::settings::ClientSettings;
 
 /// Servers left over from one scenario for the next.
@@ -138,7 +139,10 @@ impl Ensemble {
         self.servers.get_mut(&node).ok_or_else(|| Fault::Broken(format!("there is no server {node}")))
     }
 
-    fn act(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
+    fn inject(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
+        if matches!(injection, Injection::Kill | Injection::Stop | Injection::Wipe) {
+            self.server_of(node)?.forget();
+        }
         self.check()?;
         let nodes = self.nodes.as_mut().ok_or_else(|| Fault::Unsupported("processes".to_owned()))?;
         let done = nodes.inject(node, injection);
@@ -179,90 +183,19 @@ impl Drop for Ensemble {
 }
 
 impl System for Ensemble {
-    fn lifecycle(&mut self) -> Option<&mut dyn Lifecycle> {
-        if self.nodes.is_some() { Some(self) } else { None }
-    }
-
-    fn clock(&mut self) -> Option<&mut dyn Clock> {
-        Some(self)
-    }
-
-    fn links(&mut self) -> Option<&mut dyn Links> {
-        if self.nodes.as_ref().is_some_and(Nodes::is_linked) { Some(self) } else { None }
-    }
-
-    fn pauses(&mut self) -> Option<&mut dyn Pauses> {
-        if self.nodes.is_some() { Some(self) } else { None }
-    }
-
-    fn servers(&mut self) -> Option<&mut dyn Servers> {
-        Some(self)
-    }
-
-    fn sessions(&mut self) -> Option<&mut dyn Sessions> {
-        Some(self)
-    }
-
-    fn candidates(&mut self) -> Option<&mut dyn Candidates> {
-        Some(self)
-    }
-
-    fn lines(&mut self) -> Option<&mut dyn Lines> {
-        Some(self)
+    highwater_conformance::accessors! {
+        lifecycle: Lifecycle where |it| it.nodes.is_some();
+        clock: Clock;
+        links: Links where |it| it.nodes.as_ref().is_some_and(Nodes::is_linked);
+        pauses: Pauses where |it| it.nodes.is_some();
+        servers: Servers;
+        sessions: Sessions;
+        candidates: Candidates;
+        lines: Lines;
     }
 }
 
-impl Lifecycle for Ensemble {
-    fn kill(&mut self, node: Member) -> Result<(), Fault> {
-        self.server_of(node)?.forget();
-        self.act(node, Injection::Kill)
-    }
-
-    fn stop(&mut self, node: Member) -> Result<(), Fault> {
-        self.server_of(node)?.forget();
-        self.act(node, Injection::Stop)
-    }
-
-    fn crash(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Injection::Crash)
-    }
-
-    fn start(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Injection::Start)
-    }
-
-    fn wipe(&mut self, node: Member) -> Result<(), Fault> {
-        self.server_of(node)?.forget();
-        self.act(node, Injection::Wipe)
-    }
-}
-
-impl Clock for Ensemble {
-    fn pass(&mut self, time: Duration) -> Result<(), Fault> {
-        std::thread::sleep(time);
-        self.check()
-    }
-}
-
-impl Links for Ensemble {
-    fn cut(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        self.act(from, Injection::Cut(to))
-    }
-
-    fn heal(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        self.act(from, Injection::Heal(to))
-    }
-}
-
-impl Pauses for Ensemble {
-    fn pause(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Injection::Pause)
-    }
-
-    fn resume(&mut self, node: Member) -> Result<(), Fault> {
-        self.act(node, Injection::Resume)
-    }
-}
+impl_faults!(Ensemble);
 
 impl Servers for Ensemble {
     fn server(&mut self, node: Member) -> Result<Option<ServerView>, Fault> {

@@ -17,6 +17,7 @@ use highwater_conformance::targets::Fault;
 use highwater_ports::Reservations;
 use highwater_supervisor::{Process, Scratch, Signal};
 
+use crate::faults::Injection;
 use crate::launch::CLIENT;
 use crate::launch::file::Method;
 use crate::launch::scope::{Format, Layout, Who, identity};
@@ -42,20 +43,6 @@ pub(crate) struct Plan<'a> {
     pub(crate) java_class_option: String,
     /// Whether the voters can change.
     pub(crate) is_dynamic: bool,
-}
-
-/// A fault on a node, or its repair. Links run from that node to the one named here.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Injection {
-    Kill,
-    Stop,
-    Crash,
-    Start,
-    Wipe,
-    Pause,
-    Resume,
-    Cut(Member),
-    Heal(Member),
 }
 
 /// All nodes, up or down, by number. Dropping this kills their processes.

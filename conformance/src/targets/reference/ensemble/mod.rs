@@ -169,32 +169,14 @@ impl System for Ensemble {
         Ok(())
     }
 
-    fn lifecycle(&mut self) -> Option<&mut dyn Lifecycle> {
-        Some(self)
-    }
-
-    fn clock(&mut self) -> Option<&mut dyn Clock> {
-        Some(self)
-    }
-
-    fn links(&mut self) -> Option<&mut dyn Links> {
-        Some(self)
-    }
-
-    fn pauses(&mut self) -> Option<&mut dyn Pauses> {
-        Some(self)
-    }
-
-    fn letters(&mut self) -> Option<&mut dyn Letters> {
-        Some(self)
-    }
-
-    fn servers(&mut self) -> Option<&mut dyn Servers> {
-        Some(self)
-    }
-
-    fn sessions(&mut self) -> Option<&mut dyn Sessions> {
-        Some(self)
+    crate::accessors! {
+        lifecycle: Lifecycle;
+        clock: Clock;
+        links: Links;
+        pauses: Pauses;
+        letters: Letters;
+        servers: Servers;
+        sessions: Sessions;
     }
 }
 
