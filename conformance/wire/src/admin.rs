@@ -21,15 +21,14 @@ use highwater_wire::messages::create_topics::request::{
 use highwater_wire::messages::delete_topics::request::DeleteTopicState;
 use highwater_wire::messages::elect_leaders::request::TopicPartitions;
 use highwater_wire::messages::incremental_alter_configs::request::{AlterConfigsResource, AlterableConfig};
-use highwater_wire::messages::metadata::request::MetadataRequestTopic;
 use highwater_wire::messages::{
     AlterConfigsRequest, CreateTopicsRequest, DeleteTopicsRequest, ElectLeadersRequest,
-    IncrementalAlterConfigsRequest, MetadataRequest,
+    IncrementalAlterConfigsRequest,
 };
 use highwater_wire::{ErrorCode, Request, Str};
 
 use crate::client::{GRACE, LOOK, milliseconds, name};
-use crate::wire::{Silence, Wire};
+use crate::wire::{Silence, Wire, if_any, metadata_request};
 
 /// How long the controller may take for a change. After that the outcome is unknown.
 const CHANGE: Duration = Duration::from_secs(20);
@@ -89,7 +88,7 @@ impl Refusal {
 
 impl Wire {
     /// Creates a topic, as close to the requested one as the broker allows.
-    pub(crate) async fn create(&mut self, awake: &[Member], topic: &Topic, real: &str) -> Result<(), Fault> {
+    pub(crate) async fn create(&mut self, topic: &Topic, real: &str) -> Result<(), Fault> {
         let is_whole = self.is_whole().await?;
         let mut settings = BTreeMap::from([("min.insync.replicas".to_owned(), topic.min_isr.to_string())]);
         settings
@@ -102,13 +101,13 @@ impl Wire {
         ways.retain(|(assigns, settings)| !(*assigns && is_alone) && (is_plain || !settings.is_empty()));
         let mut refusal = String::new();
         for (assigns, settings) in ways {
-            match self.create_topic(awake, topic, real, assigns, settings).await {
+            match self.create_topic(topic, real, assigns, settings).await {
                 Ok(()) => {
                     self.topic_settings.insert(real.to_owned(), settings.clone());
-                    return if is_whole { self.check_placement(awake, topic, real).await } else { Ok(()) };
+                    return if is_whole { self.check_placement(topic, real).await } else { Ok(()) };
                 }
                 Err(Fault::Refused(why)) if is_whole && why.starts_with("TOPIC_ALREADY_EXISTS") => {
-                    self.check_placement(awake, topic, real).await?;
+                    self.check_placement(topic, real).await?;
                     return Err(Fault::Refused(why));
                 }
                 // While brokers are missing, Kafka refuses with the same codes.
@@ -118,7 +117,7 @@ impl Wire {
                     refusal = why;
                 }
                 Err(Fault::Unsupported(why)) if is_plain => {
-                    return self.create_by_metadata(awake, topic, real, &why).await;
+                    return self.create_by_metadata(topic, real, &why).await;
                 }
                 Err(fault) => return Err(fault),
             }
@@ -133,7 +132,7 @@ impl Wire {
         }
         let members = self.members();
         for &node in &members {
-            let answer = self.metadata(node, None).await.map(Some).or_else(Silence::nothing)?;
+            let answer = if_any(self.metadata(node, None).await)?;
             if answer.is_none_or(|answer| answer.brokers.len() < members.len()) {
                 return Ok(false);
             }
@@ -143,7 +142,6 @@ impl Wire {
 
     async fn create_topic(
         &mut self,
-        awake: &[Member],
         topic: &Topic,
         real: &str,
         assigns: bool,
@@ -161,16 +159,14 @@ impl Wire {
             configs: settings.iter().map(config).collect(),
         };
         if assigns {
-            let brokers: Result<Vec<i32>, Fault> =
-                topic.replicas.iter().map(|node| self.broker_id(*node)).collect();
-            creatable
-                .assignments
-                .push(CreatableReplicaAssignment { partition_index: 0, broker_ids: brokers? });
+            let broker_ids =
+                topic.replicas.iter().map(|node| self.broker_id(*node)).collect::<Result<_, _>>()?;
+            creatable.assignments.push(CreatableReplicaAssignment { partition_index: 0, broker_ids });
             (creatable.num_partitions, creatable.replication_factor) = (-1, -1);
         }
         let timeout_ms = milliseconds(ATTEMPT);
         let request = CreateTopicsRequest { topics: vec![creatable], timeout_ms, validate_only: false };
-        self.change(awake, &request, |answer| {
+        self.change(&request, |answer| {
             let topic = answer.topics.into_iter().next();
             topic.map(|topic| check(topic.error_code, topic.error_message))
         })
@@ -178,20 +174,13 @@ impl Wire {
     }
 
     /// Makes a broker auto-create a topic by requesting its metadata. `why` says what the broker lacks.
-    async fn create_by_metadata(
-        &mut self,
-        awake: &[Member],
-        topic: &Topic,
-        real: &str,
-        why: &str,
-    ) -> Result<(), Fault> {
-        let topics = Some(vec![MetadataRequestTopic { name: Some(real.into()), ..Default::default() }]);
-        let request = MetadataRequest { topics, allow_auto_topic_creation: true, ..Default::default() };
+    async fn create_by_metadata(&mut self, topic: &Topic, real: &str, why: &str) -> Result<(), Fault> {
+        let request = metadata_request(real, true);
         let deadline = Instant::now() + ATTEMPT;
-        while let Some(&node) = awake.first().filter(|_| Instant::now() < deadline) {
-            let answer = self.ask(node, &request).await.map_err(Silence::fault)?;
+        while let Some(&node) = self.awake.first().filter(|_| Instant::now() < deadline) {
+            let answer = self.ask(node, &request).await?;
             if answer.topics.iter().any(|found| !found.partitions.is_empty()) {
-                return self.check_placement(awake, topic, real).await;
+                return self.check_placement(topic, real).await;
             }
             tokio::time::sleep(LOOK).await;
         }
@@ -199,10 +188,10 @@ impl Wire {
     }
 
     /// Records whether a new topic's leader or replicas differ from the requested ones.
-    async fn check_placement(&mut self, awake: &[Member], topic: &Topic, real: &str) -> Result<(), Fault> {
+    async fn check_placement(&mut self, topic: &Topic, real: &str) -> Result<(), Fault> {
         let deadline = Instant::now() + ATTEMPT;
         while Instant::now() < deadline {
-            for &node in awake {
+            for node in self.awake.clone() {
                 let Some(found) = self.partition_metadata(node, real).await? else { continue };
                 let Some(leader) = self.member(found.leader_id)? else { continue };
                 let mut asked = topic.replicas.clone();
@@ -219,7 +208,7 @@ impl Wire {
     }
 
     /// Deletes topics, ignoring those that do not exist.
-    pub(crate) async fn delete(&mut self, awake: &[Member], topics: &[String]) -> Result<(), Fault> {
+    pub(crate) async fn delete(&mut self, topics: &[String]) -> Result<(), Fault> {
         if topics.is_empty() {
             return Ok(());
         }
@@ -230,7 +219,7 @@ impl Wire {
             topic_names: names.clone(),
             timeout_ms: milliseconds(ATTEMPT),
         };
-        self.change(awake, &request, |answer| {
+        self.change(&request, |answer| {
             let failed = |code: i16| ![0, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0].contains(&code);
             let failed = answer.responses.into_iter().find(|topic| failed(topic.error_code));
             Some(failed.map_or(Ok(()), |topic| check(topic.error_code, topic.error_message)))
@@ -239,12 +228,7 @@ impl Wire {
     }
 
     /// Requests an election.
-    pub(crate) async fn elect(
-        &mut self,
-        awake: &[Member],
-        topic: &str,
-        election: Election,
-    ) -> Result<(), Fault> {
+    pub(crate) async fn elect(&mut self, topic: &str, election: Election) -> Result<(), Fault> {
         let request = ElectLeadersRequest {
             election_type: match election {
                 Election::Preferred => 0,
@@ -253,7 +237,7 @@ impl Wire {
             topic_partitions: Some(vec![TopicPartitions { topic: topic.into(), partitions: vec![0] }]),
             timeout_ms: milliseconds(ATTEMPT),
         };
-        self.change(awake, &request, |answer| {
+        self.change(&request, |answer| {
             if answer.error_code != 0 {
                 return Some(check(answer.error_code, None));
             }
@@ -265,13 +249,7 @@ impl Wire {
     }
 
     /// Changes a topic setting.
-    pub(crate) async fn configure(
-        &mut self,
-        awake: &[Member],
-        topic: &str,
-        key: &str,
-        value: &str,
-    ) -> Result<(), Fault> {
+    pub(crate) async fn configure(&mut self, topic: &str, key: &str, value: &str) -> Result<(), Fault> {
         let config = AlterableConfig { name: key.into(), config_operation: SET, value: Some(value.into()) };
         let resource = AlterConfigsResource {
             resource_type: TOPIC_RESOURCE,
@@ -279,26 +257,18 @@ impl Wire {
             configs: vec![config],
         };
         let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
-        let changed = self
-            .change(awake, &request, |answer| {
-                let response = answer.responses.into_iter().next();
-                response.map(|response| check(response.error_code, response.error_message))
-            })
-            .await;
-        match changed {
-            Err(Fault::Unsupported(_)) => self.replace_settings(awake, topic, key, value).await,
+        let changed = self.change(&request, |answer| {
+            let response = answer.responses.into_iter().next();
+            response.map(|response| check(response.error_code, response.error_message))
+        });
+        match changed.await {
+            Err(Fault::Unsupported(_)) => self.replace_settings(topic, key, value).await,
             changed => changed,
         }
     }
 
     /// AlterConfigs replaces all settings of a topic, so the earlier ones are sent again.
-    async fn replace_settings(
-        &mut self,
-        awake: &[Member],
-        topic: &str,
-        key: &str,
-        value: &str,
-    ) -> Result<(), Fault> {
+    async fn replace_settings(&mut self, topic: &str, key: &str, value: &str) -> Result<(), Fault> {
         let mut settings = self.topic_settings.get(topic).cloned().unwrap_or_default();
         settings.insert(key.to_owned(), value.to_owned());
         let config = |(name, value): (&String, &String)| replace::AlterableConfig {
@@ -311,7 +281,7 @@ impl Wire {
             configs: settings.iter().map(config).collect(),
         };
         let request = AlterConfigsRequest { resources: vec![resource], validate_only: false };
-        self.change(awake, &request, |answer| {
+        self.change(&request, |answer| {
             let response = answer.responses.into_iter().next();
             response.map(|response| check(response.error_code, response.error_message))
         })
@@ -324,14 +294,13 @@ impl Wire {
     /// request definitely had no effect.
     async fn change<R: Request + Clone>(
         &mut self,
-        awake: &[Member],
         request: &R,
         read: impl Fn(R::Response) -> Option<Result<(), Refusal>>,
     ) -> Result<(), Fault> {
         let deadline = Instant::now() + CHANGE;
         loop {
             let mut last = "no node is up".to_owned();
-            for node in self.by_controller(awake).await? {
+            for node in self.by_controller().await? {
                 match self.ask_in(node, request, i16::MAX, Some(ATTEMPT + GRACE)).await.map(&read) {
                     Ok(Some(Ok(()))) => return Ok(()),
                     Ok(Some(Err(refusal))) if refusal.passes() => last = refusal.fault().to_string(),
@@ -341,7 +310,7 @@ impl Wire {
                         return Err(Fault::Unsupported(why));
                     }
                     Err(silence @ Silence::Asking(ClientError::Unsupported { .. })) => {
-                        return Err(silence.fault());
+                        return Err(silence.into());
                     }
                     Err(Silence::Asking(error)) if error.is_in_doubt() => {
                         return Err(Fault::InDoubt(error.to_string()));
@@ -360,12 +329,11 @@ impl Wire {
         }
     }
 
-    /// Returns `awake` with the active controller of the newest epoch first.
-    async fn by_controller(&mut self, awake: &[Member]) -> Result<Vec<Member>, Fault> {
+    /// Returns the nodes that are awake, with the active controller of the newest epoch first.
+    async fn by_controller(&mut self) -> Result<Vec<Member>, Fault> {
         let mut newest = None;
-        for &node in awake {
-            let known = self.controller(node).await;
-            let known = match known {
+        for node in self.awake.clone() {
+            let known = match self.controller(node).await {
                 Err(Fault::Unsupported(_)) => None,
                 known => known?,
             };
@@ -375,7 +343,7 @@ impl Wire {
                 newest = Some((leader, epoch));
             }
         }
-        let mut nodes = awake.to_vec();
+        let mut nodes = self.awake.clone();
         nodes.sort_by_key(|node| newest.is_none_or(|(leader, _)| leader != *node));
         Ok(nodes)
     }

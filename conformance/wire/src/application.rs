@@ -22,9 +22,9 @@ use highwater_wire::messages::{
 use highwater_wire::{ErrorCode, Request, Str};
 
 use crate::client::{self, name};
-use crate::records::Draft;
+use crate::records::{Draft, Stored};
 use crate::system::Cluster;
-use crate::wire::{CONSUMER, LATEST, Listener, Silence, Wire};
+use crate::wire::{CONSUMER, LATEST, Listener, Wire};
 
 /// The newest versions that address a single group, and identify topics by name.
 const FIND_ONE_COORDINATOR: i16 = 3;
@@ -90,7 +90,7 @@ impl Cluster {
             if wire.dialect.given_up(R::API).is_some() {
                 wire.needs(R::API, 0)?;
             }
-            answer.map_err(Silence::fault)
+            answer.map_err(Fault::from)
         })
     }
 
@@ -127,7 +127,7 @@ impl Applications for Cluster {
     fn leader(&mut self, node: Member, topic: &str) -> Result<Member, Fault> {
         let topic = self.real(topic);
         self.at(node, async |wire| {
-            let answer = wire.metadata(node, Some(&topic)).await.map_err(Silence::fault)?;
+            let answer = wire.metadata(node, Some(&topic)).await?;
             let found = answer.topics.first().ok_or_else(no_partition)?;
             check(found.error_code)?;
             let found =
@@ -146,8 +146,8 @@ impl Applications for Cluster {
     fn lookup(&mut self, node: Member, topic: &str, time: Option<i64>) -> Result<Position, Fault> {
         let topic = self.real(topic);
         self.at(node, async |wire| {
-            let answer = wire.list_offsets(node, &topic, CONSUMER, time.unwrap_or(LATEST), -1).await;
-            let found = answer.map_err(Silence::fault)?.ok_or_else(no_partition)?;
+            let found = wire.list_offsets(node, &topic, CONSUMER, time.unwrap_or(LATEST), -1).await?;
+            let found = found.ok_or_else(no_partition)?;
             check(found.error_code)?;
             Ok(Position { offset: found.offset, time: found.timestamp, epoch: found.leader_epoch })
         })
@@ -155,12 +155,9 @@ impl Applications for Cluster {
 
     fn positions(&mut self, topic: &str) -> Result<Vec<Position>, Fault> {
         let topic = self.real(topic);
-        let records =
-            self.with_awake(async |wire, awake| wire.read(awake, &topic).await?.map_err(Fault::Refused))?;
-        Ok(records
-            .iter()
-            .map(|record| Position { offset: record.offset, time: record.time, epoch: record.epoch })
-            .collect())
+        let records = self.with_awake(async |wire| wire.read(&topic).await)?;
+        let position = |it: &Stored| Position { offset: it.offset, time: it.time, epoch: it.epoch };
+        Ok(records.iter().map(position).collect())
     }
 
     fn producer(&mut self, node: Member) -> Result<Sequence, Fault> {
@@ -186,7 +183,7 @@ impl Applications for Cluster {
         let producer = Some((sequence.producer, sequence.epoch, sequence.number));
         let draft = Draft { value, time: client::now(), padding: 0, is_keyed: false, producer };
         self.at(node, async |wire| {
-            let connection = wire.connect(node, Listener::Broker).await.map_err(Silence::fault)?;
+            let connection = wire.connect(node, Listener::Broker).await?;
             client::send(&connection, &topic, Acks::All, &draft, within).await.or_else(|error| {
                 match error.code() {
                     Some(ErrorCode::DUPLICATE_SEQUENCE_NUMBER) => Ok(None),
@@ -209,7 +206,7 @@ impl Groups for Cluster {
         let found = self.now(async |wire| match wire.member(answer.node_id) {
             // Clients connect to the address, so an id that Metadata does not list is harmless.
             Err(unknown) => {
-                let brokers = wire.metadata(node, None).await.map_err(Silence::fault)?.brokers;
+                let brokers = wire.metadata(node, None).await?.brokers;
                 let broker = brokers.iter().find(|one| one.host == answer.host && one.port == answer.port);
                 wire.member(broker.ok_or(unknown)?.node_id)
             }
@@ -290,15 +287,8 @@ impl Groups for Cluster {
             ..Default::default()
         };
         let answer = self.request(node, &request, COMMIT_BY_NAME)?;
-        check(
-            answer
-                .topics
-                .iter()
-                .flat_map(|topic| &topic.partitions)
-                .next()
-                .ok_or_else(no_partition)?
-                .error_code,
-        )
+        let found = answer.topics.iter().flat_map(|topic| &topic.partitions).next();
+        check(found.ok_or_else(no_partition)?.error_code)
     }
 
     fn committed(&mut self, node: Member, group: &str, topic: &str) -> Result<Option<u64>, Fault> {

@@ -15,7 +15,7 @@ use crate::launch::file::Feature;
 use crate::nodes::{Nodes, Plan};
 use crate::settings::ClientSettings;
 use crate::starter::Starter;
-use crate::system::{Cluster, Kept};
+use crate::system::{Cluster, Kept, runtime};
 use crate::wire::{Wire, connection_config, describe_quorum};
 use crate::{Launch, Place, Product};
 
@@ -134,12 +134,7 @@ impl Builder for Started {
     }
 
     fn extensions(&self) -> BTreeSet<Extension> {
-        self.starter
-            .launch
-            .has(Feature::VoterChanges)
-            .then_some(Extension::VoterChanges)
-            .into_iter()
-            .collect()
+        BTreeSet::from_iter(self.starter.launch.has(Feature::VoterChanges).then_some(Extension::VoterChanges))
     }
 
     /// These nodes are used for one scenario only.
@@ -184,8 +179,7 @@ impl Reached {
     pub fn new(bootstrap: &str) -> Result<Self, Fault> {
         let broken = |error: ClientError| Fault::Broken(error.to_string());
         let places = ClusterConfig::new(bootstrap).map_err(broken)?.bootstrap;
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| Fault::Broken(format!("no runtime: {error}")))?;
+        let runtime = runtime(&mut tokio::runtime::Builder::new_current_thread())?;
         let mut causes = Vec::new();
         for place in &places {
             match runtime.block_on(look(place)) {

@@ -12,7 +12,6 @@
 //! Before each record, the producer refreshes the metadata from all nodes and uses the newest. It sends
 //! nothing until the leader itself confirms that it leads in that epoch.
 
-use std::future::Future;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use highwater_client::{ClientError, Connection};
@@ -56,15 +55,10 @@ pub(crate) fn milliseconds(time: Duration) -> i32 {
 
 impl Wire {
     /// Returns the newest view of a partition among all nodes.
-    pub(crate) async fn newest(
-        &mut self,
-        awake: &[Member],
-        topic: &str,
-    ) -> Result<Option<PartitionView>, Fault> {
+    pub(crate) async fn newest(&mut self, topic: &str) -> Result<Option<PartitionView>, Fault> {
         let mut newest: Option<PartitionView> = None;
-        for &node in awake {
-            let view = self.partition(node, topic).await?;
-            if let Some(view) = view
+        for node in self.awake.clone() {
+            if let Some(view) = self.partition(node, topic).await?
                 && newest.as_ref().is_none_or(|newest| view.leader_epoch > newest.leader_epoch)
             {
                 newest = Some(view);
@@ -73,120 +67,97 @@ impl Wire {
         Ok(newest)
     }
 
-    /// Returns the leader and its epoch once the leader confirms them, or why there is no leader yet.
-    async fn leader(
-        &mut self,
-        awake: &[Member],
-        topic: &str,
-    ) -> Result<Result<(Member, i32), String>, Fault> {
-        let Some(view) = self.newest(awake, topic).await? else {
-            return Ok(Err("no node knows the topic".to_owned()));
+    /// Returns the leader and its epoch once the leader confirms them. Until then [`Fault::Refused`] says why
+    /// there is none.
+    async fn leader(&mut self, topic: &str) -> Result<(Member, i32), Fault> {
+        let unknown = || Fault::Refused("no node knows the topic".to_owned());
+        let view = self.newest(topic).await?.ok_or_else(unknown)?;
+        let why = match self.confirm(topic, &view).await {
+            Err(Fault::Refused(why)) => why,
+            decided => return decided,
         };
-        let mut said = self.confirm(awake, topic, &view).await?;
         // Counted epochs only show the order in which the suite saw the leaders, so another named leader may
         // be the right one.
-        for &node in awake {
-            if said.is_err()
-                && !self.dialect.has_epochs
-                && let Some(other) =
-                    self.partition(node, topic).await?.filter(|other| other.leader != view.leader)
+        for node in self.awake.clone() {
+            if !self.dialect.has_epochs
+                && let Some(other) = self.partition(node, topic).await?
+                && other.leader != view.leader
+                && let decided = self.confirm(topic, &other).await
+                && !matches!(decided, Err(Fault::Refused(_)))
             {
-                said = self.confirm(awake, topic, &other).await?.or(said);
+                return decided;
             }
         }
-        Ok(said)
+        Err(Fault::Refused(why))
     }
 
-    /// Returns a view's leader and epoch, if the leader confirms them.
-    async fn confirm(
-        &mut self,
-        awake: &[Member],
-        topic: &str,
-        view: &PartitionView,
-    ) -> Result<Result<(Member, i32), String>, Fault> {
+    /// Returns a view's leader and epoch if the leader confirms them, and otherwise [`Fault::Refused`].
+    async fn confirm(&mut self, topic: &str, view: &PartitionView) -> Result<(Member, i32), Fault> {
         let epoch = i32::try_from(view.leader_epoch).unwrap_or(i32::MAX);
-        let Some(leader) = view.leader else {
-            return Ok(Err(format!("there is no leader in epoch {epoch}")));
-        };
-        if !awake.contains(&leader) {
-            return Ok(Err(format!("{leader} leads in epoch {epoch}, but does not respond")));
+        let leader =
+            view.leader.ok_or_else(|| Fault::Refused(format!("there is no leader in epoch {epoch}")))?;
+        if !self.awake.contains(&leader) {
+            return Err(Fault::Refused(format!("{leader} leads in epoch {epoch}, but does not respond")));
         }
         let stated = if self.dialect.has_epochs { epoch } else { -1 };
-        let because = match self.list_offsets(leader, topic, CONSUMER, LATEST, stated).await {
-            Err(silence) => passing(silence)?,
+        let because = match self.list_offsets(leader, topic, CONSUMER, LATEST, stated).await.map_err(not_yet)
+        {
+            Err(Fault::Refused(because)) => because,
+            Err(fault) => return Err(fault),
             Ok(None) => "an empty response".to_owned(),
-            Ok(Some(said)) => match ErrorCode(said.error_code) {
-                ErrorCode::NONE | ErrorCode::OFFSET_NOT_AVAILABLE => return Ok(Ok((leader, stated))),
+            Ok(Some(found)) => match ErrorCode(found.error_code) {
+                ErrorCode::NONE | ErrorCode::OFFSET_NOT_AVAILABLE => return Ok((leader, stated)),
                 code => name(code),
             },
         };
-        Ok(Err(format!("{leader} should lead in epoch {epoch}, but says {because}")))
+        Err(Fault::Refused(format!("{leader} should lead in epoch {epoch}, but says {because}")))
     }
 
     /// Produces records in order, to the leader or to the given node.
     pub(crate) async fn produce(
         &mut self,
-        awake: &[Member],
         to: Option<Member>,
         (topic, acks): (&str, Acks),
         values: &[Value],
         within: Duration,
     ) -> Result<Vec<u64>, Fault> {
-        let deadline = Instant::now() + within;
-        let mut offsets = Vec::new();
-        let mut line: Option<(Member, Connection)> = None;
+        let (deadline, mut offsets) = (Instant::now() + within, Vec::new());
+        let (padding, is_keyed) = (self.settings.batch_padding, self.settings.keys);
+        let mut held: Option<(Member, Connection)> = None;
         for value in values {
-            let written = loop {
+            loop {
                 let leader = match to {
                     Some(node) => Ok(node),
-                    None => match before(deadline, self.leader(awake, topic)).await {
-                        Some(leader) => leader?.map(|(leader, _)| leader),
-                        None => Err("no node named a leader in time".to_owned()),
-                    },
-                };
-                let left = deadline.saturating_duration_since(Instant::now());
-                let missing = match leader {
-                    Err(because) => because,
-                    Ok(node) => {
-                        let held = line.take().filter(|(to, held)| *to == node && !held.is_closed());
-                        let opened = match held {
-                            Some((_, held)) => Ok(held),
-                            None => {
-                                Connection::open(&self.address(node)?, &connection_config(left.min(CONNECT)))
-                                    .await
-                            }
-                        };
-                        let sent = match opened {
-                            Ok(opened) => {
-                                let draft = Draft {
-                                    value,
-                                    time: now(),
-                                    padding: self.settings.batch_padding,
-                                    is_keyed: self.settings.keys,
-                                    producer: None,
-                                };
-                                let sent = send(&opened, topic, acks, &draft, left).await;
-                                line = Some((node, opened));
-                                sent
-                            }
-                            Err(error) => Err(error),
-                        };
-                        match sent {
-                            Ok(written) => break written,
-                            // Nothing was sent, so trying again cannot duplicate the record.
-                            Err(error @ (ClientError::Unreachable { .. } | ClientError::Unsent { .. })) => {
-                                error.to_string()
-                            }
-                            Err(error) => return Err(failed(acks, error)),
-                        }
+                    None => {
+                        before(deadline, self.leader(topic), "no node named a leader").await.map(|it| it.0)
                     }
                 };
-                if Instant::now() >= deadline {
-                    return Err(Fault::Refused(format!("LEADER_NOT_AVAILABLE: {missing}")));
+                let node = match leader {
+                    Ok(node) => node,
+                    Err(fault) => {
+                        pause_after(fault, deadline).await?;
+                        continue;
+                    }
+                };
+                let (address, left) =
+                    (self.address(node)?, deadline.saturating_duration_since(Instant::now()));
+                let sent = async {
+                    let connection = match held.take().filter(|(to, held)| *to == node && !held.is_closed()) {
+                        Some((_, connection)) => connection,
+                        None => Connection::open(&address, &connection_config(left.min(CONNECT))).await?,
+                    };
+                    let draft = Draft { value, time: now(), padding, is_keyed, producer: None };
+                    send(&held.insert((node, connection)).1, topic, acks, &draft, left).await
+                };
+                match sent.await {
+                    Ok(written) => break offsets.extend(written),
+                    // Nothing was sent, so trying again cannot duplicate the record.
+                    Err(error @ (ClientError::Unreachable { .. } | ClientError::Unsent { .. })) => {
+                        pause_after(Fault::Refused(error.to_string()), deadline).await?;
+                    }
+                    Err(error) => return Err(failed(acks, error)),
                 }
-                tokio::time::sleep(LOOK).await;
-            };
-            offsets.extend(written);
+            }
         }
         Ok(offsets)
     }
@@ -194,66 +165,48 @@ impl Wire {
     /// Reads partition 0 from its first offset to the high watermark.
     pub(crate) async fn consume(
         &mut self,
-        awake: &[Member],
         topic: &str,
         within: Duration,
     ) -> Result<Vec<(u64, Value)>, Fault> {
         let deadline = Instant::now() + within;
-        loop {
-            let missing = match before(deadline, self.read(awake, topic)).await {
-                Some(Ok(Ok(records))) => {
-                    return Ok(records
-                        .into_iter()
-                        .map(|record| (record.offset.unsigned_abs(), record.value))
-                        .collect());
-                }
-                Some(Ok(Err(because))) => because,
-                Some(Err(fault)) => return Err(fault),
-                None => "no response arrived in time".to_owned(),
-            };
-            if Instant::now() >= deadline {
-                return Err(Fault::Refused(format!("LEADER_NOT_AVAILABLE: {missing}")));
+        let records = loop {
+            match before(deadline, self.read(topic), "no response arrived").await {
+                Ok(records) => break records,
+                Err(fault) => pause_after(fault, deadline).await?,
             }
-            tokio::time::sleep(LOOK).await;
-        }
+        };
+        Ok(records.into_iter().map(|record| (record.offset.unsigned_abs(), record.value)).collect())
     }
 
-    /// Returns the records that the leader serves to a consumer, or why it serves none yet.
-    pub(crate) async fn read(
-        &mut self,
-        awake: &[Member],
-        topic: &str,
-    ) -> Result<Result<Vec<Stored>, String>, Fault> {
-        let (leader, epoch) = match self.leader(awake, topic).await? {
-            Ok(leader) => leader,
-            Err(because) => return Ok(Err(because)),
-        };
-        let mut at = match self.list_offsets(leader, topic, CONSUMER, EARLIEST, epoch).await {
-            // Some brokers report no first offset for an empty log.
-            Ok(Some(said)) if said.error_code == 0 => said.offset.max(0),
-            Ok(said) => return Ok(Err(refuses(leader, said.map(|said| said.error_code)))),
-            Err(silence) => return passing(silence).map(Err),
-        };
+    /// Returns the records that the leader serves to a consumer. [`Fault::Refused`] says why it serves none
+    /// yet.
+    pub(crate) async fn read(&mut self, topic: &str) -> Result<Vec<Stored>, Fault> {
+        let (leader, epoch) = self.leader(topic).await?;
+        let mut at =
+            match self.list_offsets(leader, topic, CONSUMER, EARLIEST, epoch).await.map_err(not_yet)? {
+                // Some brokers report no first offset for an empty log.
+                Some(first) if first.error_code == 0 => first.offset.max(0),
+                other => return Err(refusal(leader, other.map(|other| other.error_code))),
+            };
         // Taken from the first fetch response. A new leader may serve records before it reports its log end.
         let mut end = None;
         let mut found = Vec::new();
         let mut wait = 0;
         loop {
-            let fetched = match self.fetch_within(leader, topic, at, FETCH_BYTES, "", wait).await {
-                Ok(Some(fetched)) if fetched.error_code == 0 => fetched,
-                Ok(None) if wait == 0 => {
+            let fetched = match self.fetch(leader, topic, at, FETCH_BYTES, "", wait).await.map_err(not_yet)? {
+                Some(fetched) if fetched.error_code == 0 => fetched,
+                Some(fetched) => return Err(refusal(leader, Some(fetched.error_code))),
+                None if wait == 0 => {
                     wait = FETCH_WAIT_MS;
                     continue;
                 }
                 // Some brokers omit a partition that has no more records.
-                Ok(None) => return Ok(Ok(found)),
-                Ok(said) => return Ok(Err(refuses(leader, said.map(|said| said.error_code)))),
-                Err(silence) => return passing(silence).map(Err),
+                None => return Ok(found),
             };
             // Some brokers answer a non-waiting fetch before they know their high watermark.
             if wait == 0 && end.is_none() && fetched.high_watermark <= at {
                 let latest = self.list_offsets(leader, topic, CONSUMER, LATEST, epoch).await;
-                if matches!(latest, Ok(Some(said)) if said.error_code == 0 && said.offset > at) {
+                if matches!(latest, Ok(Some(latest)) if latest.error_code == 0 && latest.offset > at) {
                     wait = FETCH_WAIT_MS;
                     continue;
                 }
@@ -264,40 +217,52 @@ impl Wire {
             })?;
             found.extend(stored.into_iter().filter(|record| (at..end).contains(&record.offset)));
             match next.filter(|next| *next > at) {
-                next if next.unwrap_or(at) >= end => return Ok(Ok(found)),
+                next if next.unwrap_or(at) >= end => return Ok(found),
                 Some(next) => at = next,
                 // Some brokers read their storage only while a fetch waits.
                 None if wait == 0 => wait = FETCH_WAIT_MS,
                 None => {
-                    return Ok(Err(format!(
-                        "{leader} has no record at offset {at}, below the high watermark {end}"
-                    )));
+                    let why =
+                        format!("{leader} has no record at offset {at}, below the high watermark {end}");
+                    return Err(Fault::Refused(why));
                 }
             }
         }
     }
 }
 
-/// Returns why there is no response yet.
-///
-/// # Errors
-/// If there will never be one.
-fn passing(silence: Silence) -> Result<String, Fault> {
-    match silence.fault() {
-        Fault::InDoubt(why) => Ok(why),
-        fault => Err(fault),
+/// Turns a missing response into a refusal, unless there will never be one.
+fn not_yet(silence: Silence) -> Fault {
+    match silence.into() {
+        Fault::InDoubt(why) => Fault::Refused(why),
+        fault => fault,
     }
 }
 
-/// Describes an unusable response.
-fn refuses(node: Member, code: Option<i16>) -> String {
-    let said = code.map_or_else(|| "nothing about the partition".to_owned(), |code| name(ErrorCode(code)));
-    format!("{node} says {said}")
+/// The fault for an unusable response.
+fn refusal(node: Member, code: Option<i16>) -> Fault {
+    let error = code.map_or_else(|| "nothing about the partition".to_owned(), |code| name(ErrorCode(code)));
+    Fault::Refused(format!("{node} says {error}"))
 }
 
-/// Returns the future's result if it completes before the deadline.
-async fn before<T>(deadline: Instant, what: impl Future<Output = T>) -> Option<T> {
-    tokio::time::timeout_at(deadline.into(), what).await.ok()
+/// Returns the attempt's result if it completes before the deadline, and otherwise a refusal.
+async fn before<T>(
+    deadline: Instant,
+    attempt: impl Future<Output = Result<T, Fault>>,
+    missed: &str,
+) -> Result<T, Fault> {
+    let result = tokio::time::timeout_at(deadline.into(), attempt).await;
+    result.unwrap_or_else(|_| Err(Fault::Refused(format!("{missed} in time"))))
+}
+
+/// Waits for the next attempt after a refusal. Fails after any other fault, or once the deadline has passed.
+async fn pause_after(fault: Fault, deadline: Instant) -> Result<(), Fault> {
+    let Fault::Refused(why) = fault else { return Err(fault) };
+    if Instant::now() >= deadline {
+        return Err(Fault::Refused(format!("LEADER_NOT_AVAILABLE: {why}")));
+    }
+    tokio::time::sleep(LOOK).await;
+    Ok(())
 }
 
 /// The wall-clock time, in milliseconds since 1970.
@@ -316,6 +281,8 @@ pub(crate) async fn send(
 ) -> Result<Option<u64>, ClientError> {
     let version = to.version::<Broad<ProduceRequest>>(PRODUCE_BY_NAME)?;
     let data = PartitionProduceData { index: 0, records: Some(draft.bytes(version).into()) };
+    let topic_data =
+        vec![TopicProduceData { name: topic.into(), partition_data: vec![data], ..Default::default() }];
     let request = ProduceRequest {
         transactional_id: None,
         acks: match acks {
@@ -324,11 +291,7 @@ pub(crate) async fn send(
             Acks::All => -1,
         },
         timeout_ms: milliseconds(left),
-        topic_data: vec![TopicProduceData {
-            name: topic.into(),
-            partition_data: vec![data],
-            ..Default::default()
-        }],
+        topic_data,
     };
     if acks == Acks::None {
         to.post(&Broad(request), version).await?;
@@ -355,7 +318,7 @@ pub(crate) async fn send(
 
 /// Classifies the failure of a Produce request that was sent.
 pub(crate) fn failed(acks: Acks, error: ClientError) -> Fault {
-    let Some(code) = error.code() else { return Silence::Asking(error).fault() };
+    let Some(code) = error.code() else { return Silence::Asking(error).into() };
     // A leader can be deposed after the append only if it waits for other replicas.
     let before_append = matches!(code, ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH);
     if error.is_in_doubt() && !(before_append && acks != Acks::All) {
@@ -369,13 +332,13 @@ pub(crate) fn failed(acks: Acks, error: ClientError) -> Fault {
 mod tests {
     use super::*;
 
-    fn said(code: ErrorCode) -> ClientError {
+    fn refused(code: ErrorCode) -> ClientError {
         ClientError::Broker { api: "Produce", about: String::new(), code, message: None }
     }
 
     #[test]
     fn deposed_leader_leaves_in_doubt_what_others_were_to_acknowledge() {
-        let deposed = || said(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        let deposed = || refused(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         assert_eq!(failed(Acks::All, deposed()), Fault::InDoubt("NOT_LEADER_OR_FOLLOWER".to_owned()));
         assert_eq!(failed(Acks::Leader, deposed()), Fault::Refused("NOT_LEADER_OR_FOLLOWER".to_owned()));
     }
@@ -383,8 +346,8 @@ mod tests {
     #[test]
     fn too_few_replicas_refuse_before_and_leave_in_doubt_after_the_append() {
         let (before, after) = (ErrorCode::NOT_ENOUGH_REPLICAS, ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND);
-        assert!(matches!(failed(Acks::All, said(before)), Fault::Refused(_)));
-        assert!(matches!(failed(Acks::All, said(after)), Fault::InDoubt(_)));
-        assert!(matches!(failed(Acks::All, said(ErrorCode::REQUEST_TIMED_OUT)), Fault::InDoubt(_)));
+        assert!(matches!(failed(Acks::All, refused(before)), Fault::Refused(_)));
+        assert!(matches!(failed(Acks::All, refused(after)), Fault::InDoubt(_)));
+        assert!(matches!(failed(Acks::All, refused(ErrorCode::REQUEST_TIMED_OUT)), Fault::InDoubt(_)));
     }
 }

@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use highwater_conformance::scenario::{Action, Ask, Base, Expectation, Member, OfTopic, Sight, Step, Term};
+use highwater_conformance::scenario::{Action, Ask, Base, Expectation, OfTopic, Sight, Step, Term};
 use highwater_conformance::targets::Fault;
 use highwater_conformance::targets::cluster::Election;
 use highwater_conformance::targets::probe::{Answer, Question};
 use highwater_wire::Api;
 
 use crate::client::LOOK;
-use crate::wire::{Silence, Wire};
+use crate::wire::{Wire, if_any};
 
 /// How long the followers of a new topic may take to report their offsets.
 const TELLING: Duration = Duration::from_secs(10);
@@ -23,7 +23,6 @@ impl Wire {
     /// [`Fault::Unsupported`] if the brokers lack something that the step needs. `topics` has the real names of those that exist.
     pub(crate) async fn offers(
         &mut self,
-        awake: &[Member],
         topics: &BTreeMap<String, String>,
         step: &Step,
     ) -> Result<(), Fault> {
@@ -47,12 +46,10 @@ impl Wire {
             Step::Delete { .. } => self.needs(Api::DeleteTopics, 0),
             Step::Configure { .. } if self.dialect.has(Api::AlterConfigs, 0) => Ok(()),
             Step::Configure { .. } => self.needs(Api::IncrementalAlterConfigs, 0),
-            Step::Produce(produce) if produce.topic == OFFSETS_TOPIC => {
-                self.offers_offsets_topic(awake).await
-            }
+            Step::Produce(produce) if produce.topic == OFFSETS_TOPIC => self.offers_offsets_topic().await,
             Step::Ask(ask) => self.offers_probe(ask),
             Step::Expect(Expectation::Topic(of)) => match topics.get(&of.topic) {
-                Some(topic) => self.offers_offsets_of_followers(awake, topic, of).await,
+                Some(topic) => self.offers_offsets_of_followers(topic, of).await,
                 None => Ok(()),
             },
             _ => Ok(()),
@@ -137,9 +134,9 @@ impl Wire {
     }
 
     /// A broker that stores offsets elsewhere need not protect the name of Kafka's offsets topic.
-    async fn offers_offsets_topic(&mut self, awake: &[Member]) -> Result<(), Fault> {
-        let Some(&node) = awake.first() else { return Ok(()) };
-        let answer = self.metadata(node, Some(OFFSETS_TOPIC)).await.map(Some).or_else(Silence::nothing)?;
+    async fn offers_offsets_topic(&mut self) -> Result<(), Fault> {
+        let Some(&node) = self.awake.first() else { return Ok(()) };
+        let answer = if_any(self.metadata(node, Some(OFFSETS_TOPIC)).await)?;
         let mut topics = answer.into_iter().flat_map(|answer| answer.topics);
         let is_ordinary = topics.any(|topic| topic.error_code == 0 && !topic.is_internal);
         lacks(is_ordinary, "the broker has no internal topic __consumer_offsets")
@@ -147,18 +144,12 @@ impl Wire {
 
     /// Only Kafka's own design reports a follower's log end and high watermark, so this tests whether the
     /// broker does.
-    async fn offers_offsets_of_followers(
-        &mut self,
-        awake: &[Member],
-        topic: &str,
-        of: &OfTopic,
-    ) -> Result<(), Fault> {
+    async fn offers_offsets_of_followers(&mut self, topic: &str, of: &OfTopic) -> Result<(), Fault> {
         let (Some(node), Sight::HighWatermark(_) | Sight::LogEnd(_)) = (of.at, &of.sight) else {
             return Ok(());
         };
         let is_end = matches!(of.sight, Sight::LogEnd(_));
-        if self.is_disturbed || self.newest(awake, topic).await?.is_none_or(|view| view.leader == Some(node))
-        {
+        if self.is_disturbed || self.newest(topic).await?.is_none_or(|view| view.leader == Some(node)) {
             return Ok(());
         }
         if !is_end {

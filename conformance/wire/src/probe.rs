@@ -23,21 +23,20 @@ use highwater_wire::messages::delete_records::request::{DeleteRecordsPartition, 
 use highwater_wire::messages::end_quorum_epoch::request as end_epoch;
 use highwater_wire::messages::fetch::request::{FetchPartition, FetchTopic, ReplicaState};
 use highwater_wire::messages::fetch::response::PartitionData as Fetched;
-use highwater_wire::messages::metadata::request::MetadataRequestTopic;
 use highwater_wire::messages::offset_for_leader_epoch::request::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use highwater_wire::messages::vote::request as vote;
 use highwater_wire::messages::{
     AlterPartitionRequest, BeginQuorumEpochRequest, DeleteRecordsRequest, EndQuorumEpochRequest,
-    FetchRequest, MetadataRequest, MetadataResponse, OffsetForLeaderEpochRequest, VoteRequest,
+    FetchRequest, MetadataResponse, OffsetForLeaderEpochRequest, VoteRequest,
 };
 use highwater_wire::{ErrorCode, Request, Str};
 
 use crate::client::{FETCH_BYTES, FETCH_WAIT_MS, milliseconds, name};
 use crate::records::Stored;
 use crate::wire::{
-    ANY_REPLICA, CONSUMER, EARLIEST, FETCH_BY_NAME, LATEST, Listener, METADATA_TOPIC, Silence, Wire,
+    ANY_REPLICA, CONSUMER, EARLIEST, FETCH_BY_NAME, LATEST, Listener, METADATA_TOPIC, Wire, metadata_request,
 };
 
 /// The replica id for reading the metadata log. No node under test has it, so the quorum treats it as another
@@ -58,6 +57,10 @@ fn empty<T>(node: Member) -> Result<T, Fault> {
     Err(Fault::Broken(format!("found an empty response from {node}")))
 }
 
+fn unknown_topic(node: Member, topic: &str) -> Fault {
+    Fault::InDoubt(format!("{node} does not know the topic {topic}"))
+}
+
 fn short(number: i64) -> Result<i32, Fault> {
     i32::try_from(number)
         .map_err(|_| Fault::Unsupported(format!("epoch {number}: it does not fit a signed 32-bit integer")))
@@ -67,14 +70,19 @@ fn maybe(number: Option<i64>) -> Result<i32, Fault> {
     short(number.unwrap_or(-1))
 }
 
-/// Converts a BeginQuorumEpoch or EndQuorumEpoch response, given its top-level error and the error for the
-/// quorum's log.
-fn heard(node: Member, all: i16, of_log: Option<i16>) -> Result<Answer, Fault> {
-    match (all, of_log) {
+/// Converts a response, given its top-level error code, and the code and content of its only partition.
+fn to_answer(node: Member, top_level: i16, partition: Option<(i16, Answer)>) -> Result<Answer, Fault> {
+    match (top_level, partition) {
         (0, None) => empty(node),
-        (0, Some(0)) => Ok(Answer::Done),
-        (0, Some(code)) | (code, _) => Ok(refused(code)),
+        (0, Some((0, answer))) => Ok(answer),
+        (0, Some((code, _))) | (code, _) => Ok(refused(code)),
     }
+}
+
+/// A fetch from partition 0.
+fn position(current_leader_epoch: i32, fetch_offset: i64, last_fetched_epoch: i32) -> FetchPartition {
+    let part = FetchPartition { partition_max_bytes: FETCH_BYTES, ..Default::default() };
+    FetchPartition { current_leader_epoch, fetch_offset, last_fetched_epoch, ..part }
 }
 
 /// Returns the client records in the complete batches of `bytes`, and the offset after the last batch.
@@ -110,21 +118,16 @@ impl Wire {
         topic: &str,
         question: &Question,
     ) -> Result<Answer, Fault> {
-        self.connect(node, Listener::Broker).await.map_err(Silence::fault)?;
+        self.connect(node, Listener::Broker).await?;
         self.offers_question(question)?;
         match question {
             Question::Fetch { reader, epoch, offset, last_epoch, broker_epoch, .. } => {
-                let part = FetchPartition {
-                    current_leader_epoch: maybe(*epoch)?,
-                    fetch_offset: *offset,
-                    last_fetched_epoch: maybe(*last_epoch)?,
-                    partition_max_bytes: self.settings.fetch_bytes.unwrap_or(FETCH_BYTES),
-                    ..Default::default()
-                };
+                let mut part = position(maybe(*epoch)?, *offset, maybe(*last_epoch)?);
+                part.partition_max_bytes = self.settings.fetch_bytes.unwrap_or(FETCH_BYTES);
                 let replica_id = reader.map_or(Ok(CONSUMER), |reader| self.broker_id(reader))?;
                 let replica = ReplicaState { replica_id, replica_epoch: broker_epoch.unwrap_or(-1) };
-                let topic_id = self.topic_id(node, topic).await?;
-                self.probe_fetch(node, Listener::Broker, (topic, topic_id), part, replica).await
+                let topic = (topic, self.topic_id(node, topic).await?);
+                fetched(&self.fetch_once(node, Listener::Broker, topic, part, replica).await?, *offset, true)
             }
             Question::EndOffset { epoch, current, .. } => {
                 let partitions = vec![OffsetForLeaderPartition {
@@ -134,29 +137,19 @@ impl Wire {
                 }];
                 let topics = vec![OffsetForLeaderTopic { topic: topic.into(), partitions }];
                 let request = OffsetForLeaderEpochRequest { replica_id: CONSUMER, topics };
-                let answer = self.ask(node, &request).await.map_err(Silence::fault)?;
+                let answer = self.ask(node, &request).await?;
                 let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
-                found.map_or_else(
-                    || empty(node),
-                    |found| match found.error_code {
-                        0 => Ok(Answer::EpochEnd { epoch: found.leader_epoch.into(), end: found.end_offset }),
-                        code => Ok(refused(code)),
-                    },
-                )
+                let epoch_end = |epoch: i32, end| Answer::EpochEnd { epoch: epoch.into(), end };
+                to_answer(node, 0, found.map(|it| (it.error_code, epoch_end(it.leader_epoch, it.end_offset))))
             }
             Question::ListOffsets { at, epoch, .. } => {
                 let at = match at {
                     Edge::Earliest => EARLIEST,
                     Edge::Latest => LATEST,
                 };
-                let said = self.list_offsets(node, topic, CONSUMER, at, maybe(*epoch)?).await;
-                said.map_err(Silence::fault)?.map_or_else(
-                    || empty(node),
-                    |found| match found.error_code {
-                        0 => Ok(Answer::Offset { epoch: found.leader_epoch.into(), offset: found.offset }),
-                        code => Ok(refused(code)),
-                    },
-                )
+                let found = self.list_offsets(node, topic, CONSUMER, at, maybe(*epoch)?).await?;
+                let offset = |epoch: i32, offset| Answer::Offset { epoch: epoch.into(), offset };
+                to_answer(node, 0, found.map(|it| (it.error_code, offset(it.leader_epoch, it.offset))))
             }
             Question::Metadata { .. } => {
                 let answer = self.probe_metadata(node, topic).await?;
@@ -174,16 +167,9 @@ impl Wire {
                 let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: *before }];
                 let topics = vec![DeleteRecordsTopic { name: topic.into(), partitions }];
                 let request = DeleteRecordsRequest { topics, timeout_ms: milliseconds(CHANGE) };
-                let answer =
-                    self.ask_in(node, &request, i16::MAX, Some(CHANGE)).await.map_err(Silence::fault)?;
+                let answer = self.ask_in(node, &request, i16::MAX, Some(CHANGE)).await?;
                 let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
-                found.map_or_else(
-                    || empty(node),
-                    |found| match found.error_code {
-                        0 => Ok(Answer::Done),
-                        code => Ok(refused(code)),
-                    },
-                )
+                to_answer(node, 0, found.map(|it| (it.error_code, Answer::Done)))
             }
             Question::AlterPartition { .. } => self.probe_alter(node, topic, question).await,
             Question::Vote { from, epoch, last_epoch, end, pre } => {
@@ -199,31 +185,14 @@ impl Wire {
                 let topics = vec![vote::TopicData { topic_name: METADATA_LOG, partitions: vec![part] }];
                 let request = VoteRequest { cluster_id: None, voter_id: self.broker_id(node)?, topics };
                 let answer = self.ask_controller(node, &request).await?;
-                if answer.error_code != 0 {
-                    return Ok(refused(answer.error_code));
-                }
                 let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
-                found.map_or_else(
-                    || empty(node),
-                    |found| match (found.error_code, found.vote_granted) {
-                        (0, true) => Ok(Answer::Granted),
-                        (0, false) => Ok(Answer::Denied),
-                        (code, _) => Ok(refused(code)),
-                    },
-                )
+                let vote = |granted| if granted { Answer::Granted } else { Answer::Denied };
+                to_answer(node, answer.error_code, found.map(|it| (it.error_code, vote(it.vote_granted))))
             }
             Question::QuorumFetch { reader, epoch, offset, last_epoch } => {
-                let part = FetchPartition {
-                    current_leader_epoch: short(*epoch)?,
-                    fetch_offset: *offset,
-                    last_fetched_epoch: short(*last_epoch)?,
-                    partition_max_bytes: FETCH_BYTES,
-                    ..Default::default()
-                };
+                let part = position(short(*epoch)?, *offset, short(*last_epoch)?);
                 let replica_id = self.broker_id(reader.unwrap_or(node))?;
-                let replica = ReplicaState { replica_id, replica_epoch: -1 };
-                self.probe_fetch(node, Listener::Controller, (&METADATA_LOG, METADATA_TOPIC), part, replica)
-                    .await
+                fetched(&self.fetch_metadata(node, part, replica_id).await?, *offset, false)
             }
             Question::BeginEpoch { from, epoch } => {
                 let part = begin::PartitionData {
@@ -235,8 +204,8 @@ impl Wire {
                 let request =
                     BeginQuorumEpochRequest { voter_id: self.broker_id(node)?, topics, ..Default::default() };
                 let answer = self.ask_controller(node, &request).await?;
-                let parts = answer.topics.into_iter().flat_map(|topic| topic.partitions);
-                heard(node, answer.error_code, parts.map(|part| part.error_code).next())
+                let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
+                to_answer(node, answer.error_code, found.map(|it| (it.error_code, Answer::Done)))
             }
             Question::EndEpoch { from, epoch } => {
                 let part = end_epoch::PartitionData {
@@ -247,27 +216,22 @@ impl Wire {
                 let topics = vec![end_epoch::TopicData { topic_name: METADATA_LOG, partitions: vec![part] }];
                 let request = EndQuorumEpochRequest { topics, ..Default::default() };
                 let answer = self.ask_controller(node, &request).await?;
-                let parts = answer.topics.into_iter().flat_map(|topic| topic.partitions);
-                heard(node, answer.error_code, parts.map(|part| part.error_code).next())
+                let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
+                to_answer(node, answer.error_code, found.map(|it| (it.error_code, Answer::Done)))
             }
         }
     }
 
     async fn probe_metadata(&mut self, node: Member, topic: &str) -> Result<MetadataResponse, Fault> {
-        let topics = Some(vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }]);
-        let request = MetadataRequest {
-            topics,
-            allow_auto_topic_creation: self.settings.auto_create,
-            ..Default::default()
-        };
+        let request = metadata_request(topic, self.settings.auto_create);
         match self.settings.trailing_bytes {
-            0 => self.ask(node, &request).await.map_err(Silence::fault),
+            0 => self.ask(node, &request).await.map_err(Fault::from),
             count => crate::trailing::ask(&self.address(node)?, &request, count).await,
         }
     }
 
     /// A node's id, or an arbitrary id if the cluster has no such node.
-    fn id_or_stranger(&self, member: Member) -> i32 {
+    fn id_or_stranger(&mut self, member: Member) -> i32 {
         self.broker_id(member).unwrap_or(i32::from(member.0))
     }
 
@@ -277,16 +241,16 @@ impl Wire {
         node: Member,
         request: &R,
     ) -> Result<R::Response, Fault> {
-        self.send_to(node, Listener::Controller, request, i16::MAX, None).await.map_err(Silence::fault)
+        self.send_to(node, Listener::Controller, request, i16::MAX, None).await.map_err(Fault::from)
     }
 
     async fn topic_id(&mut self, node: Member, topic: &str) -> Result<Uuid, Fault> {
-        let answer = self.metadata(node, Some(topic)).await.map_err(Silence::fault)?;
+        let answer = self.metadata(node, Some(topic)).await?;
         let found = answer.topics.into_iter().next().filter(|topic| topic.error_code == 0);
-        let unknown = || Fault::InDoubt(format!("{node} does not know the topic {topic}"));
-        found.map(|topic| topic.topic_id).ok_or_else(unknown)
+        found.map(|topic| topic.topic_id).ok_or_else(|| unknown_topic(node, topic))
     }
 
+    /// Returns the response's only partition. A top-level error counts as an error of that partition.
     async fn fetch_once(
         &mut self,
         node: Member,
@@ -294,7 +258,7 @@ impl Wire {
         (topic, topic_id): (&str, Uuid),
         part: FetchPartition,
         replica_state: ReplicaState,
-    ) -> Result<Result<Fetched, i16>, Fault> {
+    ) -> Result<Fetched, Fault> {
         let topics = vec![FetchTopic { topic: topic.into(), topic_id, partitions: vec![part] }];
         // Which of the two fields names the replica depends on the version.
         let replica_id = replica_state.replica_id;
@@ -306,27 +270,23 @@ impl Wire {
             (request.min_bytes, request.max_wait_ms) = (bytes, 30_000);
         }
         let highest = if topic_id == Uuid::ZERO { FETCH_BY_NAME } else { i16::MAX };
-        let answer = self.send_to(node, listener, &request, highest, None).await.map_err(Silence::fault)?;
+        let answer = self.send_to(node, listener, &request, highest, None).await?;
         if answer.error_code != 0 {
-            return Ok(Err(answer.error_code));
+            return Ok(Fetched { error_code: answer.error_code, ..Default::default() });
         }
         let found = answer.responses.into_iter().flat_map(|topic| topic.partitions).next();
-        found.map_or_else(|| empty(node), |found| Ok(Ok(found)))
+        found.map_or_else(|| empty(node), Ok)
     }
 
-    async fn probe_fetch(
+    /// Fetches from the quorum's log as the replica `id`.
+    async fn fetch_metadata(
         &mut self,
         node: Member,
-        listener: Listener,
-        topic: (&str, Uuid),
         part: FetchPartition,
-        replica: ReplicaState,
-    ) -> Result<Answer, Fault> {
-        let from = part.fetch_offset;
-        match self.fetch_once(node, listener, topic, part, replica).await? {
-            Ok(found) => fetched(&found, from, listener == Listener::Broker),
-            Err(code) => Ok(refused(code)),
-        }
+        id: i32,
+    ) -> Result<Fetched, Fault> {
+        let replica = ReplicaState { replica_id: id, replica_epoch: -1 };
+        self.fetch_once(node, Listener::Controller, (&METADATA_LOG, METADATA_TOPIC), part, replica).await
     }
 
     async fn probe_alter(&mut self, node: Member, topic: &str, question: &Question) -> Result<Answer, Fault> {
@@ -336,9 +296,7 @@ impl Wire {
             return Err(Fault::Broken(format!("{question} is not an AlterPartition")));
         };
         let image = self.image(node).await?;
-        let topic_id = image.topic_id(topic);
-        let topic_id =
-            topic_id.ok_or_else(|| Fault::InDoubt(format!("{node} does not know the topic {topic}")))?;
+        let topic_id = image.topic_id(topic).ok_or_else(|| unknown_topic(node, topic))?;
         let registered = |id: i32| image.broker(NodeId(id)).map_or(-1, |broker| broker.epoch);
         let mut members = Vec::new();
         for member in isr {
@@ -359,17 +317,8 @@ impl Wire {
             topics: vec![alter::TopicData { topic_id, partitions: vec![part] }],
         };
         let answer = self.ask_controller(node, &request).await?;
-        if answer.error_code != 0 {
-            return Ok(refused(answer.error_code));
-        }
         let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
-        found.map_or_else(
-            || empty(node),
-            |found| match found.error_code {
-                0 => Ok(Answer::Done),
-                code => Ok(refused(code)),
-            },
-        )
+        to_answer(node, answer.error_code, found.map(|it| (it.error_code, Answer::Done)))
     }
 
     /// Looks up a landmark of a topic, or of the quorum's log.
@@ -405,8 +354,13 @@ impl Wire {
             Landmark::Start => EARLIEST,
             Landmark::End | Landmark::BrokerEpoch(_) => LATEST,
         };
-        let said = self.list_offsets(node, topic, ANY_REPLICA, edge, -1).await.map_err(Silence::fault)?;
-        Ok(said.filter(|said| said.error_code == 0).map(|said| said.offset))
+        self.offset(node, topic, edge).await
+    }
+
+    /// An end of a node's own replica, if it reports one.
+    async fn offset(&mut self, node: Member, topic: &str, edge: i64) -> Result<Option<i64>, Fault> {
+        let found = self.list_offsets(node, topic, ANY_REPLICA, edge, -1).await?;
+        Ok(found.filter(|found| found.error_code == 0).map(|found| found.offset))
     }
 
     async fn landmark_of_quorum(&mut self, node: Member, landmark: &Landmark) -> Result<Option<i64>, Fault> {
@@ -424,15 +378,9 @@ impl Wire {
 
     /// Finds a client record among those served to consumers.
     async fn find(&mut self, node: Member, topic: &str, value: &str) -> Result<Option<Stored>, Fault> {
-        let said = self.list_offsets(node, topic, ANY_REPLICA, EARLIEST, -1).await.map_err(Silence::fault)?;
-        let Some(mut at) = said.filter(|said| said.error_code == 0).map(|said| said.offset) else {
-            return Ok(None);
-        };
+        let Some(mut at) = self.offset(node, topic, EARLIEST).await? else { return Ok(None) };
         loop {
-            let part = self
-                .fetch_within(node, topic, at, FETCH_BYTES, "suite", FETCH_WAIT_MS)
-                .await
-                .map_err(Silence::fault)?;
+            let part = self.fetch(node, topic, at, FETCH_BYTES, "suite", FETCH_WAIT_MS).await?;
             let Some(part) = part.filter(|part| part.error_code == 0) else { return Ok(None) };
             let (found, end) = records(&part.records.unwrap_or_default())?;
             if let Some(found) = found.into_iter().find(|found| found.value == value) {
@@ -461,23 +409,10 @@ impl Wire {
             Fault::Unsupported(format!("the metadata log of {node} cannot be read: {what}"))
         };
         loop {
-            let part = FetchPartition {
-                current_leader_epoch: epoch,
-                fetch_offset: at,
-                last_fetched_epoch: last_epoch,
-                partition_max_bytes: FETCH_BYTES,
-                ..Default::default()
-            };
-            let replica = ReplicaState { replica_id: OBSERVER, replica_epoch: -1 };
-            let found = match self
-                .fetch_once(node, Listener::Controller, (&METADATA_LOG, METADATA_TOPIC), part, replica)
-                .await?
-            {
-                Ok(found) if found.error_code == 0 => found,
-                Ok(Fetched { error_code: code, .. }) | Err(code) => {
-                    return Err(Fault::InDoubt(format!("{node} says {}", name(ErrorCode(code)))));
-                }
-            };
+            let found = self.fetch_metadata(node, position(epoch, at, last_epoch), OBSERVER).await?;
+            if found.error_code != 0 {
+                return Err(Fault::InDoubt(format!("{node} says {}", name(ErrorCode(found.error_code)))));
+            }
             if found.snapshot_id.end_offset >= 0 || found.diverging_epoch.end_offset >= 0 {
                 return Err(unreadable(&"it begins with a snapshot, or has diverged"));
             }

@@ -127,13 +127,8 @@ fn read_batch(bytes: &[u8], found: &mut Vec<Stored>) -> Result<i64, String> {
         for record in Records::new(header, &payload.map_err(|error| error.to_string())?) {
             let record = record.map_err(|error| error.to_string())?;
             if record.key != Some(PADDING) {
-                let (offset, time) = (record.offset, record.timestamp);
-                found.push(Stored {
-                    offset,
-                    epoch: header.leader_epoch,
-                    time,
-                    value: text(record.key, record.value),
-                });
+                let (offset, time, value) = (record.offset, record.timestamp, text(record.key, record.value));
+                found.push(Stored { offset, epoch: header.leader_epoch, time, value });
             }
         }
     }

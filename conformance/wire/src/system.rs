@@ -13,7 +13,7 @@ use highwater_conformance::targets::cluster::{
 use highwater_conformance::targets::probe::{Answer, Landmark, Probes, Question};
 use highwater_conformance::targets::voters::Voters;
 use highwater_conformance::targets::{Fault, Lifecycle, System};
-use tokio::runtime::Runtime;
+use tokio::runtime::{Builder, Runtime};
 
 use crate::adapted::Injector;
 use crate::faults::{Injection, impl_faults};
@@ -43,11 +43,14 @@ pub(crate) struct Cluster {
     kept: Kept,
 }
 
+pub(crate) fn runtime(builder: &mut Builder) -> Result<Runtime, Fault> {
+    builder.enable_all().build().map_err(|error| Fault::Broken(format!("no runtime: {error}")))
+}
+
 impl Cluster {
     /// Creates a cluster. `nodes` are those that the suite started, if any.
     pub(crate) fn new(wire: Wire, nodes: Option<Nodes>, kept: Kept) -> Result<Self, Fault> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| Fault::Broken(format!("no runtime: {error}")))?;
+        let runtime = runtime(&mut Builder::new_current_thread())?;
         Ok(Self { wire, runtime, nodes, adapter: None, topics: BTreeMap::new(), is_clean: true, kept })
     }
 
@@ -91,8 +94,7 @@ impl Cluster {
 
     /// Deletes topics that an earlier scenario left.
     pub(crate) fn sweep(&mut self, topics: &[String]) -> Result<(), Fault> {
-        let awake = self.awake()?;
-        self.runtime.block_on(self.wire.delete(&awake, topics))
+        self.with_awake(async |wire| wire.delete(topics).await)
     }
 
     pub(crate) fn now<T>(&mut self, what: impl AsyncFnOnce(&mut Wire) -> T) -> T {
@@ -108,25 +110,12 @@ impl Cluster {
     /// # Errors
     /// If a node exited unexpectedly.
     fn check(&mut self) -> Result<(), Fault> {
-        match self.nodes.as_mut().map_or(Ok(()), Nodes::check) {
-            Ok(()) => Ok(()),
-            Err(fault) => Err(self.spoiled(fault)),
-        }
+        self.nodes.as_mut().map_or(Ok(()), Nodes::check).map_err(|fault| self.spoiled(fault))
     }
 
-    fn is_awake(&self, node: Member) -> Result<bool, Fault> {
-        self.wire.id(node)?;
-        Ok(self.nodes.as_ref().is_none_or(|nodes| nodes.is_awake(node.0.into()))
-            && self.adapter.as_ref().is_none_or(|adapter| adapter.is_awake(node)))
-    }
-
-    /// The nodes that are running and not paused.
-    fn awake(&mut self) -> Result<Vec<Member>, Fault> {
-        self.check()?;
-        let members = self.wire.members();
-        let awake: Result<Vec<(Member, bool)>, Fault> =
-            members.into_iter().map(|node| Ok((node, self.is_awake(node)?))).collect();
-        Ok(awake?.into_iter().filter(|(_, awake)| *awake).map(|(node, _)| node).collect())
+    fn is_awake(&self, node: Member) -> bool {
+        self.nodes.as_ref().is_none_or(|nodes| nodes.is_awake(node.0.into()))
+            && self.adapter.as_ref().is_none_or(|adapter| adapter.is_awake(node))
     }
 
     /// Where the other nodes reach a node's controller.
@@ -143,10 +132,10 @@ impl Cluster {
     fn inject(&mut self, node: Member, injection: Injection) -> Result<(), Fault> {
         self.is_clean &= !matches!(injection, Injection::Wipe);
         if let Injection::Cut(to) | Injection::Heal(to) = injection {
-            self.wire.id(to)?;
+            self.wire.broker_id(to)?;
         }
         self.check()?;
-        self.wire.id(node)?;
+        self.wire.broker_id(node)?;
         let done = match (&mut self.nodes, &mut self.adapter) {
             (Some(nodes), _) => nodes.inject(node, injection),
             (None, Some(adapter)) => adapter.inject(node, injection),
@@ -159,11 +148,11 @@ impl Cluster {
     /// Runs an operation against the nodes that are awake.
     pub(crate) fn with_awake<T>(
         &mut self,
-        what: impl AsyncFnOnce(&mut Wire, &[Member]) -> Result<T, Fault>,
+        what: impl AsyncFnOnce(&mut Wire) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        let awake = self.awake()?;
-        let done = self.runtime.block_on(what(&mut self.wire, &awake));
-        done.map_err(|fault| self.spoiled(fault))
+        self.check()?;
+        self.wire.awake = self.wire.members().into_iter().filter(|node| self.is_awake(*node)).collect();
+        self.now(what).map_err(|fault| self.spoiled(fault))
     }
 
     /// Queries a node. Returns `None` if it is down or paused.
@@ -173,11 +162,11 @@ impl Cluster {
         what: impl AsyncFnOnce(&mut Wire) -> Result<Option<T>, Fault>,
     ) -> Result<Option<T>, Fault> {
         self.check()?;
-        if !self.is_awake(node)? {
+        self.wire.broker_id(node)?;
+        if !self.is_awake(node) {
             return Ok(None);
         }
-        let done = self.now(what);
-        done.map_err(|fault| self.spoiled(fault))
+        self.now(what).map_err(|fault| self.spoiled(fault))
     }
 }
 
@@ -219,17 +208,17 @@ impl Partitions for Cluster {
         // Record the name before the request, so the topic is deleted even if its creation is never
         // confirmed, and a retry uses the same name.
         let real = self.topics.entry(topic.name.clone()).or_insert_with(fresh).clone();
-        self.with_awake(async |wire, awake| wire.create(awake, topic, &real).await)
+        self.with_awake(async |wire| wire.create(topic, &real).await)
     }
 
     fn offers(&mut self, step: &Step) -> Result<(), Fault> {
         let topics = self.topics.clone();
-        self.with_awake(async |wire, awake| wire.offers(awake, &topics, step).await)
+        self.with_awake(async |wire| wire.offers(&topics, step).await)
     }
 
     fn delete(&mut self, topic: &str) -> Result<(), Fault> {
         let topic = self.real(topic);
-        self.with_awake(async |wire, awake| wire.delete(awake, &[topic]).await)
+        self.with_awake(async |wire| wire.delete(&[topic]).await)
     }
 
     fn partition(&mut self, node: Member, topic: &str) -> Result<Option<PartitionView>, Fault> {
@@ -244,7 +233,7 @@ impl Partitions for Cluster {
 
     fn elect(&mut self, topic: &str, election: Election) -> Result<(), Fault> {
         let topic = self.real(topic);
-        self.with_awake(async |wire, awake| wire.elect(awake, &topic, election).await)
+        self.with_awake(async |wire| wire.elect(&topic, election).await)
     }
 
     fn configure(&mut self, topic: &str, key: &str, value: &str) -> Result<(), Fault> {
@@ -252,7 +241,7 @@ impl Partitions for Cluster {
         // never registers that broker again (IC-21b). That would fail a later scenario.
         self.is_clean = false;
         let topic = self.real(topic);
-        self.with_awake(async |wire, awake| wire.configure(awake, &topic, key, value).await)
+        self.with_awake(async |wire| wire.configure(&topic, key, value).await)
     }
 
     fn controller(&mut self, node: Member) -> Result<Option<Member>, Fault> {
@@ -274,7 +263,7 @@ impl Clients for Cluster {
         within: Duration,
     ) -> Result<Vec<u64>, Fault> {
         let topic = self.real(topic);
-        self.with_awake(async |wire, awake| wire.produce(awake, None, (&topic, acks), values, within).await)
+        self.with_awake(async |wire| wire.produce(None, (&topic, acks), values, within).await)
     }
 
     fn produce_to(
@@ -286,14 +275,12 @@ impl Clients for Cluster {
         within: Duration,
     ) -> Result<Vec<u64>, Fault> {
         let topic = self.real(topic);
-        self.with_awake(async |wire, awake| {
-            wire.produce(awake, Some(node), (&topic, acks), values, within).await
-        })
+        self.with_awake(async |wire| wire.produce(Some(node), (&topic, acks), values, within).await)
     }
 
     fn consume(&mut self, topic: &str, within: Duration) -> Result<Vec<(u64, Value)>, Fault> {
         let topic = self.real(topic);
-        self.with_awake(async |wire, awake| wire.consume(awake, &topic, within).await)
+        self.with_awake(async |wire| wire.consume(&topic, within).await)
     }
 }
 

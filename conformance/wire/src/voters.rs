@@ -16,7 +16,7 @@ use crate::admin::{ATTEMPT, Refusal, check};
 use crate::client::{GRACE, milliseconds};
 use crate::ready::LOOK;
 use crate::system::Cluster;
-use crate::wire::{Silence, Wire, connection_config, describe_quorum};
+use crate::wire::{Silence, Wire, connection_config, describe_quorum, if_any};
 
 /// The name of the controllers' listener, which a launch file has to use.
 const LISTENER: Str = Str::from_static("CONTROLLER");
@@ -27,7 +27,7 @@ const JOINING: Duration = Duration::from_secs(60);
 impl Wire {
     /// The quorum as its leader sees it, queried through a broker.
     async fn quorum(&mut self, node: Member) -> Result<Option<PartitionData>, Fault> {
-        let answer = self.ask(node, &describe_quorum()).await.map(Some).or_else(Silence::nothing)?;
+        let answer = if_any(self.ask(node, &describe_quorum()).await)?;
         let mut partitions =
             answer.into_iter().flat_map(|answer| answer.topics).flat_map(|topic| topic.partitions);
         Ok(partitions.find(|partition| partition.error_code == 0))
@@ -37,10 +37,8 @@ impl Wire {
     /// fetched with.
     async fn directory(&mut self, at: Member, node: Member, as_listed: bool) -> Result<Uuid, Fault> {
         let id = self.broker_id(node)?;
-        let quorum = self
-            .quorum(at)
-            .await?
-            .ok_or_else(|| Fault::Refused(format!("{at} cannot describe the quorum")))?;
+        let unknown = || Fault::Refused(format!("{at} cannot describe the quorum"));
+        let quorum = self.quorum(at).await?.ok_or_else(unknown)?;
         let is_it = |replica: &&ReplicaState| replica.replica_id == id;
         let listed = quorum.current_voters.iter().find(is_it).filter(|_| as_listed);
         let replicas = quorum.current_voters.iter().chain(&quorum.observers).filter(is_it);
@@ -50,11 +48,16 @@ impl Wire {
             .ok_or_else(|| Fault::Refused(format!("{node} has not fetched from the leader")))
     }
 
+    async fn cluster_id(&mut self, at: Member) -> Result<Option<Str>, Fault> {
+        let metadata = self.metadata(at, None).await;
+        Ok(metadata.map_err(|silence| Fault::Refused(silence.to_string()))?.cluster_id)
+    }
+
     /// Uses a new connection, because a change takes longer than the timeout of the cached ones.
-    async fn ask_for_change<R: Extension>(&self, at: Member, request: &R) -> Result<R::Response, Fault> {
+    async fn ask_for_change<R: Extension>(&mut self, at: Member, request: &R) -> Result<R::Response, Fault> {
         let connection = Connection::open(&self.address(at)?, &connection_config(ATTEMPT + GRACE)).await;
         let connection = connection.map_err(|error| Fault::Refused(error.to_string()))?;
-        connection.ask_extension(request).await.map_err(|error| Silence::Asking(error).fault())
+        connection.ask_extension(request).await.map_err(|error| Silence::Asking(error).into())
     }
 }
 
@@ -89,13 +92,9 @@ impl Cluster {
 impl Voters for Cluster {
     fn add(&mut self, at: Member, voter: Member) -> Result<(), Fault> {
         let (host, port) = self.advertised_controller(voter)?;
-        self.with_awake(async |wire, _| {
+        self.with_awake(async |wire| {
             let request = AddRaftVoterRequest {
-                cluster_id: wire
-                    .metadata(at, None)
-                    .await
-                    .map_err(|silence| Fault::Refused(silence.to_string()))?
-                    .cluster_id,
+                cluster_id: wire.cluster_id(at).await?,
                 timeout_ms: milliseconds(ATTEMPT),
                 voter_id: wire.broker_id(voter)?,
                 voter_directory_id: wire.directory(at, voter, false).await?,
@@ -108,13 +107,9 @@ impl Voters for Cluster {
     }
 
     fn remove(&mut self, at: Member, voter: Member) -> Result<(), Fault> {
-        self.with_awake(async |wire, _| {
+        self.with_awake(async |wire| {
             let request = RemoveRaftVoterRequest {
-                cluster_id: wire
-                    .metadata(at, None)
-                    .await
-                    .map_err(|silence| Fault::Refused(silence.to_string()))?
-                    .cluster_id,
+                cluster_id: wire.cluster_id(at).await?,
                 voter_id: wire.broker_id(voter)?,
                 voter_directory_id: wire.directory(at, voter, true).await?,
             };

@@ -71,8 +71,6 @@ pub(crate) enum Listener {
 /// A node's address and connections.
 #[derive(Debug)]
 struct Seat {
-    /// The id under which the suite started it.
-    id: i32,
     /// Its id in the protocol.
     broker_id: i32,
     place: Place,
@@ -82,9 +80,11 @@ struct Seat {
 }
 
 /// The connections to all nodes.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Wire {
     seats: BTreeMap<Member, Seat>,
+    /// The nodes that are running and not paused. Set before each operation that may use any node.
+    pub(crate) awake: Vec<Member>,
     pub(crate) settings: ClientSettings,
     pub(crate) dialect: Dialect,
     /// The leader counts by topic, used if Metadata has no leader epochs.
@@ -109,27 +109,24 @@ pub(crate) fn describe_quorum() -> DescribeQuorumRequest {
     DescribeQuorumRequest { topics: vec![TopicData { topic_name, partitions }] }
 }
 
+/// A Metadata request for one topic.
+pub(crate) fn metadata_request(topic: &str, allow_auto_topic_creation: bool) -> MetadataRequest {
+    let topics = Some(vec![MetadataRequestTopic { name: Some(topic.into()), ..Default::default() }]);
+    MetadataRequest { topics, allow_auto_topic_creation, ..Default::default() }
+}
+
 impl Wire {
     /// Names the nodes in id order, so n1 has the lowest id.
     pub(crate) fn new(places: &BTreeMap<i32, Place>) -> Self {
         let seat = |(&id, place): (&i32, &Place)| Seat {
-            id,
             broker_id: id,
             place: place.clone(),
             broker: None,
             controller: None,
             patience: IMPATIENCE,
         };
-        let members = (1..=9).map(Member);
-        Self {
-            seats: members.zip(places.iter().map(seat)).collect(),
-            settings: ClientSettings::default(),
-            dialect: Dialect::default(),
-            leaders: BTreeMap::new(),
-            topic_settings: BTreeMap::new(),
-            is_disturbed: false,
-            group_suffix: fastrand::u32(..),
-        }
+        let seats = (1..=9).map(Member).zip(places.iter().map(seat)).collect();
+        Self { seats, group_suffix: fastrand::u32(..), ..Self::default() }
     }
 
     /// All nodes.
@@ -139,16 +136,8 @@ impl Wire {
 
     fn seat(&mut self, node: Member) -> Result<&mut Seat, Fault> {
         let known = self.seats.len();
-        self.seats
-            .get_mut(&node)
-            .ok_or_else(|| Fault::Unsupported(format!("{node}: there are {known} nodes")))
-    }
-
-    /// The id of a node.
-    pub(crate) fn id(&self, node: Member) -> Result<i32, Fault> {
-        let seat = self.seats.get(&node);
-        let known = self.seats.len();
-        seat.map(|seat| seat.id).ok_or_else(|| Fault::Unsupported(format!("{node}: there are {known} nodes")))
+        let unknown = || Fault::Unsupported(format!("{node}: there are {known} nodes"));
+        self.seats.get_mut(&node).ok_or_else(unknown)
     }
 
     /// Sets a node's id in the protocol.
@@ -157,9 +146,9 @@ impl Wire {
         Ok(())
     }
 
-    /// A node's id in the protocol.
-    pub(crate) fn broker_id(&self, node: Member) -> Result<i32, Fault> {
-        self.seats.get(&node).map_or_else(|| self.id(node), |seat| Ok(seat.broker_id))
+    /// A node's id in the protocol. Fails if the cluster has no such node.
+    pub(crate) fn broker_id(&mut self, node: Member) -> Result<i32, Fault> {
+        Ok(self.seat(node)?.broker_id)
     }
 
     /// Brokers may choose their own ids. Identifies them by address, or by port if they spell their host
@@ -198,9 +187,8 @@ impl Wire {
     }
 
     /// Where clients reach a node.
-    pub(crate) fn address(&self, node: Member) -> Result<String, Fault> {
-        self.id(node)?;
-        Ok(self.seats.get(&node).map(|seat| seat.place.broker_address()).unwrap_or_default())
+    pub(crate) fn address(&mut self, node: Member) -> Result<String, Fault> {
+        Ok(self.seat(node)?.place.broker_address())
     }
 
     /// Drops the connections to a node that is down or paused.
@@ -332,10 +320,7 @@ impl Wire {
         node: Member,
         topic: &str,
     ) -> Result<Option<MetadataResponsePartition>, Fault> {
-        let answer = match self.metadata(node, Some(topic)).await {
-            Ok(answer) => answer,
-            Err(silence) => return silence.nothing(),
-        };
+        let Some(answer) = if_any(self.metadata(node, Some(topic)).await)? else { return Ok(None) };
         let mut partitions = answer.topics.into_iter().flat_map(|topic| topic.partitions);
         Ok(partitions.find(|found| found.partition_index == 0))
     }
@@ -368,16 +353,14 @@ impl Wire {
         topic: Option<&str>,
     ) -> Result<MetadataResponse, Silence> {
         self.connect(node, Listener::Broker).await?;
-        let name = |topic: &str| MetadataRequestTopic { name: Some(topic.into()), ..Default::default() };
-        let topics = match topic {
+        let mut request = metadata_request(topic.unwrap_or_default(), false);
+        if topic.is_none() {
+            request.topics = Some(Vec::new());
+        } else if !self.dialect.has(Api::Metadata, 4) {
             // Before version 4, naming a topic may create it. Null, or an empty list in version 0, requests
             // all topics.
-            Some(_) if !self.dialect.has(Api::Metadata, 4) => {
-                (!self.dialect.has(Api::Metadata, 1)).then(Vec::new)
-            }
-            topic => Some(topic.map(name).into_iter().collect()),
-        };
-        let request = MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() };
+            request.topics = (!self.dialect.has(Api::Metadata, 1)).then(Vec::new);
+        }
         let mut answer = self.ask(node, &request).await?;
         answer.topics.retain(|found| found.name.as_deref() == topic);
         self.learn_ids(&answer.brokers);
@@ -387,14 +370,9 @@ impl Wire {
     /// The log end and high watermark of a node's own replica.
     pub(crate) async fn replica(&mut self, node: Member, topic: &str) -> Result<Option<ReplicaView>, Fault> {
         // Read the log end last, so that it is never below the high watermark read before it.
-        let fetched = match self.fetch(node, topic, 0, 1, "suite").await {
-            Ok(fetched) => fetched,
-            Err(silence) => return silence.nothing(),
-        };
-        let end = match self.list_offsets(node, topic, ANY_REPLICA, LATEST, -1).await {
-            Ok(end) => end,
-            Err(silence) => return silence.nothing(),
-        };
+        let Some(fetched) = if_any(self.fetch(node, topic, 0, 1, "suite", 0).await)? else { return Ok(None) };
+        let end = self.list_offsets(node, topic, ANY_REPLICA, LATEST, -1).await;
+        let Some(end) = if_any(end)? else { return Ok(None) };
         let known = |code: i16, offset: i64| (code == 0).then(|| u64::try_from(offset).ok()).flatten();
         Ok(Some(ReplicaView {
             log_end: end.and_then(|end| known(end.error_code, end.offset)),
@@ -429,20 +407,9 @@ impl Wire {
         }
     }
 
-    /// Fetches from partition 0 as a consumer, without waiting. Followers respond too.
+    /// Fetches from partition 0 as a consumer, letting the broker wait up to `max_wait_ms` for records.
+    /// Followers respond too.
     pub(crate) async fn fetch(
-        &mut self,
-        node: Member,
-        topic: &str,
-        fetch_offset: i64,
-        bytes: i32,
-        rack: &str,
-    ) -> Result<Option<Fetched>, Silence> {
-        self.fetch_within(node, topic, fetch_offset, bytes, rack, 0).await
-    }
-
-    /// Like `fetch`, but lets the broker wait up to `max_wait_ms` for records.
-    pub(crate) async fn fetch_within(
         &mut self,
         node: Member,
         topic: &str,
@@ -452,16 +419,13 @@ impl Wire {
         max_wait_ms: i32,
     ) -> Result<Option<Fetched>, Silence> {
         let partition = FetchPartition { fetch_offset, partition_max_bytes: bytes, ..Default::default() };
+        let topic = FetchTopic { topic: topic.into(), partitions: vec![partition], ..Default::default() };
         let request = FetchRequest {
             max_wait_ms,
             min_bytes: max_wait_ms.min(1),
             max_bytes: bytes,
             rack_id: rack.into(),
-            topics: vec![FetchTopic {
-                topic: topic.into(),
-                partitions: vec![partition],
-                ..Default::default()
-            }],
+            topics: vec![topic],
             ..Default::default()
         };
         let answer = self.ask_in(node, &request, FETCH_BY_NAME, None).await?;
@@ -488,7 +452,7 @@ impl Wire {
             Err(Silence::Asking(ClientError::Unsupported { .. })) => {
                 return self.controller_by_quorum(node, Listener::Broker).await;
             }
-            Err(silence) => return silence.nothing(),
+            Err(silence) => return if_any(Err(silence)),
         };
         let partition = answer.responses.into_iter().flat_map(|topic| topic.partitions).next();
         let Some(partition) = partition else {
@@ -511,7 +475,7 @@ impl Wire {
             Err(Silence::Asking(ClientError::Unsupported { .. })) => {
                 return self.controller_by_metadata(node).await;
             }
-            Err(silence) => return silence.nothing(),
+            Err(silence) => return if_any(Err(silence)),
         };
         let partition = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
         // No quorum has a leader in epoch 0, so a refusal with that epoch carries no information.
@@ -525,10 +489,8 @@ impl Wire {
 
     /// Finds the controller in Metadata, as brokers without KRaft report it. They give no epoch.
     async fn controller_by_metadata(&mut self, node: Member) -> Result<Option<(Member, i32)>, Fault> {
-        match self.metadata(node, None).await {
-            Ok(answer) => Ok(self.controlling(answer.controller_id)?.map(|leader| (leader, 0))),
-            Err(silence) => silence.nothing(),
-        }
+        let Some(answer) = if_any(self.metadata(node, None).await)? else { return Ok(None) };
+        Ok(self.controlling(answer.controller_id)?.map(|leader| (leader, 0)))
     }
 
     /// The broker with the controller's id.
@@ -565,24 +527,24 @@ impl From<Fault> for Silence {
     }
 }
 
-impl Silence {
-    /// Treats a missing response as `None` instead of a fault, since the node may be starting or stopping.
-    pub(crate) fn nothing<T>(self) -> Result<Option<T>, Fault> {
-        match self.fault() {
-            Fault::InDoubt(_) => Ok(None),
-            fault => Err(fault),
+/// The fault says whether a response may come another time, or never will.
+impl From<Silence> for Fault {
+    fn from(silence: Silence) -> Self {
+        match silence {
+            Silence::Fault(fault) => fault,
+            Silence::Asking(ClientError::Unsupported { api, .. }) => {
+                Self::Unsupported(format!("the broker has no {api}"))
+            }
+            Silence::Asking(error) => Self::InDoubt(error.to_string()),
         }
     }
+}
 
-    /// Converts to a fault that says whether a response may come another time, or never will.
-    pub(crate) fn fault(self) -> Fault {
-        match self {
-            Self::Fault(fault) => fault,
-            Self::Asking(ClientError::Unsupported { api, .. }) => {
-                Fault::Unsupported(format!("the broker has no {api}"))
-            }
-            Self::Asking(error) => Fault::InDoubt(error.to_string()),
-        }
+/// Treats a missing response as `None` instead of a fault, since the node may be starting or stopping.
+pub(crate) fn if_any<T>(response: Result<T, Silence>) -> Result<Option<T>, Fault> {
+    match response.map_err(Fault::from) {
+        Err(Fault::InDoubt(_)) => Ok(None),
+        response => response.map(Some),
     }
 }
 

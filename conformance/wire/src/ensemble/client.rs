@@ -1,6 +1,7 @@
 //! A client of the service, optionally an election candidate, behind its own proxies.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use highwater_conformance::scenario::{Change, Client as Name};
@@ -24,8 +25,29 @@ const PARENT: &str = "/election";
 /// The delay between attempts to reach the service.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// The intervals during which clients believed that they led.
-pub(crate) type Beliefs = Arc<Mutex<Vec<Belief>>>;
+/// What all clients of a scenario share.
+#[derive(Clone)]
+pub(crate) struct Shared {
+    /// The parent of all the scenario's znodes.
+    pub(crate) root: String,
+    pub(crate) edition: Edition,
+    /// The candidates' rules.
+    rules: Rules,
+    beliefs: Arc<Mutex<Vec<Belief>>>,
+    began: Instant,
+}
+
+impl Shared {
+    pub(crate) fn new(rules: Rules) -> Self {
+        let root = format!("/highwater-{:016x}", fastrand::u64(..));
+        Self { root, edition: Edition::Current, rules, beliefs: Arc::default(), began: Instant::now() }
+    }
+
+    /// The intervals during which clients believed that they led.
+    pub(crate) fn beliefs(&self) -> MutexGuard<'_, Vec<Belief>> {
+        self.beliefs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
 
 /// A client.
 pub(crate) struct Client {
@@ -39,37 +61,18 @@ struct Actor {
     name: Name,
     servers: String,
     session: tokio::sync::Mutex<Option<Session>>,
-    offers: Mutex<bool>,
-    beliefs: Beliefs,
-    began: Instant,
-    rules: Rules,
-    edition: Edition,
+    offers: AtomicBool,
+    shared: Shared,
 }
 
 impl Client {
-    /// Creates a client of these servers, with its tree under the znode `root`.
-    pub(crate) async fn new(
-        name: Name,
-        servers: &[String],
-        root: &str,
-        beliefs: &Beliefs,
-        began: Instant,
-        rules: Rules,
-        edition: Edition,
-    ) -> Result<Self, Fault> {
+    /// Creates a client of these servers.
+    pub(crate) async fn new(name: Name, servers: &[String], shared: Shared) -> Result<Self, Fault> {
         let line = Line::open(servers).await;
         let line = line.map_err(|error| Fault::Broken(format!("cannot open a proxy for {name}: {error}")))?;
         let proxies: Vec<String> = line.proxies.iter().map(ToString::to_string).collect();
-        let actor = Actor {
-            name,
-            servers: format!("{}{root}", proxies.join(",")),
-            session: tokio::sync::Mutex::default(),
-            offers: Mutex::new(false),
-            beliefs: beliefs.clone(),
-            began,
-            rules,
-            edition,
-        };
+        let servers = proxies.join(",") + &shared.root;
+        let actor = Actor { name, servers, session: Default::default(), offers: false.into(), shared };
         Ok(Self { line, actor: Arc::new(actor), campaign: None })
     }
 
@@ -96,12 +99,12 @@ impl Client {
     }
 
     pub(crate) fn standing(&self) -> Standing {
-        let beliefs = self.actor.beliefs.lock().unwrap_or_else(PoisonError::into_inner);
+        let beliefs = self.actor.shared.beliefs();
         let own = beliefs.iter().find(|belief| belief.client == self.actor.name && belief.until.is_none());
         let line = self.line.state.borrow();
         Standing {
             watches: line.watches,
-            offers: *self.actor.offers.lock().unwrap_or_else(PoisonError::into_inner),
+            offers: self.actor.offers.load(Ordering::SeqCst),
             leads: own.map(|belief| belief.token),
             events: line.events,
         }
@@ -143,7 +146,7 @@ impl Client {
         let session = self.session(within).await?;
         match tokio::time::timeout(within, change(&session, changes, settings)).await {
             Ok(Ok(())) => Ok(self.line.state.borrow().zxid),
-            Ok(Err(cause)) => Err(told(cause)),
+            Ok(Err(cause)) => Err(fault_of(cause)),
             Err(_) => Err(Fault::InDoubt(format!("no response within {} s", within.as_secs()))),
         }
     }
@@ -169,14 +172,14 @@ impl Actor {
         if let Some(session) = session.as_ref().filter(|session| !is_over(session.state())) {
             return Ok(session.clone());
         }
-        let fresh = self.edition.connector().with_session_timeout(SESSION).connect(&self.servers).await?;
-        Ok(session.insert(fresh).clone())
+        let connector = self.shared.edition.connector().with_session_timeout(SESSION);
+        Ok(session.insert(connector.connect(&self.servers).await?).clone())
     }
 
     /// Keeps offering to lead until it is told to resign.
     async fn campaign(self: Arc<Self>, mut resigned: watch::Receiver<bool>) {
-        let election =
-            Election::new(self.servers.as_str(), PARENT).named(self.name.to_string()).under(self.rules);
+        let election = Election::new(self.servers.as_str(), PARENT).named(self.name.to_string());
+        let election = election.under(self.shared.rules);
         while !*resigned.borrow() {
             let made = async {
                 let session = self.open().await.ok()?;
@@ -184,16 +187,17 @@ impl Actor {
             };
             let offer = tokio::select! {
                 offer = made => offer,
-                () = told_to(&mut resigned) => return,
+                () = resignation(&mut resigned) => return,
             };
             let Some(mut offer) = offer else {
                 tokio::time::sleep(PAUSE).await;
                 continue;
             };
-            let offered = Offered::new(&self);
+            self.offers.store(true, Ordering::SeqCst);
+            let offered = scopeguard::guard((), |()| self.offers.store(false, Ordering::SeqCst));
             tokio::select! {
                 () = self.lead(&mut offer) => {}
-                () = told_to(&mut resigned) => {
+                () = resignation(&mut resigned) => {
                     drop(offered);
                     // An offer that it cannot withdraw ends with its session.
                     let _ = offer.resign().await;
@@ -207,54 +211,24 @@ impl Actor {
     async fn lead(&self, offer: &mut Offer) {
         while let Ok(leadership) = offer.lead().await {
             let token = u64::try_from(leadership.token().0).unwrap_or(0);
-            let believing = Believing::new(self, token);
+            let now = || self.shared.began.elapsed();
+            let belief = Belief { client: self.name, token, from: now(), until: None };
+            self.shared.beliefs().push(belief);
+            // The belief also ends if the task is aborted.
+            scopeguard::defer! {
+                for open in self.shared.beliefs().iter_mut().filter(|it| it.client == self.name) {
+                    open.until.get_or_insert_with(now);
+                }
+            }
             leadership.ended().await;
-            drop(believing);
         }
     }
 }
 
 /// Waits until a candidate is told to resign.
-async fn told_to(resigned: &mut watch::Receiver<bool>) {
+async fn resignation(resigned: &mut watch::Receiver<bool>) {
     // If the sender is gone, nobody is waiting for the candidate either.
     let _ = resigned.wait_for(|resigned| *resigned).await;
-}
-
-/// A guard that marks a candidate as having an offer.
-struct Offered<'a>(&'a Actor);
-
-impl<'a> Offered<'a> {
-    fn new(actor: &'a Actor) -> Self {
-        *actor.offers.lock().unwrap_or_else(PoisonError::into_inner) = true;
-        Self(actor)
-    }
-}
-
-impl Drop for Offered<'_> {
-    fn drop(&mut self) {
-        *self.0.offers.lock().unwrap_or_else(PoisonError::into_inner) = false;
-    }
-}
-
-/// A guard that marks a candidate as believing that it leads.
-struct Believing<'a>(&'a Actor);
-
-impl<'a> Believing<'a> {
-    fn new(actor: &'a Actor, token: u64) -> Self {
-        let belief = Belief { client: actor.name, token, from: actor.began.elapsed(), until: None };
-        actor.beliefs.lock().unwrap_or_else(PoisonError::into_inner).push(belief);
-        Self(actor)
-    }
-}
-
-impl Drop for Believing<'_> {
-    fn drop(&mut self) {
-        let mut beliefs = self.0.beliefs.lock().unwrap_or_else(PoisonError::into_inner);
-        let own = beliefs.iter_mut().filter(|belief| belief.client == self.0.name);
-        for belief in own.filter(|belief| belief.until.is_none()) {
-            belief.until = Some(self.0.began.elapsed());
-        }
-    }
 }
 
 /// Waits until the session connects to a server. Returns false if it has ended.
@@ -292,16 +266,12 @@ async fn change(session: &Session, changes: &[Change], settings: &ClientSettings
     if let [change] = changes {
         match change {
             Change::Create { path, value, ephemeral, sequential } => {
-                return session
-                    .create(path, value.as_bytes(), &options(*ephemeral, *sequential))
-                    .await
-                    .map(drop);
+                let options = options(*ephemeral, *sequential);
+                return session.create(path, value.as_bytes(), &options).await.map(drop);
             }
             Change::Set { path, value, .. } if settings.reconfig && path == "/zookeeper/config" => {
-                return session
-                    .update_ensemble(EnsembleUpdate::New { ensemble: value.split(',') }, None)
-                    .await
-                    .map(drop);
+                let update = EnsembleUpdate::New { ensemble: value.split(',') };
+                return session.update_ensemble(update, None).await.map(drop);
             }
             Change::Set { path, value, version: of } => {
                 return session.set_data(path, value.as_bytes(), version(of)).await.map(drop);
@@ -330,7 +300,7 @@ async fn change(session: &Session, changes: &[Change], settings: &ClientSettings
 
 /// Converts an error to a fault. It is a refusal, under its ZooKeeper name, if the request definitely had no
 /// effect.
-pub(crate) fn told(cause: Cause) -> Fault {
+fn fault_of(cause: Cause) -> Fault {
     let name = match cause {
         Cause::NoNode => "NONODE",
         Cause::NodeExists => "NODEEXISTS",

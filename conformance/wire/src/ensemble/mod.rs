@@ -28,7 +28,7 @@ use tokio::runtime::Runtime;
 use crate::nodes::Nodes;
 use crate::settings::ClientSettings;
 use crate::starter::Starter;
-use crate::{Launch, Product};
+use crate::{Launch, Place, Product};
 use server::Server;
 use system::{Ensemble, Kept};
 
@@ -217,14 +217,11 @@ fn is_ensemble(setup: &Setup) -> Result<(), Fault> {
 
 /// Creates a runtime with worker threads, so that candidates and proxies keep running in the background.
 pub(crate) fn runtime() -> Result<Runtime, Fault> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    runtime.map_err(|error| Fault::Broken(format!("no runtime: {error}")))
+    crate::system::runtime(tokio::runtime::Builder::new_multi_thread().worker_threads(2))
 }
 
 fn addresses(nodes: &Nodes) -> BTreeMap<Member, String> {
-    let place = |(id, place): (&i32, &crate::Place)| {
-        Some((Member(u8::try_from(*id).ok()?), format!("{}:{}", place.host, place.broker)))
-    };
+    let place = |(id, place): (&i32, &Place)| Some((Member(u8::try_from(*id).ok()?), place.broker_address()));
     nodes.places().iter().filter_map(place).collect()
 }
 

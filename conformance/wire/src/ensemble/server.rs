@@ -35,7 +35,7 @@ impl Server {
     /// Returns the state that it reports, or `None` if it does not respond.
     pub(crate) async fn view(&self) -> Result<Option<ServerView>, Fault> {
         match tokio::time::timeout(PATIENCE, srvr(&self.address)).await {
-            Ok(Ok(told)) => view(&self.address, &told),
+            Ok(Ok(text)) => view(&self.address, &text),
             Ok(Err(_)) | Err(_) => Ok(None),
         }
     }
@@ -79,14 +79,14 @@ impl Server {
 async fn srvr(address: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect(address).await?;
     stream.write_all(b"srvr").await?;
-    let mut told = String::new();
-    stream.read_to_string(&mut told).await?;
-    Ok(told)
+    let mut text = String::new();
+    stream.read_to_string(&mut text).await?;
+    Ok(text)
 }
 
-fn view(address: &str, told: &str) -> Result<Option<ServerView>, Fault> {
-    let value = |key: &str| told.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
-    if told.contains("not in the whitelist") {
+fn view(address: &str, text: &str) -> Result<Option<ServerView>, Fault> {
+    let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
+    if text.contains("not in the whitelist") {
         let cure = "set 4lw.commands.whitelist=srvr in its zoo.cfg";
         return Err(Fault::Broken(format!("{address}: found no answer to srvr, expected one; {cure}")));
     }
@@ -97,7 +97,7 @@ fn view(address: &str, told: &str) -> Result<Option<ServerView>, Fault> {
         _ => return Ok(Some(ServerView { role: Role::Unattached, zxid: 0 })),
     };
     let zxid = value("Zxid:").and_then(|zxid| u64::from_str_radix(zxid.trim_start_matches("0x"), 16).ok());
-    let zxid = zxid.ok_or_else(|| Fault::Broken(format!("{address}: found no Zxid in {told:?}")))?;
+    let zxid = zxid.ok_or_else(|| Fault::Broken(format!("{address}: found no Zxid in {text:?}")))?;
     Ok(Some(ServerView { role, zxid }))
 }
 
@@ -140,8 +140,8 @@ mod tests {
 
     #[test]
     fn answer_to_srvr_tells_role_and_zxid() {
-        let told = "Zookeeper version: 3.9.5\nZxid: 0x200000003\nMode: leader\nNode count: 5\n";
-        assert_eq!(view("h:1", told), Ok(Some(ServerView { role: Role::Leader, zxid: 0x2_0000_0003 })));
+        let text = "Zookeeper version: 3.9.5\nZxid: 0x200000003\nMode: leader\nNode count: 5\n";
+        assert_eq!(view("h:1", text), Ok(Some(ServerView { role: Role::Leader, zxid: 0x2_0000_0003 })));
         let looks = "This ZooKeeper instance is not currently serving requests\n";
         assert_eq!(view("h:1", looks), Ok(Some(ServerView { role: Role::Unattached, zxid: 0 })));
         let refusal = view("h:1", "srvr is not executed because it is not in the whitelist.\n");

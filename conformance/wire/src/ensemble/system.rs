@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use highwater_conformance::scenario::{Change, Client as Name, Letter, Member};
 use highwater_conformance::targets::cluster::{Clock, Links, Pauses};
@@ -15,7 +15,7 @@ use highwater_election::Rules;
 use highwater_election::zookeeper_client::{Acls, Client as Session, CreateMode, Error as Cause};
 use tokio::runtime::Runtime;
 
-use super::client::{Beliefs, Client};
+use super::client::{Client, Shared};
 use super::edition::Edition;
 use super::server::{Server, expire};
 use crate::faults::{Injection, impl_faults};
@@ -35,19 +35,13 @@ pub(crate) struct Ensemble {
     /// Sorted by name.
     servers: BTreeMap<Member, Server>,
     clients: BTreeMap<Name, Client>,
-    beliefs: Beliefs,
-    began: Instant,
-    /// The parent of all the scenario's znodes.
-    root: String,
+    shared: Shared,
     runtime: Runtime,
     nodes: Option<Nodes>,
     /// Whether the servers can be reused for another scenario.
     is_clean: bool,
     kept: Kept,
-    /// The candidates' rules.
-    rules: Rules,
     settings: ClientSettings,
-    edition: Edition,
 }
 
 impl Ensemble {
@@ -60,40 +54,31 @@ impl Ensemble {
         rules: Rules,
         settings: ClientSettings,
     ) -> Result<Self, Fault> {
-        let root = format!("/highwater-{:016x}", fastrand::u64(..));
         let servers = addresses.into_iter().map(|(node, address)| (node, Server::new(address))).collect();
-        let mut ensemble = Self {
-            servers,
-            clients: BTreeMap::new(),
-            beliefs: Beliefs::default(),
-            began: Instant::now(),
-            root,
-            runtime,
-            nodes,
-            is_clean: true,
-            kept,
-            rules,
-            settings,
-            edition: Edition::Current,
-        };
+        let (clients, shared) = (BTreeMap::new(), Shared::new(rules));
+        let mut ensemble = Self { servers, clients, shared, runtime, nodes, is_clean: true, kept, settings };
         ensemble.plant()?;
         Ok(ensemble)
     }
 
+    fn addresses(&self) -> Vec<String> {
+        self.servers.values().map(|server| server.address.clone()).collect()
+    }
+
     /// The connection string for all servers.
     fn all(&self) -> String {
-        self.servers.values().map(|server| server.address.clone()).collect::<Vec<_>>().join(",")
+        self.addresses().join(",")
     }
 
     fn plant(&mut self) -> Result<(), Fault> {
-        let (all, root) = (self.all(), self.root.clone());
+        let (all, root) = (self.all(), self.shared.root.clone());
         let plant = async |edition: Edition| {
             let session = edition.connector().connect(&all).await?;
             session.create(&root, &[], &CreateMode::Persistent.with_acls(Acls::anyone_all())).await.map(drop)
         };
         let mut planted = self.runtime.block_on(plant(Edition::Current));
         if planted == Err(Cause::Unimplemented) {
-            self.edition = Edition::Old;
+            self.shared.edition = Edition::Old;
             planted = self.runtime.block_on(plant(Edition::Old));
         }
         planted.map_err(|cause: Cause| Fault::Broken(format!("{all}: {root} cannot be created: {cause}")))
@@ -101,25 +86,22 @@ impl Ensemble {
 
     /// Deletes the scenario's znodes, as long as the service still responds.
     fn sweep(&mut self) {
-        let (all, root) = (self.all(), self.root.clone());
+        let (all, root) = (self.all(), self.shared.root.clone());
         let swept = async {
             let session = Session::connect(&all).await?;
             let mut open = vec![root];
             while let Some(path) = open.last().cloned() {
-                let children = session.list_children(&path).await;
-                match children {
-                    Ok(children) if !children.is_empty() => {
-                        open.extend(children.into_iter().map(|child| format!("{path}/{child}")));
-                    }
-                    Ok(_) | Err(Cause::NoNode) => {
-                        match session.delete(&path, None).await {
-                            Ok(()) | Err(Cause::NoNode) => {}
-                            Err(cause) => return Err(cause),
-                        }
-                        open.pop();
-                    }
-                    Err(cause) => return Err(cause),
+                let children = match session.list_children(&path).await {
+                    Err(Cause::NoNode) => Vec::new(),
+                    listed => listed?,
+                };
+                if children.is_empty() {
+                    match session.delete(&path, None).await {
+                        Ok(()) | Err(Cause::NoNode) => open.pop(),
+                        Err(cause) => return Err(cause),
+                    };
                 }
+                open.extend(children.into_iter().map(|child| format!("{path}/{child}")));
             }
             Ok(())
         };
@@ -153,16 +135,13 @@ impl Ensemble {
     /// Returns a client, creating it on first use.
     fn client(&mut self, name: Name) -> Result<&mut Client, Fault> {
         if !self.clients.contains_key(&name) {
-            let addresses: Vec<String> = self.servers.values().map(|server| server.address.clone()).collect();
-            self.introduce(name, &addresses)?;
+            self.introduce(name, &self.addresses())?;
         }
         self.clients.get_mut(&name).ok_or_else(|| Fault::Broken(format!("there is no client {name}")))
     }
 
     fn introduce(&mut self, name: Name, addresses: &[String]) -> Result<(), Fault> {
-        let client =
-            Client::new(name, addresses, &self.root, &self.beliefs, self.began, self.rules, self.edition);
-        let client = self.runtime.block_on(client)?;
+        let client = self.runtime.block_on(Client::new(name, addresses, self.shared.clone()))?;
         self.clients.insert(name, client);
         Ok(())
     }
@@ -206,17 +185,14 @@ impl Servers for Ensemble {
 
     fn znode(&mut self, node: Member, path: &str) -> Result<Option<Znode>, Fault> {
         self.check()?;
-        let (Some(server), root) = (self.servers.get_mut(&node), &self.root) else { return Ok(None) };
+        let (Some(server), root) = (self.servers.get_mut(&node), &self.shared.root) else { return Ok(None) };
         self.runtime.block_on(server.znode(root, path))
     }
 
     fn change(&mut self, client: Name, changes: &[Change], within: Duration) -> Result<u64, Fault> {
-        self.edition.offers(changes, &self.settings)?;
+        self.shared.edition.offers(changes, &self.settings)?;
         self.client(client)?;
-        let Some(client) = self.clients.get(&client) else {
-            return Err(Fault::Refused("no client".to_owned()));
-        };
-        self.runtime.block_on(client.change(changes, &self.settings, within))
+        self.runtime.block_on(self.clients[&client].change(changes, &self.settings, within))
     }
 }
 
@@ -230,19 +206,15 @@ impl Sessions for Ensemble {
                 Some(to) => self.server_of(to)?.address.clone(),
                 None => self.all(),
             };
-            self.runtime.block_on(super::burst::read(
-                self.edition,
-                &(servers + &self.root),
-                self.settings.read_burst,
-            ))?;
+            let (servers, count) = (servers + &self.shared.root, self.settings.read_burst);
+            self.runtime.block_on(super::burst::read(self.shared.edition, &servers, count))?;
         }
         if let Some(to) = to {
             let address = self.server_of(to)?.address.clone();
             self.introduce(client, &[address])?;
         }
         self.client(client)?;
-        let Some(client) = self.clients.get(&client) else { return Ok(()) };
-        self.runtime.block_on(client.session(within)).map(drop)
+        self.runtime.block_on(self.clients[&client].session(within)).map(drop)
     }
 
     fn close(&mut self, client: Name) -> Result<(), Fault> {
@@ -264,7 +236,7 @@ impl Sessions for Ensemble {
         let Some((id, password)) = session else {
             return Err(Fault::Refused(format!("{client} has no session")));
         };
-        let addresses: Vec<String> = self.servers.values().map(|server| server.address.clone()).collect();
+        let addresses = self.addresses();
         let expired = async {
             // Use any server that responds.
             for address in addresses.iter().cycle() {
@@ -283,9 +255,7 @@ impl Candidates for Ensemble {
     fn offer(&mut self, client: Name) -> Result<(), Fault> {
         self.client(client)?;
         let _in_runtime = self.runtime.enter();
-        if let Some(client) = self.clients.get_mut(&client) {
-            client.offer();
-        }
+        self.clients.entry(client).and_modify(Client::offer);
         Ok(())
     }
 
@@ -299,7 +269,7 @@ impl Candidates for Ensemble {
     }
 
     fn beliefs(&mut self) -> Result<Vec<Belief>, Fault> {
-        Ok(self.beliefs.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone())
+        Ok(self.shared.beliefs().clone())
     }
 }
 

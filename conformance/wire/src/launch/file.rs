@@ -13,31 +13,22 @@ use serde::{Deserialize, Deserializer};
 const TIMEOUT: Timeout = Timeout(Duration::from_secs(60));
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub(crate) struct File {
     pub(crate) name: Option<String>,
-    #[serde(default)]
     pub(crate) protocol: Protocol,
     pub(crate) nodes: Option<Sizes>,
-    #[serde(default)]
     pub(crate) single_process: bool,
     pub(crate) faults: Option<Vec<Injected>>,
-    #[serde(default)]
     pub(crate) capabilities: Vec<Feature>,
     pub(crate) cuts: Option<Vec<Method>>,
-    #[serde(default)]
     pub(crate) reuse: bool,
-    #[serde(default)]
     pub(crate) topic_prefix: String,
     pub(crate) java_class_archive: Option<String>,
-    #[serde(default)]
     pub(crate) vars: BTreeMap<String, TextOr<Variable>>,
-    #[serde(default)]
     pub(crate) lists: BTreeMap<String, List>,
-    #[serde(default)]
     pub(crate) settings: Settings,
-    #[serde(default)]
     pub(crate) services: Vec<Program>,
     pub(crate) node: Option<Program>,
 }

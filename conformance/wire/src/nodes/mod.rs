@@ -258,8 +258,8 @@ impl Nodes {
             ))),
             Injection::Start => self.start(id),
             Injection::Wipe => self.wipe(id),
-            Injection::Pause => self.pause(id),
-            Injection::Resume => self.resume(id),
+            Injection::Pause => self.set_paused(id, true),
+            Injection::Resume => self.set_paused(id, false),
             Injection::Cut(to) => self.cut(id, to.0.into()),
             Injection::Heal(to) => self.heal(id, to.0.into()),
         }
@@ -303,21 +303,13 @@ impl Nodes {
         self.start(id)
     }
 
-    fn pause(&mut self, id: i32) -> Result<(), Fault> {
-        self.signal(id, Signal::STOP)?;
-        self.paused.insert(id);
-        Ok(())
-    }
-
-    fn resume(&mut self, id: i32) -> Result<(), Fault> {
-        self.signal(id, Signal::CONT)?;
-        self.paused.remove(&id);
-        Ok(())
-    }
-
-    fn signal(&self, id: i32, signal: Signal) -> Result<(), Fault> {
+    fn set_paused(&mut self, id: i32, is_paused: bool) -> Result<(), Fault> {
         let process = self.processes.get(&Who::Node(id)).ok_or_else(|| is_down(id))?;
-        process.signal(signal).map_err(|error| Fault::Broken(format!("cannot signal n{id}: {error}")))
+        let sent = process.signal(if is_paused { Signal::STOP } else { Signal::CONT });
+        sent.map_err(|error| Fault::Broken(format!("cannot signal n{id}: {error}")))?;
+        self.paused.remove(&id);
+        self.paused.extend(is_paused.then_some(id));
+        Ok(())
     }
 
     fn cut(&mut self, from: i32, to: i32) -> Result<(), Fault> {
@@ -363,7 +355,7 @@ impl Nodes {
             self.heal(from, to)?;
         }
         for id in self.paused.clone() {
-            self.resume(id)?;
+            self.set_paused(id, false)?;
         }
         for id in self.with_processes() {
             if !self.is_awake(id) {
