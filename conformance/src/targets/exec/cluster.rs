@@ -8,8 +8,8 @@ use serde_json::Value as Json;
 
 use super::extension::Call;
 use super::process::lock;
-use super::protocol::{Act, missing, told};
-use super::{Adapter, Remote, typed};
+use super::protocol::{Act, json, missing};
+use super::{Adapter, Remote, millis, typed};
 use crate::scenario::{Member, Value};
 use crate::targets::cluster::{Acks, Clients, Election, PartitionView, Partitions, ReplicaView, Topic};
 use crate::targets::probe::{Answer, Landmark, Probes, Question};
@@ -120,11 +120,11 @@ impl Adapter {
     /// If the adapter does not list that many.
     pub fn brokers(&self, count: usize) -> Result<Vec<(String, u16)>, Fault> {
         let mut session = lock(&self.session);
-        let process = session.process.as_mut().ok_or_else(|| Fault::Broken("no adapter runs".to_owned()))?;
+        let process = session.process()?;
         let exchange = process.ask(Call::Brokers)?;
         let listed = exchange.answer.as_ref().ok().and_then(|ok| typed::<Vec<String>>(ok).ok());
         addresses(&listed.unwrap_or_default(), count)
-            .map_err(|expected| process.misbehaves(&exchange.sent, exchange.came(), &expected).into())
+            .map_err(|expected| process.rejects(&exchange, &expected).into())
     }
 }
 
@@ -178,41 +178,41 @@ impl ClusterAct {
         let missing = || missing(word);
         let within = self.takes();
         match self {
-            Self::Create(topic) => told(system.partitions().ok_or_else(missing)?.create(&topic)),
-            Self::Delete { topic } => told(system.partitions().ok_or_else(missing)?.delete(&topic)),
+            Self::Create(topic) => json(system.partitions().ok_or_else(missing)?.create(&topic)),
+            Self::Delete { topic } => json(system.partitions().ok_or_else(missing)?.delete(&topic)),
             Self::Configure { topic, key, value } => {
-                told(system.partitions().ok_or_else(missing)?.configure(&topic, &key, &value))
+                json(system.partitions().ok_or_else(missing)?.configure(&topic, &key, &value))
             }
             Self::Elect { topic, election } => {
-                told(system.partitions().ok_or_else(missing)?.elect(&topic, election))
+                json(system.partitions().ok_or_else(missing)?.elect(&topic, election))
             }
             Self::Partition { node, topic } => {
-                told(system.partitions().ok_or_else(missing)?.partition(node, &topic))
+                json(system.partitions().ok_or_else(missing)?.partition(node, &topic))
             }
             Self::Replica { node, topic } => {
-                told(system.partitions().ok_or_else(missing)?.replica(node, &topic))
+                json(system.partitions().ok_or_else(missing)?.replica(node, &topic))
             }
-            Self::Controller { node } => told(system.partitions().ok_or_else(missing)?.controller(node)),
+            Self::Controller { node } => json(system.partitions().ok_or_else(missing)?.controller(node)),
             Self::Produce { node, topic, acks, values, .. } => {
                 let clients = system.clients().ok_or_else(missing)?;
-                told(match node {
+                json(match node {
                     None => clients.produce(&topic, acks, &values, within),
                     Some(node) => clients.produce_to(node, &topic, acks, &values, within),
                 })
             }
             Self::Consume { node, topic, .. } => {
                 let clients = system.clients().ok_or_else(missing)?;
-                told(match node {
+                json(match node {
                     None => clients.consume(&topic, within),
                     Some(node) => clients.consume_at(node, &topic, within),
                 })
             }
             Self::LostByRight { topic } => {
-                told(Ok(system.partitions().ok_or_else(missing)?.lost_by_right(&topic)))
+                json(Ok(system.partitions().ok_or_else(missing)?.lost_by_right(&topic)))
             }
-            Self::Ask { node, question } => told(system.probes().ok_or_else(missing)?.ask(node, &question)),
+            Self::Ask { node, question } => json(system.probes().ok_or_else(missing)?.ask(node, &question)),
             Self::Landmark { node, topic, landmark } => {
-                told(system.probes().ok_or_else(missing)?.landmark(node, topic.as_deref(), &landmark))
+                json(system.probes().ok_or_else(missing)?.landmark(node, topic.as_deref(), &landmark))
             }
         }
     }
@@ -225,89 +225,38 @@ impl From<ClusterAct> for Act {
 }
 
 impl Partitions for Remote {
-    fn create(&mut self, topic: &Topic) -> Result<(), Fault> {
-        self.ask(ClusterAct::Create(topic.clone()))
-    }
-
-    fn delete(&mut self, topic: &str) -> Result<(), Fault> {
-        self.ask(ClusterAct::Delete { topic: topic.to_owned() })
-    }
-
-    fn partition(&mut self, node: Member, topic: &str) -> Result<Option<PartitionView>, Fault> {
-        self.ask(ClusterAct::Partition { node, topic: topic.to_owned() })
-    }
-
-    fn replica(&mut self, node: Member, topic: &str) -> Result<Option<ReplicaView>, Fault> {
-        self.ask(ClusterAct::Replica { node, topic: topic.to_owned() })
+    requests! {
+        fn create(topic: &Topic) = ClusterAct::Create(topic.clone());
+        fn delete(topic: &str) = ClusterAct::Delete { topic: topic.to_owned() };
+        fn partition(node: Member, topic: &str) -> Option<PartitionView> =
+            ClusterAct::Partition { node, topic: topic.to_owned() };
+        fn replica(node: Member, topic: &str) -> Option<ReplicaView> =
+            ClusterAct::Replica { node, topic: topic.to_owned() };
+        fn elect(topic: &str, election: Election) = ClusterAct::Elect { topic: topic.to_owned(), election };
+        fn configure(topic: &str, key: &str, value: &str) =
+            ClusterAct::Configure { topic: topic.to_owned(), key: key.to_owned(), value: value.to_owned() };
+        fn controller(node: Member) -> Option<Member> = ClusterAct::Controller { node };
     }
 
     fn lost_by_right(&mut self, topic: &str) -> Option<String> {
         // A target that cannot tell gets no excuse. An unresponsive adapter will fail the next act anyway.
         self.ask(ClusterAct::LostByRight { topic: topic.to_owned() }).ok().flatten()
     }
-
-    fn elect(&mut self, topic: &str, election: Election) -> Result<(), Fault> {
-        self.ask(ClusterAct::Elect { topic: topic.to_owned(), election })
-    }
-
-    fn configure(&mut self, topic: &str, key: &str, value: &str) -> Result<(), Fault> {
-        let (topic, key, value) = (topic.to_owned(), key.to_owned(), value.to_owned());
-        self.ask(ClusterAct::Configure { topic, key, value })
-    }
-
-    fn controller(&mut self, node: Member) -> Result<Option<Member>, Fault> {
-        self.ask(ClusterAct::Controller { node })
-    }
 }
 
-impl Remote {
-    fn writes(
-        &mut self,
-        node: Option<Member>,
-        topic: &str,
-        acks: Acks,
-        values: &[Value],
-        within: Duration,
-    ) -> Result<Vec<u64>, Fault> {
-        let (topic, values, within_ms) = (topic.to_owned(), values.to_vec(), within.as_millis() as u64);
-        self.ask(ClusterAct::Produce { node, topic, acks, values, within_ms })
-    }
-
-    fn reads(
-        &mut self,
-        node: Option<Member>,
-        topic: &str,
-        within: Duration,
-    ) -> Result<Vec<(u64, Value)>, Fault> {
-        let (topic, within_ms) = (topic.to_owned(), within.as_millis() as u64);
-        self.ask(ClusterAct::Consume { node, topic, within_ms })
-    }
+fn produce(node: Option<Member>, topic: &str, acks: Acks, values: &[Value], within: Duration) -> ClusterAct {
+    let (topic, values) = (topic.to_owned(), values.to_vec());
+    ClusterAct::Produce { node, topic, acks, values, within_ms: millis(within) }
 }
 
 impl Clients for Remote {
-    fn produce(
-        &mut self,
-        topic: &str,
-        acks: Acks,
-        values: &[Value],
-        within: Duration,
-    ) -> Result<Vec<u64>, Fault> {
-        self.writes(None, topic, acks, values, within)
-    }
-
-    fn produce_to(
-        &mut self,
-        node: Member,
-        topic: &str,
-        acks: Acks,
-        values: &[Value],
-        within: Duration,
-    ) -> Result<Vec<u64>, Fault> {
-        self.writes(Some(node), topic, acks, values, within)
-    }
-
-    fn consume(&mut self, topic: &str, within: Duration) -> Result<Vec<(u64, Value)>, Fault> {
-        self.reads(None, topic, within)
+    requests! {
+        fn produce(topic: &str, acks: Acks, values: &[Value], within: Duration) -> Vec<u64> =
+            produce(None, topic, acks, values, within);
+        fn produce_to(node: Member, topic: &str, acks: Acks, values: &[Value], within: Duration) -> Vec<u64> =
+            produce(Some(node), topic, acks, values, within);
+        fn consume(topic: &str, within: Duration) -> Vec<(u64, Value)> =
+            ClusterAct::Consume { node: None, topic: topic.to_owned(), within_ms: millis(within) };
     }
 
     fn consume_at(
@@ -319,22 +268,15 @@ impl Clients for Remote {
         if !self.can(&[Capability::FollowerReads]) {
             return Err(Fault::Unsupported(format!("reading from {node}, whoever leads")));
         }
-        self.reads(Some(node), topic, within)
+        self.ask(ClusterAct::Consume { node: Some(node), topic: topic.to_owned(), within_ms: millis(within) })
     }
 }
 
 impl Probes for Remote {
-    fn ask(&mut self, node: Member, question: &Question) -> Result<Answer, Fault> {
-        Self::ask(self, ClusterAct::Ask { node, question: question.clone() })
-    }
-
-    fn landmark(
-        &mut self,
-        node: Member,
-        topic: Option<&str>,
-        landmark: &Landmark,
-    ) -> Result<Option<i64>, Fault> {
-        let (topic, landmark) = (topic.map(str::to_owned), landmark.clone());
-        Self::ask(self, ClusterAct::Landmark { node, topic, landmark })
+    requests! {
+        fn ask(node: Member, question: &Question) -> Answer =
+            ClusterAct::Ask { node, question: question.clone() };
+        fn landmark(node: Member, topic: Option<&str>, landmark: &Landmark) -> Option<i64> =
+            ClusterAct::Landmark { node, topic: topic.map(str::to_owned), landmark: landmark.clone() };
     }
 }

@@ -7,8 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::Remote;
-use super::protocol::{Act, missing, told};
+use super::protocol::{Act, json, missing};
+use super::{Remote, millis};
 use crate::scenario::{Change, Client, Letter, Member};
 use crate::targets::ensemble::{
     Belief, Candidates, Lines, Notice, ServerView, Servers, Sessions, Standing, ZabView, Znode,
@@ -186,34 +186,34 @@ impl EnsembleAct {
         let missing = || missing(word);
         let within = self.takes();
         match self {
-            Self::Server { node } => told(system.servers().ok_or_else(missing)?.server(node)),
-            Self::Epochs { node } => told(system.servers().ok_or_else(missing)?.zab(node)),
-            Self::Znode { node, path } => told(system.servers().ok_or_else(missing)?.znode(node, &path)),
-            Self::Notify(notice) => told(system.servers().ok_or_else(missing)?.notify(&notice)),
+            Self::Server { node } => json(system.servers().ok_or_else(missing)?.server(node)),
+            Self::Epochs { node } => json(system.servers().ok_or_else(missing)?.zab(node)),
+            Self::Znode { node, path } => json(system.servers().ok_or_else(missing)?.znode(node, &path)),
+            Self::Notify(notice) => json(system.servers().ok_or_else(missing)?.notify(&notice)),
             Self::Change { client, changes, .. } => {
-                told(system.servers().ok_or_else(missing)?.change(client, &changes, within))
+                json(system.servers().ok_or_else(missing)?.change(client, &changes, within))
             }
             Self::Connect { client, to, .. } => {
-                told(system.sessions().ok_or_else(missing)?.connect(client, to, within))
+                json(system.sessions().ok_or_else(missing)?.connect(client, to, within))
             }
-            Self::Close { client } => told(system.sessions().ok_or_else(missing)?.close(client)),
-            Self::Vanish { client } => told(system.sessions().ok_or_else(missing)?.kill(client)),
-            Self::ExpireSession { client } => told(system.sessions().ok_or_else(missing)?.expire(client)),
-            Self::Offer { client } => told(system.candidates().ok_or_else(missing)?.offer(client)),
+            Self::Close { client } => json(system.sessions().ok_or_else(missing)?.close(client)),
+            Self::Vanish { client } => json(system.sessions().ok_or_else(missing)?.kill(client)),
+            Self::ExpireSession { client } => json(system.sessions().ok_or_else(missing)?.expire(client)),
+            Self::Offer { client } => json(system.candidates().ok_or_else(missing)?.offer(client)),
             Self::Withdraw { client, .. } => {
-                told(system.candidates().ok_or_else(missing)?.resign(client, within))
+                json(system.candidates().ok_or_else(missing)?.resign(client, within))
             }
-            Self::Standing { client } => told(system.candidates().ok_or_else(missing)?.standing(client)),
+            Self::Standing { client } => json(system.candidates().ok_or_else(missing)?.standing(client)),
             Self::Beliefs => {
                 let beliefs = system.candidates().ok_or_else(missing)?.beliefs()?;
-                told(Ok(beliefs.into_iter().map(Reign::from).collect::<Vec<_>>()))
+                json(Ok(beliefs.into_iter().map(Reign::from).collect::<Vec<_>>()))
             }
-            Self::Isolate { client } => told(system.lines().ok_or_else(missing)?.isolate(client)),
-            Self::Rejoin { client } => told(system.lines().ok_or_else(missing)?.heal(client)),
-            Self::HoldLetter(letter) => told(system.lines().ok_or_else(missing)?.hold(letter)),
-            Self::LetterHeld(letter) => told(system.lines().ok_or_else(missing)?.is_held(letter)),
-            Self::ReleaseLetter(letter) => told(system.lines().ok_or_else(missing)?.deliver(letter)),
-            Self::DiscardLetter(letter) => told(system.lines().ok_or_else(missing)?.lose(letter)),
+            Self::Isolate { client } => json(system.lines().ok_or_else(missing)?.isolate(client)),
+            Self::Rejoin { client } => json(system.lines().ok_or_else(missing)?.heal(client)),
+            Self::HoldLetter(letter) => json(system.lines().ok_or_else(missing)?.hold(letter)),
+            Self::LetterHeld(letter) => json(system.lines().ok_or_else(missing)?.is_held(letter)),
+            Self::ReleaseLetter(letter) => json(system.lines().ok_or_else(missing)?.deliver(letter)),
+            Self::DiscardLetter(letter) => json(system.lines().ok_or_else(missing)?.lose(letter)),
         }
     }
 }
@@ -225,57 +225,33 @@ impl From<EnsembleAct> for Act {
 }
 
 impl Servers for Remote {
-    fn server(&mut self, node: Member) -> Result<Option<ServerView>, Fault> {
-        self.ask(EnsembleAct::Server { node })
-    }
-
-    fn zab(&mut self, node: Member) -> Result<Option<ZabView>, Fault> {
-        self.ask(EnsembleAct::Epochs { node })
-    }
-
-    fn notify(&mut self, notice: &Notice) -> Result<(), Fault> {
-        self.ask(EnsembleAct::Notify(*notice))
-    }
-
-    fn znode(&mut self, node: Member, path: &str) -> Result<Option<Znode>, Fault> {
-        self.ask(EnsembleAct::Znode { node, path: path.to_owned() })
-    }
-
-    fn change(&mut self, client: Client, changes: &[Change], within: Duration) -> Result<u64, Fault> {
-        let (changes, within_ms) = (changes.to_vec(), within.as_millis() as u64);
-        self.ask(EnsembleAct::Change { client, changes, within_ms })
+    requests! {
+        fn server(node: Member) -> Option<ServerView> = EnsembleAct::Server { node };
+        fn zab(node: Member) -> Option<ZabView> = EnsembleAct::Epochs { node };
+        fn notify(notice: &Notice) = EnsembleAct::Notify(*notice);
+        fn znode(node: Member, path: &str) -> Option<Znode> =
+            EnsembleAct::Znode { node, path: path.to_owned() };
+        fn change(client: Client, changes: &[Change], within: Duration) -> u64 =
+            EnsembleAct::Change { client, changes: changes.to_vec(), within_ms: millis(within) };
     }
 }
 
 impl Sessions for Remote {
-    fn connect(&mut self, client: Client, to: Option<Member>, within: Duration) -> Result<(), Fault> {
-        self.ask(EnsembleAct::Connect { client, to, within_ms: within.as_millis() as u64 })
-    }
-
-    fn close(&mut self, client: Client) -> Result<(), Fault> {
-        self.ask(EnsembleAct::Close { client })
-    }
-
-    fn kill(&mut self, client: Client) -> Result<(), Fault> {
-        self.ask(EnsembleAct::Vanish { client })
-    }
-
-    fn expire(&mut self, client: Client) -> Result<(), Fault> {
-        self.ask(EnsembleAct::ExpireSession { client })
+    requests! {
+        fn connect(client: Client, to: Option<Member>, within: Duration) =
+            EnsembleAct::Connect { client, to, within_ms: millis(within) };
+        fn close(client: Client) = EnsembleAct::Close { client };
+        fn kill(client: Client) = EnsembleAct::Vanish { client };
+        fn expire(client: Client) = EnsembleAct::ExpireSession { client };
     }
 }
 
 impl Candidates for Remote {
-    fn offer(&mut self, client: Client) -> Result<(), Fault> {
-        self.ask(EnsembleAct::Offer { client })
-    }
-
-    fn resign(&mut self, client: Client, within: Duration) -> Result<(), Fault> {
-        self.ask(EnsembleAct::Withdraw { client, within_ms: within.as_millis() as u64 })
-    }
-
-    fn standing(&mut self, client: Client) -> Result<Standing, Fault> {
-        self.ask(EnsembleAct::Standing { client })
+    requests! {
+        fn offer(client: Client) = EnsembleAct::Offer { client };
+        fn resign(client: Client, within: Duration) =
+            EnsembleAct::Withdraw { client, within_ms: millis(within) };
+        fn standing(client: Client) -> Standing = EnsembleAct::Standing { client };
     }
 
     fn beliefs(&mut self) -> Result<Vec<Belief>, Fault> {
@@ -285,27 +261,12 @@ impl Candidates for Remote {
 }
 
 impl Lines for Remote {
-    fn isolate(&mut self, client: Client) -> Result<(), Fault> {
-        self.ask(EnsembleAct::Isolate { client })
-    }
-
-    fn heal(&mut self, client: Client) -> Result<(), Fault> {
-        self.ask(EnsembleAct::Rejoin { client })
-    }
-
-    fn hold(&mut self, letter: Letter) -> Result<(), Fault> {
-        self.ask(EnsembleAct::HoldLetter(letter))
-    }
-
-    fn is_held(&mut self, letter: Letter) -> Result<bool, Fault> {
-        self.ask(EnsembleAct::LetterHeld(letter))
-    }
-
-    fn deliver(&mut self, letter: Letter) -> Result<(), Fault> {
-        self.ask(EnsembleAct::ReleaseLetter(letter))
-    }
-
-    fn lose(&mut self, letter: Letter) -> Result<(), Fault> {
-        self.ask(EnsembleAct::DiscardLetter(letter))
+    requests! {
+        fn isolate(client: Client) = EnsembleAct::Isolate { client };
+        fn heal(client: Client) = EnsembleAct::Rejoin { client };
+        fn hold(letter: Letter) = EnsembleAct::HoldLetter(letter);
+        fn is_held(letter: Letter) -> bool = EnsembleAct::LetterHeld(letter);
+        fn deliver(letter: Letter) = EnsembleAct::ReleaseLetter(letter);
+        fn lose(letter: Letter) = EnsembleAct::DiscardLetter(letter);
     }
 }

@@ -57,6 +57,12 @@ impl From<LiveAct> for Call {
     }
 }
 
+impl From<VoterAct> for Call {
+    fn from(act: VoterAct) -> Self {
+        Self::Voters(act)
+    }
+}
+
 impl Call {
     /// Its name in `do`.
     pub(super) fn word(&self) -> &'static str {

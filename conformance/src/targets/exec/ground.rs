@@ -7,8 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::Remote;
-use super::protocol::{Act, missing, told};
+use super::protocol::{Act, json, missing};
+use super::{Remote, millis};
 use crate::scenario::{Member, Post};
 use crate::targets::cluster::{Clock, Letters, Links, Pauses};
 use crate::targets::{Capability, Fault, System};
@@ -92,17 +92,15 @@ impl GroundAct {
         let (word, _) = self.promise();
         let missing = || missing(word);
         match self {
-            Self::Pass { ms } => told(system.clock().ok_or_else(missing)?.pass(Duration::from_millis(ms))),
-            Self::Elapsed => {
-                told(Ok(system.clock().ok_or_else(missing)?.elapsed().map(|time| time.as_millis() as u64)))
-            }
-            Self::Cut { from, to } => told(system.links().ok_or_else(missing)?.cut(from, to)),
-            Self::Heal { from, to } => told(system.links().ok_or_else(missing)?.heal(from, to)),
-            Self::Pause { node } => told(system.pauses().ok_or_else(missing)?.pause(node)),
-            Self::Resume { node } => told(system.pauses().ok_or_else(missing)?.resume(node)),
-            Self::Hold(post) => told(system.letters().ok_or_else(missing)?.hold(&post)),
-            Self::Copy(post) => told(system.letters().ok_or_else(missing)?.copy(&post)),
-            Self::Held(post) => told(system.letters().ok_or_else(missing)?.held(&post)),
+            Self::Pass { ms } => json(system.clock().ok_or_else(missing)?.pass(Duration::from_millis(ms))),
+            Self::Elapsed => json(Ok(system.clock().ok_or_else(missing)?.elapsed().map(millis))),
+            Self::Cut { from, to } => json(system.links().ok_or_else(missing)?.cut(from, to)),
+            Self::Heal { from, to } => json(system.links().ok_or_else(missing)?.heal(from, to)),
+            Self::Pause { node } => json(system.pauses().ok_or_else(missing)?.pause(node)),
+            Self::Resume { node } => json(system.pauses().ok_or_else(missing)?.resume(node)),
+            Self::Hold(post) => json(system.letters().ok_or_else(missing)?.hold(&post)),
+            Self::Copy(post) => json(system.letters().ok_or_else(missing)?.copy(&post)),
+            Self::Held(post) => json(system.letters().ok_or_else(missing)?.held(&post)),
             Self::Release(post) | Self::Discard(post) => {
                 let letters = system.letters().ok_or_else(missing)?;
                 if letters.held(&post)? == 0 {
@@ -110,7 +108,7 @@ impl GroundAct {
                     let why = format!("no {} from {from} to {to} is held back", kind.word());
                     return Err(Fault::Refused(why));
                 }
-                told(if word == "release" { letters.deliver(&post) } else { letters.lose(&post) })
+                json(if word == "release" { letters.deliver(&post) } else { letters.lose(&post) })
             }
         }
     }
@@ -125,7 +123,7 @@ impl From<GroundAct> for Act {
 impl Clock for Remote {
     fn pass(&mut self, time: Duration) -> Result<(), Fault> {
         if !self.sleeps {
-            match self.ask(GroundAct::Pass { ms: time.as_millis() as u64 }) {
+            match self.ask(GroundAct::Pass { ms: millis(time) }) {
                 Err(Fault::Unsupported(_)) if self.is_live() => self.sleeps = true,
                 passed => return passed,
             }
@@ -146,43 +144,25 @@ impl Clock for Remote {
 }
 
 impl Links for Remote {
-    fn cut(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        self.ask(GroundAct::Cut { from, to })
-    }
-
-    fn heal(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        self.ask(GroundAct::Heal { from, to })
+    requests! {
+        fn cut(from: Member, to: Member) = GroundAct::Cut { from, to };
+        fn heal(from: Member, to: Member) = GroundAct::Heal { from, to };
     }
 }
 
 impl Pauses for Remote {
-    fn pause(&mut self, node: Member) -> Result<(), Fault> {
-        self.ask(GroundAct::Pause { node })
-    }
-
-    fn resume(&mut self, node: Member) -> Result<(), Fault> {
-        self.ask(GroundAct::Resume { node })
+    requests! {
+        fn pause(node: Member) = GroundAct::Pause { node };
+        fn resume(node: Member) = GroundAct::Resume { node };
     }
 }
 
 impl Letters for Remote {
-    fn hold(&mut self, post: &Post) -> Result<(), Fault> {
-        self.ask(GroundAct::Hold(*post))
-    }
-
-    fn copy(&mut self, post: &Post) -> Result<(), Fault> {
-        self.ask(GroundAct::Copy(*post))
-    }
-
-    fn held(&mut self, post: &Post) -> Result<usize, Fault> {
-        self.ask(GroundAct::Held(*post))
-    }
-
-    fn deliver(&mut self, post: &Post) -> Result<(), Fault> {
-        self.ask(GroundAct::Release(*post))
-    }
-
-    fn lose(&mut self, post: &Post) -> Result<(), Fault> {
-        self.ask(GroundAct::Discard(*post))
+    requests! {
+        fn hold(post: &Post) = GroundAct::Hold(*post);
+        fn copy(post: &Post) = GroundAct::Copy(*post);
+        fn held(post: &Post) -> usize = GroundAct::Held(*post);
+        fn deliver(post: &Post) = GroundAct::Release(*post);
+        fn lose(post: &Post) = GroundAct::Discard(*post);
     }
 }

@@ -6,9 +6,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::Remote;
 use super::extension::Call;
-use super::protocol::{Act, missing, told};
+use super::protocol::{Act, json, missing};
+use super::{Remote, millis};
 use crate::scenario::{Member, Value};
 use crate::targets::live::{Live, Status, Timing};
 use crate::targets::{Extension, Fault, Setup, System};
@@ -97,44 +97,31 @@ impl LiveAct {
     pub(super) fn answer(self, system: &mut dyn System) -> Result<Json, Fault> {
         let (live, within) = (system.live().ok_or_else(|| missing(self.promise().0))?, self.takes());
         match self {
-            Self::Propose { node, value, .. } => told(live.propose(node, &value, within)),
-            Self::Status { node } => told(live.status(node)),
-            Self::Read { node, .. } => told(live.read(node, within)),
-            Self::Steady => told(live.steady()),
-            Self::Transfer { from, to } => told(live.transfer(from, to)),
-            Self::Reconfigure { node, voters } => told(live.reconfigure(node, &voters)),
-            Self::Members { node } => told(live.members(node)),
+            Self::Propose { node, value, .. } => json(live.propose(node, &value, within)),
+            Self::Status { node } => json(live.status(node)),
+            Self::Read { node, .. } => json(live.read(node, within)),
+            Self::Steady => json(live.steady()),
+            Self::Transfer { from, to } => json(live.transfer(from, to)),
+            Self::Reconfigure { node, voters } => json(live.reconfigure(node, &voters)),
+            Self::Members { node } => json(live.members(node)),
         }
     }
 }
 
 impl Live for Remote {
-    fn propose(&mut self, node: Member, value: &Value, within: Duration) -> Result<(), Fault> {
-        self.ask(LiveAct::Propose { node, value: value.clone(), within_ms: within.as_millis() as u64 })
-    }
-
-    fn status(&mut self, node: Member) -> Result<Option<Status>, Fault> {
-        self.ask(LiveAct::Status { node })
+    requests! {
+        fn propose(node: Member, value: &Value, within: Duration) =
+            LiveAct::Propose { node, value: value.clone(), within_ms: millis(within) };
+        fn status(node: Member) -> Option<Status> = LiveAct::Status { node };
+        fn steady() -> Option<Timing> = LiveAct::Steady;
+        fn transfer(from: Member, to: Member) = LiveAct::Transfer { from, to };
+        fn reconfigure(node: Member, voters: &[Member]) =
+            LiveAct::Reconfigure { node, voters: voters.to_vec() };
+        fn members(node: Member) -> Option<Vec<Member>> = LiveAct::Members { node };
     }
 
     fn read(&mut self, node: Member, within: Duration) -> Result<Vec<Value>, Fault> {
-        let list: Option<_> = self.ask(LiveAct::Read { node, within_ms: within.as_millis() as u64 })?;
+        let list: Option<_> = self.ask(LiveAct::Read { node, within_ms: millis(within) })?;
         Ok(list.unwrap_or_default())
-    }
-
-    fn steady(&mut self) -> Result<Option<Timing>, Fault> {
-        self.ask(LiveAct::Steady)
-    }
-
-    fn transfer(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        self.ask(LiveAct::Transfer { from, to })
-    }
-
-    fn reconfigure(&mut self, node: Member, voters: &[Member]) -> Result<(), Fault> {
-        self.ask(LiveAct::Reconfigure { node, voters: voters.to_vec() })
-    }
-
-    fn members(&mut self, node: Member) -> Result<Option<Vec<Member>>, Fault> {
-        self.ask(LiveAct::Members { node })
     }
 }

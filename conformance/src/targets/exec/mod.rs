@@ -27,6 +27,16 @@
 //! timer for a leader), and the scenario is skipped. This rule applies per system, so a verdict does not
 //! depend on earlier scenarios.
 
+/// Writes methods of [`Remote`] that send one request and return the adapter's result.
+macro_rules! requests {
+    ($(fn $name:ident($($argument:ident: $type:ty),*) $(-> $result:ty)? = $request:expr;)*) => {$(
+        #[allow(unused_parens, reason = "without a result they are the unit type")]
+        fn $name(&mut self, $($argument: $type),*) -> Result<($($result)?), Fault> {
+            self.ask($request)
+        }
+    )*};
+}
+
 mod check;
 mod cluster;
 mod ensemble;
@@ -42,10 +52,10 @@ mod voters;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
-use Capability as C;
 pub use check::{Finding, Judgement, Report, check};
 pub use cluster::ClusterAct;
 pub use ensemble::{EnsembleAct, Reign};
@@ -56,6 +66,7 @@ use process::{Exchange, Offence, Process, lock, shown};
 pub use process::{Limits, Misbehaviour, end_all};
 use protocol::{Act, Error, ErrorKind, Hello, VERSION};
 pub use serve::serve;
+use voters::VoterAct;
 
 use crate::admission::Event;
 use crate::scenario::{Member, Value};
@@ -66,8 +77,8 @@ use crate::targets::live::Live;
 use crate::targets::probe::{Forgeries, Probes};
 use crate::targets::voters::Voters;
 use crate::targets::{
-    Builder, Capability, Envelope, Events, Extension, Fault, Lifecycle, Messages, NodeView, Quorum, Setup,
-    System, Timers,
+    Builder, Capability, Capability as C, Envelope, Events, Extension, Fault, Lifecycle, Messages, NodeView,
+    Quorum, Setup, System, Timers,
 };
 
 impl From<Misbehaviour> for Fault {
@@ -92,9 +103,7 @@ impl From<Error> for Fault {
 pub struct Adapter {
     command: String,
     limits: Limits,
-    hello: Hello,
-    extensions: BTreeSet<Extension>,
-    declared: Option<BTreeSet<Quirk>>,
+    greeting: Greeting,
     session: Arc<Mutex<Session>>,
 }
 
@@ -105,6 +114,16 @@ struct Session {
     systems: u64,
     /// How the previous process misbehaved, and at which act.
     earlier: Option<(Offence, &'static str)>,
+}
+
+impl Session {
+    fn process(&mut self) -> Result<&mut Process, Fault> {
+        self.process.as_mut().ok_or_else(|| Fault::Broken("no adapter runs".to_owned()))
+    }
+}
+
+fn millis(time: Duration) -> u64 {
+    time.as_millis() as u64
 }
 
 /// The number of kinds of system that an adapter builds. With several, a declared capability may apply to
@@ -121,26 +140,15 @@ impl Adapter {
     /// # Errors
     /// If the adapter does not give a valid response.
     pub fn start(command: &str, limits: Limits) -> Result<Self, Misbehaviour> {
-        let (process, (hello, extensions, declared)) = greet(command, limits)?;
+        let (process, greeting) = greet(command, limits)?;
         let session = Session { process: Some(process), systems: 0, earlier: None };
-        Ok(Self {
-            command: command.to_owned(),
-            limits,
-            hello,
-            extensions,
-            declared,
-            session: Arc::new(Mutex::new(session)),
-        })
+        Ok(Self { command: command.to_owned(), limits, greeting, session: Arc::new(Mutex::new(session)) })
     }
 
     fn build_by(&mut self, setup: &Setup, call: Call) -> Result<Box<dyn System>, Fault> {
+        let capabilities = self.capabilities();
         // Quorum-only adapters are not sent settings, and would ignore them.
-        if !self
-            .hello
-            .capabilities
-            .iter()
-            .any(|one| matches!(one, Capability::Cluster | Capability::Ensemble))
-        {
+        if !capabilities.contains(&C::Cluster) && !capabilities.contains(&C::Ensemble) {
             setup.without_config()?;
         }
         let mut session = lock(&self.session);
@@ -149,12 +157,12 @@ impl Adapter {
         let mut remote = Remote {
             session: self.session.clone(),
             system: session.systems,
-            capabilities: self.hello.capabilities.clone(),
-            extensions: self.extensions.clone(),
+            extensions: self.extensions(),
             worked: BTreeSet::new(),
             is_on_wall_time: false,
             sleeps: false,
-            is_simulated: !setup.quorum.is_empty() && self.hello.capabilities.contains(&Capability::Messages),
+            is_simulated: !setup.quorum.is_empty() && capabilities.contains(&C::Messages),
+            capabilities,
         };
         drop(session);
         remote.ask::<()>(call)?;
@@ -166,10 +174,10 @@ impl Adapter {
         if session.process.as_ref().is_some_and(|process| !process.has_ended()) {
             return Ok(());
         }
-        let (mut process, (hello, extensions, declared)) = greet(&self.command, self.limits)?;
-        if hello != self.hello || extensions != self.extensions || declared != self.declared {
-            let came = format!("another hello after a new start, {hello:?}");
-            return Err(process.misbehaves("", came, &format!("the first one, {:?}", self.hello)));
+        let (mut process, greeting) = greet(&self.command, self.limits)?;
+        if greeting != self.greeting {
+            let came = format!("another hello after a new start, {:?}", greeting.hello);
+            return Err(process.misbehaves("", came, &format!("the first one, {:?}", self.greeting.hello)));
         }
         session.earlier = session.process.replace(process).and_then(|ended| ended.offence());
         Ok(())
@@ -177,17 +185,20 @@ impl Adapter {
 }
 
 /// An adapter's description of itself.
-type Greeting = (Hello, BTreeSet<Extension>, Option<BTreeSet<Quirk>>);
+#[derive(PartialEq)]
+struct Greeting {
+    hello: Hello,
+    extensions: BTreeSet<Extension>,
+    /// Its differences from textbook Raft, if it declares them.
+    declared: Option<BTreeSet<Quirk>>,
+}
 
 /// Starts an adapter and sends `hello`.
 fn greet(command: &str, limits: Limits) -> Result<(Process, Greeting), Misbehaviour> {
     let mut process = Process::start(command, limits)?;
     let exchange = process.ask(Act::Hello { versions: vec![VERSION] })?;
-    let hello = hello_of(&exchange);
-    match hello {
-        Ok(hello) => Ok((process, hello)),
-        Err(expected) => Err(process.misbehaves(&exchange.sent, exchange.came(), &expected)),
-    }
+    let greeting = hello_of(&exchange).map_err(|expected| process.rejects(&exchange, &expected))?;
+    Ok((process, greeting))
 }
 
 /// The maximum length of a name, in characters.
@@ -209,7 +220,7 @@ fn hello_of(exchange: &Exchange) -> Result<Greeting, String> {
     {
         return Err(format!("a name of 1 to {NAME_MAX} printable characters"));
     }
-    Ok((hello, extensions, declared))
+    Ok(Greeting { hello, extensions, declared })
 }
 
 /// Parses the result of an act. The error says what was expected.
@@ -221,15 +232,15 @@ fn typed<T: DeserializeOwned>(ok: &serde_json::Value) -> Result<T, String> {
 
 impl Builder for Adapter {
     fn name(&self) -> String {
-        self.hello.name.clone()
+        self.greeting.hello.name.clone()
     }
 
     fn capabilities(&self) -> BTreeSet<Capability> {
-        self.hello.capabilities.clone()
+        self.greeting.hello.capabilities.clone()
     }
 
     fn extensions(&self) -> BTreeSet<Extension> {
-        self.extensions.clone()
+        self.greeting.extensions.clone()
     }
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
@@ -237,7 +248,10 @@ impl Builder for Adapter {
     }
 
     fn build_live(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
-        self.build_by(setup, live::build(setup, self.hello.capabilities.contains(&Capability::Quorum)))
+        self.build_by(
+            setup,
+            live::build(setup, self.greeting.hello.capabilities.contains(&Capability::Quorum)),
+        )
     }
 
     fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
@@ -245,7 +259,7 @@ impl Builder for Adapter {
     }
 
     fn design(&self) -> Design {
-        Design { declared: self.declared.clone(), ..Design::default() }
+        Design { declared: self.greeting.declared.clone(), ..Design::default() }
     }
 
     fn unusable(&self) -> Option<String> {
@@ -289,16 +303,14 @@ impl Remote {
         if session.systems != self.system {
             return Err(Fault::Broken("another system has been built since".to_owned()));
         }
-        let process = session.process.as_mut().ok_or_else(|| Fault::Broken("no adapter runs".to_owned()))?;
+        let process = session.process()?;
         let exchange = process.ask(call)?;
         match &exchange.answer {
-            Ok(ok) => match typed(ok) {
-                Ok(result) => {
-                    self.worked.insert(word);
-                    Ok(result)
-                }
-                Err(expected) => Err(process.misbehaves(&exchange.sent, exchange.came(), &expected).into()),
-            },
+            Ok(ok) => {
+                let result = typed(ok).map_err(|expected| process.rejects(&exchange, &expected))?;
+                self.worked.insert(word);
+                Ok(result)
+            }
             Err(error) if error.kind == ErrorKind::Unsupported => {
                 let promise = promise.filter(|_| kinds(&self.capabilities, self.is_live()) == 1);
                 match promise.filter(|_| !self.worked.contains(word)) {
@@ -354,81 +366,49 @@ impl System for Remote {
 }
 
 impl Lifecycle for Remote {
-    fn kill(&mut self, node: Member) -> Result<(), Fault> {
-        self.ask(Act::Kill { node })
-    }
-
-    fn stop(&mut self, node: Member) -> Result<(), Fault> {
-        self.ask(Act::Stop { node })
-    }
-
-    fn crash(&mut self, node: Member) -> Result<(), Fault> {
-        self.ask(Act::Crash { node })
-    }
-
-    fn start(&mut self, node: Member) -> Result<(), Fault> {
-        self.ask(Act::Start { node })
-    }
-
-    fn wipe(&mut self, node: Member) -> Result<(), Fault> {
-        self.ask(Act::Wipe { node })
+    requests! {
+        fn kill(node: Member) = Act::Kill { node };
+        fn stop(node: Member) = Act::Stop { node };
+        fn crash(node: Member) = Act::Crash { node };
+        fn start(node: Member) = Act::Start { node };
+        fn wipe(node: Member) = Act::Wipe { node };
     }
 }
 
 impl Timers for Remote {
-    fn expire(&mut self, node: Member) -> Result<(), Fault> {
-        self.ask(Act::Expire { node })
-    }
-
-    fn beat(&mut self, node: Member) -> Result<(), Fault> {
-        self.ask(Act::Beat { node })
+    requests! {
+        fn expire(node: Member) = Act::Expire { node };
+        fn beat(node: Member) = Act::Beat { node };
     }
 }
 
 impl Messages for Remote {
-    fn pending(&mut self) -> Result<Vec<Envelope>, Fault> {
-        self.ask(Act::Pending)
-    }
-
-    fn deliver(&mut self, id: u64) -> Result<(), Fault> {
-        self.ask(Act::Deliver { message: id })
-    }
-
-    fn lose(&mut self, id: u64) -> Result<(), Fault> {
-        self.ask(Act::Lose { message: id })
-    }
-
-    fn duplicate(&mut self, id: u64) -> Result<(), Fault> {
-        self.ask(Act::Duplicate { message: id })
+    requests! {
+        fn pending() -> Vec<Envelope> = Act::Pending;
+        fn deliver(id: u64) = Act::Deliver { message: id };
+        fn lose(id: u64) = Act::Lose { message: id };
+        fn duplicate(id: u64) = Act::Duplicate { message: id };
     }
 }
 
 impl Quorum for Remote {
-    fn append(&mut self, node: Member, value: &Value) -> Result<(), Fault> {
-        self.ask(Act::Append { node, value: value.clone() })
-    }
-
-    fn resign(&mut self, node: Member) -> Result<(), Fault> {
-        self.ask(Act::Resign { node })
-    }
-
-    fn snapshot(&mut self, node: Member) -> Result<(), Fault> {
-        self.ask(Call::Voters(voters::VoterAct::Snapshot { node }))
-    }
-
-    fn view(&mut self, node: Member) -> Result<Option<NodeView>, Fault> {
-        self.ask(Act::View { node })
+    requests! {
+        fn append(node: Member, value: &Value) = Act::Append { node, value: value.clone() };
+        fn resign(node: Member) = Act::Resign { node };
+        fn snapshot(node: Member) = VoterAct::Snapshot { node };
+        fn view(node: Member) -> Option<NodeView> = Act::View { node };
     }
 }
 
 impl Forgeries for Remote {
-    fn forge(&mut self, fetch: u64, records: &[(Value, u64)]) -> Result<(), Fault> {
-        self.ask(Act::Forge { message: fetch, records: records.to_vec() })
+    requests! {
+        fn forge(fetch: u64, records: &[(Value, u64)]) =
+            Act::Forge { message: fetch, records: records.to_vec() };
     }
 }
 
 impl Events for Remote {
-    fn events(&mut self) -> Result<Vec<Event>, Fault> {
-        self.ask(Act::Events)
+    requests! {
+        fn events() -> Vec<Event> = Act::Events;
     }
 }

@@ -251,17 +251,12 @@ impl Process {
             .map_err(|error| self.misbehaves("", format!("{error}"), "a request that can be written"))?;
         match self.heard.try_recv() {
             Err(TryRecvError::Empty) => {}
-            Ok(Heard::Closed(None)) => return Err(self.closed(&sent)),
+            Ok(Heard::Closed(None)) | Err(TryRecvError::Disconnected) => return Err(self.closed(&sent)),
             Ok(heard) => {
-                let came = format!("{} before anything was asked", self.told(heard));
-                return Err(self.offends(
-                    Offence::Noise,
-                    &sent,
-                    came,
-                    "an answer to each request, and nothing else",
-                ));
+                let came = format!("{} before anything was asked", self.describe(heard));
+                let expected = "an answer to each request, and nothing else";
+                return Err(self.offends(Offence::Noise, &sent, came, expected));
             }
-            Err(TryRecvError::Disconnected) => return Err(self.closed(&sent)),
         }
         let request = format!("{sent}\n").into_bytes();
         // If the writer thread is gone, no response comes, and that gets reported.
@@ -277,7 +272,7 @@ impl Process {
             },
             Ok(Heard::Closed(None)) | Err(RecvTimeoutError::Disconnected) => Err(self.closed(&sent)),
             Ok(heard) => {
-                let came = self.told(heard);
+                let came = self.describe(heard);
                 Err(self.offends(Offence::Noise, &sent, came, "an answer, in one line"))
             }
             Err(RecvTimeoutError::Timeout) => {
@@ -297,15 +292,17 @@ impl Process {
         }
         let ended =
             self.misbehaves(&exchange.sent, "the end of the adapter".to_owned(), "no request after bye");
-        match self.child.wait() {
-            Ok(status) => Ok((exchange, status)),
-            Err(_) => Err(ended),
-        }
+        self.child.wait().map(|status| (exchange, status)).map_err(|_| ended)
     }
 
     fn offends(&mut self, offence: Offence, sent: &str, came: String, expected: &str) -> Misbehaviour {
         self.offence = offence;
         self.misbehaves(sent, came, &format!("{expected}{}", offence.cure()))
+    }
+
+    /// Records a response that is not what was expected, and kills the process.
+    pub(super) fn rejects(&mut self, exchange: &Exchange, expected: &str) -> Misbehaviour {
+        self.misbehaves(&exchange.sent, exchange.came(), expected)
     }
 
     /// Records the misbehaviour and kills the process.
@@ -355,7 +352,7 @@ impl Process {
         }
     }
 
-    fn told(&mut self, heard: Heard) -> String {
+    fn describe(&mut self, heard: Heard) -> String {
         match heard {
             Heard::Line(line) => shown(&line),
             Heard::Bytes(line) => format!("a line that is not UTF-8, {}", shown(&line)),

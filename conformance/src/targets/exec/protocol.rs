@@ -200,7 +200,7 @@ impl Act {
 }
 
 /// Serializes a result for the response line.
-pub(super) fn told(result: Result<impl Serialize, Fault>) -> Result<Json, Fault> {
+pub(super) fn json(result: Result<impl Serialize, Fault>) -> Result<Json, Fault> {
     serde_json::to_value(result?).map_err(|error| Fault::Broken(error.to_string()))
 }
 

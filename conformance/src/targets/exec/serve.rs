@@ -10,7 +10,7 @@ use std::io::{self, BufRead, Write};
 use serde_json::Value as Json;
 
 use super::extension::{Call, Numbered};
-use super::protocol::{Act, Answer, Done, Error, ErrorKind, Failed, Hello, VERSION, missing, told};
+use super::protocol::{Act, Answer, Done, Error, ErrorKind, Failed, Hello, VERSION, json, missing};
 use crate::admission::{Cause, Recorder};
 use crate::scenario::Member;
 use crate::targets::{Builder, Capability, Fault, Setup, System};
@@ -78,7 +78,7 @@ impl Server<'_> {
             (Call::Live(act), Some(system)) => act.answer(system.as_mut()),
             (Call::Voters(act), Some(system)) => {
                 let answer = act.answer(system.as_mut())?;
-                self.write_down(&Cause::Other, None)?;
+                self.record(&Cause::Other, None)?;
                 Ok(answer)
             }
             (call, _) => Err(missing(call.word())),
@@ -105,7 +105,7 @@ impl Server<'_> {
                 if capabilities.contains(&Capability::Quorum) {
                     capabilities.insert(Capability::Events);
                 }
-                let mut hello = told(Ok(Hello { version: VERSION, name, capabilities }))?;
+                let mut hello = json(Ok(Hello { version: VERSION, name, capabilities }))?;
                 if let Json::Array(declared) = &mut hello["capabilities"] {
                     declared.extend(self.builder.extensions().iter().map(|one| Json::from(one.word())));
                 }
@@ -115,14 +115,14 @@ impl Server<'_> {
                 Err(Fault::Unsupported(format!("versions {versions:?}: this speaks {VERSION}")))
             }
             Act::Build(setup) => self.build(&setup, |builder| builder.build(&setup)),
-            Act::Events => told(Ok(self.recorder.take())),
+            Act::Events => json(Ok(self.recorder.take())),
             Act::Bye => Ok(Json::Null),
             act => {
                 let cause = self.cause(&act)?;
                 let wiped = if let Act::Wipe { node } = act { Some(node) } else { None };
                 let answer = self.act(act)?;
                 if let Some(cause) = cause {
-                    self.write_down(&cause, wiped)?;
+                    self.record(&cause, wiped)?;
                 }
                 Ok(answer)
             }
@@ -142,8 +142,8 @@ impl Server<'_> {
         Ok(Some(match act {
             Act::Deliver { message } | Act::Duplicate { message } => {
                 let pending = system.messages().map_or(Ok(Vec::new()), |messages| messages.pending())?;
-                let letter = pending.iter().find(|envelope| envelope.id == *message);
-                letter.map_or(Cause::Other, |letter| Cause::Message { kind: letter.kind, from: letter.from })
+                let found = pending.iter().find(|envelope| envelope.id == *message);
+                found.map_or(Cause::Other, |found| Cause::Message { kind: found.kind, from: found.from })
             }
             Act::Expire { .. } => Cause::Timer,
             _ => Cause::Other,
@@ -151,7 +151,7 @@ impl Server<'_> {
     }
 
     /// Records the changes in the nodes' state.
-    fn write_down(&mut self, cause: &Cause, wiped: Option<Member>) -> Result<(), Fault> {
+    fn record(&mut self, cause: &Cause, wiped: Option<Member>) -> Result<(), Fault> {
         let Some(quorum) = self.system.as_mut().and_then(|system| system.quorum()) else { return Ok(()) };
         let mut views = BTreeMap::new();
         for node in &self.members {
@@ -169,20 +169,17 @@ impl Server<'_> {
         let (word, _) = act.promise();
         let missing = || missing(word);
         let (members, down) = (&self.members, &mut self.down);
-        let is = |node: Member, down_wanted: bool, down: &BTreeSet<Member>| {
+        let require = |node: Member, state: &str| {
+            let found = if down.contains(&node) { "down" } else { "up" };
             if !members.contains(&node) {
                 return Err(Fault::Refused(format!("there is no {node}")));
             }
-            match down.contains(&node) {
-                is_down if is_down == down_wanted => Ok(()),
-                true => Err(Fault::Refused(format!("{node} is down"))),
-                false => Err(Fault::Refused(format!("{node} is up"))),
-            }
+            if found == state { Ok(()) } else { Err(Fault::Refused(format!("{node} is {found}"))) }
         };
         let system = self.system.as_mut().ok_or_else(|| Fault::Refused("no system was built".to_owned()))?;
         match act {
             Act::Kill { node } | Act::Crash { node } | Act::Stop { node } => {
-                is(node, false, down)?;
+                require(node, "up")?;
                 let nodes = system.lifecycle().ok_or_else(missing)?;
                 match act {
                     Act::Kill { .. } => nodes.kill(node)?,
@@ -192,7 +189,7 @@ impl Server<'_> {
                 down.insert(node);
             }
             Act::Start { node } => {
-                is(node, true, down)?;
+                require(node, "down")?;
                 system.lifecycle().ok_or_else(missing)?.start(node)?;
                 down.remove(&node);
             }
@@ -201,44 +198,35 @@ impl Server<'_> {
                 down.remove(&node);
             }
             Act::Expire { node } => {
-                is(node, false, down)?;
+                require(node, "up")?;
                 system.timers().ok_or_else(missing)?.expire(node)?;
             }
             Act::Beat { node } => {
-                is(node, false, down)?;
+                require(node, "up")?;
                 system.timers().ok_or_else(missing)?.beat(node)?;
             }
-            Act::Pending => return told(system.messages().ok_or_else(missing)?.pending()),
+            Act::Pending => return json(system.messages().ok_or_else(missing)?.pending()),
             Act::Deliver { message } | Act::Lose { message } | Act::Duplicate { message } => {
                 let messages = system.messages().ok_or_else(missing)?;
                 let pending = messages.pending()?;
-                let letter = pending.iter().find(|envelope| envelope.id == message);
-                let to = letter.ok_or_else(|| Fault::Refused(format!("there is no message {message}")))?.to;
+                let found = pending.iter().find(|envelope| envelope.id == message);
+                let to = found.ok_or_else(|| Fault::Refused(format!("there is no message {message}")))?.to;
                 match act {
                     Act::Lose { .. } => messages.lose(message)?,
-                    _ => {
-                        is(to, false, down)?;
-                        match act {
-                            Act::Deliver { .. } => messages.deliver(message)?,
-                            _ => messages.duplicate(message)?,
-                        }
-                    }
+                    Act::Deliver { .. } => require(to, "up").and_then(|()| messages.deliver(message))?,
+                    _ => require(to, "up").and_then(|()| messages.duplicate(message))?,
                 }
             }
             Act::Append { node, value } => {
-                is(node, false, down)?;
+                require(node, "up")?;
                 system.quorum().ok_or_else(missing)?.append(node, &value)?;
             }
             Act::Resign { node } => {
-                is(node, false, down)?;
+                require(node, "up")?;
                 system.quorum().ok_or_else(missing)?.resign(node)?;
             }
-            Act::View { node } => {
-                if down.contains(&node) {
-                    return Ok(Json::Null);
-                }
-                return told(system.quorum().ok_or_else(missing)?.view(node));
-            }
+            Act::View { node } if down.contains(&node) => {}
+            Act::View { node } => return json(system.quorum().ok_or_else(missing)?.view(node)),
             Act::Forge { message, records } => {
                 system.forgeries().ok_or_else(missing)?.forge(message, &records)?;
             }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, test_kill_process_group};
 
 use super::*;
-use crate::play::{Failure, Played, Verdict, play};
+use crate::play::{Failure, Verdict, play};
 use crate::scenario::parse;
 
 const CAPABILITIES: &str = r#""timers","messages","quorum","no-pre-vote","push""#;
@@ -41,16 +41,23 @@ fn looked_at(rest: &str) -> String {
     format!("ask; say '{BLANK}'; ask; say '\"ok\":[]'\n{rest}")
 }
 
+fn start(command: &str) -> Adapter {
+    Adapter::start(command, limits()).expect("it says hello")
+}
+
+fn play_steps(adapter: &mut Adapter, steps: &str) -> Verdict {
+    play(&parse(&format!("title: t\n{steps}\n")).expect("a scenario"), adapter, 1).verdict
+}
+
 /// Plays a first step, which `rest` answers, and checks that no process is left.
-fn played(rest: &str) -> Played {
+fn played(rest: &str) -> Verdict {
     played_as("quorum: n1\nexpire n1\nexpect n1 not leader", &looked_at(rest))
 }
 
-fn played_as(steps: &str, rest: &str) -> Played {
-    let scenario = parse(&format!("title: t\n{steps}\n")).expect("a scenario");
-    let mut adapter = Adapter::start(&script(rest), limits()).expect("it says hello");
+fn played_as(steps: &str, rest: &str) -> Verdict {
+    let mut adapter = start(&script(rest));
     let group = lock(&adapter.session).process.as_ref().map(Process::group);
-    let played = play(&scenario, &mut adapter, 1);
+    let played = play_steps(&mut adapter, steps);
     drop(adapter);
     assert_gone(group.expect("it runs"));
     played
@@ -67,11 +74,14 @@ fn assert_gone(group: i32) {
     }
 }
 
+#[track_caller]
+fn failure_of(verdict: Verdict) -> Failure {
+    let Verdict::Fail(failure) = verdict else { panic!("{verdict:?}") };
+    failure
+}
+
 fn failure(rest: &str) -> Failure {
-    match played(rest).verdict {
-        Verdict::Fail(failure) => failure,
-        other => panic!("{other:?}"),
-    }
+    failure_of(played(rest))
 }
 
 /// Asserts that a case fails at its first step, and reports what was sent, received and expected.
@@ -90,7 +100,7 @@ fn adapter_that_keeps_to_the_protocol_passes() {
         "ask; say '\"ok\":null'\nwhile ask; do case $request in *view*) say '{BLANK}';; *pending*) say '\"ok\":[]';; \
         *bye*) say '\"ok\":null'; exit 0;; *) exit 1;; esac; done"
     );
-    assert_eq!(played(&rest).verdict, Verdict::Pass);
+    assert_eq!(played(&rest), Verdict::Pass);
 }
 
 /// The adapter answers everything, but always has one more message in flight.
@@ -101,9 +111,7 @@ fn adapter_whose_election_never_ends_fails() {
         *pending*) say '\"ok\":[{{\"id\":'$n',\"kind\":\"vote\",\"from\":\"n2\",\"to\":\"n1\",\"text\":\"again\"}}]';; \
         *) say '\"ok\":null';; esac; done"
     );
-    let Verdict::Fail(failure) = played_as("quorum: n1 n2\ncampaign n1", &rest).verdict else {
-        panic!("it ended")
-    };
+    let failure = failure_of(played_as("quorum: n1 n2\ncampaign n1", &rest));
     assert!(failure.found.contains("messages of elections"), "{failure}");
     assert!(failure.expected.contains("an election to end"), "{failure}");
 }
@@ -133,24 +141,31 @@ fn adapter_that_dies_fails_with_its_status_and_its_last_words() {
 }
 
 #[test]
-fn adapter_that_is_killed_fails_with_the_signal() {
+fn adapter_that_is_killed_or_closes_its_output_or_ends_within_a_line_fails() {
     fails("ask; kill -9 $$", "signal: 9", "an answer");
-}
-
-#[test]
-fn adapter_that_closes_its_output_fails() {
     fails(
         "ask; exec >&-; sleep 600",
         "the end of its standard output, from a process that still ran",
         "an answer",
     );
+    fails(
+        r#"ask; printf '{"id":5,"ok"'"#,
+        r#"a line without its end, {"id":5,"ok""#,
+        "an answer, in one line",
+    );
 }
 
 #[test]
-fn adapter_that_prints_garbage_fails() {
+fn adapter_that_prints_garbage_or_floods_its_output_fails() {
     fails("ask; echo Segmentation fault", "Segmentation fault, to", "JSON");
     fails("ask; echo; sleep 1", ", to", "JSON");
     fails("ask; printf '\\377\\n'; sleep 600", "a line that is not UTF-8", "an answer, in one line");
+    fails("ask; while :; do echo x; done", "x, to", "JSON");
+    fails(
+        "ask; head -c 5000000 /dev/zero | tr '\\0' x; sleep 600",
+        "a line of more than 100000 bytes, xxx",
+        "an answer, in one line",
+    );
 }
 
 #[test]
@@ -160,21 +175,8 @@ fn adapter_that_prints_what_a_terminal_obeys_is_shown_without_it() {
 }
 
 #[test]
-fn adapter_that_ends_within_a_line_fails() {
-    fails(
-        r#"ask; printf '{"id":5,"ok"'"#,
-        r#"a line without its end, {"id":5,"ok""#,
-        "an answer, in one line",
-    );
-}
-
-#[test]
-fn adapter_that_answers_an_earlier_request_fails() {
+fn adapter_that_answers_an_earlier_or_a_later_request_fails() {
     fails("ask; n=2; say '\"ok\":null'", r#"{"id":2,"ok":null}, to"#, "a late one, to request 2");
-}
-
-#[test]
-fn adapter_that_answers_a_request_that_was_not_made_fails() {
     fails("ask; n=6; say '\"ok\":null'", r#"{"id":6,"ok":null}, to"#, r#"{"id":5,"ok":…}"#);
 }
 
@@ -186,24 +188,10 @@ fn adapter_that_answers_twice_fails() {
 }
 
 #[test]
-fn adapter_that_floods_its_output_fails() {
-    fails("ask; while :; do echo x; done", "x, to", "JSON");
-}
-
-#[test]
 fn adapter_that_floods_its_errors_is_heard_in_part() {
     let failure = failure("ask; (i=0; while :; do i=$((i+1)); echo error $i; done) >&2");
     assert!(failure.found.contains("its standard error ends in: "), "{failure}");
     assert!(failure.found.len() < 6_000, "{} bytes", failure.found.len());
-}
-
-#[test]
-fn adapter_that_prints_a_line_of_megabytes_fails() {
-    fails(
-        "ask; head -c 5000000 /dev/zero | tr '\\0' x; sleep 600",
-        "a line of more than 100000 bytes, xxx",
-        "an answer, in one line",
-    );
 }
 
 #[test]
@@ -227,14 +215,13 @@ fn adapter_that_breaks_a_promise_fails() {
 
 #[test]
 fn adapter_whose_act_has_worked_before_may_have_its_limits() {
-    let scenario = parse("title: t\nquorum: n1\nexpire n1\nexpire n1\n").expect("a scenario");
     let no = r#"say '"error":{"kind":"unsupported","message":"no room"}'"#;
     let rest = format!(
         "ask; say '\"ok\":null'; while ask; do case $request in *expire*) {no};; {LOOKED} esac; done"
     );
-    let mut adapter = Adapter::start(&script(&looked_at(&rest)), limits()).expect("it says hello");
-    let played = play(&scenario, &mut adapter, 1);
-    assert_eq!(played.verdict, Verdict::Skip { because: "no room".to_owned() });
+    let mut adapter = start(&script(&looked_at(&rest)));
+    let verdict = play_steps(&mut adapter, "quorum: n1\nexpire n1\nexpire n1");
+    assert_eq!(verdict, Verdict::Skip { because: "no room".to_owned() });
 }
 
 #[test]
@@ -263,16 +250,14 @@ fn adapter_that_does_not_say_hello_is_not_started() {
 
 /// Plays against a script with the capabilities `events` and `quorum`, whose node changes state at each act
 /// and reports `events`.
-fn told_by(events: &str) -> Verdict {
-    let scenario = parse("title: t\nquorum: n1\nexpire n1\n").expect("a scenario");
+fn with_events(events: &str) -> Verdict {
     let script = script(&format!(
         r#"told='{events}'; while ask; do case $request in
         *view*) say '"ok":{{"role":"candidate","epoch":1,"log":[],"committed":0}}';;
         *events*) say '"ok":['"$told"']'; told=;; *pending*) say '"ok":[]';; *) say '"ok":null';; esac; done"#
     ));
-    let mut adapter = Adapter::start(&script.replace(r#""quorum","#, r#""quorum","events","#), limits())
-        .expect("it says hello");
-    play(&scenario, &mut adapter, 1).verdict
+    let mut adapter = start(&script.replace(r#""quorum","#, r#""quorum","events","#));
+    play_steps(&mut adapter, "quorum: n1\nexpire n1")
 }
 
 #[test]
@@ -282,11 +267,8 @@ fn events_of_an_adapter_have_to_fit_what_is_seen() {
             r#"{{"node":"n1","number":{number},"cause":"timer","seen":{{"up":{{"role":"candidate","epoch":{epoch}}}}}}}"#
         )
     };
-    let fails = |events: &str| match told_by(events) {
-        Verdict::Fail(failure) => failure,
-        other => panic!("{other:?}"),
-    };
-    assert_eq!(told_by(&event(1, 1)), Verdict::Pass);
+    let fails = |events: &str| failure_of(with_events(events));
+    assert_eq!(with_events(&event(1, 1)), Verdict::Pass);
     let gap = fails(&event(2, 1));
     assert!(gap.found.starts_with("event 2 of n1, which says"), "{gap}");
     assert_eq!(gap.expected, "its event 1");
@@ -310,10 +292,9 @@ fn run_goes_on_with_another_process_after_a_misbehaviour() {
         "ask; mkdir {0} 2>/dev/null && exit 7; rmdir {0}; say '\"ok\":null'; while ask; do case $request in {LOOKED} esac; done",
         marker.display()
     );
-    let scenario = parse("title: t\nquorum: n1\nexpire n1\n").expect("a scenario");
-    let mut adapter = Adapter::start(&script(&looked_at(&rest)), limits()).expect("it says hello");
-    assert!(matches!(play(&scenario, &mut adapter, 1).verdict, Verdict::Fail(_)));
-    assert_eq!(play(&scenario, &mut adapter, 1).verdict, Verdict::Pass);
+    let mut adapter = start(&script(&looked_at(&rest)));
+    assert!(matches!(play_steps(&mut adapter, "quorum: n1\nexpire n1"), Verdict::Fail(_)));
+    assert_eq!(play_steps(&mut adapter, "quorum: n1\nexpire n1"), Verdict::Pass);
 }
 
 #[test]
@@ -324,7 +305,7 @@ fn adapter_that_says_another_hello_the_second_time_fails() {
          echo '{{\"id\":1,\"ok\":{{\"version\":1,\"name\":\"'$name'\",\"capabilities\":[\"quorum\"]}}}}'; read -r line; exit 1",
         marker.display()
     );
-    let mut adapter = Adapter::start(&command, limits()).expect("it says hello");
+    let mut adapter = start(&command);
     let setup = Setup { quorum: vec![Member(1)], seed: 1, ..Setup::default() };
     assert!(adapter.build(&setup).is_err());
     let Err(Fault::Misbehaved { found, expected }) = adapter.build(&setup) else { panic!("it misbehaves") };
@@ -335,7 +316,7 @@ fn adapter_that_says_another_hello_the_second_time_fails() {
 fn panic_leaves_no_process() {
     let (send, receive) = std::sync::mpsc::channel();
     let result = std::thread::spawn(move || {
-        let adapter = Adapter::start(&script("sleep 600"), limits()).expect("it says hello");
+        let adapter = start(&script("sleep 600"));
         let group = lock(&adapter.session).process.as_ref().map(Process::group);
         send.send(group.expect("it runs")).expect("somebody listens");
         panic!("as the test wants it");
@@ -348,7 +329,7 @@ fn panic_leaves_no_process() {
 #[test]
 fn old_system_is_gone_once_another_is_built() {
     let command = script("ask; say '\"ok\":null'; sleep 600");
-    let mut adapter = Adapter::start(&command, limits()).expect("it says hello");
+    let mut adapter = start(&command);
     let setup = Setup { quorum: vec![Member(1)], seed: 1, ..Setup::default() };
     let mut old = adapter.build(&setup).expect("a system");
     let _new = adapter.build(&setup).expect("another");

@@ -5,8 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::Remote;
-use super::extension::Call;
-use super::protocol::{missing, told};
+use super::protocol::{json, missing};
 use crate::scenario::Member;
 use crate::targets::voters::{VoterView, Voters};
 use crate::targets::{Extension, Fault, System};
@@ -56,26 +55,20 @@ impl VoterAct {
     pub(super) fn answer(&self, system: &mut dyn System) -> Result<Json, Fault> {
         let missing = || missing(self.promise().0);
         match *self {
-            Self::AddVoter { node, voter } => told(system.voters().ok_or_else(missing)?.add(node, voter)),
+            Self::AddVoter { node, voter } => json(system.voters().ok_or_else(missing)?.add(node, voter)),
             Self::RemoveVoter { node, voter } => {
-                told(system.voters().ok_or_else(missing)?.remove(node, voter))
+                json(system.voters().ok_or_else(missing)?.remove(node, voter))
             }
-            Self::Voters { node } => told(system.voters().ok_or_else(missing)?.voters(node)),
-            Self::Snapshot { node } => told(system.quorum().ok_or_else(missing)?.snapshot(node)),
+            Self::Voters { node } => json(system.voters().ok_or_else(missing)?.voters(node)),
+            Self::Snapshot { node } => json(system.quorum().ok_or_else(missing)?.snapshot(node)),
         }
     }
 }
 
 impl Voters for Remote {
-    fn add(&mut self, node: Member, voter: Member) -> Result<(), Fault> {
-        self.ask(Call::Voters(VoterAct::AddVoter { node, voter }))
-    }
-
-    fn remove(&mut self, node: Member, voter: Member) -> Result<(), Fault> {
-        self.ask(Call::Voters(VoterAct::RemoveVoter { node, voter }))
-    }
-
-    fn voters(&mut self, node: Member) -> Result<Option<VoterView>, Fault> {
-        self.ask(Call::Voters(VoterAct::Voters { node }))
+    requests! {
+        fn add(node: Member, voter: Member) = VoterAct::AddVoter { node, voter };
+        fn remove(node: Member, voter: Member) = VoterAct::RemoveVoter { node, voter };
+        fn voters(node: Member) -> Option<VoterView> = VoterAct::Voters { node };
     }
 }

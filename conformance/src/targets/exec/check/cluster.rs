@@ -1,12 +1,10 @@
 //! The adapter checks for a cluster of brokers, in order.
 
-use std::collections::BTreeSet;
-
 use super::{ALL, Inspector, ONE, Tried, WITHIN_MS};
 use crate::scenario::{Kind, Member, Post};
 use crate::targets::cluster::{Acks, PartitionView, ReplicaView, Topic};
 use crate::targets::probe::{Answer, Landmark, Question};
-use crate::targets::{Capability, Extension, Setup};
+use crate::targets::{Capability as C, Extension, Setup};
 
 use super::super::cluster::addresses;
 use super::super::extension::Call;
@@ -27,7 +25,7 @@ fn consume(node: Option<Member>) -> Act {
 
 impl Inspector {
     /// Checks an adapter whose brokers the suite connects to directly.
-    fn try_faults_alone(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
+    fn try_faults_alone(&mut self) -> Tried<()> {
         self.part = "kafka-protocol: addresses and faults";
         if let Some(listed) = self.get::<Vec<String>>(Call::Brokers)?
             && let Err(expected) = addresses(&listed, ALL.len())
@@ -35,42 +33,40 @@ impl Inspector {
             self.judge(false, expected);
         }
         let (node, from, to) = (ONE, ONE, ALL[1]);
-        let faults: [(Capability, Vec<Act>); 6] = [
-            (Capability::Pauses, vec![GroundAct::Pause { node }.into(), GroundAct::Resume { node }.into()]),
-            (
-                Capability::Links,
-                vec![GroundAct::Cut { from, to }.into(), GroundAct::Heal { from, to }.into()],
-            ),
-            (Capability::GracefulStop, vec![Act::Stop { node }, Act::Start { node }]),
-            (Capability::Processes, vec![Act::Kill { node }, Act::Start { node }]),
-            (Capability::LostTails, vec![Act::Crash { node }, Act::Start { node }]),
-            (Capability::LostDisks, vec![Act::Wipe { node }]),
+        let faults: [(C, Vec<Act>); 6] = [
+            (C::Pauses, vec![GroundAct::Pause { node }.into(), GroundAct::Resume { node }.into()]),
+            (C::Links, vec![GroundAct::Cut { from, to }.into(), GroundAct::Heal { from, to }.into()]),
+            (C::GracefulStop, vec![Act::Stop { node }, Act::Start { node }]),
+            (C::Processes, vec![Act::Kill { node }, Act::Start { node }]),
+            (C::LostTails, vec![Act::Crash { node }, Act::Start { node }]),
+            (C::LostDisks, vec![Act::Wipe { node }]),
         ];
-        let acts = faults.into_iter().filter(|(can, _)| promised.contains(can)).flat_map(|(_, acts)| acts);
-        acts.into_iter().try_for_each(|act| self.done(act).map(drop))
+        for (capability, acts) in faults {
+            if self.has(capability) {
+                acts.into_iter().try_for_each(|act| self.done(act).map(drop))?;
+            }
+        }
+        Ok(())
     }
 
-    pub(super) fn try_cluster(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
-        use Capability as C;
-        let has = |one: C| promised.contains(&one);
+    pub(super) fn try_cluster(&mut self) -> Tried<()> {
         self.part = "cluster: a topic, written and read";
         let setup = Setup { cluster: ALL.to_vec(), seed: 1, ..Setup::default() };
         if !self.build_of(&setup)? {
             return Ok(());
         }
-        if self.extensions.contains(&Extension::KafkaProtocol) {
-            return self.try_faults_alone(promised);
+        if self.has_extension(Extension::KafkaProtocol) {
+            return self.try_faults_alone();
         }
         let knows = |controller: &Option<Member>| controller.is_some();
         self.wait(ClusterAct::Controller { node: ONE }, "an active controller", knows)?;
-        self.done(ClusterAct::Create(topic("t")).into())?;
+        self.done(ClusterAct::Create(topic("t")))?;
         let Some(first) = self.led(ONE, None)? else { return Ok(()) };
-        self.refused(ClusterAct::Create(topic("t")).into(), "a topic of this name exists")?;
+        self.refused(ClusterAct::Create(topic("t")), "a topic of this name exists")?;
         self.writes(&["a", "b"], &[0, 1])?;
         let written = vec![(0, "a".to_owned()), (1, "b".to_owned())];
-        self.wait(consume(None), "both records, each with its offset", |read: &Vec<(u64, String)>| {
-            *read == written
-        })?;
+        let is_written = |read: &Vec<(u64, String)>| *read == written;
+        self.wait(consume(None), "both records, each with its offset", is_written)?;
         let leader = first.leader.unwrap_or(ONE);
         let follower = if leader == ONE { Member(2) } else { ONE };
         self.wait(
@@ -80,11 +76,11 @@ impl Inspector {
                 replica.is_some_and(|at| at.log_end.unwrap_or(2) == 2 && at.high_watermark.unwrap_or(2) <= 2)
             },
         )?;
-        if has(C::FollowerReads) {
+        if self.has(C::FollowerReads) {
             self.part = "follower-reads: a consumer of a follower";
-            self.wait(consume(Some(follower)), "both records", |read: &Vec<(u64, String)>| *read == written)?;
+            self.wait(consume(Some(follower)), "both records", is_written)?;
         }
-        if has(C::Probes) {
+        if self.has(C::Probes) {
             self.part = "probes: a crafted request";
             let question = Question::Metadata { topic: "t".to_owned() };
             let leads = Answer::Leader { node: Some(leader), epoch: first.leader_epoch.cast_signed() };
@@ -96,24 +92,24 @@ impl Inspector {
             let asked = ClusterAct::Landmark { node: leader, topic: Some("t".to_owned()), landmark };
             self.wait(asked, "2, where the log ends", |end: &Option<i64>| *end == Some(2))?;
         }
-        if has(C::LateMessages) {
+        if self.has(C::LateMessages) {
             self.part = "late-messages: a fetch is held back";
             let post = Post { kind: Kind::Fetch, from: follower, to: leader };
-            self.done(GroundAct::Hold(post).into())?;
+            self.done(GroundAct::Hold(post))?;
             self.wait(GroundAct::Held(post), "1, as soon as it fetches", |held: &u64| *held == 1)?;
-            self.done(GroundAct::Release(post).into())?;
+            self.done(GroundAct::Release(post))?;
             self.wait(GroundAct::Held(post), "0, since it was released", |held: &u64| *held == 0)?;
-            self.refused(GroundAct::Release(post).into(), "none of these is held back")?;
+            self.refused(GroundAct::Release(post), "none of these is held back")?;
         }
-        if has(C::Pauses) {
+        if self.has(C::Pauses) {
             self.part = "pauses: a follower pauses and resumes";
-            self.done(GroundAct::Pause { node: follower }.into())?;
-            self.done(GroundAct::Resume { node: follower }.into())?;
+            self.done(GroundAct::Pause { node: follower })?;
+            self.done(GroundAct::Resume { node: follower })?;
         }
-        if has(C::Links) {
+        if self.has(C::Links) {
             self.part = "links: a follower's link to the leader is cut and healed";
-            self.done(GroundAct::Cut { from: follower, to: leader }.into())?;
-            self.done(GroundAct::Heal { from: follower, to: leader }.into())?;
+            self.done(GroundAct::Cut { from: follower, to: leader })?;
+            self.done(GroundAct::Heal { from: follower, to: leader })?;
         }
         let ways = [
             (C::Processes, "processes: a node stops and restarts", Act::Kill { node: leader }),
@@ -121,7 +117,7 @@ impl Inspector {
             (C::LostTails, "lost-tails: a machine fails", Act::Crash { node: leader }),
         ];
         for (capability, part, end) in ways {
-            if !has(capability) {
+            if !self.has(capability) {
                 continue;
             }
             self.part = part;
@@ -131,7 +127,7 @@ impl Inspector {
             self.done(end)?;
             self.wait(partition(leader), "null, since it is down", Option::<PartitionView>::is_none)?;
             self.led(follower, Some(leader))?;
-            self.wait(consume(None), "what was acknowledged", |read: &Vec<(u64, String)>| *read == written)?;
+            self.wait(consume(None), "what was acknowledged", is_written)?;
             self.done(Act::Start { node: leader })?;
         }
         self.part = "build again";
@@ -156,10 +152,8 @@ impl Inspector {
     /// the topic.
     fn led(&mut self, node: Member, down: Option<Member>) -> Tried<Option<PartitionView>> {
         let in_sync: Vec<Member> = ALL.into_iter().filter(|member| Some(*member) != down).collect();
-        let expected = format!(
-            "a leader, and {} in sync",
-            in_sync.iter().map(Member::to_string).collect::<Vec<_>>().join(", ")
-        );
+        let names: Vec<String> = in_sync.iter().map(Member::to_string).collect();
+        let expected = format!("a leader, and {} in sync", names.join(", "));
         let is_so = |view: &Option<PartitionView>| {
             view.as_ref().is_some_and(|view| {
                 view.leader.is_some_and(|leader| in_sync.contains(&leader)) && view.isr == in_sync

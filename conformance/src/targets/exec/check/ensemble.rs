@@ -1,13 +1,11 @@
 //! The adapter checks for a coordination service and its clients, in order.
 
-use std::collections::BTreeSet;
-
 use super::super::protocol::Act;
 use super::super::{EnsembleAct, Reign};
-use super::{ALL, Inspector, LOOKS_MAX, ONE, Tried, WITHIN_MS};
+use super::{ALL, Inspector, LOOKS_MAX, ONE, Tried, WITHIN_MS, others};
 use crate::scenario::{Change, Client, Member, Role};
 use crate::targets::ensemble::{ServerView, Standing, ZabView, Znode};
-use crate::targets::{Capability, Setup};
+use crate::targets::{Capability as C, Setup};
 
 const FIRST: Client = Client(1);
 const SECOND: Client = Client(2);
@@ -30,22 +28,22 @@ fn znode(node: Member, path: &str) -> Act {
 }
 
 impl Inspector {
-    pub(super) fn try_ensemble(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
+    pub(super) fn try_ensemble(&mut self) -> Tried<()> {
         let setup = Setup { ensemble: ALL.to_vec(), seed: 1, ..Setup::default() };
-        if promised.contains(&Capability::Ensemble) {
+        if self.has(C::Ensemble) {
             self.part = "ensemble: a tree, changed and read";
             if !self.build_of(&setup)? {
                 return Ok(());
             }
             self.tree()?;
-            self.servers(promised)?;
+            self.servers()?;
         }
-        if promised.contains(&Capability::Candidates) {
+        if self.has(C::Candidates) {
             self.part = "candidates: two stand, and the first resigns";
             if !self.build_of(&setup)? {
                 return Ok(());
             }
-            self.candidates(promised)?;
+            self.candidates()?;
         }
         Ok(())
     }
@@ -66,16 +64,16 @@ impl Inspector {
         self.get::<u64>(change(SECOND, create("/e", true)))?;
         let is_ephemeral = |znode: &Option<Znode>| znode.as_ref().is_some_and(|znode| znode.ephemeral);
         self.wait(znode(ONE, "/e"), "the node, which ends with its session", is_ephemeral)?;
-        self.done(EnsembleAct::ExpireSession { client: SECOND }.into())?;
+        self.done(EnsembleAct::ExpireSession { client: SECOND })?;
         self.wait(znode(ONE, "/e"), "null, since its session has ended", Option::<Znode>::is_none)?;
-        self.done(EnsembleAct::Close { client: FIRST }.into())?;
+        self.done(EnsembleAct::Close { client: FIRST })?;
         Ok(())
     }
 
     /// Kills the leader and checks that another server leads a later epoch.
-    fn servers(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
+    fn servers(&mut self) -> Tried<()> {
         let Some((leader, epoch)) = self.leader(&ALL)? else { return Ok(()) };
-        if promised.contains(&Capability::Epochs) {
+        if self.has(C::Epochs) {
             self.part = "epochs: what is on a server's disk";
             let is_so = |zab: &Option<ZabView>| {
                 zab.is_some_and(|zab| zab.current >= epoch && zab.accepted >= zab.current)
@@ -83,11 +81,10 @@ impl Inspector {
             let expected = format!("a current epoch of at least {epoch}, and none accepted before it");
             self.wait(EnsembleAct::Epochs { node: leader }, &expected, is_so)?;
         }
-        if promised.contains(&Capability::Processes) {
+        if self.has(C::Processes) {
             self.part = "processes: the leader stops and restarts";
             self.done(Act::Kill { node: leader })?;
-            let others: Vec<Member> = ALL.into_iter().filter(|node| *node != leader).collect();
-            self.leader(&others)?;
+            self.leader(&others(leader))?;
             self.done(Act::Start { node: leader })?;
             let is_there = |znode: &Option<Znode>| znode.is_some();
             self.wait(znode(leader, "/a"), "the node that was created before", is_there)?;
@@ -97,7 +94,7 @@ impl Inspector {
 
     /// Returns the leader among `nodes`, and the epoch of its last transaction.
     fn leader(&mut self, nodes: &[Member]) -> Tried<Option<(Member, u64)>> {
-        let so_far = self.findings.len();
+        let so_far = self.report.findings.len();
         for _ in 0..LOOKS_MAX {
             for node in nodes {
                 let server = self.get::<Option<ServerView>>(EnsembleAct::Server { node: *node })?;
@@ -112,20 +109,20 @@ impl Inspector {
             }
         }
         for node in nodes {
-            self.ask(EnsembleAct::Server { node: *node }.into())?;
+            self.call(EnsembleAct::Server { node: *node })?;
         }
         self.judge(false, format!("one of them to lead, within {} s", LOOKS_MAX / 10));
         Ok(None)
     }
 
-    fn candidates(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
+    fn candidates(&mut self) -> Tried<()> {
         let leads = |standing: &Standing| standing.leads.is_some();
         let waits = |standing: &Standing| standing.offers && standing.leads.is_none();
-        self.done(EnsembleAct::Offer { client: FIRST }.into())?;
+        self.done(EnsembleAct::Offer { client: FIRST })?;
         self.wait(EnsembleAct::Standing { client: FIRST }, "it to lead: it is the only candidate", leads)?;
-        self.done(EnsembleAct::Offer { client: SECOND }.into())?;
+        self.done(EnsembleAct::Offer { client: SECOND })?;
         self.wait(EnsembleAct::Standing { client: SECOND }, "that it offers, and waits", waits)?;
-        self.done(EnsembleAct::Withdraw { client: FIRST, within_ms: WITHIN_MS }.into())?;
+        self.done(EnsembleAct::Withdraw { client: FIRST, within_ms: WITHIN_MS })?;
         self.wait(EnsembleAct::Standing { client: SECOND }, "it to lead: the former leader resigned", leads)?;
         let in_turn = |reigns: &Vec<Reign>| {
             reigns.iter().map(|reign| reign.client).eq([FIRST, SECOND])
@@ -136,10 +133,10 @@ impl Inspector {
             "c1 and then c2 to consider itself the leader, never both at once",
             in_turn,
         )?;
-        if promised.contains(&Capability::Lines) {
+        if self.has(C::Lines) {
             self.part = "lines: a client is cut off and reconnected";
-            self.done(EnsembleAct::Isolate { client: SECOND }.into())?;
-            self.done(EnsembleAct::Rejoin { client: SECOND }.into())?;
+            self.done(EnsembleAct::Isolate { client: SECOND })?;
+            self.done(EnsembleAct::Rejoin { client: SECOND })?;
         }
         Ok(())
     }

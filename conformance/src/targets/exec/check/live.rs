@@ -2,26 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use super::super::extension::Call;
 use super::super::protocol::{Act, ErrorKind};
 use super::super::{GroundAct, LiveAct, live, typed};
-use super::{ALL, Inspector, Tried};
+use super::{ALL, Inspector, Tried, others};
 use crate::scenario::{Member, Value};
 use crate::targets::live::{Status, Timing};
-use crate::targets::{Capability, Extension, Setup};
+use crate::targets::{Capability as C, Extension, Setup};
 
 /// How many times to poll for a leader, 100 ms apart.
 const ROUNDS: usize = 300;
 
-fn propose(node: Member, value: &str, within_ms: u64) -> Call {
-    LiveAct::Propose { node, value: value.to_owned(), within_ms }.into()
-}
-
 impl Inspector {
-    pub(super) fn try_live(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
+    pub(super) fn try_live(&mut self) -> Tried<()> {
         self.part = "live: build, propose and status";
-        self.sleeps = !promised.contains(&Capability::Quorum);
-        if !self.build_live(promised)? {
+        self.sleeps = !self.has(C::Quorum);
+        if !self.build_live()? {
             return Ok(());
         }
         let Some((leader, value)) = self.commit(&ALL, "x")? else { return Ok(()) };
@@ -30,45 +25,44 @@ impl Inspector {
                 return Ok(());
             }
         }
-        if self.extensions.contains(&Extension::LinearizableReads) {
+        if self.has_extension(Extension::LinearizableReads) {
             self.part = "linearizable-reads: read";
             let read = LiveAct::Read { node: leader, within_ms: 1_000 };
             self.wait(read, &format!("a list with {value}"), |list: &Vec<Value>| list.contains(&value))?;
         }
-        let (node, others): (_, Vec<Member>) =
-            (leader, ALL.into_iter().filter(|one| *one != leader).collect());
-        if promised.contains(&Capability::Links) {
+        let (node, others) = (leader, others(leader));
+        if self.has(C::Links) {
             self.part = "links: a node that is cut off learns nothing until it is healed";
             let links = || others.iter().flat_map(|other| [(node, *other), (*other, node)]);
             let cuts = links().map(|(from, to)| GroundAct::Cut { from, to }.into());
             let heals = links().map(|(from, to)| GroundAct::Heal { from, to }.into());
             self.misses(node, cuts.collect(), heals.collect(), "cut")?;
         }
-        if promised.contains(&Capability::Pauses) {
+        if self.has(C::Pauses) {
             self.part = "pauses: pause and resume";
             let (pause, resume) = (GroundAct::Pause { node }, GroundAct::Resume { node });
             self.misses(node, vec![pause.into()], vec![resume.into()], "paused")?;
         }
         for (capability, part, act, name) in [
-            (Capability::Processes, "processes: kill and start", Act::Kill { node }, "killed"),
-            (Capability::LostTails, "lost-tails: crash and start", Act::Crash { node }, "crashed"),
+            (C::Processes, "processes: kill and start", Act::Kill { node }, "killed"),
+            (C::LostTails, "lost-tails: crash and start", Act::Crash { node }, "crashed"),
         ] {
-            if promised.contains(&capability) {
+            if self.has(capability) {
                 self.part = part;
                 self.misses(node, vec![act], vec![Act::Start { node }], name)?;
             }
         }
-        if self.extensions.contains(&Extension::Reconfiguration) {
+        if self.has_extension(Extension::Reconfiguration) {
             self.part = "reconfiguration: reconfigure and members";
             for voters in [&ALL[..2], &ALL] {
                 self.try_reconfigure(voters)?;
             }
         }
-        if self.extensions.contains(&Extension::Steady) {
+        if self.has_extension(Extension::Steady) {
             self.try_steady()?;
         }
         self.part = "build again";
-        if self.build_live(promised)? {
+        if self.build_live()? {
             for node in ALL {
                 let status = self.wait(LiveAct::Status { node }, "a status", |_: &Status| true)?;
                 self.judge(
@@ -82,7 +76,7 @@ impl Inspector {
 
     /// Asks the leader for these voters until all nodes have them. Only the last round is recorded.
     fn try_reconfigure(&mut self, voters: &[Member]) -> Tried<()> {
-        let so_far = self.findings.len();
+        let so_far = self.report.findings.len();
         for round in 0..ROUNDS {
             if round > 0 && !self.passes(so_far)? {
                 return Ok(());
@@ -91,7 +85,7 @@ impl Inspector {
                 return Ok(());
             };
             // A leader may refuse while the previous change is in progress.
-            self.call(LiveAct::Reconfigure { node, voters: voters.to_vec() }.into())?;
+            self.call(LiveAct::Reconfigure { node, voters: voters.to_vec() })?;
             let mut is_done = true;
             for node in ALL {
                 let Some(found) = self.get::<Option<Vec<Member>>>(LiveAct::Members { node })? else {
@@ -111,7 +105,7 @@ impl Inspector {
     fn try_steady(&mut self) -> Tried<()> {
         self.part = "steady: the adapter's own faults end";
         let timing = self.wait(LiveAct::Steady, "the group's timers", |_: &Timing| true)?;
-        if timing.is_none() || !self.extensions.contains(&Extension::LeaderTransfer) {
+        if timing.is_none() || !self.has_extension(Extension::LeaderTransfer) {
             return Ok(());
         }
         self.part = "leader-transfer: transfer";
@@ -125,15 +119,15 @@ impl Inspector {
         Ok(())
     }
 
-    fn build_live(&mut self, promised: &BTreeSet<Capability>) -> Tried<bool> {
+    fn build_live(&mut self) -> Tried<bool> {
         let setup = Setup { quorum: ALL.to_vec(), seed: 1, ..Setup::default() };
-        let is_built = self.get::<()>(live::build(&setup, promised.contains(&Capability::Quorum)))?.is_some();
+        let is_built = self.get::<()>(live::build(&setup, self.has(C::Quorum)))?.is_some();
         self.judge(is_built, "a live group, which the other checks need");
         Ok(is_built)
     }
 
     fn status(&mut self, node: Member) -> Tried<Option<Status>> {
-        let Ok(ok) = self.call(LiveAct::Status { node }.into())?.answer else { return Ok(None) };
+        let Ok(ok) = self.call(LiveAct::Status { node })?.answer else { return Ok(None) };
         Ok(typed(&ok).unwrap_or_else(|expected| {
             self.judge(false, expected);
             None
@@ -143,7 +137,7 @@ impl Inspector {
     /// Proposes to whichever of `nodes` leads until a record is acknowledged. Only the last round is
     /// recorded.
     fn commit(&mut self, nodes: &[Member], name: &str) -> Tried<Option<(Member, Value)>> {
-        let so_far = self.findings.len();
+        let so_far = self.report.findings.len();
         for round in 0..ROUNDS {
             if round > 0 && !self.passes(so_far)? {
                 return Ok(None);
@@ -153,7 +147,10 @@ impl Inspector {
                     continue;
                 }
                 let value = format!("{name}{round}");
-                match self.call(propose(*node, &value, 2_000))?.answer {
+                match self
+                    .call(LiveAct::Propose { node: *node, value: value.clone(), within_ms: 2_000 })?
+                    .answer
+                {
                     Ok(ok) => {
                         self.judge(ok.is_null(), "null for a record that is committed");
                         return Ok(Some((*node, value)));
@@ -164,7 +161,7 @@ impl Inspector {
                     ),
                 }
             }
-            if self.findings[so_far..].iter().any(|one| one.judgement != super::Judgement::Sense) {
+            if self.report.findings[so_far..].iter().any(|one| one.judgement != super::Judgement::Sense) {
                 return Ok(None);
             }
         }
@@ -194,7 +191,7 @@ impl Inspector {
                 return Ok(());
             }
         }
-        let others: Vec<Member> = ALL.into_iter().filter(|one| *one != node).collect();
+        let others = others(node);
         let committed = self.commit(&others, name)?;
         self.judge(committed.is_some(), format!("the others to replace {node}, which nothing may reach"));
         if let Some((_, value)) = committed.as_ref().filter(|_| can_ask) {

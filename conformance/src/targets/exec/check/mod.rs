@@ -26,10 +26,10 @@ use serde::de::DeserializeOwned;
 
 use super::extension::{Call, take_extensions};
 use super::process::{Exchange, Limits, Misbehaviour, Process};
-use super::protocol::{Act, ErrorKind, Hello, VERSION};
-use super::{GroundAct, hello_of, typed};
+use super::protocol::{Act, ErrorKind, VERSION};
+use super::{Greeting, GroundAct, hello_of, typed};
 use crate::scenario::{Kind, Member, Role};
-use crate::targets::{Capability, Envelope, Extension, NodeView, Setup};
+use crate::targets::{Capability, Capability as C, Envelope, Extension, NodeView, Setup};
 
 const ONE: Member = Member(1);
 const TWO: Member = Member(2);
@@ -110,11 +110,8 @@ impl fmt::Display for Report {
             let words: Vec<&str> = old.map(Capability::word).chain(new.map(|one| one.word())).collect();
             if words.is_empty() { "nothing".to_owned() } else { words.join(", ") }
         };
-        writeln!(
-            f,
-            "{}, protocol version {VERSION}",
-            self.name.as_deref().unwrap_or("an adapter without a name")
-        )?;
+        let name = self.name.as_deref().unwrap_or("an adapter without a name");
+        writeln!(f, "{name}, protocol version {VERSION}")?;
         writeln!(f, "promises:         {}", words(true))?;
         writeln!(f, "does not promise: {}", words(false))?;
         let mut part = "";
@@ -152,22 +149,15 @@ impl fmt::Display for Finding {
 
 /// Starts an adapter, checks everything it declares, and stops it.
 pub fn check(command: &str, limits: Limits) -> Report {
-    let mut report = Report { name: None, capabilities: BTreeSet::new(), findings: Vec::new(), broke: None };
+    let report = Report { name: None, capabilities: BTreeSet::new(), findings: Vec::new(), broke: None };
     let process = match Process::start(command, limits) {
         Ok(process) => process,
         Err(misbehaviour) => return Report { broke: Some(misbehaviour.to_string()), ..report },
     };
-    let mut inspector = Inspector {
-        process,
-        part: "hello",
-        findings: Vec::new(),
-        known: Known::default(),
-        extensions: BTreeSet::new(),
-        sleeps: false,
-    };
-    let broke = inspector.greet(&mut report).and_then(|()| inspector.try_all(&report.capabilities)).err();
-    report.findings = inspector.findings;
-    Report { broke: broke.map(|misbehaviour| misbehaviour.to_string()), ..report }
+    let (known, extensions) = (Known::default(), BTreeSet::new());
+    let mut inspector = Inspector { process, part: "hello", report, known, extensions, sleeps: false };
+    let broke = inspector.try_all().err();
+    Report { broke: broke.map(|misbehaviour| misbehaviour.to_string()), ..inspector.report }
 }
 
 /// What is known about the most recently built system.
@@ -181,11 +171,16 @@ struct Known {
     gone: BTreeSet<u64>,
 }
 
+/// All nodes except one.
+fn others(node: Member) -> Vec<Member> {
+    ALL.into_iter().filter(|other| *other != node).collect()
+}
+
 /// Sends requests and checks the responses.
 struct Inspector {
     process: Process,
     part: &'static str,
-    findings: Vec<Finding>,
+    report: Report,
     known: Known,
     extensions: BTreeSet<Extension>,
     /// Whether the adapter may leave `pass` to the suite, as a live library may.
@@ -196,81 +191,73 @@ struct Inspector {
 type Tried<T> = Result<T, Misbehaviour>;
 
 impl Inspector {
-    fn greet(&mut self, report: &mut Report) -> Tried<()> {
-        let exchange = self.ask(Act::Hello { versions: vec![VERSION] })?;
-        match hello_of(&exchange) {
-            Ok((Hello { name, capabilities, .. }, extensions, _)) => {
-                self.extensions = extensions;
-                report.name = Some(name);
-                report.capabilities = capabilities;
-                Ok(())
-            }
-            Err(expected) => Err(self.process.misbehaves(&exchange.sent, exchange.came(), &expected)),
-        }
+    fn has(&self, capability: Capability) -> bool {
+        self.report.capabilities.contains(&capability)
     }
 
-    fn try_all(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
-        use Capability as C;
-        self.consistency(promised);
-        if promised.contains(&C::Quorum) {
-            self.try_quorum(promised)?;
-            if self.extensions.contains(&Extension::VoterChanges) {
-                self.try_voters(promised)?;
+    fn has_extension(&self, extension: Extension) -> bool {
+        self.extensions.contains(&extension)
+    }
+
+    fn try_all(&mut self) -> Tried<()> {
+        let exchange = self.call(Act::Hello { versions: vec![VERSION] })?;
+        let Greeting { hello, extensions, .. } =
+            hello_of(&exchange).map_err(|expected| self.process.rejects(&exchange, &expected))?;
+        (self.report.name, self.report.capabilities) = (Some(hello.name), hello.capabilities);
+        self.extensions = extensions;
+        self.consistency();
+        if self.has(C::Quorum) {
+            self.try_quorum()?;
+            if self.has_extension(Extension::VoterChanges) {
+                self.try_voters()?;
             }
         }
-        if self.extensions.contains(&Extension::Live) {
-            self.try_live(promised)?;
+        if self.has_extension(Extension::Live) {
+            self.try_live()?;
         }
-        if promised.contains(&C::Cluster) {
-            self.try_cluster(promised)?;
+        if self.has(C::Cluster) {
+            self.try_cluster()?;
         }
-        if promised.contains(&C::Ensemble) || promised.contains(&C::Candidates) {
-            self.try_ensemble(promised)?;
+        if self.has(C::Ensemble) || self.has(C::Candidates) {
+            self.try_ensemble()?;
         }
         self.leave()
     }
 
     /// Checks that capabilities that belong together are declared together.
-    fn consistency(&mut self, promised: &BTreeSet<Capability>) {
-        use Capability as C;
-        let has = |one: C| promised.contains(&one);
-        let is_live = self.extensions.contains(&Extension::Live);
+    fn consistency(&mut self) {
+        let is_live = self.has_extension(Extension::Live);
         self.judge(
-            has(C::Quorum) || is_live || has(C::Cluster) || has(C::Ensemble) || has(C::Candidates),
+            is_live || [C::Quorum, C::Cluster, C::Ensemble, C::Candidates].iter().any(|kind| self.has(*kind)),
             "one of the capabilities quorum, live, cluster, ensemble and candidates; without one, nothing can be checked",
         );
         self.judge(
-            !has(C::Messages) || has(C::Pull) != has(C::Push),
+            !self.has(C::Messages) || self.has(C::Pull) != self.has(C::Push),
             "one of pull and push: who sends first when records are replicated",
         );
         self.judge(
-            !has(C::Timers) || has(C::PreVote) || has(C::NoPreVote),
+            !self.has(C::Timers) || self.has(C::PreVote) || self.has(C::NoPreVote),
             "pre-vote, no-pre-vote or both: how candidates begin",
         );
         self.judge(
-            !has(C::LostTails) || has(C::Processes),
+            !self.has(C::LostTails) || self.has(C::Processes),
             "processes, which lost-tails needs: a crashed node must restart",
         );
     }
 
-    fn ask(&mut self, act: Act) -> Tried<Exchange> {
-        self.call(act.into())
+    fn call(&mut self, call: impl Into<Call>) -> Tried<Exchange> {
+        let exchange = self.process.ask(call.into())?;
+        self.record(exchange.sent.clone(), exchange.came());
+        Ok(exchange)
     }
 
-    fn call(&mut self, call: Call) -> Tried<Exchange> {
-        let exchange = self.process.ask(call)?;
-        self.findings.push(Finding {
-            part: self.part,
-            sent: exchange.sent.clone(),
-            came: exchange.came(),
-            judgement: Judgement::Sense,
-        });
-        Ok(exchange)
+    fn record(&mut self, sent: String, came: String) {
+        self.report.findings.push(Finding { part: self.part, sent, came, judgement: Judgement::Sense });
     }
 
     /// Unless `is_so`, marks the last response as wrong and records what was expected.
     fn judge(&mut self, is_so: bool, expected: impl Into<String>) {
-        if let Some(last) = self.findings.last_mut().filter(|_| !is_so) {
+        if let Some(last) = self.report.findings.last_mut().filter(|_| !is_so) {
             last.judgement = match std::mem::replace(&mut last.judgement, Judgement::Sense) {
                 Judgement::Sense => Judgement::Nonsense(expected.into()),
                 Judgement::Nonsense(earlier) => {
@@ -282,38 +269,29 @@ impl Inspector {
 
     /// Performs an act that must succeed, and returns its result.
     fn get<T: DeserializeOwned>(&mut self, call: impl Into<Call>) -> Tried<Option<T>> {
-        let exchange = self.call(call.into())?;
-        match exchange.answer {
-            Ok(ok) => match typed(&ok) {
-                Ok(result) => Ok(Some(result)),
-                Err(expected) => {
-                    self.judge(false, expected);
-                    Ok(None)
-                }
-            },
-            Err(_) => {
-                self.judge(false, "success: the capability is declared, and nothing prevents it");
-                Ok(None)
-            }
-        }
+        let result = match self.call(call)?.answer {
+            Ok(ok) => typed(&ok),
+            Err(_) => Err("success: the capability is declared, and nothing prevents it".to_owned()),
+        };
+        Ok(result.map_err(|expected| self.judge(false, expected)).ok())
     }
 
     /// Performs an act that must succeed.
-    fn done(&mut self, act: Act) -> Tried<bool> {
+    fn done(&mut self, act: impl Into<Call>) -> Tried<bool> {
         self.get::<()>(act).map(|done| done.is_some())
     }
 
     /// Performs an act that must be refused.
-    fn refused(&mut self, act: Act, why: &str) -> Tried<()> {
-        let exchange = self.ask(act)?;
+    fn refused(&mut self, act: impl Into<Call>, why: &str) -> Tried<()> {
+        let exchange = self.call(act)?;
         let is_refused = exchange.answer.is_err_and(|error| error.kind == ErrorKind::Refused);
         self.judge(is_refused, format!("an error of the kind refused: {why}"));
         Ok(())
     }
 
     /// Builds a new quorum.
-    fn build(&mut self, quorum: &[Member], pre_vote: bool) -> Tried<bool> {
-        self.build_of(&Setup { quorum: quorum.to_vec(), pre_vote, seed: 1, ..Setup::default() })
+    fn build(&mut self, pre_vote: bool) -> Tried<bool> {
+        self.build_of(&Setup { quorum: ALL.to_vec(), pre_vote, seed: 1, ..Setup::default() })
     }
 
     /// Builds a new system.
@@ -326,10 +304,10 @@ impl Inspector {
 
     /// Lets 100 ms pass before the next poll, and discards the findings since `so_far`.
     fn passes(&mut self, so_far: usize) -> Tried<bool> {
-        self.findings.truncate(so_far);
-        let pass = GroundAct::Pass { ms: 100 }.into();
+        self.report.findings.truncate(so_far);
+        let pass = GroundAct::Pass { ms: 100 };
         let passes = if self.sleeps {
-            if self.ask(pass)?.answer.is_err() {
+            if self.call(pass)?.answer.is_err() {
                 std::thread::sleep(std::time::Duration::from_millis(100));
             }
             true
@@ -337,7 +315,7 @@ impl Inspector {
             self.done(pass)?
         };
         if passes {
-            self.findings.truncate(so_far);
+            self.report.findings.truncate(so_far);
         }
         Ok(passes)
     }
@@ -349,7 +327,7 @@ impl Inspector {
         expected: &str,
         is_so: impl Fn(&T) -> bool,
     ) -> Tried<Option<T>> {
-        let (call, so_far) = (call.into(), self.findings.len());
+        let (call, so_far) = (call.into(), self.report.findings.len());
         for _ in 0..LOOKS_MAX {
             let exchange = self.call(call.clone())?;
             let found = exchange.answer.ok().and_then(|ok| typed(&ok).ok()).filter(&is_so);
@@ -389,13 +367,8 @@ impl Inspector {
             );
             let first = self.known.messages.entry(id).or_insert_with(|| envelope.clone());
             let is_same = (first.kind, first.from, first.to) == (envelope.kind, envelope.from, envelope.to);
-            let was = format!(
-                "message {id} to be the same {} from {} to {}",
-                first.kind.word(),
-                first.from,
-                first.to
-            );
-            self.judge(is_same, was);
+            let (kind, from, to) = (first.kind.word(), first.from, first.to);
+            self.judge(is_same, format!("message {id} to be the same {kind} from {from} to {to}"));
             self.judge(
                 (envelope.from == envelope.to) == (envelope.kind == Kind::Flush),
                 format!("message {id} to go to another node than its sender, or to be a flush"),
@@ -460,14 +433,8 @@ impl Inspector {
     fn leave(&mut self) -> Tried<()> {
         self.part = "bye";
         let (exchange, status) = self.process.bye()?;
-        let came = format!("{}, and it ended ({status})", exchange.came());
+        self.record(exchange.sent.clone(), format!("{}, and it ended ({status})", exchange.came()));
         let is_fine = exchange.answer.is_ok() && status.success();
-        self.findings.push(Finding {
-            part: self.part,
-            sent: exchange.sent,
-            came,
-            judgement: Judgement::Sense,
-        });
         self.judge(is_fine, "\"ok\":null, and exit status 0");
         Ok(())
     }

@@ -7,7 +7,7 @@ use super::super::protocol::{Act, ErrorKind};
 use super::{ALL, Inspector, ONE, THREE, TWO, Tried};
 use crate::admission::{Event, Recorder};
 use crate::scenario::{Kind, Member, Role};
-use crate::targets::{Capability, Envelope, Extension, NodeView};
+use crate::targets::{Capability as C, Envelope, Extension, NodeView};
 
 /// The maximum number of campaigns before a node must lead.
 const ROUNDS: usize = 4;
@@ -17,45 +17,43 @@ const EXCHANGE_MAX: usize = 60;
 const NOBODYS: u64 = 9_007_199_254_740_991;
 
 impl Inspector {
-    pub(super) fn try_quorum(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
-        use Capability as C;
-        let has = |one: C| promised.contains(&one);
+    pub(super) fn try_quorum(&mut self) -> Tried<()> {
         self.part = "build";
-        let pre_vote = !has(C::NoPreVote);
-        if !self.build(&ALL, pre_vote)? {
+        let pre_vote = !self.has(C::NoPreVote);
+        if !self.build(pre_vote)? {
             return Ok(());
         }
         self.blank()?;
-        if has(C::Timers) && has(C::Messages) {
-            self.election(promised)?;
-            self.letters()?;
-            self.records(promised)?;
-            if has(C::Processes) {
+        if self.has(C::Timers) && self.has(C::Messages) {
+            self.election()?;
+            self.message_faults()?;
+            self.records()?;
+            if self.has(C::Processes) {
                 self.part = "processes: kill and start";
                 self.down_and_up(Act::Kill { node: TWO }, TWO)?;
             }
-            if has(C::LostTails) {
+            if self.has(C::LostTails) {
                 self.part = "lost-tails: crash";
                 self.down_and_up(Act::Crash { node: TWO }, TWO)?;
             }
-            self.fallen_leader(promised)?;
-            if has(C::Events) {
+            self.fallen_leader()?;
+            if self.has(C::Events) {
                 self.events()?;
             }
-            if has(C::Resign) {
+            if self.has(C::Resign) {
                 self.part = "resign";
                 self.gives_up(pre_vote, Act::Resign { node: ONE })?;
             }
-            if has(C::CheckQuorum) {
+            if self.has(C::CheckQuorum) {
                 self.part = "check-quorum: a leader's timer runs out, and it has heard nobody";
                 self.gives_up(pre_vote, Act::Expire { node: ONE })?;
             }
-            self.pre_votes(promised)?;
-            self.wiped_and_stopped(promised)?;
+            self.pre_votes()?;
+            self.wiped_and_stopped()?;
             self.same_seed(pre_vote)?;
         }
         self.part = "build again";
-        if self.build(&ALL, pre_vote)? {
+        if self.build(pre_vote)? {
             self.blank()?;
         }
         Ok(())
@@ -118,7 +116,7 @@ impl Inspector {
         Ok(None)
     }
 
-    fn election(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
+    fn election(&mut self) -> Tried<()> {
         self.part = "timers: an election timer runs out";
         let before = self.up(ONE)?;
         if before.as_ref().is_some_and(|view| view.role == Role::Leader) {
@@ -136,7 +134,7 @@ impl Inspector {
         if let (Some(before), Some(after)) = (before, self.up(ONE)?) {
             self.judge(after.role == Role::Candidate, "n1 to be a candidate");
             let grown = after.epoch > before.epoch;
-            let pre_vote = !promised.contains(&Capability::NoPreVote);
+            let pre_vote = !self.has(C::NoPreVote);
             self.judge(
                 grown != pre_vote,
                 if pre_vote {
@@ -150,32 +148,24 @@ impl Inspector {
         let Some(leader) = self.campaign(ONE)? else { return Ok(()) };
         let opening =
             leader.log.last().is_some_and(|last| last.value.is_none() && last.epoch == leader.epoch);
-        let promise = promised.contains(&Capability::OpeningRecord);
-        self.judge(
-            opening == promise,
-            match promise {
-                true => {
-                    "a log that ends in a record of its epoch without a value: opening-record is declared"
-                }
-                false => "no record of the protocol's own; if there is one, add \"opening-record\" to the capabilities",
-            },
-        );
-        if promised.contains(&Capability::Votes) {
+        if self.has(C::OpeningRecord) {
+            let expected =
+                "a log that ends in a record of its epoch without a value: opening-record is declared";
+            self.judge(opening, expected);
+        } else {
+            let cure = "if there is one, add \"opening-record\" to the capabilities";
+            self.judge(!opening, format!("no record of the protocol's own; {cure}"));
+        }
+        if self.has(C::Votes) {
             self.judge(leader.voted == Some(ONE), "n1 to have voted for itself: votes is declared");
         }
         let announced = self.known.messages.values().any(|envelope| envelope.kind == Kind::Announcement);
-        let promise = promised.contains(&Capability::Announcements);
-        self.judge(
-            announced == promise,
-            format!(
-                "announcements {}",
-                if promise {
-                    "as promised"
-                } else {
-                    "to be declared, since there was one: add \"announcements\" to the capabilities"
-                }
-            ),
-        );
+        if self.has(C::Announcements) {
+            self.judge(announced, "announcements as promised");
+        } else {
+            let cure = "add \"announcements\" to the capabilities";
+            self.judge(!announced, format!("announcements to be declared, since there was one: {cure}"));
+        }
         Ok(())
     }
 
@@ -197,7 +187,7 @@ impl Inspector {
     }
 
     /// Checks losing a message, duplicating one, and acting on an unknown one.
-    fn letters(&mut self) -> Tried<()> {
+    fn message_faults(&mut self) -> Tried<()> {
         self.part = "messages: lost, duplicated, unknown";
         let unknown = "no message has this id";
         self.refused(Act::Deliver { message: NOBODYS }, unknown)?;
@@ -258,19 +248,19 @@ impl Inspector {
         Ok(())
     }
 
-    fn records(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
+    fn records(&mut self) -> Tried<()> {
         self.part = "quorum: records";
-        if !self.build(&ALL, !promised.contains(&Capability::NoPreVote))? {
+        if !self.build(!self.has(C::NoPreVote))? {
             return Ok(());
         }
         let Some(_) = self.campaign(ONE)? else { return Ok(()) };
         let append = |value: &str| Act::Append { node: ONE, value: value.to_owned() };
-        if promised.contains(&Capability::EagerAppends) {
+        if self.has(C::EagerAppends) {
             self.done(append("x"))?;
         } else {
             // Appends are refused until the epoch's opening record is committed.
             for _ in 0..EXCHANGE_MAX {
-                let answer = self.ask(append("x"))?.answer;
+                let answer = self.call(append("x"))?.answer;
                 let is_refused = answer.as_ref().is_err_and(|error| error.kind == ErrorKind::Refused);
                 self.judge(answer.is_ok() || is_refused, "success or a refusal");
                 if !is_refused {
@@ -290,18 +280,14 @@ impl Inspector {
         }
         self.refused(Act::Append { node: TWO, value: "y".to_owned() }, "n2 does not lead")?;
         self.replicate(ONE, TWO, "x")?;
-        let all_push = promised.contains(&Capability::Push);
+        let direction = match self.has(C::Push) {
+            true => "a leader's records, and the answers",
+            false => "a follower's fetches, and the answers",
+        };
         let kinds: BTreeSet<Kind> = self.known.messages.values().map(|envelope| envelope.kind).collect();
         self.judge(
             kinds.contains(&Kind::Records) && kinds.contains(&Kind::Position),
-            format!(
-                "messages of the kinds records and position: {}",
-                if all_push {
-                    "a leader's records, and the answers"
-                } else {
-                    "a follower's fetches, and the answers"
-                }
-            ),
+            format!("messages of the kinds records and position: {direction}"),
         );
         Ok(())
     }
@@ -334,8 +320,8 @@ impl Inspector {
     }
 
     /// Checks that a former leader does not lead after a restart.
-    fn fallen_leader(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
-        if !promised.contains(&Capability::Processes) {
+    fn fallen_leader(&mut self) -> Tried<()> {
+        if !self.has(C::Processes) {
             return Ok(());
         }
         self.part = "processes: the leader stops and restarts";
@@ -347,7 +333,7 @@ impl Inspector {
             && let Some(after) = self.up(ONE)?
         {
             self.judge(
-                after.role != Role::Leader || !promised.contains(&Capability::ResignedAfterRestart),
+                after.role != Role::Leader || !self.has(C::ResignedAfterRestart),
                 "it not to lead as it starts; if it may, remove \"resigned-after-restart\" from the capabilities",
             );
         }
@@ -356,7 +342,7 @@ impl Inspector {
 
     /// Checks that the leader no longer leads its epoch after `act`.
     fn gives_up(&mut self, pre_vote: bool, act: Act) -> Tried<()> {
-        if !self.build(&ALL, pre_vote)? {
+        if !self.build(pre_vote)? {
             return Ok(());
         }
         let Some(leader) = self.campaign(ONE)? else { return Ok(()) };
@@ -376,17 +362,17 @@ impl Inspector {
         Ok(())
     }
 
-    fn pre_votes(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
+    fn pre_votes(&mut self) -> Tried<()> {
         let ways = [
-            (Capability::PreVote, true, "pre-vote: a candidate asks for pre-votes first"),
-            (Capability::NoPreVote, false, "no-pre-vote: a candidate asks for votes at once"),
+            (C::PreVote, true, "pre-vote: a candidate asks for pre-votes first"),
+            (C::NoPreVote, false, "no-pre-vote: a candidate asks for votes at once"),
         ];
         for (capability, pre_vote, part) in ways {
-            if !promised.contains(&capability) {
+            if !self.has(capability) {
                 continue;
             }
             self.part = part;
-            if !self.build(&ALL, pre_vote)? {
+            if !self.build(pre_vote)? {
                 continue;
             }
             self.enrol()?;
@@ -405,8 +391,8 @@ impl Inspector {
         Ok(())
     }
 
-    fn wiped_and_stopped(&mut self, promised: &BTreeSet<Capability>) -> Tried<()> {
-        if promised.contains(&Capability::LostDisks) {
+    fn wiped_and_stopped(&mut self) -> Tried<()> {
+        if self.has(C::LostDisks) {
             self.part = "lost-disks: wipe";
             if self.done(Act::Wipe { node: THREE })? {
                 self.known.views.remove(&THREE);
@@ -415,11 +401,11 @@ impl Inspector {
                 }
             }
         }
-        if promised.contains(&Capability::GracefulStop) {
+        if self.has(C::GracefulStop) {
             self.part = "graceful-stop: stop";
-            let answer = self.ask(Act::Stop { node: TWO })?.answer;
+            let answer = self.call(Act::Stop { node: TWO })?.answer;
             let is_of_others = answer.as_ref().is_err_and(|error| error.kind == ErrorKind::Unsupported)
-                && kinds(promised, self.extensions.contains(&Extension::Live)) > 1;
+                && kinds(&self.report.capabilities, self.has_extension(Extension::Live)) > 1;
             self.judge(answer.is_ok() || is_of_others, "success: the capability is declared");
             if answer.is_ok() {
                 self.down(TWO)?;
@@ -434,7 +420,7 @@ impl Inspector {
         self.part = "build: the same seed gives the same run";
         let mut courses = Vec::new();
         for _ in 0..2 {
-            if !self.build(&ALL, pre_vote)? {
+            if !self.build(pre_vote)? {
                 return Ok(());
             }
             self.campaign(ONE)?;

@@ -6,43 +6,35 @@ use super::super::voters::VoterAct;
 use super::{ALL, Inspector, Tried};
 use crate::scenario::Role;
 use crate::targets::voters::VoterView;
-use crate::targets::{Capability, Envelope, NodeView, Setup};
+use crate::targets::{Capability as C, Envelope, NodeView, Setup};
 
 /// The maximum rounds of timeouts and deliveries until the sole voter's log is committed.
 const ROUNDS: usize = 20;
 
 impl Inspector {
     /// Starts with n1 as the only voter, and adds n2.
-    pub(super) fn try_voters(&mut self, promised: &std::collections::BTreeSet<Capability>) -> Tried<()> {
+    pub(super) fn try_voters(&mut self) -> Tried<()> {
         let [leader, joiner, _] = ALL;
         self.part = "voter-changes: build-dynamic";
-        let pre_vote = !promised.contains(&Capability::NoPreVote);
-        let setup = Setup {
-            quorum: ALL.to_vec(),
-            observers: ALL[1..].to_vec(),
-            pre_vote,
-            seed: 1,
-            ..Setup::default()
-        };
-        if self.get::<()>(Call::BuildDynamic(setup))?.is_none() {
+        let pre_vote = !self.has(C::NoPreVote);
+        let (quorum, observers) = (ALL.to_vec(), ALL[1..].to_vec());
+        let setup = Setup { quorum, observers, pre_vote, seed: 1, ..Setup::default() };
+        if !self.done(Call::BuildDynamic(setup))? {
             return Ok(());
         }
-        let ask_voters = Call::Voters(VoterAct::Voters { node: leader });
+        let ask_voters = VoterAct::Voters { node: leader };
         let Some(first) = self.get::<VoterView>(ask_voters.clone())? else { return Ok(()) };
         self.judge(first.nodes() == [leader], "n1 as the only voter, since the others are in observers");
 
         self.part = "voter-changes: add-voter";
-        let add = Call::Voters(VoterAct::AddVoter { node: leader, voter: joiner });
-        let start = self.findings.len();
+        let add = VoterAct::AddVoter { node: leader, voter: joiner };
+        let start = self.report.findings.len();
         for _ in 0..ROUNDS {
             // Only the last round is recorded.
-            self.findings.truncate(start);
+            self.report.findings.truncate(start);
             let Some(view) = self.get::<NodeView>(Act::View { node: leader })? else { return Ok(()) };
-            self.done(if view.role == Role::Leader {
-                Act::Beat { node: leader }
-            } else {
-                Act::Expire { node: leader }
-            })?;
+            let leads = view.role == Role::Leader;
+            self.done(if leads { Act::Beat { node: leader } } else { Act::Expire { node: leader } })?;
             self.done(Act::Beat { node: joiner })?;
             for envelope in self.get::<Vec<Envelope>>(Act::Pending)?.unwrap_or_default() {
                 self.done(Act::Deliver { message: envelope.id })?;
