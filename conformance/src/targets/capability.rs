@@ -9,18 +9,17 @@ use serde::{Deserialize, Serialize};
 #[cfg(doc)]
 use super::*;
 
+/// Defines an enum of capabilities from the table of their names.
 macro_rules! capabilities {
-    ($($(#[$doc:meta])* $variant:ident = $word:literal,)*) => {
-        /// A feature or design choice of a system. A scenario that needs a capability the target lacks is
-        /// skipped, never passed.
+    ($(#[$meta:meta])* pub enum $name:ident; $($(#[$doc:meta])* $variant:ident = $word:literal,)*) => {
+        $(#[$meta])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
-        pub enum Capability {
+        pub enum $name {
             $($(#[$doc])* #[serde(rename = $word)] $variant,)*
         }
 
-        impl Capability {
-            /// Every capability.
-            pub const ALL: [Self; 36] = [$(Self::$variant),*];
+        impl $name {
+            const VARIANTS: [Self; [$($word),*].len()] = [$(Self::$variant),*];
 
             /// Its name in scenarios, reports and the adapter protocol.
             pub fn word(self) -> &'static str {
@@ -29,10 +28,21 @@ macro_rules! capabilities {
                 }
             }
         }
+
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(self.word())
+            }
+        }
     };
 }
+pub(super) use capabilities;
 
 capabilities! {
+    /// A feature or design choice of a system. A scenario that needs a capability the target lacks is
+    /// skipped, never passed.
+    pub enum Capability;
+
     /// [`Lifecycle::kill`] and [`Lifecycle::start`].
     Processes = "processes",
     /// [`Lifecycle::crash`]: unflushed data is lost.
@@ -108,10 +118,9 @@ capabilities! {
     Events = "events",
 }
 
-impl fmt::Display for Capability {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.word())
-    }
+impl Capability {
+    /// Every capability.
+    pub const ALL: [Self; 36] = Self::VARIANTS;
 }
 
 impl FromStr for Capability {

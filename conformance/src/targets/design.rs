@@ -9,67 +9,44 @@ use serde::{Deserialize, Serialize};
 
 use super::Fault;
 
-/// A safe difference from textbook Raft.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-pub(crate) enum Quirk {
-    #[serde(rename = "design:bootstrap")]
-    Bootstrap,
-    #[serde(rename = "design:campaigns-at-start")]
-    CampaignsAtStart,
-    #[serde(rename = "design:pre-vote-always")]
-    PreVoteAlways,
-    #[serde(rename = "design:uneven-epochs")]
-    UnevenEpochs,
-    #[serde(rename = "design:ranked-votes")]
-    RankedVotes,
-    #[serde(rename = "design:repeats-votes")]
-    RepeatsVotes,
-    #[serde(rename = "design:sticky")]
-    Sticky,
-    #[serde(rename = "design:leads-on")]
-    LeadsOn,
-    #[serde(rename = "design:slow-quorum-check")]
-    SlowQuorumCheck,
-    #[serde(rename = "design:beats-age")]
-    BeatsAge,
-    #[serde(rename = "design:never-rests")]
-    NeverRests,
-    #[serde(rename = "design:batches")]
-    Batches,
-    #[serde(rename = "design:slow-catch-up")]
-    SlowCatchUp,
-    #[serde(rename = "design:lazy-commit")]
-    LazyCommit,
-    #[serde(rename = "design:other-opening")]
-    OtherOpening,
-    #[serde(rename = "design:flexible-quorums")]
-    FlexibleQuorums,
+macro_rules! quirks {
+    ($($variant:ident = $capability:literal: $description:literal,)*) => {
+        /// A safe difference from textbook Raft.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+        pub(crate) enum Quirk {
+            $(#[serde(rename = $capability)] $variant,)*
+        }
+
+        impl Quirk {
+            /// The capability that declares a design with no differences.
+            pub(crate) const NONE: &str = "design:textbook";
+
+            fn words(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $description,)*
+                }
+            }
+        }
+    };
 }
 
-impl Quirk {
-    /// The capability that declares a design with no differences.
-    pub(crate) const NONE: &str = "design:textbook";
-
-    fn words(self) -> &'static str {
-        match self {
-            Self::Bootstrap => "the bootstrap writes a term or entries",
-            Self::CampaignsAtStart => "a node campaigns at start",
-            Self::PreVoteAlways => "pre-vote is always on",
-            Self::UnevenEpochs => "a timeout does not simply begin the next epoch",
-            Self::RankedVotes => "a higher candidate replaces a lower one within a term",
-            Self::RepeatsVotes => "vote requests are sent again",
-            Self::Sticky => "voters refuse while they have a leader",
-            Self::LeadsOn => "a leader leads on after a restart",
-            Self::SlowQuorumCheck => "a leader resigns at its second timeout",
-            Self::BeatsAge => "beats run the election timer down",
-            Self::NeverRests => "messages never stop",
-            Self::Batches => "a message carries several records",
-            Self::SlowCatchUp => "catching up takes several beats",
-            Self::LazyCommit => "followers learn of a commit with the next record",
-            Self::OtherOpening => "an epoch does not begin with exactly one no-op",
-            Self::FlexibleQuorums => "half of four or more voters commit",
-        }
-    }
+quirks! {
+    Bootstrap = "design:bootstrap": "the bootstrap writes a term or entries",
+    CampaignsAtStart = "design:campaigns-at-start": "a node campaigns at start",
+    PreVoteAlways = "design:pre-vote-always": "pre-vote is always on",
+    UnevenEpochs = "design:uneven-epochs": "a timeout does not simply begin the next epoch",
+    RankedVotes = "design:ranked-votes": "a higher candidate replaces a lower one within a term",
+    RepeatsVotes = "design:repeats-votes": "vote requests are sent again",
+    Sticky = "design:sticky": "voters refuse while they have a leader",
+    LeadsOn = "design:leads-on": "a leader leads on after a restart",
+    SlowQuorumCheck = "design:slow-quorum-check": "a leader resigns at its second timeout",
+    BeatsAge = "design:beats-age": "beats run the election timer down",
+    NeverRests = "design:never-rests": "messages never stop",
+    Batches = "design:batches": "a message carries several records",
+    SlowCatchUp = "design:slow-catch-up": "catching up takes several beats",
+    LazyCommit = "design:lazy-commit": "followers learn of a commit with the next record",
+    OtherOpening = "design:other-opening": "an epoch does not begin with exactly one no-op",
+    FlexibleQuorums = "design:flexible-quorums": "half of four or more voters commit",
 }
 
 /// The result of calibration. The default is the textbook design, for which every check is strict.
@@ -101,12 +78,12 @@ impl Design {
         let Some(declared) = self.declared.as_ref().filter(|declared| **declared != self.quirks) else {
             return Ok(());
         };
-        let told = |quirk: &Quirk| {
+        let describe = |quirk: &Quirk| {
             let how = if self.has(*quirk) { "shown but not declared" } else { "declared but not shown" };
             format!("{} {how} ({})", serde_json::json!(quirk), quirk.words())
         };
         Err(Fault::Misbehaved {
-            found: declared.symmetric_difference(&self.quirks).map(told).collect::<Vec<_>>().join("; "),
+            found: declared.symmetric_difference(&self.quirks).map(describe).collect::<Vec<_>>().join("; "),
             expected: "the design that the answer to hello declares: fix the library, or the declaration"
                 .to_owned(),
         })
