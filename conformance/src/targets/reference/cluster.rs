@@ -16,6 +16,7 @@ mod probes;
 mod watch;
 
 use std::collections::BTreeSet;
+use std::fmt::{Debug, Display};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -24,12 +25,14 @@ use highwater_core::controller::{
     ElectionKind, NewTopic, TopicReference,
 };
 use highwater_core::{Instant, NodeId};
-use highwater_node::Role;
+use highwater_log::disk::SimulatedDisk;
 use highwater_node::message::{ClientRequest, ClientResponse, TopicPartition};
+use highwater_node::{Node, Role};
 use highwater_simulation::Violation;
 use highwater_simulation::scenario::Tail;
 use highwater_simulation::stage::{Cast, NoStage, Reply, Stage};
 
+use super::oracle::new_topic;
 use super::trial::Trials;
 use crate::scenario::Member;
 use crate::targets::cluster::{
@@ -41,6 +44,7 @@ use watch::Watch;
 
 const MIN_ISR: &str = "min.insync.replicas";
 const UNCLEAN: &str = "unclean.leader.election.enable";
+const CONTROLLER: &str = "the controller";
 /// The timeout for a controller request.
 const DECISION: Duration = Duration::from_secs(5);
 
@@ -161,6 +165,11 @@ impl Cluster {
         self.members.iter().filter(runs).copied().collect()
     }
 
+    /// A node that is running and not paused.
+    fn awake(&self, node: Member) -> Option<&Node<SimulatedDisk>> {
+        self.stage.node(node.0.into()).filter(|_| !self.paused.contains(&node))
+    }
+
     /// A topic's partition, according to a node.
     fn partition_of(&self, node: Member, topic: &str) -> Option<TopicPartition> {
         let topic = self.stage.node(node.0.into())?.image().topic_id(topic)?;
@@ -179,36 +188,46 @@ impl Cluster {
         best.ok_or_else(|| Fault::InDoubt("no node is running".to_owned()))
     }
 
+    /// Sends a client request to a node and returns its response. `if_down` makes the fault for a node that
+    /// is not running.
+    fn request(
+        &mut self,
+        node: Member,
+        request: ClientRequest,
+        within: Duration,
+        if_down: fn(String) -> Fault,
+    ) -> Result<ClientResponse, Fault> {
+        match self.stage.ask(node.0.into(), request, within).map_err(violated)? {
+            Reply::Answer(response) => Ok(*response),
+            Reply::NobodyListens => Err(if_down(format!("{node} is not running"))),
+            Reply::Silence => Err(Fault::InDoubt(format!("{node} does not respond"))),
+        }
+    }
+
     /// Sends a request to the controller.
     fn decide(&mut self, request: ControllerRequest) -> Result<ControllerResponse, Fault> {
         let node = self.adviser()?;
-        let request = ClientRequest::Controller(request);
-        match self.stage.ask(node.0.into(), request, DECISION).map_err(violated)? {
-            Reply::Answer(answer) => match *answer {
-                ClientResponse::Controller(Some(response)) => Ok(response),
-                ClientResponse::Controller(None) => {
-                    Err(Fault::InDoubt(format!("{node} cannot reach the controller")))
-                }
-                other => {
-                    Err(Fault::Broken(format!("{node} responds to a controller request with {other:?}")))
-                }
-            },
-            Reply::NobodyListens => Err(Fault::Refused(format!("{node} is not running"))),
-            Reply::Silence => Err(Fault::InDoubt(format!("{node} does not respond"))),
+        let unreachable = || Fault::InDoubt(format!("{node} cannot reach the controller"));
+        match self.request(node, ClientRequest::Controller(request), DECISION, Fault::Refused)? {
+            ClientResponse::Controller(response) => response.ok_or_else(unreachable),
+            other => unexpected(node, &other),
         }
     }
 }
 
 /// Extracts the controller's result for a request with a single item.
 fn decided<T>(answer: Result<Vec<Result<T, ControllerError>>, ControllerError>) -> Result<T, Fault> {
-    let refused = |error: ControllerError| Fault::Refused(errors::told(error.code, &error.message));
-    let mut answers = answer.map_err(refused)?;
-    let one = answers.pop().ok_or_else(|| Fault::Broken("the controller's response is empty".to_owned()))?;
-    one.map_err(refused)
+    let refused = |error: ControllerError| Fault::Refused(errors::describe(error.code, &error.message));
+    only(CONTROLLER, answer.map_err(refused)?)?.map_err(refused)
 }
 
-fn nonsense<T>(other: &ControllerResponse) -> Result<T, Fault> {
-    Err(Fault::Broken(format!("unexpected response from the controller: {other:?}")))
+fn unexpected<T>(from: impl Display, response: &impl Debug) -> Result<T, Fault> {
+    Err(Fault::Broken(format!("unexpected response from {from}: {response:?}")))
+}
+
+/// The only item of a response.
+fn only<T>(from: impl Display, mut items: Vec<T>) -> Result<T, Fault> {
+    items.pop().ok_or_else(|| Fault::Broken(format!("found an empty response from {from}")))
 }
 
 impl System for Cluster {
@@ -303,13 +322,7 @@ impl Partitions for Cluster {
             self.stage.allow_unclean();
         }
         let replicas = topic.replicas.iter().map(|member| NodeId(member.0.into())).collect();
-        let new = NewTopic {
-            name: topic.name.clone(),
-            partitions: -1,
-            replication_factor: -1,
-            assignments: vec![replicas],
-            configs,
-        };
+        let new = NewTopic { assignments: vec![replicas], configs, ..new_topic(topic.name.clone(), -1, -1) };
         match self.decide(ControllerRequest::CreateTopics { topics: vec![new], validate_only: false })? {
             ControllerResponse::CreateTopics(answer) => {
                 let topic_id = decided(answer)?;
@@ -317,7 +330,7 @@ impl Partitions for Cluster {
                 self.stage.needs_in_sync(partition, topic.replicas.len().min(topic.min_isr.into()));
                 Ok(())
             }
-            other => nonsense(&other),
+            other => unexpected(CONTROLLER, &other),
         }
     }
 
@@ -325,18 +338,14 @@ impl Partitions for Cluster {
         let topics = vec![TopicReference::Name(topic.to_owned())];
         match self.decide(ControllerRequest::DeleteTopics(topics))? {
             ControllerResponse::DeleteTopics(answer) => decided(answer),
-            other => nonsense(&other),
+            other => unexpected(CONTROLLER, &other),
         }
     }
 
     fn partition(&mut self, node: Member, topic: &str) -> Result<Option<PartitionView>, Fault> {
-        let Some(known) = self.stage.node(node.0.into()).filter(|_| !self.paused.contains(&node)) else {
-            return Ok(None);
-        };
-        let image = known.image();
-        let Some(state) = image.topic_id(topic).and_then(|topic| image.partition(topic, 0)) else {
-            return Ok(None);
-        };
+        let Some(image) = self.awake(node).map(Node::image) else { return Ok(None) };
+        let state = image.topic_id(topic).and_then(|topic| image.partition(topic, 0));
+        let Some(state) = state else { return Ok(None) };
         Ok(Some(PartitionView {
             leader: state.leader.map(member_of).transpose()?,
             leader_epoch: u64::try_from(state.leader_epoch).unwrap_or(0),
@@ -346,12 +355,9 @@ impl Partitions for Cluster {
     }
 
     fn replica(&mut self, node: Member, topic: &str) -> Result<Option<ReplicaView>, Fault> {
-        let Some(partition) = self.partition_of(node, topic).filter(|_| !self.paused.contains(&node)) else {
-            return Ok(None);
-        };
-        let known = self.stage.node(node.0.into());
-        let Some(view) = known.and_then(|node| node.replica(partition)) else { return Ok(None) };
-        Ok(Some(ReplicaView {
+        let replica =
+            self.partition_of(node, topic).and_then(|partition| self.awake(node)?.replica(partition));
+        Ok(replica.map(|view| ReplicaView {
             log_end: u64::try_from(view.log.end()).ok(),
             high_watermark: view.high_watermark.and_then(|it| u64::try_from(it).ok()),
         }))
@@ -375,7 +381,7 @@ impl Partitions for Cluster {
             ControllerResponse::ElectLeaders(answer) => {
                 decided(answer.map(|all| all.into_iter().map(|(_, _, result)| result).collect()))
             }
-            other => nonsense(&other),
+            other => unexpected(CONTROLLER, &other),
         }
     }
 
@@ -387,7 +393,7 @@ impl Partitions for Cluster {
         let changes = vec![(ConfigResource::Topic(topic.to_owned()), vec![change])];
         match self.decide(ControllerRequest::AlterConfigs { changes, validate_only: false })? {
             ControllerResponse::AlterConfigs(answer) => decided(answer)?,
-            other => return nonsense(&other),
+            other => return unexpected(CONTROLLER, &other),
         }
         if key == MIN_ISR
             && let Ok(count) = value.parse()
@@ -410,7 +416,6 @@ impl Partitions for Cluster {
         if let Some(finding) = &self.watch().finding {
             return Err(Fault::Violated(finding.clone()));
         }
-        let known = self.stage.node(node.0.into()).filter(|_| !self.paused.contains(&node));
-        known.and_then(|node| node.metadata().leader).map(member_of).transpose()
+        self.awake(node).and_then(|node| node.metadata().leader).map(member_of).transpose()
     }
 }

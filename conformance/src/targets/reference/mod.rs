@@ -13,6 +13,7 @@ macro_rules! demand {
 mod cluster;
 mod ensemble;
 mod fuzz;
+mod oracle;
 mod probes;
 mod quorum;
 mod trial;

@@ -9,6 +9,7 @@ use highwater_core::quorum::{
 use highwater_core::{Epoch, NodeId, Offset, Uuid};
 
 use super::cluster::errors;
+use super::oracle::fetch_response;
 use crate::scenario::{Member, Value};
 use crate::targets::Fault;
 use crate::targets::probe::{Answer, Question};
@@ -16,7 +17,8 @@ use crate::targets::probe::{Answer, Question};
 /// A client record and its position.
 pub(super) struct Placed {
     pub(super) offset: Offset,
-    pub(super) epoch: i64,
+    pub(super) epoch: Epoch,
+    pub(super) time: i64,
     pub(super) value: Value,
 }
 
@@ -39,7 +41,8 @@ pub(super) fn records(bytes: &[u8]) -> Result<Vec<Placed>, Fault> {
         for record in batch.records().map_err(|error| broken(&error))? {
             let record = record.map_err(|error| broken(&error))?;
             let value = String::from_utf8_lossy(record.value.unwrap_or_default()).into_owned();
-            all.push(Placed { offset: record.offset, epoch: batch.header().leader_epoch.into(), value });
+            let epoch = batch.header().leader_epoch;
+            all.push(Placed { offset: record.offset, epoch, time: record.timestamp, value });
         }
     }
     Ok(all)
@@ -98,23 +101,15 @@ pub(super) fn forged_answer(
         bytes.extend(batch.build());
         offset += 1;
     }
-    let response = FetchResponse {
-        error: None,
-        epoch: asked.epoch,
-        leader: Some(leader),
-        high_watermark: asked.high_watermark,
-        log_start: 0,
-        diverging: None,
-        snapshot: None,
-        // The node derives these from the bytes.
-        records: Vec::new(),
-    };
+    // The node derives the response's records from the bytes.
+    let (leader, high_watermark) = (Some(leader), asked.high_watermark);
+    let response = FetchResponse { leader, high_watermark, ..fetch_response(asked.epoch) };
     Ok((Response::Fetch(response), bytes.into()))
 }
 
 /// Converts a quorum response to a probe answer, taking the client records from `bytes`.
 pub(super) fn quorum_answer(response: &Response, bytes: &[u8]) -> Result<Answer, Fault> {
-    let refused = |error: QuorumError| Ok(Answer::Refused { error: errors::told(error as i16, "") });
+    let refused = |error: QuorumError| Ok(Answer::Refused { error: errors::name(error as i16) });
     match response {
         Response::Vote(vote) => match vote.error {
             Some(error) => refused(error),

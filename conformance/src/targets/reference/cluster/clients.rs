@@ -4,23 +4,25 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_core::NO_EPOCH;
-use highwater_core::batch::{BatchBuilder, batches};
+use highwater_core::batch::BatchBuilder;
 use highwater_core::partition::{self, PartitionError, PartitionFetch};
 use highwater_node::message::{
-    ClientRequest, ClientResponse, Fetch, FetchPartition, FetchReader, Produce, TopicPartition,
+    ClientRequest, ClientResponse, Fetch, FetchPartition, FetchReader, FetchedPartition, Produce,
+    TopicPartition,
 };
-use highwater_simulation::stage::Reply;
 
-use super::{Cluster, errors, violated};
+use super::{Cluster, errors, only, unexpected};
 use crate::scenario::{Member, Value};
 use crate::targets::Fault;
 use crate::targets::cluster::application::{Applications, Sequence};
 use crate::targets::cluster::{Acks, Clients};
+use crate::targets::reference::probes::{Placed, records};
 
 /// The number of bytes that a consumer requests per fetch.
 const FETCH_BYTES: u32 = 64 << 10;
 
 /// A partition's leader, according to the metadata.
+#[derive(Clone, Copy)]
 pub(super) struct Led {
     pub(super) node: Member,
     pub(super) partition: TopicPartition,
@@ -75,70 +77,73 @@ impl Cluster {
             timeout_ms: u32::try_from(within.as_millis() * 9 / 10).unwrap_or(u32::MAX),
             partitions: vec![(partition, Bytes::from(builder.build()))],
         };
-        let reply =
-            self.stage.ask(node.0.into(), ClientRequest::Produce(produce), within).map_err(violated)?;
-        let answer = match reply {
-            Reply::NobodyListens => return Err(Fault::Refused(format!("{node} is not running"))),
-            _ if acks == Acks::None => return Ok(None),
-            Reply::Silence => return Err(Fault::InDoubt(format!("{node} does not respond"))),
-            Reply::Answer(answer) => *answer,
+        let results = match self.request(node, ClientRequest::Produce(produce), within, Fault::Refused) {
+            Ok(_) | Err(Fault::InDoubt(_)) if acks == Acks::None => return Ok(None),
+            Ok(ClientResponse::Produce(results)) => results,
+            other => return unexpected(node, &other?),
         };
-        let ClientResponse::Produce(mut answers) = answer else {
-            return Err(Fault::Broken(format!("{node} responds to a producer with {answer:?}")));
-        };
-        match answers.pop() {
-            Some((_, Ok(produced))) => u64::try_from(produced.base)
+        match only(node, results)?.1 {
+            Ok(produced) => u64::try_from(produced.base)
                 .map(Some)
                 .map_err(|_| Fault::Broken(format!("{node} reports offset {}", produced.base))),
-            Some((_, Err(refusal))) => {
-                let message = refusal.message.as_deref().unwrap_or_default();
-                let told = errors::told(refusal.error as i16, message);
-                Err(if is_open(refusal.error, acks) { Fault::InDoubt(told) } else { Fault::Refused(told) })
+            Err(refusal) => {
+                let why =
+                    errors::describe(refusal.error as i16, refusal.message.as_deref().unwrap_or_default());
+                Err(if is_open(refusal.error, acks) { Fault::InDoubt(why) } else { Fault::Refused(why) })
             }
-            None => Err(Fault::Broken(format!("{node} sends a producer an empty response"))),
+        }
+    }
+
+    /// Reads a node's replica from its log start, until a fetch returns nothing new.
+    pub(super) fn scan(
+        &mut self,
+        Led { node, partition, epoch }: Led,
+        mut fetch: impl FnMut(&mut Self, PartitionFetch) -> Result<FetchedPartition, Fault>,
+    ) -> Result<Vec<Placed>, Fault> {
+        // The offset that a consumer would get from ListOffsets.
+        let replica = self.stage.node(node.0.into()).and_then(|node| node.replica(partition));
+        let (mut offset, mut all) = (replica.map_or(0, |replica| replica.log.start()), Vec::new());
+        loop {
+            let fetched = fetch(self, PartitionFetch { leader_epoch: epoch, offset, last_epoch: NO_EPOCH })?;
+            all.extend(records(&fetched.records)?.into_iter().filter(|record| record.offset >= offset));
+            match highwater_log::records::end(&fetched.records) {
+                Some(end) if end > offset => offset = end,
+                _ => return Ok(all),
+            }
         }
     }
 
     /// Reads everything that a node serves to consumers, using the known leader epoch.
-    fn read(&mut self, led: &Led, within: Duration) -> Result<Vec<(u64, Value)>, Fault> {
-        let Led { node, partition, epoch } = *led;
-        let until = self.stage.now() + within;
-        // The offset that a consumer would get from ListOffsets.
-        let replica = self.stage.node(node.0.into()).and_then(|node| node.replica(partition));
-        let start = replica.map_or(0, |replica| replica.log.start());
-        let (mut position, mut read) = (start, Vec::new());
-        loop {
-            let fetch = PartitionFetch { leader_epoch: epoch, offset: position, last_epoch: NO_EPOCH };
-            let fetch = Fetch {
-                reader: FetchReader::Consumer,
-                max_wait_ms: 0,
-                min_bytes: 1,
-                max_bytes: FETCH_BYTES,
-                partitions: vec![FetchPartition { partition, fetch, max_bytes: FETCH_BYTES }],
-            };
-            let left = until.saturating_sub(self.stage.now());
-            let reply = self.stage.ask(node.0.into(), ClientRequest::Fetch(fetch), left).map_err(violated)?;
-            let answer = match reply {
-                Reply::NobodyListens => return Err(Fault::Refused(format!("{node} is not running"))),
-                Reply::Silence => return Err(Fault::InDoubt(format!("{node} does not respond"))),
-                Reply::Answer(answer) => *answer,
-            };
-            let ClientResponse::Fetch(mut answers) = answer else {
-                return Err(Fault::Broken(format!("{node} responds to a consumer with {answer:?}")));
-            };
-            let Some(fetched) = answers.pop() else {
-                return Err(Fault::Broken(format!("{node} sends a consumer an empty response")));
-            };
-            if let Some(error) = fetched.answer.error {
-                return Err(Fault::Refused(errors::told(error as i16, "")));
+    fn read(&mut self, led: Led, within: Duration) -> Result<Vec<(u64, Value)>, Fault> {
+        let (Led { node, partition, .. }, until) = (led, self.stage.now() + within);
+        let records = self.scan(led, |cluster, fetch| {
+            let fetch =
+                Fetch { min_bytes: 1, ..fetch_request(FetchReader::Consumer, partition, fetch, FETCH_BYTES) };
+            let left = until.saturating_sub(cluster.stage.now());
+            match cluster.request(node, ClientRequest::Fetch(fetch), left, Fault::Refused)? {
+                ClientResponse::Fetch(results) => served(only(node, results)?),
+                other => unexpected(node, &other),
             }
-            let before = position;
-            take(&fetched.records, &mut position, &mut read)?;
-            if position == before {
-                return Ok(read);
-            }
-        }
+        })?;
+        // No log starts below offset 0.
+        Ok(records.into_iter().map(|record| (record.offset.unsigned_abs(), record.value)).collect())
     }
+}
+
+/// A fetch from one partition that does not wait.
+pub(super) fn fetch_request(
+    reader: FetchReader,
+    partition: TopicPartition,
+    fetch: PartitionFetch,
+    max_bytes: u32,
+) -> Fetch {
+    let partitions = vec![FetchPartition { partition, fetch, max_bytes }];
+    Fetch { reader, max_wait_ms: 0, min_bytes: 0, max_bytes, partitions }
+}
+
+/// Turns a fetch's error into a refusal.
+pub(super) fn served(fetched: FetchedPartition) -> Result<FetchedPartition, Fault> {
+    fetched.answer.error.map_or(Ok(fetched), |error| Err(Fault::Refused(errors::name(error as i16))))
 }
 
 /// Whether the records may have been appended despite the error. With acks=all, it may have come while
@@ -189,8 +194,7 @@ impl Clients for Cluster {
     }
 
     fn consume(&mut self, topic: &str, within: Duration) -> Result<Vec<(u64, Value)>, Fault> {
-        let led = self.led(topic)?;
-        self.read(&led, within)
+        self.read(self.led(topic)?, within)
     }
 
     fn consume_at(
@@ -199,26 +203,6 @@ impl Clients for Cluster {
         topic: &str,
         within: Duration,
     ) -> Result<Vec<(u64, Value)>, Fault> {
-        let led = self.led(topic)?;
-        self.read(&Led { node, ..led }, within)
+        self.read(Led { node, ..self.led(topic)? }, within)
     }
-}
-
-/// Collects the records at or after `position` from complete batches.
-fn take(bytes: &[u8], position: &mut i64, read: &mut Vec<(u64, Value)>) -> Result<(), Fault> {
-    let unsound =
-        |error: &dyn std::fmt::Display| Fault::Broken(format!("a consumer received invalid data: {error}"));
-    for batch in batches(bytes) {
-        let batch = batch.map_err(|error| unsound(&error))?;
-        for record in batch.records().map_err(|error| unsound(&error))? {
-            let record = record.map_err(|error| unsound(&error))?;
-            if record.offset >= *position {
-                let offset = u64::try_from(record.offset).map_err(|error| unsound(&error))?;
-                let value = String::from_utf8_lossy(record.value.unwrap_or_default()).into_owned();
-                read.push((offset, value));
-            }
-        }
-        *position = batch.header().end_offset();
-    }
-    Ok(())
 }

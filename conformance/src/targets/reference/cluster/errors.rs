@@ -1,10 +1,14 @@
 //! Kafka error names, by code.
 
+/// An error's name.
+pub(in crate::targets::reference) fn name(code: i16) -> String {
+    let found = NAMES.iter().find(|(known, _)| *known == code);
+    found.map_or_else(|| format!("error {code}"), |(_, name)| (*name).to_owned())
+}
+
 /// Formats an error as its name, followed by its message if it has one.
-pub(in crate::targets::reference) fn told(code: i16, message: &str) -> String {
-    let name = NAMES.iter().find(|(known, _)| *known == code).map(|(_, name)| *name);
-    let name = name.map_or_else(|| format!("error {code}"), str::to_owned);
-    if message.is_empty() { name } else { format!("{name}: {message}") }
+pub(super) fn describe(code: i16, message: &str) -> String {
+    if message.is_empty() { name(code) } else { format!("{}: {message}", name(code)) }
 }
 
 /// The errors that the reference returns.

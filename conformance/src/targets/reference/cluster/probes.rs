@@ -7,17 +7,18 @@ use highwater_core::partition::{self, LeaderRecovery, PartitionError, PartitionF
 use highwater_core::quorum::ReplicaKey;
 use highwater_core::{NO_EPOCH, NodeId, Offset};
 use highwater_node::message::{
-    ClientRequest, ClientResponse, DeleteRecords, EpochQuery, Fetch, FetchPartition, FetchReader,
-    FetchSession, FetchedPartition, ListOffsets, OffsetAt, OffsetQuery, OffsetReader, PeerRequest,
-    PeerResponse, ReplicaFetch, ReplicaFetchPartition, TopicPartition,
+    ClientRequest, ClientResponse, DeleteRecords, EpochQuery, FetchReader, FetchSession, FetchedPartition,
+    ListOffsets, OffsetAt, OffsetQuery, OffsetReader, PeerRequest, PeerResponse, ReplicaFetch,
+    ReplicaFetchPartition, TopicPartition,
 };
-use highwater_simulation::stage::Reply;
 
-use super::{Cluster, errors, member_of, violated};
+use super::clients::{Led, fetch_request};
+use super::{Cluster, errors, member_of, only, unexpected, violated};
 use crate::scenario::Member;
 use crate::targets::Fault;
+use crate::targets::cluster::application::Position;
 use crate::targets::probe::{Answer, Edge, Landmark, Probes, Question};
-use crate::targets::reference::probes::{Placed, epoch, quorum_answer, quorum_request, records};
+use crate::targets::reference::probes::{epoch, quorum_answer, quorum_request, records};
 
 /// The timeout for a node's response.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -34,12 +35,11 @@ impl Probes for Cluster {
                     last_epoch: epoch(last_epoch.unwrap_or(NO_EPOCH.into()))?,
                 };
                 let partition = self.known(node, topic)?;
-                match reader {
-                    None => self.fetch(node, partition, fetch, FetchReader::ConsumerOfLeader),
-                    Some(reader) => {
-                        self.fetch_as(*reader, node, partition, fetch, broker_epoch.unwrap_or(-1))
-                    }
-                }
+                let Some(reader) = reader else {
+                    let fetched = self.fetch(node, partition, fetch, FetchReader::ConsumerOfLeader)?;
+                    return fetch_answer(&fetched.answer, &fetched.records, fetch.offset);
+                };
+                self.fetch_as(*reader, node, partition, fetch, broker_epoch.unwrap_or(-1))
             }
             Question::EndOffset { topic, epoch: asked, current } => {
                 let query = EpochQuery {
@@ -48,15 +48,12 @@ impl Probes for Cluster {
                     epoch: epoch(*asked)?,
                 };
                 match self.client(node, ClientRequest::OffsetsForLeaderEpoch(vec![query]))? {
-                    ClientResponse::OffsetsForLeaderEpoch(mut answers) => match answers.pop() {
-                        Some((_, Ok(Some(end)))) => {
-                            Ok(Answer::EpochEnd { epoch: end.epoch.into(), end: end.end })
-                        }
-                        Some((_, Ok(None))) => Ok(Answer::EpochEnd { epoch: -1, end: -1 }),
-                        Some((_, Err(error))) => Ok(refused(error)),
-                        None => empty(node),
-                    },
-                    other => nonsense(node, &other),
+                    ClientResponse::OffsetsForLeaderEpoch(results) => Ok(match only(node, results)?.1 {
+                        Ok(Some(end)) => Answer::EpochEnd { epoch: end.epoch.into(), end: end.end },
+                        Ok(None) => Answer::EpochEnd { epoch: -1, end: -1 },
+                        Err(error) => refused(error),
+                    }),
+                    other => unexpected(node, &other),
                 }
             }
             Question::ListOffsets { topic, at, epoch: leader_epoch } => {
@@ -68,33 +65,20 @@ impl Probes for Cluster {
                         Edge::Latest => OffsetAt::Latest,
                     },
                 };
-                let asked = ListOffsets { reader: OffsetReader::Client, partitions: vec![query] };
-                match self.client(node, ClientRequest::ListOffsets(asked))? {
-                    ClientResponse::ListOffsets(mut answers) => match answers.pop() {
-                        Some((_, Ok(Some(found)))) => {
-                            Ok(Answer::Offset { epoch: found.leader_epoch.into(), offset: found.offset })
-                        }
-                        Some((_, Ok(None))) => Ok(Answer::Offset { epoch: -1, offset: -1 }),
-                        Some((_, Err(error))) => Ok(refused(error)),
-                        None => empty(node),
-                    },
-                    other => nonsense(node, &other),
-                }
+                let found = self.list_offset(node, query)?;
+                Ok(found
+                    .map_or_else(refused, |it| Answer::Offset { epoch: it.epoch.into(), offset: it.offset }))
             }
             Question::Metadata { topic } => {
                 let TopicPartition { topic, .. } = self.known(node, topic)?;
                 match self.client(node, ClientRequest::Metadata)? {
                     ClientResponse::Metadata(view) => {
                         let found = view.topics.into_iter().find(|(_, id, _)| *id == topic);
-                        match found.and_then(|(_, _, partitions)| partitions.first().copied()) {
-                            Some((leader, epoch)) => Ok(Answer::Leader {
-                                node: leader.map(member_of).transpose()?,
-                                epoch: epoch.into(),
-                            }),
-                            None => empty(node),
-                        }
+                        let first = found.and_then(|(_, _, partitions)| partitions.first().copied());
+                        let (leader, epoch) = only(node, Vec::from_iter(first))?;
+                        Ok(Answer::Leader { node: leader.map(member_of).transpose()?, epoch: epoch.into() })
                     }
-                    other => nonsense(node, &other),
+                    other => unexpected(node, &other),
                 }
             }
             Question::DeleteRecords { topic, before } => {
@@ -102,18 +86,14 @@ impl Probes for Cluster {
                 let partitions = vec![(self.known(node, topic)?, Some(*before))];
                 let asked = DeleteRecords { timeout_ms, partitions };
                 match self.client(node, ClientRequest::DeleteRecords(asked))? {
-                    ClientResponse::DeleteRecords(mut answers) => match answers.pop() {
-                        Some((_, Ok(_))) => Ok(Answer::Done),
-                        Some((_, Err(error))) => Ok(refused(error)),
-                        None => empty(node),
-                    },
-                    other => nonsense(node, &other),
+                    ClientResponse::DeleteRecords(results) => Ok(done(only(node, results)?.1)),
+                    other => unexpected(node, &other),
                 }
             }
             Question::AlterPartition { topic, from, leader_epoch, partition_epoch, broker_epoch, isr } => {
                 let partition = self.known(node, topic)?;
                 let own = |member: &Member| self.broker_epoch(node, *member).unwrap_or(-1);
-                let wish = partition::AlterPartition {
+                let proposal = partition::AlterPartition {
                     leader: id_of(*from),
                     broker_epoch: broker_epoch.unwrap_or_else(|| own(from)),
                     leader_epoch: epoch(*leader_epoch)?,
@@ -121,18 +101,14 @@ impl Probes for Cluster {
                     isr: isr.iter().map(|member| (id_of(*member), own(member))).collect(),
                     recovery: LeaderRecovery::Recovered,
                 };
-                let wishes = vec![(partition.topic, partition.partition, wish)];
-                let request = PeerRequest::Controller(ControllerRequest::AlterPartitions(wishes));
+                let proposals = vec![(partition.topic, partition.partition, proposal)];
+                let request = PeerRequest::Controller(ControllerRequest::AlterPartitions(proposals));
                 match self.peer(*from, node, request)? {
                     PeerResponse::Controller(ControllerResponse::AlterPartitions(answer)) => match answer {
-                        Err(error) => Ok(Answer::Refused { error: errors::told(error.code, "") }),
-                        Ok(mut answers) => match answers.pop() {
-                            Some((_, _, Ok(_))) => Ok(Answer::Done),
-                            Some((_, _, Err(error))) => Ok(refused(error)),
-                            None => empty(node),
-                        },
+                        Err(error) => Ok(Answer::Refused { error: errors::name(error.code) }),
+                        Ok(results) => Ok(done(only(node, results)?.2)),
                     },
-                    other => nonsense(node, &other),
+                    other => unexpected(node, &other),
                 }
             }
             Question::Vote { .. }
@@ -145,7 +121,7 @@ impl Probes for Cluster {
                 match self.peer(question.sender().unwrap_or(node), node, PeerRequest::Quorum(request))? {
                     // The metadata log has no client records.
                     PeerResponse::Quorum(response, _) => quorum_answer(&response, &[]),
-                    other => nonsense(node, &other),
+                    other => unexpected(node, &other),
                 }
             }
         }
@@ -178,17 +154,18 @@ impl Probes for Cluster {
             _ => {}
         }
         let Some(log) = known.replica(partition).map(|view| view.log) else { return Ok(None) };
-        let (start, end) = (log.start(), log.end());
         let value = match landmark {
-            Landmark::Start => return Ok(Some(start)),
-            Landmark::End => return Ok(Some(end)),
+            Landmark::Start => return Ok(Some(log.start())),
+            Landmark::End => return Ok(Some(log.end())),
             Landmark::OffsetOf(value) | Landmark::EpochOf(value) => value,
             _ => return Ok(None),
         };
-        let found =
-            self.records_from(node, partition, start)?.into_iter().find(|record| record.value == *value);
+        let records = self.scan(Led { node, partition, epoch: NO_EPOCH }, |cluster, fetch| {
+            cluster.fetch(node, partition, fetch, FetchReader::Debug)
+        })?;
+        let found = records.into_iter().find(|record| record.value == *value);
         Ok(found.map(|found| match landmark {
-            Landmark::EpochOf(_) => found.epoch,
+            Landmark::EpochOf(_) => found.epoch.into(),
             _ => found.offset,
         }))
     }
@@ -199,19 +176,15 @@ fn id_of(member: Member) -> NodeId {
 }
 
 fn refused(error: PartitionError) -> Answer {
-    Answer::Refused { error: errors::told(error as i16, "") }
+    Answer::Refused { error: errors::name(error as i16) }
 }
 
-fn empty<T>(node: Member) -> Result<T, Fault> {
-    Err(Fault::Broken(format!("found an empty response from {node}")))
-}
-
-fn nonsense<T>(node: Member, answer: &impl std::fmt::Debug) -> Result<T, Fault> {
-    Err(Fault::Broken(format!("unexpected response to a probe from {node}: {answer:?}")))
+fn done<T>(result: Result<T, PartitionError>) -> Answer {
+    result.map_or_else(refused, |_| Answer::Done)
 }
 
 /// Converts a partition's fetch response to a probe answer.
-fn said(answer: &partition::PartitionFetched, bytes: &[u8], from: Offset) -> Result<Answer, Fault> {
+fn fetch_answer(answer: &partition::PartitionFetched, bytes: &[u8], from: Offset) -> Result<Answer, Fault> {
     if let Some(error) = answer.error {
         return Ok(refused(error));
     }
@@ -240,13 +213,24 @@ impl Cluster {
         Some(self.stage.node(node.0.into())?.image().broker(id_of(of))?.epoch)
     }
 
-    /// Sends a client request to a node and returns its response.
-    pub(super) fn client(&mut self, node: Member, request: ClientRequest) -> Result<ClientResponse, Fault> {
-        match self.stage.ask(node.0.into(), request, PATIENCE).map_err(violated)? {
-            Reply::Answer(answer) => Ok(*answer),
-            Reply::NobodyListens => Err(Fault::InDoubt(format!("{node} is not running"))),
-            Reply::Silence => Err(Fault::InDoubt(format!("{node} does not respond"))),
-        }
+    fn client(&mut self, node: Member, request: ClientRequest) -> Result<ClientResponse, Fault> {
+        self.request(node, request, PATIENCE, Fault::InDoubt)
+    }
+
+    pub(super) fn list_offset(
+        &mut self,
+        node: Member,
+        query: OffsetQuery,
+    ) -> Result<Result<Position, PartitionError>, Fault> {
+        let request = ListOffsets { reader: OffsetReader::Client, partitions: vec![query] };
+        let found = match self.client(node, ClientRequest::ListOffsets(request))? {
+            ClientResponse::ListOffsets(results) => only(node, results)?.1,
+            other => return unexpected(node, &other),
+        };
+        Ok(found.map(|found| match found {
+            Some(it) => Position { offset: it.offset, time: it.timestamp, epoch: it.leader_epoch },
+            None => Position { offset: -1, time: -1, epoch: -1 },
+        }))
     }
 
     /// Sends a peer request to a node and returns its response.
@@ -255,35 +239,18 @@ impl Cluster {
         answer.ok_or_else(|| Fault::InDoubt(format!("{node} does not respond")))
     }
 
-    pub(super) fn fetch_for_client(
+    pub(super) fn fetch(
         &mut self,
         node: Member,
         partition: TopicPartition,
         fetch: PartitionFetch,
         reader: FetchReader,
     ) -> Result<FetchedPartition, Fault> {
-        let asked = Fetch {
-            reader,
-            max_wait_ms: 0,
-            min_bytes: 0,
-            max_bytes: FETCH_BYTES,
-            partitions: vec![FetchPartition { partition, fetch, max_bytes: FETCH_BYTES }],
-        };
-        match self.client(node, ClientRequest::Fetch(asked))? {
-            ClientResponse::Fetch(mut answers) => answers.pop().map_or_else(|| empty(node), Ok),
-            other => nonsense(node, &other),
+        let request = fetch_request(reader, partition, fetch, FETCH_BYTES);
+        match self.client(node, ClientRequest::Fetch(request))? {
+            ClientResponse::Fetch(results) => only(node, results),
+            other => unexpected(node, &other),
         }
-    }
-
-    fn fetch(
-        &mut self,
-        node: Member,
-        partition: TopicPartition,
-        fetch: PartitionFetch,
-        reader: FetchReader,
-    ) -> Result<Answer, Fault> {
-        let answer = self.fetch_for_client(node, partition, fetch, reader)?;
-        said(&answer.answer, &answer.records, fetch.offset)
     }
 
     fn fetch_as(
@@ -305,32 +272,12 @@ impl Cluster {
             max_bytes: FETCH_BYTES,
         };
         match self.peer(reader, node, PeerRequest::Fetch(asked))? {
-            PeerResponse::Fetch(Err(error)) => Ok(Answer::Refused { error: errors::told(error as i16, "") }),
-            PeerResponse::Fetch(Ok(mut fetched)) => match fetched.answers.pop() {
-                Some((_, answer, bytes)) => said(&answer, &bytes, fetch.offset),
-                None => empty(node),
-            },
-            other => nonsense(node, &other),
-        }
-    }
-
-    /// Returns all of a node's records from an offset on.
-    fn records_from(
-        &mut self,
-        node: Member,
-        partition: TopicPartition,
-        from: Offset,
-    ) -> Result<Vec<Placed>, Fault> {
-        let (mut at, mut all) = (from, Vec::new());
-        loop {
-            let fetch = PartitionFetch { leader_epoch: NO_EPOCH, offset: at, last_epoch: NO_EPOCH };
-            let answer = self.fetch_for_client(node, partition, fetch, FetchReader::Debug)?;
-            let end = highwater_log::records::end(&answer.records).unwrap_or(at);
-            if end <= at {
-                return Ok(all);
+            PeerResponse::Fetch(Err(error)) => Ok(Answer::Refused { error: errors::name(error as i16) }),
+            PeerResponse::Fetch(Ok(fetched)) => {
+                let (_, answer, bytes) = only(node, fetched.answers)?;
+                fetch_answer(&answer, &bytes, fetch.offset)
             }
-            all.extend(records(&answer.records)?);
-            at = end;
+            other => unexpected(node, &other),
         }
     }
 }

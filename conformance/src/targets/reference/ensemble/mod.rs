@@ -116,39 +116,34 @@ fn configs(setup: &Setup) -> Result<Vec<Config>, Fault> {
     let role = |id: &u8| if observes(id) { "observer" } else { "participant" };
     let lines = ids.iter().map(|id| format!("server.{id}=n{id}:2888:3888:{};2181\n", role(id)));
     let members = lines.collect::<String>() + "version=0";
-    let mut tick = Duration::from_millis(500);
-    let (mut init_limit, mut sync_limit, mut snapshot_every) = (20, 4, None);
-    let (mut snapshots_kept, mut recent_max) = (None, None);
-    for (key, value) in &setup.config {
-        let wrong = || Fault::Unsupported(format!("{key}={value} of the servers"));
-        let number: u32 = value.parse().map_err(|_| wrong())?;
-        match key.as_str() {
-            "tickTime" => tick = Duration::from_millis(number.into()),
-            "initLimit" => init_limit = number,
-            "syncLimit" => sync_limit = number,
-            "snapCount" => snapshot_every = Some(number),
-            "autopurge.snapRetainCount" => snapshots_kept = Some(number as usize),
-            "commitLogCount" => recent_max = Some(number as usize),
-            _ => return Err(wrong()),
-        }
-    }
-    let config = |id: u8| {
-        let mut config = Config::new(id, voters.iter().copied());
+    let config = |id: &u8| {
+        let mut config = Config::new(*id, voters.iter().copied());
         config.observers = observers.iter().copied().map(ServerId).collect();
         config.members.clone_from(&members);
-        (config.tick, config.init_limit, config.sync_limit) = (tick, init_limit, sync_limit);
+        (config.tick, config.init_limit, config.sync_limit) = (Duration::from_millis(500), 20, 4);
         config.session_timeout_min = Duration::from_secs(1);
         config.session_timeout_max = Duration::from_secs(60);
-        config.snapshot_every = snapshot_every.unwrap_or(config.snapshot_every);
-        config.snapshots_kept = snapshots_kept;
-        config.recent_max = recent_max.unwrap_or(config.recent_max);
+        config.snapshots_kept = None;
         // One znode per slice, so that transactions overlap the snapshot of even a small tree.
         config.snapshot_slice = 1;
         config.log_preallocated = 0;
         config.clock_origin_ms = 1_700_000_000_000;
-        config
+        for (key, value) in &setup.config {
+            let wrong = || Fault::Unsupported(format!("{key}={value} of the servers"));
+            let number: u32 = value.parse().map_err(|_| wrong())?;
+            match key.as_str() {
+                "tickTime" => config.tick = Duration::from_millis(number.into()),
+                "initLimit" => config.init_limit = number,
+                "syncLimit" => config.sync_limit = number,
+                "snapCount" => config.snapshot_every = number,
+                "autopurge.snapRetainCount" => config.snapshots_kept = Some(number as usize),
+                "commitLogCount" => config.recent_max = number as usize,
+                _ => return Err(wrong()),
+            }
+        }
+        Ok(config)
     };
-    Ok(ids.iter().map(|id| config(*id)).collect())
+    ids.iter().map(config).collect()
 }
 
 struct Ensemble {

@@ -6,7 +6,7 @@ macro_rules! rule {
     ($holds:expr, $clause:expr, $($found:tt)+) => {{
         let holds: bool = $holds;
         if !holds {
-            return Err(Broken { clause: $clause, found: format!($($found)+) });
+            return Err(format!("{}: {}", $clause, format_args!($($found)+)));
         }
     }};
 }
@@ -64,23 +64,18 @@ impl Cores {
             _ => None,
         };
         let mut chance = Chance { dice: Dice::new(seed), steps: 0, trail: None };
-        Some(run(&mut chance)?.map_err(|Broken { clause, found }| {
+        Some(run(&mut chance)?.map_err(|violation| {
             // Formatting costs more than a step, so the inputs are recorded only in a second run.
             let mut again = Chance { dice: Dice::new(seed), steps: 0, trail: Some(Vec::new()) };
             run(&mut again);
             let trail = again.trail.unwrap_or_default();
-            format!("{clause}: {found}\n{}", trail[trail.len().saturating_sub(SHOWN)..].join("\n"))
+            format!("{violation}\n{}", trail[trail.len().saturating_sub(SHOWN)..].join("\n"))
         }))
     }
 }
 
-/// A clause that a step violated.
-struct Broken {
-    clause: &'static str,
-    found: String,
-}
-
-type Judged<T = ()> = Result<T, Broken>;
+/// The error is the violated clause and what was found: `CLAUSE: FOUND`.
+type Judged<T = ()> = Result<T, String>;
 
 /// The RNG and step count of one run.
 struct Chance {

@@ -9,12 +9,11 @@ use highwater_core::controller::{
     TopicReference,
 };
 use highwater_core::partition::PartitionState;
-use highwater_core::{Dice, Epoch, Instant, NodeId, Token, Uuid};
+use highwater_core::{Dice, Epoch, Instant, NodeId, Uuid};
 
-use super::{Check, pick};
+use super::{Check, TOKEN, pick};
+use crate::targets::reference::oracle::{is_active, new_topic};
 
-/// No request in a schedule uses this token.
-const TOKEN: Token = Token::MAX;
 const TWIN: &str = "a copy of the controller";
 /// Longer than any session.
 const SILENCE: Duration = Duration::from_secs(3600);
@@ -36,14 +35,8 @@ pub(super) fn run(core: &Controller, cluster: &str, now: Instant, dice: &mut Dic
         return Ok(());
     }
     let (id, broker) = pick(dice, &brokers);
-    let mut twin = Twin {
-        core: core.clone(),
-        cluster,
-        now,
-        id: *id,
-        broker: broker.clone(),
-        standby: core.image().clone(),
-    };
+    let (standby, broker) = (core.image().clone(), broker.clone());
+    let mut twin = Twin { core: core.clone(), cluster, now, id: *id, broker, standby };
     twin.commit()?;
     let trials: [fn(&mut Twin<'_>, &mut Dice) -> Check; 8] =
         [registers, registers, hears_heartbeats, removes_brokers, elects, creates, allocates, takes_over];
@@ -108,7 +101,7 @@ impl Twin<'_> {
                 "it to be undone",
                 "{TWIN} keeping an uncommitted decision when it is deposed"
             );
-            let told = std::iter::from_fn(|| deposed.poll()).last();
+            let last = std::iter::from_fn(|| deposed.poll()).last();
             // A retry may find nothing left to do, but its response still depends on the decision.
             let mut retried = self.core.clone();
             retried.handle(self.now, TOKEN, request);
@@ -117,7 +110,7 @@ impl Twin<'_> {
                 std::iter::from_fn(|| retried.poll()).any(|effect| matches!(effect, Effect::Reply { .. }));
             let answer = self.commit()?;
             let is_false =
-                matches!(told, Some(Effect::Reply { response, .. }) if Some(&response) == answer.as_ref());
+                matches!(last, Some(Effect::Reply { response, .. }) if Some(&response) == answer.as_ref());
             demand!(
                 !is_early && !is_false,
                 "kraft/safety/8",
@@ -151,17 +144,12 @@ impl Twin<'_> {
 
     /// A heartbeat from a broker that has applied everything.
     fn beat(&self, broker_epoch: i64) -> Heartbeat {
-        Heartbeat {
-            id: self.id,
-            broker_epoch,
-            metadata_offset: self.core.applied(),
-            want_fence: false,
-            want_shut_down: false,
-        }
+        let (id, metadata_offset) = (self.id, self.core.applied());
+        Heartbeat { id, broker_epoch, metadata_offset, want_fence: false, want_shut_down: false }
     }
 
     fn is_active(&self, id: NodeId) -> bool {
-        self.core.image().broker(id).is_some_and(|it| !it.fenced && !it.in_controlled_shutdown)
+        is_active(self.core.image(), id)
     }
 
     fn partitions(&self) -> Vec<PartitionState> {
@@ -319,13 +307,7 @@ fn creates(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
     let usable = twin.standby.brokers().values().filter(|it| !it.in_controlled_shutdown).count();
     let factor = 1 + dice.below(usable as u64) as usize;
     let configs = vec![(MIN_ISR.to_owned(), "1".to_owned())];
-    let topic = NewTopic {
-        name: NAME.to_owned(),
-        partitions: 2,
-        replication_factor: factor as i16,
-        assignments: Vec::new(),
-        configs,
-    };
+    let topic = NewTopic { configs, ..new_topic(NAME.to_owned(), 2, factor as i16) };
     for validate_only in [true, false] {
         twin.ask(Request::CreateTopics { topics: vec![topic.clone()], validate_only })?;
     }

@@ -21,12 +21,15 @@ use highwater_core::coordination::Database;
 use highwater_core::partition::Partition;
 use highwater_core::quorum::Quorum;
 use highwater_core::zab::Zab;
-use highwater_core::{Dice, Instant};
+use highwater_core::{Dice, Instant, Token};
 use highwater_log::disk::SimulatedDisk;
 use highwater_node::Node;
 use highwater_node::message::TopicPartition;
 
 use super::Check;
+
+/// No request in a schedule uses this token.
+const TOKEN: Token = Token::MAX;
 
 /// Chooses the trials for one play. Each state gets at most one, and always the same one, so that a failure
 /// can be replayed.

@@ -7,12 +7,11 @@ use highwater_core::partition::{
     Acks, AlterPartition, Effect, LeaderRecovery, Partition, PartitionError, PartitionFetch,
     PartitionFetched, PartitionState, Reader, Role,
 };
-use highwater_core::{Dice, EpochEnd, Extent, Instant, NodeId, Offset, Token};
+use highwater_core::{Dice, EpochEnd, Extent, Instant, NodeId, Offset};
 
-use super::{Check, pick};
+use super::{Check, TOKEN, pick};
+use crate::targets::reference::oracle::{epoch_before, fetched};
 
-/// No request in a schedule uses this token.
-const TOKEN: Token = Token::MAX;
 /// The broker epoch of all replicas in a trial.
 const INCARNATION: i64 = 1 << 40;
 /// Longer than any trial.
@@ -83,17 +82,13 @@ impl Twin {
     }
 
     fn position(&self, offset: Offset) -> PartitionFetch {
-        let log = self.core.log();
-        let last_epoch = log.epochs().epoch_at(offset - 1).unwrap_or(log.base_epoch());
+        let last_epoch = epoch_before(self.core.log(), offset);
         PartitionFetch { leader_epoch: self.core.leader_epoch(), offset, last_epoch }
     }
 
     fn is_fetched(&mut self, offset: Offset) {
-        self.core.fetch(
-            self.now,
-            Reader::Replica { id: self.peer, broker_epoch: INCARNATION },
-            &self.position(offset),
-        );
+        let reader = Reader::Replica { id: self.peer, broker_epoch: INCARNATION };
+        self.core.fetch(self.now, reader, &self.position(offset));
     }
 
     /// How many of the trial's batches were acknowledged since the last call.
@@ -107,15 +102,7 @@ impl Twin {
 
     /// A response with no records and a high watermark beyond its log end.
     fn answer(&self) -> PartitionFetched {
-        let (leader_epoch, high_watermark) = (self.core.leader_epoch(), self.end() + 9);
-        PartitionFetched {
-            error: None,
-            leader_epoch,
-            high_watermark,
-            log_start: 0,
-            diverging: None,
-            records: Vec::new(),
-        }
+        fetched(self.core.leader_epoch(), self.end() + 9, 0)
     }
 
     /// Its log end and high watermark after a response.

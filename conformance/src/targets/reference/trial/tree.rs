@@ -45,13 +45,8 @@ impl Twin {
     fn commit(&mut self, request: Request) -> bool {
         let last = self.database.last_zxid();
         let asked = Asked { session: CLIENT.session, cxid: 1, via: ServerId(1), identities: &[], request };
-        let transaction = self.proposer.prepare(
-            &self.database,
-            asked,
-            Zxid { counter: last.counter + 1, ..last },
-            0,
-            Instant(0),
-        );
+        let zxid = Zxid { counter: last.counter + 1, ..last };
+        let transaction = self.proposer.prepare(&self.database, asked, zxid, 0, Instant(0));
         self.log.push(transaction.clone());
         self.database.apply(transaction).is_ok()
     }
@@ -153,23 +148,18 @@ fn watches(mut twin: Twin, dice: &mut Dice) -> Check {
             });
             is_watched
         });
-        let mut told = Vec::new();
+        let mut sent = Vec::new();
         while let Some(notice) = twin.database.poll_notice() {
-            told.extend(
-                notice
-                    .clients
-                    .iter()
-                    .filter(|it| **it == CLIENT.connection)
-                    .map(|_| (notice.kind, notice.path.clone())),
-            );
+            let own = notice.clients.iter().filter(|it| **it == CLIENT.connection);
+            sent.extend(own.map(|_| (notice.kind, notice.path.clone())));
         }
-        told.sort_unstable();
+        sent.sort_unstable();
         demand!(
-            told == due,
+            sent == due,
             "coordination/watch/1",
             "exactly the watched events, each once",
             "{TWIN} sending {} events for a write to {path}, where {} are due",
-            told.len(),
+            sent.len(),
             due.len()
         );
     }

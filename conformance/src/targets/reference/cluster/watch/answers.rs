@@ -18,6 +18,7 @@ use super::replica::{Replica, noted};
 use super::words::Words;
 use super::{Check, Watch, answered, broker_epoch};
 use crate::explore::cluster::class::{Class, Position};
+use crate::targets::reference::oracle::{self, Located, end_of};
 
 /// A pending request. The suite's clients ask for one partition at a time.
 pub(super) enum Asked {
@@ -45,38 +46,8 @@ pub(super) struct Write {
     deadline: Duration,
 }
 
-/// A fetch position relative to a log.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Located {
-    Within,
-    Diverging(EpochEnd),
-    Refused(PartitionError),
-}
-
-fn end_of(replica: &Snapshot, epoch: Epoch) -> EpochEnd {
-    if replica.role == Role::Leader && epoch == replica.state.leader_epoch {
-        return EpochEnd { epoch, end: replica.log.end() };
-    }
-    replica.log.end_of(epoch)
-}
-
 pub(super) fn locate(replica: &Snapshot, fetch: &PartitionFetch) -> Located {
-    let (log, outside) = (&replica.log, Located::Refused(PartitionError::OffsetOutOfRange));
-    if fetch.offset < log.start() || fetch.last_epoch > replica.state.leader_epoch {
-        return outside;
-    }
-    let mut shared = end_of(replica, fetch.last_epoch);
-    if shared.epoch == NO_EPOCH && log.start() > 0 && log.base_epoch() == NO_EPOCH {
-        // The epochs of deleted records are unknown.
-        shared.epoch = fetch.last_epoch;
-    }
-    if fetch.last_epoch >= 0 && (shared.epoch < fetch.last_epoch || shared.end < fetch.offset) {
-        Located::Diverging(shared)
-    } else if fetch.offset > log.end() {
-        outside
-    } else {
-        Located::Within
-    }
+    oracle::locate(&replica.log, &replica.state, replica.role, fetch)
 }
 
 /// The error, if any, for a request that states this leader epoch.
@@ -186,7 +157,8 @@ fn ends_epoch(
     found: Result<Option<EpochEnd>, PartitionError>,
 ) -> Check {
     let (own, epoch) = (&*replica.now, query.epoch);
-    let known = (0..=own.state.leader_epoch).contains(&epoch).then(|| end_of(own, epoch));
+    let known =
+        (0..=own.state.leader_epoch).contains(&epoch).then(|| end_of(&own.log, &own.state, own.role, epoch));
     let known = known.map(|end| if end.epoch == NO_EPOCH { EpochEnd { epoch, ..end } } else { end });
     let expected = fence(own, query.current_leader_epoch, true).map_or(Ok(known), Err);
     demand!(
@@ -258,8 +230,8 @@ impl Watch {
             parts.push((part.partition, part.fetch));
             let Some(place) = self.place(node, part.partition) else { continue };
             let replica = &mut self.replicas[place];
-            if !replica.claims.contains(&(from, incarnation, part.fetch)) {
-                replica.claims.push((from, incarnation, part.fetch));
+            if !replica.fetches_seen.contains(&(from, incarnation, part.fetch)) {
+                replica.fetches_seen.push((from, incarnation, part.fetch));
             }
             if fetch.session.is_full() {
                 // The leader forgets the idle fetches of the session that this one replaces.
@@ -269,16 +241,11 @@ impl Watch {
             if fetch.max_wait_ms > 0 {
                 let own = &*replica.now;
                 let matches = locate(own, &part.fetch) == Located::Within;
+                let (offset, end) = (part.fetch.offset, own.log.end());
                 self.classes.insert(Class::Fetch {
                     role: replica.role(at),
                     epoch: part.fetch.leader_epoch.cmp(&own.state.leader_epoch),
-                    position: Position::of(
-                        matches,
-                        part.fetch.offset,
-                        own.high_watermark,
-                        replica.epoch_start,
-                        own.log.end(),
-                    ),
+                    position: Position::of(matches, offset, own.high_watermark, replica.epoch_start, end),
                     member: own.state.isr.contains(&from),
                     restarted: incarnation < broker_epoch(at.committed, from),
                 });

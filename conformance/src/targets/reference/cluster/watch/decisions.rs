@@ -1,6 +1,7 @@
 //! Rules for how one committed batch of metadata may change a partition.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::time::Duration;
 
 use highwater_core::controller::{Image, MIN_ISR, RegisterBroker, UNCLEAN_ELECTION};
@@ -9,6 +10,7 @@ use highwater_core::{NodeId, Uuid};
 use highwater_node::message::TopicPartition;
 
 use super::{Check, broker_epoch, is_active, min_isr, names, setting};
+use crate::targets::reference::oracle::same_members;
 
 /// The most recently committed metadata, and the requests that can justify the next decision.
 #[derive(Default)]
@@ -40,19 +42,15 @@ struct Change<'a> {
     new: &'a PartitionState,
 }
 
-impl Change<'_> {
-    fn told(&self) -> String {
-        format!("a change from {} to {}", told(&self.known.state), told(self.new))
+impl fmt::Display for Change<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "a change from {} to {}", describe(&self.known.state), describe(self.new))
     }
 }
 
-fn told(state: &PartitionState) -> String {
+fn describe(state: &PartitionState) -> String {
     let (leader, isr, elr) = (names(state.leader.as_slice()), names(&state.isr), names(&state.elr));
     format!("leader {leader} in epoch {}, ISR {isr}, ELR {elr}", state.leader_epoch)
-}
-
-fn same(one: &[NodeId], other: &[NodeId]) -> bool {
-    one.len() == other.len() && one.iter().all(|node| other.contains(node))
 }
 
 /// Whether a broker is active and still has the disk of its replica.
@@ -92,11 +90,8 @@ impl Decisions {
         }
         for (topic, of_topic) in image.topics() {
             for (partition, placed) in &of_topic.partitions {
-                self.partition(
-                    image,
-                    TopicPartition { topic: *topic, partition: *partition },
-                    &placed.state,
-                )?;
+                let id = TopicPartition { topic: *topic, partition: *partition };
+                self.partition(image, id, &placed.state)?;
             }
         }
         for (id, broker) in image.brokers() {
@@ -120,7 +115,7 @@ impl Decisions {
             "isr/safety/10",
             "no member that is fenced, shutting down or newly registered",
             "{}",
-            told(new)
+            describe(new)
         );
         if new.leader.is_none() {
             let candidates = if self.allows_unclean(image, id) { &new.replicas } else { &new.elr };
@@ -129,7 +124,7 @@ impl Decisions {
                 "isr/elect/1",
                 "a leader, since a candidate is available",
                 "{}",
-                told(new)
+                describe(new)
             );
         }
         let mut last_leader = new.leader;
@@ -145,7 +140,7 @@ impl Decisions {
                 "isr/isr/6",
                 "every active replica in the first ISR",
                 "{}",
-                told(new)
+                describe(new)
             );
         }
         let min_isr = setting(image, id, MIN_ISR).map(str::to_owned);
@@ -168,8 +163,7 @@ impl Decisions {
                 && (!old.leader.iter().any(available) || new.leader == new.replicas.first().copied()),
             "isr/elect/1",
             "a new epoch, and a live leader replaced only by the preferred replica",
-            "{}",
-            change.told()
+            "{change}"
         );
         let Some(leader) = new.leader.filter(|leader| !old.isr.contains(leader)) else { return Ok(false) };
         let unclean = !old.elr.contains(&leader);
@@ -179,8 +173,7 @@ impl Decisions {
             "isr/elect/1",
             "a leader from the ISR, else the ELR, else any replica; one from outside the ISR becomes its \
              only member",
-            "{}",
-            change.told()
+            "{change}"
         );
         if !unclean {
             return Ok(false);
@@ -191,8 +184,7 @@ impl Decisions {
             (unasked || self.unclean_requests > 0) && new.recovery == LeaderRecovery::Recovering,
             "isr/elect/3",
             "an unclean election only where it is allowed, and a recovering leader after it",
-            "{}",
-            change.told()
+            "{change}"
         );
         self.unclean_requests -= usize::from(!unasked);
         Ok(true)
@@ -203,22 +195,22 @@ impl Decisions {
         let old = &known.state;
         let recovers = old.recovery == LeaderRecovery::Recovering && new.recovery != old.recovery;
         let stay: Vec<NodeId> = old.isr.iter().copied().filter(|node| is_active(image, *node)).collect();
-        if !recovers && (same(&stay, &new.isr) || stay.is_empty() && new.isr == new.leader.as_slice()) {
+        if !recovers && (same_members(&stay, &new.isr) || stay.is_empty() && new.isr == new.leader.as_slice())
+        {
             return Ok(());
         }
         let is_current =
             |&(node, stated): &(NodeId, i64)| stated == -1 || stated == broker_epoch(image, node);
-        let asked = self.proposals.iter().any(|(of, wish)| {
-            (*of, Some(wish.leader), wish.partition_epoch) == (id, old.leader, old.partition_epoch)
-                && same(&wish.isr.iter().map(|(node, _)| *node).collect::<Vec<_>>(), &new.isr)
-                && wish.isr.iter().all(is_current)
+        let asked = self.proposals.iter().any(|(of, proposal)| {
+            (*of, Some(proposal.leader), proposal.partition_epoch) == (id, old.leader, old.partition_epoch)
+                && same_members(&proposal.isr.iter().map(|(node, _)| *node).collect::<Vec<_>>(), &new.isr)
+                && proposal.isr.iter().all(is_current)
         });
         demand!(
             asked,
             "isr/isr/2",
             "a proposal by the leader, with current partition and broker epochs",
-            "{}",
-            change.told()
+            "{change}"
         );
         Ok(())
     }
@@ -231,8 +223,7 @@ impl Decisions {
                 new.elr.is_empty(),
                 "isr/elr/3",
                 "an empty ELR once records can be committed without its members",
-                "{}",
-                change.told()
+                "{change}"
             );
             return Ok(());
         }
@@ -249,8 +240,7 @@ impl Decisions {
                 new.elr.contains(node) == eligible,
                 "isr/elr/1",
                 "an ELR of exactly the replicas that left a small ISR and have had no unclean shutdown since",
-                "{}",
-                change.told()
+                "{change}"
             );
         }
         Ok(())

@@ -22,6 +22,7 @@ use highwater_simulation::stage::{Moment, Monitor, Snapshot};
 
 use crate::explore::cluster::class::{Class, Content};
 use crate::targets::reference::Check;
+use crate::targets::reference::oracle::is_active;
 use answers::Asked;
 use decisions::Decisions;
 use replica::Replica;
@@ -58,10 +59,6 @@ fn setting<'a>(image: &'a Image, id: TopicPartition, key: &str) -> Option<&'a st
 fn min_isr(image: &Image, id: TopicPartition) -> usize {
     let configured = setting(image, id, MIN_ISR).and_then(|value| value.parse().ok()).unwrap_or(1);
     state_of(image, id).map_or(1, |state| state.replicas.len()).min(configured)
-}
-
-fn is_active(image: &Image, broker: NodeId) -> bool {
-    image.broker(broker).is_some_and(|broker| !broker.fenced && !broker.in_controlled_shutdown)
 }
 
 fn broker_epoch(image: &Image, broker: NodeId) -> i64 {

@@ -11,10 +11,11 @@ use highwater_core::{NodeId, Offset};
 use highwater_node::message::{ReplicaFetchPartition, TopicPartition};
 use highwater_simulation::stage::{Moment, Snapshot};
 
-use super::answers::{Located, locate};
+use super::answers::locate;
 use super::words::Words;
 use super::{Check, broker_epoch, is_active, min_isr, names, setting, state_of};
 use crate::explore::cluster::class::{self, Class};
+use crate::targets::reference::oracle::{Located, role_of};
 
 /// A replica and its remembered history.
 pub(super) struct Replica {
@@ -31,7 +32,7 @@ pub(super) struct Replica {
     pub(super) deleted: Offset,
     /// The fetches that reached this process, with sender and broker epoch. Those from past leader epochs are
     /// dropped.
-    pub(super) claims: Vec<(NodeId, i64, PartitionFetch)>,
+    pub(super) fetches_seen: Vec<(NodeId, i64, PartitionFetch)>,
     /// When each member joined the ISR, or the epoch began.
     joined_at: BTreeMap<NodeId, Duration>,
     /// When each follower last fetched from the log end in its current fetch session.
@@ -63,7 +64,7 @@ impl Replica {
             changed_in: at.step,
             epoch_start: now.log.end(),
             deleted: now.log.start(),
-            claims: Vec::new(),
+            fetches_seen: Vec::new(),
             in_sync_at: BTreeMap::new(),
             joined_at: now.state.isr.iter().map(|member| (*member, at.now)).collect(),
             min_isr: min_isr(at.node.image(), id),
@@ -77,7 +78,7 @@ impl Replica {
         self.runs = false;
         self.unclean |= !clean;
         self.former_broker_epoch = self.former_broker_epoch.max(self.now.broker_epoch);
-        self.claims.clear();
+        self.fetches_seen.clear();
     }
 
     /// Checks a message against the state after this step or, failing that, before it, since it may have been
@@ -145,7 +146,7 @@ impl Replica {
         self.deleted = self.deleted.max(now.log.start());
         if !same_epoch {
             self.epoch_start = now.log.end();
-            self.claims.retain(|(.., fetch)| fetch.leader_epoch >= now.state.leader_epoch);
+            self.fetches_seen.retain(|(.., fetch)| fetch.leader_epoch >= now.state.leader_epoch);
         }
         if now.role == Role::Leader {
             for member in now.state.isr.iter().filter(|id| !same_epoch || !before.state.isr.contains(id)) {
@@ -183,14 +184,9 @@ impl Replica {
             "{node} in partition epoch {}, having seen {least}, with {most} committed",
             now.partition_epoch
         );
-        let role = match now.leader {
-            Some(leader) if leader == node => Role::Leader,
-            Some(leader) => Role::Follower { leader },
-            None => Role::Leaderless,
-        };
         let agrees = || now.leader_epoch == committed.leader_epoch && now.isr == committed.isr;
         demand!(
-            self.now.role == role && (now.partition_epoch < most || agrees()),
+            self.now.role == role_of(node, now) && (now.partition_epoch < most || agrees()),
             "isr/elect/1",
             "the role and ISR that the controller decided",
             "{node} as {} in epoch {} with ISR {}",
@@ -242,8 +238,8 @@ impl Replica {
     }
 
     /// Whether a follower sent a fetch of this epoch that matches the log, and whose offset and broker epoch `fit`.
-    fn has_claimed(&self, follower: NodeId, fit: impl Fn(Offset, i64) -> bool) -> bool {
-        self.claims.iter().rev().any(|(from, incarnation, fetch)| {
+    fn has_fetched(&self, follower: NodeId, fit: impl Fn(Offset, i64) -> bool) -> bool {
+        self.fetches_seen.iter().rev().any(|(from, incarnation, fetch)| {
             *from == follower
                 && fit(fetch.offset, *incarnation)
                 && fetch.leader_epoch == self.now.state.leader_epoch
@@ -259,7 +255,7 @@ impl Replica {
                 continue;
             }
             demand!(
-                self.has_claimed(follower, |offset, stated| (offset, stated) == (end, incarnation)),
+                self.has_fetched(follower, |offset, stated| (offset, stated) == (end, incarnation)),
                 "isr/commit/3",
                 "only what a matching fetch in its epoch reported",
                 "the leader {node} counting {follower} at offset {end}"
@@ -305,7 +301,7 @@ impl Replica {
             replicated = replicated.min(end);
             let holds = |offset, stated| offset >= high_watermark && stated >= incarnation;
             demand!(
-                high_watermark == was || !counts || self.has_claimed(follower, holds),
+                high_watermark == was || !counts || self.has_fetched(follower, holds),
                 "isr/commit/1",
                 "no more than each member of the maximal ISR has fetched",
                 "{node} committing up to {high_watermark} without {follower}"
@@ -352,13 +348,13 @@ impl Replica {
         for &(joiner, stated) in proposal.isr.iter().filter(|(id, _)| !now.state.isr.contains(id)) {
             let needed = now.high_watermark.max(self.epoch_start);
             demand!(
-                self.has_claimed(joiner, |offset, _| offset >= needed),
+                self.has_fetched(joiner, |offset, _| offset >= needed),
                 "isr/isr/1",
                 "a follower that has reached the high watermark and the start of the epoch",
                 "{node} proposing {joiner}, which has not fetched up to {needed}"
             );
             demand!(
-                self.has_claimed(joiner, |offset, incarnation| offset >= needed && incarnation == stated),
+                self.has_fetched(joiner, |offset, incarnation| offset >= needed && incarnation == stated),
                 "isr/isr/3",
                 "the broker epoch under which it caught up",
                 "{node} proposing {joiner} with broker epoch {stated}"

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use highwater_core::Token;
 use highwater_core::controller::{BrokerStanding, ControllerRequest, ControllerResponse, Heartbeat, Image};
-use highwater_core::partition::{AlterPartition, LeaderRecovery, PartitionError, PartitionState};
+use highwater_core::partition::{AlterPartition, PartitionError, PartitionState};
 use highwater_node::message::TopicPartition;
 use highwater_simulation::stage::Moment;
 
 use super::words::Words;
 use super::{Check, Watch, answered, broker_epoch, is_active, state_of};
 use crate::explore::cluster::class::{Class, Defect};
+use crate::targets::reference::oracle::proposal_errors;
 
 /// A pending request.
 pub(super) enum Request {
@@ -28,26 +29,18 @@ pub(super) struct Beat {
 
 /// Returns every defect of a proposal.
 fn defects(image: &Image, state: &PartitionState, wish: &AlterPartition) -> Vec<(Defect, PartitionError)> {
-    let count = |node| wish.isr.iter().filter(|(id, _)| *id == node).count();
-    let recovering = wish.recovery == LeaderRecovery::Recovering;
-    let invalid = state.leader != Some(wish.leader)
-        || count(wish.leader) == 0
-        || wish.isr.iter().any(|(id, _)| count(*id) > 1 || !state.replicas.contains(id))
-        || recovering && (wish.isr.len() > 1 || state.recovery == LeaderRecovery::Recovered);
-    let ahead = wish.leader_epoch > state.leader_epoch || wish.partition_epoch > state.partition_epoch;
-    let stale = wish.broker_epoch != broker_epoch(image, wish.leader);
-    let all = [
-        (stale, Defect::SenderRestarted, PartitionError::StaleBrokerEpoch),
-        (ahead, Defect::Invalid, PartitionError::NotController),
-        (wish.leader_epoch < state.leader_epoch, Defect::LeaderEpoch, PartitionError::FencedLeaderEpoch),
-        (
-            wish.partition_epoch < state.partition_epoch,
-            Defect::PartitionEpoch,
-            PartitionError::InvalidUpdateVersion,
-        ),
-        (invalid, Defect::Invalid, PartitionError::InvalidRequest),
-    ];
-    let mut found: Vec<_> = all.iter().filter(|it| it.0).map(|it| (it.1, it.2)).collect();
+    let mut found = Vec::new();
+    if wish.broker_epoch != broker_epoch(image, wish.leader) {
+        found.push((Defect::SenderRestarted, PartitionError::StaleBrokerEpoch));
+    }
+    for (applies, error) in proposal_errors(state, wish) {
+        let defect = match error {
+            PartitionError::FencedLeaderEpoch => Defect::LeaderEpoch,
+            PartitionError::InvalidUpdateVersion => Defect::PartitionEpoch,
+            _ => Defect::Invalid,
+        };
+        found.extend(applies.then_some((defect, error)));
+    }
     // A leader takes this error to mean that nothing else was wrong.
     if found.is_empty() {
         if wish.isr.iter().any(|(id, _)| !is_active(image, *id)) {

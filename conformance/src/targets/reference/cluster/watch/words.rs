@@ -4,7 +4,7 @@ use highwater_core::partition::{Acks, PartitionError, PartitionFetch, Role};
 use highwater_core::{Epoch, EpochEnd, Offset};
 
 use super::super::errors;
-use super::answers::Located;
+use crate::targets::reference::oracle::Located;
 
 pub(super) trait Words {
     fn words(&self) -> String;
@@ -12,7 +12,7 @@ pub(super) trait Words {
 
 impl Words for PartitionError {
     fn words(&self) -> String {
-        errors::told(*self as i16, "")
+        errors::name(*self as i16)
     }
 }
 

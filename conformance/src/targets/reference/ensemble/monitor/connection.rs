@@ -266,11 +266,11 @@ impl Connection {
             }
             (Request::SetWatches(_) | Request::CloseSession(()), _) => return Ok(()),
             _ => {
-                let told = error.or_else(|| response.as_ref().and_then(failed));
+                let reported = error.or_else(|| response.as_ref().and_then(failed));
                 let is_true = service
                     .decided
                     .get(&(session, xid))
-                    .is_some_and(|(at, decided)| *at <= zxid && *decided == told);
+                    .is_some_and(|(at, decided)| *at <= zxid && *decided == reported);
                 require!(
                     is_true,
                     "coordination/node/3",

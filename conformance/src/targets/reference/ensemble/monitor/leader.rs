@@ -97,15 +97,15 @@ impl Server {
         let (own, zxid, kind) = (self.is.zab, packet.zxid, packet.kind);
         let before = self.links[link].leader.proposed;
         self.links[link].note_from_leader(packet);
-        let Link { peer, learner, leader: said, .. } = self.links[link];
-        let initial = || ledger.epochs.get(&said.epoch).map_or(0, |epoch| epoch.initial);
+        let Link { peer, learner, leader: sent, .. } = self.links[link];
+        let initial = || ledger.epochs.get(&sent.epoch).map_or(0, |epoch| epoch.initial);
         match kind {
             packet::LEADER_INFO => {
                 require!(
-                    self.durable().accepted == said.epoch,
+                    self.durable().accepted == sent.epoch,
                     "zab/discovery/3",
                     "proposes epoch {}, which is not the accepted one on its disk",
-                    said.epoch
+                    sent.epoch
                 );
                 let is_new =
                     own.accepted > self.was.zab.accepted || self.was.zab.elected == Some(self.is.node);
@@ -113,36 +113,36 @@ impl Server {
                     is_new,
                     "zab/discovery/2",
                     "proposes epoch {}, which it had accepted before its election",
-                    said.epoch
+                    sent.epoch
                 );
             }
             packet::DIFF | packet::TRUNC | packet::SNAP => {
                 require!(
-                    own.current == said.epoch && learner.last.is_some(),
+                    own.current == sent.epoch && learner.last.is_some(),
                     "zab/discovery/5",
                     "synchronises {peer} before epoch {} is acknowledged",
-                    said.epoch
+                    sent.epoch
                 );
                 require!(
-                    ledger.contains(own.logged, said.proposed),
+                    ledger.contains(own.logged, sent.proposed),
                     "zab/sync/2",
                     "leaves {peer} with {:#x}, which it does not have itself",
-                    said.proposed
+                    sent.proposed
                 );
                 let (last, end) = (learner.last.unwrap_or(0), self.committed.max(initial()));
                 let begins = ledger
                     .epochs
                     .iter()
-                    .filter(|(_, epoch)| epoch.initial == said.proposed)
+                    .filter(|(_, epoch)| epoch.initial == sent.proposed)
                     .map(|(epoch, _)| epoch << 32 | 1);
                 let lost = begins
-                    .chain([said.proposed + 1])
+                    .chain([sent.proposed + 1])
                     .find(|next| ledger.contains(last, *next) && ledger.contains(end, *next));
                 require!(
                     lost.is_none(),
                     "zab/sync/16",
                     "truncates {peer} to {:#x}, although both have more of the epoch's history",
-                    said.proposed
+                    sent.proposed
                 );
             }
             packet::PROPOSAL | packet::INFORM => {
@@ -177,10 +177,10 @@ impl Server {
             _ => return Ok(()),
         }
         require!(
-            said.committed <= self.committed || said.committed <= initial(),
+            sent.committed <= self.committed || sent.committed <= initial(),
             "zab/broadcast/4",
             "tells {peer} that {:#x} is committed, which it is not",
-            said.committed
+            sent.committed
         );
         Ok(())
     }
@@ -232,11 +232,11 @@ impl Server {
         let config = node.zab().config();
         let (tick, mut heard) = (config.tick.as_micros() as u64, me);
         let patience = tick * (SLACK_TICKS + config.sync_limit as u64);
-        for Link { peer, learner, leader: said, is_open, has_backlog, heard_at, owes_since, .. } in
+        for Link { peer, learner, leader: sent, is_open, has_backlog, heard_at, owes_since, .. } in
             &mut self.links
         {
-            let is_behind = learner.acked < own.logged && said.history < Some(own.logged);
-            if !(is_behind && *is_open && said.up_to_date && voters.has(*peer) && self.was.serves)
+            let is_behind = learner.acked < own.logged && sent.history < Some(own.logged);
+            if !(is_behind && *is_open && sent.up_to_date && voters.has(*peer) && self.was.serves)
                 || *owes_since == 0
             {
                 *owes_since = now;
@@ -246,20 +246,20 @@ impl Server {
                 "zab/broadcast/6",
                 "keeps {peer}, which has left a proposal unacknowledged for too long"
             );
-            if *is_open && said.up_to_date && !*has_backlog {
+            if *is_open && sent.up_to_date && !*has_backlog {
                 require!(
-                    said.proposed == own.logged || !voters.has(*peer),
+                    sent.proposed == own.logged || !voters.has(*peer),
                     "zab/sync/4",
                     "has not sent {peer} the proposal {:#x}",
                     own.logged
                 );
                 require!(
-                    said.committed == committed,
+                    sent.committed == committed,
                     "zab/sync/5",
                     "has not sent {peer} the commit of {committed:#x}"
                 );
             }
-            let limit = if said.up_to_date { config.sync_limit } else { config.init_limit };
+            let limit = if sent.up_to_date { config.sync_limit } else { config.init_limit };
             if now <= *heard_at + tick * limit as u64 {
                 heard |= bit(*peer);
             }

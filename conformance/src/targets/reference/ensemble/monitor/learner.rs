@@ -14,14 +14,14 @@ pub(super) fn promised(packet: &Packet) -> Option<u64> {
 
 impl Server {
     /// What the leader of its current epoch has sent.
-    fn told(&self) -> FromLeader {
+    fn received(&self) -> FromLeader {
         let link = self.links.iter().rfind(|link| link.to_leader && link.leader.epoch == self.is.zab.current);
         link.map(|link| link.leader).unwrap_or_default()
     }
 
     /// Checks a learner that has raised its current epoch.
     pub(super) fn judge_joined_epoch(&mut self) -> Judged {
-        let (epoch, history) = (self.is.zab.current, self.told().history);
+        let (epoch, history) = (self.is.zab.current, self.received().history);
         require!(history.is_some(), "zab/sync/9", "enters epoch {epoch} before NEWLEADER");
         require!(
             history.is_some_and(|last| self.durable().holds(last)),
@@ -106,7 +106,7 @@ impl Server {
 
     /// Checks a learner that serves clients.
     pub(super) fn judge_following(&self, node: &Node, delivered_before: u64) -> Judged {
-        let FromLeader { up_to_date, committed, proposed, .. } = self.told();
+        let FromLeader { up_to_date, committed, proposed, .. } = self.received();
         require!(up_to_date, "zab/sync/14", "serves clients before UPTODATE");
         let flushed = wide(node.zab().history().flushed());
         let is_acked = flushed <= committed

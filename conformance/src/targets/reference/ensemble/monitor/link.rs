@@ -85,18 +85,18 @@ impl Link {
     }
 
     pub(super) fn note_from_leader(&mut self, &Packet { kind, zxid, .. }: &Packet) {
-        let said = &mut self.leader;
+        let sent = &mut self.leader;
         match kind {
-            packet::LEADER_INFO => said.epoch = zxid >> 32,
+            packet::LEADER_INFO => sent.epoch = zxid >> 32,
             packet::DIFF => {
-                said.proposed = self.learner.last.unwrap_or(0);
-                said.committed = said.proposed.min(zxid);
+                sent.proposed = self.learner.last.unwrap_or(0);
+                sent.committed = sent.proposed.min(zxid);
             }
-            packet::TRUNC | packet::SNAP | packet::INFORM => (said.proposed, said.committed) = (zxid, zxid),
-            packet::PROPOSAL => said.proposed = said.proposed.max(zxid),
-            packet::COMMIT => said.committed = said.committed.max(zxid),
-            packet::NEW_LEADER => said.history = Some(said.committed),
-            packet::UP_TO_DATE => said.up_to_date = true,
+            packet::TRUNC | packet::SNAP | packet::INFORM => (sent.proposed, sent.committed) = (zxid, zxid),
+            packet::PROPOSAL => sent.proposed = sent.proposed.max(zxid),
+            packet::COMMIT => sent.committed = sent.committed.max(zxid),
+            packet::NEW_LEADER => sent.history = Some(sent.committed),
+            packet::UP_TO_DATE => sent.up_to_date = true,
             _ => {}
         }
     }

@@ -13,7 +13,7 @@ use highwater_core::{Dice, NodeId, Token, Uuid};
 
 use super::brokers::listed;
 use super::model::{Model, VERSION};
-use super::{Broken, Judged, Owed, REBALANCE, Run, SESSION, Session, ms};
+use super::{Judged, Owed, REBALANCE, Run, SESSION, Session, ms};
 
 const REPLAY: &str = "controller/log/5";
 
@@ -71,12 +71,8 @@ impl Run<'_> {
             let is_free = !self.model.brokers.contains_key(&id) && self.committed >= end;
             let code =
                 if is_free && self.core.is_active() { ControllerError::BROKER_ID_NOT_REGISTERED } else { 0 };
-            self.owed.push(Owed {
-                token: 0,
-                after: 0,
-                clause: "controller/log/3",
-                verdicts: vec![Err(vec![code])],
-            });
+            let verdicts = vec![Err(vec![code])];
+            self.owed.push(Owed { token: 0, after: 0, clause: "controller/log/3", verdicts });
             self.core.append_refused(self.now);
         } else {
             self.core.unlead(self.now);

@@ -13,6 +13,7 @@ use highwater_core::{NodeId, Uuid};
 use super::model::{ELR, NONSENSE, VERSION};
 use super::topics::PER_REQUEST;
 use super::{CLUSTER, Judged, Run};
+use crate::targets::reference::oracle::new_topic;
 
 /// Above this many partitions, topics are deleted, because the cost of a step grows with their number.
 const CROWDED: usize = 5;
@@ -111,17 +112,13 @@ impl Run<'_> {
     fn registration(&mut self, id: NodeId) -> RegisterBroker {
         let own = |disk: u128| Uuid(100 + 10 * id.0 as u128 + disk);
         let port = self.chance.steps as u16;
+        let listener = Endpoint { name: String::new(), host: String::new(), port, security_protocol: 0 };
         RegisterBroker {
             id,
             cluster: CLUSTER.to_owned(),
             incarnation: Uuid(1000 + self.chance.steps as u128),
             previous_broker_epoch: self.broker_epoch(id, 2),
-            listeners: vec![Endpoint {
-                name: String::new(),
-                host: String::new(),
-                port,
-                security_protocol: 0,
-            }],
+            listeners: vec![listener],
             features: BTreeMap::from([(VERSION.to_owned(), (7, 31)), (ELR.to_owned(), (0, 2))]),
             rack: (id.0 % self.racks > 0).then(|| (id.0 % self.racks).to_string()),
             directories: match self.chance.below(8) {
@@ -232,13 +229,9 @@ impl Run<'_> {
     }
 
     fn topic(&mut self) -> NewTopic {
-        let mut topic = NewTopic {
-            name: self.name(),
-            partitions: self.chance.pick(&[-2, -1, -1, 0, 1, 1, 1, 2, 3, 4, 8]),
-            replication_factor: self.chance.pick(&[-1, -1, 0, 1, 2, 2, 3, 3, 3, 4]),
-            assignments: Vec::new(),
-            configs: Vec::from_iter(self.chance.one_in(2).then(|| self.setting())),
-        };
+        let (name, partitions) = (self.name(), self.chance.pick(&[-2, -1, -1, 0, 1, 1, 1, 2, 3, 4, 8]));
+        let mut topic = new_topic(name, partitions, self.chance.pick(&[-1, -1, 0, 1, 2, 2, 3, 3, 3, 4]));
+        topic.configs.extend(self.chance.one_in(2).then(|| self.setting()));
         match self.chance.below(16) {
             // Too many replicas, so that only the error shows whether the limit applies.
             0 => (topic.partitions, topic.replication_factor) = (PER_REQUEST + self.chance.pick(&[0, 1]), 9),

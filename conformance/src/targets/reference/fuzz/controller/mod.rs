@@ -17,7 +17,7 @@ use highwater_core::controller::{
 use highwater_core::partition::{PartitionError, PartitionState};
 use highwater_core::{Dice, Epoch, Extent, Instant, NodeId, Offset, Token, Uuid};
 
-use super::{Broken, Chance, Judged, ms};
+use super::{Chance, Judged, ms};
 use model::{ELR, Model};
 
 const CLUSTER: &str = "fuzzed";
@@ -161,12 +161,12 @@ impl Run<'_> {
                     "{record:?}, which cannot be applied: {applied:?}"
                 );
                 if let (Some(before), Ok(Change::Several(changes))) = (before, &applied) {
-                    let is_untold = |&(topic, index): &(Uuid, i32)| {
+                    let is_unsent = |&(topic, index): &(Uuid, i32)| {
                         before.partition(topic, index) != self.standby.partition(topic, index)
                             && !changes.contains(&Change::Partition(topic, index))
                     };
                     rule!(
-                        !self.model.partitions().iter().any(is_untold),
+                        !self.model.partitions().iter().any(is_unsent),
                         "controller/log/2",
                         "a change that is not sent to the brokers"
                     );
@@ -199,10 +199,7 @@ impl Run<'_> {
     fn judge_replies(&mut self) -> Judged {
         for (token, response) in std::mem::take(&mut self.replies) {
             let Some(place) = self.owed.iter().position(|owed| owed.token == token) else {
-                return Err(Broken {
-                    clause: "controller/log/3",
-                    found: format!("a second response: {response:?}"),
-                });
+                return Err(format!("controller/log/3: a second response: {response:?}"));
             };
             let Owed { after, clause, verdicts, .. } = self.owed.remove(place);
             rule!(after <= self.committed, "controller/log/3", "a response before the commit: {response:?}");
@@ -239,15 +236,15 @@ impl Run<'_> {
         };
         let has_transactions = self.core.image().metadata_version().is_some_and(|version| version.0 >= 13);
         rule!(is_atomic || !has_transactions, "controller/log/1", "several batches without a transaction");
-        let only_asks = matches!(
+        let validates_only = matches!(
             request,
             ControllerRequest::CreateTopics { validate_only: true, .. }
                 | ControllerRequest::CreatePartitions { validate_only: true, .. }
                 | ControllerRequest::AlterConfigs { validate_only: true, .. }
                 | ControllerRequest::UpdateFeatures { validate_only: true, .. }
         );
-        let before = only_asks.then(|| self.model.clone());
-        let (clause, verdicts) = self.decide(request, only_asks)?;
+        let before = validates_only.then(|| self.model.clone());
+        let (clause, verdicts) = self.decide(request, validates_only)?;
         if let Some(before) = before {
             rule!(self.end == start, "controller/log/4", "records for a request that only validates");
             self.model = before;
@@ -271,10 +268,10 @@ impl Run<'_> {
     fn decide(
         &mut self,
         request: &ControllerRequest,
-        only_asks: bool,
+        validates_only: bool,
     ) -> Judged<(&'static str, Vec<Verdict>)> {
         let (model, image) = (&mut self.model, self.core.image());
-        let chosen = (!only_asks).then_some(image);
+        let chosen = (!validates_only).then_some(image);
         Ok(match request {
             ControllerRequest::RegisterBroker(request) => {
                 ("controller/broker/1", vec![self.register(request)])
@@ -315,13 +312,17 @@ impl Run<'_> {
         loop {
             let ends =
                 self.sessions.iter().filter(|(id, _)| !self.model.brokers[id].fenced).map(|it| it.1.ends);
-            let (due, told) = (ends.chain(self.rebalance_at).min(), self.core.deadline());
-            rule!(due.is_none() || told.is_some() && told <= due, "isr/broker/3", "no timer for {due:?}");
-            let Some(now) = told.filter(|told| *told <= until) else { break };
+            let (due, deadline) = (ends.chain(self.rebalance_at).min(), self.core.deadline());
+            rule!(
+                due.is_none() || deadline.is_some() && deadline <= due,
+                "isr/broker/3",
+                "no timer for {due:?}"
+            );
+            let Some(now) = deadline.filter(|deadline| *deadline <= until) else { break };
             self.chance.step(format_args!("the time is {} ms", now.0 / 1000));
             self.now = self.now.max(now);
             self.core.elapse(self.now);
-            rule!(self.core.deadline() != told, "isr/liveness/1", "a timer that keeps expiring");
+            rule!(self.core.deadline() != deadline, "isr/liveness/1", "a timer that keeps expiring");
             self.drain()?;
             for (id, _) in self.sessions.iter().filter(|(_, session)| session.ends <= now) {
                 self.model.fence(*id, self.core.image());

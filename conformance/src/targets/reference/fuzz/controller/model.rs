@@ -9,7 +9,8 @@ use highwater_core::controller::{
 };
 use highwater_core::{NodeId, Uuid};
 
-use super::{Broken, Fact, Judged, Verdict, unless};
+use super::{Fact, Judged, Verdict, unless};
+use crate::targets::reference::oracle::same_members;
 
 pub(super) const ELR: &str = "eligible.leader.replicas.version";
 pub(super) const VERSION: &str = MetadataVersion::FEATURE;
@@ -59,38 +60,24 @@ impl Model {
     /// Compares the model with the image, which may have higher epochs and list replicas in a different
     /// order.
     pub(super) fn compare(&mut self, image: &Image, clause: &'static str) -> Judged {
-        rule!(
-            self.brokers == *image.brokers(),
-            clause,
-            "{:?} instead of {:?}",
-            image.brokers(),
-            self.brokers
-        );
-        rule!(
-            self.settings == *image.configs(),
-            clause,
-            "{:?} instead of {:?}",
-            image.configs(),
-            self.settings
-        );
+        let (brokers, settings) = (image.brokers(), image.configs());
+        rule!(self.brokers == *brokers, clause, "{brokers:?} instead of {:?}", self.brokers);
+        rule!(self.settings == *settings, clause, "{settings:?} instead of {:?}", self.settings);
         let is_same = (&self.features, &self.controllers, self.next_producer_id)
             == (image.features(), image.controllers(), image.next_producer_id());
         rule!(is_same, clause, "unexpected features, controllers or producer ids");
         if self.topics == *image.topics() {
             return Ok(());
         }
-        let same = |one: &[NodeId], other: &[NodeId]| {
-            one.len() == other.len() && one.iter().all(|id| other.contains(id))
-        };
         for (id, topic) in &mut self.topics {
             for (index, expected) in &mut topic.partitions {
                 let Some(found) = image.registration(*id, *index) else { continue };
-                let (state, told) = (&mut expected.state, &found.state);
-                if same(&state.isr, &told.isr) && same(&state.elr, &told.elr) {
-                    (state.isr, state.elr) = (told.isr.clone(), told.elr.clone());
+                let (state, actual) = (&mut expected.state, &found.state);
+                if same_members(&state.isr, &actual.isr) && same_members(&state.elr, &actual.elr) {
+                    (state.isr, state.elr) = (actual.isr.clone(), actual.elr.clone());
                 }
-                state.leader_epoch = state.leader_epoch.max(told.leader_epoch);
-                state.partition_epoch = state.partition_epoch.max(told.partition_epoch);
+                state.leader_epoch = state.leader_epoch.max(actual.leader_epoch);
+                state.partition_epoch = state.partition_epoch.max(actual.partition_epoch);
                 rule!(expected == found, clause, "{found:?} instead of {expected:?}");
             }
         }

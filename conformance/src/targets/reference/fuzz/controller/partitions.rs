@@ -6,6 +6,7 @@ use highwater_core::{NodeId, Uuid};
 
 use super::model::Model;
 use super::{Fact, Verdict, unless};
+use crate::targets::reference::oracle::proposal_errors;
 
 /// Why a partition is being reviewed.
 #[derive(Clone, Copy)]
@@ -208,19 +209,7 @@ impl Model {
             (!self.topics.contains_key(&topic), PartitionError::UnknownTopicId as i16),
         ])?;
         let state = self.state(topic, index).ok_or(vec![PartitionError::UnknownTopicOrPartition as i16])?;
-        let count = |id| wish.isr.iter().filter(|it| it.0 == id).count();
-        let is_invalid = state.leader != Some(wish.leader)
-            || count(wish.leader) == 0
-            || wish.isr.iter().any(|it| count(it.0) > 1 || !state.replicas.contains(&it.0))
-            || wish.recovery == LeaderRecovery::Recovering
-                && (wish.isr.len() > 1 || wish.recovery != state.recovery);
-        let is_ahead = wish.leader_epoch > state.leader_epoch || wish.partition_epoch > state.partition_epoch;
-        unless(&[
-            (is_ahead, PartitionError::NotController as i16),
-            (wish.leader_epoch < state.leader_epoch, PartitionError::FencedLeaderEpoch as i16),
-            (wish.partition_epoch < state.partition_epoch, PartitionError::InvalidUpdateVersion as i16),
-            (is_invalid, PartitionError::InvalidRequest as i16),
-        ])?;
+        unless(&proposal_errors(state, wish).map(|(applies, error)| (applies, error as i16)))?;
         let is_eligible = |&(id, epoch): &(NodeId, i64)| {
             self.is_active(id) && (epoch == -1 || epoch == self.brokers[&id].epoch)
         };

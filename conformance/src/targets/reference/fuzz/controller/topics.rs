@@ -10,26 +10,17 @@ use highwater_core::partition::{LeaderRecovery, PartitionState};
 use highwater_core::{NodeId, Uuid};
 
 use super::model::{Model, NONSENSE, of_topic};
-use super::{Broken, Fact, Judged, Run, Verdict, unless};
+use super::{Fact, Judged, Run, Verdict, unless};
+use crate::targets::reference::oracle::new_topic;
 
 pub(super) const PER_REQUEST: i32 = 10_000;
 
 impl Run<'_> {
     /// Checks that many small topics, created on a copy, get different leaders. Needs two active brokers.
     pub(super) fn spreads_leaders(&self) -> Judged {
-        let topic = |number: i32| NewTopic {
-            name: number.to_string(),
-            partitions: 1,
-            replication_factor: 1,
-            assignments: Vec::new(),
-            configs: Vec::new(),
-        };
+        let topics = (0..80).map(|number| new_topic(number.to_string(), 1, 1)).collect();
         let mut copy = self.core.clone();
-        copy.handle(
-            self.now,
-            0,
-            ControllerRequest::CreateTopics { topics: (0..80).map(topic).collect(), validate_only: false },
-        );
+        copy.handle(self.now, 0, ControllerRequest::CreateTopics { topics, validate_only: false });
         let leader =
             |number: i32| copy.image().partition(copy.image().topic_id(&number.to_string())?, 0)?.leader;
         rule!(
@@ -82,12 +73,7 @@ impl Model {
             let id = chosen.map_or(Some(Uuid(2 + at as u128)), |image| image.topic_id(&topic.name));
             // In the text form of Kafka's tools, 62 is a dash.
             let id = id.filter(|id| id.0 > 1 && id.0 >> 122 != 62 && !self.topics.contains_key(id));
-            let Some(id) = id else {
-                return Err(Broken {
-                    clause: "controller/topic/1",
-                    found: format!("no new id for {topic:?}"),
-                });
-            };
+            let id = id.ok_or_else(|| format!("controller/topic/1: no new id for {topic:?}"))?;
             self.topics.insert(id, Topic { name: topic.name.clone(), partitions: BTreeMap::new() });
             topic.configs.iter().for_each(|(key, value)| self.set(&of_topic(&topic.name), key, Some(value)));
             self.add_partitions(id, &wanted, chosen)?;

@@ -1,11 +1,12 @@
 //! Generates random inputs from the controller, clients and other replicas.
 
 use highwater_core::partition::{
-    Acks, LeaderRecovery, PartitionError, PartitionFetch, PartitionFetched, PartitionState, Reader, Role,
+    Acks, LeaderRecovery, PartitionError, PartitionFetch, PartitionState, Reader, Role,
 };
-use highwater_core::{Epoch, EpochEnd, Extent, NodeId, Offset};
+use highwater_core::{EpochEnd, Extent, NodeId};
 
 use super::{Judged, ME, Run, Step, ms};
+use crate::targets::reference::oracle::{epoch_before, fetched};
 
 impl Run<'_> {
     pub(super) fn act(&mut self) -> Judged {
@@ -92,10 +93,6 @@ impl Run<'_> {
         state
     }
 
-    fn epoch_before(&self, offset: Offset) -> Epoch {
-        self.log.epochs().epoch_at(offset - 1).unwrap_or(self.log.base_epoch())
-    }
-
     fn fetch(&mut self) -> Judged {
         let id = NodeId(self.chance.between(2, self.replicas.len() as i64 + 1) as i32);
         let id = if self.chance.one_in(4) || self.replicas.contains(&id) { id } else { NodeId(2) };
@@ -113,7 +110,7 @@ impl Run<'_> {
         let mut fetch = PartitionFetch {
             leader_epoch: self.state.leader_epoch + self.chance.slip(12),
             offset,
-            last_epoch: self.epoch_before(offset) + self.chance.slip(6),
+            last_epoch: epoch_before(&self.log, offset) + self.chance.slip(6),
         };
         match self.chance.below(20) {
             0 => fetch.leader_epoch = -1,
@@ -160,34 +157,23 @@ impl Run<'_> {
             PartitionError::StaleBrokerEpoch,
         ];
         let error = Some(Err(self.chance.pick(&errors)));
-        Step::Altered(
-            asked,
-            if self.chance.one_in(2) {
-                Some(Ok(granted))
-            } else {
-                self.chance.pick(&[None, error.clone(), error])
-            },
-        )
+        let is_granted = self.chance.one_in(2);
+        let result =
+            if is_granted { Some(Ok(granted)) } else { self.chance.pick(&[None, error.clone(), error]) };
+        Step::Altered(asked, result)
     }
 
     fn fetched(&mut self) -> Step {
-        let place = if self.chance.one_in(8) {
-            self.chance.below(self.positions.len())
-        } else {
-            self.positions.len() - 1
-        };
+        let count = self.positions.len();
+        let place = if self.chance.one_in(8) { self.chance.below(count) } else { count - 1 };
         let (mut leader, mut asked) = self.positions[place];
         leader.0 += self.chance.slip(20);
         asked.last_epoch += self.chance.slip(20);
         let (start, end) = (self.log.start(), asked.offset);
-        let mut answer = PartitionFetched {
-            error: None,
-            leader_epoch: asked.leader_epoch + self.chance.slip(16),
-            high_watermark: self.chance.between(self.high_watermark - 1, end + 4),
-            log_start: self.chance.pick(&[0, start, start, start, start + 1, end + 1]),
-            diverging: None,
-            records: Vec::new(),
-        };
+        let leader_epoch = asked.leader_epoch + self.chance.slip(16);
+        let high_watermark = self.chance.between(self.high_watermark - 1, end + 4);
+        let log_start = self.chance.pick(&[0, start, start, start, start + 1, end + 1]);
+        let mut answer = fetched(leader_epoch, high_watermark, log_start);
         let epoch = asked.last_epoch - self.chance.pick(&[0, 0, 1, 2]);
         let theirs = EpochEnd { epoch, end: self.chance.between(start - 1, end + 1) };
         match self.chance.below(12) {

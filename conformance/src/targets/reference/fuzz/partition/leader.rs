@@ -7,7 +7,7 @@ use highwater_core::partition::{
 };
 use highwater_core::{Instant, NodeId, Offset};
 
-use super::{Broken, Judged, LAG_MAX, ME, RETRY, Run};
+use super::{Judged, LAG_MAX, ME, RETRY, Run};
 
 /// What a leader has learned in its epoch.
 #[derive(Default)]

@@ -13,7 +13,7 @@ use highwater_core::partition::{
 };
 use highwater_core::{Instant, LogView, NodeId, Offset, Token};
 
-use super::{Broken, Chance, Judged, Wait, ms};
+use super::{Chance, Judged, Wait, ms};
 use leader::Reign;
 
 const ME: NodeId = NodeId(1);

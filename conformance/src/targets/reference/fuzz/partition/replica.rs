@@ -5,7 +5,8 @@ use highwater_core::partition::{
 };
 use highwater_core::{EpochEnd, Extent, LogView, NodeId, Offset, Token};
 
-use super::{Broken, Judged, ME, Producer, Reign, Run, Step};
+use super::{Judged, ME, Producer, Reign, Run, Step};
+use crate::targets::reference::oracle::{self, Located, locate, role_of};
 
 /// The required result of a step.
 struct Outcome {
@@ -177,12 +178,7 @@ impl Run<'_> {
     }
 
     fn adopt(&mut self, state: PartitionState, outcome: &mut Outcome) {
-        let role = match state.leader {
-            _ if !state.replicas.contains(&ME) => Role::Unassigned,
-            Some(ME) => Role::Leader,
-            Some(leader) => Role::Follower { leader },
-            None => Role::Leaderless,
-        };
+        let role = if state.replicas.contains(&ME) { role_of(ME, &state) } else { Role::Unassigned };
         if role != self.role || state.leader_epoch != self.state.leader_epoch {
             self.reign = Reign::default();
             self.reign.start = self.log.end();
@@ -215,41 +211,28 @@ impl Run<'_> {
 
     /// The expected response to a fetch, apart from the high watermark.
     fn serve(&mut self, reader: Reader, fetch: &PartitionFetch, outcome: &mut Outcome) -> PartitionFetched {
-        let (epoch, log) = (self.state.leader_epoch, &self.log);
-        let mut answer = PartitionFetched {
-            error: self.refusal(reader, fetch),
-            leader_epoch: epoch,
-            high_watermark: 0,
-            log_start: log.start(),
-            diverging: None,
-            records: Vec::new(),
-        };
+        let log = &self.log;
+        let mut answer = oracle::fetched(self.state.leader_epoch, 0, log.start());
+        answer.error = self.refusal(reader, fetch);
         if answer.error.is_some() {
             return answer;
         }
-        let mut shared = log.end_of(fetch.last_epoch);
-        // A leader knows its own epoch before it has a record in it. The epochs of deleted records are
-        // unknown.
-        let is_own = fetch.last_epoch == epoch && self.state.leader == Some(ME);
-        if is_own || shared.epoch < 0 && log.start() > 0 && log.base_epoch() < 0 {
-            shared = EpochEnd { epoch: fetch.last_epoch, end: if is_own { log.end() } else { shared.end } };
-        }
-        let is_comparable = fetch.offset >= log.start() && fetch.last_epoch <= epoch;
-        let diverges =
-            fetch.last_epoch >= 0 && (shared.epoch < fetch.last_epoch || shared.end < fetch.offset);
-        if is_comparable && diverges {
-            answer.diverging = Some(shared);
-        } else if !is_comparable || fetch.offset > log.end() {
-            answer.error = Some(PartitionError::OffsetOutOfRange);
-            let is_beyond = matches!(reader, Reader::Replica { .. }) && fetch.offset > log.end();
-            answer.diverging = is_beyond.then_some(EpochEnd { epoch: log.last_epoch(), end: log.end() });
-        } else {
-            answer.records = log.extents(fetch.offset, self.limit(reader));
-            if let Reader::Replica { id, broker_epoch } = reader
-                && let Some(follower) = self.reign.followers.get_mut(&id).filter(|_| fetch.leader_epoch >= 0)
-            {
-                follower.fetches(fetch.offset, broker_epoch, log.end(), self.now);
-                outcome.proposal = self.expansion(id, fetch.offset);
+        match locate(log, &self.state, self.role, fetch) {
+            Located::Diverging(shared) => answer.diverging = Some(shared),
+            Located::Refused(error) => {
+                answer.error = Some(error);
+                let is_beyond = matches!(reader, Reader::Replica { .. }) && fetch.offset > log.end();
+                answer.diverging = is_beyond.then_some(EpochEnd { epoch: log.last_epoch(), end: log.end() });
+            }
+            Located::Within => {
+                answer.records = log.extents(fetch.offset, self.limit(reader));
+                if let Reader::Replica { id, broker_epoch } = reader
+                    && fetch.leader_epoch >= 0
+                    && let Some(follower) = self.reign.followers.get_mut(&id)
+                {
+                    follower.fetches(fetch.offset, broker_epoch, log.end(), self.now);
+                    outcome.proposal = self.expansion(id, fetch.offset);
+                }
             }
         }
         answer
@@ -304,14 +287,14 @@ impl Run<'_> {
     /// Computes what a follower must do with the response to its outstanding fetch.
     fn take(&self, answer: &PartitionFetched, outcome: &mut Outcome) {
         let (log, start, end) = (&mut outcome.log, self.log.start(), self.log.end());
-        let (mut cut, mut restart, mut told) = (None, None, None);
+        let (mut cut, mut restart, mut reported) = (None, None, None);
         match (answer.error, answer.diverging) {
             (None, None) => {
                 let is_sound = answer.records.iter().all(|it| {
                     let fits = it.base <= log.end() && it.epoch <= self.state.leader_epoch;
                     fits && (it.end <= log.end() || log.append(Extent { base: log.end(), ..*it }).is_ok())
                 });
-                told = is_sound.then_some(answer.high_watermark);
+                reported = is_sound.then_some(answer.high_watermark);
             }
             // Only deleted records diverge, so there is nothing to truncate.
             (None, Some(theirs)) if start == end && end <= theirs.end && theirs.epoch < log.base_epoch() => {
@@ -330,10 +313,10 @@ impl Run<'_> {
             None => log.truncate_to(cut.unwrap_or(Offset::MAX)),
         }
         let within = |offset: Offset| offset.clamp(log.start(), log.end());
-        let least = within(told.unwrap_or(self.high_watermark));
+        let least = within(reported.unwrap_or(self.high_watermark));
         // It may keep a high watermark above that of a new leader.
         outcome.high_watermark = (least, least.max(within(self.high_watermark)));
-        if told.is_some() {
+        if reported.is_some() {
             log.forget_before(answer.log_start.min(self.core.high_watermark()));
         }
     }

@@ -3,7 +3,7 @@
 use highwater_core::quorum::{Effect, Input, Request, Response, RoleName, VoteRequest, VoteResponse};
 use highwater_core::{Epoch, NodeId};
 
-use super::{Broken, Judged, Run, Seat, Step, Term, is_position, names};
+use super::{Judged, Run, Seat, Step, Term, is_position, names};
 
 impl Run<'_> {
     /// Checks that no action is overdue.
@@ -122,8 +122,8 @@ impl Run<'_> {
         let leader = self.term.leader;
         rule!(is.leader == leader || gives_up, "kraft/epoch/4", "{:?} as leader, not {leader:?}", is.leader);
         let has_gone = self.term.resigned || is.leader == Some(self.me()) && role != RoleName::Leader;
-        let (told, true_leader) = (self.core.leader(), is.leader.filter(|_| !has_gone));
-        rule!(told == true_leader, "kraft/epoch/8", "it names {told:?} as leader, not {true_leader:?}");
+        let (found, true_leader) = (self.core.leader(), is.leader.filter(|_| !has_gone));
+        rule!(found == true_leader, "kraft/epoch/8", "it names {found:?} as leader, not {true_leader:?}");
         let follows = role == RoleName::Follower || !self.is_voter || named != leader || self.term.resigned;
         rule!(follows || named.is_none(), "kraft/epoch/4", "it is {role:?} after it learned who leads");
 
@@ -203,16 +203,16 @@ impl Run<'_> {
             && is_same_epoch;
         let stalls = may_go_on && matches!(is, RoleName::Prospective | RoleName::Candidate);
         rule!(!stalls, "kraft/vote/5", "it is still {is:?} with a majority");
-        let is_told = matches!(step, Step::Input(Input::Resign)) && was == RoleName::Leader;
+        let must_resign = matches!(step, Step::Input(Input::Resign)) && was == RoleName::Leader;
         rule!(
-            !is_told || is == RoleName::Resigned,
+            !must_resign || is == RoleName::Resigned,
             "kraft/epoch/5",
             "it is {is:?} after it was told to resign"
         );
         if (was, is) == (RoleName::Leader, RoleName::Resigned) {
             self.judge_resignation()?;
         }
-        if is == was && is_same_epoch || has_news || is_told || is == RoleName::Leader {
+        if is == was && is_same_epoch || has_news || must_resign || is == RoleName::Leader {
             return Ok(());
         }
         let (is_time, timeout) = (matches!(step, Step::Time), self.config.fetch_timeout);
@@ -245,8 +245,8 @@ impl Run<'_> {
             }
             _ => false,
         };
-        let told = self.effects.iter().filter(names_successors).count();
-        rule!(told >= self.others.len(), "kraft/epoch/5", "a resignation with {:?}", self.effects);
+        let sent = self.effects.iter().filter(names_successors).count();
+        rule!(sent >= self.others.len(), "kraft/epoch/5", "a resignation with {:?}", self.effects);
         Ok(())
     }
 
@@ -268,7 +268,7 @@ impl Run<'_> {
                 (it.error, it.epoch, it.leader)
             }
             (_, other) => {
-                return Err(Broken { clause: "kraft/liveness/1", found: format!("the response {other:?}") });
+                return Err(format!("kraft/liveness/1: the response {other:?}"));
             }
         };
         rule!(error.is_none() == is_valid, "kraft/vote/6", "a response with the error {error:?}");

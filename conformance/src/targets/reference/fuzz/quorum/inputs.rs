@@ -8,6 +8,7 @@ use highwater_core::quorum::{
 use highwater_core::{Epoch, EpochEnd, Extent, NodeId, Offset};
 
 use super::{Judged, Run, Step, key};
+use crate::targets::reference::oracle::{epoch_before, fetch_response};
 
 impl Run<'_> {
     pub(super) fn act(&mut self) -> Judged {
@@ -31,7 +32,7 @@ impl Run<'_> {
             }
             10 => {
                 let end = self.committed + self.chance.between(-1, 1);
-                let own = SnapshotId { end, epoch: self.epoch_before(end) + self.chance.slip(8) };
+                let own = SnapshotId { end, epoch: epoch_before(&self.log, end) + self.chance.slip(8) };
                 Input::Snapshot(own)
             }
             11 => {
@@ -76,10 +77,6 @@ impl Run<'_> {
         let (last_epoch, last_offset) = (self.log.last_epoch(), self.log.end());
         let vote = VoteRequest { epoch, candidate, voter, last_epoch, last_offset, pre_vote: true };
         Input::Request { token: self.chance.steps as u64, request: Request::Vote(vote) }
-    }
-
-    fn epoch_before(&self, offset: Offset) -> Epoch {
-        self.log.epochs().epoch_at(offset - 1).unwrap_or(self.log.base_epoch())
     }
 
     /// Usually another voter. Rarely an outsider, or a voter on another disk.
@@ -142,7 +139,7 @@ impl Run<'_> {
         let (start, end) = (self.log.start(), self.log.end());
         let anywhere = self.chance.between(start - 1, end + 1);
         let offset = self.chance.pick(&[end, end, end, end - 1, self.seat.start, start, anywhere]);
-        let last_epoch = self.epoch_before(offset) + self.chance.slip(5);
+        let last_epoch = epoch_before(&self.log, offset) + self.chance.slip(5);
         Request::Fetch(FetchRequest {
             replica,
             epoch,
@@ -214,15 +211,9 @@ impl Run<'_> {
                 let length = length as u64;
                 let size =
                     (part.position + length).saturating_add_signed(self.chance.pick(&[-1, 0, 0, 1, 1]));
-                Response::FetchSnapshot(FetchSnapshotResponse {
-                    error,
-                    epoch,
-                    leader,
-                    snapshot,
-                    size,
-                    position,
-                    length,
-                })
+                let response =
+                    FetchSnapshotResponse { error, epoch, leader, snapshot, size, position, length };
+                Response::FetchSnapshot(response)
             }
         };
         Input::Response { from, request, response }
@@ -230,16 +221,8 @@ impl Run<'_> {
 
     fn records_for(&mut self, fetch: &FetchRequest, epoch: Epoch) -> FetchResponse {
         let high_watermark = self.chance.between(self.committed - 1, fetch.offset + 3);
-        let mut response = FetchResponse {
-            error: None,
-            epoch,
-            leader: None,
-            high_watermark: self.chance.one_in(3).then_some(high_watermark),
-            log_start: 0,
-            diverging: None,
-            snapshot: None,
-            records: Vec::new(),
-        };
+        let mut response = fetch_response(epoch);
+        response.high_watermark = self.chance.one_in(3).then_some(high_watermark);
         match self.chance.below(10) {
             0..2 => {
                 let end = self.chance.between(self.committed - 1, fetch.offset + 1);

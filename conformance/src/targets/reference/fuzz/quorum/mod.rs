@@ -12,7 +12,7 @@ use highwater_core::quorum::{
 };
 use highwater_core::{Dice, Epoch, Extent, Instant, LogView, NodeId, Offset, Token, Uuid};
 
-use super::{Broken, Chance, Judged, Wait, ms};
+use super::{Chance, Judged, Wait, ms};
 
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "there is one at a time")]
@@ -95,7 +95,7 @@ struct Run<'a> {
     held: Vec<(Token, FetchRequest, Instant)>,
 }
 
-fn key(id: i32) -> ReplicaKey {
+pub(super) fn key(id: i32) -> ReplicaKey {
     ReplicaKey { id: NodeId(id), directory: Uuid(100 + id as u128) }
 }
 
@@ -184,7 +184,7 @@ fn open(
     now: Instant,
 ) -> Judged<Quorum> {
     Quorum::open(config.clone(), rules, saved, log.clone(), snapshot, Dice::new(now.0), now)
-        .map_err(|error| Broken { clause: "kraft/epoch/9", found: format!("a refusal to start: {error}") })
+        .map_err(|error| format!("kraft/epoch/9: a refusal to start: {error}"))
 }
 
 fn refuses_bad_starts(config: &Config, rules: Rules, chance: &mut Chance) -> Judged {
@@ -296,7 +296,7 @@ impl Run<'_> {
 }
 
 /// Whether a voter's key matches this replica.
-fn names(voter: ReplicaKey, replica: ReplicaKey) -> bool {
+pub(super) fn names(voter: ReplicaKey, replica: ReplicaKey) -> bool {
     voter.id == replica.id && (voter.directory == Uuid::ZERO || voter.directory == replica.directory)
 }
 

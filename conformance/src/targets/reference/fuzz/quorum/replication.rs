@@ -7,8 +7,7 @@ use highwater_core::quorum::{
 };
 use highwater_core::{Epoch, Extent, LogView, NodeId, Offset, Token};
 
-use super::{Ask, Broken, Judged, Run, Step, extend, is_position};
-use crate::targets::reference::fuzz::ms;
+use super::{Ask, Judged, Run, Step, extend, is_position, ms};
 
 /// No log reaches this offset by appending records.
 const ABSURD: Offset = Offset::MAX - 100;
@@ -90,8 +89,13 @@ impl Run<'_> {
             self.log,
             core.log()
         );
-        let told = core.high_watermark().unwrap_or(0);
-        rule!(told == self.committed, "kraft/safety/7", "high watermark {told}, not {}", self.committed);
+        let reported = core.high_watermark().unwrap_or(0);
+        rule!(
+            reported == self.committed,
+            "kraft/safety/7",
+            "high watermark {reported}, not {}",
+            self.committed
+        );
         rule!(core.snapshot() == self.snapshot, "kraft/snapshot/2", "the snapshot {:?}", core.snapshot());
         rule!(self.active == leads, "kraft/activation/1", "a state machine with leads = {}", self.active);
         let is_flushing = !self.is_voter || self.is_flushed() || self.flush.is_some();
@@ -101,15 +105,8 @@ impl Run<'_> {
     }
 
     fn outcome(&mut self, step: &Step) -> Outcome {
-        let committed = (self.committed, self.committed);
-        let mut outcome = Outcome {
-            is_due: true,
-            log: self.log.clone(),
-            committed,
-            asks_on: false,
-            offer: None,
-            part: None,
-        };
+        let (log, committed) = (self.log.clone(), (self.committed, self.committed));
+        let mut outcome = Outcome { is_due: true, log, committed, asks_on: false, offer: None, part: None };
         let (from, request, response) = match step {
             Step::Start => {
                 if let Some(snapshot) = self.snapshot.filter(|it| it.end > self.log.end()) {
@@ -381,7 +378,7 @@ impl Run<'_> {
             }
             (Response::Fetch(answer), _) => {
                 let Some(place) = self.held.iter().position(|(held, ..)| *held == token) else {
-                    return Err(Broken { clause: "kraft/fetch/7", found: "a second response".to_owned() });
+                    return Err("kraft/fetch/7: a second response".to_owned());
                 };
                 let (_, fetch, _) = self.held.remove(place);
                 let is_direct = asked.is_some_and(|(own, _)| own == token);
@@ -421,14 +418,18 @@ impl Run<'_> {
         let is_right =
             (&answer.records, answer.diverging, answer.snapshot) == (&records, diverging, snapshot);
         rule!(is_right, "kraft/fetch/3", "{answer:?} to {fetch:?}, at {log:?}");
-        let told = answer.high_watermark.unwrap_or(0);
-        rule!(told == self.committed || answer.error.is_some(), "kraft/commit/5", "high watermark {told}");
+        let reported = answer.high_watermark.unwrap_or(0);
+        rule!(
+            reported == self.committed || answer.error.is_some(),
+            "kraft/commit/5",
+            "high watermark {reported}"
+        );
         // Otherwise a follower would fetch in a busy loop.
         let is_idle = is_direct && answer.error.is_none() && fetch.offset == log.end() && diverging.is_none();
         let is_early = is_idle
             && snapshot.is_none()
             && fetch.max_wait_ms > 0
-            && fetch.high_watermark.unwrap_or(0) >= told;
+            && fetch.high_watermark.unwrap_or(0) >= reported;
         rule!(!is_early, "kraft/fetch/7", "an immediate empty response to a fetch that may wait");
         Ok(())
     }

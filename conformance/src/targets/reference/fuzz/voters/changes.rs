@@ -4,7 +4,7 @@ use highwater_core::batch::Voter;
 use highwater_core::quorum::{ChangeError, ReplicaKey, RoleName, VoterChange};
 use highwater_core::{NodeId, Uuid};
 
-use super::{Broken, Judged, NODES, Run, key, voter, wiped};
+use super::{Judged, NODES, Run, key, voter, wiped};
 
 fn is_valid(key: ReplicaKey) -> bool {
     key.id.0 >= 0 && key.directory != Uuid::ZERO
@@ -59,17 +59,13 @@ impl Run<'_> {
         match change {
             VoterChange::Add(new) => {
                 reasons.push((!is_valid(new.key), ChangeError::InvalidKey));
-                reasons.push((
-                    set.iter().any(|voter| voter.key.id == new.key.id),
-                    ChangeError::Duplicate(new.key.id),
-                ));
+                let is_duplicate = set.iter().any(|voter| voter.key.id == new.key.id);
+                reasons.push((is_duplicate, ChangeError::Duplicate(new.key.id)));
                 set.push(new.clone());
             }
             VoterChange::Remove(key) => {
-                reasons.extend([
-                    (!is_valid(*key), ChangeError::InvalidKey),
-                    (!has(*key), ChangeError::NotFound),
-                ]);
+                reasons.push((!is_valid(*key), ChangeError::InvalidKey));
+                reasons.push((!has(*key), ChangeError::NotFound));
                 set.retain(|voter| voter.key != *key);
                 reasons.push((set.is_empty(), ChangeError::LastVoter));
             }
@@ -124,10 +120,7 @@ impl Run<'_> {
                 let is_early =
                     expected.as_ref().is_err_and(|reasons| *reasons == [ChangeError::EpochNotCommitted]);
                 let clause = if is_early { "kraft/voters/3" } else { "kraft/voters/1" };
-                return Err(Broken {
-                    clause,
-                    found: format!("{found:?} for {change:?}, instead of {expected:?}"),
-                });
+                return Err(format!("{clause}: {found:?} for {change:?}, instead of {expected:?}"));
             }
         }
         self.step(format_args!("{change:?}"), |_| ())

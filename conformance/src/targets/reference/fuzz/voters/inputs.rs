@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use highwater_core::batch::Voter;
 use highwater_core::quorum::{
-    BeginQuorumEpochRequest, Effect, EpochResponse, FetchRequest, FetchResponse, FetchSnapshotResponse,
-    Input, QuorumError, ReplicaKey, Request, Response, RoleName, SnapshotId, Timer, VoteRequest,
-    VoteResponse,
+    BeginQuorumEpochRequest, Effect, EpochResponse, FetchRequest, FetchResponse, Input, QuorumError,
+    ReplicaKey, Request, Response, RoleName, SnapshotId, Timer, VoteRequest, VoteResponse,
 };
-use highwater_core::{Epoch, EpochEnd, Extent, NodeId, Offset};
+use highwater_core::{EpochEnd, Extent, NodeId, Offset};
 
-use super::{Broken, Judged, NODES, Run, key, voter, wiped};
+use super::{Judged, NODES, Run, key, voter, wiped};
+use crate::targets::reference::oracle::{epoch_before, fetch_response, snapshot_byte};
 
 impl Run<'_> {
     pub(super) fn act(&mut self) -> Judged {
@@ -54,10 +54,6 @@ impl Run<'_> {
         key((self.config.me.id.0 + self.chance.between(0, (NODES - 2).into()) as i32) % NODES + 1)
     }
 
-    fn epoch_before(&self, offset: Offset) -> Epoch {
-        self.core.log().epochs().epoch_at(offset - 1).unwrap_or(self.core.log().base_epoch())
-    }
-
     fn fetch_by(&mut self, replica: ReplicaKey, offset: Offset) -> Judged {
         if replica.id == self.config.me.id || self.role != RoleName::Leader {
             return Ok(());
@@ -66,21 +62,12 @@ impl Run<'_> {
             self.reign.counted.insert(voter, offset);
         }
         for key in [Some(replica), self.voter_for(replica)].into_iter().flatten() {
-            self.reign
-                .highest
-                .entry(key)
-                .and_modify(|highest| *highest = offset.max(*highest))
-                .or_insert(offset);
+            let highest = self.reign.highest.entry(key).or_insert(offset);
+            *highest = offset.max(*highest);
         }
-        let (epoch, last_epoch) = (self.core.epoch(), self.epoch_before(offset));
-        self.request(Request::Fetch(FetchRequest {
-            replica,
-            epoch,
-            offset,
-            last_epoch,
-            high_watermark: None,
-            max_wait_ms: 0,
-        }))
+        let (epoch, last_epoch) = (self.core.epoch(), epoch_before(self.core.log(), offset));
+        let fetch = FetchRequest { replica, epoch, offset, last_epoch, high_watermark: None, max_wait_ms: 0 };
+        self.request(Request::Fetch(fetch))
     }
 
     /// For a long time, either a bare majority fetches, or one voter fewer and all observers. No offset is
@@ -139,11 +126,8 @@ impl Run<'_> {
     fn begin_epoch(&mut self) -> Judged {
         let (leader, epoch) = (self.other().id, self.core.epoch() + 1);
         let follows = self.is_dynamic() || self.voters().iter().any(|voter| voter.id == leader);
-        self.request(Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
-            epoch,
-            leader,
-            voter: self.config.me,
-        }))?;
+        let begin = BeginQuorumEpochRequest { epoch, leader, voter: self.config.me };
+        self.request(Request::BeginQuorumEpoch(begin))?;
         let found = (self.core.epoch(), self.core.leader()) == (epoch, Some(leader));
         rule!(
             found == follows,
@@ -165,14 +149,8 @@ impl Run<'_> {
         }
         let grants = self.may_be_counted() && may_stand && voter == me;
         let (last_epoch, last_offset) = (self.core.log().last_epoch(), self.core.log().end());
-        let vote = VoteRequest {
-            epoch: self.core.epoch() + 1,
-            candidate,
-            voter,
-            last_epoch,
-            last_offset,
-            pre_vote: false,
-        };
+        let epoch = self.core.epoch() + 1;
+        let vote = VoteRequest { epoch, candidate, voter, last_epoch, last_offset, pre_vote: false };
         self.request(Request::Vote(vote.clone()))?;
         let is_grant = |effect: &Effect| matches!(effect, Effect::Reply { response: Response::Vote(vote), .. } if vote.granted);
         let clause = if voter == me { "kraft/voters/6" } else { "kraft/voters/8" };
@@ -190,7 +168,7 @@ impl Run<'_> {
         if end == 0 {
             return Ok(());
         }
-        self.input(Input::Snapshot(SnapshotId { end, epoch: self.epoch_before(end) }))?;
+        self.input(Input::Snapshot(SnapshotId { end, epoch: epoch_before(self.core.log(), end) }))?;
         self.step(format_args!("ForgetBefore({end})"), |core| _ = core.forget_before(end))
     }
 
@@ -231,16 +209,7 @@ impl Run<'_> {
             }
             Request::Fetch(fetch) if fetch.epoch == epoch => Response::Fetch(self.records_for(from, fetch)),
             Request::FetchSnapshot(part) if part.epoch == epoch => {
-                let (snapshot, position) = (part.snapshot, 0);
-                let whole = FetchSnapshotResponse {
-                    error,
-                    epoch,
-                    leader: None,
-                    snapshot,
-                    size: 1,
-                    position,
-                    length: 1,
-                };
+                let (snapshot, whole) = (part.snapshot, snapshot_byte(epoch, part.snapshot, 0, 1));
                 self.input(Input::Response { from, request, response: Response::FetchSnapshot(whole) })?;
                 let is_written = |effect: &Effect| matches!(effect, Effect::WriteSnapshot { .. });
                 self.incoming = (self.is_dynamic() || self.follows_a_new_voter() || self.chance.one_in(2))
@@ -287,16 +256,7 @@ impl Run<'_> {
         let must_upgrade = self.follows_a_new_voter();
         let (epoch, end) =
             (fetch.epoch, fetch.offset + if must_upgrade { 1 } else { self.chance.between(1, 2) });
-        let mut response = FetchResponse {
-            error: None,
-            epoch,
-            leader: None,
-            high_watermark: None,
-            log_start: 0,
-            diverging: None,
-            snapshot: None,
-            records: Vec::new(),
-        };
+        let mut response = fetch_response(epoch);
         // No leader appends a voter set before the previous one is committed.
         let settled = self.membership.history.last().map_or(0, |(offset, _)| offset + 1);
         self.incoming = None;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use highwater_core::quorum::{Effect, ReplicaKey, Request, RoleName, Timer};
 use highwater_core::{NodeId, Offset};
 
-use super::{Broken, Judged, Run};
+use super::{Judged, Run};
 
 impl Run<'_> {
     pub(super) fn judge(&mut self) -> Judged {
@@ -62,7 +62,7 @@ impl Run<'_> {
 
     fn judge_requests(&self) -> Judged {
         let (me, voters) = (self.config.me.id, self.voters());
-        let mut told = BTreeSet::new();
+        let mut notified = BTreeSet::new();
         for effect in &self.effects {
             let Effect::Send { to, request } = effect else { continue };
             match request {
@@ -86,7 +86,7 @@ impl Run<'_> {
                 ),
                 _ => {}
             }
-            told.insert(*to);
+            notified.insert(*to);
         }
         // A node that starts to campaign, lead or resign must notify every other voter.
         let role = self.core.role();
@@ -96,7 +96,7 @@ impl Run<'_> {
                 RoleName::Prospective | RoleName::Candidate | RoleName::Leader | RoleName::Resigned
             )
         {
-            let missed = voters.iter().find(|voter| voter.id != me && !told.contains(&voter.id));
+            let missed = voters.iter().find(|voter| voter.id != me && !notified.contains(&voter.id));
             let gives_up = self.role == RoleName::Prospective && role == RoleName::Resigned;
             rule!(
                 missed.is_none() || gives_up,

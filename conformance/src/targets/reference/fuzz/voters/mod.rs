@@ -13,16 +13,13 @@ use highwater_core::quorum::{
 };
 use highwater_core::{Dice, Instant, LogView, NodeId, Offset, Uuid};
 
-use super::{Broken, Chance, Cores, Judged, Wait, ms};
+use super::quorum::{key, names};
+use super::{Chance, Cores, Judged, Wait, ms};
 
 /// Node ids run from 1 to this.
 const NODES: i32 = 5;
 /// The ids that a driver assigns to `controller.quorum.bootstrap.servers`.
 const CONTACTS: [NodeId; 2] = [NodeId(-2), NodeId(-3)];
-
-fn key(id: i32) -> ReplicaKey {
-    ReplicaKey { id: NodeId(id), directory: Uuid(100 + id as u128) }
-}
 
 /// The same node with another disk.
 fn wiped(key: ReplicaKey) -> ReplicaKey {
@@ -124,7 +121,7 @@ fn open(
     now: Instant,
 ) -> Judged<Quorum> {
     Quorum::open_with(config.clone(), membership, cores.quorum, saved, log, snapshot, Dice::new(now.0), now)
-        .map_err(|error| Broken { clause: "kraft/epoch/9", found: format!("a refusal to start: {error}") })
+        .map_err(|error| format!("kraft/epoch/9: a refusal to start: {error}"))
 }
 
 impl Run<'_> {
@@ -142,9 +139,7 @@ impl Run<'_> {
 
     /// The voter that this replica counts as.
     fn voter_for(&self, replica: ReplicaKey) -> Option<ReplicaKey> {
-        let names =
-            |voter: &ReplicaKey| *voter == replica || (voter.id, voter.directory) == (replica.id, Uuid::ZERO);
-        self.voters().into_iter().find(names)
+        self.voters().into_iter().find(|voter| names(*voter, replica))
     }
 
     fn is_voter(&self) -> bool {

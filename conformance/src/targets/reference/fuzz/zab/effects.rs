@@ -5,7 +5,7 @@ use highwater_core::Zxid;
 use highwater_core::zab::{self, Effect, Input, Link, Packet, Reason, ServerState};
 
 use super::log::{end_of, single, zxids};
-use super::{Broken, Judged, Role, Run, Stage};
+use super::{Judged, Role, Run, Stage};
 
 pub(super) struct Owed {
     clause: &'static str,
@@ -83,7 +83,7 @@ impl Run<'_> {
             }
         }
         match self.owed.first() {
-            Some(Owed { clause, effect, .. }) => Err(Broken { clause, found: format!("no {effect:?}") }),
+            Some(Owed { clause, effect, .. }) => Err(format!("{clause}: no {effect:?}")),
             None => Ok(()),
         }
     }
@@ -97,10 +97,7 @@ impl Run<'_> {
         if let Some(place) = self.owed.iter().position(|owed| owed.effect == effect) {
             let Owed { clause, delivered, .. } = self.owed.remove(place);
             if let Some(first) = self.owed[..place].iter().find(|owed| precedes(&owed.effect, &effect)) {
-                return Err(Broken {
-                    clause: first.clause,
-                    found: format!("{effect:?} before {:?}", first.effect),
-                });
+                return Err(format!("{}: {effect:?} before {:?}", first.clause, first.effect));
             }
             rule!(
                 delivered.is_none_or(|it| it == self.delivered),

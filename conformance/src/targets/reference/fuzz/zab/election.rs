@@ -6,7 +6,7 @@ use highwater_core::zab::{Effect, Notification, ServerState, Vote};
 use highwater_core::{Instant, ServerId};
 
 use super::leader::Introduction;
-use super::{Broken, Judged, OBSERVER, Role, Run, STRANGER, Stage};
+use super::{Judged, OBSERVER, Role, Run, STRANGER, Stage};
 
 #[derive(Default)]
 pub(super) struct Looking {

@@ -4,7 +4,7 @@ use highwater_core::zab::{self, Input, Link, Notification, Packet, RoleName, Ser
 use highwater_core::{ServerId, Zxid};
 
 use super::leader::Progress;
-use super::log::end_of;
+use super::log::{end_of, single};
 use super::{Judged, Learning, OBSERVER, Phase, Role, Run, STRANGER, Stage, Step};
 
 impl Run<'_> {
@@ -108,14 +108,9 @@ impl Run<'_> {
         let mut vote =
             Vote { epoch: self.near(self.epochs.current, 3), zxid: self.zxid(), leader: self.server() };
         if let Some(own) = self.notification().vote.filter(|_| !self.chance.one_in(4)) {
-            vote = self.chance.pick(&[
-                own,
-                own,
-                own,
-                own,
-                Vote { zxid: vote.zxid, ..own },
-                Vote { epoch: vote.epoch, ..own },
-            ]);
+            let (other_log, other_epoch) =
+                (Vote { zxid: vote.zxid, ..own }, Vote { epoch: vote.epoch, ..own });
+            vote = self.chance.pick(&[own, own, own, own, other_log, other_epoch]);
         }
         let mut state = ServerState::Looking;
         // Servers that already have a leader must come in bursts, or they would never form a quorum.
@@ -150,7 +145,7 @@ impl Run<'_> {
         let links = [self.open_links(), vec![Link(0)]].concat();
         let (link, to, epoch, zxid) =
             (self.chance.pick(&links), self.server(), self.epochs.accepted, self.zxid());
-        let run = zab::Run { epoch: zxid.epoch, first: zxid.counter, last: zxid.counter };
+        let run = single(zxid);
         let packets = [
             Packet::LeaderInfo { epoch },
             Packet::AckEpoch { current: None, last: zxid },
@@ -257,9 +252,7 @@ impl Run<'_> {
             (Progress::Serving, 3..20) if learner.has < last && phase == Phase::Broadcast => {
                 Packet::Acks(self.run_after(learner.has, epoch))
             }
-            (Progress::Synchronised, 2) => {
-                Packet::Acks(zab::Run { epoch: last.epoch, first: last.counter, last: last.counter })
-            }
+            (Progress::Synchronised, 2) => Packet::Acks(single(last)),
             _ => Packet::Ping { last },
         };
         Input::Packet { link: learner.link, packet }

@@ -6,7 +6,7 @@ use highwater_core::zab::{self, Effect, Link, Packet, Reason, RoleName};
 use highwater_core::{Instant, ServerId, Token, Zxid};
 
 use super::log::{end_of, single, zxids};
-use super::{Broken, INIT_LIMIT, Judged, OBSERVER, Role, Run, STRANGER, SYNC_LIMIT, TICK};
+use super::{INIT_LIMIT, Judged, OBSERVER, Role, Run, STRANGER, SYNC_LIMIT, TICK};
 
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 pub(super) enum Phase {

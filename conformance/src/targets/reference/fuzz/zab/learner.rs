@@ -28,7 +28,7 @@ pub(super) struct Learning {
     /// When its connection was refused. Cleared when it retries.
     pub(super) refused_at: Option<Instant>,
     /// What its leader has committed, its log end at NEWLEADER, and what no longer needs an acknowledgement.
-    told: Zxid,
+    commit: Zxid,
     initial: Zxid,
     acked: Zxid,
 }
@@ -42,7 +42,7 @@ impl Run<'_> {
             epoch: 0,
             patience: self.now + INIT_LIMIT,
             refused_at: None,
-            told: Zxid::ZERO,
+            commit: Zxid::ZERO,
             initial: Zxid::ZERO,
             acked: Zxid::ZERO,
         });
@@ -110,7 +110,7 @@ impl Run<'_> {
                 (it.stage, it.epoch) = (Stage::Acknowledged, epoch);
             }
             (Stage::Acknowledged, Packet::Diff { through }) if !self.needs_snapshot => {
-                (it.stage, it.told) = (Stage::Synchronising, through.min(self.log.last()));
+                (it.stage, it.commit) = (Stage::Synchronising, through.min(self.log.last()));
             }
             (Stage::Acknowledged, Packet::Truncate { through }) => {
                 // The zxid that begins an epoch stands for everything before it.
@@ -123,21 +123,21 @@ impl Run<'_> {
                 self.log.flushed = self.log.flushed.min(through);
                 self.stale_flush = self.flush.take().or(self.stale_flush);
                 self.owe("zab/sync/2", Effect::Truncate { through });
-                (it.stage, it.told) = (Stage::Synchronising, through);
+                (it.stage, it.commit) = (Stage::Synchronising, through);
             }
             (Stage::Acknowledged, Packet::Snapshot { through }) if through.epoch <= it.epoch => {
                 self.log = Log { base: through, entries: Vec::new(), flushed: through };
                 (self.committed, self.needs_snapshot) = (through, false);
                 self.stale_flush = self.flush.take().or(self.stale_flush);
                 self.owe("zab/sync/1", Effect::Restore { through });
-                (it.stage, it.told) = (Stage::Synchronising, through);
+                (it.stage, it.commit) = (Stage::Synchronising, through);
             }
             (Stage::Synchronising, Packet::NewLeader { epoch }) if epoch == it.epoch => {
                 (it.stage, it.initial) = (Stage::Flushing, self.log.last());
             }
             (Stage::Synchronised, Packet::UpToDate) => {
                 let (epoch, leader) = (it.epoch, it.leader);
-                (it.stage, self.committed) = (Stage::Serving, self.committed.max(it.told));
+                (it.stage, self.committed) = (Stage::Serving, self.committed.max(it.commit));
                 self.elected = self.elected.map(|vote| zab::Vote { epoch, ..vote });
                 self.send("zab/sync/14", link, Packet::AckNewLeader { epoch });
                 self.owe_once_delivered(
@@ -154,7 +154,7 @@ impl Run<'_> {
                     self.log_proposals(run)?;
                 }
                 let through = end_of(run).filter(|end| *end <= self.log.last())?;
-                it.told = it.told.max(through);
+                it.commit = it.commit.max(through);
                 if it.stage == Stage::Serving {
                     self.committed = self.committed.max(through);
                 }
@@ -179,7 +179,7 @@ impl Run<'_> {
     pub(super) fn acknowledge(&mut self) {
         let Role::Learning(mut it @ Learning { link: Some(link), epoch, .. }) = self.role else { return };
         if it.stage == Stage::Flushing && self.log.flushed >= it.initial {
-            (it.stage, it.acked) = (Stage::Synchronised, it.told);
+            (it.stage, it.acked) = (Stage::Synchronised, it.commit);
             self.enter(epoch, "zab/sync/8");
             self.send("zab/sync/7", link, Packet::AckNewLeader { epoch });
         }

@@ -3,7 +3,7 @@
 use highwater_core::Zxid;
 use highwater_core::zab::{History, Run};
 
-use super::{Broken, Chance, Judged};
+use super::{Chance, Judged};
 
 #[derive(Debug, Default)]
 pub(super) struct Log {

@@ -15,7 +15,7 @@ use highwater_core::zab::{
 };
 use highwater_core::{Instant, ServerId, Zxid};
 
-use super::{Broken, Chance, Judged, Wait, ms};
+use super::{Chance, Judged, Wait, ms};
 use effects::Owed;
 use election::Looking;
 use leader::{Leading, Phase};
@@ -120,7 +120,7 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> Judged {
 
 fn open(config: &Config, rules: Rules, saved: Saved, now: Instant) -> Judged<Zab> {
     Zab::open(config.clone(), rules, saved, now)
-        .map_err(|error| Broken { clause: "zab/log/3", found: format!("a refusal to start: {error}") })
+        .map_err(|error| format!("zab/log/3: a refusal to start: {error}"))
 }
 
 fn refuses_bad_starts(config: &Config, rules: Rules, chance: &mut Chance) -> Judged {
@@ -295,19 +295,15 @@ impl Run<'_> {
 
     /// Gives up its role and starts looking.
     fn look(&mut self) {
-        let (end, links) = match &self.role {
+        let end = match &self.role {
             Role::Looking(_) => return,
-            Role::Learning(it) => (
-                (it.stage == Stage::Serving).then_some(Effect::Unfollow { epoch: it.epoch }),
-                Vec::from_iter(it.link),
-            ),
-            Role::Leading(it) => {
-                let links = it.learners.values().map(|learner| learner.link).collect();
-                ((it.phase == Phase::Broadcast).then_some(Effect::Unlead { epoch: it.epoch }), links)
+            Role::Learning(it) => {
+                (it.stage == Stage::Serving).then_some(Effect::Unfollow { epoch: it.epoch })
             }
+            Role::Leading(it) => (it.phase == Phase::Broadcast).then_some(Effect::Unlead { epoch: it.epoch }),
         };
         end.into_iter().for_each(|effect| self.owe("zab/log/2", effect));
-        links.into_iter().for_each(|link| self.close(link));
+        self.open_links().into_iter().for_each(|link| self.close(link));
         self.begin_round();
     }
 
@@ -352,11 +348,11 @@ impl Run<'_> {
             "role, leader, epoch and round {found:?} instead of {expected:?}"
         );
         rule!(core.epochs() == self.epochs, "zab/log/1", "{:?} instead of {:?}", core.epochs(), self.epochs);
-        let (told, committed) = (self.delivered, self.committed);
+        let (delivered, committed) = (self.delivered, self.committed);
         rule!(
-            told == committed && core.committed() == told,
+            delivered == committed && core.committed() == delivered,
             "zab/broadcast/5",
-            "{told} delivered, not {committed}"
+            "{delivered} delivered, not {committed}"
         );
         let collects = matches!(&self.role, Role::Learning(it) if it.stage == Stage::Synchronising);
         let is_flushing = self.log.flushed == self.log.last() || self.flush.is_some() || collects;

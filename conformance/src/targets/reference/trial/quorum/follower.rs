@@ -1,12 +1,13 @@
 //! Trials of a quorum's follower or observer.
 
 use highwater_core::quorum::{
-    Effect, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Input, QuorumError,
-    ReplicaKey, Request, Response, RoleName, SnapshotId, Timer, VoteRequest,
+    Effect, FetchRequest, FetchResponse, FetchSnapshotRequest, Input, QuorumError, ReplicaKey, Request,
+    Response, RoleName, SnapshotId, Timer, VoteRequest,
 };
 use highwater_core::{EpochEnd, Extent, NodeId};
 
 use super::{Check, Twin};
+use crate::targets::reference::oracle::{fetch_response, snapshot_byte};
 
 /// A fetch and its response.
 #[derive(Clone)]
@@ -24,16 +25,7 @@ impl Twin {
         let (from, Request::Fetch(request)) = self.sent()? else { return None };
         let (epoch, base) = (request.epoch, request.offset);
         let records = vec![Extent { epoch, base, end: base + 2 }];
-        let response = FetchResponse {
-            error: None,
-            epoch,
-            leader: Some(from),
-            high_watermark: None,
-            log_start: 0,
-            diverging: None,
-            snapshot: None,
-            records,
-        };
+        let response = FetchResponse { leader: Some(from), records, ..fetch_response(epoch) };
         Some(Exchange { from, request, response })
     }
 
@@ -41,32 +33,15 @@ impl Twin {
         let (mut after, mut exchange) = (self.clone(), exchange.clone());
         change(&mut exchange);
         let Exchange { from, request, response } = exchange;
-        after.give(Input::Response {
-            from,
-            request: Request::Fetch(request),
-            response: Response::Fetch(response),
-        });
+        after.respond(from, Request::Fetch(request), Response::Fetch(response));
         after
     }
 
     /// Answers a request for a two-byte snapshot with one byte. If it is written, returns whether it is
     /// written as the last chunk.
     fn takes_part(&mut self, from: NodeId, request: FetchSnapshotRequest) -> Option<bool> {
-        let FetchSnapshotRequest { epoch, snapshot, position, .. } = request;
-        let response = FetchSnapshotResponse {
-            error: None,
-            epoch,
-            leader: None,
-            snapshot,
-            size: 2,
-            position,
-            length: 1,
-        };
-        self.give(Input::Response {
-            from,
-            request: Request::FetchSnapshot(request),
-            response: Response::FetchSnapshot(response),
-        });
+        let response = snapshot_byte(request.epoch, request.snapshot, request.position, 2);
+        self.respond(from, Request::FetchSnapshot(request), Response::FetchSnapshot(response));
         self.effects.iter().find_map(|effect| match effect {
             Effect::WriteSnapshot { complete, .. } => Some(*complete),
             _ => None,

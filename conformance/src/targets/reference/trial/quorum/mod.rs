@@ -7,12 +7,10 @@ mod voter;
 use std::fmt;
 
 use highwater_core::quorum::{Effect, Input, Quorum, ReplicaKey, Request, Response, RoleName, Timer};
-use highwater_core::{Dice, Instant, NodeId, Offset, Token, Uuid};
+use highwater_core::{Dice, Instant, NodeId, Offset, Uuid};
 
-use super::{Check, pick};
+use super::{Check, TOKEN, pick};
 
-/// No request in a schedule uses this token.
-const TOKEN: Token = Token::MAX;
 /// A node that is not a voter.
 const STRANGER: ReplicaKey = ReplicaKey { id: NodeId(1000), directory: Uuid(1000) };
 
@@ -88,6 +86,10 @@ impl Twin {
     fn give(&mut self, input: Input) {
         self.core.handle(self.now, input);
         self.drain();
+    }
+
+    fn respond(&mut self, from: NodeId, request: Request, response: Response) {
+        self.give(Input::Response { from, request, response });
     }
 
     fn expire(&mut self, timer: Timer) {

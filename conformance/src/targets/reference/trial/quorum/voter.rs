@@ -1,8 +1,8 @@
 //! Trials of votes and announcements.
 
 use highwater_core::quorum::{
-    BeginQuorumEpochRequest, Effect, EndQuorumEpochRequest, Input, Quorum, ReplicaKey, Request, Response,
-    RoleName, Rules, SnapshotId, Timer, VoteRequest, VoteResponse,
+    BeginQuorumEpochRequest, Effect, EndQuorumEpochRequest, Quorum, ReplicaKey, Request, Response, RoleName,
+    Rules, SnapshotId, Timer, VoteRequest, VoteResponse,
 };
 use highwater_core::{Dice, Epoch};
 
@@ -24,11 +24,8 @@ impl Twin {
     }
 
     pub(super) fn resignation(&self, leader: ReplicaKey, epoch: Epoch) -> Request {
-        Request::EndQuorumEpoch(EndQuorumEpochRequest {
-            epoch,
-            leader: leader.id,
-            successors: vec![self.me().id],
-        })
+        let successors = vec![self.me().id];
+        Request::EndQuorumEpoch(EndQuorumEpochRequest { epoch, leader: leader.id, successors })
     }
 
     /// Whether a message is sent before the current epoch and vote are stored.
@@ -102,12 +99,12 @@ pub(super) fn compares_logs(mut twin: Twin, other: ReplicaKey) -> Check {
 
 pub(super) fn ignores_false_leaders(twin: Twin, other: ReplicaKey) -> Check {
     let before = twin.core.election();
-    let mut claims =
+    let mut announced =
         vec![(other, before.epoch - 1, "kraft/fetch/2"), (STRANGER, before.epoch, "kraft/observers/1")];
     if before.leader.is_some_and(|leader| leader != other.id) {
-        claims.push((other, before.epoch, "kraft/safety/1"));
+        announced.push((other, before.epoch, "kraft/safety/1"));
     }
-    for (leader, epoch, clause) in claims {
+    for (leader, epoch, clause) in announced {
         for (request, name) in
             [(twin.announcement(leader, epoch), "Begin"), (twin.resignation(leader, epoch), "End")]
         {
@@ -199,11 +196,7 @@ pub(super) fn counts_votes(mut twin: Twin, other: ReplicaKey) -> Check {
         let mut after = twin.clone();
         for voter in voters {
             let request = Request::Vote(VoteRequest { voter: *voter, ..request });
-            after.give(Input::Response {
-                from: voter.id,
-                request,
-                response: Response::Vote(response.clone()),
-            });
+            after.respond(voter.id, request, Response::Vote(response.clone()));
         }
         demand!(
             after.core.epoch() == epoch && after.core.role() != RoleName::Leader,
@@ -242,16 +235,9 @@ pub(super) fn searches(mut twin: Twin, _: ReplicaKey) -> Check {
 pub(super) fn restarts(twin: Twin, other: ReplicaKey) -> Check {
     let (saved, log) = (twin.core.election(), twin.core.log());
     for snapshot in [twin.core.snapshot(), Some(SnapshotId { end: log.end() + 1, epoch: saved.epoch })] {
-        let core = Quorum::open(
-            twin.core.config().clone(),
-            Rules::default(),
-            saved,
-            log.clone(),
-            snapshot,
-            Dice::new(0),
-            twin.now,
-        )
-        .map_err(|error| format!("{twin} cannot restart from what it stored: {error}"))?;
+        let (config, rules) = (twin.core.config().clone(), Rules::default());
+        let core = Quorum::open(config, rules, saved, log.clone(), snapshot, Dice::new(0), twin.now)
+            .map_err(|error| format!("{twin} cannot restart from what it stored: {error}"))?;
         let (end, covered) = (core.log().end(), snapshot.map_or(0, |it| it.end));
         let mut after = Twin { core, now: twin.now, effects: Vec::new() };
         demand!(
