@@ -6,7 +6,7 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::net::{SocketAddr, TcpListener as StdListener};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use highwater_log::disk::RealDisk;
 use highwater_log::files::meta_properties::{self, MetaProperties};
@@ -409,9 +409,7 @@ async fn open_node(
     client: Option<zookeeper_client::Client>,
 ) -> Result<(NodeTask, Option<zookeeper::Handle>), StartError> {
     let origin = Instant::now();
-    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let clock_origin_ms = i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX);
-    let node_config = NodeConfig { clock_origin_ms, ..node_config };
+    let node_config = NodeConfig { clock_origin_ms: wall_ms(), ..node_config };
     let speaker = Speaker {
         quorum: kafka::Speaker {
             cluster: node_config.cluster_id.clone().into(),
@@ -464,4 +462,9 @@ async fn open_node(
 /// A different seed at each start.
 pub(crate) fn seed() -> u64 {
     RandomState::new().build_hasher().finish()
+}
+
+/// The wall-clock time, in milliseconds since 1970.
+pub(crate) fn wall_ms() -> i64 {
+    i64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(i64::MAX)
 }

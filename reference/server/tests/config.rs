@@ -166,200 +166,166 @@ fn values_reach_the_node() {
 /// Each mistake and its full error message.
 #[test]
 fn mistakes_are_told_with_line_key_value_and_cure() {
-    let cases = [
+    let combined = [
         (
-            COMBINED,
             "num.partitions=0",
             "s.properties:6: num.partitions: found \"0\", expected a whole number from 1 to 2147483647. Correct it, or remove it to use the default, 1.",
         ),
         (
-            COMBINED,
             "delete.topic.enable=yes",
             "s.properties:6: delete.topic.enable: found \"yes\", expected true or false. Correct it, or remove it to use the default, true.",
         ),
         (
-            COMBINED,
             "node.id=-1",
             "s.properties:2: node.id: found \"-1\", expected a whole number from 0 to 2147483647. Correct it.",
         ),
         (
-            COMBINED,
             "broker.id=3",
             "s.properties:6: broker.id: found 3, expected 1, the same as node.id. Remove broker.id: it is the old name of node.id.",
         ),
         (
-            COMBINED,
             "process.roles=broker,zookeeper",
             "s.properties:1: process.roles: found \"broker,zookeeper\", expected a list of broker, controller. Correct it.",
         ),
         (
-            COMBINED,
             "controller.quorum.voters=2@127.0.0.1:9093",
             "s.properties:3: controller.quorum.voters: found voters 2, expected a list that includes this node, 1, since it is a controller. Add 1@HOST:PORT, or remove controller from process.roles.",
         ),
         (
-            BROKER,
-            "controller.quorum.voters=2@127.0.0.1:9093",
-            "s.properties:3: controller.quorum.voters: found voters 2, expected a list without this node, 2, since it is not a controller. Remove 2, or add controller to process.roles.",
-        ),
-        (
-            BROKER,
-            "controller.quorum.voters=1@127.0.0.1",
-            "s.properties:3: controller.quorum.voters: found \"1@127.0.0.1\", expected a comma-separated list of ID@HOST:PORT. Use a value such as 1@127.0.0.1:9093.",
-        ),
-        (
-            BROKER,
-            "controller.quorum.voters=1@0.0.0.0:9093",
-            "s.properties:3: controller.quorum.voters: found \"1@0.0.0.0:9093\", expected an address that other nodes can connect to. Use the controller's host name or address.",
-        ),
-        (
-            BROKER,
-            "controller.quorum.voters=1@a:1,1@b:2",
-            "s.properties:3: controller.quorum.voters: found voter 1 twice, at a:1 and b:2, expected each voter once. Remove one of them.",
-        ),
-        (
-            BROKER,
-            "controller.quorum.bootstrap.servers=1@a:9093",
-            "s.properties:6: controller.quorum.bootstrap.servers: found \"1@a:9093\", expected a comma-separated list of HOST:PORT, without node ids. Use a value such as 127.0.0.1:9093.",
-        ),
-        (
-            BROKER,
-            "controller.quorum.voters=",
-            "s.properties:3: controller.quorum.voters: found nothing, expected the controllers of the cluster. Set controller.quorum.voters=ID@HOST:PORT, listing every controller of the cluster. For voters that change, set controller.quorum.bootstrap.servers=HOST:PORT instead.",
-        ),
-        (
-            COMBINED,
             "listeners=PLAINTEXT://h:9092",
             "s.properties:5: controller.listener.names: found CONTROLLER, which is not in listeners, expected names that are in listeners. Add CONTROLLER://HOST:PORT to listeners.",
         ),
         (
-            COMBINED,
             "listeners=CONTROLLER://h:9093",
             "s.properties:4: listeners: found only controller listeners, expected at least one that is not in controller.listener.names, for clients and other brokers. Add PLAINTEXT://HOST:PORT to listeners.",
         ),
         (
-            COMBINED,
             "listeners=PLAINTEXT://h:1,CONTROLLER://h:1",
             "s.properties:4: listeners: found PLAINTEXT://h:1 and CONTROLLER://h:1 on the same port, expected a separate port for each. Change one of the ports.",
         ),
+    ];
+    let controller = [(
+        "listeners=CONTROLLER://a:1,PLAINTEXT://a:2",
+        "s.properties:4: listeners: found the listener PLAINTEXT://a:2, expected only controller listeners on a controller-only node. Remove it from listeners, add it to controller.listener.names, or add broker to process.roles.",
+    )];
+    let broker = [
         (
-            BROKER,
+            "controller.quorum.voters=2@127.0.0.1:9093",
+            "s.properties:3: controller.quorum.voters: found voters 2, expected a list without this node, 2, since it is not a controller. Remove 2, or add controller to process.roles.",
+        ),
+        (
+            "controller.quorum.voters=1@127.0.0.1",
+            "s.properties:3: controller.quorum.voters: found \"1@127.0.0.1\", expected a comma-separated list of ID@HOST:PORT. Use a value such as 1@127.0.0.1:9093.",
+        ),
+        (
+            "controller.quorum.voters=1@0.0.0.0:9093",
+            "s.properties:3: controller.quorum.voters: found \"1@0.0.0.0:9093\", expected an address that other nodes can connect to. Use the controller's host name or address.",
+        ),
+        (
+            "controller.quorum.voters=1@a:1,1@b:2",
+            "s.properties:3: controller.quorum.voters: found voter 1 twice, at a:1 and b:2, expected each voter once. Remove one of them.",
+        ),
+        (
+            "controller.quorum.bootstrap.servers=1@a:9093",
+            "s.properties:6: controller.quorum.bootstrap.servers: found \"1@a:9093\", expected a comma-separated list of HOST:PORT, without node ids. Use a value such as 127.0.0.1:9093.",
+        ),
+        (
+            "controller.quorum.voters=",
+            "s.properties:3: controller.quorum.voters: found nothing, expected the controllers of the cluster. Set controller.quorum.voters=ID@HOST:PORT, listing every controller of the cluster. For voters that change, set controller.quorum.bootstrap.servers=HOST:PORT instead.",
+        ),
+        (
             "listeners=PLAINTEXT:9092",
             "s.properties:4: listeners: found \"PLAINTEXT:9092\", expected a comma-separated list of NAME://HOST:PORT. Use a value such as PLAINTEXT://127.0.0.1:9092.",
         ),
         (
-            BROKER,
             "listeners=PLAINTEXT://a:1,PLAINTEXT://b:2",
             "s.properties:4: listeners: found PLAINTEXT twice, PLAINTEXT://a:1 and PLAINTEXT://b:2, expected each name once. Rename one of them.",
         ),
         (
-            BROKER,
             "listeners=SSL://a:1\ninter.broker.listener.name=SSL",
             "s.properties:4: listeners: found the listener SSL, which uses SSL, expected PLAINTEXT, the only supported protocol. Use PLAINTEXT, and put TLS and authentication in front of the broker.",
         ),
         (
-            BROKER,
             "listeners=PLAINTEXT://a:1,INSIDE://a:2",
             "s.properties:4: listeners: found the listener INSIDE, which is not in listener.security.protocol.map, expected PLAINTEXT, the only supported protocol. Add INSIDE:PLAINTEXT to listener.security.protocol.map, along with all other listeners.",
         ),
         (
-            BROKER,
             "listeners=PLAINTEXT://a:1,CONTROLLER://a:2",
             "s.properties:4: listeners: found the controller listener CONTROLLER://a:2, expected only broker listeners on a broker-only node. Remove it from listeners; or add controller to process.roles, and this node to controller.quorum.voters.",
         ),
         (
-            CONTROLLER,
-            "listeners=CONTROLLER://a:1,PLAINTEXT://a:2",
-            "s.properties:4: listeners: found the listener PLAINTEXT://a:2, expected only controller listeners on a controller-only node. Remove it from listeners, add it to controller.listener.names, or add broker to process.roles.",
-        ),
-        (
-            BROKER,
             "listener.security.protocol.map=PLAINTEXT:SASL_SSL,CONTROLLER:PLAINTEXT",
             "s.properties:6: listener.security.protocol.map: found PLAINTEXT:SASL_SSL, expected the protocol PLAINTEXT. Write PLAINTEXT:PLAINTEXT, and put TLS and authentication in front of the broker; or remove it.",
         ),
         (
-            BROKER,
             "security.inter.broker.protocol=SASL_PLAINTEXT",
             "s.properties:6: security.inter.broker.protocol: found SASL_PLAINTEXT, expected PLAINTEXT. Remove it: only PLAINTEXT is supported; put TLS in front of the broker.",
         ),
         (
-            BROKER,
             "inter.broker.listener.name=INSIDE",
             "s.properties:6: inter.broker.listener.name: found the inter-broker listener INSIDE, expected one that is advertised: PLAINTEXT. Set inter.broker.listener.name to one of them.",
         ),
         (
-            BROKER,
             "advertised.listeners=PLAINTEXT://0.0.0.0:9092",
             "s.properties:6: advertised.listeners: found PLAINTEXT://0.0.0.0:9092 as the advertised address, expected a host that clients can connect to. Set advertised.listeners=PLAINTEXT://HOST:9092.",
         ),
         (
-            BROKER,
             "listeners=PLAINTEXT://[::]:9092",
             "s.properties:4: listeners: found PLAINTEXT://[::]:9092 as the advertised address, expected a host that clients can connect to. Set advertised.listeners=PLAINTEXT://HOST:9092.",
         ),
         (
-            BROKER,
             "controller.listener.names=",
             "s.properties:5: controller.listener.names: found nothing, expected the name of the controller listener. Set controller.listener.names=CONTROLLER.",
         ),
         (
-            BROKER,
             "log.dirs=/a,/a/",
             "s.properties:6: log.dirs: found /a/ twice, expected each directory once. Remove one of them.",
         ),
         (
-            BROKER,
             "broker.heartbeat.interval.ms=9000",
             "s.properties:6: broker.heartbeat.interval.ms: found 9000, expected less than broker.session.timeout.ms, 9000. Set it to a quarter of that, so that a lost heartbeat does no harm.",
         ),
         (
-            BROKER,
             "replica.fetch.wait.max.ms=30001\nreplica.socket.timeout.ms=40000",
             "s.properties:6: replica.fetch.wait.max.ms: found 30001, expected at most replica.lag.time.max.ms, 30000, since followers would leave the ISR while they wait. Lower it, or raise the other setting.",
         ),
         (
-            BROKER,
             "group.min.session.timeout.ms=1800001",
             "s.properties:6: group.min.session.timeout.ms: found minimum 1800001 and maximum 1800000, expected group.min.session.timeout.ms to be at most group.max.session.timeout.ms. Lower the minimum or raise the maximum.",
         ),
         (
-            BROKER,
             "max.connections.per.ip=0",
             "s.properties:6: max.connections.per.ip: found 0, which lets nobody connect, expected 1 or more. Raise it, or list the allowed hosts in max.connections.per.ip.overrides.",
         ),
         (
-            BROKER,
             "max.connections.per.ip.overrides=a",
             "s.properties:6: max.connections.per.ip.overrides: found \"a\", expected a comma-separated list of HOST:COUNT. Use a value such as 127.0.0.1:200.",
         ),
         (
-            BROKER,
             "log.retention.ms=0",
             "s.properties:6: log.retention.ms: found 0, expected 1 or more, or -1 for no limit. Correct it, or remove it.",
         ),
         (
-            BROKER,
             "socket.send.buffer.bytes=0",
             "s.properties:6: socket.send.buffer.bytes: found 0, expected 1 or more, or -1 for the system default. Correct it, or remove it to use the default, 102400.",
         ),
         (
-            BROKER,
             "remote.log.storage.system.enable=true",
             "s.properties:6: remote.log.storage.system.enable: found \"true\", expected the default, false. Remove it: tiered storage is not supported.",
         ),
         (
-            BROKER,
             "highwater.metrics.listener=a:b",
             "s.properties:6: highwater.metrics.listener: found \"a:b\", expected HOST:PORT or PORT. Use a value such as 127.0.0.1:9404, or remove it to turn metrics off.",
         ),
         (
-            BROKER,
             "broker.rack=\\u12",
             "s.properties:6: found \"\\\\u12\", expected \\u and four hexadecimal digits. Write a literal backslash twice.",
         ),
     ];
-    for (base, lines, expected) in cases {
-        assert_eq!(errors(&with(base, lines)), expected, "{lines}");
+    for (base, cases) in [(COMBINED, &combined[..]), (CONTROLLER, &controller), (BROKER, &broker)] {
+        for (lines, expected) in cases {
+            assert_eq!(errors(&with(base, lines)), *expected, "{lines}");
+        }
     }
 }
 

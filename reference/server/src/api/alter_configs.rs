@@ -3,14 +3,10 @@
 //! Only topic configuration and its broker-level defaults can change at runtime. Other keys are rejected with
 //! a message saying where to set them.
 
-use std::sync::Arc;
-
-use bytes::Bytes;
 use highwater_core::controller::{
     ConfigChange, ConfigKey, ConfigOperation, ConfigResource, ControllerError, ControllerRequest,
     ControllerResponse, Image, topic_config_of_broker,
 };
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::alter_configs::{request as older, response as older_response};
 use highwater_wire::messages::{
     AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest,
@@ -18,9 +14,9 @@ use highwater_wire::messages::{
 };
 use highwater_wire::{ErrorCode, Str};
 
-use super::{Begun, Client, Context, cluster, controller, decode, ready};
+use super::{Call, Handled, cluster, controller};
 use crate::config::table;
-use crate::translate::{self, configs};
+use crate::translate::{self, configs, rejection};
 
 /// The requested changes to a resource, or why they are invalid.
 type Wanted = Result<(ConfigResource, Vec<ConfigChange>), ControllerError>;
@@ -29,42 +25,35 @@ type Wanted = Result<(ConfigResource, Vec<ConfigChange>), ControllerError>;
 const TIMEOUT_MS: i32 = 30_000;
 
 /// Answers IncrementalAlterConfigs once the controller has decided.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    client: &Client,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: IncrementalAlterConfigsRequest = decode(header, body)?;
+pub(super) async fn respond(
+    call: Call<'_>,
+    request: IncrementalAlterConfigsRequest,
+) -> Handled<IncrementalAlterConfigsResponse> {
     let resources = request.resources.iter();
     let names: Vec<(i8, Str)> =
         resources.map(|wanted| (wanted.resource_type, wanted.resource_name.clone())).collect();
     let wanted = request.resources.iter().map(configs::changes).collect();
-    let results = alter(context, client, &names, wanted, request.validate_only).await?;
+    let results = alter(call, &names, wanted, request.validate_only).await?;
     let altered = names.iter().zip(results);
     let responses = altered.map(|((kind, name), result)| configs::altered(*kind, name, result)).collect();
-    let response = IncrementalAlterConfigsResponse { responses, ..Default::default() };
-    ready::<IncrementalAlterConfigsRequest>(header, &response)
+    Ok(IncrementalAlterConfigsResponse { responses, ..Default::default() })
 }
 
 /// Answers AlterConfigs once the controller has decided.
 ///
 /// Omitted keys are deleted if this node knows that they are set. Keys set concurrently by another client
 /// survive.
-pub(super) async fn begin_older(
-    context: &Arc<Context>,
-    client: &Client,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: AlterConfigsRequest = decode(header, body)?;
+pub(super) async fn respond_older(
+    call: Call<'_>,
+    request: AlterConfigsRequest,
+) -> Handled<AlterConfigsResponse> {
     let resources = request.resources.iter();
     let names: Vec<(i8, Str)> =
         resources.map(|wanted| (wanted.resource_type, wanted.resource_name.clone())).collect();
-    let wanted = context.node.look(move |node| {
+    let wanted = call.context.node.look(move |node| {
         request.resources.iter().map(|wanted| replacement(node.image(), wanted)).collect::<Vec<Wanted>>()
     });
-    let results = alter(context, client, &names, wanted.await?, request.validate_only).await?;
+    let results = alter(call, &names, wanted.await?, request.validate_only).await?;
     let altered = names.iter().zip(results);
     let responses = altered.map(|((kind, name), result)| {
         let (error_code, error_message) = translate::codes(result);
@@ -75,8 +64,7 @@ pub(super) async fn begin_older(
             resource_name: name.clone(),
         }
     });
-    let response = AlterConfigsResponse { responses: responses.collect(), ..Default::default() };
-    ready::<AlterConfigsRequest>(header, &response)
+    Ok(AlterConfigsResponse { responses: responses.collect(), ..Default::default() })
 }
 
 /// The changes that replace a resource's whole configuration with this one.
@@ -104,12 +92,11 @@ fn replacement(image: &Image, wanted: &older::AlterConfigsResource) -> Wanted {
 
 /// Sends the valid changes to the controller. Returns one result per resource.
 async fn alter(
-    context: &Context,
-    client: &Client,
+    call: Call<'_>,
     names: &[(i8, Str)],
     wanted: Vec<Wanted>,
     validate_only: bool,
-) -> Result<Vec<Result<(), ControllerError>>, Begun> {
+) -> Handled<Vec<Result<(), ControllerError>>> {
     let keys = wanted.iter().flatten().map(|(_, changes)| changes.len()).sum::<usize>();
     let bound = controller::check_parts(names.len().max(keys));
     let once = controller::named_once(names);
@@ -124,24 +111,12 @@ async fn alter(
             Ok((resource, changes))
         })
         .collect();
-    let changes: Vec<_> = checked.iter().flatten().cloned().collect();
-    let count = changes.len();
-    let results = if changes.is_empty() {
-        Vec::new()
-    } else {
-        let asked = ControllerRequest::AlterConfigs { changes, validate_only };
-        match controller::ask(context, client, asked, controller::deadline(TIMEOUT_MS)).await? {
-            ControllerResponse::AlterConfigs(Ok(results)) => results,
-            ControllerResponse::AlterConfigs(Err(error)) => vec![Err(error); count],
-            _ => Vec::new(),
-        }
+    let request = |changes| ControllerRequest::AlterConfigs { changes, validate_only };
+    let results = |response| match response {
+        ControllerResponse::AlterConfigs(results) => results,
+        _ => Ok(Vec::new()),
     };
-    let mut results = results.into_iter();
-    let merged = checked.into_iter().map(|checked| match checked {
-        Ok(_) => results.next().unwrap_or_else(|| Err(translate::unanswered())),
-        Err(error) => Err(error),
-    });
-    Ok(merged.collect())
+    Ok(controller::decide(call, &checked, controller::deadline(TIMEOUT_MS), request, results).await?)
 }
 
 /// Checks what the controller does not: topic names and broker configuration.
@@ -158,29 +133,26 @@ fn check(resource: &ConfigResource, changes: &[ConfigChange]) -> Result<(), Cont
         return Err(ControllerError { code: code.0, message });
     }
     for ConfigChange { key, operation } in changes {
-        let refused = |code: ErrorCode, message: String| Err(ControllerError { code: code.0, message });
         let Some((of_topics, synonym)) = topic_config_of_broker(key) else {
             // Unknown keys may be deleted, since they may come from another version.
             match (table::find(key), operation) {
                 (None, ConfigOperation::Delete) => continue,
                 (None, _) => {
-                    return refused(
-                        ErrorCode::INVALID_CONFIG,
-                        format!("unknown broker configuration {key:?}"),
-                    );
+                    let message = format!("unknown broker configuration {key:?}");
+                    return Err(rejection(ErrorCode::INVALID_CONFIG, message));
                 }
                 (Some(_), _) => {
                     let message = format!(
                         "{key} cannot be changed while the broker is running: set it in the broker's properties file"
                     );
-                    return refused(ErrorCode::INVALID_REQUEST, message);
+                    return Err(rejection(ErrorCode::INVALID_REQUEST, message));
                 }
             }
         };
         if let ConfigOperation::Set(value) = operation
             && let Err(expected) = synonym.check(of_topics, value)
         {
-            return refused(ErrorCode::INVALID_CONFIG, format!("{key}: {value:?} is not {expected}"));
+            return Err(rejection(ErrorCode::INVALID_CONFIG, format!("{key}: {value:?} is not {expected}")));
         }
     }
     Ok(())

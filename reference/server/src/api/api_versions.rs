@@ -43,11 +43,8 @@ pub(super) async fn begin(
     }
     let (name, version) = (request.client_software_name, request.client_software_version);
     if !is_software(&name) || !is_software(&version) {
-        let error_code = ErrorCode::INVALID_REQUEST.0;
-        return ready::<ApiVersionsRequest>(
-            header,
-            &ApiVersionsResponse { error_code, ..Default::default() },
-        );
+        let response = ApiVersionsResponse { error_code: ErrorCode::INVALID_REQUEST.0, ..Default::default() };
+        return ready::<ApiVersionsRequest>(header, &response);
     }
     client.software = Some((name, version));
     let supported = FEATURES.iter().filter(|(_, least, _)| *least > 0 || header.version >= LEVEL_0_SINCE);
@@ -102,24 +99,15 @@ fn is_software(text: &str) -> bool {
 
 fn served(kind: ListenerKind) -> Vec<ApiVersion> {
     let apis = Api::ALL.iter().filter(|api| is_served(kind, **api));
-    let versions = apis.map(|api| ApiVersion {
-        api_key: api.key(),
+    let apis = apis.map(|api| match api {
         // Like Kafka, advertise Produce from version 0 without serving it: otherwise older librdkafka silently turns compression off (KAFKA-18659).
-        min_version: if *api == Api::Produce { 0 } else { *api.versions().start() },
-        max_version: *api.versions().end(),
+        Api::Produce => (api.key(), 0..=*api.versions().end()),
+        _ => (api.key(), api.versions()),
     });
-    let refused = super::unsupported::apis(kind).iter().map(|api| ApiVersion {
-        api_key: api.key,
-        min_version: *api.versions.start(),
-        max_version: *api.versions.end(),
-    });
-    let mut all: Vec<ApiVersion> = versions.chain(refused).collect();
-    for (api_key, versions) in super::raft_voters::apis(kind) {
-        all.push(ApiVersion {
-            api_key: *api_key,
-            min_version: *versions.start(),
-            max_version: *versions.end(),
-        });
+    let refused = super::unsupported::apis(kind).iter().map(|api| (api.key, api.versions.clone()));
+    let mut all = Vec::new();
+    for (api_key, versions) in apis.chain(refused).chain(super::raft_voters::apis(kind).iter().cloned()) {
+        all.push(ApiVersion { api_key, min_version: *versions.start(), max_version: *versions.end() });
     }
     all.sort_by_key(|api| api.api_key);
     all

@@ -12,8 +12,9 @@ use highwater_node::message::{ClientRequest, ClientResponse, PeerRequest, PeerRe
 use highwater_wire::ErrorCode;
 use tokio::time::Instant;
 
-use super::{Client, Context, ListenerKind};
+use super::{Call, Context, ListenerKind, WRONG_TYPE};
 use crate::runtime::Stopped;
+use crate::translate::{rejection, unanswered};
 
 /// The cap on a request's timeout for the controller.
 const PATIENCE_MAX: Duration = Duration::from_secs(300);
@@ -33,6 +34,9 @@ const PARTS_MAX: usize = 10_000;
 
 /// The sender of requests on a controller listener, which carry no node id. Nothing depends on it.
 const NOBODY: NodeId = NodeId(-1);
+
+/// A part of a request or of its response, or why it is rejected.
+pub(super) type Checked<T> = Result<T, ControllerError>;
 
 /// The deadline for a request with this timeout in milliseconds.
 pub(crate) fn deadline(timeout_ms: i32) -> Instant {
@@ -60,8 +64,7 @@ pub(super) fn named_once<K: Eq + Hash>(
         if !repeated.contains(name) {
             return Ok(());
         }
-        let message = "it appears twice in the request; list it once".to_owned();
-        Err(ControllerError { code: ErrorCode::INVALID_REQUEST.0, message })
+        Err(rejection(ErrorCode::INVALID_REQUEST, "it appears twice in the request; list it once"))
     }
 }
 
@@ -76,27 +79,22 @@ pub(super) fn soon() -> Instant {
 /// controller applied the request before it failed. On a controller listener this node either decides or
 /// refuses.
 pub(super) async fn ask(
-    context: &Context,
-    client: &Client,
+    call: Call<'_>,
     request: ControllerRequest,
     deadline: Instant,
 ) -> Result<ControllerResponse, Stopped> {
-    let refuse = |code: ErrorCode, message: &str| {
-        request.refused(ControllerError { code: code.0, message: message.to_owned() })
-    };
-    if client.kind == ListenerKind::Controller {
-        let answer = context.node.serve(NOBODY, PeerRequest::Controller(request.clone()));
+    let refuse = |code: ErrorCode, message: &str| request.refused(rejection(code, message));
+    if call.client.kind == ListenerKind::Controller {
+        let answer = call.context.node.serve(NOBODY, PeerRequest::Controller(request.clone()));
         return match tokio::time::timeout_at(deadline, answer).await {
             Ok(Ok(PeerResponse::Controller(response))) => Ok(response),
-            Ok(Ok(_)) => {
-                Ok(refuse(ErrorCode::UNKNOWN_SERVER_ERROR, "the node returned the wrong type of response"))
-            }
+            Ok(Ok(_)) => Ok(refuse(ErrorCode::UNKNOWN_SERVER_ERROR, WRONG_TYPE)),
             Ok(Err(stopped)) => Err(stopped),
             Err(_) => Ok(refuse(ErrorCode::REQUEST_TIMED_OUT, "the controller did not decide in time")),
         };
     }
     loop {
-        let answer = context.node.ask(ClientRequest::Controller(request.clone()));
+        let answer = call.context.node.ask(ClientRequest::Controller(request.clone()));
         match tokio::time::timeout_at(deadline, answer).await {
             Ok(Ok(ClientResponse::Controller(Some(response)))) if !is_lost(&response) => return Ok(response),
             Ok(Ok(_)) => {}
@@ -111,6 +109,26 @@ pub(super) async fn ask(
         }
         tokio::time::sleep(RETRY).await;
     }
+}
+
+/// Sends the valid parts to the controller in one `request`, and returns a result for every part. `results`
+/// unwraps the response.
+pub(super) async fn decide<P: Clone, T: Clone>(
+    call: Call<'_>,
+    parts: &[Checked<P>],
+    deadline: Instant,
+    request: impl FnOnce(Vec<P>) -> ControllerRequest,
+    results: fn(ControllerResponse) -> Checked<Vec<Checked<T>>>,
+) -> Result<Vec<Checked<T>>, Stopped> {
+    let valid: Vec<P> = parts.iter().flatten().cloned().collect();
+    let decided =
+        if valid.is_empty() { Ok(Vec::new()) } else { results(ask(call, request(valid), deadline).await?) };
+    let mut decided = decided.unwrap_or_else(|error| vec![Err(error); parts.len()]).into_iter();
+    let merged = parts.iter().map(|part| match part {
+        Ok(_) => decided.next().unwrap_or_else(|| Err(unanswered())),
+        Err(error) => Err(error.clone()),
+    });
+    Ok(merged.collect())
 }
 
 /// Waits until `seen` holds on this node, or until the deadline.

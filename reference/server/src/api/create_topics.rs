@@ -1,30 +1,21 @@
 //! CreateTopics (KIP-4, KIP-195, KIP-464, KIP-525).
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use bytes::Bytes;
 use highwater_core::Uuid;
 use highwater_core::collect::CollectTree;
 use highwater_core::controller::{ControllerError, ControllerRequest, ControllerResponse, NewTopic};
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::create_topics::response::CreatableTopicResult;
 use highwater_wire::messages::{CreateTopicsRequest, CreateTopicsResponse};
 
-use super::{Begun, Client, Context, controller, decode, describe_configs, ready};
+use super::{Call, Context, Handled, controller, describe_configs};
 use crate::translate::topics;
 
 /// The first version whose response describes the created topics.
 const DESCRIBED_SINCE: i16 = 5;
 
 /// Answers once the controller has decided.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    client: &Client,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: CreateTopicsRequest = decode(header, body)?;
+pub(super) async fn respond(call: Call<'_>, request: CreateTopicsRequest) -> Handled<CreateTopicsResponse> {
     let deadline = controller::deadline(request.timeout_ms);
     let validate_only = request.validate_only;
     let bound = controller::check_parts(request.topics.len());
@@ -35,31 +26,20 @@ pub(super) async fn begin(
         .map(|topic| bound.clone().and(once(&&topic.name)).and_then(|()| topics::new_topic(topic)))
         .map(|topic| topic.map(last_of_each_config))
         .collect();
-    let asked: Vec<NewTopic> = read.iter().flatten().cloned().collect();
-    let results = if asked.is_empty() {
-        Vec::new()
-    } else {
-        let asked = ControllerRequest::CreateTopics { topics: asked.clone(), validate_only };
-        match controller::ask(context, client, asked, deadline).await? {
-            ControllerResponse::CreateTopics(Ok(results)) => results,
-            ControllerResponse::CreateTopics(Err(error)) => vec![Err(error); read.len()],
-            _ => Vec::new(),
-        }
-    };
-    let mut results = results.into_iter();
+    let create = |topics| ControllerRequest::CreateTopics { topics, validate_only };
+    let results = controller::decide(call, &read, deadline, create, |response| match response {
+        ControllerResponse::CreateTopics(results) => results,
+        _ => Ok(Vec::new()),
+    });
     let mut answers = Vec::with_capacity(read.len());
-    for (topic, read) in request.topics.iter().zip(read) {
-        let result = match &read {
-            Ok(_) => results.next().unwrap_or_else(|| Err(crate::translate::unanswered())),
-            Err(error) => Err(error.clone()),
-        };
+    for ((topic, read), result) in request.topics.iter().zip(&read).zip(results.await?) {
         let is_created = result.is_ok();
         let mut answer = topics::created(&topic.name, result);
         if is_created
-            && header.version >= DESCRIBED_SINCE
-            && let Ok(topic) = &read
+            && call.header.version >= DESCRIBED_SINCE
+            && let Ok(topic) = read
         {
-            describe(context, topic, &mut answer).await?;
+            describe(call.context, topic, &mut answer).await?;
         }
         answers.push(answer);
     }
@@ -69,10 +49,9 @@ pub(super) async fn begin(
         // A client that creates a topic usually looks it up next, most often on this broker.
         let known =
             move |node: &highwater_node::Node<_>| created.iter().all(|id| node.image().topic(*id).is_some());
-        controller::until(context, deadline.min(controller::soon()), known).await?;
+        controller::until(call.context, deadline.min(controller::soon()), known).await?;
     }
-    let response = CreateTopicsResponse { topics: answers, ..Default::default() };
-    ready::<CreateTopicsRequest>(header, &response)
+    Ok(CreateTopicsResponse { topics: answers, ..Default::default() })
 }
 
 /// If a setting is given twice, the last value wins, as in Kafka.
@@ -82,11 +61,7 @@ fn last_of_each_config(topic: NewTopic) -> NewTopic {
 }
 
 /// Describes the topic that was, or would be, created.
-async fn describe(
-    context: &Context,
-    topic: &NewTopic,
-    answer: &mut CreatableTopicResult,
-) -> Result<(), Begun> {
+async fn describe(context: &Context, topic: &NewTopic, answer: &mut CreatableTopicResult) -> Handled<()> {
     let (partitions, factor) = match topic.assignments.as_slice() {
         [] => (topic.partitions, topic.replication_factor),
         [first, ..] => (topic.assignments.len() as i32, first.len() as i16),

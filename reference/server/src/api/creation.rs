@@ -12,7 +12,7 @@ use highwater_core::controller::{
 };
 use highwater_wire::{ErrorCode, Str};
 
-use super::{Begun, Client, Context, cluster, controller};
+use super::{Call, Handled, cluster, controller};
 use crate::config::ServerConfig;
 use crate::runtime::OFFSETS_TOPIC;
 
@@ -21,11 +21,8 @@ const CREATION_WAIT: Duration = Duration::from_secs(1);
 
 /// Creates the topics that do not exist, and waits briefly for this broker to see them. Returns those that
 /// cannot be created.
-pub(super) async fn create_missing(
-    context: &Context,
-    client: &Client,
-    names: &BTreeSet<Str>,
-) -> Result<Vec<(Str, ErrorCode)>, Begun> {
+pub(super) async fn create_missing(call: Call<'_>, names: &BTreeSet<Str>) -> Handled<Vec<(Str, ErrorCode)>> {
+    let context = call.context;
     let asked: Vec<&Str> = names.iter().collect();
     let ids = context.state.topics.ids(&context.node, &asked).await?;
     let missing = asked
@@ -38,11 +35,10 @@ pub(super) async fn create_missing(
     }
     let deadline = tokio::time::Instant::now() + CREATION_WAIT;
     let request = ControllerRequest::CreateTopics { topics: topics.clone(), validate_only: false };
-    let response = controller::ask(context, client, request, deadline).await?;
-    let results = match response {
-        ControllerResponse::CreateTopics(Ok(results)) => results,
+    let ControllerResponse::CreateTopics(Ok(results)) = controller::ask(call, request, deadline).await?
+    else {
         // Whatever the reason, the client will retry.
-        _ => return Ok(Vec::new()),
+        return Ok(Vec::new());
     };
     let (mut created, mut refused) = (Vec::new(), Vec::new());
     for (topic, result) in topics.into_iter().zip(results) {

@@ -1,32 +1,23 @@
 //! DeleteRecords: advances log start offsets (KIP-107).
 
-use std::sync::Arc;
-
-use bytes::Bytes;
 use highwater_core::Offset;
 use highwater_node::message::{ClientRequest, ClientResponse, DeleteRecords, TopicPartition};
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::delete_records::response::{
     DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
 };
 use highwater_wire::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
-use super::{Begun, Context, decode, ready};
+use super::{Begun, Call, Handled, WRONG_TYPE};
 
 /// The requested offset that means the high watermark.
 const HIGH_WATERMARK: Offset = -1;
 
 /// Answers once all live replicas have deleted the records, or on timeout.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: DeleteRecordsRequest = decode(header, body)?;
+pub(super) async fn respond(call: Call<'_>, request: DeleteRecordsRequest) -> Handled<DeleteRecordsResponse> {
     let names: Vec<&Str> = request.topics.iter().map(|topic| &topic.name).collect();
-    let ids = context.state.topics.ids(&context.node, &names).await?;
-    let catalog = context.node.catalog();
+    let ids = call.context.state.topics.ids(&call.context.node, &names).await?;
+    let catalog = call.context.node.catalog();
     let refusal = |id: Uuid, partition: i32| match id {
         Uuid::ZERO => Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
         _ if catalog.is_internal(id, partition) => Some(ErrorCode::INVALID_TOPIC_EXCEPTION),
@@ -43,8 +34,8 @@ pub(super) async fn begin(
     }
     let timeout_ms = request.timeout_ms.max(0).unsigned_abs();
     let asked = ClientRequest::DeleteRecords(DeleteRecords { timeout_ms, partitions: asked });
-    let ClientResponse::DeleteRecords(results) = context.node.ask(asked).await? else {
-        return Err(Begun::Close("the node returned the wrong type of response".to_owned()));
+    let ClientResponse::DeleteRecords(results) = call.context.node.ask(asked).await? else {
+        return Err(Begun::Close(WRONG_TYPE.to_owned()));
     };
     let mut results = results.into_iter().map(|(_, result)| result);
     let topics = request.topics.iter().zip(ids).map(|(topic, id)| {
@@ -52,7 +43,9 @@ pub(super) async fn begin(
             let result = match refusal(id, partition.partition_index) {
                 Some(error) => Err(error),
                 None => match results.next() {
-                    Some(result) => result.map_err(|error| context.state.topics.error(&topic.name, error)),
+                    Some(result) => {
+                        result.map_err(|error| call.context.state.topics.error(&topic.name, error))
+                    }
                     None => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
                 },
             };
@@ -64,6 +57,5 @@ pub(super) async fn begin(
         });
         DeleteRecordsTopicResult { name: topic.name.clone(), partitions: partitions.collect() }
     });
-    let response = DeleteRecordsResponse { topics: topics.collect(), ..Default::default() };
-    ready::<DeleteRecordsRequest>(header, &response)
+    Ok(DeleteRecordsResponse { topics: topics.collect(), ..Default::default() })
 }

@@ -1,29 +1,22 @@
 //! DescribeCluster: the brokers, or the controllers (KIP-700, KIP-919, KIP-1073).
 
-use std::sync::Arc;
-
-use bytes::Bytes;
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
 use highwater_wire::ErrorCode;
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::describe_cluster::response::DescribeClusterBroker;
 use highwater_wire::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
-use super::{Begun, Client, Context, ListenerKind, cluster, decode, ready};
+use super::{Call, Handled, ListenerKind, cluster};
 
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
 /// Answers DescribeCluster.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    client: &Client,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: DescribeClusterRequest = decode(header, body)?;
-    let served = match client.kind {
+pub(super) async fn respond(
+    call: Call<'_>,
+    request: DescribeClusterRequest,
+) -> Handled<DescribeClusterResponse> {
+    let served = match call.client.kind {
         ListenerKind::Broker | ListenerKind::OnZooKeeper => BROKERS,
         ListenerKind::Controller => CONTROLLERS,
     };
@@ -42,18 +35,18 @@ pub(super) async fn begin(
             endpoint_type: served,
             ..Default::default()
         };
-        return ready::<DescribeClusterRequest>(header, &response);
+        return Ok(response);
     }
     let (controller_id, nodes) = if served == BROKERS {
-        let listener = client.listener.clone();
+        let listener = call.client.listener.clone();
         let fenced = request.include_fenced_brokers;
-        context.node.look(move |node| brokers(node, &listener, fenced)).await?
+        call.context.node.look(move |node| brokers(node, &listener, fenced)).await?
     } else {
-        let leader = context.node.look(|node| node.active_controller()).await?;
-        let mut ids = context.node.controllers.voters();
+        let leader = call.context.node.look(|node| node.active_controller()).await?;
+        let mut ids = call.context.node.controllers.voters();
         ids.extend(leader.filter(|leader| !ids.contains(leader)));
         let controllers = ids.into_iter().filter_map(|id| {
-            let (host, port) = context.node.controllers.address(id)?;
+            let (host, port) = call.context.node.controllers.address(id)?;
             Some(DescribeClusterBroker {
                 broker_id: id.0,
                 host: host.into(),
@@ -65,7 +58,7 @@ pub(super) async fn begin(
     };
     let response = DescribeClusterResponse {
         endpoint_type: served,
-        cluster_id: context.cluster_id.clone(),
+        cluster_id: call.context.cluster_id.clone(),
         controller_id,
         brokers: nodes,
         cluster_authorized_operations: match request.include_cluster_authorized_operations {
@@ -74,7 +67,7 @@ pub(super) async fn begin(
         },
         ..Default::default()
     };
-    ready::<DescribeClusterRequest>(header, &response)
+    Ok(response)
 }
 
 fn brokers(node: &Node<RealDisk>, listener: &str, fenced_too: bool) -> (i32, Vec<DescribeClusterBroker>) {

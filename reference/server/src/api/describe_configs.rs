@@ -4,14 +4,11 @@
 //! which Kafka's own response also allows.
 
 use std::collections::HashSet;
-use std::sync::Arc;
 
-use bytes::Bytes;
 use highwater_core::NodeId;
 use highwater_core::controller::{ConfigKey, ConfigResource, ControllerError, Image, topic_config_of_broker};
 use highwater_log::disk::RealDisk;
 use highwater_node::{ConfigSource, Node, TopicConfigEntry, config_type};
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::create_topics::response::CreatableTopicConfigs;
 use highwater_wire::messages::describe_configs::request::DescribeConfigsResource;
 use highwater_wire::messages::describe_configs::response::{
@@ -20,9 +17,9 @@ use highwater_wire::messages::describe_configs::response::{
 use highwater_wire::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use highwater_wire::{ErrorCode, Str};
 
-use super::{Begun, Context, cluster, decode, ready};
+use super::{Call, Handled, cluster};
 use crate::config::table::{self, Kind, Width};
-use crate::config::{Place, ServerConfig};
+use crate::config::{Place, ServerConfig, Setting};
 use crate::translate::configs;
 
 /// Kafka's resource type for broker loggers, which have no configuration here.
@@ -40,14 +37,12 @@ const PASSWORD: i8 = 9;
 const BOOLEAN: i8 = 1;
 
 /// Answers DescribeConfigs.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: DescribeConfigsRequest = decode(header, body)?;
-    let config = context.config.clone();
-    let described = context.node.look(move |node| {
+pub(super) async fn respond(
+    call: Call<'_>,
+    request: DescribeConfigsRequest,
+) -> Handled<DescribeConfigsResponse> {
+    let config = call.context.config.clone();
+    let described = call.context.node.look(move |node| {
         let synonyms = request.include_synonyms;
         // Describe each resource only once, since the response is many times larger than the request.
         let mut seen = HashSet::new();
@@ -57,8 +52,7 @@ pub(super) async fn begin(
         let describe = |resource| describe(node, &config, resource, synonyms);
         request.resources.into_iter().filter(|resource| is_new(resource)).map(describe).collect::<Vec<_>>()
     });
-    let response = DescribeConfigsResponse { results: described.await?, ..Default::default() };
-    ready::<DescribeConfigsRequest>(header, &response)
+    Ok(DescribeConfigsResponse { results: described.await?, ..Default::default() })
 }
 
 fn describe(
@@ -130,13 +124,13 @@ fn entries(
 }
 
 fn of_topic(entry: TopicConfigEntry) -> DescribeConfigsResourceResult {
-    let synonym = |said: &highwater_node::ConfigValue| DescribeConfigsSynonym {
-        name: Str::from_static(said.name),
-        value: Some(match said.source {
+    let synonym = |set: &highwater_node::ConfigValue| DescribeConfigsSynonym {
+        name: Str::from_static(set.name),
+        value: Some(match set.source {
             ConfigSource::Topic => entry.value.as_str().into(),
-            _ => said.value.as_str().into(),
+            _ => set.value.as_str().into(),
         }),
-        source: said.source as i8,
+        source: set.source as i8,
     };
     DescribeConfigsResourceResult {
         name: Str::from_static(entry.key.name),
@@ -174,11 +168,7 @@ fn of_all_brokers(image: &Image) -> Vec<DescribeConfigsResourceResult> {
     set.map(entry).collect()
 }
 
-fn of_broker(
-    image: &Image,
-    id: NodeId,
-    setting: &crate::config::Setting<'_>,
-) -> DescribeConfigsResourceResult {
+fn of_broker(image: &Image, id: NodeId, setting: &Setting<'_>) -> DescribeConfigsResourceResult {
     let key = setting.key;
     let is_sensitive = key.kind == Kind::Password;
     let mine = ConfigKey::from(&ConfigResource::Broker(Some(id)));
@@ -186,7 +176,7 @@ fn of_broker(
         Place::Unset => None,
         Place::Line(_) | Place::Override(_) => setting.value,
     };
-    let said = [
+    let sources = [
         (ConfigSource::Broker, image.config(&mine, key.name)),
         (ConfigSource::AllBrokers, image.config(&ConfigKey::brokers(), key.name)),
         (ConfigSource::File, of_file),
@@ -198,7 +188,7 @@ fn of_broker(
         let value = (!is_sensitive).then(|| value.into());
         Some(DescribeConfigsSynonym { name, value, source: source as i8 })
     };
-    let synonyms: Vec<_> = said.into_iter().filter_map(synonym).collect();
+    let synonyms: Vec<_> = sources.into_iter().filter_map(synonym).collect();
     let (value, source) = match synonyms.first() {
         Some(first) => (first.value.clone(), first.source),
         None => (None, ConfigSource::Default as i8),

@@ -2,21 +2,17 @@
 
 use std::collections::HashSet;
 use std::path::Path;
-use std::sync::Arc;
 
-use bytes::Bytes;
 use highwater_log::directory_name;
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
 use highwater_node::message::{LogId, TopicPartition};
-use highwater_wire::Str;
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::describe_log_dirs::response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use highwater_wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 
-use super::{Begun, Context, decode, ready};
+use super::{Call, Handled};
 
 /// An unknown value.
 const UNKNOWN: i64 = -1;
@@ -25,20 +21,18 @@ const UNKNOWN: i64 = -1;
 type Held = (String, i32, i64, i64);
 
 /// Answers DescribeLogDirs.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: DescribeLogDirsRequest = decode(header, body)?;
+pub(super) async fn respond(
+    call: Call<'_>,
+    request: DescribeLogDirsRequest,
+) -> Handled<DescribeLogDirsResponse> {
     let wanted: Option<HashSet<(String, i32)>> = request.topics.map(|topics| {
         let partitions = topics
             .iter()
             .flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.to_string(), *index)));
         partitions.collect()
     });
-    let mut held = context.node.look(move |node| held(node, wanted.as_ref())).await?;
-    let config = &context.config;
+    let mut held = call.context.node.look(move |node| held(node, wanted.as_ref())).await?;
+    let config = &call.context.config;
     let mut results = Vec::new();
     for directory in config.directories().skip(1) {
         let here =
@@ -48,8 +42,7 @@ pub(super) async fn begin(
     if !held.is_empty() || config.partition_directories().any(|directory| directory == config.log_directory) {
         results.insert(0, describe(&config.log_directory, held));
     }
-    let response = DescribeLogDirsResponse { results, ..Default::default() };
-    ready::<DescribeLogDirsRequest>(header, &response)
+    Ok(DescribeLogDirsResponse { results, ..Default::default() })
 }
 
 fn held(node: &Node<RealDisk>, wanted: Option<&HashSet<(String, i32)>>) -> Vec<Held> {
@@ -68,15 +61,16 @@ fn held(node: &Node<RealDisk>, wanted: Option<&HashSet<(String, i32)>>) -> Vec<H
 }
 
 fn describe(directory: &Path, held: Vec<Held>) -> DescribeLogDirsResult {
-    let mut topics: Vec<DescribeLogDirsTopic> = Vec::new();
-    for (name, partition_index, partition_size, offset_lag) in held {
-        let partition =
-            DescribeLogDirsPartition { partition_index, partition_size, offset_lag, is_future_key: false };
-        match topics.last_mut() {
-            Some(last) if last.name == name.as_str() => last.partitions.push(partition),
-            _ => topics.push(DescribeLogDirsTopic { name: Str::from(name), partitions: vec![partition] }),
-        }
-    }
+    let partition = |&(_, partition_index, partition_size, offset_lag): &Held| DescribeLogDirsPartition {
+        partition_index,
+        partition_size,
+        offset_lag,
+        is_future_key: false,
+    };
+    let topics = held.chunk_by(|one, next| one.0 == next.0).map(|run| DescribeLogDirsTopic {
+        name: run[0].0.as_str().into(),
+        partitions: run.iter().map(partition).collect(),
+    });
     let (total_bytes, usable_bytes) = match rustix::fs::statvfs(directory) {
         Ok(volume) => {
             let bytes =
@@ -87,7 +81,7 @@ fn describe(directory: &Path, held: Vec<Held>) -> DescribeLogDirsResult {
     };
     DescribeLogDirsResult {
         log_dir: directory.display().to_string().into(),
-        topics,
+        topics: topics.collect(),
         total_bytes,
         usable_bytes,
         ..Default::default()

@@ -1,45 +1,30 @@
 //! DescribeProducers: the idempotent producer state on partition leaders (KIP-664).
 
-use std::sync::Arc;
-
-use bytes::Bytes;
 use highwater_core::producer::Producer;
 use highwater_log::disk::RealDisk;
 use highwater_node::message::TopicPartition;
 use highwater_node::{Node, Role};
 use highwater_wire::ErrorCode;
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::describe_producers::request::TopicRequest;
 use highwater_wire::messages::describe_producers::response::{
     PartitionResponse, ProducerState, TopicResponse,
 };
 use highwater_wire::messages::{DescribeProducersRequest, DescribeProducersResponse};
 
-use super::{Begun, Context, budget, cluster, decode, ready};
+use super::{Call, Handled, budget, cluster};
 
 /// Answers DescribeProducers.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: DescribeProducersRequest = decode(header, body)?;
-    budget::partitions(
-        header.api,
-        request.topics.iter().map(|topic| (topic.name.len(), topic.partition_indexes.len())),
-    )?;
-    budget::repeats(
-        header.api,
-        request
-            .topics
-            .iter()
-            .flat_map(|topic| topic.partition_indexes.iter().map(|index| (&topic.name, *index))),
-    )?;
-    let topics = context
-        .node
-        .look(move |node| request.topics.into_iter().map(|topic| describe(node, topic)).collect::<Vec<_>>());
-    let response = DescribeProducersResponse { topics: topics.await?, ..Default::default() };
-    ready::<DescribeProducersRequest>(header, &response)
+pub(super) async fn respond(
+    call: Call<'_>,
+    request: DescribeProducersRequest,
+) -> Handled<DescribeProducersResponse> {
+    let (api, topics) = (call.header.api, request.topics);
+    budget::partitions(api, topics.iter().map(|topic| (topic.name.len(), topic.partition_indexes.len())))?;
+    let named = topics.iter().flat_map(|topic| topic.partition_indexes.iter().map(|at| (&topic.name, *at)));
+    budget::repeats(api, named)?;
+    let topics =
+        call.context.node.look(|node| topics.into_iter().map(|topic| describe(node, topic)).collect());
+    Ok(DescribeProducersResponse { topics: topics.await?, ..Default::default() })
 }
 
 fn describe(node: &Node<RealDisk>, mut topic: TopicRequest) -> TopicResponse {

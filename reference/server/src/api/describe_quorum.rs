@@ -3,55 +3,50 @@
 //! A node that is not the quorum leader forwards the request and relays the response. If there is no leader,
 //! the client gets a prompt error and retries.
 
-use std::sync::Arc;
-
-use bytes::Bytes;
 use highwater_core::batch::VoterEndpoint;
 use highwater_core::{Epoch, Instant, NodeId};
 use highwater_log::disk::RealDisk;
 use highwater_node::{Node, QuorumReplica};
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::describe_quorum::response::{
     Listener, Node as VoterNode, PartitionData, ReplicaState, TopicData,
 };
 use highwater_wire::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 use highwater_wire::{ErrorCode, Str};
 
-use super::{Begun, Client, Context, ListenerKind, decode, forward, ready};
+use super::{Call, Context, Handled, ListenerKind, forward};
 
 /// The only topic with a quorum. It has one partition.
 const TOPIC: &str = "__cluster_metadata";
 
 /// Answers DescribeQuorum.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    client: &Client,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: DescribeQuorumRequest = decode(header, body)?;
+pub(super) async fn respond(
+    call: Call<'_>,
+    request: DescribeQuorumRequest,
+) -> Handled<DescribeQuorumResponse> {
     if let Some(refusal) = refusal(&request) {
-        return ready::<DescribeQuorumRequest>(header, &refusal);
+        return Ok(refusal);
     }
-    let looked = context.clone();
-    let described = context.node.look(move |node| match node.quorum().is_active() {
+    let looked = call.context.clone();
+    let described = call.context.node.look(move |node| match node.quorum().is_active() {
         true => Ok(described(&looked, node)),
         false => Err((node.quorum().leader(), node.quorum().epoch())),
     });
     let response = match described.await? {
         Ok(response) => response,
-        Err((leader, epoch)) if client.kind == ListenerKind::Controller => not_leader(leader, epoch),
+        Err((leader, epoch)) if call.client.kind == ListenerKind::Controller => not_leader(leader, epoch),
         Err((None, epoch)) => not_leader(None, epoch),
-        Err((Some(leader), _)) => match forward::ask(context, leader, &request, header.version).await {
-            Ok(response) => response,
-            Err(unreachable) => DescribeQuorumResponse {
-                error_code: ErrorCode::REQUEST_TIMED_OUT.0,
-                error_message: Some(unreachable.to_string().into()),
-                ..Default::default()
-            },
-        },
+        Err((Some(leader), _)) => {
+            match forward::ask(call.context, leader, &request, call.header.version).await {
+                Ok(response) => response,
+                Err(unreachable) => DescribeQuorumResponse {
+                    error_code: ErrorCode::REQUEST_TIMED_OUT.0,
+                    error_message: Some(unreachable.to_string().into()),
+                    ..Default::default()
+                },
+            }
+        }
     };
-    ready::<DescribeQuorumRequest>(header, &response)
+    Ok(response)
 }
 
 /// The error response, if the request is for anything but the metadata log.

@@ -1,12 +1,9 @@
 //! DescribeTopicPartitions: partitions with their eligible leaders, paginated (KIP-966).
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-use bytes::Bytes;
 use highwater_core::NodeId;
 use highwater_core::controller::{Image, PartitionRegistration};
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::describe_topic_partitions::request::Cursor;
 use highwater_wire::messages::describe_topic_partitions::response::{
     Cursor as NextCursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
@@ -14,28 +11,25 @@ use highwater_wire::messages::describe_topic_partitions::response::{
 use highwater_wire::messages::{DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
-use super::{Begun, Client, Context, cluster, decode, ready};
+use super::{Call, Handled, cluster};
 
 /// Answers DescribeTopicPartitions.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    client: &Client,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: DescribeTopicPartitionsRequest = decode(header, body)?;
+pub(super) async fn respond(
+    call: Call<'_>,
+    request: DescribeTopicPartitionsRequest,
+) -> Handled<DescribeTopicPartitionsResponse> {
     let names: BTreeSet<Str> = request.topics.into_iter().map(|topic| topic.name).collect();
     let is_sound = |cursor: &Cursor| {
         cursor.partition_index >= 0 && (names.is_empty() || names.contains(&cursor.topic_name))
     };
     if request.cursor.as_ref().is_some_and(|cursor| !is_sound(cursor)) {
-        return ready::<DescribeTopicPartitionsRequest>(header, &refusal(names));
+        return Ok(refusal(names));
     }
-    let most = i32::try_from(context.config.topics.partitions_per_answer_max).unwrap_or(i32::MAX);
+    let most = i32::try_from(call.context.config.topics.partitions_per_answer_max).unwrap_or(i32::MAX);
     let limit = request.response_partition_limit.min(most).max(1).unsigned_abs() as usize;
-    let (listener, cursor) = (client.listener.clone(), request.cursor);
-    let response = context.node.look(move |node| respond(node.image(), &listener, &names, cursor, limit));
-    ready::<DescribeTopicPartitionsRequest>(header, &response.await?)
+    let (listener, cursor) = (call.client.listener.clone(), request.cursor);
+    let response = call.context.node.look(move |node| page(node.image(), &listener, &names, cursor, limit));
+    Ok(response.await?)
 }
 
 /// The response to an invalid cursor.
@@ -48,7 +42,7 @@ fn refusal(names: BTreeSet<Str>) -> DescribeTopicPartitionsResponse {
     DescribeTopicPartitionsResponse { topics: names.into_iter().map(topic).collect(), ..Default::default() }
 }
 
-fn respond(
+fn page(
     image: &Image,
     listener: &str,
     names: &BTreeSet<Str>,

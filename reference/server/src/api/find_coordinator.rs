@@ -8,17 +8,14 @@
 //! at once. On any other, at least one of them retries until it times out.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-use bytes::Bytes;
 use highwater_core::controller::Image;
 use highwater_core::group::partition_of;
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::find_coordinator::response::Coordinator;
 use highwater_wire::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use highwater_wire::{ErrorCode, Str};
 
-use super::{Begun, Client, Context, cluster, creation, decode, ready};
+use super::{Call, Handled, cluster, creation};
 use crate::runtime::OFFSETS_TOPIC;
 
 /// The error message for clients that want transactions.
@@ -33,17 +30,17 @@ const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 
 /// Answers FindCoordinator.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    client: &Client,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: FindCoordinatorRequest = decode(header, body)?;
-    let keys =
-        if header.version >= SEVERAL_SINCE { request.coordinator_keys } else { vec![request.key.clone()] };
+pub(super) async fn respond(
+    call: Call<'_>,
+    request: FindCoordinatorRequest,
+) -> Handled<FindCoordinatorResponse> {
+    let keys = if call.header.version >= SEVERAL_SINCE {
+        request.coordinator_keys
+    } else {
+        vec![request.key.clone()]
+    };
     let coordinators = match request.key_type {
-        GROUP => of_groups(context, client, keys).await?,
+        GROUP => of_groups(call, keys).await?,
         TRANSACTION => {
             let error = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
             keys.into_iter().map(|key| refused(key, error, NO_TRANSACTIONS.into())).collect()
@@ -56,7 +53,7 @@ pub(super) async fn begin(
             keys.into_iter().map(refused).collect::<Vec<_>>()
         }
     };
-    ready::<FindCoordinatorRequest>(header, &response(header.version, coordinators))
+    Ok(response(call.header.version, coordinators))
 }
 
 fn response(version: i16, mut coordinators: Vec<Coordinator>) -> FindCoordinatorResponse {
@@ -79,19 +76,15 @@ fn refused(key: Str, error: ErrorCode, message: String) -> Coordinator {
     Coordinator { key, node_id: -1, port: -1, error_code, error_message, ..Default::default() }
 }
 
-async fn of_groups(
-    context: &Arc<Context>,
-    client: &Client,
-    keys: Vec<Str>,
-) -> Result<Vec<Coordinator>, Begun> {
-    let is_there = context.node.look(|node| node.image().topic_id(OFFSETS_TOPIC).is_some());
+async fn of_groups(call: Call<'_>, keys: Vec<Str>) -> Handled<Vec<Coordinator>> {
+    let is_there = call.context.node.look(|node| node.image().topic_id(OFFSETS_TOPIC).is_some());
     if !is_there.await? {
         let topics = BTreeSet::from([Str::from_static(OFFSETS_TOPIC)]);
         // If the topic cannot be created yet, there is no coordinator and the client retries.
-        creation::create_missing(context, client, &topics).await?;
+        creation::create_missing(call, &topics).await?;
     }
-    let listener = client.listener.clone();
-    let found = context.node.look(move |node| {
+    let listener = call.client.listener.clone();
+    let found = call.context.node.look(move |node| {
         keys.into_iter().map(|key| of_group(node.image(), &listener, key)).collect::<Vec<_>>()
     });
     Ok(found.await?)

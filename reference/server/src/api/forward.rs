@@ -87,20 +87,25 @@ async fn send(
         address.ok_or_else(|| Unreachable(format!("controller {} has no known address", to.0)))?;
     let place = format!("controller {} at {host}:{port}", to.0);
     let frame = frame.map_err(|error| Unreachable(format!("the request to {place} has {error}")))?;
-    match tokio::time::timeout(patience, exchange((host.as_str(), port), &frame)).await {
+    let response =
+        async { exchange(&mut TcpStream::connect((host.as_str(), port)).await?, &frame, ANSWER_MAX).await };
+    match tokio::time::timeout(patience, response).await {
         Ok(answer) => answer.map_err(|error| Unreachable(format!("{place}: {error}"))),
         Err(_) => Err(Unreachable(format!("{place} did not respond within {patience:?}"))),
     }
 }
 
-async fn exchange(address: (&str, u16), frame: &Frame) -> io::Result<Bytes> {
-    let mut stream = TcpStream::connect(address).await?;
+/// Sends a request, and reads a response of at most `length_max` bytes.
+pub(crate) async fn exchange(stream: &mut TcpStream, frame: &Frame, length_max: u32) -> io::Result<Bytes> {
     stream.write_all(&frame.to_bytes()).await?;
     let length = stream.read_u32().await?;
-    if length > ANSWER_MAX {
-        return Err(io::Error::other(format!("a response of {length} bytes, expected at most {ANSWER_MAX}")));
+    if length > length_max {
+        return Err(io::Error::other(format!("a response of {length} bytes, expected at most {length_max}")));
     }
-    let mut answer = vec![0; length as usize];
-    stream.read_exact(&mut answer).await?;
-    Ok(answer.into())
+    // The buffer grows as bytes arrive, not to the announced length.
+    let mut response = Vec::new();
+    if stream.take(length.into()).read_to_end(&mut response).await? < length as usize {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    Ok(response.into())
 }

@@ -1,17 +1,15 @@
 //! Helpers shared by the group APIs.
 
-use highwater_core::group::{Blob, GroupError, GroupRequest, GroupResponse};
+use std::collections::BTreeMap;
+
+use highwater_core::group::{Blob, GroupError, GroupRequest};
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
-use highwater_wire::header::RequestHeader;
-use highwater_wire::{ErrorCode, Request, Str, Uuid};
+use highwater_wire::{Api, ErrorCode, Str, Uuid};
 
-use super::{Answer, Begun, Context, Later, answered};
+use super::{Answer, Context, Handled, budget};
 use crate::group::Reply;
 use crate::runtime::Stopped;
-
-/// The error for a coordinator response that does not match its request.
-const OTHER: &str = "the coordinator returned the wrong type of response";
 
 /// Hands a request to the coordinator of a group.
 pub(super) async fn ask(context: &Context, group: &str, request: GroupRequest) -> Reply {
@@ -19,29 +17,30 @@ pub(super) async fn ask(context: &Context, group: &str, request: GroupRequest) -
     coordinators.submit(coordinators.partition(group), request).await
 }
 
-/// Responds once the coordinator has replied.
-pub(super) fn later<R>(
-    header: &RequestHeader,
-    reply: Reply,
-    respond: impl FnOnce(GroupResponse) -> Option<R::Response> + Send + 'static,
-) -> Begun
-where
-    R: Request + 'static,
-{
-    let header = header.clone();
-    let later: Later = Box::pin(async move {
-        match reply.get().await.map(respond) {
-            Ok(Some(response)) => answered::<R>(&header, &response),
-            Ok(None) => other(),
-            Err(stopped) => stopped.into(),
-        }
-    });
-    Begun::Later(later)
+/// Hands each coordinator a request for its share of these groups, sorted and without duplicates.
+pub(super) async fn ask_each(
+    context: &Context,
+    groups: &[Str],
+    request: fn(Vec<String>) -> GroupRequest,
+) -> Vec<Reply> {
+    let coordinators = &context.state.coordinators;
+    let mut shares: BTreeMap<Option<i32>, Vec<String>> = BTreeMap::new();
+    let mut sorted: Vec<&Str> = groups.iter().collect();
+    sorted.sort_unstable();
+    sorted.dedup();
+    for group in sorted {
+        shares.entry(coordinators.partition(group)).or_default().push(group.to_string());
+    }
+    let mut replies = Vec::new();
+    for (partition, groups) in shares {
+        replies.push(coordinators.submit(partition, request(groups)).await);
+    }
+    replies
 }
 
 /// Closes the connection because the coordinator's response does not match the request.
-pub(super) fn other() -> Answer {
-    Answer::Close(OTHER.to_owned())
+pub(super) fn other<T>() -> Result<T, Answer> {
+    Err(Answer::Close("the coordinator returned the wrong type of response".to_owned()))
 }
 
 /// The protocol's error code, or 0 for no error.
@@ -70,6 +69,17 @@ pub(super) struct NamedTopic {
     pub(super) name: Str,
     pub(super) id: Uuid,
     pub(super) partitions: Vec<i32>,
+}
+
+/// Applies the [budgets](budget) to a request that changes a group's offsets.
+pub(super) fn check_budgets(api: Api, group: &str, topics: &[NamedTopic]) -> Handled<()> {
+    budget::partitions(
+        api,
+        topics.iter().map(|topic| (group.len() + topic.name.len(), topic.partitions.len())),
+    )?;
+    let named =
+        topics.iter().flat_map(|topic| topic.partitions.iter().map(|at| (&topic.name, topic.id, *at)));
+    budget::repeats(api, named)
 }
 
 /// A topic that exists.

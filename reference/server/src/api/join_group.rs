@@ -1,15 +1,11 @@
 //! JoinGroup (KIP-62, KIP-345, KIP-394, KIP-800, KIP-814).
 
-use std::sync::Arc;
-
-use bytes::Bytes;
 use highwater_core::group::{GroupRequest, GroupResponse, JoinGroup};
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::join_group::response::JoinGroupResponseMember;
 use highwater_wire::messages::{JoinGroupRequest, JoinGroupResponse};
 
-use super::groups::{ask, bytes, code, later, owned, text};
-use super::{Begun, Client, Context, decode};
+use super::groups::{ask, bytes, code, other, owned, text};
+use super::{Begun, Call, Handled};
 
 /// The first version with a separate rebalance timeout.
 const REBALANCE_TIMEOUT_SINCE: i16 = 1;
@@ -21,14 +17,8 @@ const NO_PROTOCOL_SINCE: i16 = 7;
 const SKIPPING_SINCE: i16 = 9;
 
 /// Hands the request to the group's coordinator, which answers when all members have joined.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    client: &Client,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: JoinGroupRequest = decode(header, body)?;
-    let version = header.version;
+pub(super) async fn begin(call: Call<'_>, request: JoinGroupRequest) -> Handled<Begun> {
+    let version = call.header.version;
     let protocol = |protocol: &highwater_wire::messages::join_group::request::JoinGroupRequestProtocol| {
         (protocol.name.to_string(), protocol.metadata.as_ref().into())
     };
@@ -44,14 +34,14 @@ pub(super) async fn begin(
         protocol_type: request.protocol_type.to_string(),
         protocols: request.protocols.iter().map(protocol).collect(),
         reason: owned(&request.reason),
-        client_id: owned(&header.client).unwrap_or_default(),
-        client_host: format!("/{}", client.address.ip().to_canonical()),
+        client_id: owned(&call.header.client).unwrap_or_default(),
+        client_host: format!("/{}", call.client.address.ip().to_canonical()),
         requires_known_member_id: version >= MEMBER_ID_SINCE,
         supports_skipping_assignment: version >= SKIPPING_SINCE,
     };
-    let reply = ask(context, &request.group_id, GroupRequest::Join(join)).await;
-    Ok(later::<JoinGroupRequest>(header, reply, move |response| {
-        let GroupResponse::Join(response) = response else { return None };
+    let reply = ask(call.context, &request.group_id, GroupRequest::Join(join)).await;
+    call.defer::<JoinGroupRequest>(async move {
+        let GroupResponse::Join(response) = reply.get().await? else { return other() };
         let member = |member: highwater_core::group::JoinGroupResponseMember| JoinGroupResponseMember {
             member_id: member.member_id.into(),
             group_instance_id: text(member.group_instance_id),
@@ -61,7 +51,7 @@ pub(super) async fn begin(
             ..NO_PROTOCOL_SINCE => Some(response.protocol_name.unwrap_or_default()),
             _ => response.protocol_name,
         };
-        Some(JoinGroupResponse {
+        Ok(JoinGroupResponse {
             error_code: code(response.error),
             generation_id: response.generation_id,
             protocol_type: text(response.protocol_type),
@@ -72,5 +62,5 @@ pub(super) async fn begin(
             members: response.members.into_iter().map(member).collect(),
             ..Default::default()
         })
-    }))
+    })
 }

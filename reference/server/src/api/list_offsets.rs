@@ -1,9 +1,7 @@
 //! ListOffsets: offsets by time, and log start and end offsets (KIP-79, KIP-320, KIP-734, KIP-1005).
 
 use std::collections::HashSet;
-use std::sync::Arc;
 
-use bytes::Bytes;
 use highwater_codec::DECOMPRESSED_MAX;
 use highwater_core::batch::{Codec, RecordBatch};
 use highwater_core::partition::PartitionError;
@@ -13,7 +11,6 @@ use highwater_node::message::{
     ClientRequest, ClientResponse, ListOffsets, ListedOffset, LogId, OffsetAt, OffsetQuery, OffsetReader,
     TopicPartition,
 };
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::list_offsets::request::ListOffsetsPartition;
 use highwater_wire::messages::list_offsets::response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
@@ -21,7 +18,7 @@ use highwater_wire::messages::list_offsets::response::{
 use highwater_wire::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
-use super::{Begun, Context, decode, ready};
+use super::{Begun, Call, Context, Handled, WRONG_TYPE};
 use crate::runtime::Stopped;
 
 /// The replica ids of clients, and of tools that may query any replica.
@@ -62,25 +59,19 @@ impl Asked {
 }
 
 /// Answers ListOffsets.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: ListOffsetsRequest = decode(header, body)?;
+pub(super) async fn respond(call: Call<'_>, request: ListOffsetsRequest) -> Handled<ListOffsetsResponse> {
     let names: Vec<&Str> = request.topics.iter().map(|topic| &topic.name).collect();
-    let ids = context.state.topics.ids(&context.node, &names).await?;
+    let ids = call.context.state.topics.ids(&call.context.node, &names).await?;
     let mut seen = HashSet::new();
-    let named = request
-        .topics
-        .iter()
-        .flat_map(|topic| topic.partitions.iter().map(|partition| (&topic.name, partition.partition_index)));
+    let named = request.topics.iter();
+    let named =
+        named.flat_map(|topic| topic.partitions.iter().map(|each| (&topic.name, each.partition_index)));
     let repeated: HashSet<_> = named.filter(|key| !seen.insert(*key)).collect();
     let (mut queries, mut ats, mut parts) = (Vec::new(), Vec::new(), Vec::new());
     for (topic, id) in request.topics.iter().zip(ids) {
         for partition in &topic.partitions {
             let is_repeated = repeated.contains(&(&topic.name, partition.partition_index));
-            let asked = asked(header.version, partition, id, is_repeated);
+            let asked = asked(call.header.version, partition, id, is_repeated);
             if let Some(at) = asked.query() {
                 let leader_epoch = partition.current_leader_epoch;
                 ats.push(at);
@@ -96,12 +87,12 @@ pub(super) async fn begin(
         _ => OffsetReader::Replica,
     };
     let asked = ClientRequest::ListOffsets(ListOffsets { reader, partitions: queries });
-    let ClientResponse::ListOffsets(mut found) = context.node.ask(asked).await? else {
-        return Err(Begun::Close("the node returned the wrong type of response".to_owned()));
+    let ClientResponse::ListOffsets(mut found) = call.context.node.ask(asked).await? else {
+        return Err(Begun::Close(WRONG_TYPE.to_owned()));
     };
     for ((partition, found), at) in found.iter_mut().zip(ats) {
         if let Ok(Some(found)) = found {
-            *found = exact(context, *partition, at, *found).await?;
+            *found = exact(call.context, *partition, at, *found).await?;
         }
     }
     let (mut found, mut parts) = (found.into_iter().map(|(_, found)| found), parts.into_iter());
@@ -119,7 +110,7 @@ pub(super) async fn begin(
                         answer.leader_epoch = found.leader_epoch;
                     }
                     Some(Ok(_)) => {}
-                    Some(Err(error)) => answer.error_code = error_code(context, header, &topic.name, error).0,
+                    Some(Err(error)) => answer.error_code = error_code(call, &topic.name, error).0,
                     None => answer.error_code = ErrorCode::UNKNOWN_SERVER_ERROR.0,
                 },
                 Some(Asked::Refused(error)) => answer.error_code = error.0,
@@ -129,8 +120,7 @@ pub(super) async fn begin(
         });
         ListOffsetsTopicResponse { name: topic.name.clone(), partitions: partitions.collect() }
     });
-    let response = ListOffsetsResponse { topics: topics.collect(), ..Default::default() };
-    ready::<ListOffsetsRequest>(header, &response)
+    Ok(ListOffsetsResponse { topics: topics.collect(), ..Default::default() })
 }
 
 fn asked(version: i16, partition: &ListOffsetsPartition, topic: Uuid, is_repeated: bool) -> Asked {
@@ -194,11 +184,11 @@ fn first_since(bytes: &[u8], found: ListedOffset, since: i64) -> Option<ListedOf
     Some(ListedOffset { timestamp: record.timestamp, offset: record.offset, ..found })
 }
 
-fn error_code(context: &Context, header: &RequestHeader, name: &Str, error: PartitionError) -> ErrorCode {
+fn error_code(call: Call<'_>, name: &Str, error: PartitionError) -> ErrorCode {
     match error {
-        PartitionError::OffsetNotAvailable if header.version < NOT_AVAILABLE_SINCE => {
+        PartitionError::OffsetNotAvailable if call.header.version < NOT_AVAILABLE_SINCE => {
             ErrorCode::LEADER_NOT_AVAILABLE
         }
-        error => context.state.topics.error(name, error),
+        error => call.context.state.topics.error(name, error),
     }
 }

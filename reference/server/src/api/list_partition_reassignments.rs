@@ -2,31 +2,25 @@
 //! written by Kafka may contain some.
 
 use std::collections::HashSet;
-use std::sync::Arc;
 
-use bytes::Bytes;
 use highwater_core::controller::Image;
 use highwater_wire::Str;
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::list_partition_reassignments::request::ListPartitionReassignmentsTopics;
 use highwater_wire::messages::list_partition_reassignments::response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
 use highwater_wire::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 
-use super::{Begun, Context, decode, ready};
+use super::{Call, Handled};
 use crate::translate::ids;
 
 /// Answers ListPartitionReassignments.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: ListPartitionReassignmentsRequest = decode(header, body)?;
-    let topics = context.node.look(move |node| ongoing(node.image(), request.topics.as_deref())).await?;
-    let response = ListPartitionReassignmentsResponse { error_message: None, topics, ..Default::default() };
-    ready::<ListPartitionReassignmentsRequest>(header, &response)
+pub(super) async fn respond(
+    call: Call<'_>,
+    request: ListPartitionReassignmentsRequest,
+) -> Handled<ListPartitionReassignmentsResponse> {
+    let topics = call.context.node.look(move |node| ongoing(node.image(), request.topics.as_deref())).await?;
+    Ok(ListPartitionReassignmentsResponse { error_message: None, topics, ..Default::default() })
 }
 
 fn ongoing(

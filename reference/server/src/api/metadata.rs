@@ -3,13 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use highwater_core::collect::CollectTree;
 use highwater_core::controller::{Image, Topic};
 use highwater_core::{NodeId, Uuid};
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::metadata::request::MetadataRequestTopic;
 use highwater_wire::messages::metadata::response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
@@ -18,7 +16,7 @@ use highwater_wire::messages::{MetadataRequest, MetadataResponse};
 use highwater_wire::{ErrorCode, Str};
 
 use super::cluster::{self, Address};
-use super::{Begun, Client, Context, creation, decode, ready};
+use super::{Call, Handled, creation};
 
 /// The first version in which topics can be requested by id. Unknown ones get a null name.
 const NULL_NAMES_SINCE: i16 = 12;
@@ -41,35 +39,29 @@ struct Query {
 }
 
 /// Answers Metadata.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    client: &Client,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: MetadataRequest = decode(header, body)?;
-    let version = header.version;
+pub(super) async fn respond(call: Call<'_>, request: MetadataRequest) -> Handled<MetadataResponse> {
+    let version = call.header.version;
     let Some(wanted) = wanted(&request, version) else {
-        return ready::<MetadataRequest>(header, &refusal(request, ErrorCode::INVALID_REQUEST));
+        return Ok(refusal(request, ErrorCode::INVALID_REQUEST));
     };
     let mut refused = Vec::new();
-    let may_create = request.allow_auto_topic_creation && context.config.topics.auto_create;
+    let may_create = request.allow_auto_topic_creation && call.context.config.topics.auto_create;
     if let Wanted::Names(names) = &wanted
         && may_create
     {
-        refused = creation::create_missing(context, client, names).await?;
+        refused = creation::create_missing(call, names).await?;
     }
     let operations = |asked: bool, operations: i32| match asked {
         true => operations,
         false => cluster::OPERATIONS_OMITTED,
     };
     let topic_operations = operations(request.include_topic_authorized_operations, cluster::TOPIC_OPERATIONS);
-    let query = Query { wanted, version, listener: client.listener.clone(), topic_operations, refused };
-    let mut response = context.node.look(move |node| respond(node, query)).await?;
-    response.cluster_id = Some(context.cluster_id.clone());
+    let query = Query { wanted, version, listener: call.client.listener.clone(), topic_operations, refused };
+    let mut response = call.context.node.look(move |node| describe(node, query)).await?;
+    response.cluster_id = Some(call.context.cluster_id.clone());
     response.cluster_authorized_operations =
         operations(request.include_cluster_authorized_operations, cluster::CLUSTER_OPERATIONS);
-    ready::<MetadataRequest>(header, &response)
+    Ok(response)
 }
 
 /// The requested topics, or `None` if the request is invalid for its version.
@@ -103,7 +95,7 @@ fn refusal(request: MetadataRequest, error: ErrorCode) -> MetadataResponse {
 }
 
 /// Builds the response from this node's view of the cluster.
-fn respond(node: &Node<RealDisk>, query: Query) -> MetadataResponse {
+fn describe(node: &Node<RealDisk>, query: Query) -> MetadataResponse {
     let image = node.image();
     let alive = cluster::alive(image, &query.listener);
     let named = |name: &str| match image.topic_id(name).and_then(|id| Some((id, image.topic(id)?))) {

@@ -182,8 +182,60 @@ pub struct Client {
 /// A deferred response.
 pub type Later = Pin<Box<dyn Future<Output = Answer> + Send>>;
 
-/// A request's handler. `Err` ends it early.
-type Handler<'a> = Pin<Box<dyn Future<Output = Result<Begun, Begun>> + Send + 'a>>;
+/// A handler's result. `Err` ends the request early.
+pub(crate) type Handled<T> = Result<T, Begun>;
+
+/// A running handler.
+type Handler<'a> = Pin<Box<dyn Future<Output = Handled<Begun>> + Send + 'a>>;
+
+/// What a handler knows besides the request's body.
+#[derive(Clone, Copy)]
+pub(crate) struct Call<'a> {
+    pub(crate) context: &'a Arc<Context>,
+    pub(crate) client: &'a Client,
+    pub(crate) header: &'a RequestHeader,
+}
+
+impl<'a> Call<'a> {
+    /// Decodes the body for a handler that decides how it is answered.
+    fn begin<R: Request, F>(self, body: Bytes, handler: fn(Self, R) -> F) -> Handler<'a>
+    where
+        F: Future<Output = Handled<Begun>> + Send + 'a,
+    {
+        match decode(self.header, body) {
+            Ok(request) => Box::pin(handler(self, request)),
+            Err(refused) => Box::pin(std::future::ready(Err(refused))),
+        }
+    }
+
+    /// Decodes the body for a handler that returns the response, and encodes that.
+    fn respond<R: Request, F>(self, body: Bytes, handler: fn(Self, R) -> F) -> Handler<'a>
+    where
+        F: Future<Output = Handled<R::Response>> + Send + 'a,
+    {
+        let response = decode(self.header, body).map(|request| handler(self, request));
+        Box::pin(async move { ready::<R>(self.header, &response?.await?) })
+    }
+
+    /// Responds [later](Begun::Later), with the result of this future.
+    pub(crate) fn defer<R: Request>(
+        self,
+        response: impl Future<Output = Result<R::Response, Answer>> + Send + 'static,
+    ) -> Handled<Begun> {
+        let (version, correlation) = (self.header.version, self.header.correlation);
+        Ok(Begun::Later(Box::pin(async move {
+            match response.await {
+                Ok(response) => {
+                    frame::<R>(&response, version, correlation).map_or_else(Answer::Close, Answer::Frame)
+                }
+                Err(ended) => ended,
+            }
+        })))
+    }
+}
+
+/// Why a connection is closed if the node's response does not match its request.
+pub(crate) const WRONG_TYPE: &str = "the node returned the wrong type of response";
 
 /// The outcome of a deferred request.
 #[derive(Debug)]
@@ -289,51 +341,44 @@ async fn begin_with(
             client.listener
         ));
     }
+    let call = Call { context, client, header: &header };
     // Only Produce and Fetch are awaited in place. Inlining every handler makes one huge function, which is slow to compile.
     let begun: Handler<'_> = match header.api {
         Api::Produce => {
             return produce::begin(context, client, &header, body).await.unwrap_or_else(|refused| refused);
         }
-        Api::Fetch => {
-            return fetch(context, client, &header, body, files).await.unwrap_or_else(|refused| refused);
-        }
-        Api::Metadata => Box::pin(metadata::begin(context, client, &header, body)),
-        Api::ListOffsets => Box::pin(list_offsets::begin(context, &header, body)),
-        Api::OffsetForLeaderEpoch => Box::pin(offset_for_leader_epoch::begin(context, &header, body)),
-        Api::JoinGroup => Box::pin(join_group::begin(context, client, &header, body)),
-        Api::SyncGroup => Box::pin(sync_group::begin(context, &header, body)),
-        Api::Heartbeat => Box::pin(heartbeat::begin(context, &header, body)),
-        Api::OffsetCommit => Box::pin(offset_commit::begin(context, &header, body)),
-        Api::OffsetFetch => Box::pin(offset_fetch::begin(context, &header, body)),
+        Api::Fetch => return fetch(call, body, files).await.unwrap_or_else(|refused| refused),
+        Api::Metadata => call.respond(body, metadata::respond),
+        Api::ListOffsets => call.respond(body, list_offsets::respond),
+        Api::OffsetForLeaderEpoch => call.respond(body, offset_for_leader_epoch::respond),
+        Api::JoinGroup => call.begin(body, join_group::begin),
+        Api::SyncGroup => call.begin(body, sync_group::begin),
+        Api::Heartbeat => call.begin(body, heartbeat::begin),
+        Api::OffsetCommit => call.begin(body, offset_commit::begin),
+        Api::OffsetFetch => call.begin(body, offset_fetch::begin),
         Api::Vote | Api::BeginQuorumEpoch | Api::EndQuorumEpoch | Api::FetchSnapshot => {
-            Box::pin(serve::quorum(context, &header, body))
+            Box::pin(serve::quorum(call, body))
         }
-        Api::BrokerHeartbeat => Box::pin(serve::broker_heartbeat(context, &header, body)),
-        Api::AlterPartition => Box::pin(serve::alter_partition(context, &header, body)),
-        Api::LeaderAndIsr => Box::pin(zookeeper::leader_and_isr(context, &header, body)),
-        Api::UpdateMetadata => Box::pin(zookeeper::update_metadata(context, &header, body)),
-        Api::StopReplica => Box::pin(zookeeper::stop_replica(context, &header, body)),
+        Api::BrokerHeartbeat => call.begin(body, serve::broker_heartbeat),
+        Api::AlterPartition => call.begin(body, serve::alter_partition),
+        Api::LeaderAndIsr => call.respond(body, zookeeper::leader_and_isr),
+        Api::UpdateMetadata => call.respond(body, zookeeper::update_metadata),
+        Api::StopReplica => call.respond(body, zookeeper::stop_replica),
         _ => (context.rare.begin)(context, client, &header, body),
     };
     begun.await.unwrap_or_else(|refused| refused)
 }
 
 /// Dispatches a Fetch, whose meaning depends on the listener.
-async fn fetch(
-    context: &Arc<Context>,
-    client: &Client,
-    header: &RequestHeader,
-    body: Bytes,
-    files: Option<&Files>,
-) -> Result<Begun, Begun> {
-    if client.kind == ListenerKind::Controller {
-        return serve::quorum(context, header, body).await;
+async fn fetch(call: Call<'_>, body: Bytes, files: Option<&Files>) -> Handled<Begun> {
+    if call.client.kind == ListenerKind::Controller {
+        return serve::quorum(call, body).await;
     }
-    let request: FetchRequest = decode(header, body)?;
+    let request: FetchRequest = decode(call.header, body)?;
     if translate::fetch::fetcher(&request).is_some() {
-        return serve::fetch_as_leader(context, header, request).await;
+        return serve::fetch_as_leader(call, request).await;
     }
-    fetch::begin(context, client, header, request, files.cloned()).await
+    fetch::begin(call, request, files.cloned()).await
 }
 
 /// Whether a listener of this kind serves an API.
@@ -388,29 +433,23 @@ pub fn is_served(kind: ListenerKind, api: Api) -> bool {
 }
 
 /// Decodes a request, or closes its connection.
-pub(crate) fn decode<R: Request>(header: &RequestHeader, body: Bytes) -> Result<R, Begun> {
+pub(crate) fn decode<R: Request>(header: &RequestHeader, body: Bytes) -> Handled<R> {
     R::decode_lenient(header.version, body)
         .map_err(|error| Begun::Close(format!("{} v{} {error}", header.api.name(), header.version)))
 }
 
-/// Encodes a response frame.
-pub(crate) fn frame<R: Request>(header: &RequestHeader, response: &R::Response) -> Result<Frame, Begun> {
-    Frame::response::<R>(response, header.version, header.correlation).map_err(|error| {
-        Begun::Close(format!("the response to {} v{} has {error}", header.api.name(), header.version))
-    })
+/// Encodes a response frame. An error is the reason to close the connection.
+fn frame<R: Request>(response: &R::Response, version: i16, correlation: i32) -> Result<Frame, String> {
+    Frame::response::<R>(response, version, correlation)
+        .map_err(|error| format!("the response to {} v{version} has {error}", R::API.name()))
 }
 
 /// Responds immediately.
-pub(crate) fn ready<R: Request>(header: &RequestHeader, response: &R::Response) -> Result<Begun, Begun> {
-    frame::<R>(header, response).map(Begun::Ready)
+pub(crate) fn ready<R: Request>(header: &RequestHeader, response: &R::Response) -> Handled<Begun> {
+    frame::<R>(response, header.version, header.correlation).map(Begun::Ready).map_err(Begun::Close)
 }
 
 /// Encodes a deferred response.
 pub(crate) fn answered<R: Request>(header: &RequestHeader, response: &R::Response) -> Answer {
-    match Frame::response::<R>(response, header.version, header.correlation) {
-        Ok(frame) => Answer::Frame(frame),
-        Err(error) => {
-            Answer::Close(format!("the response to {} v{} has {error}", header.api.name(), header.version))
-        }
-    }
+    frame::<R>(response, header.version, header.correlation).map_or_else(Answer::Close, Answer::Frame)
 }

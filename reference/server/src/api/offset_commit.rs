@@ -1,12 +1,8 @@
 //! OffsetCommit (KIP-320, KIP-345, KIP-848).
 
-use std::sync::Arc;
-
-use bytes::Bytes;
 use highwater_core::group::{
     self, GroupRequest, GroupResponse, OffsetCommit, OffsetCommitPartition, OffsetCommitTopic,
 };
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::offset_commit::request::OffsetCommitRequestPartition;
 use highwater_wire::messages::offset_commit::response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
@@ -14,8 +10,8 @@ use highwater_wire::messages::offset_commit::response::{
 use highwater_wire::messages::{OffsetCommitRequest, OffsetCommitResponse};
 use highwater_wire::{ErrorCode, Uuid};
 
-use super::groups::{self, FoundTopic, NamedTopic, ask, code, later, owned};
-use super::{Begun, Context, budget, decode, ready};
+use super::groups::{self, FoundTopic, NamedTopic, ask, code, other, owned};
+use super::{Begun, Call, Handled, ready};
 
 /// The first version that reports a missing group as such.
 const MISSING_IS_ERROR_SINCE: i16 = 9;
@@ -23,32 +19,16 @@ const MISSING_IS_ERROR_SINCE: i16 = 9;
 const IDS_SINCE: i16 = 10;
 
 /// Hands the offsets of existing partitions to the group's coordinator.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: OffsetCommitRequest = decode(header, body)?;
-    budget::partitions(
-        header.api,
-        request
-            .topics
-            .iter()
-            .map(|topic| (request.group_id.len() + topic.name.len(), topic.partitions.len())),
-    )?;
-    budget::repeats(
-        header.api,
-        request.topics.iter().flat_map(|topic| {
-            topic.partitions.iter().map(|partition| (&topic.name, topic.topic_id, partition.partition_index))
-        }),
-    )?;
-    let uses_ids = header.version >= IDS_SINCE;
+pub(super) async fn begin(call: Call<'_>, request: OffsetCommitRequest) -> Handled<Begun> {
+    let uses_ids = call.header.version >= IDS_SINCE;
     let named = request.topics.iter().map(|topic| NamedTopic {
         name: topic.name.clone(),
         id: topic.topic_id,
         partitions: topic.partitions.iter().map(|partition| partition.partition_index).collect(),
     });
-    let found = groups::find_topics(context, uses_ids, named.collect()).await?;
+    let named: Vec<_> = named.collect();
+    groups::check_budgets(call.header.api, &request.group_id, &named)?;
+    let found = groups::find_topics(call.context, uses_ids, named).await?;
     let (mut asked, mut answers) = (Vec::new(), Vec::new());
     for (topic, found) in request.topics.iter().zip(found) {
         let refusal = groups::unknown(uses_ids, &found);
@@ -74,10 +54,9 @@ pub(super) async fn begin(
             let partitions = partitions.into_iter().map(|(partition_index, refusal)| {
                 let error_code = match refusal {
                     Some(refusal) => refusal.0,
-                    None => match results.next() {
-                        Some((_, error)) => code(error),
-                        None => ErrorCode::UNKNOWN_SERVER_ERROR.0,
-                    },
+                    None => {
+                        results.next().map_or(ErrorCode::UNKNOWN_SERVER_ERROR.0, |(_, error)| code(error))
+                    }
                 };
                 OffsetCommitResponsePartition { partition_index, error_code }
             });
@@ -86,7 +65,7 @@ pub(super) async fn begin(
         OffsetCommitResponse { topics: topics.collect(), ..Default::default() }
     };
     if asked.is_empty() {
-        return ready::<OffsetCommitRequest>(header, &respond(Vec::new()));
+        return ready::<OffsetCommitRequest>(call.header, &respond(Vec::new()));
     }
     let commit = OffsetCommit {
         group_id: request.group_id.to_string(),
@@ -94,15 +73,15 @@ pub(super) async fn begin(
         member_id: request.member_id.to_string(),
         group_instance_id: owned(&request.group_instance_id),
         retention_time_ms: request.retention_time_ms,
-        names_missing_group: header.version >= MISSING_IS_ERROR_SINCE,
+        names_missing_group: call.header.version >= MISSING_IS_ERROR_SINCE,
         topics: asked,
     };
-    context.state.coordinators.forget_deleted_topics().await?;
-    let reply = ask(context, &request.group_id, GroupRequest::OffsetCommit(commit)).await;
-    Ok(later::<OffsetCommitRequest>(header, reply, |response| match response {
-        GroupResponse::OffsetCommit(committed) => Some(respond(committed)),
-        _ => None,
-    }))
+    call.context.state.coordinators.forget_deleted_topics().await?;
+    let reply = ask(call.context, &request.group_id, GroupRequest::OffsetCommit(commit)).await;
+    call.defer::<OffsetCommitRequest>(async move {
+        let GroupResponse::OffsetCommit(committed) = reply.get().await? else { return other() };
+        Ok(respond(committed))
+    })
 }
 
 fn to_commit(partition: &OffsetCommitRequestPartition) -> OffsetCommitPartition {

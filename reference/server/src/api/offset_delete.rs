@@ -1,45 +1,25 @@
 //! OffsetDelete (KIP-496).
 
-use std::sync::Arc;
-
-use bytes::Bytes;
 use highwater_core::group::{GroupRequest, GroupResponse, OffsetDelete};
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::offset_delete::response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
 use highwater_wire::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use highwater_wire::{ErrorCode, Uuid};
 
-use super::groups::{self, NamedTopic, ask, code, later};
-use super::{Begun, Context, budget, decode};
+use super::groups::{self, NamedTopic, ask, code, other};
+use super::{Begun, Call, Handled};
 
 /// Asks the group's coordinator to delete the offsets of existing partitions.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: OffsetDeleteRequest = decode(header, body)?;
-    budget::partitions(
-        header.api,
-        request
-            .topics
-            .iter()
-            .map(|topic| (request.group_id.len() + topic.name.len(), topic.partitions.len())),
-    )?;
-    budget::repeats(
-        header.api,
-        request.topics.iter().flat_map(|topic| {
-            topic.partitions.iter().map(|partition| (&topic.name, partition.partition_index))
-        }),
-    )?;
+pub(super) async fn begin(call: Call<'_>, request: OffsetDeleteRequest) -> Handled<Begun> {
     let named = request.topics.iter().map(|topic| NamedTopic {
         name: topic.name.clone(),
         id: Uuid::ZERO,
         partitions: topic.partitions.iter().map(|partition| partition.partition_index).collect(),
     });
-    let found = groups::find_topics(context, false, named.collect()).await?;
+    let named: Vec<_> = named.collect();
+    groups::check_budgets(call.header.api, &request.group_id, &named)?;
+    let found = groups::find_topics(call.context, false, named).await?;
     let (mut asked, mut answers) = (Vec::new(), Vec::new());
     for (topic, found) in request.topics.into_iter().zip(found) {
         let mut known = Vec::new();
@@ -56,11 +36,11 @@ pub(super) async fn begin(
         }
     }
     let delete = OffsetDelete { group_id: request.group_id.to_string(), topics: asked };
-    let reply = ask(context, &request.group_id, GroupRequest::OffsetDelete(delete)).await;
-    Ok(later::<OffsetDeleteRequest>(header, reply, |response| {
-        let GroupResponse::OffsetDelete(response) = response else { return None };
+    let reply = ask(call.context, &request.group_id, GroupRequest::OffsetDelete(delete)).await;
+    call.defer::<OffsetDeleteRequest>(async move {
+        let GroupResponse::OffsetDelete(response) = reply.get().await? else { return other() };
         if response.error.is_some() {
-            return Some(OffsetDeleteResponse { error_code: code(response.error), ..Default::default() });
+            return Ok(OffsetDeleteResponse { error_code: code(response.error), ..Default::default() });
         }
         let mut results = response.topics.into_iter().flat_map(|(_, partitions)| partitions);
         let topics = answers.into_iter().map(|(name, partitions)| {
@@ -74,6 +54,6 @@ pub(super) async fn begin(
             });
             OffsetDeleteResponseTopic { name, partitions: partitions.collect() }
         });
-        Some(OffsetDeleteResponse { topics: topics.collect(), ..Default::default() })
-    }))
+        Ok(OffsetDeleteResponse { topics: topics.collect(), ..Default::default() })
+    })
 }

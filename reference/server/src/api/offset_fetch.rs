@@ -3,14 +3,11 @@
 //! Before version 8 a request names a single group, which is handled here as a list of one.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use bytes::Bytes;
 use highwater_core::collect::CollectTree;
 use highwater_core::group::{
     self, GroupError, GroupRequest, GroupResponse, NO_OFFSET, OffsetFetch, OffsetFetchTopic,
 };
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::offset_fetch::request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use highwater_wire::messages::offset_fetch::response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
@@ -20,7 +17,7 @@ use highwater_wire::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::groups::{self, NamedTopic, ask, code, other};
-use super::{Answer, Begun, Context, Later, answered, budget, decode};
+use super::{Begun, Call, Context, Handled, budget};
 use crate::group::Reply;
 use crate::runtime::Stopped;
 
@@ -40,46 +37,34 @@ struct Open {
 }
 
 /// Sends the request to each group's coordinator.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: OffsetFetchRequest = decode(header, body)?;
-    let version = header.version;
+pub(super) async fn begin(call: Call<'_>, request: OffsetFetchRequest) -> Handled<Begun> {
+    let version = call.header.version;
     let require_stable = request.require_stable;
-    context.state.coordinators.forget_deleted_topics().await?;
+    call.context.state.coordinators.forget_deleted_topics().await?;
     let mut open = Vec::new();
     let groups = groups_of(request, version);
     let topics = groups.iter().flat_map(|group| group.topics.iter().flatten());
-    budget::partitions(header.api, topics.map(|topic| (topic.name.len(), topic.partition_indexes.len())))?;
-    budget::repeats(header.api, groups.iter().map(|group| &group.group_id))?;
+    budget::partitions(
+        call.header.api,
+        topics.map(|topic| (topic.name.len(), topic.partition_indexes.len())),
+    )?;
+    budget::repeats(call.header.api, groups.iter().map(|group| &group.group_id))?;
     for asked in groups {
-        budget::repeats(
-            header.api,
-            asked.topics.iter().flatten().flat_map(|topic| {
-                topic.partition_indexes.iter().map(|index| (&topic.name, topic.topic_id, *index))
-            }),
-        )?;
-        open.push(begin_group(context, version, require_stable, asked).await?);
+        let named = asked.topics.iter().flatten().flat_map(|topic| {
+            topic.partition_indexes.iter().map(|index| (&topic.name, topic.topic_id, *index))
+        });
+        budget::repeats(call.header.api, named)?;
+        open.push(begin_group(call.context, version, require_stable, asked).await?);
     }
-    let (context, header) = (context.clone(), header.clone());
-    let later: Later = Box::pin(async move {
+    let context = call.context.clone();
+    call.defer::<OffsetFetchRequest>(async move {
         let mut groups = Vec::with_capacity(open.len());
         for open in open {
-            let found = match open.reply.get().await {
-                Ok(GroupResponse::OffsetFetch(found)) => found,
-                Ok(_) => return other(),
-                Err(stopped) => return stopped.into(),
-            };
-            match present(&context, version, &open.asked, &open.is_known, found).await {
-                Ok(group) => groups.push(group),
-                Err(stopped) => return stopped.into(),
-            }
+            let GroupResponse::OffsetFetch(found) = open.reply.get().await? else { return other() };
+            groups.push(present(&context, version, &open.asked, &open.is_known, found).await?);
         }
-        respond(&header, groups)
-    });
-    Ok(Begun::Later(later))
+        Ok(response(version, groups))
+    })
 }
 
 /// The groups that a request names.
@@ -103,7 +88,7 @@ async fn begin_group(
     version: i16,
     require_stable: bool,
     asked: OffsetFetchRequestGroup,
-) -> Result<Open, Begun> {
+) -> Handled<Open> {
     let (mut topics, mut is_known) = (None, Vec::new());
     if let Some(wanted) = &asked.topics {
         let names: Vec<Option<Str>> = if version >= IDS_SINCE {
@@ -222,10 +207,9 @@ async fn name_by_ids(context: &Context, topics: &mut Vec<OffsetFetchResponseTopi
     Ok(())
 }
 
-fn respond(header: &RequestHeader, mut groups: Vec<OffsetFetchResponseGroup>) -> Answer {
-    if header.version >= SEVERAL_SINCE {
-        let response = OffsetFetchResponse { groups, ..Default::default() };
-        return answered::<OffsetFetchRequest>(header, &response);
+fn response(version: i16, mut groups: Vec<OffsetFetchResponseGroup>) -> OffsetFetchResponse {
+    if version >= SEVERAL_SINCE {
+        return OffsetFetchResponse { groups, ..Default::default() };
     }
     let group = groups.pop().unwrap_or_default();
     let partition = |partition: OffsetFetchResponsePartitions| OffsetFetchResponsePartition {
@@ -239,10 +223,6 @@ fn respond(header: &RequestHeader, mut groups: Vec<OffsetFetchResponseGroup>) ->
         name: topic.name,
         partitions: topic.partitions.into_iter().map(partition).collect(),
     };
-    let response = OffsetFetchResponse {
-        topics: group.topics.into_iter().map(topic).collect(),
-        error_code: group.error_code,
-        ..Default::default()
-    };
-    answered::<OffsetFetchRequest>(header, &response)
+    let topics = group.topics.into_iter().map(topic).collect();
+    OffsetFetchResponse { topics, error_code: group.error_code, ..Default::default() }
 }

@@ -1,28 +1,22 @@
 //! OffsetForLeaderEpoch: the end offsets of leader epochs, which let clients detect truncation (KIP-101,
 //! KIP-279, KIP-320).
 
-use std::sync::Arc;
-
-use bytes::Bytes;
 use highwater_node::message::{ClientRequest, ClientResponse, EpochQuery, TopicPartition};
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::offset_for_leader_epoch::response::{
     EpochEndOffset, OffsetForLeaderTopicResult,
 };
 use highwater_wire::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
-use super::{Begun, Context, decode, ready};
+use super::{Begun, Call, Handled, WRONG_TYPE};
 
 /// Answers OffsetForLeaderEpoch.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: OffsetForLeaderEpochRequest = decode(header, body)?;
+pub(super) async fn respond(
+    call: Call<'_>,
+    request: OffsetForLeaderEpochRequest,
+) -> Handled<OffsetForLeaderEpochResponse> {
     let names: Vec<&Str> = request.topics.iter().map(|topic| &topic.topic).collect();
-    let ids = context.state.topics.ids(&context.node, &names).await?;
+    let ids = call.context.state.topics.ids(&call.context.node, &names).await?;
     let known = request.topics.iter().zip(&ids).filter(|(_, id)| **id != Uuid::ZERO);
     let queries = known.flat_map(|(topic, id)| {
         topic.partitions.iter().map(|partition| EpochQuery {
@@ -32,8 +26,8 @@ pub(super) async fn begin(
         })
     });
     let asked = ClientRequest::OffsetsForLeaderEpoch(queries.collect());
-    let ClientResponse::OffsetsForLeaderEpoch(ends) = context.node.ask(asked).await? else {
-        return Err(Begun::Close("the node returned the wrong type of response".to_owned()));
+    let ClientResponse::OffsetsForLeaderEpoch(ends) = call.context.node.ask(asked).await? else {
+        return Err(Begun::Close(WRONG_TYPE.to_owned()));
     };
     let mut ends = ends.into_iter().map(|(_, end)| end);
     let topics = request.topics.iter().zip(ids).map(|(topic, id)| {
@@ -46,13 +40,14 @@ pub(super) async fn begin(
                     answer.end_offset = end.end;
                 }
                 Some(Ok(None)) => {}
-                Some(Err(error)) => answer.error_code = context.state.topics.error(&topic.topic, error).0,
+                Some(Err(error)) => {
+                    answer.error_code = call.context.state.topics.error(&topic.topic, error).0
+                }
                 None => answer.error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0,
             }
             answer
         });
         OffsetForLeaderTopicResult { topic: topic.topic.clone(), partitions: partitions.collect() }
     });
-    let response = OffsetForLeaderEpochResponse { topics: topics.collect(), ..Default::default() };
-    ready::<OffsetForLeaderEpochRequest>(header, &response)
+    Ok(OffsetForLeaderEpochResponse { topics: topics.collect(), ..Default::default() })
 }

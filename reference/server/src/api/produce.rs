@@ -22,9 +22,9 @@ use highwater_wire::messages::produce::response::{
 use highwater_wire::messages::{ProduceRequest, ProduceResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
-use super::cluster;
 use super::find_coordinator::NO_TRANSACTIONS;
 use super::{Answer, Begun, Client, Context, Later, answered, decode, ready};
+use super::{WRONG_TYPE, cluster};
 use crate::metrics::Metrics;
 use crate::runtime::Pending;
 
@@ -200,7 +200,7 @@ impl Open {
     async fn answer(self, pending: Pending) -> Answer {
         let results = match pending.await {
             Ok(ClientResponse::Produce(results)) => results,
-            Ok(_) => return Answer::Close("the node returned the wrong type of response".to_owned()),
+            Ok(_) => return Answer::Close(WRONG_TYPE.to_owned()),
             Err(stopped) => return stopped.into(),
         };
         if self.acks == Acks::None {

@@ -20,8 +20,8 @@ use highwater_wire::{DecodeError, ErrorCode, Message, Str, extension};
 use tokio::time::Instant;
 
 use super::{Answer, Begun, Context, ListenerKind, controller, forward};
-use crate::translate::{codes, outcome};
-use crate::voters::{self, refusal};
+use crate::translate::{codes, outcome, rejection};
+use crate::voters;
 
 static APIS: [(i16, RangeInclusive<i16>); 4] = [
     (AddRaftVoterRequest::KEY, AddRaftVoterRequest::VERSIONS),
@@ -105,7 +105,7 @@ fn check_cluster(context: &Context, cluster: Option<&Str>) -> Result<(), Control
     let why = format!(
         "found cluster id {found}, expected {expected}; ask that cluster, or format the controller for this one"
     );
-    Err(refusal(ErrorCode::INCONSISTENT_CLUSTER_ID, &why))
+    Err(rejection(ErrorCode::INCONSISTENT_CLUSTER_ID, why))
 }
 
 /// The leader to forward a request to, unless it is decided here.
@@ -203,12 +203,8 @@ async fn register(context: &Context, request: ControllerRegistrationRequest) -> 
     };
     for each in request.listeners {
         let (name, host) = (each.name.into(), each.host.into());
-        record.endpoints.push(Endpoint {
-            name,
-            host,
-            port: each.port,
-            security_protocol: each.security_protocol,
-        });
+        let (port, security_protocol) = (each.port, each.security_protocol);
+        record.endpoints.push(Endpoint { name, host, port, security_protocol });
     }
     for each in request.features {
         let (lowest, highest) = (each.min_supported_version, each.max_supported_version);
@@ -216,9 +212,9 @@ async fn register(context: &Context, request: ControllerRegistrationRequest) -> 
     }
     let register = context.node.call(move |node, now| {
         if node.image().metadata_version().is_some_and(|version| !version.has_controller_registration()) {
-            return Err(refusal(
+            return Err(rejection(
                 ErrorCode::UNSUPPORTED_VERSION,
-                &"upgrade metadata.version to 3.7-IV0 first",
+                "upgrade metadata.version to 3.7-IV0 first",
             ));
         }
         // A controller registers again until it sees the record committed.

@@ -10,7 +10,7 @@ use highwater_wire::Api;
 use highwater_wire::header::RequestHeader;
 
 use super::{
-    Begun, Client, Context, Handler, ListenerKind, alter_configs, api_versions, create_partitions,
+    Begun, Call, Client, Context, Handler, ListenerKind, alter_configs, api_versions, create_partitions,
     create_topics, delete_groups, delete_records, delete_topics, describe_cluster, describe_configs,
     describe_groups, describe_log_dirs, describe_producers, describe_quorum, describe_topic_partitions,
     elect_leaders, find_coordinator, init_producer_id, leave_group, list_groups,
@@ -39,59 +39,41 @@ fn begin<'a>(
     header: &'a RequestHeader,
     body: Bytes,
 ) -> Handler<'a> {
+    if header.api == Api::ApiVersions {
+        // The only request that changes what is known of the client.
+        return Box::pin(api_versions::begin(context, client, header, body));
+    }
+    let call = Call { context, client, header };
     match header.api {
-        Api::ApiVersions => Box::pin(api_versions::begin(context, client, header, body)),
-        Api::CreateTopics => Box::pin(create_topics::begin(context, client, header, body)),
-        Api::CreatePartitions => Box::pin(create_partitions::begin(context, client, header, body)),
-        Api::DeleteTopics => Box::pin(async {
-            let begun = delete_topics::begin(context, client, header, body).await;
+        Api::CreateTopics => call.respond(body, create_topics::respond),
+        Api::CreatePartitions => call.respond(body, create_partitions::respond),
+        Api::DeleteTopics => Box::pin(async move {
+            let begun = call.respond(body, delete_topics::respond).await;
             context.state.coordinators.forget_deleted_topics().await.map_err(Begun::from).and(begun)
         }),
-        Api::DeleteRecords => Box::pin(delete_records::begin(context, header, body)),
-        Api::InitProducerId => Box::pin(init_producer_id::begin(context, client, header, body)),
-        Api::FindCoordinator => Box::pin(find_coordinator::begin(context, client, header, body)),
-        Api::LeaveGroup => Box::pin(leave_group::begin(context, header, body)),
-        Api::OffsetDelete => Box::pin(offset_delete::begin(context, header, body)),
-        Api::DescribeGroups => Box::pin(describe_groups::begin(context, header, body)),
-        Api::ListGroups => Box::pin(list_groups::begin(context, header, body)),
-        Api::DeleteGroups => Box::pin(delete_groups::begin(context, header, body)),
-        Api::DescribeConfigs => Box::pin(describe_configs::begin(context, header, body)),
-        Api::IncrementalAlterConfigs => Box::pin(alter_configs::begin(context, client, header, body)),
-        Api::AlterConfigs => Box::pin(alter_configs::begin_older(context, client, header, body)),
-        Api::DescribeCluster => Box::pin(describe_cluster::begin(context, client, header, body)),
-        Api::DescribeTopicPartitions => {
-            Box::pin(describe_topic_partitions::begin(context, client, header, body))
-        }
-        Api::DescribeQuorum => Box::pin(describe_quorum::begin(context, client, header, body)),
-        Api::DescribeProducers => Box::pin(describe_producers::begin(context, header, body)),
-        Api::DescribeLogDirs => Box::pin(describe_log_dirs::begin(context, header, body)),
-        Api::ElectLeaders => Box::pin(elect_leaders::begin(context, client, header, body)),
-        Api::ListPartitionReassignments => {
-            Box::pin(list_partition_reassignments::begin(context, header, body))
-        }
-        Api::UpdateFeatures => Box::pin(update_features::begin(context, client, header, body)),
-        Api::UnregisterBroker => Box::pin(unregister_broker::begin(context, client, header, body)),
-        Api::BrokerRegistration => Box::pin(serve::broker_registration(context, header, body)),
-        Api::AllocateProducerIds => Box::pin(serve::allocate_producer_ids(context, header, body)),
-        Api::ControlledShutdown => Box::pin(zookeeper::controlled_shutdown(context, header, body)),
-        Api::Produce
-        | Api::Fetch
-        | Api::Metadata
-        | Api::ListOffsets
-        | Api::OffsetForLeaderEpoch
-        | Api::JoinGroup
-        | Api::SyncGroup
-        | Api::Heartbeat
-        | Api::OffsetCommit
-        | Api::OffsetFetch
-        | Api::Vote
-        | Api::BeginQuorumEpoch
-        | Api::EndQuorumEpoch
-        | Api::FetchSnapshot
-        | Api::BrokerHeartbeat
-        | Api::AlterPartition
-        | Api::LeaderAndIsr
-        | Api::UpdateMetadata
-        | Api::StopReplica => unreachable!("api::begin serves {} itself", header.api.name()),
+        Api::DeleteRecords => call.respond(body, delete_records::respond),
+        Api::InitProducerId => call.respond(body, init_producer_id::respond),
+        Api::FindCoordinator => call.respond(body, find_coordinator::respond),
+        Api::LeaveGroup => call.begin(body, leave_group::begin),
+        Api::OffsetDelete => call.begin(body, offset_delete::begin),
+        Api::DescribeGroups => call.begin(body, describe_groups::begin),
+        Api::ListGroups => call.begin(body, list_groups::begin),
+        Api::DeleteGroups => call.begin(body, delete_groups::begin),
+        Api::DescribeConfigs => call.respond(body, describe_configs::respond),
+        Api::IncrementalAlterConfigs => call.respond(body, alter_configs::respond),
+        Api::AlterConfigs => call.respond(body, alter_configs::respond_older),
+        Api::DescribeCluster => call.respond(body, describe_cluster::respond),
+        Api::DescribeTopicPartitions => call.respond(body, describe_topic_partitions::respond),
+        Api::DescribeQuorum => call.respond(body, describe_quorum::respond),
+        Api::DescribeProducers => call.respond(body, describe_producers::respond),
+        Api::DescribeLogDirs => call.respond(body, describe_log_dirs::respond),
+        Api::ElectLeaders => call.respond(body, elect_leaders::respond),
+        Api::ListPartitionReassignments => call.respond(body, list_partition_reassignments::respond),
+        Api::UpdateFeatures => call.respond(body, update_features::respond),
+        Api::UnregisterBroker => call.respond(body, unregister_broker::respond),
+        Api::BrokerRegistration => call.begin(body, serve::broker_registration),
+        Api::AllocateProducerIds => call.begin(body, serve::allocate_producer_ids),
+        Api::ControlledShutdown => call.respond(body, zookeeper::controlled_shutdown),
+        api => unreachable!("api::begin serves {} itself", api.name()),
     }
 }

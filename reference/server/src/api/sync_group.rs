@@ -1,26 +1,17 @@
 //! SyncGroup (KIP-345, KIP-559).
 
-use std::sync::Arc;
-
-use bytes::Bytes;
 use highwater_core::group::{GroupError, GroupRequest, GroupResponse, SyncGroup};
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::{SyncGroupRequest, SyncGroupResponse};
 
-use super::groups::{ask, bytes, code, later, owned, text};
-use super::{Begun, Context, decode};
+use super::groups::{ask, bytes, code, other, owned, text};
+use super::{Begun, Call, Handled};
 use crate::group::Reply;
 
 /// The first version in which members state the protocol they believe the group uses (KIP-559).
 const PROTOCOL_SINCE: i16 = 5;
 
 /// Hands the request to the group's coordinator, which answers once the leader has sent the assignment.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: SyncGroupRequest = decode(header, body)?;
+pub(super) async fn begin(call: Call<'_>, request: SyncGroupRequest) -> Handled<Begun> {
     let names_protocol = request.protocol_type.is_some() && request.protocol_name.is_some();
     let assignments = request.assignments.iter();
     let sync = GroupRequest::Sync(SyncGroup {
@@ -34,19 +25,19 @@ pub(super) async fn begin(
             .map(|assignment| (assignment.member_id.to_string(), assignment.assignment.as_ref().into()))
             .collect(),
     });
-    let reply = if header.version >= PROTOCOL_SINCE && !names_protocol {
+    let reply = if call.header.version >= PROTOCOL_SINCE && !names_protocol {
         Reply::Known(sync.refused(GroupError::InconsistentGroupProtocol))
     } else {
-        ask(context, &request.group_id, sync).await
+        ask(call.context, &request.group_id, sync).await
     };
-    Ok(later::<SyncGroupRequest>(header, reply, |response| {
-        let GroupResponse::Sync(response) = response else { return None };
-        Some(SyncGroupResponse {
+    call.defer::<SyncGroupRequest>(async move {
+        let GroupResponse::Sync(response) = reply.get().await? else { return other() };
+        Ok(SyncGroupResponse {
             error_code: code(response.error),
             protocol_type: text(response.protocol_type),
             protocol_name: text(response.protocol_name),
             assignment: bytes(response.assignment),
             ..Default::default()
         })
-    }))
+    })
 }

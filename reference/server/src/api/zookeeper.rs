@@ -1,12 +1,8 @@
 //! The ZooKeeper-mode APIs between controller and brokers: LeaderAndIsr, UpdateMetadata, StopReplica,
 //! ControlledShutdown. Kafka 4 has removed them all.
 
-use std::sync::Arc;
-
-use bytes::Bytes;
 use highwater_core::NodeId;
 use highwater_wire::ErrorCode;
-use highwater_wire::header::RequestHeader;
 use highwater_wire::messages::controlled_shutdown::response::RemainingPartition;
 use highwater_wire::messages::{
     ControlledShutdownRequest, ControlledShutdownResponse, LeaderAndIsrRequest, LeaderAndIsrResponse,
@@ -15,34 +11,32 @@ use highwater_wire::messages::{
 };
 use highwater_zookeeper_mode::Order;
 
-use super::{Begun, Context, decode, ready};
+use super::{Begun, Call, Context, Handled};
 use crate::runtime::Stopped;
 use crate::zookeeper::Handle;
 
-fn agent(context: &Context) -> Result<&Handle, Begun> {
+fn agent(context: &Context) -> Handled<&Handle> {
     context.zookeeper.as_ref().ok_or_else(|| Begun::Close("this cluster runs in KRaft mode".to_owned()))
 }
 
-async fn obey(context: &Context, order: Order) -> Result<ErrorCode, Begun> {
+async fn obey(context: &Context, order: Order) -> Handled<ErrorCode> {
     agent(context)?.order(order).await.ok_or_else(|| Stopped.into())
 }
 
 /// `LeaderAndIsr`.
 pub(super) async fn leader_and_isr(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
+    call: Call<'_>,
+    request: LeaderAndIsrRequest,
+) -> Handled<LeaderAndIsrResponse> {
     use leader_and_isr::response::{PartitionError, TopicError};
-    let request: LeaderAndIsrRequest = decode(header, body)?;
-    let error_code = obey(context, Order::LeaderAndIsr(request.clone())).await?.0;
+    let error_code = obey(call.context, Order::LeaderAndIsr(request.clone())).await?.0;
     let mut response = LeaderAndIsrResponse { error_code, ..Default::default() };
     if error_code == 0 {
         // No per-partition errors: a disk failure stops the node, so it shows up later as silence.
         for topic in request.topic_states {
             let done = |partition_index: i32| PartitionError { partition_index, ..Default::default() };
             let partitions = topic.partition_states.iter().map(|partition| done(partition.partition_index));
-            if header.version >= 5 {
+            if call.header.version >= 5 {
                 let partition_errors = partitions.collect();
                 response.topics.push(TopicError { topic_id: topic.topic_id, partition_errors });
             } else {
@@ -54,29 +48,25 @@ pub(super) async fn leader_and_isr(
             }
         }
     }
-    ready::<LeaderAndIsrRequest>(header, &response)
+    Ok(response)
 }
 
 /// `UpdateMetadata`.
 pub(super) async fn update_metadata(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: UpdateMetadataRequest = decode(header, body)?;
-    let error_code = obey(context, Order::UpdateMetadata(request)).await?.0;
-    ready::<UpdateMetadataRequest>(header, &UpdateMetadataResponse { error_code })
+    call: Call<'_>,
+    request: UpdateMetadataRequest,
+) -> Handled<UpdateMetadataResponse> {
+    let error_code = obey(call.context, Order::UpdateMetadata(request)).await?.0;
+    Ok(UpdateMetadataResponse { error_code })
 }
 
 /// `StopReplica`.
 pub(super) async fn stop_replica(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
+    call: Call<'_>,
+    request: StopReplicaRequest,
+) -> Handled<StopReplicaResponse> {
     use stop_replica::response::PartitionError;
-    let request: StopReplicaRequest = decode(header, body)?;
-    let error_code = obey(context, Order::StopReplica(request.clone())).await?.0;
+    let error_code = obey(call.context, Order::StopReplica(request.clone())).await?.0;
     let mut response = StopReplicaResponse { error_code, ..Default::default() };
     if error_code == 0 {
         for topic in request.topic_states {
@@ -87,17 +77,15 @@ pub(super) async fn stop_replica(
             }));
         }
     }
-    ready::<StopReplicaRequest>(header, &response)
+    Ok(response)
 }
 
 /// `ControlledShutdown`.
 pub(super) async fn controlled_shutdown(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: ControlledShutdownRequest = decode(header, body)?;
-    let still_led = agent(context)?.shut_down(NodeId(request.broker_id), request.broker_epoch).await;
+    call: Call<'_>,
+    request: ControlledShutdownRequest,
+) -> Handled<ControlledShutdownResponse> {
+    let still_led = agent(call.context)?.shut_down(NodeId(request.broker_id), request.broker_epoch).await;
     let response = match still_led.ok_or(Stopped)? {
         Ok(led) => {
             let partition = |(topic, partition_index): (String, i32)| RemainingPartition {
@@ -109,5 +97,5 @@ pub(super) async fn controlled_shutdown(
         }
         Err(error) => ControlledShutdownResponse { error_code: error.0, ..Default::default() },
     };
-    ready::<ControlledShutdownRequest>(header, &response)
+    Ok(response)
 }

@@ -12,27 +12,20 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use highwater_log::FileRange;
+use highwater_node::FetchRanges;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-/// No response has more ranges: its limit is a 32-bit number of bytes, which only the first range may exceed.
-const RANGES_MAX: usize = u32::MAX as usize / FileRange::MIN + 1;
-
-/// The placeholder of a response's range `n` starts at byte `n`. Nothing touches these pages, so they take no memory.
-static PLACEHOLDERS: LazyLock<Bytes> = LazyLock::new(|| vec![0; RANGES_MAX + FileRange::MAX].into());
+/// Every placeholder is a prefix of this. Nothing touches these pages, so they take no memory.
+static PLACEHOLDER: LazyLock<Bytes> = LazyLock::new(|| vec![0; FileRange::MAX].into());
 
 /// The file ranges of one connection's unwritten responses, in the order of their placeholders.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Files(Arc<Mutex<VecDeque<FileRange>>>);
 
-/// The bytes that stand for a response's range number `number`.
-pub(crate) fn placeholder(number: usize, range: &FileRange) -> Bytes {
-    PLACEHOLDERS.slice(number..number + range.remaining())
-}
-
-/// The number of the range that a piece stands for, if it is a placeholder.
-fn number(piece: &[u8]) -> Option<usize> {
-    piece.as_ptr().addr().checked_sub(PLACEHOLDERS.as_ptr().addr()).filter(|at| *at < PLACEHOLDERS.len())
+/// The bytes that stand for a range.
+pub(crate) fn placeholder(range: &FileRange) -> Bytes {
+    PLACEHOLDER.slice(..range.remaining())
 }
 
 impl Files {
@@ -40,10 +33,11 @@ impl Files {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues the ranges of the frame that is written next, in the order of their placeholders.
-    pub(crate) fn extend(&self, mut ranges: Vec<Option<FileRange>>, pieces: &[Bytes]) {
+    /// Queues the ranges of the frame that is written next. Their placeholders are in the order of the partitions.
+    pub(crate) fn extend(&self, mut ranges: FetchRanges) {
         if !ranges.is_empty() {
-            self.ranges().extend(pieces.iter().filter_map(|piece| ranges[number(piece)?].take()));
+            ranges.sort_unstable_by_key(|(partition, _)| *partition);
+            self.ranges().extend(ranges.into_iter().map(|(_, range)| range));
         }
     }
 
@@ -52,7 +46,7 @@ impl Files {
         if self.ranges().is_empty() {
             return None;
         }
-        pieces.iter().position(|piece| number(piece).is_some())
+        pieces.iter().position(|piece| PLACEHOLDER.as_ptr_range().contains(&piece.as_ptr()))
     }
 
     /// Sends a part of the first range, and returns the number of bytes.

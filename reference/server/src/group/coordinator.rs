@@ -1,9 +1,8 @@
 //! One coordinator: a group core and its partition.
 
 use std::collections::HashMap;
-use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use highwater_core::batch::BatchBuilder;
 use highwater_core::group::{Config, Effect, GroupRecord, GroupRequest, GroupResponse, Groups, Loaded};
@@ -15,7 +14,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant as Clock, sleep_until};
 
 use super::load::{self, Extent, Piece};
-use crate::runtime::{Leads, NodeHandle, Stopped, Term};
+use crate::runtime::{self, Leads, NodeHandle, Stopped, Term};
+use crate::server::{seed, wall_ms};
 
 /// How often the core is given the wall-clock time.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
@@ -92,8 +92,8 @@ impl Coordinator {
         commit_timeout: Duration,
         origin: Clock,
     ) -> Self {
-        let now = instant(origin);
-        let dice = Dice::new(RandomState::new().build_hasher().finish());
+        let now = runtime::now(origin.into_std());
+        let dice = Dice::new(seed());
         let mut core = Groups::open(config, dice, now);
         core.set_clock(now, wall_ms());
         Self {
@@ -148,7 +148,7 @@ impl Coordinator {
 
     /// The current time for the core. Also updates the core's wall clock periodically.
     fn now(&mut self) -> Instant {
-        let now = instant(self.origin);
+        let now = runtime::now(self.origin.into_std());
         if self.clock_told.elapsed() >= CLOCK_INTERVAL {
             self.clock_told = Clock::now();
             self.core.set_clock(now, wall_ms());
@@ -334,15 +334,4 @@ fn is_end(error: PartitionError) -> bool {
             | PartitionError::UnknownTopicId
             | PartitionError::StorageError
     )
-}
-
-/// The time since `origin`, as a core `Instant`.
-fn instant(origin: Clock) -> Instant {
-    Instant(u64::try_from(origin.elapsed().as_micros()).unwrap_or(u64::MAX))
-}
-
-/// The wall-clock time, in milliseconds since 1970.
-fn wall_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }

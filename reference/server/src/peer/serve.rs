@@ -4,60 +4,26 @@
 //! even if an earlier response is still pending. Dropping a response cancels its request, as happens when the
 //! connection breaks.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use highwater_core::NodeId;
 use highwater_core::controller::{ControllerRequest, ControllerResponse};
 use highwater_core::quorum::{BeginQuorumEpochRequest, EndQuorumEpochRequest, Request};
 use highwater_node::message::{PeerRequest, PeerResponse};
 use highwater_quorum::kafka::{self, Asked};
-use highwater_wire::frame::Frame;
-use highwater_wire::header::RequestHeader;
+use highwater_wire::ErrorCode;
 use highwater_wire::messages::{
     AllocateProducerIdsRequest, AlterPartitionRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest,
-    FetchRequest,
+    FetchRequest, FetchResponse,
 };
-use highwater_wire::{ErrorCode, Request as Asks, Str};
 
-use crate::api::{Answer, Begun, Context, decode, ready};
-use crate::runtime::Pending;
+use crate::api::{Answer, Begun, Call, Handled, WRONG_TYPE, ready};
 use crate::translate::{brokers, fetch};
-
-/// Defers the response until the node has produced it. `say` returns `None` if the node's response is of the
-/// wrong type, which should not happen.
-fn later<R: Asks>(
-    header: &RequestHeader,
-    pending: Pending<PeerResponse>,
-    say: impl FnOnce(PeerResponse) -> Option<R::Response> + Send + 'static,
-) -> Begun {
-    let (version, correlation) = (header.version, header.correlation);
-    Begun::Later(Box::pin(async move {
-        let response = match pending.await.map(say) {
-            Ok(Some(response)) => response,
-            Ok(None) => return Answer::Close("the node returned the wrong type of response".to_owned()),
-            Err(stopped) => return stopped.into(),
-        };
-        match Frame::response::<R>(&response, version, correlation) {
-            Ok(frame) => Answer::Frame(frame),
-            Err(error) => Answer::Close(format!("the response to {} v{version} has {error}", R::NAME)),
-        }
-    }))
-}
-
-/// Whether a request is for this cluster: it names this cluster or none.
-fn is_ours(context: &Context, cluster: Option<&Str>) -> bool {
-    cluster.is_none_or(|cluster| *cluster == context.cluster_id)
-}
 
 // ---- the quorum ----
 
 /// `Vote`, `BeginQuorumEpoch`, `EndQuorumEpoch`, `FetchSnapshot`, and `Fetch` of the metadata log.
-pub(crate) async fn quorum(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
+pub(crate) async fn quorum(call: Call<'_>, body: Bytes) -> Handled<Begun> {
+    let Call { context, header, .. } = call;
     let mut announced = Vec::new();
     let asked = kafka::asked_located(header, body, &context.cluster_id, &mut announced);
     let request = match asked.map_err(|error| Begun::Close(error.to_string()))? {
@@ -83,7 +49,7 @@ pub(crate) async fn quorum(
                     Err(error) => Answer::Close(error.to_string()),
                 }
             }
-            Ok(_) => Answer::Close("the node returned the wrong type of response".to_owned()),
+            Ok(_) => Answer::Close(WRONG_TYPE.to_owned()),
             Err(stopped) => stopped.into(),
         }
     })))
@@ -102,97 +68,76 @@ fn sender(request: &Request) -> NodeId {
 
 // ---- Fetch ----
 
-fn refuse_fetch(header: &RequestHeader, error: ErrorCode) -> Result<Begun, Begun> {
-    let response = highwater_wire::messages::FetchResponse { error_code: error.0, ..Default::default() };
-    ready::<FetchRequest>(header, &response)
-}
-
 /// A follower's `Fetch`.
-pub(crate) async fn fetch_as_leader(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    request: FetchRequest,
-) -> Result<Begun, Begun> {
-    if !is_ours(context, request.cluster_id.as_ref()) {
-        return refuse_fetch(header, ErrorCode::INCONSISTENT_CLUSTER_ID);
-    }
-    let Ok((from, asked)) = fetch::replica_asked(request) else {
-        return refuse_fetch(header, ErrorCode::INVALID_REQUEST);
+pub(crate) async fn fetch_as_leader(call: Call<'_>, request: FetchRequest) -> Handled<Begun> {
+    let refuse = |error: ErrorCode| {
+        ready::<FetchRequest>(call.header, &FetchResponse { error_code: error.0, ..Default::default() })
     };
-    let pending = context.node.submit_of_peer(from, PeerRequest::Fetch(asked)).await?;
-    Ok(later::<FetchRequest>(header, pending, |response| match response {
-        PeerResponse::Fetch(fetched) => Some(fetch::replica_answer(fetched)),
-        _ => None,
-    }))
+    if request.cluster_id.as_ref().is_some_and(|cluster| *cluster != call.context.cluster_id) {
+        return refuse(ErrorCode::INCONSISTENT_CLUSTER_ID);
+    }
+    let Ok((from, asked)) = fetch::replica_asked(request) else { return refuse(ErrorCode::INVALID_REQUEST) };
+    let pending = call.context.node.submit_of_peer(from, PeerRequest::Fetch(asked)).await?;
+    call.defer::<FetchRequest>(async move {
+        match pending.await? {
+            PeerResponse::Fetch(fetched) => Ok(fetch::replica_answer(fetched)),
+            _ => Err(Answer::Close(WRONG_TYPE.to_owned())),
+        }
+    })
 }
 
 // ---- the controller ----
 
-async fn ask_controller<R: Asks>(
-    context: &Context,
-    header: &RequestHeader,
+async fn ask_controller<R: highwater_wire::Request>(
+    call: Call<'_>,
     from: NodeId,
     request: ControllerRequest,
-    say: impl FnOnce(&ControllerResponse) -> R::Response + Send + 'static,
-) -> Result<Begun, Begun> {
-    let pending = context.node.submit_of_peer(from, PeerRequest::Controller(request)).await?;
-    Ok(later::<R>(header, pending, |response| match response {
-        PeerResponse::Controller(response) => Some(say(&response)),
-        _ => None,
-    }))
+    translate: impl FnOnce(&ControllerResponse) -> R::Response + Send + 'static,
+) -> Handled<Begun> {
+    let pending = call.context.node.submit_of_peer(from, PeerRequest::Controller(request)).await?;
+    call.defer::<R>(async move {
+        match pending.await? {
+            PeerResponse::Controller(response) => Ok(translate(&response)),
+            _ => Err(Answer::Close(WRONG_TYPE.to_owned())),
+        }
+    })
 }
 
 /// `BrokerRegistration`.
 pub(crate) async fn broker_registration(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: BrokerRegistrationRequest = decode(header, body)?;
+    call: Call<'_>,
+    request: BrokerRegistrationRequest,
+) -> Handled<Begun> {
     let asked = brokers::register_asked(request);
     let (from, asked) = (asked.id, ControllerRequest::RegisterBroker(asked));
-    ask_controller::<BrokerRegistrationRequest>(context, header, from, asked, brokers::register_answer).await
+    ask_controller::<BrokerRegistrationRequest>(call, from, asked, brokers::register_answer).await
 }
 
 /// `BrokerHeartbeat`.
-pub(crate) async fn broker_heartbeat(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: BrokerHeartbeatRequest = decode(header, body)?;
+pub(crate) async fn broker_heartbeat(call: Call<'_>, request: BrokerHeartbeatRequest) -> Handled<Begun> {
     let asked = brokers::heartbeat_asked(&request);
     let (from, asked) = (asked.id, ControllerRequest::Heartbeat(asked));
-    ask_controller::<BrokerHeartbeatRequest>(context, header, from, asked, brokers::heartbeat_answer).await
+    ask_controller::<BrokerHeartbeatRequest>(call, from, asked, brokers::heartbeat_answer).await
 }
 
 /// `AlterPartition`.
-pub(crate) async fn alter_partition(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: AlterPartitionRequest = decode(header, body)?;
+pub(crate) async fn alter_partition(call: Call<'_>, request: AlterPartitionRequest) -> Handled<Begun> {
     let from = NodeId(request.broker_id);
     let Ok(asked) = brokers::alter_partitions_asked(request) else {
         let error_code = ErrorCode::INVALID_REQUEST.0;
         let response = highwater_wire::messages::AlterPartitionResponse { error_code, ..Default::default() };
-        return ready::<AlterPartitionRequest>(header, &response);
+        return ready::<AlterPartitionRequest>(call.header, &response);
     };
     let asked = ControllerRequest::AlterPartitions(asked);
-    ask_controller::<AlterPartitionRequest>(context, header, from, asked, brokers::alter_partitions_answer)
-        .await
+    ask_controller::<AlterPartitionRequest>(call, from, asked, brokers::alter_partitions_answer).await
 }
 
 /// `AllocateProducerIds`.
 pub(crate) async fn allocate_producer_ids(
-    context: &Arc<Context>,
-    header: &RequestHeader,
-    body: Bytes,
-) -> Result<Begun, Begun> {
-    let request: AllocateProducerIdsRequest = decode(header, body)?;
+    call: Call<'_>,
+    request: AllocateProducerIdsRequest,
+) -> Handled<Begun> {
     let (broker, broker_epoch) = (NodeId(request.broker_id), request.broker_epoch);
     let asked = ControllerRequest::AllocateProducerIds { broker, broker_epoch };
-    ask_controller::<AllocateProducerIdsRequest>(context, header, broker, asked, brokers::allocate_answer)
-        .await
+    ask_controller::<AllocateProducerIdsRequest>(call, broker, asked, brokers::allocate_answer).await
 }

@@ -100,10 +100,7 @@ impl NodeHandle {
         fetch: Fetch,
         in_files: bool,
     ) -> Result<Pending<(ClientResponse, FetchRanges)>, Stopped> {
-        let (reply, answer) = oneshot::channel();
-        let token = self.token();
-        self.send(Job::Fetch { token, fetch, in_files, reply }).await?;
-        Ok(Pending { answer, open: Some((token, self.jobs.clone())) })
+        self.open(|token, reply| Job::Fetch { token, fetch, in_files, reply }).await
     }
 
     /// What the broker leads of `__consumer_offsets`.
@@ -115,8 +112,15 @@ impl NodeHandle {
         self.jobs.clone()
     }
 
-    fn token(&self) -> Token {
-        self.tokens.fetch_add(1, Ordering::Relaxed)
+    /// Queues the job for a request, which gets a new token and a channel for its response.
+    async fn open<R>(
+        &self,
+        job: impl FnOnce(Token, oneshot::Sender<R>) -> Job,
+    ) -> Result<Pending<R>, Stopped> {
+        let (reply, answer) = oneshot::channel();
+        let token = self.tokens.fetch_add(1, Ordering::Relaxed);
+        self.send(job(token, reply)).await?;
+        Ok(Pending { answer, open: Some((token, self.jobs.clone())) })
     }
 
     async fn send(&self, job: Job) -> Result<(), Stopped> {
@@ -128,10 +132,7 @@ impl NodeHandle {
     /// # Errors
     /// If the node has stopped.
     pub async fn submit(&self, request: ClientRequest) -> Result<Pending, Stopped> {
-        let (reply, answer) = oneshot::channel();
-        let token = self.token();
-        self.send(Job::Client { token, request, reply }).await?;
-        Ok(Pending { answer, open: Some((token, self.jobs.clone())) })
+        self.open(|token, reply| Job::Client { token, request, reply }).await
     }
 
     /// Queues a request that the node handles only if it still leads in this term when it dequeues it. So a
@@ -145,10 +146,7 @@ impl NodeHandle {
         term: Term,
         request: ClientRequest,
     ) -> Result<Pending, Stopped> {
-        let (reply, answer) = oneshot::channel();
-        let token = self.token();
-        self.send(Job::Leader { term, token, request, reply }).await?;
-        Ok(Pending { answer, open: Some((token, self.jobs.clone())) })
+        self.open(|token, reply| Job::Leader { term, token, request, reply }).await
     }
 
     /// Sends a request and waits for the response.
@@ -168,10 +166,7 @@ impl NodeHandle {
         from: NodeId,
         request: PeerRequest,
     ) -> Result<Pending<PeerResponse>, Stopped> {
-        let (reply, answer) = oneshot::channel();
-        let token = self.token();
-        self.send(Job::Peer { token, from, request, reply }).await?;
-        Ok(Pending { answer, open: Some((token, self.jobs.clone())) })
+        self.open(|token, reply| Job::Peer { token, from, request, reply }).await
     }
 
     /// Passes on another node's request and waits for the response.

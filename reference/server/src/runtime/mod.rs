@@ -27,5 +27,5 @@ mod trace;
 
 pub use handle::{NodeHandle, Pending, Stopped};
 pub(crate) use leads::{Leads, OFFSETS_TOPIC, Term};
-pub(crate) use task::spawn;
 pub use task::{NodeTask, Peers};
+pub(crate) use task::{now, spawn};

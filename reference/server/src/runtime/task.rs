@@ -126,7 +126,7 @@ pub(crate) async fn spawn<P: Peers>(
 }
 
 /// The node's time.
-fn now(origin: Clock) -> Instant {
+pub(crate) fn now(origin: Clock) -> Instant {
     Instant(u64::try_from(origin.elapsed().as_micros()).unwrap_or(u64::MAX))
 }
 

@@ -4,17 +4,21 @@
 use std::collections::{BTreeMap, HashMap};
 
 use highwater_core::collect::CollectTree;
-use highwater_core::controller::{BrokerStanding, ControllerResponse, Endpoint, Heartbeat, RegisterBroker};
+use highwater_core::controller::{
+    BrokerStanding, ControllerError, ControllerResponse, Endpoint, Heartbeat, RegisterBroker,
+};
 use highwater_core::partition::{
     AlterPartition, AlterPartitionResult, LeaderRecovery, PartitionError, PartitionState,
 };
 use highwater_core::{NodeId, Uuid};
 use highwater_wire::messages::{
-    allocate_producer_ids, alter_partition, broker_heartbeat, broker_registration, unregister_broker,
+    AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionRequest, AlterPartitionResponse,
+    BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse,
+    UnregisterBrokerRequest, UnregisterBrokerResponse, alter_partition, broker_registration,
 };
 
 use super::quorum::{leader, leader_id};
-use super::{Untranslatable, partition_error, refusal, untranslatable};
+use super::{Untranslatable, accepted, codes, partition_error, untranslatable};
 
 /// A broker's requested change to one partition.
 pub(crate) type Asked = (Uuid, i32, AlterPartition);
@@ -22,8 +26,8 @@ pub(crate) type Asked = (Uuid, i32, AlterPartition);
 // ---- BrokerRegistration ----
 
 /// Builds the wire request.
-pub(crate) fn register(asked: &RegisterBroker) -> broker_registration::BrokerRegistrationRequest {
-    use broker_registration::request::{BrokerRegistrationRequest, Feature, Listener};
+pub(crate) fn register(asked: &RegisterBroker) -> BrokerRegistrationRequest {
+    use broker_registration::request::{Feature, Listener};
     let listener = |endpoint: &Endpoint| Listener {
         name: endpoint.name.clone().into(),
         host: endpoint.host.clone().into(),
@@ -49,7 +53,7 @@ pub(crate) fn register(asked: &RegisterBroker) -> broker_registration::BrokerReg
 }
 
 /// Parses the wire request.
-pub(crate) fn register_asked(request: broker_registration::BrokerRegistrationRequest) -> RegisterBroker {
+pub(crate) fn register_asked(request: BrokerRegistrationRequest) -> RegisterBroker {
     let endpoint = |listener: broker_registration::request::Listener| Endpoint {
         name: listener.name.to_string(),
         host: listener.host.to_string(),
@@ -76,10 +80,8 @@ pub(crate) fn register_asked(request: broker_registration::BrokerRegistrationReq
 }
 
 /// Builds the wire response.
-pub(crate) fn register_answer(
-    answer: &ControllerResponse,
-) -> broker_registration::BrokerRegistrationResponse {
-    let mut response = broker_registration::BrokerRegistrationResponse::default();
+pub(crate) fn register_answer(answer: &ControllerResponse) -> BrokerRegistrationResponse {
+    let mut response = BrokerRegistrationResponse::default();
     match answer {
         ControllerResponse::RegisterBroker(Ok(epoch)) => response.broker_epoch = *epoch,
         ControllerResponse::RegisterBroker(Err(error)) => response.error_code = error.code,
@@ -89,18 +91,15 @@ pub(crate) fn register_answer(
 }
 
 /// Parses the wire response.
-pub(crate) fn registered(response: &broker_registration::BrokerRegistrationResponse) -> ControllerResponse {
-    ControllerResponse::RegisterBroker(match refusal(response.error_code) {
-        None => Ok(response.broker_epoch),
-        Some(error) => Err(error),
-    })
+pub(crate) fn registered(response: &BrokerRegistrationResponse) -> ControllerResponse {
+    ControllerResponse::RegisterBroker(accepted(response.error_code).map(|()| response.broker_epoch))
 }
 
 // ---- BrokerHeartbeat ----
 
 /// Builds the wire request. The wire has the offset of the last applied record, the core the one after it.
-pub(crate) fn heartbeat(asked: &Heartbeat) -> broker_heartbeat::BrokerHeartbeatRequest {
-    broker_heartbeat::BrokerHeartbeatRequest {
+pub(crate) fn heartbeat(asked: &Heartbeat) -> BrokerHeartbeatRequest {
+    BrokerHeartbeatRequest {
         broker_id: asked.id.0,
         broker_epoch: asked.broker_epoch,
         current_metadata_offset: asked.metadata_offset - 1,
@@ -111,7 +110,7 @@ pub(crate) fn heartbeat(asked: &Heartbeat) -> broker_heartbeat::BrokerHeartbeatR
 }
 
 /// Parses the wire request.
-pub(crate) fn heartbeat_asked(request: &broker_heartbeat::BrokerHeartbeatRequest) -> Heartbeat {
+pub(crate) fn heartbeat_asked(request: &BrokerHeartbeatRequest) -> Heartbeat {
     Heartbeat {
         id: NodeId(request.broker_id),
         broker_epoch: request.broker_epoch,
@@ -122,8 +121,8 @@ pub(crate) fn heartbeat_asked(request: &broker_heartbeat::BrokerHeartbeatRequest
 }
 
 /// Builds the wire response.
-pub(crate) fn heartbeat_answer(answer: &ControllerResponse) -> broker_heartbeat::BrokerHeartbeatResponse {
-    let mut response = broker_heartbeat::BrokerHeartbeatResponse::default();
+pub(crate) fn heartbeat_answer(answer: &ControllerResponse) -> BrokerHeartbeatResponse {
+    let mut response = BrokerHeartbeatResponse::default();
     match answer {
         ControllerResponse::Heartbeat(Ok(standing)) => {
             response.is_caught_up = standing.caught_up;
@@ -137,50 +136,36 @@ pub(crate) fn heartbeat_answer(answer: &ControllerResponse) -> broker_heartbeat:
 }
 
 /// Parses the wire response.
-pub(crate) fn heard(response: &broker_heartbeat::BrokerHeartbeatResponse) -> ControllerResponse {
-    ControllerResponse::Heartbeat(match refusal(response.error_code) {
-        None => Ok(BrokerStanding {
-            caught_up: response.is_caught_up,
-            fenced: response.is_fenced,
-            should_shut_down: response.should_shut_down,
-        }),
-        Some(error) => Err(error),
-    })
+pub(crate) fn heard(response: &BrokerHeartbeatResponse) -> ControllerResponse {
+    ControllerResponse::Heartbeat(accepted(response.error_code).map(|()| BrokerStanding {
+        caught_up: response.is_caught_up,
+        fenced: response.is_fenced,
+        should_shut_down: response.should_shut_down,
+    }))
 }
 
 // ---- UnregisterBroker ----
 
 /// Builds the wire request.
-pub(crate) fn unregister(broker: NodeId) -> unregister_broker::UnregisterBrokerRequest {
-    unregister_broker::UnregisterBrokerRequest { broker_id: broker.0 }
+pub(crate) fn unregister(broker: NodeId) -> UnregisterBrokerRequest {
+    UnregisterBrokerRequest { broker_id: broker.0 }
 }
 
 /// Builds the wire response.
-pub(crate) fn unregister_answer(answer: &ControllerResponse) -> unregister_broker::UnregisterBrokerResponse {
-    let mut response =
-        unregister_broker::UnregisterBrokerResponse { error_message: None, ..Default::default() };
-    match answer {
-        ControllerResponse::UnregisterBroker(Ok(())) => {}
-        ControllerResponse::UnregisterBroker(Err(error)) => {
-            response.error_code = error.code;
-            response.error_message = Some(error.message.clone().into());
-        }
-        _ => response.error_code = -1,
-    }
-    response
+pub(crate) fn unregister_answer(answer: &ControllerResponse) -> UnregisterBrokerResponse {
+    let (error_code, error_message) = match answer {
+        ControllerResponse::UnregisterBroker(result) => codes(result.clone()),
+        _ => (-1, None),
+    };
+    UnregisterBrokerResponse { error_code, error_message, ..Default::default() }
 }
 
 /// Parses the wire response.
-pub(crate) fn unregistered(response: &unregister_broker::UnregisterBrokerResponse) -> ControllerResponse {
-    ControllerResponse::UnregisterBroker(match refusal(response.error_code) {
-        None => Ok(()),
-        Some(mut error) => {
-            if let Some(message) = &response.error_message {
-                error.message = message.to_string();
-            }
-            Err(error)
-        }
-    })
+pub(crate) fn unregistered(response: &UnregisterBrokerResponse) -> ControllerResponse {
+    ControllerResponse::UnregisterBroker(accepted(response.error_code).map_err(|error| ControllerError {
+        message: response.error_message.clone().map_or(error.message, String::from),
+        ..error
+    }))
 }
 
 // ---- AlterPartition ----
@@ -191,8 +176,8 @@ fn newest_epoch(asked: &[Asked]) -> i64 {
 }
 
 /// Builds the wire request.
-pub(crate) fn alter_partitions(asked: &[Asked]) -> alter_partition::AlterPartitionRequest {
-    use alter_partition::request::{AlterPartitionRequest, BrokerState, PartitionData, TopicData};
+pub(crate) fn alter_partitions(asked: &[Asked]) -> AlterPartitionRequest {
+    use alter_partition::request::{BrokerState, PartitionData, TopicData};
     let broker_epoch = newest_epoch(asked);
     let mut topics: Vec<TopicData> = Vec::new();
     for (topic, index, ask) in asked.iter().filter(|(_, _, ask)| ask.broker_epoch == broker_epoch) {
@@ -215,9 +200,7 @@ pub(crate) fn alter_partitions(asked: &[Asked]) -> alter_partition::AlterPartiti
 }
 
 /// Parses the wire request.
-pub(crate) fn alter_partitions_asked(
-    request: alter_partition::AlterPartitionRequest,
-) -> Result<Vec<Asked>, Untranslatable> {
+pub(crate) fn alter_partitions_asked(request: AlterPartitionRequest) -> Result<Vec<Asked>, Untranslatable> {
     let (broker, broker_epoch) = (NodeId(request.broker_id), request.broker_epoch);
     let mut asked = Vec::new();
     for topic in request.topics {
@@ -250,22 +233,15 @@ fn recovery(found: i8) -> Result<LeaderRecovery, Untranslatable> {
 }
 
 /// Builds the wire response.
-pub(crate) fn alter_partitions_answer(
-    answer: &ControllerResponse,
-) -> alter_partition::AlterPartitionResponse {
-    use alter_partition::response::{AlterPartitionResponse, PartitionData, TopicData};
-    let mut response = AlterPartitionResponse::default();
+pub(crate) fn alter_partitions_answer(answer: &ControllerResponse) -> AlterPartitionResponse {
+    use alter_partition::response::{PartitionData, TopicData};
+    let refused = |error_code| AlterPartitionResponse { error_code, ..Default::default() };
     let results = match answer {
         ControllerResponse::AlterPartitions(Ok(results)) => results,
-        ControllerResponse::AlterPartitions(Err(error)) => {
-            response.error_code = error.code;
-            return response;
-        }
-        _ => {
-            response.error_code = -1;
-            return response;
-        }
+        ControllerResponse::AlterPartitions(Err(error)) => return refused(error.code),
+        _ => return refused(-1),
     };
+    let mut response = AlterPartitionResponse::default();
     for (topic, index, result) in results {
         let mut partition = PartitionData { partition_index: *index, ..Default::default() };
         match result {
@@ -289,9 +265,9 @@ pub(crate) fn alter_partitions_answer(
 /// Parses the wire response into request order. It carries no replicas or ELR, so those stay empty.
 pub(crate) fn altered(
     asked: &[Asked],
-    response: alter_partition::AlterPartitionResponse,
+    response: AlterPartitionResponse,
 ) -> Result<ControllerResponse, Untranslatable> {
-    if let Some(error) = refusal(response.error_code) {
+    if let Err(error) = accepted(response.error_code) {
         return Ok(ControllerResponse::AlterPartitions(Err(error)));
     }
     let mut found: HashMap<(Uuid, i32), AlterPartitionResult> = HashMap::new();
@@ -331,18 +307,13 @@ pub(crate) fn altered(
 // ---- AllocateProducerIds ----
 
 /// Builds the wire request.
-pub(crate) fn allocate_producer_ids(
-    broker: NodeId,
-    broker_epoch: i64,
-) -> allocate_producer_ids::AllocateProducerIdsRequest {
-    allocate_producer_ids::AllocateProducerIdsRequest { broker_id: broker.0, broker_epoch }
+pub(crate) fn allocate_producer_ids(broker: NodeId, broker_epoch: i64) -> AllocateProducerIdsRequest {
+    AllocateProducerIdsRequest { broker_id: broker.0, broker_epoch }
 }
 
 /// Builds the wire response.
-pub(crate) fn allocate_answer(
-    answer: &ControllerResponse,
-) -> allocate_producer_ids::AllocateProducerIdsResponse {
-    let mut response = allocate_producer_ids::AllocateProducerIdsResponse::default();
+pub(crate) fn allocate_answer(answer: &ControllerResponse) -> AllocateProducerIdsResponse {
+    let mut response = AllocateProducerIdsResponse::default();
     match answer {
         ControllerResponse::AllocateProducerIds(Ok((first, count))) => {
             response.producer_id_start = *first;
@@ -355,9 +326,7 @@ pub(crate) fn allocate_answer(
 }
 
 /// Parses the wire response.
-pub(crate) fn allocated(response: &allocate_producer_ids::AllocateProducerIdsResponse) -> ControllerResponse {
-    ControllerResponse::AllocateProducerIds(match refusal(response.error_code) {
-        None => Ok((response.producer_id_start, response.producer_id_len)),
-        Some(error) => Err(error),
-    })
+pub(crate) fn allocated(response: &AllocateProducerIdsResponse) -> ControllerResponse {
+    let block = (response.producer_id_start, response.producer_id_len);
+    ControllerResponse::AllocateProducerIds(accepted(response.error_code).map(|()| block))
 }

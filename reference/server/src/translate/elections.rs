@@ -15,17 +15,11 @@ pub(crate) fn elect_leaders(
     timeout_ms: i32,
 ) -> ElectLeadersRequest {
     let by_topic = |partitions: &[(String, i32)]| {
-        let mut topics: Vec<request::TopicPartitions> = Vec::new();
-        for (topic, index) in partitions {
-            match topics.last_mut() {
-                Some(last) if last.topic == topic.as_str() => last.partitions.push(*index),
-                _ => topics.push(request::TopicPartitions {
-                    topic: topic.as_str().into(),
-                    partitions: vec![*index],
-                }),
-            }
-        }
-        topics
+        let topics = partitions.chunk_by(|one, next| one.0 == next.0).map(|run| request::TopicPartitions {
+            topic: run[0].0.as_str().into(),
+            partitions: run.iter().map(|(_, index)| *index).collect(),
+        });
+        topics.collect()
     };
     ElectLeadersRequest {
         election_type: match kind {

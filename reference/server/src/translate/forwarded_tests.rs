@@ -1,49 +1,20 @@
 //! Client requests forwarded to the controller, and its responses, round-trip unchanged.
 
-use bytes::Bytes;
 use highwater_core::controller::{
     ConfigChange, ConfigOperation, ConfigResource, ControllerError, ControllerRequest, ControllerResponse,
     ElectionKind, MorePartitions, NewTopic, TopicReference,
 };
 use highwater_core::{NodeId, Uuid};
-use highwater_node::message::{PeerRequest, PeerResponse};
-use highwater_wire::frame::Frame;
-use highwater_wire::header::RequestHeader;
+use highwater_node::message::PeerRequest;
 use highwater_wire::messages as wire;
-use highwater_wire::{ErrorCode, Message, Request};
+use highwater_wire::{ErrorCode, Request};
 
-use highwater_quorum::kafka;
-
-use super::{Speaker, configs, decode, elections, encode, features, topics};
-
-fn speaker() -> Speaker {
-    Speaker {
-        quorum: kafka::Speaker {
-            cluster: "cluster".into(),
-            name: "node-4".into(),
-            snapshot_bytes_max: 1 << 20,
-        },
-        node: NodeId(4),
-        timeout_ms: 30_000,
-        fetch_version: *wire::FetchRequest::VERSIONS.end(),
-    }
-}
+use super::tests::{back_of_controller, over_the_wire};
+use super::{configs, elections, features, topics};
 
 /// A request as the controller receives it.
 fn sent<R: Request>(request: &ControllerRequest) -> R {
-    let frame = encode(&PeerRequest::Controller(request.clone()), &speaker(), 1).expect("a frame").to_bytes();
-    let (header, body) = RequestHeader::decode(Bytes::from(frame).slice(4..)).expect("a header");
-    R::decode(header.version, body).expect("the request")
-}
-
-/// A response as the broker receives it.
-fn back<R: Request>(request: &ControllerRequest, response: &R::Response) -> ControllerResponse {
-    let frame = Frame::response::<R>(response, *R::VERSIONS.end(), 1).expect("a frame").to_bytes();
-    let request = PeerRequest::Controller(request.clone());
-    match decode(&request, Bytes::from(frame).slice(4..)).expect("the response") {
-        PeerResponse::Controller(response) => response,
-        other => panic!("{other:?}"),
-    }
+    over_the_wire(&PeerRequest::Controller(request.clone()))
 }
 
 fn refusal(code: ErrorCode) -> ControllerError {
@@ -79,7 +50,7 @@ fn topics_to_create() {
     let answers = vec![topics::created("assigned", Err(refused.clone())), topics::created("a", Ok(Uuid(5)))];
     let response = wire::CreateTopicsResponse { topics: answers, ..Default::default() };
     let ControllerResponse::CreateTopics(Ok(results)) =
-        back::<wire::CreateTopicsRequest>(&request, &response)
+        back_of_controller::<wire::CreateTopicsRequest>(&request, &response)
     else {
         panic!("an answer to something else")
     };
@@ -99,7 +70,7 @@ fn partitions_to_add() {
     let results = vec![topics::added("a", Ok(())), topics::added("b", Err(refused.clone()))];
     let response = wire::CreatePartitionsResponse { results, ..Default::default() };
     let expected = ControllerResponse::CreatePartitions(Ok(vec![Ok(()), Err(refused)]));
-    assert_eq!(back::<wire::CreatePartitionsRequest>(&request, &response), expected);
+    assert_eq!(back_of_controller::<wire::CreatePartitionsRequest>(&request, &response), expected);
 }
 
 #[test]
@@ -117,7 +88,7 @@ fn topics_to_delete() {
     ];
     let response = wire::DeleteTopicsResponse { responses, ..Default::default() };
     let expected = ControllerResponse::DeleteTopics(Ok(vec![Ok(()), Err(refused)]));
-    assert_eq!(back::<wire::DeleteTopicsRequest>(&request, &response), expected);
+    assert_eq!(back_of_controller::<wire::DeleteTopicsRequest>(&request, &response), expected);
 }
 
 #[test]
@@ -135,7 +106,7 @@ fn leaders_to_elect() {
     let answers = vec![("a".to_owned(), 0, Ok(())), ("b".to_owned(), 4, Err(refused))];
     let response = elections::elected(Ok(answers.clone()));
     let expected = ControllerResponse::ElectLeaders(Ok(answers));
-    assert_eq!(back::<wire::ElectLeadersRequest>(&request, &response), expected);
+    assert_eq!(back_of_controller::<wire::ElectLeadersRequest>(&request, &response), expected);
 }
 
 #[test]
@@ -164,7 +135,7 @@ fn configs_to_alter() {
     responses.reverse();
     let response = wire::IncrementalAlterConfigsResponse { responses, ..Default::default() };
     let expected = ControllerResponse::AlterConfigs(Ok(vec![Ok(()), Ok(()), Ok(()), Err(refused)]));
-    assert_eq!(back::<wire::IncrementalAlterConfigsRequest>(&request, &response), expected);
+    assert_eq!(back_of_controller::<wire::IncrementalAlterConfigsRequest>(&request, &response), expected);
 }
 
 #[test]
@@ -180,6 +151,6 @@ fn features_to_update() {
     for result in [Ok(()), Err(refusal(ErrorCode::INVALID_UPDATE_VERSION))] {
         let response = features::updated(["metadata.version"].into_iter(), result.clone());
         let expected = ControllerResponse::UpdateFeatures(result);
-        assert_eq!(back::<wire::UpdateFeaturesRequest>(&request, &response), expected);
+        assert_eq!(back_of_controller::<wire::UpdateFeaturesRequest>(&request, &response), expected);
     }
 }

@@ -91,6 +91,7 @@ pub(crate) fn decode(request: &PeerRequest, frame: Bytes) -> Result<PeerResponse
 }
 
 fn encode_for_controller(request: &ControllerRequest, asking: &Asking<'_>) -> Result<Frame, Untranslatable> {
+    let timeout_ms = asking.speaker.timeout_ms;
     match request {
         ControllerRequest::RegisterBroker(register) => asking.frame(&brokers::register(register)),
         ControllerRequest::Heartbeat(heartbeat) => asking.frame(&brokers::heartbeat(heartbeat)),
@@ -100,22 +101,20 @@ fn encode_for_controller(request: &ControllerRequest, asking: &Asking<'_>) -> Re
             asking.frame(&brokers::allocate_producer_ids(*broker, *broker_epoch))
         }
         ControllerRequest::CreateTopics { topics, validate_only } => {
-            asking.frame(&topics::create_topics(topics, *validate_only, asking.speaker.timeout_ms))
+            asking.frame(&topics::create_topics(topics, *validate_only, timeout_ms))
         }
         ControllerRequest::CreatePartitions { topics, validate_only } => {
-            asking.frame(&topics::create_partitions(topics, *validate_only, asking.speaker.timeout_ms))
+            asking.frame(&topics::create_partitions(topics, *validate_only, timeout_ms))
         }
-        ControllerRequest::DeleteTopics(topics) => {
-            asking.frame(&topics::delete_topics(topics, asking.speaker.timeout_ms))
-        }
+        ControllerRequest::DeleteTopics(topics) => asking.frame(&topics::delete_topics(topics, timeout_ms)),
         ControllerRequest::ElectLeaders { kind, partitions } => {
-            asking.frame(&elections::elect_leaders(*kind, partitions.as_deref(), asking.speaker.timeout_ms))
+            asking.frame(&elections::elect_leaders(*kind, partitions.as_deref(), timeout_ms))
         }
         ControllerRequest::AlterConfigs { changes, validate_only } => {
             asking.frame(&configs::alter_configs(changes, *validate_only))
         }
         ControllerRequest::UpdateFeatures { updates, validate_only } => {
-            asking.frame(&features::update_features(updates, *validate_only, asking.speaker.timeout_ms))
+            asking.frame(&features::update_features(updates, *validate_only, timeout_ms))
         }
     }
 }
@@ -188,11 +187,17 @@ fn answer<R: Request>(frame: Bytes) -> Result<R::Response, Untranslatable> {
         .map_err(|error| Untranslatable(format!("the response to {} {error}", R::NAME)))
 }
 
-/// The controller's error, if this code is not 0.
-pub(crate) fn refusal(code: i16) -> Option<ControllerError> {
-    let code = ErrorCode(code);
-    code.is_error()
-        .then(|| ControllerError { code: code.0, message: format!("the controller returned {code}") })
+/// An error for a request to the controller.
+pub(crate) fn rejection(code: ErrorCode, why: impl ToString) -> ControllerError {
+    ControllerError { code: code.0, message: why.to_string() }
+}
+
+/// Converts the error code of a response that has no message to a result.
+pub(crate) fn accepted(code: i16) -> Result<(), ControllerError> {
+    match ErrorCode(code) {
+        code if code.is_error() => Err(rejection(code, format_args!("the controller returned {code}"))),
+        _ => Ok(()),
+    }
 }
 
 /// Parses an error code as a partition error. `None` for 0.
@@ -272,6 +277,5 @@ pub(crate) fn codes<T>(result: Result<T, ControllerError>) -> (i16, Option<Str>)
 
 /// The error for a part that is missing from a response.
 pub(crate) fn unanswered() -> ControllerError {
-    let message = "the controller did not answer this part of the request".to_owned();
-    ControllerError { code: ControllerError::UNKNOWN_SERVER_ERROR, message }
+    rejection(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller did not answer this part of the request")
 }

@@ -46,7 +46,7 @@ fn speaker() -> Speaker {
 }
 
 /// Encodes a request and decodes it again.
-fn over_the_wire<R: Request>(request: &PeerRequest) -> R {
+pub(super) fn over_the_wire<R: Request>(request: &PeerRequest) -> R {
     let frame = encode(request, &speaker(), CORRELATION).expect("a frame").to_bytes();
     let (header, body) = RequestHeader::decode(Bytes::from(frame).slice(4..)).expect("a header");
     assert_eq!((header.api, header.version, header.correlation), (R::API, *R::VERSIONS.end(), CORRELATION));
@@ -66,8 +66,11 @@ fn back_of_quorum<R: Request>(request: QuorumRequest, response: &R::Response) ->
     }
 }
 
-fn back_of_controller<R: Request>(request: ControllerRequest, response: &R::Response) -> ControllerResponse {
-    match back::<R>(&PeerRequest::Controller(request), response) {
+pub(super) fn back_of_controller<R: Request>(
+    request: &ControllerRequest,
+    response: &R::Response,
+) -> ControllerResponse {
+    match back::<R>(&PeerRequest::Controller(request.clone()), response) {
         PeerResponse::Controller(response) => response,
         other => panic!("{other:?}"),
     }
@@ -294,32 +297,32 @@ fn refused<T>(result: &Result<T, ControllerError>) -> Option<i16> {
 
 proptest! {
     #[test]
-    fn votes_come_out_as_they_went_in(asked in vote(), granted in any::<bool>(), said in epoch_response()) {
+    fn votes_come_out_as_they_went_in(asked in vote(), granted in any::<bool>(), known in epoch_response()) {
         let request = QuorumRequest::Vote(asked.clone());
-        let came = quorum::vote_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
-        prop_assert_eq!(came, Ok(asked));
-        let EpochResponse { error, epoch, leader } = said;
+        let decoded = quorum::vote_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
+        prop_assert_eq!(decoded, Ok(asked));
+        let EpochResponse { error, epoch, leader } = known;
         let answer = VoteResponse { error, epoch, leader, granted };
-        let came = back_of_quorum::<wire::VoteRequest>(request, &quorum::vote_answer(&answer));
-        prop_assert_eq!(came.0, QuorumResponse::Vote(answer));
+        let decoded = back_of_quorum::<wire::VoteRequest>(request, &quorum::vote_answer(&answer));
+        prop_assert_eq!(decoded.0, QuorumResponse::Vote(answer));
     }
 
     #[test]
     fn begins_of_epochs_come_out_as_they_went_in(asked in begin(), answer in epoch_response()) {
         let request = QuorumRequest::BeginQuorumEpoch(asked.clone());
-        let came = quorum::begin_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
-        prop_assert_eq!(came, Ok(asked));
-        let came = back_of_quorum::<wire::BeginQuorumEpochRequest>(request, &quorum::begin_answer(&answer));
-        prop_assert_eq!(came.0, QuorumResponse::BeginQuorumEpoch(answer));
+        let decoded = quorum::begin_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
+        prop_assert_eq!(decoded, Ok(asked));
+        let decoded = back_of_quorum::<wire::BeginQuorumEpochRequest>(request, &quorum::begin_answer(&answer));
+        prop_assert_eq!(decoded.0, QuorumResponse::BeginQuorumEpoch(answer));
     }
 
     #[test]
     fn ends_of_epochs_come_out_as_they_went_in(asked in end(), answer in epoch_response()) {
         let request = QuorumRequest::EndQuorumEpoch(asked.clone());
-        let came = quorum::end_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
-        prop_assert_eq!(came, Ok(asked));
-        let came = back_of_quorum::<wire::EndQuorumEpochRequest>(request, &quorum::end_answer(&answer));
-        prop_assert_eq!(came.0, QuorumResponse::EndQuorumEpoch(answer));
+        let decoded = quorum::end_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
+        prop_assert_eq!(decoded, Ok(asked));
+        let decoded = back_of_quorum::<wire::EndQuorumEpochRequest>(request, &quorum::end_answer(&answer));
+        prop_assert_eq!(decoded.0, QuorumResponse::EndQuorumEpoch(answer));
     }
 
     #[test]
@@ -327,27 +330,27 @@ proptest! {
         asked in quorum_fetch(), answer in quorum_fetched(), records in bytes(),
     ) {
         let request = QuorumRequest::Fetch(asked.clone());
-        let came = kafka::fetch::quorum_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
-        prop_assert_eq!(came, Ok(asked));
+        let decoded = kafka::fetch::quorum_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
+        prop_assert_eq!(decoded, Ok(asked));
         let response = kafka::fetch::quorum_answer(&answer, records.clone());
-        let came = back_of_quorum::<wire::FetchRequest>(request, &response);
-        prop_assert_eq!(came, (QuorumResponse::Fetch(answer), records));
+        let decoded = back_of_quorum::<wire::FetchRequest>(request, &response);
+        prop_assert_eq!(decoded, (QuorumResponse::Fetch(answer), records));
     }
 
     #[test]
     fn parts_of_snapshots_come_out_as_they_went_in(
-        asked in snapshot_part(), said in epoch_response(), size in 0..i64::MAX as u64, part in bytes(),
+        asked in snapshot_part(), known in epoch_response(), size in 0..i64::MAX as u64, part in bytes(),
     ) {
         let request = QuorumRequest::FetchSnapshot(asked.clone());
-        let came = kafka::fetch::snapshot_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
-        prop_assert_eq!(came, Ok(asked.clone()));
+        let decoded = kafka::fetch::snapshot_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
+        prop_assert_eq!(decoded, Ok(asked.clone()));
         let FetchSnapshotRequest { snapshot, position, .. } = asked;
-        let EpochResponse { error, epoch, leader } = said;
+        let EpochResponse { error, epoch, leader } = known;
         let length = part.len() as u64;
         let answer = FetchSnapshotResponse { error, epoch, leader, snapshot, size, position, length };
         let response = kafka::fetch::snapshot_answer(&answer, part.clone());
-        let came = back_of_quorum::<wire::FetchSnapshotRequest>(request, &response);
-        prop_assert_eq!(came, (QuorumResponse::FetchSnapshot(answer), part));
+        let decoded = back_of_quorum::<wire::FetchSnapshotRequest>(request, &response);
+        prop_assert_eq!(decoded, (QuorumResponse::FetchSnapshot(answer), part));
     }
 
     #[test]
@@ -356,16 +359,16 @@ proptest! {
         answers in vec((topic_partition(), fetched(), bytes()), 0..8),
     ) {
         let request = PeerRequest::Fetch(asked.clone());
-        let (from, came) = fetch::replica_asked(over_the_wire(&request)).expect("a fetch");
-        prop_assert_eq!((from, came.broker_epoch, came.partitions), (NodeId(4), asked.broker_epoch, asked.partitions));
+        let (from, decoded) = fetch::replica_asked(over_the_wire(&request)).expect("a fetch");
+        prop_assert_eq!((from, decoded.broker_epoch, decoded.partitions), (NodeId(4), asked.broker_epoch, asked.partitions));
         let limits = (asked.max_wait_ms, asked.min_bytes, asked.max_bytes);
-        prop_assert_eq!((came.max_wait_ms, came.min_bytes, came.max_bytes), limits);
-        prop_assert_eq!((came.session, came.forgotten), (asked.session, asked.forgotten));
+        prop_assert_eq!((decoded.max_wait_ms, decoded.min_bytes, decoded.max_bytes), limits);
+        prop_assert_eq!((decoded.session, decoded.forgotten), (asked.session, asked.forgotten));
         let lost = [FetchSessionError::NotFound, FetchSessionError::InvalidEpoch].map(Err);
         for answered in [Ok(ReplicaFetched { session, answers })].into_iter().chain(lost) {
             let response = fetch::replica_answer(answered.clone());
             match back::<wire::FetchRequest>(&request, &response) {
-                PeerResponse::Fetch(came) => prop_assert_eq!(came, answered),
+                PeerResponse::Fetch(decoded) => prop_assert_eq!(decoded, answered),
                 other => panic!("{other:?}"),
             }
         }
@@ -374,14 +377,14 @@ proptest! {
     #[test]
     fn registrations_come_out_as_they_went_in(asked in register(), broker_epoch in any::<i64>(), code in 1..100_i16) {
         let request = ControllerRequest::RegisterBroker(asked.clone());
-        let came = brokers::register_asked(over_the_wire(&PeerRequest::Controller(request.clone())));
-        prop_assert_eq!(came, asked);
+        let decoded = brokers::register_asked(over_the_wire(&PeerRequest::Controller(request.clone())));
+        prop_assert_eq!(decoded, asked);
         let answer = ControllerResponse::RegisterBroker(Ok(broker_epoch));
         let response = brokers::register_answer(&answer);
-        prop_assert_eq!(back_of_controller::<wire::BrokerRegistrationRequest>(request.clone(), &response), answer);
+        prop_assert_eq!(back_of_controller::<wire::BrokerRegistrationRequest>(&request, &response), answer);
         let refusal = request.refused(ControllerError { code, message: String::new() });
         let response = brokers::register_answer(&refusal);
-        match back_of_controller::<wire::BrokerRegistrationRequest>(request, &response) {
+        match back_of_controller::<wire::BrokerRegistrationRequest>(&request, &response) {
             ControllerResponse::RegisterBroker(result) => prop_assert_eq!(refused(&result), Some(code)),
             other => panic!("{other:?}"),
         }
@@ -394,13 +397,13 @@ proptest! {
         let [want_fence, want_shut_down, caught_up, fenced, should_shut_down] = flags;
         let asked = Heartbeat { id, broker_epoch, metadata_offset, want_fence, want_shut_down };
         let request = ControllerRequest::Heartbeat(asked);
-        let came = brokers::heartbeat_asked(&over_the_wire(&PeerRequest::Controller(request.clone())));
-        prop_assert_eq!(came, asked);
+        let decoded = brokers::heartbeat_asked(&over_the_wire(&PeerRequest::Controller(request.clone())));
+        prop_assert_eq!(decoded, asked);
         let answer = ControllerResponse::Heartbeat(Ok(BrokerStanding { caught_up, fenced, should_shut_down }));
         let response = brokers::heartbeat_answer(&answer);
-        prop_assert_eq!(back_of_controller::<wire::BrokerHeartbeatRequest>(request.clone(), &response), answer);
+        prop_assert_eq!(back_of_controller::<wire::BrokerHeartbeatRequest>(&request, &response), answer);
         let refusal = request.refused(ControllerError { code, message: String::new() });
-        match back_of_controller::<wire::BrokerHeartbeatRequest>(request, &brokers::heartbeat_answer(&refusal)) {
+        match back_of_controller::<wire::BrokerHeartbeatRequest>(&request, &brokers::heartbeat_answer(&refusal)) {
             ControllerResponse::Heartbeat(result) => prop_assert_eq!(refused(&result), Some(code)),
             other => panic!("{other:?}"),
         }
@@ -409,12 +412,12 @@ proptest! {
     #[test]
     fn changes_of_isrs_come_out_as_they_went_in(asked in alterations(), results in vec(altered(), 20)) {
         let request = ControllerRequest::AlterPartitions(asked.clone());
-        let came = brokers::alter_partitions_asked(over_the_wire(&PeerRequest::Controller(request.clone())));
-        prop_assert_eq!(came, Ok(asked.clone()));
+        let decoded = brokers::alter_partitions_asked(over_the_wire(&PeerRequest::Controller(request.clone())));
+        prop_assert_eq!(decoded, Ok(asked.clone()));
         let results = asked.iter().zip(results).map(|((topic, index, _), result)| (*topic, *index, result)).collect();
         let answer = ControllerResponse::AlterPartitions(Ok(results));
         let response = brokers::alter_partitions_answer(&answer);
-        prop_assert_eq!(back_of_controller::<wire::AlterPartitionRequest>(request, &response), answer);
+        prop_assert_eq!(back_of_controller::<wire::AlterPartitionRequest>(&request, &response), answer);
     }
 
     #[test]
@@ -422,11 +425,11 @@ proptest! {
         broker in node(), broker_epoch in any::<i64>(), block in any::<(i64, i32)>(),
     ) {
         let request = ControllerRequest::AllocateProducerIds { broker, broker_epoch };
-        let came: wire::AllocateProducerIdsRequest = over_the_wire(&PeerRequest::Controller(request.clone()));
-        prop_assert_eq!((came.broker_id, came.broker_epoch), (broker.0, broker_epoch));
+        let decoded: wire::AllocateProducerIdsRequest = over_the_wire(&PeerRequest::Controller(request.clone()));
+        prop_assert_eq!((decoded.broker_id, decoded.broker_epoch), (broker.0, broker_epoch));
         let answer = ControllerResponse::AllocateProducerIds(Ok(block));
         let response = brokers::allocate_answer(&answer);
-        prop_assert_eq!(back_of_controller::<wire::AllocateProducerIdsRequest>(request, &response), answer);
+        prop_assert_eq!(back_of_controller::<wire::AllocateProducerIdsRequest>(&request, &response), answer);
     }
 }
 
@@ -461,10 +464,10 @@ fn alterations_of_two_broker_epochs_send_the_newest_and_answer_the_others_stale(
     };
     let asked = vec![(Uuid(1), 0, ask(10)), (Uuid(1), 1, ask(11)), (Uuid(2), 0, ask(10))];
     let request = PeerRequest::Controller(ControllerRequest::AlterPartitions(asked));
-    let came: wire::AlterPartitionRequest = over_the_wire(&request);
-    assert_eq!(came.broker_epoch, 11);
-    let came = brokers::alter_partitions_asked(came).expect("what was asked");
-    assert_eq!(came, vec![(Uuid(1), 1, ask(11))]);
+    let decoded: wire::AlterPartitionRequest = over_the_wire(&request);
+    assert_eq!(decoded.broker_epoch, 11);
+    let decoded = brokers::alter_partitions_asked(decoded).expect("what was asked");
+    assert_eq!(decoded, vec![(Uuid(1), 1, ask(11))]);
     let answer =
         ControllerResponse::AlterPartitions(Ok(vec![(Uuid(1), 1, Err(PartitionError::IneligibleReplica))]));
     let response = brokers::alter_partitions_answer(&answer);

@@ -7,17 +7,23 @@ use highwater_core::Uuid;
 use highwater_core::controller::{
     ControllerError, ControllerResponse, MorePartitions, NewTopic, TopicReference,
 };
-use highwater_wire::messages::create_partitions::{
-    request as partitions_request, response as partitions_response,
+use highwater_wire::ErrorCode;
+use highwater_wire::messages::create_partitions::request::{
+    CreatePartitionsAssignment, CreatePartitionsTopic,
 };
-use highwater_wire::messages::create_topics::{request as topics_request, response as topics_response};
-use highwater_wire::messages::delete_topics::{request as delete_request, response as delete_response};
+use highwater_wire::messages::create_partitions::response::CreatePartitionsTopicResult;
+use highwater_wire::messages::create_topics::request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
+use highwater_wire::messages::create_topics::response::CreatableTopicResult;
+use highwater_wire::messages::delete_topics::request::DeleteTopicState;
+use highwater_wire::messages::delete_topics::response::DeletableTopicResult;
 use highwater_wire::messages::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse,
     DeleteTopicsRequest, DeleteTopicsResponse,
 };
 
-use super::{ids, nodes, outcome, unanswered};
+use super::{codes, ids, nodes, outcome, rejection, unanswered};
 
 // ---- CreateTopics ----
 
@@ -27,15 +33,15 @@ pub(crate) fn create_topics(
     validate_only: bool,
     timeout_ms: i32,
 ) -> CreateTopicsRequest {
-    let assignment = |(index, replicas): (i32, &Vec<NodeId>)| topics_request::CreatableReplicaAssignment {
+    let assignment = |(index, replicas): (i32, &Vec<NodeId>)| CreatableReplicaAssignment {
         partition_index: index,
         broker_ids: ids(replicas),
     };
-    let config = |(name, value): &(String, String)| topics_request::CreatableTopicConfig {
+    let config = |(name, value): &(String, String)| CreatableTopicConfig {
         name: name.as_str().into(),
         value: Some(value.as_str().into()),
     };
-    let topic = |topic: &NewTopic| topics_request::CreatableTopic {
+    let topic = |topic: &NewTopic| CreatableTopic {
         name: topic.name.as_str().into(),
         num_partitions: topic.partitions,
         replication_factor: topic.replication_factor,
@@ -49,7 +55,7 @@ pub(crate) fn create_topics(
 ///
 /// # Errors
 /// If it cannot be sent to a controller: its partitions are not numbered from 0, or a setting has no value.
-pub(crate) fn new_topic(topic: &topics_request::CreatableTopic) -> Result<NewTopic, ControllerError> {
+pub(crate) fn new_topic(topic: &CreatableTopic) -> Result<NewTopic, ControllerError> {
     let mut by_index: Vec<_> =
         topic.assignments.iter().map(|each| (each.partition_index, nodes(&each.broker_ids))).collect();
     by_index.sort_by_key(|(index, _)| *index);
@@ -59,7 +65,7 @@ pub(crate) fn new_topic(topic: &topics_request::CreatableTopic) -> Result<NewTop
         );
         return Err(ControllerError { code: ControllerError::INVALID_REPLICA_ASSIGNMENT, message });
     }
-    let config = |config: &topics_request::CreatableTopicConfig| match &config.value {
+    let config = |config: &CreatableTopicConfig| match &config.value {
         Some(value) => Ok((config.name.to_string(), value.to_string())),
         None => Err(ControllerError {
             code: ControllerError::INVALID_CONFIG,
@@ -87,23 +93,10 @@ pub(crate) fn topics_created(asked: &[NewTopic], response: CreateTopicsResponse)
 }
 
 /// Builds the response for one topic.
-pub(crate) fn created(
-    name: &str,
-    result: Result<Uuid, ControllerError>,
-) -> topics_response::CreatableTopicResult {
-    let mut answer = topics_response::CreatableTopicResult {
-        name: name.into(),
-        error_message: None,
-        ..Default::default()
-    };
-    match result {
-        Ok(id) => answer.topic_id = id,
-        Err(error) => {
-            answer.error_code = error.code;
-            answer.error_message = Some(error.message.into());
-        }
-    }
-    answer
+pub(crate) fn created(name: &str, result: Result<Uuid, ControllerError>) -> CreatableTopicResult {
+    let topic_id = result.as_ref().map_or(Uuid::ZERO, |id| *id);
+    let (error_code, error_message) = codes(result);
+    CreatableTopicResult { name: name.into(), topic_id, error_code, error_message, ..Default::default() }
 }
 
 // ---- CreatePartitions ----
@@ -114,9 +107,8 @@ pub(crate) fn create_partitions(
     validate_only: bool,
     timeout_ms: i32,
 ) -> CreatePartitionsRequest {
-    let assignment =
-        |replicas: &Vec<NodeId>| partitions_request::CreatePartitionsAssignment { broker_ids: ids(replicas) };
-    let topic = |topic: &MorePartitions| partitions_request::CreatePartitionsTopic {
+    let assignment = |replicas: &Vec<NodeId>| CreatePartitionsAssignment { broker_ids: ids(replicas) };
+    let topic = |topic: &MorePartitions| CreatePartitionsTopic {
         name: topic.name.as_str().into(),
         count: topic.count,
         assignments: match topic.assignments.as_slice() {
@@ -128,7 +120,7 @@ pub(crate) fn create_partitions(
 }
 
 /// Parses the partitions to add to a topic.
-pub(crate) fn more_partitions(topic: &partitions_request::CreatePartitionsTopic) -> MorePartitions {
+pub(crate) fn more_partitions(topic: &CreatePartitionsTopic) -> MorePartitions {
     let assignments = topic.assignments.iter().flatten();
     MorePartitions {
         name: topic.name.to_string(),
@@ -152,12 +144,9 @@ pub(crate) fn partitions_created(
 }
 
 /// Builds the response for one topic.
-pub(crate) fn added(
-    name: &str,
-    result: Result<(), ControllerError>,
-) -> partitions_response::CreatePartitionsTopicResult {
-    let (error_code, error_message) = super::codes(result);
-    partitions_response::CreatePartitionsTopicResult { name: name.into(), error_code, error_message }
+pub(crate) fn added(name: &str, result: Result<(), ControllerError>) -> CreatePartitionsTopicResult {
+    let (error_code, error_message) = codes(result);
+    CreatePartitionsTopicResult { name: name.into(), error_code, error_message }
 }
 
 // ---- DeleteTopics ----
@@ -166,9 +155,9 @@ pub(crate) fn added(
 pub(crate) fn delete_topics(topics: &[TopicReference], timeout_ms: i32) -> DeleteTopicsRequest {
     let topic = |topic: &TopicReference| match topic {
         TopicReference::Name(name) => {
-            delete_request::DeleteTopicState { name: Some(name.as_str().into()), topic_id: Uuid::ZERO }
+            DeleteTopicState { name: Some(name.as_str().into()), topic_id: Uuid::ZERO }
         }
-        TopicReference::Id(id) => delete_request::DeleteTopicState { name: None, topic_id: *id },
+        TopicReference::Id(id) => DeleteTopicState { name: None, topic_id: *id },
     };
     DeleteTopicsRequest { topics: topics.iter().map(topic).collect(), topic_names: Vec::new(), timeout_ms }
 }
@@ -177,12 +166,8 @@ pub(crate) fn delete_topics(topics: &[TopicReference], timeout_ms: i32) -> Delet
 ///
 /// # Errors
 /// If it has neither a name nor an id, or both.
-pub(crate) fn topic_reference(
-    topic: &delete_request::DeleteTopicState,
-) -> Result<TopicReference, ControllerError> {
-    let refused = |message: &str| {
-        Err(ControllerError { code: ControllerError::INVALID_REQUEST, message: message.to_owned() })
-    };
+pub(crate) fn topic_reference(topic: &DeleteTopicState) -> Result<TopicReference, ControllerError> {
+    let refused = |message| Err(rejection(ErrorCode::INVALID_REQUEST, message));
     match (&topic.name, topic.topic_id) {
         (Some(name), Uuid::ZERO) => Ok(TopicReference::Name(name.to_string())),
         (None, Uuid::ZERO) => refused("neither a topic name nor a topic id is given"),
@@ -196,15 +181,11 @@ pub(crate) fn topics_deleted(
     asked: &[TopicReference],
     response: &DeleteTopicsResponse,
 ) -> ControllerResponse {
-    let key = |name: Option<&str>, id: Uuid| match name {
-        Some(name) if id == Uuid::ZERO => TopicReference::Name(name.to_owned()),
-        _ => TopicReference::Id(id),
-    };
     // A response may add the name of a topic requested by id, and vice versa.
     let find = |asked: &TopicReference| {
         response.responses.iter().find(|answer| match asked {
             TopicReference::Name(name) => answer.name.as_deref() == Some(name.as_str()),
-            TopicReference::Id(_) => key(None, answer.topic_id) == *asked,
+            TopicReference::Id(id) => answer.topic_id == *id,
         })
     };
     let deleted = asked.iter().map(|asked| match find(asked) {
@@ -219,8 +200,8 @@ pub(crate) fn deleted(
     name: Option<&str>,
     id: Uuid,
     result: Result<(), ControllerError>,
-) -> delete_response::DeletableTopicResult {
-    let (error_code, error_message) = super::codes(result);
+) -> DeletableTopicResult {
+    let (error_code, error_message) = codes(result);
     let name = name.map(Into::into);
-    delete_response::DeletableTopicResult { name, topic_id: id, error_code, error_message }
+    DeletableTopicResult { name, topic_id: id, error_code, error_message }
 }

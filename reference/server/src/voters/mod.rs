@@ -3,7 +3,6 @@
 
 mod upkeep;
 
-use std::fmt::Display;
 use std::time::Duration;
 
 use highwater_core::batch::{Voter, VoterEndpoint};
@@ -17,6 +16,7 @@ use tokio::time::{Instant, sleep};
 use crate::api::Context;
 use crate::api::forward::{self, Unreachable};
 use crate::runtime::Stopped;
+use crate::translate::rejection;
 pub(crate) use upkeep::keep_up;
 
 /// The interval for polling the node.
@@ -26,22 +26,16 @@ const LOOK: Duration = Duration::from_millis(10);
 /// found.
 const SETTLE_MAX: Duration = Duration::from_secs(2);
 
-pub(crate) fn refusal(code: ErrorCode, why: &dyn Display) -> ControllerError {
-    ControllerError { code: code.0, message: why.to_string() }
-}
-
 impl From<Stopped> for ControllerError {
     fn from(stopped: Stopped) -> Self {
-        refusal(ErrorCode::NOT_CONTROLLER, &stopped)
+        rejection(ErrorCode::NOT_CONTROLLER, stopped)
     }
 }
 
 impl From<Unreachable> for ControllerError {
     fn from(why: Unreachable) -> Self {
-        refusal(
-            ErrorCode::REQUEST_TIMED_OUT,
-            &format_args!("{why}; check that it runs at that address, and try again"),
-        )
+        let message = format!("{why}; check that it runs at that address, and try again");
+        rejection(ErrorCode::REQUEST_TIMED_OUT, message)
     }
 }
 
@@ -65,7 +59,7 @@ fn refused(change: &VoterChange, why: ChangeError) -> ControllerError {
         ChangeError::NotFound | ChangeError::LastVoter => ErrorCode::VOTER_NOT_FOUND,
         _ => ErrorCode::INVALID_REQUEST,
     };
-    refusal(code, &why)
+    rejection(code, why)
 }
 
 /// Waits until the leader would accept this change, as long as more fetches could still remove the obstacle.
@@ -122,7 +116,7 @@ pub(crate) async fn change(
         let why = format!(
             "{why} before the change was committed; it may still take effect, so describe the quorum"
         );
-        return Err(refusal(code, &why));
+        return Err(rejection(code, why));
     }
 }
 
@@ -146,7 +140,7 @@ async fn probe(
     }
     let why =
         format!("controller {} does not support {KRAFT_FEATURE} {KRAFT_VERSION}; upgrade its software", id.0);
-    Err(refusal(unsupported, &why))
+    Err(rejection(unsupported, why))
 }
 
 /// The entry that a new voter would get, if it can be added now.
@@ -158,7 +152,7 @@ pub(crate) async fn plan_addition(
     if context.node.controllers.pick(&endpoints).is_none() {
         let name = context.config.controller_listener_names.first().map_or("", String::as_str);
         let why = format!("the new voter has no listener {name}; add it to its controller.listener.names");
-        return Err(refusal(ErrorCode::INVALID_REQUEST, &why));
+        return Err(rejection(ErrorCode::INVALID_REQUEST, why));
     }
     let voter = voter(key, endpoints);
     check(context, &VoterChange::Add(voter.clone())).await?;
@@ -171,7 +165,7 @@ pub(crate) async fn plan_upgrade(
     context: &Context,
     level: i16,
 ) -> Result<Option<VoterChange>, ControllerError> {
-    let invalid = |why: String| Err(refusal(ErrorCode::INVALID_UPDATE_VERSION, &why));
+    let invalid = |why: String| Err(rejection(ErrorCode::INVALID_UPDATE_VERSION, why));
     let plan = context.node.call(move |node, now| {
         let (current, image) = (node.kraft_version(), node.image());
         if !node.quorum().is_active() {

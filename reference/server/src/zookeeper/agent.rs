@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant as Clock};
 
-use highwater_core::{Instant, NodeId, Token};
+use highwater_core::{NodeId, Token};
 use highwater_node::message::{Input as ToNode, PeerRequest, PeerResponse};
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::ControlledShutdownRequest;
@@ -19,7 +19,7 @@ use super::orders::{self, Orders};
 use super::{Handle, Job, client, open};
 use crate::config::ZooKeeper;
 use crate::peer::TcpPeers;
-use crate::runtime::{NodeHandle, Peers};
+use crate::runtime::{NodeHandle, Peers, now};
 
 /// The delay between attempts to open a new session.
 const RETRY: Duration = Duration::from_millis(200);
@@ -67,10 +67,6 @@ pub(crate) fn start(surroundings: Surroundings, handle: &Handle, jobs: mpsc::Unb
         next: 0,
     };
     highwater_net::spawn(driver.run(jobs, zookeeper, client));
-}
-
-fn now(origin: Clock) -> Instant {
-    Instant(u64::try_from(origin.elapsed().as_micros()).unwrap_or(u64::MAX))
 }
 
 struct Driver {

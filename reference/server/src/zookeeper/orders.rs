@@ -8,26 +8,24 @@ use std::collections::HashMap;
 use std::io;
 use std::time::Duration;
 
-use bytes::{Buf, Bytes, BytesMut};
 use highwater_core::NodeId;
 use highwater_wire::frame::Frame;
 use highwater_wire::header::decode_response;
 use highwater_wire::{ErrorCode, Request};
 use highwater_zookeeper_mode::Order;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
+use crate::api::forward::exchange;
+use crate::controllers::Address;
+
 /// The retry delay after a failure, as in Kafka.
 const RETRY: Duration = Duration::from_millis(100);
 
 /// The maximum response size.
-const RESPONSE_MAX: usize = 64 << 20;
-
-/// Host and port.
-pub(super) type Address = (String, u16);
+const RESPONSE_MAX: u32 = 64 << 20;
 
 /// The timeouts for another broker.
 #[derive(Debug, Clone, Copy)]
@@ -173,22 +171,7 @@ impl Connection {
         let version = *R::VERSIONS.end();
         let frame = Frame::request(request, version, self.correlation, Some(self.client.as_str().into()));
         let frame = frame.map_err(|error| format!("{} has {error}", R::NAME))?;
-        let exchange = async {
-            self.stream.write_all(&frame.to_bytes()).await?;
-            let length = self.stream.read_u32().await?;
-            let length = usize::try_from(length).ok().filter(|length| *length <= RESPONSE_MAX);
-            let length = length.ok_or_else(|| io::Error::other("a response that is too long"))?;
-            // The buffer grows as bytes arrive, not to the announced length.
-            let mut response = BytesMut::new();
-            while response.len() < length {
-                let mut rest = (&mut self.stream).take((length - response.len()) as u64);
-                if rest.read_buf(&mut response).await? == 0 {
-                    return Err(io::ErrorKind::UnexpectedEof.into());
-                }
-            }
-            Ok::<Bytes, io::Error>(response.copy_to_bytes(length))
-        };
-        let response = timeout(self.patience, exchange).await;
+        let response = timeout(self.patience, exchange(&mut self.stream, &frame, RESPONSE_MAX)).await;
         let response = response.map_err(|_| format!("{}: no response in time", R::NAME))?;
         let response = response.map_err(|error| format!("{}: {error}", R::NAME))?;
         decode_response::<R>(version, response)

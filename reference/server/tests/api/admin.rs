@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use highwater_wire::messages::create_partitions::request::CreatePartitionsTopic;
 use highwater_wire::messages::create_topics::request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
@@ -13,22 +12,14 @@ use highwater_wire::messages::update_features::request::FeatureUpdateKey;
 use highwater_wire::messages::*;
 use highwater_wire::{ErrorCode, Str, Uuid};
 
-use crate::harness::{batch, create, error, produce, produced, with_node};
-use crate::support::{Connection, newest};
-
-fn topic(name: &'static str, num_partitions: i32, replication_factor: i16) -> CreatableTopic {
-    CreatableTopic { name: Str::from_static(name), num_partitions, replication_factor, ..Default::default() }
-}
-
-fn of(topics: Vec<CreatableTopic>) -> CreateTopicsRequest {
-    CreateTopicsRequest { topics, timeout_ms: 5_000, ..Default::default() }
-}
+use crate::harness::{batch, error, more_partitions, produce, produced, with_node};
+use crate::support::{Connection, create, creation, deletion, newest, topic};
 
 #[test]
 fn created_topic_is_described_in_the_answer() {
     with_node(&[("num.partitions", "4")], async |_server, mut connection| {
         let config = CreatableTopicConfig { name: "retention.ms".into(), value: Some("7".into()) };
-        let request = of(vec![CreatableTopic { configs: vec![config], ..topic("t", -1, -1) }]);
+        let request = creation(vec![CreatableTopic { configs: vec![config], ..topic("t", -1, -1) }]);
         let response = connection.ask(&request, 7).await;
         let created = &response.topics[0];
         assert_eq!((created.error_code, created.num_partitions, created.replication_factor), (0, 4, 1));
@@ -36,7 +27,7 @@ fn created_topic_is_described_in_the_answer() {
         let configs = created.configs.as_ref().expect("configs");
         let retention = configs.iter().find(|config| config.name == "retention.ms").expect("retention.ms");
         assert_eq!((retention.value.as_deref(), retention.config_source), (Some("7"), 1));
-        let older = connection.ask(&of(vec![topic("older", 1, 1)]), 4).await;
+        let older = connection.ask(&creation(vec![topic("older", 1, 1)]), 4).await;
         assert_eq!(older.topics[0].error_code, 0);
     });
 }
@@ -65,13 +56,13 @@ fn topics_that_cannot_be_created_are_refused() {
             (CreatableTopic { configs: vec![unset], ..topic("t", 1, 1) }, ErrorCode::INVALID_CONFIG),
         ];
         for (topic, expected) in cases {
-            let response = connection.ask(&of(vec![topic.clone()]), 7).await;
+            let response = connection.ask(&creation(vec![topic.clone()]), 7).await;
             let created = &response.topics[0];
             assert_eq!(error(created.error_code), expected, "{topic:?}");
             assert!(created.error_message.is_some());
         }
         // Of two topics, the valid one is created.
-        let response = connection.ask(&of(vec![topic("a b", 1, 1), topic("good", 1, 1)]), 7).await;
+        let response = connection.ask(&creation(vec![topic("a b", 1, 1), topic("good", 1, 1)]), 7).await;
         let codes: Vec<_> = response.topics.iter().map(|topic| error(topic.error_code)).collect();
         assert_eq!(codes, [ErrorCode::INVALID_TOPIC_EXCEPTION, ErrorCode::NONE]);
     });
@@ -80,13 +71,11 @@ fn topics_that_cannot_be_created_are_refused() {
 #[test]
 fn validation_alone_changes_nothing() {
     with_node(&[], async |_server, mut connection| {
-        let request = CreateTopicsRequest { validate_only: true, ..of(vec![topic("t", 1, 1)]) };
+        let request = CreateTopicsRequest { validate_only: true, ..creation(vec![topic("t", 1, 1)]) };
         assert_eq!(connection.ask(&request, 7).await.topics[0].error_code, 0);
         create(&mut connection, "t", 1, 1).await;
-        let more = |count, validate_only| {
-            let topic = CreatePartitionsTopic { name: "t".into(), count, assignments: None };
-            CreatePartitionsRequest { topics: vec![topic], timeout_ms: 5_000, validate_only }
-        };
+        let more =
+            |count, validate_only| CreatePartitionsRequest { validate_only, ..more_partitions("t", count) };
         for (count, validate_only, expected) in [
             (3, true, ErrorCode::NONE),
             (3, false, ErrorCode::NONE),
@@ -141,9 +130,7 @@ fn topics_are_deleted_by_name_and_id() {
 fn deletion_can_be_forbidden() {
     with_node(&[("delete.topic.enable", "false")], async |_server, mut connection| {
         create(&mut connection, "t", 1, 1).await;
-        let topic_names = vec!["t".into()];
-        let request = DeleteTopicsRequest { topic_names, timeout_ms: 5_000, ..Default::default() };
-        let response = connection.ask(&request, 5).await;
+        let response = connection.ask(&deletion("t"), 5).await;
         assert_eq!(error(response.responses[0].error_code), ErrorCode::TOPIC_DELETION_DISABLED);
     });
 }

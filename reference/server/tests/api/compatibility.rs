@@ -3,13 +3,14 @@
 
 use highwater_core::batch::{BatchBuilder, Codec};
 use highwater_wire::messages::create_topics::request::{CreatableTopic, CreatableTopicConfig};
-use highwater_wire::messages::delete_records::request::{DeleteRecordsPartition, DeleteRecordsTopic};
-use highwater_wire::messages::list_offsets::request::{ListOffsetsPartition, ListOffsetsTopic};
+use highwater_wire::messages::list_offsets::request::ListOffsetsPartition;
 use highwater_wire::messages::*;
 use highwater_wire::{Api, ErrorCode, Uuid};
 
-use crate::harness::{batch, create, fetch, fetched, now_ms, produce, produced, with_node};
-use crate::support::{Connection, address, api_versions, places, run, until};
+use crate::harness::{
+    batch, delete_records, fetch, fetched, list, more_partitions, now_ms, produce, produced, with_node,
+};
+use crate::support::{Connection, api_versions, create, places, run, serve_all, topic, until};
 
 /// Sends a request with the correlation id 7. `rest` starts with the client id.
 async fn send_raw(connection: &mut Connection, key: i16, version: i16, rest: &[u8]) {
@@ -119,12 +120,10 @@ fn list_offsets_checks_its_queries_as_kafka_does() {
             (0, -7, 1, (ErrorCode::UNSUPPORTED_VERSION, -1)),
             (1, -5, 1, (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, -1)),
         ] {
-            let partitions =
-                vec![ListOffsetsPartition { partition_index, timestamp, ..Default::default() }; times];
-            let topics = vec![ListOffsetsTopic { name: "t".into(), partitions }];
-            let response = connection
-                .ask(&ListOffsetsRequest { replica_id: -1, topics, ..Default::default() }, 10)
-                .await;
+            let mut request = list("t", timestamp);
+            let partitions = &mut request.topics[0].partitions;
+            *partitions = vec![ListOffsetsPartition { partition_index, ..partitions[0].clone() }; times];
+            let response = connection.ask(&request, 10).await;
             let first = &response.topics[0].partitions[0];
             assert_eq!((ErrorCode(first.error_code), first.leader_epoch), expected, "{timestamp}");
         }
@@ -143,15 +142,9 @@ fn lookup_by_time_skips_the_deleted_part_of_a_compressed_batch() {
         for base in [0, 2] {
             assert_eq!(produced(&connection.ask(&request, 12).await), (ErrorCode::NONE, base));
         }
-        let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: 1 }];
-        let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions }];
-        connection.ask(&DeleteRecordsRequest { topics, timeout_ms: 10_000 }, 2).await;
+        connection.ask(&delete_records("t", 1), 2).await;
         for (timestamp, expected) in [(now, 2), (now - 5, 1)] {
-            let partitions = vec![ListOffsetsPartition { timestamp, ..Default::default() }];
-            let topics = vec![ListOffsetsTopic { name: "t".into(), partitions }];
-            let response = connection
-                .ask(&ListOffsetsRequest { replica_id: -1, topics, ..Default::default() }, 10)
-                .await;
+            let response = connection.ask(&list("t", timestamp), 10).await;
             assert_eq!(response.topics[0].partitions[0].offset, expected);
         }
     });
@@ -174,13 +167,7 @@ fn new_topic_takes_the_last_value_of_a_repeated_setting() {
         let configs = ["x", "0.25f"]
             .map(|value| CreatableTopicConfig { name: name.into(), value: Some(value.into()) })
             .into();
-        let topic = CreatableTopic {
-            name: "t".into(),
-            num_partitions: 1,
-            replication_factor: 1,
-            configs,
-            ..Default::default()
-        };
+        let topic = CreatableTopic { configs, ..topic("t", 1, 1) };
         let response =
             connection.ask(&CreateTopicsRequest { topics: vec![topic], ..Default::default() }, 7).await;
         let set = response.topics[0].configs.iter().flatten().find(|config| config.name == name);
@@ -192,13 +179,8 @@ fn new_topic_takes_the_last_value_of_a_repeated_setting() {
 fn topic_named_twice_gets_no_partitions() {
     with_node(&[], async |_server, mut connection| {
         create(&mut connection, "t", 1, 1).await;
-        let topic = create_partitions::request::CreatePartitionsTopic {
-            name: "t".into(),
-            count: 2,
-            assignments: None,
-        };
-        let request =
-            CreatePartitionsRequest { topics: vec![topic; 2], timeout_ms: 10_000, validate_only: false };
+        let mut request = more_partitions("t", 2);
+        request.topics.push(request.topics[0].clone());
         assert_eq!(connection.ask(&request, 3).await.results[0].error_code, ErrorCode::INVALID_REQUEST.0);
     });
 }
@@ -207,11 +189,10 @@ fn topic_named_twice_gets_no_partitions() {
 fn follower_serves_a_consumer_without_a_rack() {
     run(async {
         let places = places(2, &[]);
-        let servers = [places[0].start().await, places[1].start().await];
+        let servers = serve_all(&places).await;
         let mut connections = Vec::new();
         for server in &servers {
-            server.serves().await.expect("it serves");
-            connections.push(Connection::open(address(server, "PLAINTEXT")).await);
+            connections.push(Connection::to(server).await);
         }
         let id = create(&mut connections[0], "t", 1, 2).await;
         let request = FetchRequest { max_wait_ms: 0, ..fetch("t", id, 0) };

@@ -7,8 +7,8 @@ use highwater_wire::messages::incremental_alter_configs::request::{AlterConfigsR
 use highwater_wire::messages::{AlterConfigsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 use highwater_wire::{ErrorCode, Str};
 
-use crate::harness::{create, error, with_node};
-use crate::support::Connection;
+use crate::harness::{error, with_node};
+use crate::support::{Connection, create};
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;

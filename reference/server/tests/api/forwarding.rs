@@ -2,66 +2,51 @@
 
 use std::collections::BTreeSet;
 
-use highwater_server::Server;
+use highwater_wire::ErrorCode;
 use highwater_wire::messages::metadata::request::MetadataRequestTopic;
 use highwater_wire::messages::*;
-use highwater_wire::{ErrorCode, Str};
 
-use crate::harness::{SOON, batch, create, error, fetch, produce, produced};
-use crate::support::{Connection, Place, address, newest, places, run};
+use crate::harness::{SOON, batch, error, fetch, produce, produced};
+use crate::support::{Connection, create, creation, delete, newest, places, run, serve_all, topic};
 
-/// Three ready nodes, a connection to each, and the controller's index.
-async fn cluster(places: &[Place]) -> (Vec<Server>, Vec<Connection>, usize) {
-    let mut servers = Vec::new();
-    for place in places {
-        servers.push(place.start().await);
-    }
-    let mut connections = Vec::new();
-    for server in &servers {
-        server.serves().await.expect("it serves");
-        connections.push(Connection::open(address(server, "PLAINTEXT")).await);
-    }
-    let leader = servers[0].node().look(|node| node.quorum().leader()).await.expect("it runs");
-    (servers, connections, leader.expect("a leader").0 as usize - 1)
+/// Runs a test with a connection to each of three ready nodes, and the controller's index.
+fn with_cluster(test: impl AsyncFnOnce(Vec<Connection>, usize)) {
+    run(async {
+        let places = places(3, &SOON);
+        let servers = serve_all(&places).await;
+        let mut connections = Vec::new();
+        for server in &servers {
+            connections.push(Connection::to(server).await);
+        }
+        let leader = servers[0].node().look(|node| node.quorum().leader()).await.expect("it runs");
+        test(connections, leader.expect("a leader").0 as usize - 1).await;
+    });
 }
 
 #[test]
 fn broker_sends_on_what_the_controller_decides() {
-    run(async {
-        let places = places(3, &SOON);
-        let (_servers, mut connections, controller) = cluster(&places).await;
+    with_cluster(async |mut connections, controller| {
         let other = (controller + 1) % 3;
         let connection = &mut connections[other];
         let id = create(connection, "t", 3, 3).await;
         // The client that created the topic sees it on this broker.
-        let topic = MetadataRequestTopic { name: Some("t".into()), ..Default::default() };
-        let request = MetadataRequest { topics: Some(vec![topic]), ..Default::default() };
+        let named = MetadataRequestTopic { name: Some("t".into()), ..Default::default() };
+        let request = MetadataRequest { topics: Some(vec![named]), ..Default::default() };
         let metadata = connection.ask(&request, 12).await;
         assert_eq!(metadata.topics[0].topic_id, id);
         assert_eq!(metadata.brokers.len(), 3);
         assert_eq!(metadata.controller_id, controller as i32 + 1, "the active controller is a broker, too");
         // A rejection comes back with its message.
-        let again = create_topics::request::CreatableTopic {
-            name: Str::from_static("t"),
-            num_partitions: 1,
-            replication_factor: 1,
-            ..Default::default()
-        };
-        let again = CreateTopicsRequest { topics: vec![again], timeout_ms: 5_000, ..Default::default() };
-        let refused = connection.ask(&again, 7).await;
+        let refused = connection.ask(&creation(vec![topic("t", 1, 1)]), 7).await;
         assert_eq!(error(refused.topics[0].error_code), ErrorCode::TOPIC_ALREADY_EXISTS);
         assert!(refused.topics[0].error_message.as_deref().is_some_and(|message| message.contains('t')));
-        let delete =
-            DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 5_000, ..Default::default() };
-        assert_eq!(connection.ask(&delete, 5).await.responses[0].error_code, 0);
+        delete(connection, "t").await;
     });
 }
 
 #[test]
 fn quorum_is_described_by_every_broker_as_its_leader_sees_it() {
-    run(async {
-        let places = places(3, &SOON);
-        let (_servers, mut connections, controller) = cluster(&places).await;
+    with_cluster(async |mut connections, controller| {
         for connection in &mut connections {
             let response = connection.ask(&DescribeQuorumRequest::default(), 2).await;
             assert_eq!((response.error_code, response.nodes.len()), (0, 3));
@@ -78,9 +63,7 @@ fn quorum_is_described_by_every_broker_as_its_leader_sees_it() {
 
 #[test]
 fn who_does_not_lead_names_the_leader() {
-    run(async {
-        let places = places(3, &SOON);
-        let (_servers, mut connections, _) = cluster(&places).await;
+    with_cluster(async |mut connections, _| {
         let id = create(&mut connections[0], "t", 1, 1).await;
         let mut led = BTreeSet::new();
         for connection in &mut connections {
@@ -110,9 +93,7 @@ fn who_does_not_lead_names_the_leader() {
 
 #[test]
 fn producers_of_all_brokers_get_ids_of_their_own() {
-    run(async {
-        let places = places(3, &SOON);
-        let (_servers, mut connections, _) = cluster(&places).await;
+    with_cluster(async |mut connections, _| {
         let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
         let mut ids = BTreeSet::new();
         for connection in &mut connections {

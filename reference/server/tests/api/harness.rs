@@ -5,15 +5,18 @@ use std::future::Future;
 use bytes::Bytes;
 use highwater_core::batch::{BatchBuilder, Codec};
 use highwater_server::Server;
-use highwater_wire::messages::create_topics::request::CreatableTopic;
+use highwater_wire::messages::create_partitions::request::CreatePartitionsTopic;
+use highwater_wire::messages::delete_records::request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use highwater_wire::messages::fetch::request::{FetchPartition, FetchTopic};
+use highwater_wire::messages::list_offsets::request::{ListOffsetsPartition, ListOffsetsTopic};
 use highwater_wire::messages::produce::request::{PartitionProduceData, TopicProduceData};
 use highwater_wire::messages::{
-    CreateTopicsRequest, FetchRequest, FetchResponse, ProduceRequest, ProduceResponse,
+    CreatePartitionsRequest, DeleteRecordsRequest, FetchRequest, FetchResponse, ListOffsetsRequest,
+    ProduceRequest, ProduceResponse,
 };
 use highwater_wire::{ErrorCode, Str, Uuid};
 
-use crate::support::{Connection, address, newest, places, run};
+use crate::support::{Connection, places, run};
 
 /// Makes a node elect itself quickly, since these tests are not about elections.
 pub(crate) const SOON: [(&str, &str); 1] = [("controller.quorum.election.timeout.ms", "20")];
@@ -25,30 +28,9 @@ pub(crate) fn with_node<F: Future<Output = ()>>(
 ) {
     run(async {
         let place = &places(1, &[&SOON, further].concat())[0];
-        let server = place.start().await;
-        server.serves().await.expect("it serves");
-        let connection = Connection::open(address(&server, "PLAINTEXT")).await;
+        let (server, connection) = place.serve().await;
         test(server, connection).await;
     });
-}
-
-/// Creates a topic with this many partitions and replicas, and returns its id.
-pub(crate) async fn create(
-    connection: &mut Connection,
-    name: &'static str,
-    partitions: i32,
-    replicas: i16,
-) -> Uuid {
-    let topic = CreatableTopic {
-        name: Str::from_static(name),
-        num_partitions: partitions,
-        replication_factor: replicas,
-        ..Default::default()
-    };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let response = connection.ask(&request, newest::<CreateTopicsRequest>()).await;
-    assert_eq!(error(response.topics[0].error_code), ErrorCode::NONE, "{:?}", response.topics[0]);
-    response.topics[0].topic_id
 }
 
 pub(crate) fn error(code: i16) -> ErrorCode {
@@ -82,6 +64,12 @@ pub(crate) fn produce(name: &'static str, id: Uuid, acks: i16, records: Option<B
     ProduceRequest { acks, timeout_ms: 5_000, topic_data: vec![topic], ..Default::default() }
 }
 
+/// Appends a record to partition 0 of the topic `t`.
+pub(crate) async fn append(connection: &mut Connection, id: Uuid, value: &str) {
+    let response = connection.ask(&produce("t", id, -1, Some(batch(&[value]))), 13).await;
+    assert_eq!(produced(&response).0, ErrorCode::NONE);
+}
+
 /// The error and offset of the only partition.
 pub(crate) fn produced(response: &ProduceResponse) -> (ErrorCode, i64) {
     let partition = &response.responses[0].partition_responses[0];
@@ -105,4 +93,26 @@ pub(crate) fn fetched(response: &FetchResponse) -> (ErrorCode, i64, Bytes) {
     let partition = &response.responses[0].partitions[0];
     let records = partition.records.clone().unwrap_or_default();
     (error(partition.error_code), partition.high_watermark, records)
+}
+
+/// A request for an offset of partition 0 of a topic.
+pub(crate) fn list(name: &str, timestamp: i64) -> ListOffsetsRequest {
+    let partition = ListOffsetsPartition { timestamp, ..Default::default() };
+    let topic = ListOffsetsTopic { name: name.into(), partitions: vec![partition] };
+    ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() }
+}
+
+/// A request to delete records of partition 0 of a topic.
+pub(crate) fn delete_records(name: &str, offset: i64) -> DeleteRecordsRequest {
+    let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset }];
+    DeleteRecordsRequest {
+        topics: vec![DeleteRecordsTopic { name: name.into(), partitions }],
+        timeout_ms: 10_000,
+    }
+}
+
+/// A request to grow a topic to this many partitions.
+pub(crate) fn more_partitions(name: &str, count: i32) -> CreatePartitionsRequest {
+    let topics = vec![CreatePartitionsTopic { name: name.into(), count, assignments: None }];
+    CreatePartitionsRequest { topics, timeout_ms: 10_000, validate_only: false }
 }

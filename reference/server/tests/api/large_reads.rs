@@ -6,8 +6,8 @@ use highwater_wire::messages::fetch::request::FetchPartition;
 use highwater_wire::messages::{FetchRequest, FetchResponse};
 use highwater_wire::{ErrorCode, Message, Uuid};
 
-use crate::harness::{batch, create, fetch, produce, produced, with_node};
-use crate::support::Connection;
+use crate::harness::{batch, fetch, produce, produced, with_node};
+use crate::support::{Connection, create};
 
 /// The size of each partition's one record. Small and large ones alternate, and together they overfill a socket.
 const SIZES: [usize; 6] = [900_000, 10, 800_000, 700_000, 20_000, 100_000];

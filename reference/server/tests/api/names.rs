@@ -5,17 +5,13 @@ use std::fs;
 use highwater_coordination::ServiceConfig;
 use highwater_core::batch::assign;
 use highwater_log::files::partition_metadata;
-use highwater_server::Server;
 use highwater_server::config::ServerConfig;
-use highwater_wire::messages::create_partitions::request::CreatePartitionsTopic;
-use highwater_wire::messages::create_topics::request::CreatableTopic;
-use highwater_wire::messages::delete_records::request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use highwater_wire::messages::metadata::request::MetadataRequestTopic;
 use highwater_wire::messages::*;
 use highwater_wire::{ErrorCode, Uuid};
 
-use crate::harness::{SOON, batch, create, error, produce, produced};
-use crate::support::{Connection, Place, address, found, places, run, until};
+use crate::harness::{SOON, batch, delete_records, error, more_partitions, produce, produced};
+use crate::support::{self, Connection, Place, create, creation, found, places, run, topic, until};
 
 const METADATA: &str = "__cluster_metadata";
 const OFFSETS: &str = "__consumer_offsets";
@@ -43,13 +39,6 @@ fn in_both_modes(test: impl AsyncFn(&Place)) {
     });
 }
 
-async fn start(place: &Place) -> (Server, Connection) {
-    let server = place.start().await;
-    server.serves().await.expect("it serves");
-    let connection = Connection::open(address(&server, "PLAINTEXT")).await;
-    (server, connection)
-}
-
 async fn look_up(connection: &mut Connection, name: &str, allow_auto_topic_creation: bool) -> ErrorCode {
     let topics = Some(vec![MetadataRequestTopic { name: Some(name.into()), ..Default::default() }]);
     let request = MetadataRequest { topics, allow_auto_topic_creation, ..Default::default() };
@@ -64,9 +53,7 @@ async fn create_known(connection: &mut Connection, name: &'static str, partition
 }
 
 async fn delete(connection: &mut Connection, name: &str) {
-    let request =
-        DeleteTopicsRequest { topic_names: vec![name.into()], timeout_ms: 10_000, ..Default::default() };
-    assert_eq!(connection.ask(&request, 5).await.responses[0].error_code, 0);
+    support::delete(connection, name).await;
     until("the topic is gone", async || look_up(connection, name, false).await != ErrorCode::NONE).await;
 }
 
@@ -83,20 +70,14 @@ async fn append(connection: &mut Connection, name: &'static str) -> i64 {
 #[test]
 fn name_of_the_metadata_log_is_refused() {
     in_both_modes(async |place| {
-        let (server, mut c) = start(place).await;
+        let (server, mut c) = place.serve().await;
         create(&mut c, "t", 1, 1).await;
         append(&mut c, "t").await;
         assert_eq!(look_up(&mut c, METADATA, true).await, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-        let topic = CreatableTopic {
-            name: METADATA.into(),
-            num_partitions: 1,
-            replication_factor: 1,
-            ..Default::default()
-        };
-        let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
+        let request = creation(vec![topic(METADATA, 1, 1)]);
         assert_eq!(error(c.ask(&request, 7).await.topics[0].error_code), ErrorCode::INVALID_REQUEST);
         server.stop().await.expect("it stops");
-        let (_server, mut c) = start(place).await;
+        let (_server, mut c) = place.serve().await;
         assert_eq!(append(&mut c, "t").await, 1);
     });
 }
@@ -104,7 +85,7 @@ fn name_of_the_metadata_log_is_refused() {
 #[test]
 fn directory_whose_metadata_log_a_topic_overwrote_opens_and_keeps_its_records() {
     in_both_modes(async |place| {
-        let (server, mut c) = start(place).await;
+        let (server, mut c) = place.serve().await;
         let id = create(&mut c, "t", 1, 1).await;
         append(&mut c, "t").await;
         server.stop().await.expect("it stops");
@@ -116,7 +97,7 @@ fn directory_whose_metadata_log_a_topic_overwrote_opens_and_keeps_its_records() 
         fs::write(&log, records).expect("written");
         fs::write(log.with_file_name(partition_metadata::NAME), partition_metadata::encode(Uuid(777)))
             .expect("written");
-        let (server, _) = start(place).await;
+        let (server, _) = place.serve().await;
         let has_metadata = server.node().look(|node| node.config().zookeeper).await.expect("it runs");
         let kept = if has_metadata { "t-0".to_owned() } else { format!("t-0.{:032x}-stray", id.0) };
         assert_eq!(fs::read(segment(&kept)).expect("kept"), before);
@@ -126,7 +107,7 @@ fn directory_whose_metadata_log_a_topic_overwrote_opens_and_keeps_its_records() 
 #[test]
 fn clients_do_not_change_internal_topics() {
     in_both_modes(async |place| {
-        let (_server, mut c) = start(place).await;
+        let (_server, mut c) = place.serve().await;
         create(&mut c, "__consumer.offsets", 1, 1).await;
         let refused = ErrorCode::INVALID_TOPIC_EXCEPTION;
         for name in [OFFSETS, "__transaction_state", "__share_group_state"] {
@@ -137,14 +118,9 @@ fn clients_do_not_change_internal_topics() {
                     refused
                 );
             }
-            let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: -1 }];
-            let request = DeleteRecordsRequest {
-                topics: vec![DeleteRecordsTopic { name: name.into(), partitions }],
-                timeout_ms: 10_000,
-            };
+            let request = delete_records(name, -1);
             assert_eq!(error(c.ask(&request, 2).await.topics[0].partitions[0].error_code), refused);
-            let topics = vec![CreatePartitionsTopic { name: name.into(), count: 2, assignments: None }];
-            let request = CreatePartitionsRequest { topics, timeout_ms: 10_000, ..Default::default() };
+            let request = more_partitions(name, 2);
             assert_eq!(error(c.ask(&request, 3).await.results[0].error_code), refused);
         }
     });
@@ -154,7 +130,7 @@ fn clients_do_not_change_internal_topics() {
 fn topic_with_the_longest_name_is_deleted() {
     in_both_modes(async |place| {
         let name: &str = "n".repeat(249).leak();
-        let (server, mut c) = start(place).await;
+        let (server, mut c) = place.serve().await;
         create_known(&mut c, name, 2).await;
         append(&mut c, name).await;
         delete(&mut c, name).await;
@@ -163,7 +139,7 @@ fn topic_with_the_longest_name_is_deleted() {
         let left = place.directory().join(format!("{name}-0"));
         fs::create_dir(&left).expect("it was removed");
         fs::write(left.join("00000000000000000000.log"), batch(&["x"])).expect("written");
-        let _running = start(place).await;
+        let _running = place.serve().await;
         assert!(!left.exists());
     });
 }
@@ -171,7 +147,7 @@ fn topic_with_the_longest_name_is_deleted() {
 #[test]
 fn name_that_is_used_again_leads_to_the_new_topic_at_once() {
     in_both_modes(async |place| {
-        let (_server, mut c) = start(place).await;
+        let (_server, mut c) = place.serve().await;
         create(&mut c, "t", 1, 1).await;
         append(&mut c, "t").await;
         delete(&mut c, "t").await;
@@ -190,13 +166,13 @@ fn name_that_is_used_again_leads_to_the_new_topic_at_once() {
 #[test]
 fn log_without_a_topic_id_keeps_its_records() {
     in_both_modes(async |place| {
-        let (server, mut c) = start(place).await;
+        let (server, mut c) = place.serve().await;
         create(&mut c, "t", 1, 1).await;
         append(&mut c, "t").await;
         server.stop().await.expect("it stops");
         let log = place.directory().join("t-0");
         fs::remove_file(log.join(partition_metadata::NAME)).expect("removed");
-        let (mut server, mut c) = start(place).await;
+        let (mut server, mut c) = place.serve().await;
         if !server.node().look(|node| node.config().zookeeper).await.expect("it runs") {
             // Restore it as the warning describes.
             assert_eq!(append(&mut c, "t").await, 0);
@@ -208,7 +184,7 @@ fn log_without_a_topic_id_keeps_its_records() {
                 .expect("copied");
             fs::remove_dir_all(&log).expect("removed");
             fs::rename(stray, &log).expect("renamed");
-            (server, c) = start(place).await;
+            (server, c) = place.serve().await;
         }
         assert_eq!(append(&mut c, "t").await, 1);
         server.abandon().await;

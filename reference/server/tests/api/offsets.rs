@@ -1,22 +1,14 @@
 //! ListOffsets, OffsetForLeaderEpoch, DeleteRecords.
 
 use highwater_core::batch::{BatchBuilder, Codec};
-use highwater_wire::messages::delete_records::request::{DeleteRecordsPartition, DeleteRecordsTopic};
-use highwater_wire::messages::list_offsets::request::{ListOffsetsPartition, ListOffsetsTopic};
 use highwater_wire::messages::offset_for_leader_epoch::request::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
-use highwater_wire::messages::{DeleteRecordsRequest, ListOffsetsRequest, OffsetForLeaderEpochRequest};
+use highwater_wire::messages::{ListOffsetsRequest, OffsetForLeaderEpochRequest};
 use highwater_wire::{ErrorCode, Message, Str, Uuid};
 
-use crate::harness::{batch, create, error, now_ms, produce, produced, with_node};
-use crate::support::Connection;
-
-fn list(name: &'static str, timestamp: i64) -> ListOffsetsRequest {
-    let partition = ListOffsetsPartition { timestamp, ..Default::default() };
-    let topic = ListOffsetsTopic { name: Str::from_static(name), partitions: vec![partition] };
-    ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() }
-}
+use crate::harness::{append, delete_records, error, list, now_ms, produce, produced, with_node};
+use crate::support::{Connection, create};
 
 async fn listed(connection: &mut Connection, request: &ListOffsetsRequest, version: i16) -> (ErrorCode, i64) {
     let response = connection.ask(request, version).await;
@@ -27,8 +19,7 @@ async fn listed(connection: &mut Connection, request: &ListOffsetsRequest, versi
 async fn with_records(connection: &mut Connection, count: usize) -> Uuid {
     let id = create(connection, "t", 1, 1).await;
     for _ in 0..count {
-        let response = connection.ask(&produce("t", id, -1, Some(batch(&["x"]))), 13).await;
-        assert_eq!(produced(&response).0, ErrorCode::NONE);
+        append(connection, id, "x").await;
     }
     id
 }
@@ -134,11 +125,7 @@ fn end_of_a_leader_epoch_is_found() {
 fn records_are_deleted_up_to_an_offset() {
     with_node(&[], async |_server, mut connection| {
         with_records(&mut connection, 3).await;
-        let delete = |name: &'static str, offset| {
-            let partition = DeleteRecordsPartition { partition_index: 0, offset };
-            let topic = DeleteRecordsTopic { name: Str::from_static(name), partitions: vec![partition] };
-            DeleteRecordsRequest { topics: vec![topic], timeout_ms: 5_000 }
-        };
+
         let cases = [
             ("t", 2, ErrorCode::NONE, 2),
             ("t", -1, ErrorCode::NONE, 3),
@@ -147,7 +134,7 @@ fn records_are_deleted_up_to_an_offset() {
             ("none", 0, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, -1),
         ];
         for (name, offset, expected, low_watermark) in cases {
-            let response = connection.ask(&delete(name, offset), 2).await;
+            let response = connection.ask(&delete_records(name, offset), 2).await;
             let partition = &response.topics[0].partitions[0];
             let found = (error(partition.error_code), partition.low_watermark);
             assert_eq!(found, (expected, low_watermark), "{name} {offset}");

@@ -6,10 +6,8 @@ use highwater_wire::messages::describe_producers::request::TopicRequest;
 use highwater_wire::messages::{DescribeProducersRequest, FetchRequest, ProduceRequest};
 use highwater_wire::{ErrorCode, Message, Uuid};
 
-use crate::harness::{
-    batch, compressed, create, error, fetch, fetched, now_ms, produce, produced, with_node,
-};
-use crate::support::newest;
+use crate::harness::{batch, compressed, error, fetch, fetched, now_ms, produce, produced, with_node};
+use crate::support::{create, delete, newest};
 
 #[test]
 fn records_are_appended_in_every_version() {
@@ -102,14 +100,7 @@ fn name_of_a_topic_that_was_deleted_and_created_again_leads_to_the_new_one() {
         let old = create(&mut connection, "t", 1, 1).await;
         let request = || produce("t", Uuid::ZERO, -1, Some(batch(&["x"])));
         assert_eq!(produced(&connection.ask(&request(), 12).await), (ErrorCode::NONE, 0));
-        let topics = vec!["t".into()];
-        let delete = highwater_wire::messages::DeleteTopicsRequest {
-            topic_names: topics,
-            timeout_ms: 5_000,
-            ..Default::default()
-        };
-        let deleted = connection.ask(&delete, 5).await;
-        assert_eq!(error(deleted.responses[0].error_code), ErrorCode::NONE);
+        delete(&mut connection, "t").await;
         let unknown = produced(&connection.ask(&request(), 12).await).0;
         assert_eq!(unknown, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         let new = create(&mut connection, "t", 1, 1).await;

@@ -6,8 +6,8 @@ use highwater_wire::messages::fetch::request::ForgottenTopic;
 use highwater_wire::messages::{FetchRequest, FetchResponse, ProduceRequest};
 use highwater_wire::{ErrorCode, Message, Uuid};
 
-use crate::harness::{batch, create, fetch, fetched, produce, produced, with_node};
-use crate::support::{Connection, address, newest};
+use crate::harness::{append, batch, fetch, fetched, produce, produced, with_node};
+use crate::support::{Connection, create, newest};
 
 /// Sends a fetch in this session.
 async fn in_session(
@@ -22,11 +22,6 @@ async fn in_session(
 
 fn nothing_new() -> FetchRequest {
     FetchRequest { max_wait_ms: 0, ..Default::default() }
-}
-
-async fn append(connection: &mut Connection, id: Uuid, value: &str) {
-    let response = connection.ask(&produce("t", id, -1, Some(batch(&[value]))), 13).await;
-    assert_eq!(produced(&response).0, ErrorCode::NONE);
 }
 
 #[test]
@@ -67,7 +62,7 @@ fn fetch_waits_for_records() {
         let request = FetchRequest { max_wait_ms: 10_000, ..fetch("t", id, 0) };
         let began = Instant::now();
         connection.send(&request, 18).await;
-        let mut producer = Connection::open(address(&server, "PLAINTEXT")).await;
+        let mut producer = Connection::to(&server).await;
         append(&mut producer, id, "late").await;
         let (error, high_watermark, records) = fetched(&connection.receive::<FetchRequest>(18).await);
         assert_eq!((error, high_watermark, records.is_empty()), (ErrorCode::NONE, 1, false));

@@ -3,17 +3,13 @@
 use highwater_codec::compressed;
 
 use highwater_core::batch::{BatchBuilder, Codec};
-use highwater_core::group::{GroupRecord, OffsetCommitKey, OffsetCommitValue, partition_of};
-use highwater_core::partition::Acks;
-use highwater_node::message::{ClientRequest, ClientResponse, Produce, TopicPartition};
+use highwater_core::group::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
 use highwater_server::Server;
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::*;
 
-use crate::harness::{
-    Member, PARTITIONS, SOON, committed, coordinator, create, fetched, find, is_passing, one,
-};
-use crate::support::{Connection, PATIENCE, address, places, run, until};
+use crate::harness::{Member, SOON, committed, coordinator, fetched, find, is_passing, one, write_offsets};
+use crate::support::{Connection, abandon_all, brokers, create, places, run, serve_all, until};
 
 #[test]
 fn offsets_survive_a_restart_of_their_coordinator() {
@@ -23,16 +19,14 @@ fn offsets_survive_a_restart_of_their_coordinator() {
         member.settle(&mut connection).await;
         assert_eq!(committed(&connection.ask(&member.commit(42), 9).await), ErrorCode::NONE);
         server.abandon().await;
-        let server = place.start().await;
-        let servers = [server];
+        let servers = [place.start().await];
         let server = coordinator(&servers, "g").await;
-        let mut connection = Connection::open(address(server, "PLAINTEXT")).await;
+        let mut connection = Connection::to(server).await;
         assert_eq!(fetched(&mut connection, "g", 0).await, (0, 42));
         // The last generation with assignments is restored, so its member carries on.
         assert_eq!(member.heartbeat(&mut connection).await, ErrorCode::NONE);
         assert_eq!(committed(&connection.ask(&member.commit(43), 9).await), ErrorCode::NONE);
-        let [server] = servers;
-        server.abandon().await;
+        abandon_all(servers).await;
     });
 }
 
@@ -42,13 +36,11 @@ fn who_does_not_coordinate_a_group_says_so() {
         let (_places, servers) = three().await;
         let found = coordinator(&servers, "g").await.config().node_id;
         for server in servers.iter().filter(|server| server.config().node_id != found) {
-            let mut connection = Connection::open(address(server, "PLAINTEXT")).await;
+            let mut connection = Connection::to(server).await;
             let response = connection.ask(&Member::of("g").join(), 9).await;
             assert_eq!(ErrorCode(response.error_code), ErrorCode::NOT_COORDINATOR);
         }
-        for server in servers {
-            server.abandon().await;
-        }
+        abandon_all(servers).await;
     });
 }
 
@@ -58,7 +50,7 @@ fn offsets_survive_the_death_of_their_coordinator() {
         let (_places, mut servers) = three().await;
         let first = coordinator(&servers, "g").await;
         let id = first.config().node_id;
-        let mut connection = Connection::open(address(first, "PLAINTEXT")).await;
+        let mut connection = Connection::to(first).await;
         let mut member = Member::of("g");
         member.settle(&mut connection).await;
         for offset in 1..=20 {
@@ -68,41 +60,28 @@ fn offsets_survive_the_death_of_their_coordinator() {
         servers.remove(place.expect("one of them")).abandon().await;
         let second = coordinator(&servers, "g").await;
         assert_ne!(second.config().node_id, id);
-        let mut connection = Connection::open(address(second, "PLAINTEXT")).await;
+        let mut connection = Connection::to(second).await;
         assert_eq!(fetched(&mut connection, "g", 0).await, (0, 20));
         // The member survives under the new coordinator, and can commit again with two of three brokers.
         assert_eq!(member.heartbeat(&mut connection).await, ErrorCode::NONE);
         until("it commits", async || {
-            let mut connection = Connection::open(address(second, "PLAINTEXT")).await;
+            let mut connection = Connection::to(second).await;
             let error = committed(&connection.ask(&member.commit(21), 9).await);
             assert!(error == ErrorCode::NONE || is_passing(error.0), "{error}");
             error == ErrorCode::NONE
         })
         .await;
-        for server in servers {
-            server.abandon().await;
-        }
+        abandon_all(servers).await;
     });
 }
 
 /// Three ready nodes, with the topics `t` and `__consumer_offsets` on all of them.
 async fn three() -> (Vec<crate::support::Place>, Vec<Server>) {
     let places = places(3, &SOON);
-    let mut servers = Vec::new();
-    for place in &places {
-        servers.push(place.start().await);
-    }
-    for server in &servers {
-        tokio::time::timeout(PATIENCE, server.serves()).await.expect("in time").expect("it serves");
-    }
-    let mut connection = Connection::open(address(&servers[0], "PLAINTEXT")).await;
-    until("three brokers are there", async || {
-        let look =
-            servers[0].node().look(|node| node.image().brokers().values().filter(|b| !b.fenced).count());
-        look.await.expect("it runs") == 3
-    })
-    .await;
-    create(&mut connection, "t", 3).await;
+    let servers = serve_all(&places).await;
+    let mut connection = Connection::to(&servers[0]).await;
+    until("three brokers are there", async || brokers(&servers[0]).await == 3).await;
+    create(&mut connection, "t", 2, 3).await;
     find(&mut connection, "g").await;
     (places, servers)
 }
@@ -120,7 +99,7 @@ fn coordinator_that_loads_asks_for_patience_and_then_knows_everything() {
         }
         server.abandon().await;
         let server = place.start().await;
-        let mut connection = Connection::open(address(&server, "PLAINTEXT")).await;
+        let mut connection = Connection::to(&server).await;
         loop {
             match fetched(&mut connection, "g", 0).await {
                 (0, offset) => {
@@ -149,11 +128,10 @@ fn compressed_records_of_offsets_are_loaded() {
         for (offset, codec) in (1..).zip([Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd]) {
             let group = format!("{codec:?}");
             let server = coordinator(&servers, &group).await;
-            let mut connection = Connection::open(address(server, "PLAINTEXT")).await;
+            let mut connection = Connection::to(server).await;
             assert_eq!(fetched(&mut connection, &group, 0).await, (0, offset), "{group}");
         }
-        let [server] = servers;
-        server.abandon().await;
+        abandon_all(servers).await;
     });
 }
 
@@ -173,14 +151,5 @@ async fn write_as_kafka(server: &Server, group: &str, offset: i64, codec: Codec)
     };
     let mut batch = BatchBuilder::default();
     batch.record(1, Some(&record.encode_key()), record.encode_value().as_deref());
-    let batch = compressed(batch.build(), codec).expect("compressed");
-    let topic = server.node().look(|node| node.image().topic_id("__consumer_offsets")).await;
-    let topic = topic.expect("it runs").expect("the topic");
-    let partition = TopicPartition { topic, partition: partition_of(group, PARTITIONS) };
-    let produce =
-        Produce { acks: Acks::All, timeout_ms: 10_000, partitions: vec![(partition, batch.into())] };
-    match server.node().ask(ClientRequest::Produce(produce)).await.expect("it runs") {
-        ClientResponse::Produce(results) => assert!(results[0].1.is_ok(), "{results:?}"),
-        other => panic!("found {other:?}, expected what came of the write"),
-    }
+    write_offsets(server, group, compressed(batch.build(), codec).expect("compressed")).await;
 }

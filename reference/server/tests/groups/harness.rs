@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use highwater_core::NodeId;
 use highwater_core::group::partition_of;
+use highwater_core::partition::Acks;
+use highwater_node::message::{ClientRequest, ClientResponse, Produce, TopicPartition};
 use highwater_server::Server;
-use highwater_wire::messages::create_topics::request::CreatableTopic;
 use highwater_wire::messages::join_group::request::JoinGroupRequestProtocol;
 use highwater_wire::messages::offset_commit::request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -12,9 +13,9 @@ use highwater_wire::messages::offset_commit::request::{
 use highwater_wire::messages::offset_fetch::request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use highwater_wire::messages::sync_group::request::SyncGroupRequestAssignment;
 use highwater_wire::messages::*;
-use highwater_wire::{ErrorCode, Str, Uuid};
+use highwater_wire::{ErrorCode, Str};
 
-use crate::support::{Connection, Place, address, found, newest, places, run, until};
+use crate::support::{Connection, Place, create, found, newest, places, run, until};
 
 /// With a single offsets partition, the tests would not exercise how groups are spread.
 pub(crate) const PARTITIONS: i32 = 3;
@@ -42,27 +43,11 @@ pub(crate) fn with_node<F: Future<Output = ()>>(test: impl FnOnce(Server, Connec
 pub(crate) async fn one() -> (Place, Server, Connection) {
     let further = [&SOON[..], &[("offsets.topic.replication.factor", "1")]].concat();
     let place = places(1, &further).remove(0);
-    let server = place.start().await;
-    server.serves().await.expect("it serves");
-    let mut connection = Connection::open(address(&server, "PLAINTEXT")).await;
-    create(&mut connection, "t", 1).await;
+    let (server, mut connection) = place.serve().await;
+    create(&mut connection, "t", 2, 1).await;
     find(&mut connection, "g").await;
     loaded(&mut connection, "g").await;
     (place, server, connection)
-}
-
-/// Creates a topic with two partitions, and returns its id.
-pub(crate) async fn create(connection: &mut Connection, name: &'static str, replicas: i16) -> Uuid {
-    let topic = CreatableTopic {
-        name: Str::from_static(name),
-        num_partitions: 2,
-        replication_factor: replicas,
-        ..Default::default()
-    };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    let response = connection.ask(&request, newest::<CreateTopicsRequest>()).await;
-    assert_eq!(response.topics[0].error_code, 0, "{:?}", response.topics[0]);
-    response.topics[0].topic_id
 }
 
 /// Whether clients retry on this error.
@@ -104,7 +89,7 @@ async fn serves(connection: &mut Connection, group: &str) -> bool {
 pub(crate) async fn coordinator<'a>(servers: &'a [Server], group: &str) -> &'a Server {
     found("somebody coordinates the group", async || {
         for server in servers {
-            let mut connection = Connection::open(address(server, "PLAINTEXT")).await;
+            let mut connection = Connection::to(server).await;
             if serves(&mut connection, group).await {
                 return Some(server);
             }
@@ -240,4 +225,15 @@ pub(crate) async fn fetched(connection: &mut Connection, group: &str, partition:
     let group = &response.groups[0];
     let offset = group.topics.first().map_or(-1, |topic| topic.partitions[0].committed_offset);
     (group.error_code, offset)
+}
+
+/// Appends a batch to a group's offsets partition, straight at the node, since Produce refuses it.
+pub(crate) async fn write_offsets(server: &Server, group: &str, batch: Vec<u8>) {
+    let topic = server.node().look(|node| node.image().topic_id("__consumer_offsets")).await;
+    let topic = topic.expect("it runs").expect("the topic");
+    let partition = TopicPartition { topic, partition: partition_of(group, PARTITIONS) };
+    let produce =
+        Produce { acks: Acks::All, timeout_ms: 10_000, partitions: vec![(partition, batch.into())] };
+    let response = server.node().ask(ClientRequest::Produce(produce)).await;
+    assert!(matches!(&response, Ok(ClientResponse::Produce(parts)) if parts[0].1.is_ok()), "{response:?}");
 }

@@ -5,7 +5,7 @@ use highwater_wire::messages::leave_group::request::MemberIdentity;
 use highwater_wire::messages::*;
 
 use crate::harness::{Member, elsewhere, with_node};
-use crate::support::{Connection, address, api_versions, every_version, newest};
+use crate::support::{Connection, api_versions, every_version, newest, until};
 
 #[test]
 fn member_alone_joins_and_lives() {
@@ -25,16 +25,12 @@ fn second_member_begins_a_rebalance_that_both_share() {
     with_node(async |server, mut first_connection| {
         let (mut first, mut second) = (Member::of("g"), Member::of("g"));
         first.settle(&mut first_connection).await;
-        let mut second_connection = Connection::open(address(&server, "PLAINTEXT")).await;
+        let mut second_connection = Connection::to(&server).await;
         second.introduce(&mut second_connection).await;
         second_connection.send(&second.join(), 9).await;
         // The first member learns of the rebalance through its heartbeat.
-        crate::support::until("the first is told to join again", || {
-            let (first, server) = (first.clone(), &server);
-            async move {
-                let mut connection = Connection::open(address(server, "PLAINTEXT")).await;
-                first.heartbeat(&mut connection).await == ErrorCode::REBALANCE_IN_PROGRESS
-            }
+        until("the first is told to join again", async || {
+            first.heartbeat(&mut Connection::to(&server).await).await == ErrorCode::REBALANCE_IN_PROGRESS
         })
         .await;
         let response = first_connection.ask(&first.join(), 9).await;

@@ -9,8 +9,8 @@ use highwater_wire::messages::offset_fetch::request::{
 use highwater_wire::messages::*;
 use highwater_wire::{ErrorCode, Uuid};
 
-use crate::harness::{Member, committed, create, elsewhere, fetched, with_node};
-use crate::support::{Connection, newest, until};
+use crate::harness::{Member, committed, elsewhere, fetched, with_node};
+use crate::support::{Connection, create, delete, newest, until};
 
 #[test]
 fn offset_is_committed_and_fetched_in_every_version() {
@@ -39,7 +39,7 @@ fn offset_is_committed_and_fetched_in_every_version() {
 fn offsets_are_committed_and_fetched_by_topic_ids() {
     with_node(async |_server, mut connection| {
         let c = &mut connection;
-        let id = create(c, "by-id", 1).await;
+        let id = create(c, "by-id", 2, 1).await;
         let mut commit = Member::of("g").commit(7);
         commit.topics[0].topic_id = id;
         assert_eq!(committed(&c.ask(&commit, 10).await), ErrorCode::NONE);
@@ -128,10 +128,10 @@ fn offsets_of_a_deleted_topic_are_forgotten() {
     with_node(async |server, mut connection| {
         let c = &mut connection;
         assert_eq!(committed(&c.ask(&Member::of("g").commit(3), 9).await), ErrorCode::NONE);
-        delete(c).await;
-        create(c, "t", 1).await;
+        delete(c, "t").await;
+        create(c, "t", 2, 1).await;
         until("they are forgotten", async || {
-            let mut other = Connection::open(crate::support::address(&server, "PLAINTEXT")).await;
+            let mut other = Connection::to(&server).await;
             fetched(&mut other, "g", 0).await == (0, -1)
         })
         .await;
@@ -150,14 +150,8 @@ fn recreated_topic_keeps_its_own_offsets_and_none_of_its_predecessor() {
             assert_eq!(committed(&c.ask(&commit, 9).await), ErrorCode::NONE);
             assert_eq!(fetched(c, "g", 1 - round % 2).await, (0, -1));
             assert_eq!(fetched(c, "g", round % 2).await, (0, round.into()));
-            delete(c).await;
-            create(c, "t", 1).await;
+            delete(c, "t").await;
+            create(c, "t", 2, 1).await;
         }
     });
-}
-
-async fn delete(connection: &mut Connection) {
-    let request =
-        DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 5_000, ..Default::default() };
-    assert_eq!(connection.ask(&request, 5).await.responses[0].error_code, 0);
 }

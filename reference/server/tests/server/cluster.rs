@@ -3,10 +3,7 @@
 use highwater_core::NodeId;
 use highwater_server::Server;
 
-use highwater_wire::messages::CreateTopicsRequest;
-use highwater_wire::messages::create_topics::request::CreatableTopic;
-
-use crate::support::{Connection, Place, address, places, run, until};
+use crate::support::{Connection, abandon_all, brokers, create, places, run, serve_all, start_all, until};
 
 /// Short timeouts, so that elections do not dominate the test's run time.
 const QUICK: &[(&str, &str)] = &[
@@ -15,39 +12,22 @@ const QUICK: &[(&str, &str)] = &[
     ("controller.quorum.election.backoff.max.ms", "100"),
 ];
 
-async fn start(places: &[Place]) -> Vec<Server> {
-    let mut servers = Vec::new();
-    for place in places {
-        servers.push(place.start().await);
-    }
-    servers
-}
-
 /// The quorum leader according to this node.
 async fn leader(server: &Server) -> Option<NodeId> {
     server.node().look(|node| node.quorum().leader()).await.expect("it runs")
-}
-
-/// The number of registered, unfenced brokers according to this node.
-async fn brokers(server: &Server) -> usize {
-    let count =
-        server.node().look(|node| node.image().brokers().values().filter(|broker| !broker.fenced).count());
-    count.await.expect("it runs")
 }
 
 #[test]
 fn three_nodes_elect_a_leader_and_register_their_brokers() {
     run(async {
         let places = places(3, QUICK);
-        let servers = start(&places).await;
+        let servers = start_all(&places).await;
         for server in &servers {
             until("all brokers are registered", async || brokers(server).await == 3).await;
         }
         let leaders = [leader(&servers[0]).await, leader(&servers[1]).await, leader(&servers[2]).await];
         assert!(leaders[0].is_some() && leaders.iter().all(|leader| *leader == leaders[0]));
-        for server in servers {
-            server.abandon().await;
-        }
+        abandon_all(servers).await;
     });
 }
 
@@ -55,7 +35,7 @@ fn three_nodes_elect_a_leader_and_register_their_brokers() {
 fn leader_of_three_dies_and_another_leads() {
     run(async {
         let places = places(3, QUICK);
-        let mut servers = start(&places).await;
+        let mut servers = start_all(&places).await;
         let first = crate::support::found("somebody leads", async || leader(&servers[0]).await).await;
         let position = servers.iter().position(|server| server.config().node_id == first);
         servers.remove(position.expect("one of them")).abandon().await;
@@ -69,10 +49,7 @@ fn leader_of_three_dies_and_another_leads() {
 fn nodes_that_stop_one_after_the_other_stop_in_good_order() {
     run(async {
         let places = places(3, QUICK);
-        let servers = start(&places).await;
-        for server in &servers {
-            server.serves().await.expect("it serves");
-        }
+        let servers = serve_all(&places).await;
         for (server, place) in servers.into_iter().zip(&places) {
             server.stop().await.expect("a stop in good order");
             assert!(place.directory().join(".kafka_cleanshutdown").exists());
@@ -84,10 +61,7 @@ fn nodes_that_stop_one_after_the_other_stop_in_good_order() {
 fn nodes_that_stop_at_once_do_not_wait_for_each_other_for_long() {
     run(async {
         let places = places(3, QUICK);
-        let servers = start(&places).await;
-        for server in &servers {
-            server.serves().await.expect("it serves");
-        }
+        let servers = serve_all(&places).await;
         let mut stops = tokio::task::JoinSet::new();
         for server in servers {
             stops.spawn(server.stop());
@@ -103,7 +77,7 @@ fn last_node_of_a_cluster_stops_without_waiting_for_those_that_are_gone() {
     run(async {
         // Waiting for an election would exceed the test's time limit.
         let mut places = places(3, &[("controller.quorum.fetch.timeout.ms", "20000")]);
-        let servers = start(&places).await;
+        let servers = start_all(&places).await;
         // Drop the test's copies of the sockets, so that nothing listens once the servers have stopped.
         places.iter_mut().for_each(|place| place.sockets.clear());
         for server in &servers {
@@ -120,7 +94,7 @@ fn last_node_of_a_cluster_stops_without_waiting_for_those_that_are_gone() {
 fn node_that_died_comes_back_and_follows() {
     run(async {
         let places = places(3, QUICK);
-        let mut servers = start(&places).await;
+        let mut servers = start_all(&places).await;
         for server in &servers {
             until("all brokers are registered", async || brokers(server).await == 3).await;
         }
@@ -133,9 +107,7 @@ fn node_that_died_comes_back_and_follows() {
         })
         .await;
         again.abandon().await;
-        for server in servers {
-            server.abandon().await;
-        }
+        abandon_all(servers).await;
     });
 }
 
@@ -144,23 +116,10 @@ fn snapshots_of_the_metadata_hold_nobody_up() {
     run(async {
         let often = [QUICK, &[("metadata.log.max.record.bytes.between.snapshots", "500")]].concat();
         let places = places(3, &often);
-        let servers = start(&places).await;
-        for server in &servers {
-            server.serves().await.expect("it serves");
-        }
-        let mut connection = Connection::open(address(&servers[0], "PLAINTEXT")).await;
+        let servers = serve_all(&places).await;
+        let mut connection = Connection::to(&servers[0]).await;
         for number in 0..60 {
-            let name = format!("topic-{number}");
-            let topic = CreatableTopic {
-                name: name.as_str().into(),
-                num_partitions: 1,
-                replication_factor: 1,
-                ..Default::default()
-            };
-            let request =
-                CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-            let response = connection.ask(&request, 7).await;
-            assert_eq!(response.topics[0].error_code, 0, "{:?}", response.topics[0]);
+            create(&mut connection, &format!("topic-{number}"), 1, 1).await;
         }
         for server in &servers {
             until("it has heard of all topics", async || {
@@ -168,8 +127,6 @@ fn snapshots_of_the_metadata_hold_nobody_up() {
             })
             .await;
         }
-        for server in servers {
-            server.abandon().await;
-        }
+        abandon_all(servers).await;
     });
 }

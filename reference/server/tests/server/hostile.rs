@@ -10,7 +10,7 @@ use highwater_wire::{Api, ErrorCode};
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 
-use crate::support::{Connection, address, api_versions, places, run, until};
+use crate::support::{Connection, address, api_versions, places, run, until, with_server};
 
 /// A frame of these bytes.
 fn framed(content: &[u8]) -> Vec<u8> {
@@ -32,17 +32,13 @@ fn header(key: i16, version: i16) -> Vec<u8> {
 /// Sends these bytes on a new connection, and checks that it is closed without a response while another keeps
 /// working.
 fn closes(bytes: &[u8]) {
-    run(async {
-        let place = &places(1, &[("socket.request.max.bytes", "1000")])[0];
-        let server = place.start().await;
-        let address = address(&server, "PLAINTEXT");
-        let mut other = Connection::open(address).await;
-        let mut connection = Connection::open(address).await;
+    with_server(&[("socket.request.max.bytes", "1000")], async |server| {
+        let mut other = Connection::to(server).await;
+        let mut connection = Connection::to(server).await;
         connection.write(bytes).await;
         assert_eq!(connection.frame().await, None);
         assert_eq!(other.ask(&ApiVersionsRequest::default(), 0).await.error_code, 0);
         until("only the other is left", async || server.connections() == 1).await;
-        server.abandon().await;
     });
 }
 
@@ -61,9 +57,7 @@ fn request_that_multiplies_names_or_stored_data_closes_its_connection() {
     let text = |length: u16| [&length.to_be_bytes()[..], &vec![b'x'; length.into()]].concat();
     let list = |count: u32, item: &[u8]| [&count.to_be_bytes()[..], &item.repeat(count as usize)].concat();
     let topic = |name, count, size| list(1, &[text(name), list(count, &vec![0; size])].concat());
-    run(async {
-        let place = &places(1, &[])[0];
-        let server = place.start().await;
+    with_server(&[], async |server| {
         for (api, version, body) in [
             (Api::OffsetFetch, 5, vec![text(1), topic(1, 102, 4)]),
             (Api::OffsetCommit, 5, vec![text(32_000), vec![0; 6], topic(1, 5000, 14)]),
@@ -71,11 +65,10 @@ fn request_that_multiplies_names_or_stored_data_closes_its_connection() {
             (Api::DescribeGroups, 0, vec![list(102, &text(1))]),
             (Api::ElectLeaders, 0, vec![topic(32_000, 5000, 4), vec![0; 4]]),
         ] {
-            let mut connection = Connection::open(address(&server, "PLAINTEXT")).await;
+            let mut connection = Connection::to(server).await;
             connection.write(&framed(&[header(api.key(), version), body.concat()].concat())).await;
             assert!(connection.frame().await.is_none(), "{api:?} is answered");
         }
-        server.abandon().await;
     });
 }
 
@@ -116,10 +109,8 @@ fn api_of_the_other_listener_closes_its_connection() {
 
 #[test]
 fn unknown_version_of_api_versions_is_answered_with_those_that_are_known() {
-    run(async {
-        let place = &places(1, &[])[0];
-        let server = place.start().await;
-        let mut connection = Connection::open(address(&server, "PLAINTEXT")).await;
+    with_server(&[], async |server| {
+        let mut connection = Connection::to(server).await;
         connection.write(&framed(&[header(Api::ApiVersions.key(), 99), vec![0]].concat())).await;
         let frame = connection.frame().await.expect("an answer");
         let response = decode_response::<ApiVersionsRequest>(0, frame).expect("a response in version 0");
@@ -128,16 +119,13 @@ fn unknown_version_of_api_versions_is_answered_with_those_that_are_known() {
         assert_eq!(of_itself.map(|api| api.max_version), Some(*Api::ApiVersions.versions().end()));
         // The client can retry on the same connection.
         assert_eq!(connection.ask(&api_versions(), 3).await.error_code, 0);
-        server.abandon().await;
     });
 }
 
 #[test]
 fn requests_that_come_byte_by_byte_are_answered() {
-    run(async {
-        let place = &places(1, &[])[0];
-        let server = place.start().await;
-        let mut connection = Connection::open(address(&server, "PLAINTEXT")).await;
+    with_server(&[], async |server| {
+        let mut connection = Connection::to(server).await;
         let frame = framed(&header(Api::ApiVersions.key(), 0));
         for byte in [frame.clone(), frame].concat() {
             connection.write(&[byte]).await;
@@ -145,16 +133,13 @@ fn requests_that_come_byte_by_byte_are_answered() {
         for _ in 0..2 {
             assert_eq!(connection.receive::<ApiVersionsRequest>(0).await.error_code, 0);
         }
-        server.abandon().await;
     });
 }
 
 #[test]
 fn requests_at_once_are_answered_in_their_order() {
-    run(async {
-        let place = &places(1, &[])[0];
-        let server = place.start().await;
-        let mut connection = Connection::open(address(&server, "PLAINTEXT")).await;
+    with_server(&[], async |server| {
+        let mut connection = Connection::to(server).await;
         for number in 0..200_i32 {
             let mut request = header(Api::ApiVersions.key(), 0);
             request[4..8].copy_from_slice(&number.to_be_bytes());
@@ -164,17 +149,13 @@ fn requests_at_once_are_answered_in_their_order() {
             let frame = connection.frame().await.expect("an answer");
             assert_eq!(frame[..4], number.to_be_bytes());
         }
-        server.abandon().await;
     });
 }
 
 #[test]
 fn client_that_does_not_read_is_not_read_from() {
-    run(async {
-        let place = &places(1, &[("socket.send.buffer.bytes", "4096")])[0];
-        let server = place.start().await;
-        let address = address(&server, "PLAINTEXT");
-        let mut connection = Connection::open(address).await;
+    with_server(&[("socket.send.buffer.bytes", "4096")], async |server| {
+        let mut connection = Connection::to(server).await;
         let request = framed(&header(Api::ApiVersions.key(), 0)).repeat(1000);
         // Write until the server stops reading. It must, since its queues are bounded.
         let mut written = 0;
@@ -182,49 +163,39 @@ fn client_that_does_not_read_is_not_read_from() {
             written += request.len();
             assert!(written < 1 << 28, "the server takes everything");
         }
-        let mut other = Connection::open(address).await;
+        let mut other = Connection::to(server).await;
         assert_eq!(other.ask(&ApiVersionsRequest::default(), 0).await.error_code, 0);
-        server.abandon().await;
     });
 }
 
 #[test]
 fn connections_beyond_the_limit_of_an_address_are_closed() {
-    run(async {
-        let place = &places(1, &[("max.connections.per.ip", "2")])[0];
-        let server = place.start().await;
-        let address = address(&server, "PLAINTEXT");
-        let mut first = Connection::open(address).await;
-        let second = Connection::open(address).await;
+    with_server(&[("max.connections.per.ip", "2")], async |server| {
+        let mut first = Connection::to(server).await;
+        let second = Connection::to(server).await;
         until("both are in", async || server.connections() == 2).await;
-        assert_eq!(Connection::open(address).await.frame().await, None);
+        assert_eq!(Connection::to(server).await.frame().await, None);
         assert_eq!(first.ask(&ApiVersionsRequest::default(), 0).await.error_code, 0);
         drop(second);
         until("there is room again", async || server.connections() == 1).await;
-        let mut third = Connection::open(address).await;
+        let mut third = Connection::to(server).await;
         assert_eq!(third.ask(&ApiVersionsRequest::default(), 0).await.error_code, 0);
-        server.abandon().await;
     });
 }
 
 #[test]
 fn idle_connection_is_closed() {
-    run(async {
-        let place = &places(1, &[("connections.max.idle.ms", "50")])[0];
-        let server = place.start().await;
-        let mut connection = Connection::open(address(&server, "PLAINTEXT")).await;
+    with_server(&[("connections.max.idle.ms", "50")], async |server| {
+        let mut connection = Connection::to(server).await;
         assert_eq!(connection.frame().await, None);
-        server.abandon().await;
     });
 }
 
 #[test]
 fn random_requests_end_their_connections_only() {
-    run(async {
-        let place = &places(1, &[])[0];
-        let server = place.start().await;
-        let broker = address(&server, "PLAINTEXT");
-        let controller = address(&server, "CONTROLLER");
+    with_server(&[], async |server| {
+        let broker = address(server, "PLAINTEXT");
+        let controller = address(server, "CONTROLLER");
         let mut dice = highwater_core::Dice::new(1);
         for api in Api::ALL {
             for version in api.versions() {
@@ -242,7 +213,6 @@ fn random_requests_end_their_connections_only() {
         let mut connection = Connection::open(broker).await;
         let metadata = connection.ask(&MetadataRequest::default(), 12).await;
         assert_eq!(metadata.cluster_id.as_deref(), Some(crate::support::CLUSTER));
-        server.abandon().await;
     });
 }
 
@@ -257,50 +227,40 @@ fn header_of_these_tests_is_one() {
 
 #[test]
 fn half_a_request_is_waited_for_no_longer_than_an_idle_connection() {
-    run(async {
-        let place = &places(1, &[("connections.max.idle.ms", "50")])[0];
-        let server = place.start().await;
-        let mut connection = Connection::open(address(&server, "PLAINTEXT")).await;
+    with_server(&[("connections.max.idle.ms", "50")], async |server| {
+        let mut connection = Connection::to(server).await;
         let request = framed(&header(Api::ApiVersions.key(), 0));
         connection.write(&request[..request.len() - 1]).await;
         assert_eq!(connection.frame().await, None);
         until("it is out", async || server.connections() == 0).await;
-        server.abandon().await;
     });
 }
 
 #[test]
 fn client_that_only_listens_any_more_is_answered_and_then_closed() {
-    run(async {
-        let place = &places(1, &[])[0];
-        let server = place.start().await;
-        let mut connection = Connection::open(address(&server, "PLAINTEXT")).await;
+    with_server(&[], async |server| {
+        let mut connection = Connection::to(server).await;
         connection.send(&ApiVersionsRequest::default(), 0).await;
         connection.stream.shutdown().await.expect("its end");
         assert_eq!(connection.receive::<ApiVersionsRequest>(0).await.error_code, 0);
         assert_eq!(connection.frame().await, None);
-        server.abandon().await;
     });
 }
 
 #[test]
 fn clients_that_vanish_leave_nothing_behind() {
-    run(async {
-        let place = &places(1, &[])[0];
-        let server = place.start().await;
+    with_server(&[], async |server| {
         server.serves().await.expect("it serves");
-        let address = address(&server, "PLAINTEXT");
         for _ in 0..50 {
-            let mut connection = Connection::open(address).await;
+            let mut connection = Connection::to(server).await;
             let fetch = FetchRequest { max_wait_ms: i32::MAX, min_bytes: i32::MAX, ..Default::default() };
             connection.send(&fetch, 4).await;
             // Close with a reset instead of gracefully.
             connection.stream.set_zero_linger().expect("a socket");
         }
         until("all are out", async || server.connections() == 0).await;
-        let mut other = Connection::open(address).await;
+        let mut other = Connection::to(server).await;
         assert_eq!(other.ask(&ApiVersionsRequest::default(), 0).await.error_code, 0);
-        server.abandon().await;
     });
 }
 
@@ -310,25 +270,21 @@ fn frames_that_are_announced_and_do_not_come_take_no_memory() {
     /// The length that each client announces: the maximum allowed.
     const ANNOUNCED: u32 = 100 << 20;
     const CLIENTS: u64 = 200;
-    run(async {
-        let place = &places(1, &[])[0];
-        let server = place.start().await;
-        let address = address(&server, "PLAINTEXT");
+    with_server(&[], async |server| {
         let before = address_space();
         let mut connections = Vec::new();
         for _ in 0..CLIENTS {
-            let mut connection = Connection::open(address).await;
+            let mut connection = Connection::to(server).await;
             connection.write(&ANNOUNCED.to_be_bytes()).await;
             connection.write(&header(Api::Produce.key(), 9)).await;
             connections.push(connection);
         }
         until("all are in", async || server.connections() == connections.len()).await;
-        let mut other = Connection::open(address).await;
+        let mut other = Connection::to(server).await;
         assert_eq!(other.ask(&ApiVersionsRequest::default(), 0).await.error_code, 0);
         // Other tests allocate in the meantime, but far less than this.
         let grown = address_space().saturating_sub(before);
         assert!(grown < CLIENTS * u64::from(ANNOUNCED) / 4, "{grown} bytes more were asked of the system");
-        server.abandon().await;
     });
 }
 
@@ -380,7 +336,7 @@ fn reason_for_closing_a_connection_is_logged_once_with_its_client() {
     run(async {
         let place = &places(1, &[])[0];
         let server = place.start().await;
-        let mut connection = Connection::open(address(&server, "PLAINTEXT")).await;
+        let mut connection = Connection::to(&server).await;
         let client = connection.stream.local_addr().expect("an address").to_string();
         connection.write(&framed(&header(999, 0)).repeat(20)).await;
         assert_eq!(connection.frame().await, None);

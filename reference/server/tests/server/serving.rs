@@ -10,21 +10,18 @@ use highwater_wire::{ErrorCode, Uuid};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::support::{CLUSTER, Connection, address, api_versions, places, run, until};
+use crate::support::{CLUSTER, Connection, address, api_versions, places, run, until, with_server};
 
 #[test]
 fn combined_node_serves_api_versions_and_elects_itself() {
-    run(async {
-        let place = &places(1, &[])[0];
-        let server = place.start().await;
+    with_server(&[], async |server| {
         server.serves().await.expect("it serves");
         let leader = server.node().look(|node| node.quorum().leader()).await;
         assert_eq!(leader, Ok(Some(NodeId(1))));
-        let mut connection = Connection::open(address(&server, "PLAINTEXT")).await;
+        let mut connection = Connection::to(server).await;
         let response = connection.ask(&api_versions(), 3).await;
         assert_eq!(response.error_code, 0);
         assert!(response.api_keys.iter().any(|api| api.api_key == Api::ApiVersions.key()));
-        server.abandon().await;
     });
 }
 
@@ -73,27 +70,22 @@ fn stop_closes_connections_and_listeners() {
 
 #[test]
 fn request_of_another_cluster_is_refused() {
-    run(async {
-        let place = &places(1, &[])[0];
-        let server = place.start().await;
-        let mut connection = Connection::open(address(&server, "CONTROLLER")).await;
+    with_server(&[], async |server| {
+        let mut connection = Connection::open(address(server, "CONTROLLER")).await;
         let request = VoteRequest { cluster_id: Some("another".into()), ..Default::default() };
         let response = connection.ask(&request, 2).await;
         assert_eq!(response.error_code, ErrorCode::INCONSISTENT_CLUSTER_ID.0);
         let request = VoteRequest { cluster_id: Some(CLUSTER.into()), ..Default::default() };
         assert_eq!(connection.ask(&request, 2).await.error_code, ErrorCode::INVALID_REQUEST.0);
-        server.abandon().await;
     });
 }
 
 #[test]
 fn observer_fetches_the_metadata_log() {
-    run(async {
-        let place = &places(1, &[])[0];
-        let server = place.start().await;
+    with_server(&[], async |server| {
         server.serves().await.expect("it serves");
         let epoch = server.node().look(|node| node.quorum().epoch()).await.expect("it runs");
-        let mut connection = Connection::open(address(&server, "CONTROLLER")).await;
+        let mut connection = Connection::open(address(server, "CONTROLLER")).await;
         let partition = FetchPartition {
             current_leader_epoch: epoch,
             last_fetched_epoch: 0,
@@ -112,7 +104,6 @@ fn observer_fetches_the_metadata_log() {
         let partition = &response.responses[0].partitions[0];
         assert_eq!((partition.error_code, partition.current_leader.leader_id), (0, 1));
         assert!(partition.records.as_ref().is_some_and(|records| !records.is_empty()));
-        server.abandon().await;
     });
 }
 
@@ -120,14 +111,11 @@ fn observer_fetches_the_metadata_log() {
 fn many_idle_connections_take_little_memory() {
     /// As many as the file descriptor limit allows with both ends in one process.
     const CONNECTIONS: usize = 400;
-    run(async {
-        let place = &places(1, &[])[0];
-        let server = place.start().await;
+    with_server(&[], async |server| {
         server.serves().await.expect("it serves");
-        let address = address(&server, "PLAINTEXT");
         let mut connections = Vec::new();
         for _ in 0..CONNECTIONS {
-            let mut connection = Connection::open(address).await;
+            let mut connection = Connection::to(server).await;
             connection.ask(&ApiVersionsRequest::default(), 0).await;
             connections.push(connection);
         }
@@ -135,17 +123,14 @@ fn many_idle_connections_take_little_memory() {
         assert_eq!(connections[0].ask(&ApiVersionsRequest::default(), 0).await.error_code, 0);
         drop(connections);
         until("all are out", async || server.connections() == 0).await;
-        server.abandon().await;
     });
 }
 
 #[test]
 fn metrics_are_read_by_http() {
-    run(async {
-        let place = &places(1, &[("highwater.metrics.listener", "0")])[0];
-        let server = place.start().await;
+    with_server(&[("highwater.metrics.listener", "0")], async |server| {
         server.serves().await.expect("it serves");
-        let mut connection = Connection::open(address(&server, "PLAINTEXT")).await;
+        let mut connection = Connection::to(server).await;
         connection.ask(&api_versions(), 3).await;
         let at = server.metrics_address().expect("a listener");
         assert!(at.ip().is_loopback());
@@ -170,6 +155,5 @@ fn metrics_are_read_by_http() {
             assert!(page.lines().any(|found| found == line), "{line} is not in {page}");
         }
         assert!(read("/").await.starts_with("HTTP/1.1 404 "));
-        server.abandon().await;
     });
 }

@@ -15,7 +15,8 @@ use highwater_server::{Server, Sockets};
 use highwater_wire::Request;
 use highwater_wire::frame::Frame;
 use highwater_wire::header::decode_response;
-use highwater_wire::messages::ApiVersionsRequest;
+use highwater_wire::messages::create_topics::request::CreatableTopic;
+use highwater_wire::messages::{ApiVersionsRequest, CreateTopicsRequest, DeleteTopicsRequest};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
@@ -111,9 +112,82 @@ impl Place {
         Server::start(self.config.clone(), sockets).await.expect("the server starts")
     }
 
+    /// Starts the node, waits until it is ready, and connects to it.
+    pub(crate) async fn serve(&self) -> (Server, Connection) {
+        let server = self.start().await;
+        server.serves().await.expect("it serves");
+        let connection = Connection::to(&server).await;
+        (server, connection)
+    }
+
     pub(crate) fn directory(&self) -> &std::path::Path {
         &self.config.log_directory
     }
+}
+
+/// Starts the nodes of a cluster.
+pub(crate) async fn start_all(places: &[Place]) -> Vec<Server> {
+    let mut servers = Vec::new();
+    for place in places {
+        servers.push(place.start().await);
+    }
+    servers
+}
+
+/// Starts the nodes of a cluster, and waits until all are ready.
+pub(crate) async fn serve_all(places: &[Place]) -> Vec<Server> {
+    let servers = start_all(places).await;
+    for server in &servers {
+        server.serves().await.expect("it serves");
+    }
+    servers
+}
+
+pub(crate) async fn abandon_all(servers: impl IntoIterator<Item = Server>) {
+    for server in servers {
+        server.abandon().await;
+    }
+}
+
+/// Runs a test on a single node, which may not be ready yet.
+pub(crate) fn with_server(further: &[(&str, &str)], test: impl AsyncFnOnce(&Server)) {
+    run(async {
+        let place = &places(1, further)[0];
+        let server = place.start().await;
+        test(&server).await;
+        server.abandon().await;
+    });
+}
+
+/// The number of registered, unfenced brokers according to this node.
+pub(crate) async fn brokers(server: &Server) -> usize {
+    let count =
+        server.node().look(|node| node.image().brokers().values().filter(|broker| !broker.fenced).count());
+    count.await.expect("it runs")
+}
+
+pub(crate) fn topic(name: &str, num_partitions: i32, replication_factor: i16) -> CreatableTopic {
+    CreatableTopic { name: name.into(), num_partitions, replication_factor, ..Default::default() }
+}
+
+pub(crate) fn creation(topics: Vec<CreatableTopic>) -> CreateTopicsRequest {
+    CreateTopicsRequest { topics, timeout_ms: 10_000, ..Default::default() }
+}
+
+pub(crate) fn deletion(name: &str) -> DeleteTopicsRequest {
+    DeleteTopicsRequest { topic_names: vec![name.into()], timeout_ms: 10_000, ..Default::default() }
+}
+
+/// Creates a topic with this many partitions and replicas, and returns its id.
+pub(crate) async fn create(connection: &mut Connection, name: &str, partitions: i32, replicas: i16) -> Uuid {
+    let request = creation(vec![topic(name, partitions, replicas)]);
+    let response = connection.ask(&request, newest::<CreateTopicsRequest>()).await;
+    assert_eq!(response.topics[0].error_code, 0, "{:?}", response.topics[0]);
+    response.topics[0].topic_id
+}
+
+pub(crate) async fn delete(connection: &mut Connection, name: &str) {
+    assert_eq!(connection.ask(&deletion(name), 5).await.responses[0].error_code, 0);
 }
 
 /// An ApiVersions request as clients send it from version 3.
@@ -137,6 +211,11 @@ impl Connection {
     pub(crate) async fn open(address: SocketAddr) -> Self {
         let stream = TcpStream::connect(address).await.expect("a connection");
         Self { stream, bytes: BytesMut::new(), correlation: 0 }
+    }
+
+    /// Connects to a server's listener for clients.
+    pub(crate) async fn to(server: &Server) -> Self {
+        Self::open(address(server, "PLAINTEXT")).await
     }
 
     pub(crate) async fn write(&mut self, bytes: &[u8]) {

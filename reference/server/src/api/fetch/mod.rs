@@ -29,7 +29,7 @@ use session::{Key, NO_SESSION, Scope, Wanted};
 
 pub(crate) use session::Sessions;
 
-use super::{Answer, Begun, Client, Context, Later, answered, cluster, ready};
+use super::{Answer, Begun, Call, Context, Handled, Later, WRONG_TYPE, answered, cluster, ready};
 use crate::connection::{Files, placeholder};
 use crate::runtime::{Pending, Stopped};
 
@@ -57,13 +57,8 @@ struct Open {
 }
 
 /// Hands a request to the node.
-pub(super) async fn begin(
-    context: &Arc<Context>,
-    client: &Client,
-    header: &RequestHeader,
-    request: FetchRequest,
-    files: Option<Files>,
-) -> Result<Begun, Begun> {
+pub(super) async fn begin(call: Call<'_>, request: FetchRequest, files: Option<Files>) -> Handled<Begun> {
+    let Call { context, client, header } = call;
     let (version, uses_ids) = (header.version, header.version >= IDS_SINCE);
     let reader = match if version >= 15 { request.replica_state.replica_id } else { request.replica_id } {
         DEBUG | FUTURE_REPLICA => FetchReader::Debug,
@@ -141,19 +136,19 @@ impl Open {
     async fn answer(self, pending: Pending<(ClientResponse, FetchRanges)>, files: Option<Files>) -> Answer {
         let (mut fetched, ranges) = match pending.await {
             Ok((ClientResponse::Fetch(fetched), ranges)) => (fetched, ranges),
-            Ok(_) => return Answer::Close("the node returned the wrong type of response".to_owned()),
+            Ok(_) => return Answer::Close(WRONG_TYPE.to_owned()),
             Err(stopped) => return stopped.into(),
         };
-        for (number, (index, range)) in ranges.iter().enumerate() {
-            fetched[*index].records = placeholder(number, range);
+        for (index, range) in &ranges {
+            fetched[*index].records = placeholder(range);
         }
         let (header, response) = match self.respond(fetched).await {
             Ok(responded) => responded,
             Err(stopped) => return stopped.into(),
         };
         let answer = answered::<FetchRequest>(&header, &response);
-        if let (Some(files), Answer::Frame(frame)) = (files, &answer) {
-            files.extend(ranges.into_iter().map(|(_, range)| Some(range)).collect(), &frame.pieces);
+        if let (Some(files), Answer::Frame(_)) = (files, &answer) {
+            files.extend(ranges);
         }
         answer
     }
