@@ -185,10 +185,7 @@ impl Connection {
     ) -> Result<Self, String> {
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
         let line = start(place, config, stream);
-        let request = ApiVersionsRequest {
-            client_software_name: Str::from_static("highwater"),
-            client_software_version: Str::from_static(env!("CARGO_PKG_VERSION")),
-        };
+        let request = api_versions();
         let ask = async |version: i16| {
             let answer: Answer<ApiVersionsRequest> =
                 line.submit(&request, version).await.map_err(|error| error.to_string())?;
@@ -319,6 +316,12 @@ impl Connection {
         line.shared.end(because.clone());
         Err(line.failure(api, &state, &because))
     }
+}
+
+/// The ApiVersions request that names this client.
+pub(crate) fn api_versions() -> ApiVersionsRequest {
+    let client_software_version = Str::from_static(env!("CARGO_PKG_VERSION"));
+    ApiVersionsRequest { client_software_name: Str::from_static("highwater"), client_software_version }
 }
 
 fn response(version: i16, frame: Bytes) -> Result<ApiVersionsResponse, String> {

@@ -1,11 +1,11 @@
 //! Configuration of topics, brokers and groups.
 
+use highwater_wire::Str;
 use highwater_wire::messages::describe_configs::request::DescribeConfigsResource;
 use highwater_wire::messages::describe_configs::response::DescribeConfigsResult;
 use highwater_wire::messages::incremental_alter_configs::request::{AlterConfigsResource, AlterableConfig};
 use highwater_wire::messages::incremental_alter_configs::response::AlterConfigsResourceResponse;
 use highwater_wire::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
-use highwater_wire::{Request, Str};
 
 use super::Admin;
 use crate::error::ClientError;
@@ -84,10 +84,9 @@ impl Admin {
         };
         let resources = changes.into_iter().map(resource).collect();
         let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
-        let refused = |answer: &<IncrementalAlterConfigsRequest as Request>::Response| {
-            super::sole(&answer.responses, |resource| resource.error_code)
-        };
-        Ok(self.change(&request, refused).await?.responses)
+        let response =
+            self.change(&request, |answer| super::sole(&answer.responses, |resource| resource.error_code));
+        Ok(response.await?.responses)
     }
 }
 

@@ -16,8 +16,9 @@ use highwater_wire::messages::offset_fetch::request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
 use highwater_wire::messages::{
-    DeleteGroupsRequest, DescribeGroupsRequest, LeaveGroupRequest, ListGroupsRequest, OffsetCommitRequest,
-    OffsetDeleteRequest, OffsetFetchRequest, OffsetFetchResponse,
+    DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse,
+    LeaveGroupRequest, ListGroupsRequest, OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest,
+    OffsetFetchRequest, OffsetFetchResponse,
 };
 use highwater_wire::{ErrorCode, Request, Str};
 
@@ -98,9 +99,8 @@ impl Admin {
     pub async fn describe_group(&self, group: &Str) -> Result<DescribedGroup, ClientError> {
         let request =
             DescribeGroupsRequest { groups: vec![group.clone()], include_authorized_operations: false };
-        let first = |answer: &<DescribeGroupsRequest as Request>::Response| {
-            answer.groups.first().map_or(0, |group| group.error_code)
-        };
+        let first =
+            |answer: &DescribeGroupsResponse| answer.groups.first().map_or(0, |group| group.error_code);
         let answer = self.coordinator(group, &request, i16::MAX, true, first).await?;
         let about = || format!("group {group}");
         let described = answer.groups.into_iter().next().ok_or_else(|| {
@@ -116,9 +116,8 @@ impl Admin {
     /// If there is no response, or the response is an error.
     pub async fn delete_group(&self, group: &Str) -> Result<(), ClientError> {
         let request = DeleteGroupsRequest { groups_names: vec![group.clone()] };
-        let first = |answer: &<DeleteGroupsRequest as Request>::Response| {
-            answer.results.first().map_or(0, |group| group.error_code)
-        };
+        let first =
+            |answer: &DeleteGroupsResponse| answer.results.first().map_or(0, |group| group.error_code);
         let answer = self.coordinator(group, &request, i16::MAX, false, first).await?;
         check("DeleteGroups", || format!("group {group}"), first(&answer), None)
     }
@@ -132,11 +131,9 @@ impl Admin {
         group: &Str,
         partitions: Option<&[TopicPartition]>,
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
-        let request = offset_fetch(group, partitions, None);
-        let code = |answer: &OffsetFetchResponse| {
-            answer.groups.first().map_or(answer.error_code, |group| group.error_code)
-        };
-        let answer = self.coordinator(group, &request, OFFSET_FETCH_BY_NAME, true, code).await?;
+        let request = offset_fetch(group, partitions);
+
+        let answer = self.coordinator(group, &request, OFFSET_FETCH_BY_NAME, true, fetch_code).await?;
         offsets_of(group, answer)
     }
 
@@ -171,17 +168,12 @@ impl Admin {
         group: &Str,
         partitions: &[TopicPartition],
     ) -> Result<GroupAnswer, ClientError> {
-        let topic = |(name, partitions): (Str, Vec<i32>)| OffsetDeleteRequestTopic {
+        let partition = |partition_index| OffsetDeleteRequestPartition { partition_index };
+        let topics = by_topic(partitions).into_iter().map(|(name, partitions)| OffsetDeleteRequestTopic {
             name,
-            partitions: partitions
-                .into_iter()
-                .map(|partition_index| OffsetDeleteRequestPartition { partition_index })
-                .collect(),
-        };
-        let request = OffsetDeleteRequest {
-            group_id: group.clone(),
-            topics: by_topic(partitions).into_iter().map(topic).collect(),
-        };
+            partitions: partitions.into_iter().map(partition).collect(),
+        });
+        let request = OffsetDeleteRequest { group_id: group.clone(), topics: topics.collect() };
         let answer = self.coordinator(group, &request, i16::MAX, false, |answer| answer.error_code).await?;
         check("OffsetDelete", || format!("group {group}"), answer.error_code, None)?;
         let mut results = GroupAnswer::new();
@@ -210,9 +202,14 @@ impl Admin {
     }
 }
 
-fn commit_code(answer: &<OffsetCommitRequest as Request>::Response) -> i16 {
+fn commit_code(answer: &OffsetCommitResponse) -> i16 {
     let first = answer.topics.first().and_then(|topic| topic.partitions.first());
     first.map_or(0, |partition| partition.error_code)
+}
+
+/// The group's error code, in a single-group or multi-group version.
+pub(crate) fn fetch_code(answer: &OffsetFetchResponse) -> i16 {
+    answer.groups.first().map_or(answer.error_code, |group| group.error_code)
 }
 
 /// Builds the topic list of an OffsetCommit request.
@@ -233,19 +230,10 @@ pub(crate) fn committed(
 }
 
 /// Builds an OffsetFetch request that means the same in single-group and multi-group versions.
-pub(crate) fn offset_fetch(
-    group: &Str,
-    partitions: Option<&[TopicPartition]>,
-    member: Option<(Str, i32)>,
-) -> OffsetFetchRequest {
+pub(crate) fn offset_fetch(group: &Str, partitions: Option<&[TopicPartition]>) -> OffsetFetchRequest {
     let topics = partitions.map(by_topic);
-    let (member_id, member_epoch) = match member {
-        Some((id, epoch)) => (Some(id), epoch),
-        None => (None, -1),
-    };
-    let single =
-        |(name, partition_indexes): (Str, Vec<i32>)| OffsetFetchRequestTopic { name, partition_indexes };
-    let many = |(name, partition_indexes): (Str, Vec<i32>)| OffsetFetchRequestTopics {
+    let single = |(name, partition_indexes)| OffsetFetchRequestTopic { name, partition_indexes };
+    let many = |(name, partition_indexes)| OffsetFetchRequestTopics {
         name,
         partition_indexes,
         ..Default::default()
@@ -255,8 +243,8 @@ pub(crate) fn offset_fetch(
         topics: topics.clone().map(|topics| topics.into_iter().map(single).collect()),
         groups: vec![OffsetFetchRequestGroup {
             group_id: group.clone(),
-            member_id,
-            member_epoch,
+            member_id: None,
+            member_epoch: -1,
             topics: topics.map(|topics| topics.into_iter().map(many).collect()),
         }],
         require_stable: false,
@@ -271,41 +259,26 @@ pub(crate) fn offsets_of(
     let about = || format!("group {group}");
     check("OffsetFetch", about, answer.error_code, None)?;
     let mut found = BTreeMap::new();
-    let mut take = |of: TopicPartition, code: i16, committed: CommittedOffset| {
+    let mut take = |topic: &Str, index, code, (offset, leader_epoch), metadata| {
+        let of = TopicPartition::new(topic.clone(), index);
         check("OffsetFetch", || format!("group {group}, partition {of}"), code, None)?;
-        if committed.offset >= 0 {
-            found.insert(of, committed);
+        if offset >= 0 {
+            found.insert(of, CommittedOffset { offset, leader_epoch, metadata });
         }
         Ok::<(), ClientError>(())
     };
     for topic in answer.topics {
-        for partition in topic.partitions {
-            let committed = CommittedOffset {
-                offset: partition.committed_offset,
-                leader_epoch: partition.committed_leader_epoch,
-                metadata: partition.metadata,
-            };
-            take(
-                TopicPartition::new(topic.name.clone(), partition.partition_index),
-                partition.error_code,
-                committed,
-            )?;
+        for each in topic.partitions {
+            let position = (each.committed_offset, each.committed_leader_epoch);
+            take(&topic.name, each.partition_index, each.error_code, position, each.metadata)?;
         }
     }
     for group in answer.groups {
         check("OffsetFetch", about, group.error_code, None)?;
         for topic in group.topics {
-            for partition in topic.partitions {
-                let committed = CommittedOffset {
-                    offset: partition.committed_offset,
-                    leader_epoch: partition.committed_leader_epoch,
-                    metadata: partition.metadata,
-                };
-                take(
-                    TopicPartition::new(topic.name.clone(), partition.partition_index),
-                    partition.error_code,
-                    committed,
-                )?;
+            for each in topic.partitions {
+                let position = (each.committed_offset, each.committed_leader_epoch);
+                take(&topic.name, each.partition_index, each.error_code, position, each.metadata)?;
             }
         }
     }

@@ -42,7 +42,9 @@ use highwater_wire::{ErrorCode, Request, Str};
 
 pub use configs::{ConfigResource, ResourceKind};
 pub use groups::{CommittedOffset, GroupAnswer};
-pub(crate) use groups::{OFFSET_COMMIT_BY_NAME, OFFSET_FETCH_BY_NAME, committed, offset_fetch, offsets_of};
+pub(crate) use groups::{
+    OFFSET_COMMIT_BY_NAME, OFFSET_FETCH_BY_NAME, committed, fetch_code, offset_fetch, offsets_of,
+};
 pub(crate) use offsets::list_offsets;
 pub use offsets::{ListedOffset, OffsetSpec};
 pub use quorum::QuorumAnswer;
@@ -81,8 +83,7 @@ impl Admin {
 
     /// How long brokers may take to apply a change.
     fn timeout_ms(&self) -> i32 {
-        let timeout = self.cluster.config().connection.request_timeout;
-        i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX)
+        i32::try_from(self.request_timeout().as_millis()).unwrap_or(i32::MAX)
     }
 
     /// Sends a change to a broker, which forwards it to the controller.
@@ -135,10 +136,8 @@ impl Admin {
         validate_only: bool,
     ) -> Result<Vec<CreatableTopicResult>, ClientError> {
         let request = CreateTopicsRequest { topics, timeout_ms: self.timeout_ms(), validate_only };
-        let refused = |answer: &<CreateTopicsRequest as Request>::Response| {
-            sole(&answer.topics, |topic| topic.error_code)
-        };
-        Ok(self.change(&request, refused).await?.topics)
+        let response = self.change(&request, |answer| sole(&answer.topics, |topic| topic.error_code));
+        Ok(response.await?.topics)
     }
 
     /// Deletes topics by name.
@@ -152,10 +151,8 @@ impl Admin {
             topic_names: names.to_vec(),
             timeout_ms: self.timeout_ms(),
         };
-        let refused = |answer: &<DeleteTopicsRequest as Request>::Response| {
-            sole(&answer.responses, |topic| topic.error_code)
-        };
-        Ok(self.change(&request, refused).await?.responses)
+        let response = self.change(&request, |answer| sole(&answer.responses, |topic| topic.error_code));
+        Ok(response.await?.responses)
     }
 
     /// Adds partitions to topics.
@@ -168,10 +165,8 @@ impl Admin {
         validate_only: bool,
     ) -> Result<Vec<CreatePartitionsTopicResult>, ClientError> {
         let request = CreatePartitionsRequest { topics, timeout_ms: self.timeout_ms(), validate_only };
-        let refused = |answer: &<CreatePartitionsRequest as Request>::Response| {
-            sole(&answer.results, |topic| topic.error_code)
-        };
-        Ok(self.change(&request, refused).await?.results)
+        let response = self.change(&request, |answer| sole(&answer.results, |topic| topic.error_code));
+        Ok(response.await?.results)
     }
 
     /// Returns brokers, leaders, replicas and ISRs for the named topics, or for all. Per-topic errors are in
@@ -237,19 +232,13 @@ impl Admin {
         kind: ElectionType,
         partitions: Option<&[TopicPartition]>,
     ) -> Result<Vec<ReplicaElectionResult>, ClientError> {
-        let request = ElectLeadersRequest {
-            election_type: match kind {
-                ElectionType::Preferred => 0,
-                ElectionType::Unclean => 1,
-            },
-            topic_partitions: partitions.map(|partitions| {
-                by_topic(partitions)
-                    .into_iter()
-                    .map(|(topic, partitions)| TopicPartitions { topic, partitions })
-                    .collect()
-            }),
-            timeout_ms: self.timeout_ms(),
+        let election_type = match kind {
+            ElectionType::Preferred => 0,
+            ElectionType::Unclean => 1,
         };
+        let topic = |(topic, partitions)| TopicPartitions { topic, partitions };
+        let topic_partitions = partitions.map(|named| by_topic(named).into_iter().map(topic).collect());
+        let request = ElectLeadersRequest { election_type, topic_partitions, timeout_ms: self.timeout_ms() };
         let answer = self.change(&request, |answer| Some(answer.error_code)).await?;
         check("ElectLeaders", || "the cluster".to_owned(), answer.error_code, None)?;
         Ok(answer.replica_election_results)

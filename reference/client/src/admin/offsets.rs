@@ -61,48 +61,31 @@ pub(crate) async fn list_offsets(
     let mut backoff = crate::cluster::Backoff::new(cluster.config());
     let mut left = of.clone();
     loop {
-        let mut failed: BTreeMap<TopicPartition, ClientError> = BTreeMap::new();
+        let mut results = Listed::new();
         let mut by_leader: BTreeMap<i32, Vec<(TopicPartition, OffsetSpec, i32)>> = BTreeMap::new();
-        for (partition, spec) in &left {
-            match cluster.leader(partition).await {
+        for (of, spec) in &left {
+            match cluster.leader(of).await {
                 Ok(leader) => {
-                    by_leader.entry(leader.broker).or_default().push((
-                        partition.clone(),
-                        *spec,
-                        leader.epoch,
-                    ));
+                    by_leader.entry(leader.broker).or_default().push((of.clone(), *spec, leader.epoch))
                 }
-                Err(error) => _ = failed.insert(partition.clone(), error),
+                Err(error) => results.push((of.clone(), Err(error))),
             }
         }
         for (broker, asked) in by_leader {
             match ask_leader(cluster, broker, &asked).await {
-                Ok(answers) => {
-                    for (partition, answer) in answers {
-                        match answer {
-                            Err(error) if error.is_retriable() => _ = failed.insert(partition, error),
-                            answer => {
-                                left.remove(&partition);
-                                found.insert(partition, answer);
-                            }
-                        }
-                    }
-                }
-                Err(error) => {
-                    failed.extend(asked.into_iter().map(|(partition, ..)| (partition, error.clone())));
-                }
+                Ok(listed) => results.extend(listed),
+                Err(error) => results.extend(asked.into_iter().map(|(of, ..)| (of, Err(error.clone())))),
             }
         }
         // Partitions that a broker omitted from its response are retried too.
-        if left.is_empty() {
-            return Ok(found);
-        }
-        let lasting: Vec<TopicPartition> =
-            failed.iter().filter(|(_, error)| !error.is_retriable()).map(|(of, _)| of.clone()).collect();
-        for partition in lasting {
-            left.remove(&partition);
-            if let Some(error) = failed.remove(&partition) {
-                found.insert(partition, Err(error));
+        let mut failed = BTreeMap::new();
+        for (of, result) in results {
+            match result {
+                Err(error) if error.is_retriable() => _ = failed.insert(of, error),
+                result => {
+                    left.remove(&of);
+                    found.insert(of, result);
+                }
             }
         }
         let pause = backoff.next();

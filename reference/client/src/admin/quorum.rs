@@ -5,14 +5,14 @@ use highwater_wire::messages::describe_quorum::request::{PartitionData, TopicDat
 use highwater_wire::messages::describe_quorum::response;
 use highwater_wire::messages::update_features::request::FeatureUpdateKey;
 use highwater_wire::messages::{
-    AddRaftVoterRequest, ApiVersionsRequest, ApiVersionsResponse, DescribeClusterRequest,
-    DescribeQuorumRequest, DescribeQuorumResponse, RemoveRaftVoterRequest, UpdateFeaturesRequest,
+    AddRaftVoterRequest, ApiVersionsResponse, DescribeClusterRequest, DescribeQuorumRequest,
+    DescribeQuorumResponse, RemoveRaftVoterRequest, UpdateFeaturesRequest,
 };
 use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::Admin;
 use crate::cluster::{Cluster, Lane};
-use crate::connection::Connection;
+use crate::connection::{Connection, api_versions};
 use crate::error::{ClientError, check};
 
 /// The topic of the quorum's log.
@@ -40,14 +40,11 @@ impl Admin {
     /// If there is no response, or the response is an error.
     pub async fn describe_quorum(&self) -> Result<QuorumAnswer, ClientError> {
         if !self.by_controllers {
-            return said(self.describe(&asking(), |answer| Some(answer.error_code)).await?);
+            return quorum_of(self.describe(&quorum_request(), |answer| Some(answer.error_code)).await?);
         }
-        self.ask_leader(
-            "DescribeQuorum",
-            true,
-            |connection| async move { said(connection.ask(&asking()).await?) },
-        )
-        .await
+        let describe =
+            |connection: Connection| async move { quorum_of(connection.ask(&quorum_request()).await?) };
+        self.ask_leader("DescribeQuorum", true, describe).await
     }
 
     /// Describes the quorum by asking the controllers directly (KIP-919).
@@ -104,10 +101,7 @@ impl Admin {
     /// # Errors
     /// If there is no response.
     pub async fn describe_features(&self) -> Result<ApiVersionsResponse, ClientError> {
-        let request = &ApiVersionsRequest {
-            client_software_name: Str::from_static("highwater"),
-            client_software_version: Str::from_static(env!("CARGO_PKG_VERSION")),
-        };
+        let request = &api_versions();
         self.ask_leader("ApiVersions", true, |connection| async move { connection.ask(request).await }).await
     }
 
@@ -126,12 +120,8 @@ impl Admin {
             let answer = connection.ask(request).await?;
             check("UpdateFeatures", || "the features".to_owned(), answer.error_code, answer.error_message)?;
             answer.results.into_iter().try_for_each(|result| {
-                check(
-                    "UpdateFeatures",
-                    || result.feature.to_string(),
-                    result.error_code,
-                    result.error_message,
-                )
+                let about = || result.feature.to_string();
+                check("UpdateFeatures", about, result.error_code, result.error_message)
             })
         };
         self.ask_leader("UpdateFeatures", false, update).await
@@ -183,12 +173,12 @@ async fn leader_named_by(controller: &Connection) -> Option<String> {
     Some(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
 }
 
-fn asking() -> DescribeQuorumRequest {
+fn quorum_request() -> DescribeQuorumRequest {
     let partitions = vec![PartitionData { partition_index: 0 }];
     DescribeQuorumRequest { topics: vec![TopicData { topic_name: METADATA_TOPIC, partitions }] }
 }
 
-fn said(answer: DescribeQuorumResponse) -> Result<QuorumAnswer, ClientError> {
+fn quorum_of(answer: DescribeQuorumResponse) -> Result<QuorumAnswer, ClientError> {
     let about = || "the metadata quorum".to_owned();
     check("DescribeQuorum", about, answer.error_code, answer.error_message)?;
     let partition = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();

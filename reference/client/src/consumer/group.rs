@@ -22,7 +22,7 @@ use highwater_wire::messages::leave_group::request::MemberIdentity;
 use highwater_wire::messages::sync_group::request::SyncGroupRequestAssignment;
 use highwater_wire::messages::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, OffsetCommitRequest,
-    OffsetFetchRequest, SyncGroupRequest,
+    SyncGroupRequest,
 };
 use highwater_wire::{ErrorCode, Request, Str};
 use tokio::sync::Notify;
@@ -31,7 +31,8 @@ use tokio::time::sleep;
 
 use super::ConsumerConfig;
 use crate::admin::{
-    CommittedOffset, OFFSET_COMMIT_BY_NAME, OFFSET_FETCH_BY_NAME, committed, offset_fetch, offsets_of,
+    CommittedOffset, OFFSET_COMMIT_BY_NAME, OFFSET_FETCH_BY_NAME, committed, fetch_code, offset_fetch,
+    offsets_of,
 };
 use crate::assign::{self, Assignor};
 use crate::cluster::{Backoff, Cluster, Lane, TopicPartition};
@@ -243,11 +244,9 @@ impl Group {
         &self,
         partitions: &[TopicPartition],
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
-        let request = offset_fetch(&self.id, Some(partitions), None);
-        let code = |answer: &<OffsetFetchRequest as Request>::Response| {
-            answer.groups.first().map_or(answer.error_code, |group| group.error_code)
-        };
-        let ask = || self.ask(&request, OFFSET_FETCH_BY_NAME, self.request_timeout(), code);
+        let request = offset_fetch(&self.id, Some(partitions));
+
+        let ask = || self.ask(&request, OFFSET_FETCH_BY_NAME, self.request_timeout(), fetch_code);
         let answer = self.cluster.retry("OffsetFetch", true, ask).await?;
         offsets_of(&self.id, answer)
     }

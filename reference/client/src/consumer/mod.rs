@@ -314,23 +314,18 @@ impl Consumer {
                 None => std::future::pending().await,
             }
         };
+        let joined = async {
+            match &mut self.membership {
+                Some(membership) => membership.joined().await,
+                None => std::future::pending().await,
+            }
+        };
         let mut came = Vec::new();
-        let mut joined = None;
-        match &mut self.membership {
-            Some(membership) => tokio::select! {
-                result = membership.joined() => joined = Some(result),
-                fetched = self.fetcher.next() => came = fetched,
-                () = event => {}
-                () = sleep_until(until.into()) => {}
-            },
-            None => tokio::select! {
-                fetched = self.fetcher.next() => came = fetched,
-                () = event => {}
-                () = sleep_until(until.into()) => {}
-            },
-        }
-        if let Some(joined) = joined {
-            self.enter(joined?);
+        tokio::select! {
+            joined = joined => self.enter(joined?),
+            fetched = self.fetcher.next() => came = fetched,
+            () = event => {}
+            () = sleep_until(until.into()) => {}
         }
         self.take(came).await
     }

@@ -2,5 +2,8 @@
 
 mod failing_over;
 mod groups;
+#[path = "../../../server/tests/server/support.rs"]
+#[allow(dead_code, reason = "shared with the tests of the server")]
+mod servers;
 mod serving;
 mod support;

@@ -1,20 +1,16 @@
 //! Test servers, each in its own temporary directory.
 
 use std::future::Future;
-use std::net::TcpListener;
 use std::time::Duration;
 
 use highwater_client::admin::Admin;
 use highwater_client::consumer::ConsumedRecord;
 use highwater_client::{Cluster, ClusterConfig, Consumer, Producer};
-use highwater_core::{NodeId, Uuid};
-use highwater_log::DataDirectory;
-use highwater_log::disk::RealDisk;
-use highwater_log::files::meta_properties::MetaProperties;
-use highwater_server::config::{NodeFile, Roles, ServerConfig};
-use highwater_server::{Server, Sockets};
-use highwater_wire::messages::create_topics::request::CreatableTopic;
+use highwater_core::NodeId;
+use highwater_server::Server;
 use tokio::time::{Instant, timeout};
+
+use crate::servers::{Place, abandon_all, address, places, serve_all, topic};
 
 /// The timeout for everything in these tests.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
@@ -41,58 +37,19 @@ pub(crate) fn run(test: impl Future<Output = ()>) {
 pub(crate) struct Servers {
     pub(crate) servers: Vec<Server>,
     pub(crate) bootstrap: String,
-    /// Removed on drop.
-    _directories: Vec<tempfile::TempDir>,
+    /// Their directories are removed on drop.
+    _places: Vec<Place>,
 }
 
 /// Starts `count` servers and waits until they are serving.
 pub(crate) async fn serve(count: usize) -> Servers {
-    let sockets: Vec<Sockets> = (0..count)
-        .map(|_| {
-            let socket = || TcpListener::bind("127.0.0.1:0").expect("a port");
-            ["PLAINTEXT", "CONTROLLER"].map(|name| (name.to_owned(), socket())).into()
-        })
-        .collect();
-    let port = |sockets: &Sockets, name: &str| sockets[name].local_addr().expect("a bound socket").port();
-    let voters: Vec<(i32, u16)> =
-        (1..).zip(&sockets).map(|(id, sockets)| (id, port(sockets, "CONTROLLER"))).collect();
-    let replicas = ("offsets.topic.replication.factor".to_owned(), count.to_string());
-    let quick = QUICK.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-    let further: Vec<(String, String)> = quick.chain([replicas]).collect();
-    let places: Vec<String> =
-        sockets.iter().map(|sockets| format!("127.0.0.1:{}", port(sockets, "PLAINTEXT"))).collect();
-    let mut servers = Vec::new();
-    let mut directories = Vec::new();
-    for (id, sockets) in (1..).zip(sockets) {
-        let directory = tempfile::tempdir().expect("a directory");
-        let file = NodeFile {
-            zookeeper: None,
-            id,
-            roles: Roles::COMBINED,
-            host: "127.0.0.1",
-            broker_port: port(&sockets, "PLAINTEXT"),
-            controller_port: port(&sockets, "CONTROLLER"),
-            voters: &voters,
-            log_directory: directory.path(),
-            further: &further,
-        };
-        let config = ServerConfig::read("server.properties", file.text().as_bytes(), &[]);
-        let disk = RealDisk::open(directory.path().to_owned()).expect("the directory");
-        let properties = MetaProperties {
-            cluster_id: "dGVzdHRlc3R0ZXN0dGVzdA".to_owned(),
-            node_id: NodeId(id),
-            directory_id: Some(Uuid(0xd000 + u128::from(id.unsigned_abs()))),
-        };
-        DataDirectory::format(&disk, &properties).expect("formatted");
-        drop(disk);
-        servers
-            .push(Server::start(config.expect("a configuration"), sockets).await.expect("the server starts"));
-        directories.push(directory);
-    }
-    for server in &mut servers {
-        server.serves().await.expect("it serves");
-    }
-    Servers { servers, bootstrap: places.join(","), _directories: directories }
+    let replicas = count.to_string();
+    let mut places = places(count, &[QUICK, &[("offsets.topic.replication.factor", &replicas)]].concat());
+    let servers = serve_all(&places).await;
+    // Drop these copies of the sockets, so that a killed server refuses connections.
+    places.iter_mut().for_each(|place| place.sockets.clear());
+    let bootstrap: Vec<_> = servers.iter().map(|server| address(server, "PLAINTEXT").to_string()).collect();
+    Servers { servers, bootstrap: bootstrap.join(","), _places: places }
 }
 
 impl Servers {
@@ -109,20 +66,13 @@ impl Servers {
     }
 
     pub(crate) async fn end(self) {
-        for server in self.servers {
-            server.abandon().await;
-        }
+        abandon_all(self.servers).await;
     }
 }
 
 pub(crate) async fn create(admin: &Admin, name: &str, partitions: i32, replicas: i16) {
-    let topic = CreatableTopic {
-        name: name.into(),
-        num_partitions: partitions,
-        replication_factor: replicas,
-        ..Default::default()
-    };
-    let results = admin.create_topics(vec![topic], false).await.expect("an answer");
+    let results =
+        admin.create_topics(vec![topic(name, partitions, replicas)], false).await.expect("an answer");
     assert_eq!(results[0].error_code, 0, "{:?}", results[0].error_message);
     let deadline = Instant::now() + PATIENCE;
     loop {
