@@ -16,7 +16,7 @@ use highwater_wire::messages::incremental_alter_configs::request::AlterableConfi
 
 use crate::online::{Place, block_on};
 use crate::settings::Settings;
-use crate::topics::{refusal, warn_if_kafka_refuses};
+use crate::topics::{check, warn_if_kafka_refuses};
 use crate::{ExitKind, ToolError};
 
 /// The arguments of `configs`.
@@ -205,9 +205,7 @@ async fn alter(
     };
     let resource = ConfigResource { kind: entity.kind(), name: name.as_str().into() };
     for result in admin.alter_configs(vec![(resource, changes)]).await? {
-        if result.error_code != 0 {
-            return Err(refusal(result.error_code, result.error_message.as_ref(), &name));
-        }
+        check(result.error_code, result.error_message.as_ref(), &name)?;
     }
     match name.is_empty() {
         true => writeln!(out, "Completed updating default config for {}s in the cluster.", entity.name())?,
@@ -241,9 +239,7 @@ async fn describe(
     for name in names {
         let resource = ConfigResource { kind: entity.kind(), name: name.clone() };
         for result in admin.describe_configs(&[resource], true).await? {
-            if result.error_code != 0 {
-                return Err(refusal(result.error_code, result.error_message.as_ref(), &name));
-            }
+            check(result.error_code, result.error_message.as_ref(), &name)?;
             let how = if all { "All" } else { "Dynamic" };
             match name.is_empty() {
                 true => writeln!(out, "Default configs for {}s in the cluster are:", entity.name())?,

@@ -29,7 +29,7 @@ pub fn metadata_record(bytes: &[u8]) -> Result<String, JsonError> {
     let record = MetadataRecord::decode(bytes).map_err(JsonError)?;
     // Frame, type and version. The record is valid, so all three are present.
     let version = varints(bytes).nth(2).unwrap_or_default();
-    let data = Value::Object(data(&record, version));
+    let data = Value::from(data(&record, version));
     Ok(json!({"type": type_name(record.name()), "version": version, "data": data}).to_string())
 }
 
@@ -87,15 +87,15 @@ fn features(list: &[SupportedFeature]) -> Value {
 
 /// An ordered set of fields.
 #[derive(Default)]
-struct Fields(Map<String, Value>);
+pub(crate) struct Fields(Map<String, Value>);
 
 impl Fields {
-    fn with(mut self, name: &str, value: impl Into<Value>) -> Self {
+    pub(crate) fn with(mut self, name: &str, value: impl Into<Value>) -> Self {
         self.0.insert(name.to_owned(), value.into());
         self
     }
 
-    fn when(self, is_there: bool, name: &str, value: impl Into<Value>) -> Self {
+    pub(crate) fn when(self, is_there: bool, name: &str, value: impl Into<Value>) -> Self {
         if is_there { self.with(name, value) } else { self }
     }
 
@@ -107,9 +107,15 @@ impl Fields {
     }
 }
 
-fn data(record: &MetadataRecord, version: u32) -> Map<String, Value> {
+impl From<Fields> for Value {
+    fn from(fields: Fields) -> Self {
+        Self::Object(fields.0)
+    }
+}
+
+fn data(record: &MetadataRecord, version: u32) -> Fields {
     let fields = Fields::default();
-    let fields = match record {
+    match record {
         MetadataRecord::RegisterBroker(record) => fields
             .with("brokerId", record.broker.0)
             .when(version >= 2, "isMigratingZkBroker", record.is_migrating)
@@ -192,8 +198,7 @@ fn data(record: &MetadataRecord, version: u32) -> Map<String, Value> {
             .with("endPoints", endpoints(&record.endpoints))
             .with("features", features(&record.features)),
         MetadataRecord::ClearElr(record) => fields.with("topicName", record.topic.clone()),
-    };
-    fields.0
+    }
 }
 
 #[cfg(test)]

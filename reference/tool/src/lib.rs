@@ -41,6 +41,12 @@ pub mod produce;
 pub mod quorum;
 mod settings;
 pub mod storage;
+mod table;
 pub mod topics;
 
 pub use error::{ExitKind, ToolError};
+
+/// The wall-clock time, in milliseconds since 1970.
+fn now_ms() -> i64 {
+    i64::try_from(std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(i64::MAX)
+}

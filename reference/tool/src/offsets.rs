@@ -10,7 +10,9 @@ use highwater_core::Uuid;
 use highwater_core::group::assign::{Assignment, Subscription, TopicPartitions};
 use highwater_core::group::{Decoded, GroupMetadataValue, GroupRecord, MemberMetadata, OffsetCommitValue};
 use highwater_log::files::uuid;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
+
+use crate::json::Fields;
 
 /// The protocol type of consumers.
 const CONSUMER: &str = "consumer";
@@ -48,56 +50,43 @@ pub(crate) fn record(key: Option<&[u8]>, value: Option<&[u8]>) -> Result<(String
 }
 
 fn offset(value: &OffsetCommitValue, version: i16) -> Value {
-    let mut data = Map::new();
-    data.insert("offset".into(), value.offset.into());
-    if version >= 3 {
-        data.insert("leaderEpoch".into(), value.leader_epoch.into());
-    }
-    data.insert("metadata".into(), value.metadata.as_str().into());
-    data.insert("commitTimestamp".into(), value.commit_timestamp.into());
-    if version == 1 {
-        data.insert("expireTimestamp".into(), value.expire_timestamp.into());
-    }
-    if value.topic_id != Uuid::ZERO {
-        data.insert("topicId".into(), uuid::format(value.topic_id).into());
-    }
-    Value::Object(data)
+    Fields::default()
+        .with("offset", value.offset)
+        .when(version >= 3, "leaderEpoch", value.leader_epoch)
+        .with("metadata", value.metadata.as_str())
+        .with("commitTimestamp", value.commit_timestamp)
+        .when(version == 1, "expireTimestamp", value.expire_timestamp)
+        .when(value.topic_id != Uuid::ZERO, "topicId", uuid::format(value.topic_id))
+        .into()
 }
 
 fn metadata(value: &GroupMetadataValue, version: i16) -> Value {
-    let mut data = Map::new();
-    data.insert("protocolType".into(), value.protocol_type.as_str().into());
-    data.insert("generation".into(), value.generation.into());
-    data.insert("protocol".into(), value.protocol.as_deref().into());
-    data.insert("leader".into(), value.leader.as_deref().into());
-    if version >= 2 {
-        data.insert("currentStateTimestamp".into(), value.current_state_timestamp.into());
-    }
-    let is_consumer = value.protocol_type == CONSUMER;
-    let members = value.members.iter().map(|each| member(each, version, is_consumer));
-    data.insert("members".into(), members.collect());
-    Value::Object(data)
+    let members = value.members.iter().map(|each| member(each, version, value.protocol_type == CONSUMER));
+    Fields::default()
+        .with("protocolType", value.protocol_type.as_str())
+        .with("generation", value.generation)
+        .with("protocol", value.protocol.as_deref())
+        .with("leader", value.leader.as_deref())
+        .when(version >= 2, "currentStateTimestamp", value.current_state_timestamp)
+        .with("members", members.collect::<Value>())
+        .into()
 }
 
 fn member(member: &MemberMetadata, version: i16, is_consumer: bool) -> Value {
-    let mut data = Map::new();
-    data.insert("memberId".into(), member.member_id.as_str().into());
-    if version >= 3 {
-        data.insert("groupInstanceId".into(), member.group_instance_id.as_deref().into());
-    }
-    data.insert("clientId".into(), member.client_id.as_str().into());
-    data.insert("clientHost".into(), member.client_host.as_str().into());
-    if version >= 1 {
-        data.insert("rebalanceTimeout".into(), member.rebalance_timeout.into());
-    }
-    data.insert("sessionTimeout".into(), member.session_timeout.into());
     let shown = |bytes: &[u8], show: fn(&[u8]) -> Option<Value>| {
         let shown = if is_consumer { show(bytes) } else { None };
         shown.unwrap_or_else(|| STANDARD.encode(bytes).into())
     };
-    data.insert("subscription".into(), shown(&member.subscription, subscription));
-    data.insert("assignment".into(), shown(&member.assignment, assignment));
-    Value::Object(data)
+    Fields::default()
+        .with("memberId", member.member_id.as_str())
+        .when(version >= 3, "groupInstanceId", member.group_instance_id.as_deref())
+        .with("clientId", member.client_id.as_str())
+        .with("clientHost", member.client_host.as_str())
+        .when(version >= 1, "rebalanceTimeout", member.rebalance_timeout)
+        .with("sessionTimeout", member.session_timeout)
+        .with("subscription", shown(&member.subscription, subscription))
+        .with("assignment", shown(&member.assignment, assignment))
+        .into()
 }
 
 /// The version at the start of the bytes, if it is supported.
@@ -109,28 +98,20 @@ fn protocol_version(bytes: &[u8]) -> Option<i16> {
 fn subscription(bytes: &[u8]) -> Option<Value> {
     let version = protocol_version(bytes)?;
     let subscription = Subscription::decode(bytes).ok()?;
-    let mut data = Map::new();
-    data.insert("topics".into(), subscription.topics.into());
-    data.insert("userData".into(), subscription.user_data.map(|bytes| STANDARD.encode(bytes)).into());
-    if version >= 1 {
-        data.insert("ownedPartitions".into(), partitions(&subscription.owned_partitions));
-    }
-    if version >= 2 {
-        data.insert("generationId".into(), subscription.generation_id.into());
-    }
-    if version >= 3 {
-        data.insert("rackId".into(), subscription.rack_id.into());
-    }
-    Some(Value::Object(data))
+    let fields = Fields::default()
+        .with("topics", subscription.topics)
+        .with("userData", subscription.user_data.map(|bytes| STANDARD.encode(bytes)))
+        .when(version >= 1, "ownedPartitions", partitions(&subscription.owned_partitions))
+        .when(version >= 2, "generationId", subscription.generation_id)
+        .when(version >= 3, "rackId", subscription.rack_id);
+    Some(fields.into())
 }
 
 fn assignment(bytes: &[u8]) -> Option<Value> {
     protocol_version(bytes)?;
     let assignment = Assignment::decode(bytes).ok()?;
-    let mut data = Map::new();
-    data.insert("assignedPartitions".into(), partitions(&assignment.assigned_partitions));
-    data.insert("userData".into(), assignment.user_data.map(|bytes| STANDARD.encode(bytes)).into());
-    Some(Value::Object(data))
+    let user_data = assignment.user_data.map(|bytes| STANDARD.encode(bytes));
+    Some(json!({"assignedPartitions": partitions(&assignment.assigned_partitions), "userData": user_data}))
 }
 
 fn partitions(list: &[TopicPartitions]) -> Value {

@@ -28,7 +28,7 @@ use highwater_wire::Str;
 
 use crate::input::Lines;
 use crate::online::{block_on, pair};
-use crate::settings::Settings;
+use crate::settings::{Settings, set};
 use crate::{ExitKind, ToolError};
 
 /// The most records in flight whose results have not been checked.
@@ -110,15 +110,9 @@ pub fn run(
     let mut settings = Settings::load(args.command_config.as_deref(), &args.command_property)?;
     let config = args.producer(&mut settings)?;
     let mut cluster = settings.into_cluster(&args.bootstrap_server, err)?;
-    if let Some(timeout) = args.request_timeout_ms {
-        cluster.connection.request_timeout = Duration::from_millis(timeout);
-    }
-    if let Some(backoff) = args.retry_backoff_ms {
-        cluster.retry_backoff = Duration::from_millis(backoff);
-    }
-    if let Some(age) = args.metadata_expiry_ms {
-        cluster.metadata_max_age = Duration::from_millis(age);
-    }
+    set(&mut cluster.connection.request_timeout, args.request_timeout_ms.map(Duration::from_millis));
+    set(&mut cluster.retry_backoff, args.retry_backoff_ms.map(Duration::from_millis));
+    set(&mut cluster.metadata_max_age, args.metadata_expiry_ms.map(Duration::from_millis));
     let mut lines = Lines::new(input, config.request_bytes_max);
     block_on(async {
         let cluster = Cluster::connect(cluster).await?;
@@ -130,7 +124,7 @@ pub fn run(
                 Ok(Some(line)) => reader.record(line),
                 Ok(None) => break,
                 Err(error) if error.kind() == ErrorKind::QuotaExceeded => {
-                    told(&format!("line {number}: {error}; raise max.request.size"), &mut exit, err)?;
+                    unwritten(&format!("line {number}: {error}; raise max.request.size"), &mut exit, err)?;
                     continue;
                 }
                 Err(error) => Err(format!("standard input cannot be read: {error}")),
@@ -145,7 +139,7 @@ pub fn run(
             match producer.send(record).await {
                 Ok(delivery) => deliveries.push_back(delivery),
                 Err(error) => {
-                    told(&error, &mut exit, err)?;
+                    unwritten(&error, &mut exit, err)?;
                     if matches!(error, ClientError::TimedOut { .. }) || !error.is_retriable() {
                         continue;
                     }
@@ -155,21 +149,25 @@ pub fn run(
             while deliveries.len() > left {
                 let Some(delivery) = deliveries.pop_front() else { break };
                 if let Err(error) = delivery.wait().await {
-                    told(&error, &mut exit, err)?;
+                    unwritten(&error, &mut exit, err)?;
                 }
             }
         }
         producer.close().await;
         for delivery in deliveries {
             if let Err(error) = delivery.wait().await {
-                told(&error, &mut exit, err)?;
+                unwritten(&error, &mut exit, err)?;
             }
         }
         Ok(exit)
     })
 }
 
-fn told(error: &dyn std::fmt::Display, exit: &mut ExitKind, err: &mut dyn Write) -> Result<(), ToolError> {
+fn unwritten(
+    error: &dyn std::fmt::Display,
+    exit: &mut ExitKind,
+    err: &mut dyn Write,
+) -> Result<(), ToolError> {
     *exit = ExitKind::Problems;
     writeln!(err, "a record was not written: {error}")?;
     Ok(())
@@ -199,13 +197,11 @@ impl ProduceArgs {
                 })?;
         }
         let millis = |value: Option<u64>| value.map(Duration::from_millis);
-        let set = |to: &mut Duration, value: Option<Duration>| *to = value.unwrap_or(*to);
         set(&mut config.linger, settings.millis("linger.ms")?);
         set(&mut config.linger, millis(self.timeout));
         set(&mut config.max_block, settings.millis("max.block.ms")?);
         set(&mut config.max_block, millis(self.max_block_ms));
         set(&mut config.delivery_timeout, settings.millis("delivery.timeout.ms")?);
-        let set = |to: &mut usize, value: Option<usize>| *to = value.unwrap_or(*to);
         set(&mut config.batch_bytes, settings.value("batch.size")?);
         set(&mut config.batch_bytes, self.batch_size);
         set(&mut config.request_bytes_max, settings.value("max.request.size")?);

@@ -107,7 +107,6 @@ impl Settings {
         if let Some(id) = self.text("client.id") {
             config.connection.client_id = Str::from(id);
         }
-        let set = |to: &mut Duration, value: Option<Duration>| *to = value.unwrap_or(*to);
         set(&mut config.connection.request_timeout, self.millis("request.timeout.ms")?);
         set(&mut config.connection.connect_timeout, self.millis("socket.connection.setup.timeout.ms")?);
         set(&mut config.api_timeout, self.millis("default.api.timeout.ms")?);
@@ -130,4 +129,9 @@ impl Settings {
     pub(crate) fn into_pairs(self) -> BTreeMap<String, String> {
         self.left.into_iter().map(|(key, value)| (key, value.trim().to_owned())).collect()
     }
+}
+
+/// Overrides a default, if a value is given.
+pub(crate) fn set<T: Copy>(to: &mut T, value: Option<T>) {
+    *to = value.unwrap_or(*to);
 }

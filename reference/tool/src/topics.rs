@@ -147,6 +147,11 @@ pub(crate) fn refusal(code: i16, message: Option<&Str>, about: &str) -> ToolErro
     })
 }
 
+/// Fails with a [`refusal`] unless the code is 0.
+pub(crate) fn check(code: i16, message: Option<&Str>, about: &str) -> Result<(), ToolError> {
+    if code == 0 { Ok(()) } else { Err(refusal(code, message, about)) }
+}
+
 fn replicas(text: &str) -> Result<Vec<Vec<i32>>, ToolError> {
     let mut all: Vec<Vec<i32>> = Vec::new();
     for (partition, list) in text.split(',').enumerate() {
@@ -232,10 +237,7 @@ async fn delete(args: &TopicsArgs, admin: &Admin) -> Result<(), ToolError> {
         return Ok(());
     }
     for result in admin.delete_topics(&names).await? {
-        if result.error_code != 0 {
-            let name = result.name.unwrap_or_default();
-            return Err(refusal(result.error_code, result.error_message.as_ref(), &name));
-        }
+        check(result.error_code, result.error_message.as_ref(), &result.name.unwrap_or_default())?;
     }
     Ok(())
 }
@@ -258,9 +260,7 @@ async fn alter(args: &TopicsArgs, admin: &Admin) -> Result<(), ToolError> {
         }),
     };
     for result in admin.create_partitions(names.iter().map(topic).collect(), false).await? {
-        if result.error_code != 0 {
-            return Err(refusal(result.error_code, result.error_message.as_ref(), &result.name));
-        }
+        check(result.error_code, result.error_message.as_ref(), &result.name)?;
     }
     Ok(())
 }
@@ -288,9 +288,7 @@ async fn describe(args: &TopicsArgs, admin: &Admin, out: &mut dyn Write) -> Resu
             // The topic was deleted in the meantime.
             continue;
         }
-        if topic.error_code != 0 {
-            return Err(refusal(topic.error_code, None, &name));
-        }
+        check(topic.error_code, None, &name)?;
         let config = configs.get(&name);
         if !only_some && (!args.topics_with_overrides || overridden(config)) {
             head(&topic, &name, config, out)?;

@@ -31,7 +31,7 @@ use highwater_wire::{ErrorCode, Str};
 
 use self::printer::Printer;
 use crate::online::{self, block_on, pair};
-use crate::settings::Settings;
+use crate::settings::{Settings, set};
 use crate::{ExitKind, ToolError};
 
 /// How long past `--timeout-ms` a broker may take to answer before it counts as hung.
@@ -311,7 +311,7 @@ impl ConsumeArgs {
         let mut config = ConsumerConfig::default();
         settings.only("isolation.level", "read_uncommitted", "Transactions are not supported: remove it.")?;
         settings.only("group.protocol", "classic", "Only classic groups are supported: remove it.")?;
-        config.create_topics = settings.flag("allow.auto.create.topics")?.unwrap_or(config.create_topics);
+        set(&mut config.create_topics, settings.flag("allow.auto.create.topics")?);
         let group = self.group.clone().or(settings.text("group.id"));
         config.group_id = group.map(Str::from);
         config.group_instance_id = settings.text("group.instance.id").map(Str::from);
@@ -338,7 +338,6 @@ impl ConsumeArgs {
             };
             config.assignors = names.split(',').map(assignor).collect::<Result<_, _>>()?;
         }
-        let set = |to: &mut Duration, value: Option<Duration>| *to = value.unwrap_or(*to);
         set(&mut config.session_timeout, settings.millis("session.timeout.ms")?);
         set(&mut config.heartbeat_interval, settings.millis("heartbeat.interval.ms")?);
         set(&mut config.max_poll_interval, settings.millis("max.poll.interval.ms")?);
@@ -346,11 +345,10 @@ impl ConsumeArgs {
         let interval = settings.millis("auto.commit.interval.ms")?.unwrap_or(Duration::from_secs(5));
         let commits = settings.flag("enable.auto.commit")?.unwrap_or(true) && config.group_id.is_some();
         config.auto_commit = commits.then_some(interval);
-        config.fetch_bytes_min = settings.value("fetch.min.bytes")?.unwrap_or(config.fetch_bytes_min);
-        config.fetch_bytes_max = settings.value("fetch.max.bytes")?.unwrap_or(config.fetch_bytes_max);
-        config.partition_bytes_max =
-            settings.value("max.partition.fetch.bytes")?.unwrap_or(config.partition_bytes_max);
-        config.max_poll_records = settings.value("max.poll.records")?.unwrap_or(config.max_poll_records);
+        set(&mut config.fetch_bytes_min, settings.value("fetch.min.bytes")?);
+        set(&mut config.fetch_bytes_max, settings.value("fetch.max.bytes")?);
+        set(&mut config.partition_bytes_max, settings.value("max.partition.fetch.bytes")?);
+        set(&mut config.max_poll_records, settings.value("max.poll.records")?);
         Ok(config)
     }
 }

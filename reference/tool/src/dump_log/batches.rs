@@ -1,10 +1,12 @@
 //! Reads a file's batches, keeping one in memory at a time.
 
+use std::borrow::Cow;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use highwater_codec::{CodecError, DECOMPRESSED_MAX};
 use highwater_core::batch::{BatchError, BatchHeader, HEADER_SIZE, RecordBatch};
 
 /// A file of batches.
@@ -22,6 +24,13 @@ pub(crate) struct Batch {
     pub(crate) bytes: Vec<u8>,
     /// Whether the checksum matches.
     pub(crate) is_sound: bool,
+}
+
+impl Batch {
+    /// The batch, decompressed and with a checksum that lets its records be parsed.
+    pub(crate) fn readable(&self) -> Result<Cow<'_, [u8]>, CodecError> {
+        highwater_codec::readable(&self.bytes, self.header.codec(), self.is_sound, DECOMPRESSED_MAX)
+    }
 }
 
 /// The result of reading at a position.
@@ -61,18 +70,5 @@ impl BatchFile {
         self.file.read_exact_at(&mut bytes, position)?;
         let is_sound = RecordBatch::parse(&bytes).is_ok();
         Ok(Found::Batch(Batch { position, header, bytes, is_sound }))
-    }
-
-    /// Visits the batches starting at `from` until `visit` returns true. Returns the position where it
-    /// stopped.
-    pub(crate) fn each(&self, from: u64, mut visit: impl FnMut(&Batch) -> bool) -> io::Result<u64> {
-        let mut position = from;
-        while let Found::Batch(batch) = self.read(position, self.size)? {
-            if visit(&batch) {
-                break;
-            }
-            position += batch.header.size as u64;
-        }
-        Ok(position)
     }
 }

@@ -1,7 +1,7 @@
 //! Dumps indexes, and checks each against its log.
 
-use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::error::Error;
+use std::path::Path;
 
 use super::batches::{BatchFile, Found};
 use super::{Options, Report, base_offset, beside};
@@ -16,39 +16,6 @@ const TIME_ENTRY: usize = 12;
 const TRANSACTION_ENTRY: usize = 34;
 
 const REBUILD: &str = "Remove it while the broker is stopped: it is rebuilt from the log";
-
-/// Inconsistencies found in time indexes.
-#[derive(Debug, Default)]
-pub(super) struct TimeFaults {
-    mismatches: Vec<(PathBuf, Vec<(i64, i64)>)>,
-    disorder: Vec<(PathBuf, Vec<(i64, i64)>)>,
-    missing: Vec<(i64, i64)>,
-}
-
-impl TimeFaults {
-    pub(super) fn tell(&self, err: &mut dyn Write) -> Result<(), ToolError> {
-        let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-        for (path, faults) in &self.mismatches {
-            writeln!(err, "Found timestamp mismatch in :{}", absolute(path).display())?;
-            for (index, log) in faults {
-                writeln!(err, "  Index timestamp: {index}, log timestamp: {log}")?;
-            }
-        }
-        for (path, faults) in &self.disorder {
-            writeln!(err, "Found out of order timestamp in :{}", absolute(path).display())?;
-            for (index, before) in faults {
-                writeln!(err, "  Index timestamp: {index}, Previously indexed timestamp: {before}")?;
-            }
-        }
-        if !self.missing.is_empty() {
-            writeln!(err, "The following indexed offsets are not found in the log.")?;
-            for (index, log) in &self.missing {
-                writeln!(err, "Indexed offset: {index}, found log offset: {log}")?;
-            }
-        }
-        Ok(())
-    }
-}
 
 /// Parses entries of an offset and the position of its batch.
 fn offset_entries(bytes: &[u8], base: i64) -> Vec<(i64, u64)> {
@@ -66,14 +33,6 @@ fn time_entries(bytes: &[u8], base: i64) -> Vec<(i64, i64)> {
         (i64::from_be_bytes(timestamp), base + i64::from(i32::from_be_bytes([a, b, c, d])))
     };
     bytes.as_chunks::<TIME_ENTRY>().0.iter().map(entry).collect()
-}
-
-/// Adds a pair to a file's list.
-pub(super) fn note(list: &mut Vec<(PathBuf, Vec<(i64, i64)>)>, path: &Path, pair: (i64, i64)) {
-    match list.iter_mut().find(|(of, _)| of == path) {
-        Some((_, pairs)) => pairs.push(pair),
-        None => list.push((path.to_owned(), vec![pair])),
-    }
 }
 
 pub(super) fn dump_offsets(path: &Path, options: &Options, report: &mut Report<'_>) -> Result<(), ToolError> {
@@ -100,15 +59,15 @@ pub(super) fn dump_offsets(path: &Path, options: &Options, report: &mut Report<'
             Ok(Found::Batch(batch)) => {
                 let found = batch.header.last_offset();
                 if found != offset {
-                    note(&mut report.mismatches, path, (offset, found));
+                    report.mismatches.note(path, (offset, found));
                 }
             }
             Ok(Found::End | Found::Foreign(_)) => {
-                let told = format!(
+                let why = format!(
                     "entry {index}: found position {position} for offset {offset}, but no batch of {} starts there. {REBUILD}.",
                     log_path.display()
                 );
-                return report.fail(path, &told);
+                return report.fail(path, &why);
             }
             Err(error) => return report.fail(&log_path, &error),
         }
@@ -143,14 +102,14 @@ pub(super) fn dump_times(path: &Path, options: &Options, report: &mut Report<'_>
         match latest_of(&log, &offsets, offset) {
             Ok(Some((found, latest))) if found == offset => {
                 if latest != timestamp {
-                    note(&mut report.times.mismatches, path, (timestamp, latest));
+                    report.time_mismatches.note(path, (timestamp, latest));
                 }
                 if before >= timestamp {
-                    note(&mut report.times.disorder, path, (timestamp, before));
+                    report.time_disorder.note(path, (timestamp, before));
                 }
             }
-            Ok(found) => report.times.missing.push((offset, found.map_or(-1, |(found, _)| found))),
-            Err(told) => return report.fail(&log_path, &told),
+            Ok(found) => report.missing.push((offset, found.map_or(-1, |(found, _)| found))),
+            Err(why) => return report.fail(&log_path, &why),
         }
         if !options.verify_only {
             writeln!(report.out, "timestamp: {timestamp} offset: {offset}")?;
@@ -161,31 +120,24 @@ pub(super) fn dump_times(path: &Path, options: &Options, report: &mut Report<'_>
 }
 
 /// The last offset and latest timestamp of the first batch that ends at or after `offset`.
-fn latest_of(log: &BatchFile, offsets: &[(i64, u64)], offset: i64) -> Result<Option<(i64, i64)>, String> {
+fn latest_of(
+    log: &BatchFile,
+    offsets: &[(i64, u64)],
+    offset: i64,
+) -> Result<Option<(i64, i64)>, Box<dyn Error>> {
     let near = offsets.iter().rev().find(|(indexed, _)| *indexed <= offset);
-    let mut found = None;
-    log.each(near.map_or(0, |(_, position)| *position), |batch| {
-        if batch.header.last_offset() < offset {
-            return false;
+    let mut position = near.map_or(0, |(_, position)| *position);
+    while let Found::Batch(batch) = log.read(position, log.size())? {
+        if batch.header.last_offset() >= offset {
+            let (bytes, mut latest) = (batch.readable()?, -1);
+            for record in RecordBatch::parse(&bytes)?.records()? {
+                latest = record?.timestamp.max(latest);
+            }
+            return Ok(Some((batch.header.last_offset(), latest)));
         }
-        let readable = highwater_codec::readable(
-            &batch.bytes,
-            batch.header.codec(),
-            batch.is_sound,
-            highwater_codec::DECOMPRESSED_MAX,
-        );
-        let latest = readable.map_err(|error| error.to_string()).and_then(|bytes| {
-            let batch = RecordBatch::parse(&bytes).map_err(|error| error.to_string())?;
-            let records = batch.records().map_err(|error| error.to_string())?;
-            records.map(|record| record.map(|record| record.timestamp)).try_fold(-1, |latest, timestamp| {
-                timestamp.map(|timestamp| timestamp.max(latest)).map_err(|error| error.to_string())
-            })
-        });
-        found = Some((batch.header.last_offset(), latest));
-        true
-    })
-    .map_err(|error| error.to_string())?;
-    found.map(|(last, latest)| latest.map(|latest| (last, latest))).transpose()
+        position += batch.header.size as u64;
+    }
+    Ok(None)
 }
 
 /// Runs the index checks that a broker does at startup.

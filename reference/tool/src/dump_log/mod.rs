@@ -104,9 +104,36 @@ struct Report<'a> {
     err: &'a mut dyn Write,
     /// The number of files that could not be read.
     failures: usize,
-    mismatches: Vec<(PathBuf, Vec<(i64, i64)>)>,
-    times: index::TimeFaults,
-    gaps: Vec<(PathBuf, Vec<(i64, i64)>)>,
+    mismatches: Faults,
+    time_mismatches: Faults,
+    time_disorder: Faults,
+    /// Indexed offsets that are not in the log, each with the offset found instead.
+    missing: Vec<(i64, i64)>,
+    gaps: Faults,
+}
+
+/// Inconsistencies of one kind, by file. Each is a pair of offsets or timestamps.
+#[derive(Default)]
+struct Faults(Vec<(PathBuf, Vec<(i64, i64)>)>);
+
+impl Faults {
+    fn note(&mut self, path: &Path, pair: (i64, i64)) {
+        match self.0.iter_mut().find(|(of, _)| of == path) {
+            Some((_, pairs)) => pairs.push(pair),
+            None => self.0.push((path.to_owned(), vec![pair])),
+        }
+    }
+
+    /// Prints each file's name after `heading`, and its pairs with a label before each number.
+    fn print(&self, heading: &str, [one, other]: [&str; 2], err: &mut dyn Write) -> Result<(), ToolError> {
+        for (path, pairs) in &self.0 {
+            writeln!(err, "{heading}{}", std::path::absolute(path).as_ref().unwrap_or(path).display())?;
+            for (first, second) in pairs {
+                writeln!(err, "  {one}{first}{other}{second}")?;
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Dumps the files to `out`, and reports inconsistencies on `err`.
@@ -116,9 +143,11 @@ pub fn run(args: &DumpLogArgs, out: &mut dyn Write, err: &mut dyn Write) -> Resu
         out,
         err,
         failures: 0,
-        mismatches: Vec::new(),
-        times: index::TimeFaults::default(),
-        gaps: Vec::new(),
+        mismatches: Faults::default(),
+        time_mismatches: Faults::default(),
+        time_disorder: Faults::default(),
+        missing: Vec::new(),
+        gaps: Faults::default(),
     };
     for path in &args.files {
         writeln!(report.out, "Dumping {}", path.display())?;
@@ -242,20 +271,17 @@ impl Report<'_> {
 
     /// Prints Kafka's final report.
     fn end(&mut self) -> Result<(), ToolError> {
-        let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-        for (path, mismatches) in &self.mismatches {
-            writeln!(self.err, "Mismatches in :{}", absolute(path).display())?;
-            for (index, log) in mismatches {
-                writeln!(self.err, "  Index offset: {index}, log offset: {log}")?;
-            }
+        self.mismatches.print("Mismatches in :", ["Index offset: ", ", log offset: "], self.err)?;
+        let labels = ["Index timestamp: ", ", log timestamp: "];
+        self.time_mismatches.print("Found timestamp mismatch in :", labels, self.err)?;
+        let labels = ["Index timestamp: ", ", Previously indexed timestamp: "];
+        self.time_disorder.print("Found out of order timestamp in :", labels, self.err)?;
+        if !self.missing.is_empty() {
+            writeln!(self.err, "The following indexed offsets are not found in the log.")?;
         }
-        self.times.tell(self.err)?;
-        for (path, gaps) in &self.gaps {
-            writeln!(self.err, "Non-consecutive offsets in {}", absolute(path).display())?;
-            for (first, second) in gaps {
-                writeln!(self.err, "  {first} is followed by {second}")?;
-            }
+        for (index, log) in &self.missing {
+            writeln!(self.err, "Indexed offset: {index}, found log offset: {log}")?;
         }
-        Ok(())
+        self.gaps.print("Non-consecutive offsets in ", ["", " is followed by "], self.err)
     }
 }

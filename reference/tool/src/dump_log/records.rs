@@ -1,6 +1,7 @@
 //! Prints batches and records, one per line.
 
 use std::borrow::Cow;
+use std::fmt::Display;
 use std::io::Write;
 use std::path::Path;
 
@@ -9,7 +10,7 @@ use highwater_core::producer::sequence_after;
 use highwater_log::files::snapshot;
 
 use super::batches::{Batch, BatchFile, Found};
-use super::{Options, Report, base_offset, control, index};
+use super::{Options, Report, base_offset, control};
 use crate::{ToolError, json, offsets};
 
 /// Kafka's default decoder.
@@ -179,30 +180,24 @@ fn write_records(
     last_offset: &mut Option<i64>,
     report: &mut Report<'_>,
 ) -> Result<(), ToolError> {
-    let at = batch.position;
-    let bytes = match highwater_codec::readable(
-        &batch.bytes,
-        batch.header.codec(),
-        batch.is_sound,
-        highwater_codec::DECOMPRESSED_MAX,
-    ) {
+    let unreadable = |error: &dyn Display| format!("batch at byte {}: {error}", batch.position);
+    let bytes = match batch.readable() {
         Ok(bytes) => bytes,
-        Err(error) => return report.fail(path, &format!("batch at byte {at}: {error}")),
+        Err(error) => return report.fail(path, &unreadable(&error)),
     };
-    let records = RecordBatch::parse(&bytes).and_then(|batch| batch.records());
-    let records = match records {
+    let records = match RecordBatch::parse(&bytes).and_then(|batch| batch.records()) {
         Ok(records) => records,
-        Err(error) => return report.fail(path, &format!("batch at byte {at}: {error}")),
+        Err(error) => return report.fail(path, &unreadable(&error)),
     };
     for record in records {
         let record = match record {
             Ok(record) => record,
-            Err(error) => return report.fail(path, &format!("batch at byte {at}: {error}")),
+            Err(error) => return report.fail(path, &unreadable(&error)),
         };
         if let Some(last) = last_offset.replace(record.offset)
             && record.offset != last + 1
         {
-            index::note(&mut report.gaps, path, (last, record.offset));
+            report.gaps.note(path, (last, record.offset));
         }
         write_record(batch, &record, options, report.out)?;
     }

@@ -10,7 +10,7 @@ use highwater_wire::messages::describe_groups::response::{DescribedGroup, Descri
 use highwater_wire::{ErrorCode, Str};
 
 use super::GroupsArgs;
-use crate::{ExitKind, ToolError};
+use crate::{ExitKind, ToolError, table};
 
 /// The placeholder for a missing value.
 const MISSING: &str = "-";
@@ -79,17 +79,9 @@ async fn offsets(admin: &Admin, group: &DescribedGroup, out: &mut dyn Write) -> 
         let lag = end.zip(offset).map(|(end, offset)| end - offset);
         let shown = |number: Option<i64>| number.map_or(MISSING.to_owned(), |number| number.to_string());
         let [id, host, client] = owner.map_or([MISSING; 3].map(str::to_owned), identity);
-        rows.push([
-            group.group_id.to_string(),
-            of.topic.to_string(),
-            of.partition.to_string(),
-            shown(offset),
-            shown(end),
-            shown(lag),
-            id,
-            host,
-            client,
-        ]);
+        let (name, topic, partition) =
+            (group.group_id.to_string(), of.topic.to_string(), of.partition.to_string());
+        rows.push([name, topic, partition, shown(offset), shown(end), shown(lag), id, host, client]);
     }
     for member in idle {
         let [id, host, client] = identity(member);
@@ -160,16 +152,7 @@ fn members(group: &DescribedGroup, verbose: bool, out: &mut dyn Write) -> Result
         rows.push(row);
     }
     writeln!(out)?;
-    let columns = rows.first().map_or(0, Vec::len);
-    let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0).max(15);
-    let widths: Vec<usize> = (0..columns).map(width).collect();
-    for row in &rows {
-        for (item, width) in row.iter().zip(&widths) {
-            write!(out, "{item:width$} ")?;
-        }
-        writeln!(out)?;
-    }
-    Ok(())
+    Ok(table::print(&rows, 15, ' ', out)?)
 }
 
 async fn state(admin: &Admin, group: &DescribedGroup, out: &mut dyn Write) -> Result<(), ToolError> {

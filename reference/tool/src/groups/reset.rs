@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use highwater_client::TopicPartition;
-use highwater_client::admin::{Admin, CommittedOffset, ListedOffset, OffsetSpec};
+use highwater_client::admin::{Admin, CommittedOffset, OffsetSpec};
 use highwater_wire::{ErrorCode, Str};
 
 use super::time::{duration, instant};
 use super::{GroupsArgs, offsets_file};
-use crate::{ExitKind, ToolError};
+use crate::{ExitKind, ToolError, now_ms};
 
 /// The target of an offset reset.
 #[derive(Debug, Clone, Args)]
@@ -76,17 +75,13 @@ pub(super) async fn run(
     }
     if args.export {
         for (group, plan) in plans {
+            let named = if groups.len() == 1 {
+                String::new()
+            } else {
+                format!("\"{}\",", group.replace('"', "\"\""))
+            };
             for (of, offset) in plan {
-                match groups.len() {
-                    1 => writeln!(out, "\"{}\",{},{offset}", of.topic, of.partition)?,
-                    _ => writeln!(
-                        out,
-                        "\"{}\",\"{}\",{},{offset}",
-                        group.replace('"', "\"\""),
-                        of.topic,
-                        of.partition
-                    )?,
-                }
+                writeln!(out, "{named}\"{}\",{},{offset}", of.topic, of.partition)?;
             }
         }
         return Ok(exit);
@@ -133,9 +128,7 @@ async fn plan(args: &GroupsArgs, admin: &Admin, group: &Str) -> Result<Plan, Too
         by_time(admin, &partitions, instant(text)?).await?
     } else if let Some(text) = &reset.by_duration {
         let ago = i64::try_from(duration(text)?.as_millis()).unwrap_or(i64::MAX);
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis());
-        let then = i64::try_from(now).unwrap_or(i64::MAX).saturating_sub(ago).max(0);
-        by_time(admin, &partitions, then).await?
+        by_time(admin, &partitions, now_ms().saturating_sub(ago).max(0)).await?
     } else if reset.to_current || reset.shift_by.is_some() || reset.to_offset.is_some() {
         let (starts, ends) = (at(OffsetSpec::Earliest).await?, at(OffsetSpec::Latest).await?);
         let mut plan = Plan::new();
@@ -165,22 +158,9 @@ async fn plan(args: &GroupsArgs, admin: &Admin, group: &Str) -> Result<Plan, Too
     Ok(plan)
 }
 
-async fn listed(
-    admin: &Admin,
-    partitions: &[TopicPartition],
-    spec: OffsetSpec,
-) -> Result<BTreeMap<TopicPartition, ListedOffset>, ToolError> {
-    let specs = partitions.iter().map(|of| (of.clone(), spec)).collect();
-    let mut found = BTreeMap::new();
-    for (of, listed) in admin.list_offsets(&specs).await? {
-        found.insert(of, listed?);
-    }
-    Ok(found)
-}
-
 async fn list(admin: &Admin, partitions: &[TopicPartition], spec: OffsetSpec) -> Result<Plan, ToolError> {
-    let listed = listed(admin, partitions, spec).await?;
-    Ok(listed.into_iter().map(|(of, listed)| (of, listed.offset)).collect())
+    let specs = partitions.iter().map(|of| (of.clone(), spec)).collect();
+    admin.list_offsets(&specs).await?.into_iter().map(|(of, listed)| Ok((of, listed?.offset))).collect()
 }
 
 /// Looks up offsets by time. Uses the log end if no record is that recent.

@@ -176,13 +176,11 @@ impl Shell {
 
     fn find_below(&self, shown: &str, path: &mut Vec<String>, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "{shown}")?;
-        if let Some(Node::Directory(names)) = self.node(path) {
-            for name in names {
-                let below = format!("{}/{name}", shown.trim_end_matches('/'));
-                path.push(name);
-                self.find_below(&below, path, out)?;
-                path.pop();
-            }
+        for name in self.names_in(path) {
+            let below = format!("{}/{name}", shown.trim_end_matches('/'));
+            path.push(name);
+            self.find_below(&below, path, out)?;
+            path.pop();
         }
         Ok(())
     }
@@ -274,6 +272,11 @@ impl Shell {
         self.tree.node(&path)
     }
 
+    /// The entries of a directory. Anything else has none.
+    fn names_in(&self, path: &[String]) -> Vec<String> {
+        if let Some(Node::Directory(names)) = self.node(path) { names } else { Vec::new() }
+    }
+
     /// Expands a path with wildcards. Matches are sorted by name.
     fn glob(&self, target: &str) -> Vec<Match> {
         let path = self.absolute(target);
@@ -287,11 +290,8 @@ impl Shell {
                 continue;
             };
             let below = |path: Vec<String>| {
-                let names = match self.node(&path) {
-                    Some(Node::Directory(names)) => names,
-                    _ => Vec::new(),
-                };
-                let names = names.into_iter().filter(|name| fast_glob::glob_match(&pattern, name));
+                let names =
+                    self.names_in(&path).into_iter().filter(|name| fast_glob::glob_match(&pattern, name));
                 names.map(|name| [path.as_slice(), &[name]].concat()).collect::<Vec<_>>()
             };
             found = found.into_iter().flat_map(below).collect();
@@ -325,10 +325,7 @@ impl Shell {
         let (above, begun) = word.rsplit_once('/').map_or(("", word), |(above, begun)| (above, begun));
         let prefix = &word[..word.len() - begun.len()];
         let directory = self.absolute(if prefix == "/" { "/" } else { above });
-        let names = match self.node(&directory) {
-            Some(Node::Directory(names)) => names,
-            _ => Vec::new(),
-        };
+        let names = self.names_in(&directory);
         let complete = |name: String| {
             let is_directory = matches!(
                 self.node(&[directory.as_slice(), std::slice::from_ref(&name)].concat()),

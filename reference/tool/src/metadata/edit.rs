@@ -1,6 +1,5 @@
 //! The interactive shell, with line editing, history, and completion of commands and paths.
 
-use std::borrow::Cow;
 use std::io::Write;
 
 use rustyline::completion::Completer;
@@ -34,11 +33,7 @@ impl Hinter for Assistant {
     type Hint = String;
 }
 
-impl Highlighter for Assistant {
-    fn highlight_hint<'h>(&self, hint: &'h str) -> Cow<'h, str> {
-        Cow::Borrowed(hint)
-    }
-}
+impl Highlighter for Assistant {}
 
 impl Validator for Assistant {}
 

@@ -116,9 +116,7 @@ impl Loaded {
             return Err("found a batch with a wrong checksum. Restore the file, or use another node's copy."
                 .to_owned());
         }
-        let bytes =
-            highwater_codec::readable(&batch.bytes, header.codec(), true, highwater_codec::DECOMPRESSED_MAX);
-        let bytes = bytes.map_err(|error| error.to_string())?;
+        let bytes = batch.readable().map_err(|error| error.to_string())?;
         let readable = RecordBatch::parse(&bytes).map_err(|error| error.to_string())?;
         for record in readable.records().map_err(|error| error.to_string())? {
             let record = record.map_err(|error| error.to_string())?;

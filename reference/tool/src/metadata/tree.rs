@@ -156,14 +156,17 @@ fn resource(key: &ConfigKey) -> String {
     if key.name.is_empty() { kind.to_owned() } else { format!("{kind}:{}", key.name) }
 }
 
+/// A list as Java prints it.
+fn listed<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
+    format!("[{}]", items.iter().map(show).collect::<Vec<_>>().join(", "))
+}
+
 fn ids(list: &[NodeId]) -> String {
-    let ids: Vec<String> = list.iter().map(|id| id.0.to_string()).collect();
-    format!("[{}]", ids.join(", "))
+    listed(list, |id| id.0.to_string())
 }
 
 fn uuids(list: &[Uuid]) -> String {
-    let ids: Vec<String> = list.iter().map(|id| uuid::format(*id)).collect();
-    format!("[{}]", ids.join(", "))
+    listed(list, |id| uuid::format(*id))
 }
 
 fn endpoints(list: &[Endpoint]) -> String {
@@ -174,16 +177,10 @@ fn endpoints(list: &[Endpoint]) -> String {
         3 => "SASL_SSL",
         _ => "UNKNOWN",
     };
-    let shown: Vec<String> = list
-        .iter()
-        .map(|Endpoint { name, host, port, security_protocol }| {
-            let protocol = protocol(*security_protocol);
-            format!(
-                "Endpoint(listenerName='{name}', securityProtocol={protocol}, host='{host}', port={port})"
-            )
-        })
-        .collect();
-    format!("[{}]", shown.join(", "))
+    listed(list, |Endpoint { name, host, port, security_protocol }| {
+        let protocol = protocol(*security_protocol);
+        format!("Endpoint(listenerName='{name}', securityProtocol={protocol}, host='{host}', port={port})")
+    })
 }
 
 fn features(features: &std::collections::BTreeMap<String, (i16, i16)>) -> String {

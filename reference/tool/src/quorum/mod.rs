@@ -5,20 +5,19 @@
 
 mod voters;
 
-use std::collections::BTreeMap;
 use std::io::Write;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
 use highwater_client::admin::QuorumAnswer;
 use highwater_client::cluster::Lane;
 use highwater_log::files::uuid;
+use highwater_wire::Uuid;
 use highwater_wire::messages::DescribeClusterRequest;
-use highwater_wire::messages::describe_quorum::response::ReplicaState;
-use highwater_wire::{ErrorCode, Uuid};
+use highwater_wire::messages::describe_quorum::response::{Listener, ReplicaState};
 
 use crate::online::{EitherPlace, block_on};
-use crate::{ExitKind, ToolError};
+use crate::topics::refusal;
+use crate::{ExitKind, ToolError, now_ms, table};
 
 /// The arguments of `quorum`.
 #[derive(Debug, Clone, Args)]
@@ -97,28 +96,16 @@ async fn ask(args: &QuorumArgs, err: &mut dyn Write) -> Result<(String, QuorumAn
         return Ok((admin.describe_cluster().await?.cluster_id.to_string(), answer));
     }
     let cluster = admin.cluster();
-    let mut cluster_id = String::new();
+    let request = DescribeClusterRequest { endpoint_type: 2, ..Default::default() };
     let mut last = None;
     for place in &cluster.config().bootstrap {
-        let request = DescribeClusterRequest { endpoint_type: 2, ..Default::default() };
-        let asked = match cluster.place(place, Lane::Ask).await {
-            Ok(connection) => connection.ask(&request).await,
-            Err(error) => Err(error),
-        };
-        match asked {
-            Ok(answer) if answer.error_code == 0 => {
-                cluster_id = answer.cluster_id.to_string();
-                last = None;
-                break;
-            }
-            Ok(answer) => {
-                let code = ErrorCode(answer.error_code);
-                last = Some(ToolError::Refused(format!("DescribeCluster of {place}: {code}")));
-            }
-            Err(error) => last = Some(error.into()),
-        }
+        last = Some(match async { cluster.place(place, Lane::Ask).await?.ask(&request).await }.await {
+            Ok(found) if found.error_code == 0 => return Ok((found.cluster_id.to_string(), answer)),
+            Ok(found) => refusal(found.error_code, None, &format!("DescribeCluster of {place}")),
+            Err(error) => error.into(),
+        });
     }
-    last.map_or(Ok((cluster_id, answer)), Err)
+    last.map_or(Ok((String::new(), answer)), Err)
 }
 
 fn status(
@@ -157,22 +144,16 @@ fn described(answer: &QuorumAnswer, replica: &ReplicaState) -> String {
         id => format!("\"{}\"", uuid::format(id)),
     };
     let node = answer.nodes.iter().find(|node| node.node_id == replica.replica_id);
-    let endpoints: Vec<String> = node
-        .iter()
-        .flat_map(|node| &node.listeners)
-        .map(|listener| {
-            let host = if listener.host.contains(':') {
-                format!("[{}]", listener.host)
-            } else {
-                listener.host.to_string()
-            };
-            format!("\"{}://{host}:{}\"", listener.name, listener.port)
-        })
-        .collect();
-    let endpoints = if endpoints.is_empty() {
-        String::new()
-    } else {
-        format!(", \"endpoints\": [{}]", endpoints.join(", "))
+    let endpoints = node.iter().flat_map(|node| &node.listeners).map(|Listener { name, host, port }| {
+        if host.contains(':') {
+            format!("\"{name}://[{host}]:{port}\"")
+        } else {
+            format!("\"{name}://{host}:{port}\"")
+        }
+    });
+    let endpoints = match endpoints.collect::<Vec<_>>().join(", ") {
+        none if none.is_empty() => none,
+        list => format!(", \"endpoints\": [{list}]"),
     };
     format!("{{\"id\": {}, \"directoryId\": {directory}{endpoints}}}", replica.replica_id)
 }
@@ -183,8 +164,7 @@ fn replication(
     human_readable: bool,
     out: &mut dyn Write,
 ) -> Result<(), ToolError> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis());
-    let now = i64::try_from(now).unwrap_or(i64::MAX);
+    let now = now_ms();
     let time = |time: i64| match (time, human_readable) {
         (..0, _) => "-1".to_owned(),
         (time, false) => time.to_string(),
@@ -216,24 +196,5 @@ fn replication(
             role.to_owned(),
         ]);
     }
-    table(&rows, out)
-}
-
-/// Prints a table. Each column is as wide as its widest item and is followed by a tab.
-fn table(rows: &[Vec<String>], out: &mut dyn Write) -> Result<(), ToolError> {
-    let mut widths: BTreeMap<usize, usize> = BTreeMap::new();
-    for row in rows {
-        for (column, item) in row.iter().enumerate() {
-            let width = widths.entry(column).or_default();
-            *width = (*width).max(item.len());
-        }
-    }
-    for row in rows {
-        for (column, item) in row.iter().enumerate() {
-            let width = widths.get(&column).copied().unwrap_or_default();
-            write!(out, "{item:width$}\t")?;
-        }
-        writeln!(out)?;
-    }
-    Ok(())
+    Ok(table::print(&rows, 0, '\t', out)?)
 }

@@ -2,7 +2,6 @@
 
 use std::io::{self, Write};
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use highwater_log::METADATA;
 use highwater_log::disk::{RealDisk, replace};
@@ -11,7 +10,7 @@ use highwater_log::files::{partition_metadata, snapshot};
 use highwater_server_config::{Bootstrap, ServerConfig};
 
 use super::{FormatArgs, random_uuid, release, voters};
-use crate::{ExitKind, ToolError};
+use crate::{ExitKind, ToolError, now_ms};
 
 pub(super) fn run(
     args: &FormatArgs,
@@ -54,17 +53,15 @@ pub(super) fn run(
     }
     let open = |directory| RealDisk::open(directory).map_err(|error| unwritable(directory, &error));
     let disks = blank.into_iter().map(open).collect::<Result<Vec<_>, _>>()?;
-    write!(out, "Bootstrap metadata: BootstrapMetadata(records=[")?;
-    for (index, record) in bootstrap.records().iter().enumerate() {
-        let comma = if index > 0 { ", " } else { "" };
-        let (name, level) = (&record.name, record.level);
-        write!(
-            out,
-            "{comma}ApiMessageAndVersion(FeatureLevelRecord(name='{name}', featureLevel={level}) at version 0)"
-        )?;
-    }
-    let version = bootstrap.metadata_version;
-    writeln!(out, "], metadataVersionLevel={version}, source=format command)")?;
+    let records = bootstrap.records().into_iter().map(|record| {
+        let (name, level) = (record.name, record.level);
+        format!("ApiMessageAndVersion(FeatureLevelRecord(name='{name}', featureLevel={level}) at version 0)")
+    });
+    let (records, version) = (records.collect::<Vec<_>>().join(", "), bootstrap.metadata_version);
+    writeln!(
+        out,
+        "Bootstrap metadata: BootstrapMetadata(records=[{records}], metadataVersionLevel={version}, source=format command)"
+    )?;
     for disk in disks {
         let directory = disk.path();
         let is_main = directory == config.log_directory;
@@ -159,19 +156,9 @@ fn is_formatted(directory: &Path, cluster_id: &str, config: &ServerConfig) -> Re
 /// Finds a subdirectory of `directory` that holds a log.
 fn log_in(directory: &Path) -> Option<String> {
     let entries = std::fs::read_dir(directory).ok()?;
-    let mut logs: Vec<String> = entries
-        .flatten()
-        .filter(|entry| {
-            let path = entry.path();
-            path.join(partition_metadata::NAME).is_file() || path.join("00000000000000000000.log").is_file()
-        })
-        .map(|entry| entry.file_name().to_string_lossy().into_owned())
-        .collect();
-    logs.sort_unstable();
-    logs.into_iter().next()
-}
-
-fn now_ms() -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
+    let logs = entries.flatten().filter(|entry| {
+        let path = entry.path();
+        path.join(partition_metadata::NAME).is_file() || path.join("00000000000000000000.log").is_file()
+    });
+    logs.map(|entry| entry.file_name().to_string_lossy().into_owned()).min()
 }
