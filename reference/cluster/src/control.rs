@@ -121,6 +121,13 @@ pub(crate) struct Order {
     pub(crate) reply: oneshot::Sender<Done>,
 }
 
+/// Hands a command to the supervisor and waits for the response. `None` if the cluster is stopping.
+pub(crate) async fn submit(orders: &mpsc::Sender<Order>, command: Command) -> Option<Done> {
+    let (reply, response) = oneshot::channel();
+    orders.send(Order { command, reply }).await.ok()?;
+    response.await.ok()
+}
+
 /// The socket of the cluster in a directory.
 pub(crate) fn socket(directory: &Path) -> PathBuf {
     directory.join("control.sock")
@@ -163,14 +170,9 @@ async fn converse(stream: UnixStream, orders: mpsc::Sender<Order>) -> io::Result
             return Ok(());
         }
         let done = match serde_json::from_slice(&line) {
-            Ok(command) => {
-                let (reply, answer) = oneshot::channel();
-                let stopped = || Done::refused("the cluster is stopping".to_owned());
-                match orders.send(Order { command, reply }).await {
-                    Ok(()) => answer.await.unwrap_or_else(|_| stopped()),
-                    Err(_) => stopped(),
-                }
-            }
+            Ok(command) => submit(&orders, command)
+                .await
+                .unwrap_or_else(|| Done::refused("the cluster is stopping".to_owned())),
             Err(error) => Done::refused(format!(
                 "found {:?} ({error}), expected a command such as {{\"command\":\"kill\",\"node\":1}}",
                 String::from_utf8_lossy(&line).trim_end()

@@ -291,6 +291,7 @@ impl Layout {
     pub fn shape(&self) -> Shape {
         let count = |is: fn(&&NodePlan) -> bool| self.nodes.iter().filter(is).count() as u16;
         let others = count(|node| node.broker.is_none());
+        let mut brokers = self.nodes.iter().filter_map(|node| node.broker);
         Shape {
             nodes: count(|node| node.broker.is_some()),
             electorate: match &self.zookeeper {
@@ -298,12 +299,8 @@ impl Layout {
                 None if self.has_ensemble() => Electorate::Ensemble(others),
                 None => Electorate::Quorum(others),
             },
-            direct: self
-                .nodes
-                .iter()
-                .filter_map(|node| node.broker)
-                .all(|ports| ports.told == ports.internal),
-            port: self.nodes.iter().find_map(|node| node.broker).map(|ports| ports.client),
+            direct: brokers.clone().all(|ports| ports.told == ports.internal),
+            port: brokers.next().map(|ports| ports.client),
         }
     }
 
@@ -507,7 +504,7 @@ impl Layout {
 }
 
 /// A node's directory.
-fn home(directory: &Path, id: i32) -> PathBuf {
+pub(crate) fn home(directory: &Path, id: i32) -> PathBuf {
     directory.join(format!("node-{id}"))
 }
 

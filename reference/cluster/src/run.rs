@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::arguments::{ClusterArguments, OrderArguments, RunArguments};
 use crate::control::{self, Command, Order};
-use crate::layout::{self, Electorate, EnsembleDoor, Layout, Shape, loopback};
+use crate::layout::{self, Electorate, EnsembleDoor, Layout, QuorumDoor, Shape, loopback};
 use crate::links::{Links, Talk};
 use crate::ports::Ports;
 use crate::process::News;
@@ -49,16 +49,23 @@ pub fn run(
 ) -> Result<(), ClusterError> {
     match &arguments.order {
         Some(order) => give(order, out),
-        None => {
-            let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-            let runtime = runtime.map_err(|error| {
-                ClusterError::Failed(format!("cannot start the network threads: {error}"))
-            })?;
-            let ended = runtime.block_on(start(&arguments.run, program, out, err));
-            runtime.shutdown_background();
-            ended
-        }
+        None => block_on(start(&arguments.run, program, out, err)),
     }
+}
+
+/// Runs a cluster's tasks until `main` ends.
+pub(crate) fn block_on<T>(main: impl Future<Output = Result<T, ClusterError>>) -> Result<T, ClusterError> {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
+    let runtime = runtime
+        .map_err(|error| ClusterError::Failed(format!("cannot start the network threads: {error}")))?;
+    let ended = runtime.block_on(main);
+    runtime.shutdown_background();
+    ended
+}
+
+pub(crate) fn temporary_directory() -> Result<tempfile::TempDir, ClusterError> {
+    let made = tempfile::Builder::new().prefix("highwater-").tempdir();
+    made.map_err(|error| ClusterError::file(&std::env::temp_dir(), "cannot create a directory in it", &error))
 }
 
 fn unwritable(error: io::Error) -> ClusterError {
@@ -85,11 +92,11 @@ fn give(order: &OrderArguments, out: &mut dyn Write) -> Result<(), ClusterError>
         (_, Some(state), _) => status::text(&state),
         (_, None, done) => done.unwrap_or_default(),
     };
-    told(writeln!(out, "{}", text.trim_end()))
+    printed(writeln!(out, "{}", text.trim_end()))
 }
 
 /// Ignores a broken pipe, which means that the reader has seen enough.
-fn told(written: io::Result<()>) -> Result<(), ClusterError> {
+fn printed(written: io::Result<()>) -> Result<(), ClusterError> {
     match written {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(unwritable(error)),
         _ => Ok(()),
@@ -113,10 +120,7 @@ impl Home {
                 (path.to_owned(), None)
             }
             None => {
-                let made = tempfile::Builder::new().prefix("highwater-").tempdir();
-                let made = made.map_err(|error| {
-                    ClusterError::file(&std::env::temp_dir(), "cannot create a directory in it", &error)
-                })?;
+                let made = temporary_directory()?;
                 (made.path().to_owned(), Some(made))
             }
         };
@@ -150,43 +154,32 @@ fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Res
             }
             (Some(asked), found) => asked == found,
         };
+        let refuse = |found: String, flags: &str| {
+            let place = directory.display();
+            Err(ClusterError::Refused(format!(
+                "{place}: found a cluster {found}. Omit {flags}, or use another directory."
+            )))
+        };
         if !is_same || arguments.nodes.is_some_and(|nodes| nodes != shape.nodes) {
-            let nodes = arguments.nodes.unwrap_or(shape.nodes);
-            let expected = asked.as_ref().unwrap_or(&shape.electorate);
-            return Err(ClusterError::Refused(format!(
-                "{}: found a cluster with --nodes {} {}, expected --nodes {nodes} {}. Omit these flags, or use another directory.",
-                directory.display(),
-                shape.nodes,
-                shape.electorate,
-                expected
-            )));
+            let (nodes, expected) =
+                (arguments.nodes.unwrap_or(shape.nodes), asked.as_ref().unwrap_or(&shape.electorate));
+            let found = format!("--nodes {} {}", shape.nodes, shape.electorate);
+            return refuse(format!("with {found}, expected --nodes {nodes} {expected}"), "these flags");
         }
         if arguments.direct && !shape.direct {
-            return Err(ClusterError::Refused(format!(
-                "{}: found a cluster that was created without --direct. Omit the flag, or use another directory.",
-                directory.display()
-            )));
+            return refuse("that was created without --direct".to_owned(), "the flag");
         }
         if let (Some(asked), Some(port)) = (arguments.port, shape.port)
             && asked != port
         {
-            return Err(ClusterError::Refused(format!(
-                "{}: found a cluster with --port {port}, expected --port {asked}. Omit the flag, or use another directory.",
-                directory.display()
-            )));
+            return refuse(format!("with --port {port}, expected --port {asked}"), "the flag");
         }
         ports.retake(&layout)?;
         return Ok(layout);
     }
-    let layout = Layout::reserving(
-        Shape {
-            nodes: arguments.nodes.unwrap_or(NODES),
-            electorate: asked.unwrap_or(Electorate::Quorum(0)),
-            direct: arguments.direct,
-            port: arguments.port,
-        },
-        ports,
-    )?;
+    let (nodes, electorate) = (arguments.nodes.unwrap_or(NODES), asked.unwrap_or(Electorate::Quorum(0)));
+    let shape = Shape { nodes, electorate, direct: arguments.direct, port: arguments.port };
+    let layout = Layout::reserving(shape, ports)?;
     layout.save(directory)?;
     Ok(layout)
 }
@@ -198,32 +191,21 @@ pub(crate) async fn open_proxies(
     ports: &mut Ports,
 ) -> Result<JoinSet<()>, ClusterError> {
     let mut ways = Vec::new();
-    for link in &layout.quorum_doors {
-        if let Some(port) = layout.node(link.to).and_then(|node| node.controller) {
-            let target = loopback(port);
-            ways.push((
-                link.port,
-                Route { from: Sender::Node(link.from), to: link.to, target, talk: Talk::Quorum },
-            ));
-        }
+    let mut route =
+        |port, from, to, behind, talk| ways.push((port, Route { from, to, target: loopback(behind), talk }));
+    for QuorumDoor { from, to, port } in layout.quorum_doors.iter().copied() {
+        let Some(behind) = layout.node(to).and_then(|node| node.controller) else { continue };
+        route(port, Sender::Node(from), to, behind, Talk::Quorum);
     }
     for EnsembleDoor { from, to, ports } in layout.ensemble_doors.iter().copied() {
         let Some(behind) = layout.node(to).and_then(|node| node.coordination) else { continue };
-        for (port, behind, talk) in [
-            (ports.client, behind.client, Talk::Sessions),
-            (ports.learners, behind.learners, Talk::Ensemble),
-            (ports.election, behind.election, Talk::Ensemble),
-        ] {
-            ways.push((port, Route { from: Sender::Node(from), to, target: loopback(behind), talk }));
-        }
+        route(ports.client, Sender::Node(from), to, behind.client, Talk::Sessions);
+        route(ports.learners, Sender::Node(from), to, behind.learners, Talk::Ensemble);
+        route(ports.election, Sender::Node(from), to, behind.election, Talk::Ensemble);
     }
     for node in &layout.nodes {
         if let Some(ports) = node.broker.filter(|ports| ports.told != ports.internal) {
-            let target = loopback(ports.internal);
-            ways.push((
-                ports.told,
-                Route { from: Sender::ClientId, to: node.id, target, talk: Talk::Brokers },
-            ));
+            route(ports.told, Sender::ClientId, node.id, ports.internal, Talk::Brokers);
         }
     }
     let mut proxies = JoinSet::new();
@@ -411,11 +393,11 @@ impl<'a> Face<'a> {
         }
         for id in serving {
             if let Some(address) = self.layout.node(id).and_then(layout::NodePlan::address) {
-                told(writeln!(self.out, "{address}").and_then(|()| self.out.flush()))?;
+                printed(writeln!(self.out, "{address}").and_then(|()| self.out.flush()))?;
             }
         }
         for event in events {
-            told(writeln!(self.err, "{event}"))?;
+            printed(writeln!(self.err, "{event}"))?;
         }
         Ok(())
     }

@@ -146,12 +146,8 @@ impl Supervisor {
             }
             return;
         }
-        let done = match self.carry_out(&command) {
-            Ok(done) => done,
-            Err(why) => Done::refused(why),
-        };
         // The caller may be gone.
-        let _ = reply.send(done);
+        let _ = reply.send(self.carry_out(&command).unwrap_or_else(Done::refused));
     }
 
     /// Runs a command without waiting for its effects.
@@ -169,7 +165,6 @@ impl Supervisor {
                 Ok(Done::saying(format!("node {node} is stopping")))
             }
             Command::Kill { node } => {
-                self.process_of(node)?;
                 let running = self.running_mut(node)?;
                 running.expected = Some(ProcessState::Killed);
                 running.process.signal(Signal::KILL);
@@ -292,7 +287,6 @@ impl Supervisor {
     }
 
     fn stop(&mut self, id: i32) -> Result<&mut Running, String> {
-        self.process_of(id)?;
         let news = self.news.clone();
         let running = self.running_mut(id)?;
         running.expected = Some(ProcessState::Stopped);
@@ -340,10 +334,7 @@ impl Supervisor {
             }
             What::Ended(status) => {
                 let Some(running) = self.running.remove(&id) else { return };
-                let status = match status {
-                    Ok(status) => status.to_string(),
-                    Err(error) => error.to_string(),
-                };
+                let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
                 let told = match running.expected {
                     Some(ProcessState::Stopped) => format!("node {id}: stopped ({status})"),
                     Some(_) => format!("node {id}: its process exited ({status})"),

@@ -77,7 +77,7 @@ struct Line {
 
 /// What one node reported.
 #[derive(Default)]
-struct Said {
+struct Report {
     belief: Option<QuorumBelief>,
     quorum: Option<QuorumState>,
     server: Option<ServerState>,
@@ -119,13 +119,13 @@ pub(crate) async fn watch(
         for mut poller in pollers.drain(..) {
             let is_asked = asked.contains(&poller.node);
             polls.spawn(async move {
-                let said = if is_asked { poller.poll().await } else { poller.disconnect() };
-                (poller, said)
+                let report = if is_asked { poller.poll().await } else { poller.disconnect() };
+                (poller, report)
             });
         }
         let mut all = BTreeMap::new();
-        for (poller, said) in polls.join_all().await {
-            all.insert(poller.node, said);
+        for (poller, report) in polls.join_all().await {
+            all.insert(poller.node, report);
             pollers.push(poller);
         }
         if seen.send(merge(all)).await.is_err() {
@@ -152,40 +152,25 @@ impl Line {
 
 impl Poller {
     /// Drops the connections to a node that cannot respond.
-    fn disconnect(&mut self) -> Said {
+    fn disconnect(&mut self) -> Report {
         for line in [&mut self.broker, &mut self.controller].into_iter().flatten() {
             line.connection = None;
         }
-        Said::default()
+        Report::default()
     }
 
-    async fn poll(&mut self) -> Said {
+    async fn poll(&mut self) -> Report {
         let (quorum, server, replicas) = tokio::join!(
-            async {
-                match &mut self.controller {
-                    Some(line) => quorum(line).await,
-                    None => None,
-                }
-            },
-            async {
-                match self.server {
-                    Some(address) => timeout(PATIENCE, ask_server(address)).await.ok()?.ok()?,
-                    None => None,
-                }
-            },
-            async {
-                match &mut self.broker {
-                    Some(line) => replicas(line, self.node, self.is_on_zookeeper).await,
-                    None => None,
-                }
-            }
+            async { quorum(self.controller.as_mut()?).await },
+            async { timeout(PATIENCE, ask_server(self.server?)).await.ok()?.ok()? },
+            async { replicas(self.broker.as_mut()?, self.node, self.is_on_zookeeper).await },
         );
-        let mut said = replicas.unwrap_or_default();
-        said.server = server;
+        let mut report = replicas.unwrap_or_default();
+        report.server = server;
         if let Some((belief, quorum)) = quorum {
-            (said.belief, said.quorum) = (Some(belief), quorum);
+            (report.belief, report.quorum) = (Some(belief), quorum);
         }
-        said
+        report
     }
 }
 
@@ -222,26 +207,26 @@ async fn quorum(line: &mut Line) -> Option<(QuorumBelief, Option<QuorumState>)> 
         partitions: vec![PartitionData { partition_index: 0 }],
     };
     let answer = connection.ask(&DescribeQuorumRequest { topics: vec![topic] }).await.ok()?;
-    let said = answer.topics.into_iter().next()?.partitions.into_iter().next()?;
-    let leader = (said.leader_id >= 0).then_some(said.leader_id);
-    let belief = QuorumBelief { leader, epoch: said.leader_epoch };
-    let leads = said.error_code == 0 && leader.is_some();
+    let report = answer.topics.into_iter().next()?.partitions.into_iter().next()?;
+    let leader = (report.leader_id >= 0).then_some(report.leader_id);
+    let belief = QuorumBelief { leader, epoch: report.leader_epoch };
+    let leads = report.error_code == 0 && leader.is_some();
     let state = leads.then(|| QuorumState {
-        leader: said.leader_id,
-        epoch: said.leader_epoch,
-        high_watermark: said.high_watermark,
-        ends: said.current_voters.iter().map(|voter| (voter.replica_id, voter.log_end_offset)).collect(),
+        leader: report.leader_id,
+        epoch: report.leader_epoch,
+        high_watermark: report.high_watermark,
+        ends: report.current_voters.iter().map(|voter| (voter.replica_id, voter.log_end_offset)).collect(),
     });
     Some((belief, state))
 }
 
 /// Queries a broker's view of all partitions, and the offsets of its own replicas.
-async fn replicas(line: &mut Line, node: i32, is_on_zookeeper: bool) -> Option<Said> {
+async fn replicas(line: &mut Line, node: i32, is_on_zookeeper: bool) -> Option<Report> {
     let connection = line.connection().await?;
     let request =
         DescribeTopicPartitionsRequest { response_partition_limit: PARTITIONS_MAX, ..Default::default() };
     let answer = connection.ask(&request).await.ok()?;
-    let mut said = Said { more: answer.next_cursor.is_some(), ..Said::default() };
+    let mut report = Report { more: answer.next_cursor.is_some(), ..Report::default() };
     let own: Vec<(Str, Uuid, Vec<i32>)> = answer
         .topics
         .iter()
@@ -252,15 +237,15 @@ async fn replicas(line: &mut Line, node: i32, is_on_zookeeper: bool) -> Option<S
         })
         .collect();
     if let Some(ends) = log_ends(&connection, &own).await {
-        said.ends = ends;
-        high_watermarks(&connection, &own, &mut said.ends).await;
+        report.ends = ends;
+        high_watermarks(&connection, &own, &mut report.ends).await;
     }
-    said.topics = Some(answer.topics);
+    report.topics = Some(answer.topics);
     if is_on_zookeeper {
         let answer = connection.ask(&DescribeClusterRequest::default()).await.ok()?;
-        said.controller = (answer.controller_id >= 0).then_some(answer.controller_id);
+        report.controller = (answer.controller_id >= 0).then_some(answer.controller_id);
     }
-    Some(said)
+    Some(report)
 }
 
 async fn log_ends(
@@ -323,30 +308,30 @@ async fn high_watermarks(
 }
 
 /// Merges the reports of all nodes.
-fn merge(all: BTreeMap<i32, Said>) -> Observation {
+fn merge(all: BTreeMap<i32, Report>) -> Observation {
     let mut seen = Observation::default();
     let mut partitions: BTreeMap<(Str, i32), (bool, PartitionState)> = BTreeMap::new();
     let mut named: BTreeMap<i32, usize> = BTreeMap::new();
     let mut anybody = false;
-    for (node, said) in &all {
-        if let Some(server) = said.server {
+    for (node, report) in &all {
+        if let Some(server) = report.server {
             seen.servers.insert(*node, server);
         }
-        if let Some(controller) = said.controller {
+        if let Some(controller) = report.controller {
             *named.entry(controller).or_default() += 1;
         }
-        if let Some(belief) = said.belief {
+        if let Some(belief) = report.belief {
             seen.beliefs.insert(*node, belief);
         }
         // Two nodes may claim to lead, in different epochs.
-        if let Some(quorum) = &said.quorum
+        if let Some(quorum) = &report.quorum
             && seen.quorum.as_ref().is_none_or(|best| quorum.epoch > best.epoch)
         {
             seen.quorum = Some(quorum.clone());
         }
-        let Some(topics) = &said.topics else { continue };
+        let Some(topics) = &report.topics else { continue };
         anybody = true;
-        seen.more_partitions |= said.more;
+        seen.more_partitions |= report.more;
         for topic in topics {
             let Some(name) = &topic.name else { continue };
             for partition in &topic.partitions {
@@ -379,7 +364,7 @@ fn merge(all: BTreeMap<i32, Said>) -> Observation {
     seen.controller = named.into_iter().find(|(_, brokers)| brokers * 2 > answers).map(|(id, _)| id);
     for (key, (_, partition)) in &mut partitions {
         for replica in &mut partition.replicas {
-            if let Some(ends) = all.get(&replica.node).and_then(|said| said.ends.get(key)) {
+            if let Some(ends) = all.get(&replica.node).and_then(|report| report.ends.get(key)) {
                 (replica.log_end, replica.high_watermark) = (ends.log_end, ends.high_watermark);
             }
         }

@@ -1,7 +1,7 @@
 //! The experiments.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use highwater_client::admin::Admin;
@@ -11,12 +11,12 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::arguments::CompareArguments;
 use super::journal::{self, Entry, What};
-use super::metrics::LeaderWatch;
 use super::report::{Case, Death, Mode, Pause, PauseCase, Report};
 use super::stage::{Stage, failed};
 use crate::ClusterError;
 use crate::control::Command;
 use crate::layout::{Electorate, Shape, loopback};
+use crate::run::temporary_directory;
 use crate::watch::ask_server;
 
 /// The maximum number of partitions per topic.
@@ -78,20 +78,16 @@ impl Moment {
 
 impl<'a> Measure<'a> {
     pub(super) fn new(arguments: &'a CompareArguments, program: &'a Path) -> Result<Self, ClusterError> {
-        let directory = tempfile::Builder::new().prefix("highwater-").tempdir();
-        let directory = directory.map_err(|error| {
-            ClusterError::file(&std::env::temp_dir(), "cannot create a directory in it", &error)
-        })?;
-        Ok(Self { arguments, program, directory, clusters: 0 })
+        Ok(Self { arguments, program, directory: temporary_directory()?, clusters: 0 })
     }
 
     pub(super) async fn run(mut self, tell: &mut dyn FnMut(&str)) -> Result<Report, ClusterError> {
         let mut deaths = Vec::new();
         for partitions in self.arguments.sizes() {
-            let mut rounds: BTreeMap<usize, Vec<Death>> = BTreeMap::new();
+            let mut cases = Mode::ALL.map(|mode| Case { mode, partitions, rounds: Vec::new() });
             // Alternate the modes so that background load affects both.
             for round in 1..=self.arguments.repetitions() {
-                for (place, mode) in Mode::ALL.into_iter().enumerate() {
+                for &mut Case { mode, ref mut rounds, .. } in &mut cases {
                     let death = self.death_of_a_controller(mode, partitions, tell).await?;
                     tell(&format!(
                         "{mode}, {partitions} partitions, round {round}: session expired after {:.0} ms, last leader \
@@ -99,14 +95,10 @@ impl<'a> Measure<'a> {
                         death.session_over_ms,
                         death.work_ms()
                     ));
-                    rounds.entry(place).or_default().push(death);
+                    rounds.push(death);
                 }
             }
-            deaths.extend(rounds.into_iter().map(|(place, rounds)| Case {
-                mode: Mode::ALL[place],
-                partitions,
-                rounds,
-            }));
+            deaths.extend(cases.into_iter().filter(|case| !case.rounds.is_empty()));
         }
         let mut pauses = Vec::new();
         if !self.arguments.pause.is_zero() {
@@ -140,31 +132,23 @@ impl<'a> Measure<'a> {
         (self.arguments.session_timeout / 2).min(TICK_MAX)
     }
 
-    /// Equivalent settings for both modes, where equivalents exist.
-    fn properties(&self) -> Vec<(String, String)> {
-        let session = self.arguments.session_timeout;
-        let times = [
-            ("broker.session.timeout.ms", session),
-            ("broker.heartbeat.interval.ms", session / 4),
-            ("zookeeper.session.timeout.ms", session),
-            ("highwater.coordination.tickTime", self.tick()),
-        ];
-        let times = times.map(|(key, time)| (key.to_owned(), millis(time).to_string()));
-        let rest = [("auto.leader.rebalance.enable", "false")]
-            .map(|(key, value)| (key.to_owned(), value.to_owned()));
-        times.into_iter().chain(rest).collect()
-    }
-
-    async fn start(&mut self, electorate: Electorate) -> Result<Stage, ClusterError> {
+    /// Starts a cluster with this many dedicated controllers if it has a quorum. The modes' timeouts are equivalent.
+    async fn start(&mut self, mode: Mode, controllers: u16) -> Result<Stage, ClusterError> {
         self.clusters += 1;
-        let directory: PathBuf = self.directory.path().join(self.clusters.to_string());
-        let mut properties = self.properties();
-        let of_quorum = ["broker.session.timeout.ms", "broker.heartbeat.interval.ms"];
-        let is_quorum = matches!(electorate, Electorate::Quorum(_));
-        properties.retain(|(key, _)| {
-            let is_of_zookeeper = key.starts_with("zookeeper.") || key.starts_with("highwater.coordination.");
-            if is_quorum { !is_of_zookeeper } else { !of_quorum.contains(&key.as_str()) }
-        });
+        let directory = self.directory.path().join(self.clusters.to_string());
+        let session = self.arguments.session_timeout;
+        let (electorate, times) = match mode {
+            Mode::KRaft => (
+                Electorate::Quorum(controllers),
+                [("broker.session.timeout.ms", session), ("broker.heartbeat.interval.ms", session / 4)],
+            ),
+            Mode::ZooKeeper => (
+                Electorate::Ensemble(ELECTORS),
+                [("zookeeper.session.timeout.ms", session), ("highwater.coordination.tickTime", self.tick())],
+            ),
+        };
+        let mut properties = times.map(|(key, time)| (key.to_owned(), millis(time).to_string())).to_vec();
+        properties.push(("auto.leader.rebalance.enable".to_owned(), "false".to_owned()));
         let shape = Shape { nodes: self.arguments.nodes, electorate, direct: false, port: None };
         Stage::start(self.program, directory, shape, &properties).await
     }
@@ -193,18 +177,9 @@ impl<'a> Measure<'a> {
 
     /// Kills the controller, which leads every partition. Returns `None` if the logs do not record its death.
     async fn death(&mut self, mode: Mode, partitions: u32) -> Result<Option<Death>, ClusterError> {
-        let stage = self
-            .start(match mode {
-                Mode::KRaft => Electorate::Quorum(0),
-                Mode::ZooKeeper => Electorate::Ensemble(ELECTORS),
-            })
-            .await?;
+        let stage = self.start(mode, 0).await?;
         let brokers = stage.brokers();
-        let victim = stage
-            .until("there is a controller", &brokers, |seen| {
-                seen.iter().find(|(_, seen)| seen.is_controller).map(|(id, _)| *id)
-            })
-            .await?;
+        let victim = stage.controller("there is a controller", &brokers).await?;
         let others: Vec<i32> = brokers.iter().copied().filter(|id| *id != victim).collect();
         // Rotate the successor among the other brokers.
         let replicas = |index: u32| {
@@ -220,9 +195,7 @@ impl<'a> Measure<'a> {
             })
             .await?;
         sleep(CALM).await;
-        let mut watch = LeaderWatch::open(
-            stage.metrics.iter().filter(|(id, _)| others.contains(id)).map(|(id, at)| (*id, *at)),
-        );
+        let mut watch = stage.watch(&others);
         let before = stage.links.traffic();
         let killed = Moment::now();
         stage.order(Command::Kill { node: victim }).await?;
@@ -285,12 +258,7 @@ impl<'a> Measure<'a> {
 
     /// Pauses the leader of the quorum or ensemble.
     async fn pause(&mut self, mode: Mode, partitions: u32) -> Result<Pause, ClusterError> {
-        let stage = self
-            .start(match mode {
-                Mode::KRaft => Electorate::Quorum(ELECTORS),
-                Mode::ZooKeeper => Electorate::Ensemble(ELECTORS),
-            })
-            .await?;
+        let stage = self.start(mode, ELECTORS).await?;
         let brokers = stage.brokers();
         let admin = stage.admin().await?;
         create(&admin, partitions, |index| {
@@ -307,9 +275,7 @@ impl<'a> Measure<'a> {
         let leader = leader(&stage, mode).await?;
         sleep(CALM).await;
         let before = leaders(&admin).await?;
-        let mut watch = LeaderWatch::open(
-            stage.metrics.iter().filter(|(id, _)| brokers.contains(id)).map(|(id, at)| (*id, *at)),
-        );
+        let mut watch = stage.watch(&brokers);
         let paused = Moment::now();
         stage.order(Command::Pause { node: leader }).await?;
         let woken = paused.at + self.arguments.pause;
@@ -403,14 +369,14 @@ async fn create(
 async fn leaders(admin: &Admin) -> Result<BTreeMap<(String, i32), i32>, ClusterError> {
     let topics =
         admin.topics(None).await.map_err(|error| failed("looking up partition leaders", &error))?.topics;
-    let leaders = topics.iter().flat_map(|topic| {
-        let name = topic.name.as_ref().map(ToString::to_string).unwrap_or_default();
-        topic
-            .partitions
-            .iter()
-            .map(move |partition| ((name.clone(), partition.partition_index), partition.leader_epoch))
-    });
-    Ok(leaders.collect())
+    let mut epochs = BTreeMap::new();
+    for topic in topics {
+        let name = topic.name.unwrap_or_default();
+        epochs.extend(
+            topic.partitions.iter().map(|each| ((name.to_string(), each.partition_index), each.leader_epoch)),
+        );
+    }
+    Ok(epochs)
 }
 
 /// Finds the leader of the quorum or ensemble.
@@ -420,11 +386,7 @@ async fn leader(stage: &Stage, mode: Mode) -> Result<i32, ClusterError> {
         Mode::KRaft => {
             let controllers = stage.layout.nodes.iter().filter(|node| node.controller.is_some());
             let controllers: Vec<i32> = controllers.map(|node| node.id).collect();
-            stage
-                .until("a controller leads", &controllers, |seen| {
-                    seen.iter().find(|(_, seen)| seen.is_controller).map(|(id, _)| *id)
-                })
-                .await
+            stage.controller("a controller leads", &controllers).await
         }
         Mode::ZooKeeper => {
             for node in &stage.layout.nodes {

@@ -50,10 +50,5 @@ pub fn run(
     program: &Path,
     tell: &mut dyn FnMut(&str),
 ) -> Result<Report, ClusterError> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    let runtime = runtime
-        .map_err(|error| ClusterError::Failed(format!("cannot start the network threads: {error}")))?;
-    let report = runtime.block_on(Measure::new(arguments, program)?.run(tell));
-    runtime.shutdown_background();
-    report
+    crate::run::block_on(Measure::new(arguments, program)?.run(tell))
 }

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use highwater_client::admin::Admin;
 use highwater_client::{Cluster, ClusterConfig};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
-use super::metrics::{self, Seen};
+use super::metrics::{self, LeaderWatch, Seen};
 use crate::ClusterError;
-use crate::control::{Command, Done, Order};
-use crate::layout::{Layout, NodePlan, Shape, loopback};
+use crate::control::{Command, Done, Order, submit};
+use crate::layout::{self, Layout, NodePlan, Shape, loopback};
 use crate::links::Links;
 use crate::ports::Ports;
 use crate::process::News;
@@ -34,7 +34,7 @@ pub(super) struct Stage {
     pub(super) links: Links,
     directory: PathBuf,
     /// Each node's metrics address. Dedicated coordination servers have none.
-    pub(super) metrics: BTreeMap<i32, SocketAddr>,
+    metrics: BTreeMap<i32, SocketAddr>,
     orders: mpsc::Sender<Order>,
     keeper: JoinHandle<()>,
     _proxies: JoinSet<()>,
@@ -111,12 +111,7 @@ impl Stage {
 
     /// Runs a command against a node.
     pub(super) async fn order(&self, command: Command) -> Result<Done, ClusterError> {
-        let (reply, answer) = oneshot::channel();
-        let sent = self.orders.send(Order { command, reply }).await;
-        let done = match sent {
-            Ok(()) => answer.await.ok(),
-            Err(_) => None,
-        };
+        let done = submit(&self.orders, command).await;
         let done = done.ok_or_else(|| ClusterError::Failed("the cluster has exited".to_owned()))?;
         match done.error {
             Some(why) => Err(ClusterError::Failed(why)),
@@ -126,7 +121,7 @@ impl Stage {
 
     /// A node's directory.
     pub(super) fn home(&self, node: i32) -> PathBuf {
-        self.directory.join(format!("node-{node}"))
+        layout::home(&self.directory, node)
     }
 
     /// The broker ids, in order.
@@ -162,6 +157,17 @@ impl Stage {
             }
             sleep(INTERVAL).await;
         }
+    }
+
+    /// Waits until one of these nodes is the controller.
+    pub(super) async fn controller(&self, what: &str, nodes: &[i32]) -> Result<i32, ClusterError> {
+        self.until(what, nodes, |seen| seen.iter().find(|(_, seen)| seen.is_controller).map(|(id, _)| *id))
+            .await
+    }
+
+    /// Starts polling these nodes for the partitions that they lead.
+    pub(super) fn watch(&self, nodes: &[i32]) -> LeaderWatch {
+        LeaderWatch::open(self.metrics.iter().filter(|(id, _)| nodes.contains(id)).map(|(id, at)| (*id, *at)))
     }
 
     /// Connects an admin client to the cluster.

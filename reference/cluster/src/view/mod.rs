@@ -104,17 +104,7 @@ fn draw_nodes(frame: &mut Frame<'_>, area: Rect, state: &ClusterState, choice: &
         ]);
         if place == choice.node { row.style(bold()) } else { row }
     });
-    let widths = [
-        Constraint::Length(1),
-        Constraint::Length(3),
-        Constraint::Length(8),
-        Constraint::Length(17),
-        Constraint::Length(15),
-        Constraint::Length(10),
-        Constraint::Length(6),
-        Constraint::Length(8),
-        Constraint::Min(10),
-    ];
+    let widths = [1, 3, 8, 17, 15, 10, 6, 8].map(Constraint::Length).into_iter().chain([Constraint::Min(10)]);
     let (elects, end) = if state.zookeeper.is_some() { ("ensemble", "zxid") } else { ("quorum", "LEO") };
     let heads = ["", "id", "process", "roles", "address", elects, "epoch", end, "cut off from"];
     let block = Block::bordered()
