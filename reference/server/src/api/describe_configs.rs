@@ -18,23 +18,12 @@ use highwater_wire::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use highwater_wire::{ErrorCode, Str};
 
 use super::{Call, Handled, cluster};
-use crate::config::table::{self, Kind, Width};
+use crate::config::table::{self, Kind};
 use crate::config::{Place, ServerConfig, Setting};
 use crate::translate::configs;
 
 /// Kafka's resource type for broker loggers, which have no configuration here.
 const BROKER_LOGGER: i8 = 8;
-
-/// Kafka's config type codes, for keys that are not topic keys.
-const STRING: i8 = 2;
-const INT: i8 = 3;
-const SHORT: i8 = 4;
-const LONG: i8 = 5;
-const DOUBLE: i8 = 6;
-const LIST: i8 = 7;
-const CLASS: i8 = 8;
-const PASSWORD: i8 = 9;
-const BOOLEAN: i8 = 1;
 
 /// Answers DescribeConfigs.
 pub(super) async fn respond(
@@ -70,9 +59,10 @@ fn describe(
         Ok(entries) => {
             let keys = wanted.configuration_keys.filter(|keys| !keys.is_empty());
             let is_wanted = |name: &Str| keys.as_ref().is_none_or(|keys| keys.contains(name));
-            let entries = entries.into_iter().filter(|entry| is_wanted(&entry.name));
-            result.configs =
-                entries.map(|entry| if synonyms { entry } else { without_synonyms(entry) }).collect();
+            result.configs = entries.into_iter().filter(|entry| is_wanted(&entry.name)).collect();
+            if !synonyms {
+                result.configs.iter_mut().for_each(|entry| entry.synonyms.clear());
+            }
         }
         Err(error) => {
             result.error_code = error.code;
@@ -81,10 +71,6 @@ fn describe(
     }
     result.resource_name = wanted.resource_name;
     result
-}
-
-fn without_synonyms(entry: DescribeConfigsResourceResult) -> DescribeConfigsResourceResult {
-    DescribeConfigsResourceResult { synonyms: Vec::new(), ..entry }
 }
 
 fn entries(
@@ -161,7 +147,7 @@ fn of_all_brokers(image: &Image) -> Vec<DescribeConfigsResourceResult> {
             config_source: source,
             is_sensitive,
             synonyms: vec![synonym],
-            config_type: key.map_or(0, |key| type_of(&key.kind)),
+            config_type: key.map_or(0, |key| key.kind.protocol_type()),
             documentation: None,
         }
     };
@@ -200,22 +186,8 @@ fn of_broker(image: &Image, id: NodeId, setting: &Setting<'_>) -> DescribeConfig
         config_source: source,
         is_sensitive,
         synonyms,
-        config_type: type_of(&key.kind),
+        config_type: key.kind.protocol_type(),
         documentation: None,
-    }
-}
-
-fn type_of(kind: &Kind) -> i8 {
-    match kind {
-        Kind::Boolean => BOOLEAN,
-        Kind::Number { width: Width::Short, .. } => SHORT,
-        Kind::Number { width: Width::Int, .. } => INT,
-        Kind::Number { width: Width::Long, .. } => LONG,
-        Kind::Double => DOUBLE,
-        Kind::Text { .. } => STRING,
-        Kind::List { .. } => LIST,
-        Kind::Class => CLASS,
-        Kind::Password => PASSWORD,
     }
 }
 
