@@ -252,12 +252,18 @@ mod tests {
         done.expect("the test takes too long").expect("no error");
     }
 
+    /// Starts a proxy for node 2, which listens on `target`. Returns the proxy's address.
+    async fn proxy(from: Sender, target: SocketAddr, links: &Links) -> io::Result<SocketAddr> {
+        let proxy = TcpListener::bind(loopback(0)).await?;
+        let address = proxy.local_addr()?;
+        tokio::spawn(serve(proxy, Route { from, to: 2, target, talk: Talk::Brokers }, links.clone()));
+        Ok(address)
+    }
+
     /// Starts an echo server as node 2, behind a proxy. Returns the proxy's address.
     async fn echo(from: Sender, links: &Links) -> io::Result<SocketAddr> {
         let node = TcpListener::bind(loopback(0)).await?;
-        let proxy = TcpListener::bind(loopback(0)).await?;
-        let (target, address) = (node.local_addr()?, proxy.local_addr()?);
-        tokio::spawn(serve(proxy, Route { from, to: 2, target, talk: Talk::Brokers }, links.clone()));
+        let target = node.local_addr()?;
         tokio::spawn(async move {
             while let Ok((mut stream, _)) = node.accept().await {
                 tokio::spawn(async move {
@@ -266,11 +272,12 @@ mod tests {
                 });
             }
         });
-        Ok(address)
+        proxy(from, target, links).await
     }
 
-    async fn say(stream: &mut TcpStream, what: &[u8]) -> io::Result<()> {
-        stream.write_all(what).await
+    async fn is_echoed(stream: &mut TcpStream, what: &[u8]) -> io::Result<()> {
+        stream.write_all(what).await?;
+        hears(stream, what).await
     }
 
     async fn hears(stream: &mut TcpStream, what: &[u8]) -> io::Result<()> {
@@ -280,17 +287,16 @@ mod tests {
         Ok(())
     }
 
-    async fn hears_nothing(stream: &mut TcpStream) {
+    async fn is_held(stream: &mut TcpStream, what: &[u8]) -> io::Result<()> {
+        stream.write_all(what).await?;
         let heard = timeout(SILENCE, stream.read_u8()).await;
         assert!(heard.is_err(), "heard {heard:?}");
+        Ok(())
     }
 
-    /// The start of a request from `node-1`.
-    fn introduced() -> Vec<u8> {
-        let mut bytes = vec![0; 12];
-        bytes.extend_from_slice(&6_i16.to_be_bytes());
-        bytes.extend_from_slice(b"node-1");
-        bytes
+    /// The start of a request with this client id.
+    fn request_from(client: &str) -> Vec<u8> {
+        [&[0; 13][..], &[client.len() as u8], client.as_bytes()].concat()
     }
 
     #[test]
@@ -298,11 +304,9 @@ mod tests {
         run(async {
             let links = Links::default();
             let mut stream = TcpStream::connect(echo(Sender::Node(1), &links).await?).await?;
-            say(&mut stream, b"one").await?;
-            hears(&mut stream, b"one").await?;
+            is_echoed(&mut stream, b"one").await?;
             links.cut([(1, 2)]);
-            say(&mut stream, b"two").await?;
-            hears_nothing(&mut stream).await;
+            is_held(&mut stream, b"two").await?;
             links.heal(|link| link == (1, 2));
             hears(&mut stream, b"two").await
         });
@@ -313,11 +317,9 @@ mod tests {
         run(async {
             let links = Links::default();
             let mut stream = TcpStream::connect(echo(Sender::Node(1), &links).await?).await?;
-            say(&mut stream, b"one").await?;
-            hears(&mut stream, b"one").await?;
+            is_echoed(&mut stream, b"one").await?;
             links.cut([(2, 1)]);
-            say(&mut stream, b"two").await?;
-            hears_nothing(&mut stream).await;
+            is_held(&mut stream, b"two").await?;
             links.heal(|_| true);
             hears(&mut stream, b"two").await
         });
@@ -329,8 +331,7 @@ mod tests {
             let links = Links::default();
             links.cut([(3, 2), (2, 3), (1, 3)]);
             let mut stream = TcpStream::connect(echo(Sender::Node(1), &links).await?).await?;
-            say(&mut stream, b"one").await?;
-            hears(&mut stream, b"one").await
+            is_echoed(&mut stream, b"one").await
         });
     }
 
@@ -340,8 +341,7 @@ mod tests {
             let links = Links::default();
             links.cut([(2, 1)]);
             let mut stream = TcpStream::connect(echo(Sender::Node(1), &links).await?).await?;
-            say(&mut stream, b"one").await?;
-            hears_nothing(&mut stream).await;
+            is_held(&mut stream, b"one").await?;
             links.heal(|_| true);
             hears(&mut stream, b"one").await
         });
@@ -354,13 +354,9 @@ mod tests {
             let address = echo(Sender::ClientId, &links).await?;
             links.cut([(1, 2)]);
             let mut cut = TcpStream::connect(address).await?;
-            say(&mut cut, &introduced()).await?;
-            hears_nothing(&mut cut).await;
+            is_held(&mut cut, &request_from("node-1")).await?;
             let mut other = TcpStream::connect(address).await?;
-            let mut client = introduced();
-            client[19] = b'3';
-            say(&mut other, &client).await?;
-            hears(&mut other, &client).await
+            is_echoed(&mut other, &request_from("node-3")).await
         });
     }
 
@@ -371,12 +367,7 @@ mod tests {
             let address = echo(Sender::ClientId, &links).await?;
             links.cut([(1, 2)]);
             let mut cut = TcpStream::connect(address).await?;
-            let mut bytes = vec![0; 12];
-            bytes.extend_from_slice(&12_i16.to_be_bytes());
-            bytes.extend_from_slice(b"controller-1");
-            say(&mut cut, &bytes).await?;
-            hears_nothing(&mut cut).await;
-            Ok(())
+            is_held(&mut cut, &request_from("controller-1")).await
         });
     }
 
@@ -385,8 +376,7 @@ mod tests {
         run(async {
             let links = Links::default();
             let mut stream = TcpStream::connect(echo(Sender::Node(1), &links).await?).await?;
-            say(&mut stream, b"seven b").await?;
-            hears(&mut stream, b"seven b").await?;
+            is_echoed(&mut stream, b"seven b").await?;
             // The second count may lag behind its bytes.
             while links.traffic().brokers < 14 {
                 tokio::task::yield_now().await;
@@ -419,8 +409,7 @@ mod tests {
             links.cut([(1, 2)]);
             assert!(timeout(3 * SILENCE, talks()).await.is_err(), "node 1 is heard over a cut link");
             let mut client = TcpStream::connect(address).await?;
-            say(&mut client, b"one").await?;
-            hears(&mut client, b"one").await?;
+            is_echoed(&mut client, b"one").await?;
             links.heal(|_| true);
             talks().await;
             Ok(())
@@ -430,15 +419,12 @@ mod tests {
     #[test]
     fn connection_waits_for_a_node_that_is_about_to_listen() {
         run(async {
-            let (node, proxy) = (tokio::net::TcpSocket::new_v4()?, TcpListener::bind(loopback(0)).await?);
+            let (node, owners) = (tokio::net::TcpSocket::new_v4()?, Owners::default());
             node.bind(loopback(0))?;
-            let (target, address, owners) = (node.local_addr()?, proxy.local_addr()?, Owners::default());
             owners.set(2, Some(Tree::new(i32::MAX, String::new())));
-            let route = Route { from: Sender::Owner(owners), to: 2, target, talk: Talk::Brokers };
-            tokio::spawn(serve(proxy, route, Links::default()));
+            let address = proxy(Sender::Owner(owners), node.local_addr()?, &Links::default()).await?;
             let mut stream = TcpStream::connect(address).await?;
-            say(&mut stream, b"one").await?;
-            hears_nothing(&mut stream).await;
+            is_held(&mut stream, b"one").await?;
             hears(&mut node.listen(1)?.accept().await?.0, b"one").await
         });
     }
@@ -447,7 +433,7 @@ mod tests {
     fn answer_follows_a_request_whose_sender_has_closed_its_half() {
         run(async {
             let mut stream = TcpStream::connect(echo(Sender::Node(1), &Links::default()).await?).await?;
-            say(&mut stream, b"one").await?;
+            stream.write_all(b"one").await?;
             stream.shutdown().await?;
             hears(&mut stream, b"one").await
         });
@@ -457,14 +443,8 @@ mod tests {
     fn node_that_is_gone_ends_the_connection() {
         run(async {
             let node = TcpListener::bind(loopback(0)).await?;
-            let proxy = TcpListener::bind(loopback(0)).await?;
-            let (target, address) = (node.local_addr()?, proxy.local_addr()?);
+            let address = proxy(Sender::Node(1), node.local_addr()?, &Links::default()).await?;
             drop(node);
-            tokio::spawn(serve(
-                proxy,
-                Route { from: Sender::Node(1), to: 2, target, talk: Talk::Brokers },
-                Links::default(),
-            ));
             let mut stream = TcpStream::connect(address).await?;
             assert!(stream.read_u8().await.is_err());
             Ok(())

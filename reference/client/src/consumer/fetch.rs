@@ -73,14 +73,13 @@ pub(super) struct Fetcher {
     cluster: Cluster,
     config: ConsumerConfig,
     requests: JoinSet<Landed>,
-    busy: BTreeSet<i32>,
     /// The partitions with a fetch in flight, by broker.
     asked: BTreeMap<i32, BTreeSet<TopicPartition>>,
 }
 
 impl Fetcher {
     pub(super) fn new(cluster: Cluster, config: ConsumerConfig) -> Self {
-        Self { cluster, config, requests: JoinSet::new(), busy: BTreeSet::new(), asked: BTreeMap::new() }
+        Self { cluster, config, requests: JoinSet::new(), asked: BTreeMap::new() }
     }
 
     /// Sends fetches to the leaders that have none in flight.
@@ -89,12 +88,11 @@ impl Fetcher {
         for want in wants {
             let broker = want.leader.broker;
             let is_asked = self.asked.values().any(|asked| asked.contains(&want.partition));
-            if !self.busy.contains(&broker) && !is_asked {
+            if !self.asked.contains_key(&broker) && !is_asked {
                 by_leader.entry(broker).or_default().push(want);
             }
         }
         for (broker, wants) in by_leader {
-            self.busy.insert(broker);
             self.asked.insert(broker, wants.iter().map(|want| want.partition.clone()).collect());
             let (cluster, config) = (self.cluster.clone(), self.config.clone());
             self.requests.spawn(async move {
@@ -128,11 +126,9 @@ impl Fetcher {
         let Some(Landed { broker, fetched }) = landed else {
             // A task failed and its broker is unknown, so reset them all.
             self.requests.abort_all();
-            self.busy.clear();
             self.asked.clear();
             return Vec::new();
         };
-        self.busy.remove(&broker);
         self.asked.remove(&broker);
         fetched
     }

@@ -80,16 +80,14 @@ pub(super) struct Joined {
 pub(super) struct Membership {
     pub(super) group: Arc<Group>,
     joining: Option<JoinHandle<Result<Joined, ClientError>>>,
-    heartbeats: Option<JoinHandle<()>>,
+    heartbeats: JoinHandle<()>,
     /// The previous assignment and its generation, for `sticky`.
     previous: (Vec<TopicPartition>, i32),
 }
 
 impl Drop for Membership {
     fn drop(&mut self) {
-        for task in [self.heartbeats.take()].into_iter().flatten() {
-            task.abort();
-        }
+        self.heartbeats.abort();
         if let Some(task) = self.joining.take() {
             task.abort();
         }
@@ -271,7 +269,7 @@ impl Group {
 
 impl Membership {
     pub(super) fn new(group: Arc<Group>) -> Self {
-        let heartbeats = Some(tokio::spawn(heartbeats(Arc::clone(&group))));
+        let heartbeats = tokio::spawn(heartbeats(Arc::clone(&group)));
         Self { group, joining: None, heartbeats, previous: (Vec::new(), -1) }
     }
 
@@ -403,8 +401,7 @@ impl Group {
         })?;
         let assigned = assign::heard(assignment.assigned_partitions);
         let assigned = assigned.map(|(topic, partition)| TopicPartition::new(topic, partition)).collect();
-        let mut state = self.lock();
-        state.generation = joined.generation_id;
+        self.lock().generation = joined.generation_id;
         Ok(Joined { assigned, counts })
     }
 

@@ -39,8 +39,7 @@ pub(super) async fn run(shared: Weak<Shared>) {
     let mut under_way: HashMap<i32, usize> = HashMap::new();
     loop {
         let Some(shared) = shared.upgrade() else { return };
-        let step = step(&shared, &mut requests, &mut under_way);
-        if step.await {
+        if step(&shared, &mut requests, &mut under_way).await {
             return;
         }
         let now = Instant::now();
@@ -361,11 +360,10 @@ async fn identity(cluster: &Cluster) -> Result<Identity, ClientError> {
         transaction_timeout_ms: i32::MAX,
         ..Default::default()
     };
-    let again = true;
     let ask = || async {
         let answer = cluster.some().await?.ask(&request).await?;
         check("InitProducerId", || "a producer".to_owned(), answer.error_code, None)?;
         Ok(Identity { id: answer.producer_id, epoch: answer.producer_epoch })
     };
-    cluster.retry("InitProducerId", again, ask).await
+    cluster.retry("InitProducerId", true, ask).await
 }

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use highwater_client::admin::Admin;
-use highwater_client::consumer::OffsetReset;
-use highwater_client::{Consumer, ConsumerConfig, Producer, ProducerConfig, TopicPartition};
+use highwater_client::{Producer, ProducerConfig, TopicPartition};
 
-use crate::support::{create, read, run, serve, values, write};
+use crate::support::{create, from_start, read, run, serve, values, write};
 
 #[test]
 fn leader_dies_underway_each_record_is_written_once_and_in_order() {
@@ -25,9 +24,7 @@ fn leader_dies_underway_each_record_is_written_once_and_in_order() {
         });
         servers.kill(leader).await;
         writing.await.expect("all were written");
-        let config = ConsumerConfig { auto_offset_reset: OffsetReset::Earliest, ..ConsumerConfig::default() };
-        let mut consumer = Consumer::new(cluster, config).expect("a consumer");
-        consumer.assign(vec![of]).expect("assigned");
+        let mut consumer = from_start(cluster, of);
         let mut records = read(&mut consumer, 3000).await;
         records.extend(consumer.poll(Duration::from_millis(200)).await.expect("polled"));
         let expected: Vec<String> = (0..3000).map(|number| number.to_string()).collect();

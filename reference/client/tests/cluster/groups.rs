@@ -9,7 +9,7 @@ use highwater_client::consumer::OffsetReset;
 use highwater_client::{Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, TopicPartition};
 use tokio::time::Instant;
 
-use crate::support::{PATIENCE, create, read, run, serve, values, write};
+use crate::support::{PATIENCE, create, read, run, serve, values, with_topic, write};
 
 fn member(cluster: &Cluster, assignor: Assignor) -> Consumer {
     let config = ConsumerConfig {
@@ -67,11 +67,8 @@ fn two_members_share_partitions_and_the_one_left_gets_them_all() {
 
 #[test]
 fn member_that_comes_back_goes_on_where_the_group_was() {
-    run(async {
-        let servers = serve(1).await;
-        let cluster = servers.cluster().await;
+    with_topic(1, async |cluster| {
         let admin = Admin::new(cluster.clone());
-        create(&admin, "t", 1, 1).await;
         let producer = Producer::new(cluster.clone(), ProducerConfig::default()).expect("a producer");
         write(&producer, "t", 0..10).await;
         let mut consumer = member(&cluster, Assignor::Range);
@@ -87,6 +84,5 @@ fn member_that_comes_back_goes_on_where_the_group_was() {
         assert_eq!(&*groups[0].group_id, "g");
         assert_eq!(&*admin.describe_group(&"g".into()).await.expect("an answer").group_state, "Empty");
         admin.delete_group(&"g".into()).await.expect("deleted");
-        servers.end().await;
     });
 }

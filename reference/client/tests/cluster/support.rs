@@ -4,8 +4,9 @@ use std::future::Future;
 use std::time::Duration;
 
 use highwater_client::admin::Admin;
-use highwater_client::consumer::ConsumedRecord;
-use highwater_client::{Cluster, ClusterConfig, Consumer, Producer};
+use highwater_client::consumer::{ConsumedRecord, OffsetReset};
+use highwater_client::producer::Record;
+use highwater_client::{Cluster, ClusterConfig, Consumer, ConsumerConfig, Producer, TopicPartition};
 use highwater_core::NodeId;
 use highwater_server::Server;
 use tokio::time::{Instant, timeout};
@@ -70,6 +71,25 @@ impl Servers {
     }
 }
 
+/// Runs a test against one server that has the topic `t` with this many partitions.
+pub(crate) fn with_topic(partitions: i32, test: impl AsyncFnOnce(Cluster)) {
+    run(async {
+        let servers = serve(1).await;
+        let cluster = servers.cluster().await;
+        create(&Admin::new(cluster.clone()), "t", partitions, 1).await;
+        test(cluster).await;
+        servers.end().await;
+    });
+}
+
+/// A consumer of one partition that starts at its first record.
+pub(crate) fn from_start(cluster: Cluster, partition: TopicPartition) -> Consumer {
+    let config = ConsumerConfig { auto_offset_reset: OffsetReset::Earliest, ..ConsumerConfig::default() };
+    let mut consumer = Consumer::new(cluster, config).expect("a consumer");
+    consumer.assign(vec![partition]).expect("assigned");
+    consumer
+}
+
 pub(crate) async fn create(admin: &Admin, name: &str, partitions: i32, replicas: i16) {
     let results =
         admin.create_topics(vec![topic(name, partitions, replicas)], false).await.expect("an answer");
@@ -93,8 +113,7 @@ pub(crate) async fn create(admin: &Admin, name: &str, partitions: i32, replicas:
 pub(crate) async fn write(producer: &Producer, topic: &str, numbers: std::ops::Range<u32>) {
     let mut deliveries = Vec::new();
     for number in numbers {
-        let record =
-            highwater_client::producer::Record::new(topic, number.to_string()).key(number.to_string());
+        let record = Record::new(topic, number.to_string()).key(number.to_string());
         deliveries.push(producer.send(record).await.expect("taken"));
     }
     for delivery in deliveries {

@@ -2,55 +2,26 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::Parser;
 use highwater_core::batch::{Codec, ControlRecord, control_batch};
 use highwater_core::producer::Producers;
-use highwater_tool::dump_log::{DumpLogArgs, run};
+use highwater_tool::dump_log::run;
 use highwater_tool::{ExitKind, ToolError};
 use proptest::prelude::*;
-use tempfile::TempDir;
 
 use crate::files::{self, NOW, batch, compressed, metadata_batch, metadata_records};
+use crate::running::{LOG, Output, capture, file};
 
-const LOG: &str = "00000000000000000000.log";
-
-#[derive(Debug, Parser)]
-struct Cli {
-    #[command(flatten)]
-    args: DumpLogArgs,
-}
-
-struct Dumped {
-    out: String,
-    err: String,
-    kind: ExitKind,
-}
-
-fn try_dump(options: &[&str], files: &[&Path]) -> Result<Dumped, ToolError> {
+fn try_dump(options: &[&str], files: &[&Path]) -> Result<Output, ToolError> {
     let files: Vec<String> = files.iter().map(|path| path.display().to_string()).collect();
-    let files = files.join(",");
-    let words = ["dump-log", "--files", &files].into_iter().chain(options.iter().copied());
-    let cli = Cli::try_parse_from(words).unwrap_or_else(|error| panic!("{error}"));
-    let (mut out, mut err) = (Vec::new(), Vec::new());
-    let kind = run(&cli.args, &mut out, &mut err)?;
-    let text = |bytes| String::from_utf8(bytes).expect("text");
-    Ok(Dumped { out: text(out), err: text(err), kind })
+    capture(&[&["--files", &files.join(",")], options].concat(), |args, out, err| run(args, out, err))
 }
 
-fn dump(options: &[&str], path: &Path) -> Dumped {
+pub(crate) fn dump(options: &[&str], path: &Path) -> Output {
     try_dump(options, &[path]).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Writes these bytes to a file, and returns it with its temporary directory.
-fn file(name: &str, bytes: &[u8]) -> (TempDir, PathBuf) {
-    let directory = tempfile::tempdir().expect("a directory");
-    let path = directory.path().join(name);
-    std::fs::write(&path, bytes).expect("a file");
-    (directory, path)
-}
-
 /// The output after the line that names the file.
-fn body(dumped: &Dumped) -> Vec<&str> {
+fn body(dumped: &Output) -> Vec<&str> {
     dumped.out.lines().skip(1).collect()
 }
 
@@ -296,7 +267,7 @@ fn decoders_read_numbers_and_unknown_ones_are_refused() {
         "org.apache.kafka.tools.api.LongDecoder",
     ];
     assert!(dump(&options, &path).out.ends_with("key: 7 payload: -2\n"));
-    let error = try_dump(&["--value-decoder-class", "a.B"], &[&path]).err().expect("refused");
+    let error = try_dump(&["--value-decoder-class", "a.B"], &[&path]).expect_err("refused");
     assert_eq!(error.exit_code(), 2);
     assert!(
         error.to_string().starts_with("--value-decoder-class: found \"a.B\", expected one of "),

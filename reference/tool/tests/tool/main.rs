@@ -8,4 +8,5 @@ mod files;
 mod metadata;
 mod offsets;
 mod online;
+mod running;
 mod storage;

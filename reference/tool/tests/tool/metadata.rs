@@ -2,44 +2,24 @@
 
 use std::path::Path;
 
-use clap::Parser;
 use highwater_core::controller::MetadataRecord;
 use highwater_core::quorum::SnapshotId;
 use highwater_log::files::snapshot;
 use highwater_tool::metadata::{MetadataArgs, run_with};
 use highwater_tool::{ExitKind, ToolError};
-use tempfile::TempDir;
 
 use crate::files::{NOW, encoded, metadata_batch, metadata_records, open_transaction};
-
-#[derive(Debug, Parser)]
-struct Cli {
-    #[command(flatten)]
-    args: MetadataArgs,
-}
-
-const LOG: &str = "00000000000000000000.log";
-
-fn write(name: &str, bytes: &[u8]) -> TempDir {
-    let directory = tempfile::tempdir().expect("a directory");
-    std::fs::write(directory.path().join(name), bytes).expect("a file");
-    directory
-}
+use crate::running::{LOG, capture, file, parse};
 
 fn shell(options: &[&str], lines: &str) -> Result<(String, String, ExitKind), ToolError> {
-    let cli =
-        Cli::try_parse_from(["metadata"].iter().chain(options)).unwrap_or_else(|error| panic!("{error}"));
-    let (mut out, mut err) = (Vec::new(), Vec::new());
-    let kind = run_with(&cli.args, &mut lines.as_bytes(), &mut out, &mut err)?;
-    let text = |bytes| String::from_utf8(bytes).expect("text");
-    Ok((text(out), text(err), kind))
+    let output = capture(options, |args, out, err| run_with(args, &mut lines.as_bytes(), out, err))?;
+    Ok((output.out, output.err, output.kind))
 }
 
 /// The output of these commands on the tree of [`metadata_records`].
 fn lines(lines: &str) -> String {
-    let directory = write(LOG, &metadata_batch(0, &metadata_records()));
-    let path = directory.path().join(LOG).display().to_string();
-    let (out, err, _) = shell(&["--snapshot", &path], lines).expect("a log");
+    let (_directory, path) = file(LOG, &metadata_batch(0, &metadata_records()));
+    let (out, err, _) = shell(&["--snapshot", &path.to_string_lossy()], lines).expect("a log");
     assert_eq!(err, "");
     out
 }
@@ -136,7 +116,7 @@ fn history_and_manual_are_shown_and_exit_ends() {
 
 #[test]
 fn command_behind_the_options_has_an_exit_code() {
-    let directory = write(LOG, &metadata_batch(0, &metadata_records()));
+    let (directory, _) = file(LOG, &metadata_batch(0, &metadata_records()));
     let path = directory.path().display().to_string();
     let found =
         shell(&["--directory", &path, "cat", "/image/producerIds/nextProducerId"], "").expect("a directory");
@@ -178,9 +158,8 @@ fn what_cannot_be_shown_is_warned_of() {
         metadata_batch(2, &[open_transaction()]),
     ]
     .concat();
-    let directory = write(LOG, &[bytes, vec![0; 70]].concat());
-    let path = directory.path().join(LOG).display().to_string();
-    let (_, err, _) = shell(&["-s", &path, "pwd"], "").expect("a log");
+    let (_directory, path) = file(LOG, &[bytes, vec![0; 70]].concat());
+    let (_, err, _) = shell(&["-s", &path.to_string_lossy(), "pwd"], "").expect("a log");
     let warnings: Vec<&str> = err.lines().collect();
     assert_eq!(warnings.len(), 3, "{err}");
     assert!(warnings[0].contains("the batch length is 0") && warnings[0].ends_with("the rest is not shown"));
@@ -189,9 +168,8 @@ fn what_cannot_be_shown_is_warned_of() {
 }
 
 fn refusal(name: &str, bytes: &[u8]) -> String {
-    let directory = write(name, bytes);
-    let path = directory.path().join(name).display().to_string();
-    let error = shell(&["-s", &path], "").expect_err("a wrong file");
+    let (_directory, path) = file(name, bytes);
+    let error = shell(&["-s", &path.to_string_lossy()], "").expect_err("a wrong file");
     assert_eq!(error.exit_code(), 1);
     error.to_string()
 }
@@ -215,6 +193,6 @@ fn files_that_are_none_of_metadata_are_refused() {
 
 #[test]
 fn arguments_want_one_source() {
-    assert!(Cli::try_parse_from(["metadata", "ls"]).is_err());
-    assert!(Cli::try_parse_from(["metadata", "-s", "a", "-d", "b"]).is_err());
+    assert!(parse::<MetadataArgs>(&["ls"]).is_err());
+    assert!(parse::<MetadataArgs>(&["-s", "a", "-d", "b"]).is_err());
 }

@@ -1,19 +1,14 @@
 //! `dump-log --offsets-decoder` prints group records as Kafka does.
 
-use clap::Parser;
 use highwater_core::Uuid;
 use highwater_core::batch::BatchBuilder;
 use highwater_core::group::assign::{Assignment, Subscription, TopicPartitions};
 use highwater_core::group::{
     GroupMetadataValue, GroupRecord, MemberMetadata, OffsetCommitKey, OffsetCommitValue,
 };
-use highwater_tool::dump_log::{DumpLogArgs, run};
 
-#[derive(Debug, Parser)]
-struct Cli {
-    #[command(flatten)]
-    args: DumpLogArgs,
-}
+use crate::dump_log::dump;
+use crate::running::{LOG, file};
 
 /// The output for records with these keys and values, starting at `key:`.
 fn shown(records: &[(Vec<u8>, Option<Vec<u8>>)]) -> Vec<String> {
@@ -21,16 +16,9 @@ fn shown(records: &[(Vec<u8>, Option<Vec<u8>>)]) -> Vec<String> {
     for (key, value) in records {
         batch.record(7, Some(key), value.as_deref());
     }
-    let directory = tempfile::tempdir().expect("a directory");
-    let path = directory.path().join("00000000000000000000.log");
-    std::fs::write(&path, batch.build()).expect("a file");
-    let path = path.display().to_string();
-    let cli = Cli::try_parse_from(["dump-log", "--offsets-decoder", "--files", &path]).expect("arguments");
-    let mut out = Vec::new();
-    run(&cli.args, &mut out, &mut Vec::new()).expect("a dump");
-    let text = String::from_utf8(out).expect("text");
-    let contents = text.lines().filter_map(|line| Some(line[line.find(" key: ")? + 1..].to_owned()));
-    contents.collect()
+    let (_directory, path) = file(LOG, &batch.build());
+    let text = dump(&["--offsets-decoder"], &path).out;
+    text.lines().filter_map(|line| Some(line[line.find(" key: ")? + 1..].to_owned())).collect()
 }
 
 fn encoded(record: &GroupRecord) -> (Vec<u8>, Option<Vec<u8>>) {

@@ -2,29 +2,21 @@
 
 use std::path::Path;
 
-use clap::Parser;
 use highwater_core::controller::MetadataVersion;
 use highwater_log::disk::RealDisk;
 use highwater_log::files::meta_properties;
 use highwater_log::files::uuid;
 use highwater_server::config::{Bootstrap, ServerConfig};
-use highwater_tool::storage::{StorageArgs, run};
+use highwater_tool::storage::run;
 use highwater_tool::{ExitKind, ToolError};
 use tempfile::TempDir;
 
+use crate::running::capture;
+
 const CLUSTER: &str = "4L6g3nShT-eMCtK--X86sw";
 
-#[derive(Debug, Parser)]
-struct Cli {
-    #[command(flatten)]
-    args: StorageArgs,
-}
-
 fn storage(words: &[&str]) -> Result<(String, ExitKind), ToolError> {
-    let cli = Cli::try_parse_from(["storage"].iter().chain(words)).unwrap_or_else(|error| panic!("{error}"));
-    let (mut out, mut err) = (Vec::new(), Vec::new());
-    let kind = run(&cli.args, &mut out, &mut err)?;
-    Ok((String::from_utf8(out).expect("text"), kind))
+    capture(words, |args, out, err| run(args, out, err)).map(|output| (output.out, output.kind))
 }
 
 /// A property file, with its log directory `data` next to it.
