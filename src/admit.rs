@@ -48,17 +48,8 @@ pub(crate) fn run(arguments: &AdmitArguments) -> Result<Exit, Failure> {
         Some((document, text)) => judge_document(&document, &text),
         None => Judged::from(stream::check_lines(files).map_err(bad_lines)?),
     };
-    if let Some(sink) = &json {
-        sink.write(&format!("{:#}\n", judged.json))?;
-    }
-    if !json.is_some_and(|sink| sink.is_stdout()) {
-        output::print(&format!(
-            "{} events, model {}: {}\n",
-            judged.events,
-            arguments.model,
-            judged.text.trim_end()
-        ))?;
-    }
+    let text = format!("{} events, model {}: {}\n", judged.events, arguments.model, judged.text.trim_end());
+    output::report(json.as_ref(), &judged.json, &text)?;
     Ok(judged.exit)
 }
 

@@ -1,26 +1,22 @@
 //! `highwater compare`: compares quorum and ZooKeeper clusters when their controllers die or pause.
 
-use highwater_cluster::{ClusterError, compare};
+use highwater_cluster::compare;
 
 use crate::arguments::ComparisonArguments;
 use crate::output::{self, Exit, Failure};
 
 pub(crate) fn run(arguments: &ComparisonArguments) -> Result<Exit, Failure> {
-    let program = std::env::current_exe()
-        .map_err(|error| Failure::usage(format!("cannot find the path of this executable: {error}")))?;
+    let program = crate::cluster::program()?;
     let [json, svg] = output::open_all([("--json", &arguments.json), ("--svg", &arguments.svg)])?;
     // Each proxied connection takes two file descriptors here.
-    crate::broker::raise_open_files();
+    crate::service::raise_open_files();
     let report = match compare::run(&arguments.of, &program, &mut output::say) {
         Ok(report) => report,
         Err(error) => {
             for sink in [&json, &svg].into_iter().flatten() {
                 sink.leave("the comparison did not finish")?;
             }
-            return Err(match error {
-                ClusterError::Refused(why) => Failure::usage(why),
-                ClusterError::Failed(why) => Failure { message: why, exit: Exit::Violated },
-            });
+            return Err(error.into());
         }
     };
     // If a report goes to standard output, nothing else does.

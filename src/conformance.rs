@@ -4,10 +4,8 @@ mod explore;
 mod init;
 mod interrupt;
 
-use std::io::IsTerminal;
 use std::path::Path;
-use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use comfy_table::{ContentArrangement, Table, presets};
 use highwater_conformance::explore::{Explored, Part, unfinished};
@@ -17,11 +15,11 @@ use highwater_conformance::report::{CaseReport, Outcome, Report, html, junit, te
 use highwater_conformance::scenario::Demand;
 use highwater_conformance::suite::{self, Item, Observer, Options, kill};
 use highwater_conformance::targets::Extension;
-use indicatif::{ProgressBar, ProgressStyle};
 
 use self::interrupt::Collector;
 use crate::arguments::{ConformanceArguments, ConformanceSubcommand, RandomOf};
 use crate::output::{self, Exit, Failure, Sink};
+use crate::progress::Line;
 use crate::{input, searching, targets, witness};
 
 /// Why a case has no verdict if a second interrupt ends the process.
@@ -292,27 +290,17 @@ fn list(items: &[Item], parts: &[Part]) -> String {
 /// long.
 pub(crate) struct Watch {
     label: String,
-    bar: Option<ProgressBar>,
-    said: Mutex<Instant>,
+    status: Line,
+    began: Instant,
 }
-
-/// The interval between plain lines.
-const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Watch {
     pub(crate) fn new(label: String) -> Self {
-        let bar = std::io::stderr().is_terminal().then(|| {
-            let style =
-                ProgressStyle::with_template("{spinner} {wide_msg}").expect("the template is constant");
-            ProgressBar::new_spinner().with_style(style)
-        });
-        Self { label, bar, said: Mutex::new(Instant::now()) }
+        Self { label, status: Line::new(), began: Instant::now() }
     }
 
     pub(crate) fn finish(&self) {
-        if let Some(bar) = &self.bar {
-            bar.finish_and_clear();
-        }
+        self.status.clear();
     }
 }
 
@@ -322,17 +310,7 @@ impl Observer for Watch {
     }
 
     fn progress(&self, line: &str) {
-        let line = format!("{}  {line}", self.label);
-        if let Some(bar) = &self.bar {
-            bar.set_message(line);
-            bar.tick();
-            return;
-        }
-        let Ok(mut said) = self.said.lock() else { return };
-        if said.elapsed() >= PLAIN_INTERVAL {
-            *said = Instant::now();
-            output::say(&line);
-        }
+        self.status.update(self.began.elapsed(), format!("{}  {line}", self.label));
     }
 
     fn goes_on(&self) -> bool {

@@ -38,6 +38,8 @@ mod progress;
 mod replay;
 mod rules;
 mod searching;
+#[cfg(feature = "full")]
+mod service;
 #[cfg(feature = "suite")]
 mod simulate;
 #[cfg(feature = "suite")]

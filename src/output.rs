@@ -55,6 +55,12 @@ impl Failure {
         Self { message: message.into(), exit: Exit::Usage }
     }
 
+    /// A server, cluster or tool failed at its work.
+    #[cfg(feature = "full")]
+    pub(crate) fn failed(message: String) -> Self {
+        Self { message, exit: Exit::Violated }
+    }
+
     pub(crate) fn output(target: &Path, error: &io::Error) -> Self {
         Self::usage(format!("{}: cannot be written: {error}", target.display()))
     }

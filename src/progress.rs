@@ -1,6 +1,5 @@
 //! Shows a search's progress on standard error: one updating line on a terminal, otherwise plain lines.
 
-use std::cell::Cell;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -16,11 +15,55 @@ use crate::output;
 /// The interval between plain lines.
 const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
 
+/// A progress line: redrawn in place on a terminal, otherwise printed now and then.
+#[derive(Default)]
+pub(crate) struct Line {
+    bar: Option<ProgressBar>,
+    /// When the last plain line was printed.
+    printed: Mutex<Duration>,
+}
+
+impl Line {
+    pub(crate) fn new() -> Self {
+        let bar = std::io::stderr().is_terminal().then(|| {
+            let style =
+                ProgressStyle::with_template("{spinner} {wide_msg}").expect("the template is constant");
+            ProgressBar::new_spinner().with_style(style)
+        });
+        Self { bar, ..Self::default() }
+    }
+
+    pub(crate) fn update(&self, elapsed: Duration, text: String) {
+        if let Some(bar) = &self.bar {
+            bar.set_message(text);
+            bar.tick();
+        } else if let Ok(mut printed) = self.printed.lock()
+            && elapsed.saturating_sub(*printed) >= PLAIN_INTERVAL
+        {
+            *printed = elapsed;
+            output::say(&text);
+        }
+    }
+
+    /// Prints a permanent line above this one.
+    fn say(&self, text: &str) {
+        match &self.bar {
+            Some(bar) => bar.suspend(|| output::say(text)),
+            None => output::say(text),
+        }
+    }
+
+    pub(crate) fn clear(&self) {
+        if let Some(bar) = &self.bar {
+            bar.finish_and_clear();
+        }
+    }
+}
+
 /// Shows the progress of one search.
 pub(crate) struct Shown {
     label: String,
-    bar: Option<ProgressBar>,
-    said: Mutex<Cell<Duration>>,
+    status: Line,
     /// Where the search spills when memory runs out.
     spill: Option<PathBuf>,
     disk_bytes: AtomicU64,
@@ -33,20 +76,14 @@ pub(crate) struct Shown {
 impl Shown {
     /// Starts showing a search's progress.
     pub(crate) fn new(label: String) -> Self {
-        let bar = std::io::stderr().is_terminal().then(|| {
-            let style =
-                ProgressStyle::with_template("{spinner} {wide_msg}").expect("the template is constant");
-            ProgressBar::new_spinner().with_style(style)
-        });
-        Self { bar, is_silent: false, ..Self::silent(label) }
+        Self { status: Line::new(), is_silent: false, ..Self::silent(label) }
     }
 
     /// Shows only errors.
     pub(crate) fn silent(label: String) -> Self {
         Self {
             label,
-            bar: None,
-            said: Mutex::default(),
+            status: Line::default(),
             spill: None,
             disk_bytes: AtomicU64::new(0),
             represented: None,
@@ -66,9 +103,7 @@ impl Shown {
 
     /// Clears the progress line.
     pub(crate) fn finish(&self) {
-        if let Some(bar) = &self.bar {
-            bar.finish_and_clear();
-        }
+        self.status.clear();
     }
 
     fn line(&self, progress: &Progress) -> String {
@@ -128,27 +163,17 @@ fn left(progress: &Progress, rate: f64) -> String {
     if shrinking && seconds >= 1.0 { format!("  at least {seconds:.0}s left") } else { String::new() }
 }
 
-impl Shown {
-    /// Prints a permanent line above the progress line.
-    fn say(&self, text: &str) {
-        match &self.bar {
-            Some(bar) => bar.suspend(|| output::say(text)),
-            None => output::say(text),
-        }
-    }
-}
-
 impl Observer for Shown {
     fn checkpoint(&self, saved: Result<Saved, &str>) {
         match saved {
             _ if self.is_silent => {}
-            Ok(Saved { level, bytes, took }) => self.say(&format!(
+            Ok(Saved { level, bytes, took }) => self.status.say(&format!(
                 "{}  checkpoint after level {level}: {} in {:.1}s",
                 self.label,
                 ByteSize(bytes),
                 took.as_secs_f64()
             )),
-            Err(reason) => self.say(&format!("{}  no more checkpoints: {reason}", self.label)),
+            Err(reason) => self.status.say(&format!("{}  no more checkpoints: {reason}", self.label)),
         }
     }
 
@@ -163,7 +188,7 @@ impl Observer for Shown {
     fn spill(&self, bytes: Result<u64, &str>) {
         match bytes {
             Ok(bytes) => self.disk_bytes.store(bytes, Relaxed),
-            Err(reason) => self.say(&format!(
+            Err(reason) => self.status.say(&format!(
                 "{}  cannot spill to {reason}; free some space there, or give --spill another disk",
                 self.label
             )),
@@ -171,19 +196,8 @@ impl Observer for Shown {
     }
 
     fn progress(&self, progress: &Progress) {
-        match &self.bar {
-            _ if self.is_silent => {}
-            Some(bar) => {
-                bar.set_message(self.line(progress));
-                bar.tick();
-            }
-            None => {
-                let Ok(said) = self.said.lock() else { return };
-                if progress.elapsed.saturating_sub(said.get()) >= PLAIN_INTERVAL {
-                    said.set(progress.elapsed);
-                    output::say(&self.line(progress));
-                }
-            }
+        if !self.is_silent {
+            self.status.update(progress.elapsed, self.line(progress));
         }
     }
 }

@@ -56,14 +56,17 @@ pub(crate) fn options(resources: &Resources) -> Result<Options<'static>, Failure
             "--time 0s: the limit must be positive; give a second or more, or omit the flag",
         ));
     }
-    let cores = thread::available_parallelism().map_or(1, usize::from);
     Ok(Options {
-        threads: resources.threads.map_or(cores, usize::from),
+        threads: resources.threads.map_or_else(cores, usize::from),
         memory_bytes_max: resources.memory.map(|memory| memory.as_u64()).or_else(memory_default),
         time_max: resources.time,
         cancel: Some(&INTERRUPTED),
         ..Options::default()
     })
+}
+
+pub(crate) fn cores() -> usize {
+    thread::available_parallelism().map_or(1, usize::from)
 }
 
 /// Whether the user asked to stop.

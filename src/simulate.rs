@@ -43,7 +43,7 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
     }
     let (from, count) = (arguments.from, arguments.seeds.unwrap_or(SEEDS));
     let began = Instant::now();
-    let threads = arguments.threads.map_or_else(cores, usize::from);
+    let threads = arguments.threads.map_or_else(searching::cores, usize::from);
     let sweep = sweep(from, count, threads, &wishes, &|| !searching::interrupted())
         .map_err(|error| Failure::usage(error.to_string()))?;
     // Machine-dependent figures go to standard error, so that the same seeds print the same output.
@@ -59,7 +59,7 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
 /// Measures what clients notice under each fault. A table that differs from the expected file is a violation.
 fn pace(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     let expected = expected(arguments)?;
-    let threads = arguments.threads.map_or_else(cores, usize::from);
+    let threads = arguments.threads.map_or_else(searching::cores, usize::from);
     match pace::measure(threads) {
         Ok(rows) => compared(arguments, expected.as_deref(), &pace::table(&rows)),
         Err((trouble, violation)) => {
@@ -89,7 +89,7 @@ fn compared(arguments: &SimulateArguments, expected: Option<&str>, table: &str) 
 /// Searches for every flaw. A survivor is a violation, and so is a table that differs from the expected file.
 fn kill_table(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     let expected = expected(arguments)?;
-    let threads = arguments.threads.map_or_else(cores, usize::from);
+    let threads = arguments.threads.map_or_else(searching::cores, usize::from);
     let unknown = |error: &dyn std::fmt::Display| Failure::usage(error.to_string());
     let text = expected.as_deref().unwrap_or_default();
     let confirmed = kill::confirm(text, threads, &|| !searching::interrupted());
@@ -117,10 +117,6 @@ fn kill_table(arguments: &SimulateArguments) -> Result<Exit, Failure> {
             Ok(Exit::Violated)
         }
     }
-}
-
-fn cores() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 fn wishes(arguments: &SimulateArguments) -> Wishes {

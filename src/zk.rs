@@ -1,6 +1,5 @@
 //! `highwater zk`: a shell for any ZooKeeper. Its commands, flags and output follow `zkCli.sh`.
 
-use std::fmt::Write;
 use std::io::{self, BufRead, IsTerminal};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -100,11 +99,7 @@ pub(crate) fn run(arguments: &ZkArguments) -> Result<Exit, Failure> {
             .connect(&arguments.server);
         let connected = tokio::time::timeout(arguments.timeout, connecting).await;
         let failed = |why: &str| {
-            let server = &arguments.server;
-            Failure {
-                message: format!("{server}: {why}. Is it running and serving clients?"),
-                exit: Exit::Violated,
-            }
+            Failure::failed(format!("{}: {why}. Is it running and serving clients?", arguments.server))
         };
         let client =
             connected.map_err(|_| failed("no response"))?.map_err(|error| failed(&error.to_string()))?;
@@ -194,10 +189,9 @@ async fn execute(client: &Client, words: &[String]) -> Result<bool, Failure> {
         return Ok(false);
     }
     let path = line.path().to_owned();
-    let answer = answer(client, line)
-        .await
-        .map_err(|error| Failure { message: format!("{path}: {}", told(&error)), exit: Exit::Violated })?;
-    output::print(&answer)?;
+    let text =
+        answer(client, line).await.map_err(|error| Failure::failed(format!("{path}: {}", told(&error))))?;
+    output::print(&text)?;
     Ok(true)
 }
 
@@ -221,20 +215,14 @@ impl Line {
 async fn answer(client: &Client, line: Line) -> Result<String, Error> {
     let mut text = String::new();
     match line {
-        Line::Ls { recursive: true, path, .. } => {
-            for path in below(client, path).await? {
-                text.push_str(&path);
-                text.push('\n');
-            }
-        }
+        Line::Ls { recursive: true, path, .. } => text = below(client, path).await?.join("\n") + "\n",
         Line::Ls { stat, path, .. } => {
             let (mut children, numbers) = client.get_children(&path).await?;
             children.sort();
-            text = format!(
-                "[{}]\n{}",
-                children.join(", "),
-                if stat { described(&numbers) } else { String::new() }
-            );
+            text = format!("[{}]\n", children.join(", "));
+            if stat {
+                text.push_str(&described(&numbers));
+            }
         }
         Line::Get { stat, path } => {
             let (data, numbers) = client.get_data(&path).await?;
@@ -271,9 +259,7 @@ async fn answer(client: &Client, line: Line) -> Result<String, Error> {
                 }
             }
         }
-        Line::Stat { path } => {
-            text = described(&client.check_stat(&path).await?.ok_or(Error::NoNode)?);
-        }
+        Line::Stat { path } => text = described(&client.check_stat(&path).await?.ok_or(Error::NoNode)?),
         Line::Sync { path } => client.sync(&path).await?,
         Line::Quit => {}
     }
@@ -305,20 +291,20 @@ fn described(stat: &Stat) -> String {
         let since = Duration::from_millis(u64::try_from(milliseconds).unwrap_or_default());
         humantime::format_rfc3339_millis(UNIX_EPOCH + since)
     };
-    let mut text = String::new();
-    // Writing to a string cannot fail.
-    let _ = writeln!(text, "cZxid = {:#x}", stat.czxid)
-        .and_then(|()| writeln!(text, "ctime = {}", time(stat.ctime)))
-        .and_then(|()| writeln!(text, "mZxid = {:#x}", stat.mzxid))
-        .and_then(|()| writeln!(text, "mtime = {}", time(stat.mtime)))
-        .and_then(|()| writeln!(text, "pZxid = {:#x}", stat.pzxid))
-        .and_then(|()| writeln!(text, "cversion = {}", stat.cversion))
-        .and_then(|()| writeln!(text, "dataVersion = {}", stat.version))
-        .and_then(|()| writeln!(text, "aclVersion = {}", stat.aversion))
-        .and_then(|()| writeln!(text, "ephemeralOwner = {:#x}", stat.ephemeral_owner))
-        .and_then(|()| writeln!(text, "dataLength = {}", stat.data_length))
-        .and_then(|()| writeln!(text, "numChildren = {}", stat.num_children));
-    text
+    let fields = [
+        format!("cZxid = {:#x}", stat.czxid),
+        format!("ctime = {}", time(stat.ctime)),
+        format!("mZxid = {:#x}", stat.mzxid),
+        format!("mtime = {}", time(stat.mtime)),
+        format!("pZxid = {:#x}", stat.pzxid),
+        format!("cversion = {}", stat.cversion),
+        format!("dataVersion = {}", stat.version),
+        format!("aclVersion = {}", stat.aversion),
+        format!("ephemeralOwner = {:#x}", stat.ephemeral_owner),
+        format!("dataLength = {}", stat.data_length),
+        format!("numChildren = {}", stat.num_children),
+    ];
+    fields.join("\n") + "\n"
 }
 
 /// Describes an error and what to do about it.

@@ -1,0 +1,121 @@
+//! What the processes of `highwater broker` and `highwater coordination` share: logging, threads and signals.
+
+use std::io::{self, IsTerminal};
+
+use tokio::runtime::Builder;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tracing_subscriber::filter::LevelFilter;
+
+use crate::arguments::LogLevel;
+use crate::output::{self, Exit, Failure};
+
+/// Sets this process up for a server.
+pub(crate) fn prepare(level: LogLevel, until_end_of_input: bool) -> Result<(), Failure> {
+    log_to_stderr(level);
+    raise_open_files();
+    if until_end_of_input { end_with_input() } else { Ok(()) }
+}
+
+/// Runs a server on this many threads. `owner` names it in errors.
+pub(crate) fn run(
+    threads: usize,
+    owner: &str,
+    serve: impl AsyncFnOnce(Signals) -> Result<Exit, Failure>,
+) -> Result<Exit, Failure> {
+    let runtime = match threads {
+        0 | 1 => Builder::new_current_thread().enable_all().build(),
+        _ => Builder::new_multi_thread().worker_threads(threads).thread_name("network").enable_all().build(),
+    };
+    let runtime =
+        runtime.map_err(|error| Failure::usage(format!("cannot start the {owner}'s threads: {error}")))?;
+    let exit = highwater_server::block_on(&runtime, async { serve(Signals::listen()?).await });
+    // The only remaining tasks are connections to clients that are not reading.
+    runtime.shutdown_background();
+    exit
+}
+
+/// Raises the open file limit to the maximum. Each replica and each connection holds one file.
+pub(crate) fn raise_open_files() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    let found = getrlimit(Resource::Nofile);
+    let wanted = Rlimit { current: found.maximum, ..found };
+    if found.current != wanted.current
+        && let Err(error) = setrlimit(Resource::Nofile, wanted)
+    {
+        let current = found.current.unwrap_or_default();
+        tracing::warn!("cannot raise the limit of {current} open files: {error}");
+    }
+}
+
+fn log_to_stderr(level: LogLevel) {
+    let level = match level {
+        LogLevel::Error => LevelFilter::ERROR,
+        LogLevel::Warn => LevelFilter::WARN,
+        LogLevel::Info => LevelFilter::INFO,
+        LogLevel::Debug => LevelFilter::DEBUG,
+        LogLevel::Trace => LevelFilter::TRACE,
+    };
+    tracing_subscriber::fmt()
+        .with_writer(io::stderr)
+        .with_ansi(io::stderr().is_terminal())
+        .with_max_level(level)
+        .with_target(false)
+        .init();
+}
+
+/// Exits the process, as in a crash, when standard input closes. That means the parent is gone, and the
+/// cluster with it.
+fn end_with_input() -> Result<(), Failure> {
+    let watch = || {
+        // Treat a read error as end of input.
+        let _ = io::copy(&mut io::stdin(), &mut io::sink());
+        output::complain("standard input closed; exiting immediately (--until-end-of-input)");
+        std::process::exit(i32::from(Exit::Violated as u8));
+    };
+    let thread = std::thread::Builder::new().name("input".to_owned()).spawn(watch);
+    thread.map(drop).map_err(|error| Failure::usage(format!("cannot start a thread: {error}")))
+}
+
+/// The shutdown signals.
+pub(crate) struct Signals {
+    interrupt: Signal,
+    terminate: Signal,
+}
+
+impl Signals {
+    fn listen() -> Result<Self, Failure> {
+        let listen = |kind| {
+            signal(kind).map_err(|error| Failure::usage(format!("cannot listen for signals: {error}")))
+        };
+        Ok(Self { interrupt: listen(SignalKind::interrupt())?, terminate: listen(SignalKind::terminate())? })
+    }
+
+    /// The future's result, or `None` if a signal arrives first.
+    pub(crate) async fn race<T>(&mut self, future: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            result = future => Some(result),
+            _ = self.interrupt.recv() => None,
+            _ = self.terminate.recv() => None,
+        }
+    }
+
+    /// Waits for a signal. Fails if the server has `ended` before that.
+    pub(crate) async fn wait(
+        &mut self,
+        ended: impl Future<Output = Result<(), String>>,
+    ) -> Result<(), Failure> {
+        self.race(ended).await.map_or(Ok(()), |ended| Err(Failure::failed(ended.err().unwrap_or_default())))
+    }
+
+    /// Waits until the server has `stopped`, or for a second signal.
+    pub(crate) async fn stop(
+        &mut self,
+        stopped: impl Future<Output = Result<(), String>>,
+    ) -> Result<Exit, Failure> {
+        let stopped = self
+            .race(stopped)
+            .await
+            .unwrap_or_else(|| Err("stopped immediately on the second signal".to_owned()));
+        stopped.map(|()| Exit::Holds).map_err(Failure::failed)
+    }
+}
