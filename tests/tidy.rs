@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use highwater_model::catalogue;
 use highwater_model::family::Card;
 use highwater_simulation::kill;
+use schemars::schema_for;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -210,16 +211,10 @@ fn clauses_named_in_code_are_defined_in_specs() {
 
 #[test]
 fn clauses_defined_in_specs_are_used_by_a_rule_or_claim() {
-    let used: BTreeSet<&str> = cards()
-        .iter()
-        .flat_map(|card| {
-            card.rules
-                .iter()
-                .map(|rule| rule.clause)
-                .chain(card.claims.iter().map(|claim| claim.clause))
-                .collect::<Vec<_>>()
-        })
-        .collect();
+    let cards = cards();
+    let of_rules = cards.iter().flat_map(|card| &card.rules).map(|rule| rule.clause);
+    let of_claims = cards.iter().flat_map(|card| &card.claims).map(|claim| claim.clause);
+    let used: BTreeSet<&str> = of_rules.chain(of_claims).collect();
     let models: BTreeSet<&str> = catalogue().iter().map(|entry| entry.name()).collect();
     for (clause, line) in defined() {
         let of_a_model = clause.split('/').next().is_some_and(|family| models.contains(family));
@@ -279,7 +274,7 @@ fn flaw_pages_belong_to_a_flaw() {
 #[test]
 fn flaws_of_cores_have_pages_that_name_rules_clause_and_command() {
     let of_models: BTreeSet<&str> =
-        cards().iter().flat_map(|card| card.flaws.iter().map(|flaw| flaw.id).collect::<Vec<_>>()).collect();
+        cards().into_iter().flat_map(|card| card.flaws).map(|flaw| flaw.id).collect();
     for flaw in core_flaws() {
         let path = root().join("specs/flaws").join(format!("{}.md", flaw.id));
         let page = read(&path);
@@ -511,30 +506,16 @@ fn scenarios_shown_in_specs_play_on_the_model() {
 #[test]
 fn schemas_in_specs_are_fresh() {
     let schemas = [
-        ("report", serde_json::to_string_pretty(&schemars::schema_for!(highwater_model::family::Report))),
-        ("story", serde_json::to_string_pretty(&schemars::schema_for!(highwater_model::trace::Story))),
-        (
-            "conformance",
-            serde_json::to_string_pretty(&schemars::schema_for!(highwater_conformance::report::Report)),
-        ),
-        (
-            "scenario",
-            serde_json::to_string_pretty(&schemars::schema_for!(highwater_conformance::scenario::Scenario)),
-        ),
-        (
-            "adapter",
-            serde_json::to_string_pretty(&schemars::schema_for!(
-                highwater_conformance::targets::exec::protocol::Message
-            )),
-        ),
-        (
-            "trace",
-            serde_json::to_string_pretty(&schemars::schema_for!(highwater_conformance::admission::Trace)),
-        ),
+        ("report", schema_for!(highwater_model::family::Report)),
+        ("story", schema_for!(highwater_model::trace::Story)),
+        ("conformance", schema_for!(highwater_conformance::report::Report)),
+        ("scenario", schema_for!(highwater_conformance::scenario::Scenario)),
+        ("adapter", schema_for!(highwater_conformance::targets::exec::protocol::Message)),
+        ("trace", schema_for!(highwater_conformance::admission::Trace)),
     ];
     for (name, schema) in schemas {
         let path = root().join(format!("specs/{name}.schema.json"));
-        let fresh = schema.expect("a schema is JSON");
+        let fresh = serde_json::to_string_pretty(&schema).expect("a schema is JSON");
         assert!(
             read(&path).trim_end() == fresh,
             "{}: is stale; write it anew with: highwater schema {name} > specs/{name}.schema.json",

@@ -1,6 +1,6 @@
 //! `highwater adapter`, and the suite's targets served through the adapter protocol.
 
-use std::process::{Command, Output};
+use std::process::Output;
 
 use highwater_conformance::case::cases;
 use highwater_conformance::play::{Verdict, play};
@@ -9,6 +9,8 @@ use highwater_conformance::targets::model::Models;
 use highwater_conformance::targets::reference::Reference;
 use highwater_conformance::targets::{Builder, Capability};
 
+use crate::support::{command, contains, ends, scratch, utf8};
+
 const HIGHWATER: &str = env!("CARGO_BIN_EXE_highwater");
 
 fn serve(target: &str) -> String {
@@ -16,7 +18,7 @@ fn serve(target: &str) -> String {
 }
 
 fn check(arguments: &[&str]) -> Output {
-    Command::new(HIGHWATER).args(["adapter", "check"]).args(arguments).output().expect("it can be run")
+    command(&["adapter", "check"]).args(arguments).output().expect("it can be run")
 }
 
 fn text(bytes: &[u8]) -> String {
@@ -118,9 +120,9 @@ fn check_writes_its_report_as_json() {
 #[test]
 fn threads_alone_start_no_more_copies_of_an_adapter() {
     let started = |words: &[&str]| {
-        let log = crate::support::scratch(&format!("copies{}", words.concat())).join("started");
+        let log = scratch(&format!("copies{}", words.concat())).join("started");
         let target = format!("exec:echo >> '{}'; {}", log.display(), serve("model"));
-        crate::support::ends(0, &[&["conformance", "--target", &target, "KH"], words].concat());
+        ends(0, &[&["conformance", "--target", &target, "KH"], words].concat());
         std::fs::read_to_string(log).expect("it was started").lines().count()
     };
     let alone = started(&["--threads", "1"]);
@@ -130,7 +132,7 @@ fn threads_alone_start_no_more_copies_of_an_adapter() {
 
 #[test]
 fn random_schedule_that_fails_only_once_is_still_written() {
-    let directory = crate::support::scratch("fails-once");
+    let directory = scratch("fails-once");
     let (marker, file) = (directory.join("failed"), directory.join("found.scenario"));
     // The adapter exits on the first request to expire a timer.
     let filter = format!(
@@ -138,17 +140,7 @@ fn random_schedule_that_fails_only_once_is_still_written() {
         marker.display()
     );
     let target = format!("exec:{filter} | {}", serve("model"));
-    let words = [
-        "conformance",
-        "--random",
-        "5",
-        "--shrink-runs",
-        "0",
-        "--target",
-        &target,
-        "--scenario",
-        crate::support::utf8(&file),
-    ];
-    crate::support::contains(&crate::support::ends(3, &words), &["is not deterministic"]);
+    let words = ["conformance", "--random", "5", "--shrink-runs", "0", "--target", &target];
+    contains(&ends(3, &[&words[..], &["--scenario", utf8(&file)]].concat()), &["is not deterministic"]);
     assert!(std::fs::read_to_string(file).expect("a scenario").contains("judge: invariants"));
 }

@@ -2,109 +2,98 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
-use std::path::PathBuf;
-use std::process::{Command, Output, Stdio};
+use std::process::Command;
 
-use crate::support::{command, contains, ends, scratch};
-
-fn highwater(arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_highwater")).args(arguments).output().expect("the command runs")
-}
+use crate::support::{command, contains, ends, json, piped, prints, scratch, utf8};
 
 #[test]
 fn bounds_out_of_range_are_refused_with_limit_and_nearest() {
-    contains(&ends(2, &["check", "kraft", "--nodes", "0"]), &["--nodes 0", "nearest is --nodes"]);
-    contains(&ends(2, &["check", "kraft", "--nodes", "9"]), &["--nodes 9", "nearest is --nodes"]);
-    contains(&ends(2, &["check", "kraft", "--epochs", "0"]), &["--epochs 0", "nearest is --epochs"]);
-    contains(&ends(2, &["check", "kraft", "--nodes", "-1"]), &["--nodes -1", "nearest is --nodes"]);
-    contains(&ends(2, &["check", "kraft", "--nodes", "99999999999999999999"]), &["--nodes"]);
+    prints(2, "check kraft --nodes 0", &["--nodes 0", "nearest is --nodes"]);
+    prints(2, "check kraft --nodes 9", &["--nodes 9", "nearest is --nodes"]);
+    prints(2, "check kraft --epochs 0", &["--epochs 0", "nearest is --epochs"]);
+    prints(2, "check kraft --nodes -1", &["--nodes -1", "nearest is --nodes"]);
+    prints(2, "check kraft --nodes 99999999999999999999", &["--nodes"]);
 }
 
 #[test]
 fn bound_of_another_model_is_refused_with_own_bounds() {
-    contains(&ends(2, &["check", "zk-election", "--records", "2"]), &["zk-election", "--records", "it has"]);
+    prints(2, "check zk-election --records 2", &["zk-election", "--records", "it has"]);
 }
 
 #[test]
 fn unknown_model_is_refused_with_nearest() {
-    contains(&ends(2, &["check", "krafft"]), &["krafft", "kraft"]);
+    prints(2, "check krafft", &["krafft", "kraft"]);
 }
 
 #[test]
 fn unknown_flaw_is_refused_with_nearest() {
-    contains(&ends(2, &["check", "kraft", "--flaw", "A99"]), &["--flaw A99", "the nearest is", "A01"]);
+    prints(2, "check kraft --flaw A99", &["--flaw A99", "the nearest is", "A01"]);
 }
 
 #[test]
 fn flaw_of_another_model_is_refused_with_its_model() {
-    contains(&ends(2, &["check", "kraft", "--flaw", "B01"]), &["--flaw B01", "isr"]);
+    prints(2, "check kraft --flaw B01", &["--flaw B01", "isr"]);
 }
 
 #[test]
 fn unknown_rule_and_claim_and_grain_are_refused_with_nearest() {
-    contains(
-        &ends(2, &["check", "kraft", "--without", "comit-gate"]),
-        &["comit-gate", "nearest is commit-gate"],
-    );
-    contains(
-        &ends(2, &["check", "kraft", "--claim", "leader-completness"]),
-        &["nearest is leader-completeness"],
-    );
-    contains(&ends(2, &["check", "kraft", "--grain", "finest"]), &["nearest is fine"]);
+    prints(2, "check kraft --without comit-gate", &["comit-gate", "nearest is commit-gate"]);
+    prints(2, "check kraft --claim leader-completness", &["nearest is leader-completeness"]);
+    prints(2, "check kraft --grain finest", &["nearest is fine"]);
 }
 
 #[test]
 fn contradictory_switches_are_refused() {
-    contains(
-        &ends(2, &["check", "kraft", "--flaw", "A01", "--without", "commit-gate"]),
-        &["--flaw", "--without"],
-    );
-    contains(
-        &ends(2, &["check", "kraft", "--without", "commit-gate", "--without", "commit-gate"]),
-        &["commit-gate", "twice"],
-    );
+    prints(2, "check kraft --flaw A01 --without commit-gate", &["--flaw", "--without"]);
+    prints(2, "check kraft --without commit-gate --without commit-gate", &["commit-gate", "twice"]);
     ends(2, &["check", "--flaw", "A01"]);
     ends(2, &["check", "--svg", "x.svg"]);
 }
 
 #[test]
 fn absurd_resources_are_refused() {
-    contains(&ends(2, &["check", "kraft", "--threads", "0"]), &["--threads"]);
-    contains(&ends(2, &["check", "kraft", "--memory", "1KB"]), &["--memory", "at least"]);
-    contains(&ends(2, &["check", "kraft", "--memory", "much"]), &["--memory"]);
-    contains(&ends(2, &["check", "kraft", "--time", "0s"]), &["--time"]);
+    prints(2, "check kraft --threads 0", &["--threads"]);
+    prints(2, "check kraft --memory 1KB", &["--memory", "at least"]);
+    prints(2, "check kraft --memory much", &["--memory"]);
+    prints(2, "check kraft --time 0s", &["--time"]);
 }
 
 #[test]
 fn unwritable_output_is_refused_before_the_search() {
     // The search would take seconds and print progress, but only the error appears.
-    let text = ends(2, &["check", "kraft", "--deep", "--json", "/nonexistent/report.json"]);
-    contains(&text, &["/nonexistent/report.json", "cannot be written"]);
-    contains(&ends(2, &["check", "kraft", "--svg", "-", "--html", "-"]), &["both write to -"]);
+    prints(
+        2,
+        "check kraft --deep --json /nonexistent/report.json",
+        &["/nonexistent/report.json", "cannot be written"],
+    );
+    prints(2, "check kraft --svg - --html -", &["both write to -"]);
 }
 
 #[test]
 fn unreadable_or_foreign_start_is_refused() {
-    contains(&ends(2, &["check", "kraft", "--from", "/nonexistent.json"]), &["--from /nonexistent.json"]);
+    prints(2, "check kraft --from /nonexistent.json", &["--from /nonexistent.json"]);
     let file = scratch("foreign-start").join("state.json");
     fs::write(&file, "{\"no\": \"state\"}").expect("a file");
-    contains(
-        &ends(2, &["check", "kraft", "--from", file.to_str().expect("UTF-8")]),
-        &["not a state of kraft"],
-    );
+    contains(&ends(2, &["check", "kraft", "--from", utf8(&file)]), &["not a state of kraft"]);
 }
 
 #[test]
 fn search_out_of_time_is_incomplete_and_never_a_pass() {
-    let text = ends(3, &["check", "kraft", "--deep", "--search", "safety", "--time", "1s"]);
-    contains(&text, &["INCOMPLETE", "out of time", "? unknown"]);
+    let text = prints(
+        3,
+        "check kraft --deep --search safety --time 1s",
+        &["INCOMPLETE", "out of time", "? unknown"],
+    );
     assert!(!text.contains("✓ holds"), "{text}");
 }
 
 #[test]
 fn search_out_of_memory_is_incomplete_and_never_a_pass() {
-    let text = ends(3, &["check", "kraft", "--deep", "--search", "safety", "--memory", "32MiB"]);
-    contains(&text, &["INCOMPLETE", "out of memory", "? unknown"]);
+    let text = prints(
+        3,
+        "check kraft --deep --search safety --memory 32MiB",
+        &["INCOMPLETE", "out of memory", "? unknown"],
+    );
     assert!(!text.contains("✓ holds"), "{text}");
 }
 
@@ -113,26 +102,15 @@ fn search_that_spills_finishes_in_memory_that_is_too_small() {
     let directory = scratch("spill");
     let search = ["check", "kraft-voters", "--search", "safety", "--memory", "16MiB"];
     contains(&ends(3, &search), &["out of memory", "--spill"]);
-    contains(
-        &ends(0, &[&search[..], &["--spill", directory.to_str().expect("UTF-8")]].concat()),
-        &["1,334,713"],
-    );
+    contains(&ends(0, &[&search[..], &["--spill", utf8(&directory)]].concat()), &["1,334,713"]);
     assert_eq!(std::fs::read_dir(&directory).expect("the directory").count(), 0);
-    contains(
-        &ends(2, &["check", "kraft", "--spill", "/proc/none"]),
-        &["--spill /proc/none", "cannot be written"],
-    );
+    prints(2, "check kraft --spill /proc/none", &["--spill /proc/none", "cannot be written"]);
 }
 
 #[cfg(unix)]
 #[test]
 fn search_interrupted_is_incomplete_and_never_a_pass() {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_highwater"))
-        .args(["check", "--deep", "--json", "-"])
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("the command runs");
+    let mut child = piped(&mut command(&["check", "--deep", "--json", "-"]));
     // The first progress line shows that the search has started.
     let mut progress = BufReader::new(child.stderr.take().expect("a pipe"));
     progress.read_line(&mut String::new()).expect("a line of progress");
@@ -150,22 +128,8 @@ fn search_interrupted_is_incomplete_and_never_a_pass() {
 fn figure_8_is_found_and_drawn() {
     let directory = scratch("figure-8");
     let (svg, html, json) = (directory.join("f.svg"), directory.join("f.html"), directory.join("f.json"));
-    let path = |path: &PathBuf| path.to_str().expect("UTF-8").to_owned();
-    let text = ends(
-        1,
-        &[
-            "check",
-            "kraft",
-            "--flaw",
-            "A01",
-            "--svg",
-            &path(&svg),
-            "--html",
-            &path(&html),
-            "--json",
-            &path(&json),
-        ],
-    );
+    let files = ["--svg", utf8(&svg), "--html", utf8(&html), "--json", utf8(&json)];
+    let text = ends(1, &[&["check", "kraft", "--flaw", "A01"][..], &files].concat());
     contains(
         &text,
         &["VIOLATED", "leader-completeness", "Figure 8 (a)", "Figure 8 (b)", "Figure 8 (c)", "Figure 8 (d)"],
@@ -182,23 +146,11 @@ fn figure_8_is_found_and_drawn() {
 #[test]
 fn state_of_a_counterexample_starts_a_search() {
     let directory = scratch("seeded");
-    let output = highwater(&["check", "kraft", "--flaw", "A01", "--json", "-"]);
-    let report: serde_json::Value =
-        serde_json::from_slice(&output.stdout).expect("JSON alone on standard output");
+    let report = json(&["check", "kraft", "--flaw", "A01"]);
     let steps = report["runs"][0]["counterexample"]["steps"].as_array().expect("steps").clone();
     let middle = directory.join("middle.json");
     fs::write(&middle, steps[steps.len() / 2]["scene"]["state"].to_string()).expect("a file");
-    let output = highwater(&[
-        "check",
-        "kraft",
-        "--flaw",
-        "A01",
-        "--json",
-        "-",
-        "--from",
-        middle.to_str().expect("UTF-8"),
-    ]);
-    let seeded: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    let seeded = json(&["check", "kraft", "--flaw", "A01", "--from", utf8(&middle)]);
     let rest = seeded["runs"][0]["counterexample"]["steps"].as_array().expect("steps").len();
     // A suffix of a shortest path is a shortest path.
     assert_eq!(rest, steps.len() - steps.len() / 2 - 1);
@@ -207,20 +159,14 @@ fn state_of_a_counterexample_starts_a_search() {
 #[test]
 fn nothing_to_draw_leaves_no_file() {
     let file = scratch("nothing").join("none.svg");
-    let small =
-        ["check", "kraft", "--epochs", "1", "--search", "safety", "--svg", file.to_str().expect("UTF-8")];
+    let small = ["check", "kraft", "--epochs", "1", "--search", "safety", "--svg", utf8(&file)];
     contains(&ends(0, &small), &["not written", "holds"]);
     assert!(!file.exists());
 }
 
 #[test]
 fn closed_pipe_is_no_error() {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_highwater"))
-        .arg("flaws")
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("the command runs");
+    let mut child = piped(&mut command(&["flaws"]));
     drop(child.stdout.take());
     let mut complaint = String::new();
     child.stderr.take().expect("a pipe").read_to_string(&mut complaint).expect("UTF-8");
@@ -230,17 +176,18 @@ fn closed_pipe_is_no_error() {
 
 #[test]
 fn lists_help_completions_and_man_pages_come() {
-    contains(&ends(0, &["--help"]), &["Exit codes", "check", "flaws", "explore"]);
-    contains(&ends(0, &["check", "--help"]), &["--epochs", "--without", "--memory", "Examples"]);
-    contains(&ends(0, &["flaws"]), &["A01", "B01", "D01"]);
-    contains(
-        &ends(0, &["models"]),
+    prints(0, "--help", &["Exit codes", "check", "flaws", "explore"]);
+    prints(0, "check --help", &["--epochs", "--without", "--memory", "Examples"]);
+    prints(0, "flaws", &["A01", "B01", "D01"]);
+    prints(
+        0,
+        "models",
         &["zk-election", "zk-controller", "isr", "kraft", "raft", "kraft-voters", "raft-members"],
     );
-    contains(&ends(0, &["models", "kraft"]), &["commit-gate", "leader-completeness", "A01"]);
-    contains(&ends(0, &["completions", "bash"]), &["highwater"]);
+    prints(0, "models kraft", &["commit-gate", "leader-completeness", "A01"]);
+    prints(0, "completions bash", &["highwater"]);
     let directory = scratch("man");
-    ends(0, &["man", directory.to_str().expect("UTF-8")]);
+    ends(0, &["man", utf8(&directory)]);
     assert!(directory.join("highwater-check.1").exists());
     ends(2, &["man", "/nonexistent"]);
 }
@@ -248,9 +195,7 @@ fn lists_help_completions_and_man_pages_come() {
 #[test]
 fn orbits_represent_the_states_of_the_search_without_symmetry() {
     let report = |model: &[&str], flag: &str| {
-        let output =
-            command(&[&["check", "--search=safety", "--json=-", flag], model].concat()).output().unwrap();
-        serde_json::from_slice::<serde_json::Value>(&output.stdout).unwrap()["runs"][0].clone()
+        json(&[&["check", "--search=safety", flag], model].concat())["runs"][0].take()
     };
     for model in [
         &["kraft", "--epochs=2", "--records=1", "--messages=1"][..],
@@ -264,6 +209,5 @@ fn orbits_represent_the_states_of_the_search_without_symmetry() {
         assert!(reduced["unique"].as_u64() < full["unique"].as_u64(), "{model:?}");
         assert_eq!(reduced["represented"], full["unique"], "{model:?}");
     }
-    let text = ends(0, &["check", "kraft", "--search=safety", "--epochs=1", "--count-states"]);
-    contains(&text, &["the visited orbits represent"]);
+    prints(0, "check kraft --search=safety --epochs=1 --count-states", &["the visited orbits represent"]);
 }

@@ -10,7 +10,7 @@ use std::future::Future;
 use std::io::{BufRead, BufReader};
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -19,6 +19,8 @@ use highwater_client::{Admin, Cluster, ClusterConfig, Producer, ProducerConfig};
 use highwater_wire::messages::create_topics::request::CreatableTopic;
 use serde_json::Value;
 use tempfile::TempDir;
+
+use crate::support::{command, contains, ends, prints, text};
 
 /// The timeout for every wait.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -40,21 +42,6 @@ const QUICK_ON_ZOOKEEPER: [&str; 4] = [
     "replica.lag.time.max.ms=1500",
     "auto.leader.rebalance.enable=false",
 ];
-
-fn highwater() -> Command {
-    Command::new(env!("CARGO_BIN_EXE_highwater"))
-}
-
-fn ends(code: i32, arguments: &[&str]) -> String {
-    let output = highwater().args(arguments).stdin(Stdio::null()).output().expect("the command runs");
-    let text = told(&output);
-    assert_eq!(output.status.code(), Some(code), "highwater {arguments:?}\n{text}");
-    text
-}
-
-fn told(output: &Output) -> String {
-    format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
-}
 
 /// Waits until `found` returns a value.
 fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
@@ -84,8 +71,8 @@ impl Drop for Running {
     fn drop(&mut self) {
         if std::thread::panicking() {
             // Print diagnostics for debugging.
-            let status = highwater().args(["cluster", "status", "--dir"]).arg(&self.directory).output();
-            println!("{}\n{}", status.as_ref().map(told).unwrap_or_default(), self.errors());
+            let status = command(&["cluster", "status", "--dir"]).arg(&self.directory).output();
+            println!("{}\n{}", status.as_ref().map(text).unwrap_or_default(), self.errors());
             for node in 1..=4 {
                 let log = std::fs::read_to_string(self.directory.join(format!("node-{node}.log")));
                 println!("node {node}:\n{}", log.unwrap_or_default());
@@ -100,8 +87,8 @@ impl Running {
     /// Starts a cluster, and waits until `brokers` brokers are serving.
     fn start(directory: &Path, shape: &[&str], brokers: usize) -> Self {
         let errors = std::fs::File::create(directory.join("errors")).expect("a file");
-        let mut command = highwater();
-        command.arg("cluster").args(shape).arg("--dir").arg(directory);
+        let mut command = command(&["cluster"]);
+        command.args(shape).arg("--dir").arg(directory);
         let quick: &[&str] = if shape.contains(&"--zookeeper") { &QUICK_ON_ZOOKEEPER } else { &QUICK };
         for property in quick {
             command.args(["--property", property]);
@@ -427,21 +414,10 @@ fn isolated_controller_of_zookeeper_is_replaced() {
 fn nonsense_for_a_zookeeper_of_its_own_is_refused_before_anything_starts() {
     let directory = scratch();
     let place = directory.path().to_str().expect("a path");
-    let wrong = ends(
-        2,
-        &[
-            "cluster",
-            "--zookeeper",
-            "--dir",
-            place,
-            "--property",
-            "highwater.coordination.tickTime=soon",
-            "--property",
-            "num.partitions=0",
-        ],
-    );
-    assert!(wrong.contains("highwater.coordination.tickTime") && wrong.contains("num.partitions"), "{wrong}");
-    assert!(ends(2, &["cluster", "--zookeeper", "nonsense"]).contains("HOST:PORT"));
-    assert!(ends(2, &["cluster", "--zookeeper", "127.0.0.1:1", "--ensemble", "3"]).contains("--ensemble"));
+    let wrong = ["--property", "highwater.coordination.tickTime=soon", "--property", "num.partitions=0"];
+    let refusal = ends(2, &[&["cluster", "--zookeeper", "--dir", place][..], &wrong].concat());
+    contains(&refusal, &["highwater.coordination.tickTime", "num.partitions"]);
+    prints(2, "cluster --zookeeper nonsense", &["HOST:PORT"]);
+    prints(2, "cluster --zookeeper 127.0.0.1:1 --ensemble 3", &["--ensemble"]);
     ends(2, &["cluster", "--ensemble", "3"]);
 }

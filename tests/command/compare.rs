@@ -1,8 +1,8 @@
 //! A small end-to-end run of `highwater compare` that checks its report's figures against each other.
 
-use std::process::{Command, Stdio};
-
 use serde_json::Value;
+
+use crate::support::{command, contains, prints, utf8};
 
 const PARTITIONS: [u64; 1] = [40];
 
@@ -15,13 +15,8 @@ fn number(value: &Value) -> f64 {
 fn report_has_every_moment_in_order_and_the_bytes_between_processes() {
     let directory = tempfile::tempdir().expect("a directory");
     let (json, svg) = (directory.path().join("report.json"), directory.path().join("plot.svg"));
-    let output = Command::new(env!("CARGO_BIN_EXE_highwater"))
-        .args(["compare", "--partitions", "40", "--rounds", "1", "--session-timeout", "2s", "--pause", "1s"])
-        .arg("--json")
-        .arg(&json)
-        .arg("--svg")
-        .arg(&svg)
-        .stdin(Stdio::null())
+    let output = command(&["compare", "--json", utf8(&json), "--svg", utf8(&svg)])
+        .args(["--partitions", "40", "--rounds", "1", "--session-timeout", "2s", "--pause", "1s"])
         .output()
         .expect("the command runs");
     let (table, told) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
@@ -71,9 +66,7 @@ fn report_has_every_moment_in_order_and_the_bytes_between_processes() {
         assert_eq!(case["rounds"][0]["partitions_moved"], 0, "{case:#}");
     }
 
-    for words in ["ZooKeeper", "KRaft", "session over", "bytes moved", "in both modes"] {
-        assert!(table.contains(words), "{words}: {table}");
-    }
+    contains(&table, &["ZooKeeper", "KRaft", "session over", "bytes moved", "in both modes"]);
     let plot = std::fs::read_to_string(svg).expect("a plot");
     assert!(
         plot.starts_with("<svg") && plot.contains("prefers-color-scheme: dark") && plot.ends_with("</svg>\n")
@@ -87,14 +80,7 @@ fn report_has_every_moment_in_order_and_the_bytes_between_processes() {
 
 #[test]
 fn nonsense_is_refused_before_anything_starts() {
-    for arguments in
-        [["--partitions", "0"], ["--nodes", "2"], ["--session-timeout", "1ms"], ["--json", "/nowhere/x"]]
-    {
-        let output = Command::new(env!("CARGO_BIN_EXE_highwater"))
-            .arg("compare")
-            .args(arguments)
-            .output()
-            .expect("the command runs");
-        assert_eq!(output.status.code(), Some(2), "{arguments:?}");
+    for flag in ["--partitions 0", "--nodes 2", "--session-timeout 1ms", "--json /nowhere/x"] {
+        prints(2, &format!("compare {flag}"), &[]);
     }
 }

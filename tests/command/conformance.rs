@@ -2,11 +2,10 @@
 //! reports.
 
 use std::fs;
-use std::io::Write;
-use std::path::Path;
-use std::process::Stdio;
 
-use crate::support::{command, contains, ends, scratch, text, utf8};
+use std::path::Path;
+
+use crate::support::{command, contains, ends, fed, json, prints, scratch, text, utf8};
 
 /// The suite's case for the core of Figure 8.
 fn figure_8() -> String {
@@ -16,25 +15,17 @@ fn figure_8() -> String {
 #[test]
 fn model_and_reference_hold() {
     for target in ["model", "reference"] {
-        let told = ends(0, &["conformance", "--target", target, "written"]);
-        contains(
-            &told,
-            &[
-                "KH  commits and high watermarks",
-                "pass",
-                "KH-01",
-                &format!("target {target}, seed 1"),
-                ": holds",
-            ],
-        );
+        let summary = format!("target {target}, seed 1");
+        let parts = ["KH  commits and high watermarks", "pass", "KH-01", &summary, ": holds"];
+        prints(0, &format!("conformance --target {target} written"), &parts);
     }
 }
 
 #[test]
 fn flawed_model_is_violated_and_the_failure_names_the_command_that_repeats_it() {
-    let told = ends(1, &["conformance", "--target", "model", "--flaw", "A01", "--seed", "5", "KH-01"]);
-    contains(
-        &told,
+    let told = prints(
+        1,
+        "conformance --target model --flaw A01 --seed 5 KH-01",
         &[
             "FAIL  KH-01",
             "step      line ",
@@ -51,8 +42,11 @@ fn flawed_model_is_violated_and_the_failure_names_the_command_that_repeats_it() 
 
 #[test]
 fn random_schedules_hold_and_one_that_fails_is_written_for_replay() {
-    let told = ends(0, &["conformance", "--random", "200", "--target", "model"]);
-    contains(&told, &["pass", "random-quorums", "200 schedules", "holds"]);
+    prints(
+        0,
+        "conformance --random 200 --target model",
+        &["pass", "random-quorums", "200 schedules", "holds"],
+    );
     let file = scratch("random").join("found.scenario");
     let told = ends(
         1,
@@ -68,10 +62,14 @@ fn random_schedules_hold_and_one_that_fails_is_written_for_replay() {
     );
     contains(&ends(1, &["replay", utf8(&file), "--target", "model", "--flaw", "A06"]), &["kraft/safety/5"]);
     ends(0, &["replay", utf8(&file), "--target", "model"]);
-    let told = ends(0, &["conformance", "--random", "20", "--of", "clusters", "--target", "reference"]);
-    contains(&told, &["random-clusters", "20 schedules"]);
-    contains(
-        &ends(2, &["conformance", "--random", "20", "--of", "clusters", "--target", "model"]),
+    prints(
+        0,
+        "conformance --random 20 --of clusters --target reference",
+        &["random-clusters", "20 schedules"],
+    );
+    prints(
+        2,
+        "conformance --random 20 --of clusters --target model",
         &["model has no cluster, which random schedules need"],
     );
     ends(2, &["conformance", "--random", "20"]);
@@ -95,8 +93,7 @@ fn counterexample_is_written_as_a_scenario_that_fails_on_the_model_with_the_flaw
 
 #[test]
 fn list_names_every_case_with_what_it_needs_and_kills() {
-    let told = ends(0, &["conformance", "--list"]);
-    contains(&told, &["KH-01", "MUST", "kraft/commit/1", "messages", "A01"]);
+    prints(0, "conformance --list", &["KH-01", "MUST", "kraft/commit/1", "messages", "A01"]);
     assert_eq!(
         ends(0, &["conformance", "--list", "KH-01"]).lines().filter(|line| line.contains(" MUST ")).count(),
         1
@@ -109,8 +106,9 @@ fn witness_of_a_case_about_a_cluster_is_told_and_drawn() {
     let told = ends(0, &["conformance", "--witness", "IC-14", "--html", utf8(&page)]);
     contains(&told, &["model isr", "IC-14: ", "1 of 1 cluster and ensemble cases"]);
     contains(&fs::read_to_string(&page).expect("the page"), &["<html", "<svg", "IC-14"]);
-    contains(
-        &ends(3, &["conformance", "--witness", "CF-07", "KH-01"]),
+    prints(
+        3,
+        "conformance --witness CF-07 KH-01",
         &["CF-07: none: a disk is wiped", "1 quorum and candidate cases", "0 of 1"],
     );
 }
@@ -134,34 +132,23 @@ fn trace_of_a_replay_is_admitted_unless_the_target_has_a_flaw() {
 
 #[test]
 fn nonsense_is_refused_with_what_there_is() {
-    contains(&ends(2, &["conformance"]), &["no target given", "--target model"]);
-    contains(
-        &ends(2, &["conformance", "--target", "kafak"]),
+    prints(2, "conformance", &["no target given", "--target model"]);
+    prints(
+        2,
+        "conformance --target kafak",
         &[
             "--target kafak",
             "the targets are model, reference, textbook, exec:COMMAND, reference-tcp, kafka-real:LIB, kafka:HOST:PORT",
         ],
     );
-    contains(
-        &ends(2, &["conformance", "--target", "model", "KH-99"]),
-        &["KH-99: no case", "the nearest is K"],
-    );
-    contains(&ends(2, &["conformance", "--target", "model", "--flaw", "Q1"]), &["no flaw Q1"]);
-    contains(&ends(2, &["conformance", "--target", "model:x"]), &["after the colon"]);
-    contains(
-        &ends(2, &["conformance", "--target", "exec:"]),
-        &["expected the command that starts the adapter"],
-    );
-    contains(&ends(2, &["conformance", "--target", "kafka:127.0.0.1:1"]), &["127.0.0.1:1"]);
-    contains(&ends(2, &["conformance", "--target", "kafka-real:/nonexistent"]), &["/nonexistent"]);
-    contains(
-        &ends(2, &["conformance", "--target", "model", "--json", "-", "--html", "-"]),
-        &["both write to -"],
-    );
-    contains(
-        &ends(2, &["conformance", "--target", "model", "--json", "/nonexistent/x"]),
-        &["cannot be written"],
-    );
+    prints(2, "conformance --target model KH-99", &["KH-99: no case", "the nearest is K"]);
+    prints(2, "conformance --target model --flaw Q1", &["no flaw Q1"]);
+    prints(2, "conformance --target model:x", &["after the colon"]);
+    prints(2, "conformance --target exec:", &["expected the command that starts the adapter"]);
+    prints(2, "conformance --target kafka:127.0.0.1:1", &["127.0.0.1:1"]);
+    prints(2, "conformance --target kafka-real:/nonexistent", &["/nonexistent"]);
+    prints(2, "conformance --target model --json - --html -", &["both write to -"]);
+    prints(2, "conformance --target model --json /nonexistent/x", &["cannot be written"]);
 }
 
 #[test]
@@ -210,11 +197,7 @@ fn reports_are_written_and_several_targets_make_one_page() {
 
 #[test]
 fn json_on_standard_output_stands_alone() {
-    let output = command(&["conformance", "--target", "model", "KH", "--json", "-"])
-        .output()
-        .expect("the command runs");
-    let report: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON alone");
-    assert_eq!(report["outcome"], "holds");
+    assert_eq!(json(&["conformance", "--target", "model", "KH"])["outcome"], "holds");
 }
 
 #[test]
@@ -241,15 +224,9 @@ fn replay_passes_fails_and_draws() {
 
 #[test]
 fn replay_reads_json_and_standard_input() {
-    let mut child = command(&["replay", "-", "--target", "model"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("the command runs");
     let scenario = r#"{"title": "An election", "quorum": ["n1", "n2", "n3"], "steps": [
         {"do": "campaign", "node": "n1"}, {"do": "expect", "see": "role", "node": "n1", "role": "leader"}]}"#;
-    child.stdin.take().expect("a pipe").write_all(scenario.as_bytes()).expect("a scenario");
-    let output = child.wait_with_output().expect("an exit");
+    let output = fed(&mut command(&["replay", "-", "--target", "model"]), scenario);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
 }
 
@@ -269,7 +246,7 @@ fn scenario_that_makes_no_sense_is_refused_with_line_and_cure() {
         r#"{"title": "t", "quorum": ["n1"], "steps": [{"do": "kill", "node": "n4"}]}"#,
         &["found n4, expected one of n1"],
     );
-    contains(&ends(2, &["replay", "/nonexistent", "--target", "model"]), &["/nonexistent: cannot be read"]);
+    prints(2, "replay /nonexistent --target model", &["/nonexistent: cannot be read"]);
 }
 
 #[test]

@@ -4,7 +4,10 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::process::{Child, Command, Output, Stdio};
 
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
+
+use crate::support::{command, contains, fed};
 
 const HIGHWATER: &str = env!("CARGO_BIN_EXE_highwater");
 
@@ -45,18 +48,7 @@ impl Server {
     }
 
     fn zk(&self, words: &[&str], lines: &str) -> Output {
-        let mut shell = Command::new(HIGHWATER)
-            .args(["zk", "--server", &self.address])
-            .args(words)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("the command runs");
-        let mut input = shell.stdin.take().expect("its input");
-        input.write_all(lines.as_bytes()).expect("lines");
-        drop(input);
-        shell.wait_with_output().expect("it ends")
+        fed(command(&["zk", "--server", &self.address]).args(words), lines)
     }
 }
 
@@ -122,12 +114,7 @@ fn what_fails_in_the_shell_is_told_and_the_next_line_is_read() {
     let server = Server::start();
     let (out, err, exit) = told(&server.zk(&[], "get /none\nfly /away\nls 'x\nls /\n"));
     assert_eq!((out.as_str(), exit), ("[zookeeper]\n", Some(1)));
-    assert!(
-        err.contains("/none: the node or its parent does not exist")
-            && err.contains("fly")
-            && err.contains("quote"),
-        "{err}"
-    );
+    contains(&err, &["/none: the node or its parent does not exist", "fly", "quote"]);
 }
 
 #[test]
@@ -135,21 +122,14 @@ fn a_server_that_is_told_to_stops_in_good_order() {
     let mut server = Server::start();
     // Waiting for a process closes its input, which would make this one exit for a different reason.
     let _input = server.process.stdin.take();
-    let id = i32::try_from(server.process.id()).expect("a process");
-    let process = rustix::process::Pid::from_raw(id).expect("a process");
-    rustix::process::kill_process(process, rustix::process::Signal::TERM).expect("a signal");
+    kill_process(Pid::from_child(&server.process), Signal::TERM).expect("a signal");
     assert_eq!(server.process.wait().expect("it ends").code(), Some(0));
 }
 
 #[test]
 fn a_configuration_that_makes_no_sense_is_refused_with_all_that_is_wrong() {
-    let output = Command::new(HIGHWATER)
-        .args(["coordination", "--override", "tickTime=soon", "/dev/null"])
-        .output()
-        .expect("the command runs");
+    let output = fed(&mut command(&["coordination", "--override", "tickTime=soon", "/dev/null"]), "");
     let (_, err, exit) = told(&output);
     assert_eq!(exit, Some(2));
-    for said in ["tickTime: found \"soon\"", "dataDir: found nothing", "clientPort: found nothing"] {
-        assert!(err.contains(said), "{said}: {err}");
-    }
+    contains(&err, &["tickTime: found \"soon\"", "dataDir: found nothing", "clientPort: found nothing"]);
 }

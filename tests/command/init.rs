@@ -1,11 +1,11 @@
 //! `highwater conformance init`: the files that it writes work with the commands that it prints.
 
 use std::fs;
-use std::io::Write;
-use std::path::Path;
-use std::process::{Command, Stdio};
 
-use crate::support::{command, contains, ends, scratch, text, utf8};
+use std::path::Path;
+use std::process::Command;
+
+use crate::support::{command, contains, ends, fed, scratch, text, utf8};
 
 /// Writes a starter, runs the printed commands with `selection` added to the last, and returns what they print.
 fn try_as_printed(directory: &Path, flags: &[&str], selection: &str) -> String {
@@ -52,16 +52,7 @@ fn slow_launch_files_pass_as_they_are_written() {
 #[test]
 fn asks_for_what_is_not_given() {
     let directory = scratch("asked");
-    let mut init = command(&["conformance", "init"]);
-    let mut child = init
-        .current_dir(&directory)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    child.stdin.take().unwrap().write_all(b"4\r\nGo\r\n").unwrap();
-    let output = child.wait_with_output().unwrap();
+    let output = fed(command(&["conformance", "init"]).current_dir(&directory), "4\r\nGo\r\n");
     contains(
         &text(&output),
         &["What do you want to test?", "In which language?", "Wrote adapter.go, toy_library.go"],

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::support::{command, contains, ends, scratch, text, utf8};
+use crate::support::{command, contains, ends, piped, prints, scratch, text, utf8};
 
 const REFERENCE: &str = include_str!("../../conformance/launch/reference.toml");
 
@@ -75,10 +75,7 @@ fn product_that_does_not_start_is_one_message_with_cause_last_lines_and_cure() {
     for (node, told) in cases {
         contains(&refusal(&format!("nodes = 1\n[node]\n{node}")), told);
     }
-    contains(
-        &ends(2, &["conformance", "--target", "launch:/nowhere.toml"]),
-        &["/nowhere.toml", "No such file"],
-    );
+    prints(2, "conformance --target launch:/nowhere.toml", &["/nowhere.toml", "No such file"]);
 }
 
 #[test]
@@ -140,9 +137,7 @@ struct Launcher(Child, BufReader<ChildStdout>);
 impl Launcher {
     fn start(text: &str, flags: &[&str]) -> Self {
         let (home, _) = write(text);
-        let mut launch = command(&["launch", utf8(&home.join("mine.toml"))]);
-        launch.args(flags).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = launch.spawn().expect("it starts");
+        let mut child = piped(command(&["launch", utf8(&home.join("mine.toml"))]).args(flags));
         let answers = BufReader::new(child.stdout.take().expect("a pipe"));
         Self(child, answers)
     }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use highwater_conformance::report::{Report, Verdict};
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::support::{command, contains, ends, scratch, text, utf8};
+use crate::support::{command, contains, ends, prints, scratch, text, utf8};
 
 #[test]
 fn profile_selects_the_cases_that_apply() {
@@ -16,14 +16,20 @@ fn profile_selects_the_cases_that_apply() {
     let (raft, kraft) = (list("raft-library"), list("kraft-quorum"));
     contains(&raft, &["KH-01", "search-quorums"]);
     assert!(!raft.contains("IC-01") && !raft.contains("directory-ids") && kraft.contains("directory-ids"));
-    let refusal = ends(2, &["conformance", "--target", "model", "--profile", "kafka-broker", "KH-01"]);
-    contains(&refusal, &["none of the named cases is in it"]);
+    prints(
+        2,
+        "conformance --target model --profile kafka-broker KH-01",
+        &["none of the named cases is in it"],
+    );
 }
 
 #[test]
 fn last_lines_name_the_worst_failure_and_the_command_that_draws_it() {
-    let printed = ends(1, &["conformance", "--target", "model", "--flaw", "A01", "KH-01", "KE-01"]);
-    contains(&printed, &["passed 1 of 2 that Raft libraries can play\nworst failure  KH-01"]);
+    let printed = prints(
+        1,
+        "conformance --target model --flaw A01 KH-01 KE-01",
+        &["passed 1 of 2 that Raft libraries can play\nworst failure  KH-01"],
+    );
     let draw = printed.lines().find_map(|line| line.strip_prefix("draw it")).unwrap();
     let directory = scratch("drawn");
     command(&draw.split_whitespace().skip(1).collect::<Vec<_>>()).current_dir(&directory).output().unwrap();

@@ -2,26 +2,22 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::scratch;
+use crate::support::{command, contains, ends, scratch, text};
 
 fn highwater(arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_highwater"));
-    command.arg("check").args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut command = command(&["check"]);
+    command.args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
-}
-
-fn told(output: &Output) -> String {
-    format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
 /// The report on standard output, without the fields that depend on the machine or the processes.
 fn report(code: i32, arguments: &[&str]) -> Value {
     let output = highwater(arguments).args(["--json", "-"]).output().expect("the command runs");
-    assert_eq!(output.status.code(), Some(code), "{arguments:?}\n{}", told(&output));
+    assert_eq!(output.status.code(), Some(code), "{arguments:?}\n{}", text(&output));
     let mut report: Value = serde_json::from_slice(&output.stdout).expect("JSON alone");
     for varies in ["seconds", "memory_bytes_peak"] {
         report["runs"][0][varies].take();
@@ -77,7 +73,7 @@ fn search_whose_process_was_killed_goes_on_from_the_checkpoint() {
     let mut rest = String::new();
     said.read_to_string(&mut rest).expect("text");
     let output = search.wait_with_output().expect("an exit");
-    let text = format!("{}{rest}", told(&output));
+    let text = format!("{}{rest}", text(&output));
     assert_eq!(output.status.code(), Some(3), "{text}");
     assert!(text.contains("process 2 (127.0.0.1:") && text.contains("was lost"), "{text}");
     assert!(text.contains("add --resume to the same command to continue after level"), "{text}");
@@ -98,13 +94,8 @@ fn checkpoint_in_the_way_is_refused() {
     kill(search.id());
     drop(said);
     search.wait().expect("an exit");
-    let refused = |arguments: &[&str], reasons: &[&str]| {
-        let output = highwater(arguments).output().expect("the command runs");
-        assert_eq!(output.status.code(), Some(2), "{}", told(&output));
-        for reason in reasons {
-            assert!(told(&output).contains(reason), "{}", told(&output));
-        }
-    };
+    let refused =
+        |arguments: &[&str], reasons: &[&str]| contains(&ends(2, &[&["check"], arguments].concat()), reasons);
     refused(&saving, &["has a checkpoint", "--resume"]);
     refused(
         &[&saving[..], &["--resume", "--records", "1"]].concat(),
@@ -130,12 +121,8 @@ fn processes_with_different_arguments_refuse_each_other() {
     let searches = [start("0", "3"), start("1", "4")];
     for (search, (here, there)) in searches.into_iter().zip([(3, 4), (4, 3)]) {
         let output = search.wait_with_output().expect("an exit");
-        assert_eq!(output.status.code(), Some(2), "{}", told(&output));
-        assert!(
-            told(&output).contains(&format!("--epochs is {there} there and {here} here")),
-            "{}",
-            told(&output)
-        );
+        assert_eq!(output.status.code(), Some(2), "{}", text(&output));
+        contains(&text(&output), &[&format!("--epochs is {there} there and {here} here")]);
     }
 }
 
@@ -146,9 +133,7 @@ fn senseless_sharing_is_refused() {
     let path = hosts.to_str().expect("UTF-8").to_owned();
     let refused = |content: &str, arguments: &[&str], reason: &str| {
         fs::write(&hosts, content).expect("a file");
-        let output = highwater(arguments).output().expect("the command runs");
-        assert_eq!(output.status.code(), Some(2), "{arguments:?} {}", told(&output));
-        assert!(told(&output).contains(reason), "{arguments:?}: {}", told(&output));
+        contains(&ends(2, &[&["check"], arguments].concat()), &[reason]);
     };
     let with = ["kraft", "--hosts", &path, "--process", "2"];
     refused("127.0.0.1:7000\n", &with, "has 1 processes");

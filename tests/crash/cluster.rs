@@ -403,8 +403,7 @@ impl Nodes {
 
     /// The quorum's leader and epoch, according to the awake nodes.
     pub(crate) async fn quorum(&self) -> Option<(i32, i32)> {
-        let awake = self.awake();
-        self.quorum_of(&awake).await
+        self.quorum_of(&self.awake()).await
     }
 
     /// The quorum's leader and epoch according to these nodes, if the leader is one of them.
