@@ -126,7 +126,7 @@ fn roles(values: &mut Values) -> Option<Roles> {
         let cure = "Set process.roles=broker,controller, or one of them.";
         values.refuse(ROLES, "nothing", "broker, controller or both", cure);
     }
-    (list.is_empty() || roles.broker || roles.controller).then_some(roles).filter(|_| !list.is_empty())
+    (roles.broker || roles.controller).then_some(roles)
 }
 
 /// `node.id`, or `broker.id`, its old name.
@@ -190,12 +190,8 @@ fn voters(values: &mut Values, own: NodeId) -> Vec<VoterAddress> {
     }
     if voters.len() > VOTERS_MAX {
         let found = format!("{} voters", voters.len());
-        values.refuse(
-            VOTERS,
-            found,
-            format!("at most {VOTERS_MAX}"),
-            "Remove some; three or five are enough.",
-        );
+        let cure = "Remove some; three or five are enough.";
+        values.refuse(VOTERS, found, format!("at most {VOTERS_MAX}"), cure);
     }
     let is_dynamic = !values.list(BOOTSTRAP_SERVERS).is_empty();
     if list.is_empty() && !is_dynamic && !(values.is_tried(VOTERS) && values.given(VOTERS).is_none()) {
@@ -218,20 +214,12 @@ fn check_voters(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAd
     let found = format!("voters {}", ids.join(", "));
     if roles.controller && !votes {
         let cure = format!("Add {}@HOST:PORT, or remove controller from {ROLES}.", id.0);
-        values.refuse(
-            VOTERS,
-            found,
-            format!("a list that includes this node, {}, since it is a controller", id.0),
-            cure,
-        );
+        let expected = format!("a list that includes this node, {}, since it is a controller", id.0);
+        values.refuse(VOTERS, found, expected, cure);
     } else if !roles.controller && votes {
         let cure = format!("Remove {}, or add controller to {ROLES}.", id.0);
-        values.refuse(
-            VOTERS,
-            found,
-            format!("a list without this node, {}, since it is not a controller", id.0),
-            cure,
-        );
+        let expected = format!("a list without this node, {}, since it is not a controller", id.0);
+        values.refuse(VOTERS, found, expected, cure);
     }
 }
 
@@ -246,12 +234,8 @@ fn log_directories(values: &mut Values) -> (PathBuf, Vec<PathBuf>) {
         values.some_text("metadata.log.dir").map(PathBuf::from).or_else(|| directories.first().cloned());
     let mut seen = BTreeSet::new();
     if let Some(twice) = directories.iter().find(|directory| !seen.insert(*directory)) {
-        values.refuse(
-            key,
-            format!("{} twice", twice.display()),
-            "each directory once",
-            "Remove one of them.",
-        );
+        let cure = "Remove one of them.";
+        values.refuse(key, format!("{} twice", twice.display()), "each directory once", cure);
     }
     (main.unwrap_or_default(), directories)
 }
@@ -310,12 +294,8 @@ fn node(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAddress]) 
         if node.replica_fetch_wait_max > bound {
             let wait = node.replica_fetch_wait_max.as_millis().to_string();
             let expected = format!("at most {key}, {}, since {reason}", bound.as_millis());
-            values.refuse(
-                "replica.fetch.wait.max.ms",
-                wait,
-                expected,
-                "Lower it, or raise the other setting.",
-            );
+            let cure = "Lower it, or raise the other setting.";
+            values.refuse("replica.fetch.wait.max.ms", wait, expected, cure);
         }
     }
 
@@ -345,8 +325,7 @@ fn node(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAddress]) 
 /// The file's validated log cleaner settings and topic defaults.
 fn topic_defaults(values: &mut Values) -> BTreeMap<String, String> {
     // Kafka documents negative values as unlimited for the topic keys, but not for the broker keys.
-    for key in ["log.flush.interval.ms", "log.roll.ms"] {
-        let least = if key == "log.roll.ms" { 1 } else { 0 };
+    for (key, least) in [("log.flush.interval.ms", 0), ("log.roll.ms", 1)] {
         if let Some(found) = values.some_number(key).filter(|number| *number < least) {
             values.refuse(key, found.to_string(), format!("{least} ms or more"), "Correct it, or remove it.");
         }
@@ -471,12 +450,8 @@ fn groups(values: &mut Values) -> Groups {
         let (found, most) = (groups.session_timeout_min.as_millis(), groups.session_timeout_max.as_millis());
         let key = if values.place(key) == Place::Unset { "group.max.session.timeout.ms" } else { key };
         let expected = "group.min.session.timeout.ms to be at most group.max.session.timeout.ms";
-        values.refuse(
-            key,
-            format!("minimum {found} and maximum {most}"),
-            expected,
-            "Lower the minimum or raise the maximum.",
-        );
+        let cure = "Lower the minimum or raise the maximum.";
+        values.refuse(key, format!("minimum {found} and maximum {most}"), expected, cure);
     }
     groups
 }

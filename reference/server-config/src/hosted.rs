@@ -19,7 +19,7 @@ pub(super) fn hosted(values: &mut Values, is_on_zookeeper: bool) -> Option<Servi
     let (first, key) = keys.iter().map(|(place, key, _)| (*place, format!("{PREFIX}{key}"))).min()?;
     if !is_on_zookeeper && values.is_tried(ROLES) {
         let cure = format!("Remove all {PREFIX}* keys; or remove {ROLES} and set zookeeper.connect.");
-        values.fault(
+        values.findings.fault(
             first,
             &key,
             "a coordination server",
@@ -36,7 +36,7 @@ pub(super) fn hosted(values: &mut Values, is_on_zookeeper: bool) -> Option<Servi
         }
         Err(ConfigError { faults, .. }) => {
             for Fault { place, key, found, expected, cure } in faults {
-                values.fault(place, &format!("{PREFIX}{key}"), found, expected, cure);
+                values.findings.fault(place, &format!("{PREFIX}{key}"), found, expected, cure);
             }
             None
         }

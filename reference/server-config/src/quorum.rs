@@ -28,12 +28,8 @@ pub(super) fn bootstrap_servers(values: &mut Values, on_zookeeper: bool) -> Vec<
             }
             _ => {
                 let expected = "a comma-separated list of HOST:PORT, without node ids";
-                values.refuse(
-                    BOOTSTRAP_SERVERS,
-                    shown(&element),
-                    expected,
-                    "Use a value such as 127.0.0.1:9093.",
-                );
+                let cure = "Use a value such as 127.0.0.1:9093.";
+                values.refuse(BOOTSTRAP_SERVERS, shown(&element), expected, cure);
             }
         }
     }

@@ -50,7 +50,7 @@ impl Values {
                     Err(why) => {
                         values.spoilt.extend(key.map(|key| key.name));
                         let cure = "Correct the reference, or write the value directly.";
-                        values.fault(place, &name, why, "a reference that can be resolved", cure);
+                        values.findings.fault(place, &name, why, "a reference that can be resolved", cure);
                     }
                 },
             }
@@ -74,7 +74,7 @@ impl Values {
                 Kind::Password => ("Correct it, or remove it.".to_owned(), "a secret".to_owned()),
                 _ => (default_cure(key), shown(value)),
             };
-            return self.fault(place, name, found, key.kind.expected(), cure);
+            return self.findings.fault(place, name, found, key.kind.expected(), cure);
         }
         let is_default = match key.default {
             Some(default) => key.kind.is_same(value, default),
@@ -88,7 +88,7 @@ impl Values {
                     None | Some("") => "no value".to_owned(),
                     Some(default) => format!("the default, {default}"),
                 };
-                return self.fault(place, name, found, expected, cure);
+                return self.findings.fault(place, name, found, expected, cure);
             }
             Support::NoEffect(reason) if !is_default => {
                 self.warn(place, name, format!("has no effect: {reason}"));
@@ -119,17 +119,6 @@ impl Values {
         self.warn(place, name, message);
     }
 
-    pub(super) fn fault(
-        &mut self,
-        place: Place,
-        key: &str,
-        found: impl Into<String>,
-        expected: impl Into<String>,
-        cure: impl Into<String>,
-    ) {
-        self.findings.fault(place, key, found, expected, cure);
-    }
-
     /// Records an error in this key's value.
     pub(super) fn refuse(
         &mut self,
@@ -138,7 +127,7 @@ impl Values {
         expected: impl Into<String>,
         cure: impl Into<String>,
     ) {
-        self.fault(self.place(key), key, found, expected, cure);
+        self.findings.fault(self.place(key), key, found, expected, cure);
     }
 
     pub(super) fn warn(&mut self, place: Place, key: &str, message: impl Into<String>) {
