@@ -86,26 +86,23 @@ fn check(
     json: Option<&Sink>,
 ) -> Result<Exit, Failure> {
     let options = searching::options(&arguments.resources)?;
-    let mut matrix = Matrix { flaws: Vec::new(), controls: Vec::new(), gaps: Vec::new() };
+    let mut matrix = Matrix::default();
+    let show = |line: String| if json.is_some_and(Sink::is_stdout) { Ok(()) } else { output::print(&line) };
     for entry in entries {
         let card = entry.card();
         for flaw in &card.flaws {
             let row = entry.check_flaw(flaw.id, &options)?;
-            if !json.is_some_and(Sink::is_stdout) {
-                output::print(&flaw_line(&row))?;
-            }
+            show(flaw_line(&row))?;
             matrix.flaws.push(row);
         }
         for (name, _) in &card.controls {
             let row = entry.check_control(name, &Options { ..options })?;
-            if !json.is_some_and(Sink::is_stdout) {
-                output::print(&control_line(&row))?;
-            }
+            show(control_line(&row))?;
             matrix.controls.push(row);
         }
         matrix.gaps.extend(gaps(&card));
     }
-    output::report(json, &matrix.json(), &matrix.told())?;
+    output::report(json, &matrix.json(), &matrix.summary())?;
     Ok(matrix.exit())
 }
 
@@ -126,6 +123,7 @@ fn gaps(card: &Card) -> Vec<String> {
     rules.chain(claims).collect()
 }
 
+#[derive(Default)]
 struct Matrix {
     flaws: Vec<FlawReport>,
     controls: Vec<ControlReport>,
@@ -133,10 +131,6 @@ struct Matrix {
 }
 
 impl Matrix {
-    fn survivors(&self) -> impl Iterator<Item = &FlawReport> {
-        self.flaws.iter().filter(|flaw| !flaw.killed)
-    }
-
     fn exit(&self) -> Exit {
         let flaws = self.flaws.iter().map(|flaw| verdict(flaw.killed, flaw.incomplete));
         let controls = self.controls.iter().map(|control| verdict(control.green, control.incomplete));
@@ -150,12 +144,12 @@ impl Matrix {
         }
     }
 
-    fn told(&self) -> String {
+    fn summary(&self) -> String {
         let mut text = String::new();
         for gap in &self.gaps {
             let _ = writeln!(text, "GAP       {gap}");
         }
-        let survivors = self.survivors().count();
+        let survivors = self.flaws.iter().filter(|flaw| !flaw.killed).count();
         let red = self.controls.iter().filter(|control| !control.green).count();
         let _ = writeln!(
             text,

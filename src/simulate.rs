@@ -145,11 +145,7 @@ fn replay(arguments: &SimulateArguments, json: Option<&Sink>, path: &Path) -> Re
         "counts": outcome.counts,
         "violation": violation_json(&outcome, &command),
     });
-    let mut text = String::new();
-    if outcome.violation.is_some() {
-        text.push_str(&violation(&outcome, scenario.seed, &command));
-    }
-    text.push_str(&counts(&outcome.counts));
+    let text = violation(&outcome, scenario.seed, &command) + &counts(&outcome.counts);
     output::report(json, &report, &text)?;
     Ok(if outcome.violation.is_some() { Exit::Violated } else { Exit::Holds })
 }
@@ -275,46 +271,24 @@ fn shrinking(shrunk: &Shrunk, path: &Path) -> String {
 
 /// Formats the counters.
 fn counts(counts: &Counts) -> String {
-    let mut text = String::new();
-    let rows: [(&str, String); 8] = [
-        (
-            "steps",
-            format!(
-                "{} under faults, {} events in all, {} deliveries",
-                counts.steps, counts.events, counts.deliveries
-            ),
-        ),
+    let Counts { steps, events, deliveries, quorum_elections, partition_elections, forsaken, .. } = counts;
+    let Counts { acknowledged, read, operations, .. } = counts;
+    let list = |of: Vec<String>| if of.is_empty() { "none".to_owned() } else { of.join(", ") };
+    let elections = format!("{quorum_elections} in the quorum, {partition_elections} in partitions");
+    let rows = [
+        ("steps", format!("{steps} under faults, {events} events in all, {deliveries} deliveries")),
         ("time", format!("{:.1} s of virtual time", counts.time_us as f64 / 1e6)),
-        (
-            "elections",
-            format!(
-                "{} in the quorum, {} in partitions, {} of the last known leader",
-                counts.quorum_elections, counts.partition_elections, counts.forsaken
-            ),
-        ),
+        ("elections", format!("{elections}, {forsaken} of the last known leader")),
         ("metadata", format!("{} batches committed", counts.metadata_batches)),
         ("logs", format!("{} truncated", counts.truncations)),
         ("restarts", format!("{}, of which {} lost records", counts.restarts, counts.lossy_restarts)),
-        (
-            "records",
-            format!(
-                "{} acknowledged, {} read, in {} operations",
-                counts.acknowledged, counts.read, counts.operations
-            ),
-        ),
+        ("records", format!("{acknowledged} acknowledged, {read} read, in {operations} operations")),
         ("settled", format!("{} of {} worlds", counts.settled, counts.worlds)),
+        ("tainted", list(counts.tainted.iter().map(|(why, count)| format!("{count} since {why}")).collect())),
+        ("faults", list(counts.faults.iter().map(|(kind, count)| format!("{count} {kind}")).collect())),
+        ("worlds", list(counts.profiles.iter().map(|(name, count)| format!("{count} {name}")).collect())),
     ];
-    for (name, row) in rows {
-        let _ = writeln!(text, "  {name:<10}{row}");
-    }
-    let list = |of: Vec<String>| if of.is_empty() { "none".to_owned() } else { of.join(", ") };
-    let tainted = counts.tainted.iter().map(|(why, count)| format!("{count} since {why}")).collect();
-    let faults = counts.faults.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
-    let profiles = counts.profiles.iter().map(|(profile, count)| format!("{count} {profile}")).collect();
-    let _ = writeln!(text, "  {:<10}{}", "tainted", list(tainted));
-    let _ = writeln!(text, "  {:<10}{}", "faults", list(faults));
-    let _ = writeln!(text, "  {:<10}{}", "worlds", list(profiles));
-    text
+    rows.map(|(name, row)| format!("  {name:<10}{row}\n")).concat()
 }
 
 fn verdict(from: u64, count: u64, sweep: &Sweep) -> String {
