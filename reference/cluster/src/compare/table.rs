@@ -2,6 +2,8 @@
 
 use std::fmt::Write;
 
+use comfy_table::{CellAlignment, Table, presets};
+
 use super::report::{Case, Death, Mode, Pause, PauseCase, Report};
 
 /// Formats the whole report.
@@ -46,24 +48,16 @@ fn write_text(text: &mut String, report: &Report) -> std::fmt::Result {
             "\nThe controller, which leads every partition, is killed (kill -9). Median times since the kill; rounds: {}.\n",
             rounds.len()
         )?;
-        writeln!(
-            text,
-            "partitions  mode       session over  new controller  first leader  last leader  after the session: first  last      bytes moved"
-        )?;
-        for case in &report.deaths {
-            let Case { mode, partitions, .. } = case;
-            writeln!(
-                text,
-                "{partitions:>10}  {mode:<9}  {:>12}  {:>14}  {:>12}  {:>11}  {:>24}  {:>8}  {:>11}",
-                time(case.median(|death| death.session_over_ms)),
-                time(case.median(|death| death.controller_ms)),
-                time(case.median(|death| death.first_leader_ms)),
-                time(case.median(|death| death.last_leader_ms)),
-                time(case.median(Death::first_work_ms)),
-                time(case.median(Death::work_ms)),
-                size(case.median(Death::moved) as u64)
-            )?;
-        }
+        let times = [
+            "session over",
+            "new controller",
+            "first leader",
+            "last leader",
+            "after the session: first",
+            "last",
+        ];
+        let header = [&["partitions", "mode"][..], &times, &["bytes moved"]].concat();
+        writeln!(text, "{}", table(&header, report.deaths.iter().map(death_row)))?;
         writeln!(
             text,
             "\nThe time up to \"session over\" is spent waiting for the timeout; the rest is work. Bytes count all \
@@ -78,15 +72,17 @@ fn write_text(text: &mut String, report: &Report) -> std::fmt::Result {
              alive. Each round:\n",
             time(*pause_ms as f64)
         )?;
-        writeln!(
-            text,
-            "mode       sessions lost  new controllers  partitions moved  elections  some partition without a leader for"
-        )?;
-        for PauseCase { mode, rounds, .. } in &report.pauses {
-            for round in rounds {
-                write_pause(text, *mode, round)?;
-            }
-        }
+        let header = [
+            "mode",
+            "sessions lost",
+            "new controllers",
+            "partitions moved",
+            "elections",
+            "some partition without a leader for",
+        ];
+        let rows =
+            report.pauses.iter().flat_map(|case| case.rounds.iter().map(|round| pause_row(case.mode, round)));
+        writeln!(text, "{}", table(&header, rows))?;
     }
     writeln!(
         text,
@@ -95,18 +91,54 @@ fn write_text(text: &mut String, report: &Report) -> std::fmt::Result {
     )
 }
 
-fn write_pause(text: &mut String, mode: Mode, round: &Pause) -> std::fmt::Result {
+/// Lays out rows with two spaces between columns. Every column but the mode holds numbers.
+fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING).set_header(header).add_rows(rows);
+    for (column, name) in table.column_iter_mut().zip(header) {
+        column.set_padding((0, 2));
+        column.set_cell_alignment(if *name == "mode" { CellAlignment::Left } else { CellAlignment::Right });
+    }
+    table.trim_fmt()
+}
+
+fn death_row(case: &Case) -> Vec<String> {
+    vec![
+        case.partitions.to_string(),
+        case.mode.to_string(),
+        time(case.median(|death| death.session_over_ms)),
+        time(case.median(|death| death.controller_ms)),
+        time(case.median(|death| death.first_leader_ms)),
+        time(case.median(|death| death.last_leader_ms)),
+        time(case.median(Death::first_work_ms)),
+        time(case.median(Death::work_ms)),
+        size(case.median(Death::moved) as u64),
+    ]
+}
+
+fn pause_row(mode: Mode, round: &Pause) -> Vec<String> {
     let Pause { sessions_lost, controllers, partitions_moved, elections, leaderless_ms } = round;
-    writeln!(
-        text,
-        "{mode:<9}  {sessions_lost:>13}  {controllers:>15}  {partitions_moved:>16}  {elections:>9}  {:>35}",
-        time(*leaderless_ms)
-    )
+    let counts = [
+        sessions_lost.to_string(),
+        controllers.to_string(),
+        partitions_moved.to_string(),
+        elections.to_string(),
+    ];
+    [mode.to_string()].into_iter().chain(counts).chain([time(*leaderless_ms)]).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn columns_of_numbers_are_right_aligned() {
+        let rows = [["10", "ZooKeeper", "3 s"], ["10000", "KRaft", "12 ms"]]
+            .map(|row| row.map(String::from).to_vec());
+        let expected =
+            "partitions  mode        last\n        10  ZooKeeper    3 s\n     10000  KRaft      12 ms";
+        assert_eq!(table(&["partitions", "mode", "last"], rows.into_iter()), expected);
+    }
 
     #[test]
     fn times_and_sizes_are_short() {
