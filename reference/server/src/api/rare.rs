@@ -74,6 +74,25 @@ fn begin<'a>(
         Api::BrokerRegistration => call.begin(body, serve::broker_registration),
         Api::AllocateProducerIds => call.begin(body, serve::allocate_producer_ids),
         Api::ControlledShutdown => call.respond(body, zookeeper::controlled_shutdown),
-        api => unreachable!("api::begin serves {} itself", api.name()),
+        Api::ApiVersions
+        | Api::Produce
+        | Api::Fetch
+        | Api::Metadata
+        | Api::ListOffsets
+        | Api::OffsetForLeaderEpoch
+        | Api::JoinGroup
+        | Api::SyncGroup
+        | Api::Heartbeat
+        | Api::OffsetCommit
+        | Api::OffsetFetch
+        | Api::Vote
+        | Api::BeginQuorumEpoch
+        | Api::EndQuorumEpoch
+        | Api::FetchSnapshot
+        | Api::BrokerHeartbeat
+        | Api::AlterPartition
+        | Api::LeaderAndIsr
+        | Api::UpdateMetadata
+        | Api::StopReplica => unreachable!("{} was dispatched earlier", header.api.name()),
     }
 }
