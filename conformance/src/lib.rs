@@ -30,6 +30,7 @@ pub mod starter;
 pub mod suite;
 pub mod targets;
 pub mod witness;
+mod wording;
 
 /// The former name of [`targets`].
 #[doc(no_inline)]

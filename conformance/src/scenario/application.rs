@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Fate, Step, Value, Who};
+use crate::wording::prefixed;
 
 /// [`Step`] cannot gain variants, so a [`Usage`] is stored as a [`Step::Configure`] with this key and its
 /// [`Action`] as a JSON value.
@@ -109,8 +110,7 @@ impl fmt::Display for Usage {
         let topic = &self.topic;
         match &self.action {
             Action::Send { to, values, fate } => {
-                let to = to.map_or_else(String::new, |node| format!(" to {node}"));
-                write!(f, "send {topic}{to} {}{fate}", values.join(" "))
+                write!(f, "send {topic}{} {}{fate}", prefixed(" to ", to), values.join(" "))
             }
             Action::Retry(values) => write!(f, "retry {topic} {}", values.join(" ")),
             Action::Join(group) => write!(f, "join {group} {topic}"),

@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Base, Content, Fate, Member, Term, Value, Who};
+use crate::wording::keywords;
 
 /// The name of a client: `c1`, `c2`, …
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
@@ -27,18 +28,6 @@ impl FromStr for Client {
         let number = text.strip_prefix('c').and_then(|digits| digits.parse().ok());
         let number = number.filter(|number| (1..=99).contains(number));
         number.map(Self).ok_or_else(|| format!("found {text:?}, expected a client name: c1 to c99"))
-    }
-}
-
-impl Serialize for Client {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
-    }
-}
-
-impl<'de> Deserialize<'de> for Client {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
     }
 }
 
@@ -160,51 +149,29 @@ pub struct Letter {
     pub client: Client,
 }
 
-/// The kind of a message between a client and the service.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Call {
-    /// A request to create a znode.
-    Create,
-    /// The response to a create request.
-    CreateAnswer,
-    /// A request to check whether a znode exists, which may also set a watch.
-    Exists,
-    /// The response to an exists request.
-    ExistsAnswer,
-    /// A request for a znode's children.
-    Children,
-    /// The response to a children request.
-    ChildrenAnswer,
-    /// A watch has fired.
-    Event,
+keywords! {
+    /// The kind of a message between a client and the service.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+    #[serde(rename_all = "kebab-case")]
+    pub enum Call {
+        /// A request to create a znode.
+        Create = "create",
+        /// The response to a create request.
+        CreateAnswer = "create-answer",
+        /// A request to check whether a znode exists, which may also set a watch.
+        Exists = "exists",
+        /// The response to an exists request.
+        ExistsAnswer = "exists-answer",
+        /// A request for a znode's children.
+        Children = "children",
+        /// The response to a children request.
+        ChildrenAnswer = "children-answer",
+        /// A watch has fired.
+        Event = "event",
+    }
 }
 
 impl Call {
-    /// All kinds.
-    pub const ALL: [Self; 7] = [
-        Self::Create,
-        Self::CreateAnswer,
-        Self::Exists,
-        Self::ExistsAnswer,
-        Self::Children,
-        Self::ChildrenAnswer,
-        Self::Event,
-    ];
-
-    /// The kind's keyword.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Create => "create",
-            Self::CreateAnswer => "create-answer",
-            Self::Exists => "exists",
-            Self::ExistsAnswer => "exists-answer",
-            Self::Children => "children",
-            Self::ChildrenAnswer => "children-answer",
-            Self::Event => "event",
-        }
-    }
-
     /// Whether the service is the sender.
     pub fn is_of_service(self) -> bool {
         matches!(self, Self::CreateAnswer | Self::ExistsAnswer | Self::ChildrenAnswer | Self::Event)
@@ -253,29 +220,17 @@ impl Rumour {
     }
 }
 
-/// The state that an ensemble server reports.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum State {
-    /// It is looking for a leader.
-    Looking,
-    /// It is following a leader.
-    Following,
-    /// It is the leader.
-    Leading,
-}
-
-impl State {
-    /// All states.
-    pub const ALL: [Self; 3] = [Self::Looking, Self::Following, Self::Leading];
-
-    /// The state's keyword.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Looking => "looking",
-            Self::Following => "following",
-            Self::Leading => "leading",
-        }
+keywords! {
+    /// The state that an ensemble server reports.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+    #[serde(rename_all = "kebab-case")]
+    pub enum State {
+        /// It is looking for a leader.
+        Looking = "looking",
+        /// It is following a leader.
+        Following = "following",
+        /// It is the leader.
+        Leading = "leading",
     }
 }
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Member, Step, Who};
 use crate::targets::Extension;
+use crate::wording::prefixed;
 
 /// [`Step`] cannot gain variants, so a [`LiveStep`] is stored as a [`Step::Configure`] with this key, no
 /// topic and a JSON value.
@@ -85,9 +86,7 @@ impl fmt::Display for LiveStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Reconfigure { voters, at } => {
-                f.write_str("reconfigure")?;
-                voters.iter().try_for_each(|voter| write!(f, " {voter}"))?;
-                at.map_or(Ok(()), |node| write!(f, " at {node}"))
+                write!(f, "reconfigure{}{}", prefixed(" ", voters), prefixed(" at ", at))
             }
             Self::Transfer { from, to } => write!(f, "transfer {from} -> {to}"),
             Self::Pass { ms } => write!(f, "pass {ms}"),

@@ -87,6 +87,26 @@ pub use voters::{VoterRequest, VoterStep};
 
 use crate::targets::Extension;
 use crate::targets::cluster::{Election, Topic};
+use crate::wording::keywords;
+
+/// Implements serde's traits with `Display` and `FromStr`.
+macro_rules! serde_as_text {
+    ($($name:ty),*) => {$(
+        impl Serialize for $name {
+            fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.collect_str(self)
+            }
+        }
+
+        impl<'de> Deserialize<'de> for $name {
+            fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+            }
+        }
+    )*};
+}
+
+serde_as_text!(Client, Member, Term, Who);
 
 /// Parses a scenario from text or JSON. JSON begins with a brace, which no line of the text form does.
 ///
@@ -100,10 +120,7 @@ pub fn read(text: &str) -> Result<Scenario, ParseError> {
         line: error.line(),
         because: format!("column {}: {error}; see specs/scenario.schema.json for the format", error.column()),
     })?;
-    text::check(&scenario).map_err(|(line, because)| ParseError {
-        line: line.filter(|line| *line > 0).unwrap_or(1),
-        because,
-    })?;
+    text::check(&scenario).map_err(|wrong| wrong.or_at_line(1))?;
     Ok(scenario)
 }
 
@@ -300,6 +317,13 @@ pub struct Line {
     pub step: Step,
 }
 
+impl Line {
+    /// A step that is not from a text.
+    pub(crate) fn unnumbered(step: Step) -> Self {
+        Self { line: 0, step }
+    }
+}
+
 /// An action or an expectation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
@@ -489,36 +513,21 @@ pub struct Forged {
     pub epoch: Term,
 }
 
-/// A node's role in its quorum.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Role {
-    /// Leads the quorum.
-    Leader,
-    /// Follows a leader.
-    Follower,
-    /// Is requesting votes or pre-votes.
-    Candidate,
-    /// Knows no leader or is the epoch's former leader, and is not campaigning.
-    Unattached,
-    /// Does not vote.
-    Observer,
-}
-
-impl Role {
-    /// All roles.
-    pub const ALL: [Self; 5] =
-        [Self::Leader, Self::Follower, Self::Candidate, Self::Unattached, Self::Observer];
-
-    /// The role's keyword.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Leader => "leader",
-            Self::Follower => "follower",
-            Self::Candidate => "candidate",
-            Self::Unattached => "unattached",
-            Self::Observer => "observer",
-        }
+keywords! {
+    /// A node's role in its quorum.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+    #[serde(rename_all = "kebab-case")]
+    pub enum Role {
+        /// Leads the quorum.
+        Leader = "leader",
+        /// Follows a leader.
+        Follower = "follower",
+        /// Is requesting votes or pre-votes.
+        Candidate = "candidate",
+        /// Knows no leader or is the epoch's former leader, and is not campaigning.
+        Unattached = "unattached",
+        /// Does not vote.
+        Observer = "observer",
     }
 }
 

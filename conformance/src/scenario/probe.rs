@@ -113,37 +113,20 @@ impl FromStr for Term {
         }
         // Split at the last sign, so a record's name may contain one unless only digits follow it.
         let sign = text.rfind(['+', '-']).filter(|at| *at > 0);
-        let plus = sign.and_then(|at| text[at..].parse().ok());
-        let (base, plus) = match (sign, plus) {
-            (Some(at), Some(plus)) => (&text[..at], plus),
-            _ => (text, 0),
-        };
-        let base = match base {
-            "current" => Base::Current,
-            "start" => Base::Start,
-            "end" => Base::End,
-            base => match base.strip_prefix("of:").filter(|value| !value.is_empty()) {
-                Some(value) => Base::Of(value.to_owned()),
-                None => {
-                    return Err(format!(
-                        "found {text:?}, expected a number, or current, of:VALUE, start or end, optionally followed by +N or -N"
-                    ));
-                }
-            },
+        let split = sign.and_then(|at| Some((&text[..at], text[at..].parse().ok()?)));
+        let (base, plus) = split.unwrap_or((text, 0));
+        let base = match (base, base.strip_prefix("of:")) {
+            ("current", _) => Base::Current,
+            ("start", _) => Base::Start,
+            ("end", _) => Base::End,
+            (_, Some(value)) if !value.is_empty() => Base::Of(value.to_owned()),
+            _ => {
+                return Err(format!(
+                    "found {text:?}, expected a number, or current, of:VALUE, start or end, optionally followed by +N or -N"
+                ));
+            }
         };
         Ok(Self { base, plus })
-    }
-}
-
-impl Serialize for Term {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
-    }
-}
-
-impl<'de> Deserialize<'de> for Term {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
     }
 }
 
@@ -244,25 +227,22 @@ impl Answer<Term> {
     /// # Errors
     /// Any error from `reckon`.
     pub fn resolve<E>(&self, reckon: Reckon<'_, E>) -> Result<Answer, E> {
+        use Sort::{Epoch, Offset};
+        let mut number = |sort: Sort, term: &Term| reckon(sort, None, term);
         Ok(match self {
             Self::Refused { error } => Answer::Refused { error: error.clone() },
             Self::Records { values } => Answer::Records { values: values.clone() },
-            Self::Diverging { epoch, end } => Answer::Diverging {
-                epoch: reckon(Sort::Epoch, None, epoch)?,
-                end: reckon(Sort::Offset, None, end)?,
-            },
-            Self::Snapshot => Answer::Snapshot,
-            Self::EpochEnd { epoch, end } => Answer::EpochEnd {
-                epoch: reckon(Sort::Epoch, None, epoch)?,
-                end: reckon(Sort::Offset, None, end)?,
-            },
-            Self::Offset { epoch, offset } => Answer::Offset {
-                epoch: reckon(Sort::Epoch, None, epoch)?,
-                offset: reckon(Sort::Offset, None, offset)?,
-            },
-            Self::Leader { node, epoch } => {
-                Answer::Leader { node: *node, epoch: reckon(Sort::Epoch, None, epoch)? }
+            Self::Diverging { epoch, end } => {
+                Answer::Diverging { epoch: number(Epoch, epoch)?, end: number(Offset, end)? }
             }
+            Self::Snapshot => Answer::Snapshot,
+            Self::EpochEnd { epoch, end } => {
+                Answer::EpochEnd { epoch: number(Epoch, epoch)?, end: number(Offset, end)? }
+            }
+            Self::Offset { epoch, offset } => {
+                Answer::Offset { epoch: number(Epoch, epoch)?, offset: number(Offset, offset)? }
+            }
+            Self::Leader { node, epoch } => Answer::Leader { node: *node, epoch: number(Epoch, epoch)? },
             Self::Granted => Answer::Granted,
             Self::Denied => Answer::Denied,
             Self::Done => Answer::Done,
@@ -277,13 +257,7 @@ impl Question<Term> {
         match self {
             Self::Fetch { reader, .. } | Self::QuorumFetch { reader, .. } => reader.iter().copied().collect(),
             Self::AlterPartition { from, .. } => vec![*from],
-            Self::EndOffset { .. }
-            | Self::ListOffsets { .. }
-            | Self::Metadata { .. }
-            | Self::DeleteRecords { .. }
-            | Self::Vote { .. }
-            | Self::BeginEpoch { .. }
-            | Self::EndEpoch { .. } => Vec::new(),
+            _ => Vec::new(),
         }
     }
 }

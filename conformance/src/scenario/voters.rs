@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{Fate, Member, Step, Who};
+use crate::wording::prefixed;
 
 /// [`Step`] cannot grow, so a [`VoterStep`] is stored as a [`Step::Configure`] with this key, no topic, and JSON for the value.
 const KEY: &str = "highwater.voters";
@@ -79,18 +80,13 @@ impl VoterStep {
 
 impl fmt::Display for VoterStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let named = |before: &str| self.at().map_or_else(String::new, |node| format!(" {before}{node}"));
+        let at = prefixed(" at ", self.at());
         match self {
-            Self::Add(VoterRequest { voter, fate, .. }) => {
-                write!(f, "add-voter {voter}{}{fate}", named("at "))
-            }
-            Self::Remove(VoterRequest { voter, fate, .. }) => {
-                write!(f, "remove-voter {voter}{}{fate}", named("at "))
-            }
+            Self::Add(VoterRequest { voter, fate, .. }) => write!(f, "add-voter {voter}{at}{fate}"),
+            Self::Remove(VoterRequest { voter, fate, .. }) => write!(f, "remove-voter {voter}{at}{fate}"),
             Self::Snapshot(node) => write!(f, "snapshot {node}"),
-            Self::Expect { voters, .. } => {
-                write!(f, "expect{} voters", named(""))?;
-                voters.iter().try_for_each(|voter| write!(f, " {voter}"))
+            Self::Expect { at, voters } => {
+                write!(f, "expect{} voters{}", prefixed(" ", at), prefixed(" ", voters))
             }
         }
     }

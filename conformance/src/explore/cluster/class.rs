@@ -4,17 +4,21 @@
 use std::cmp::Ordering;
 use std::fmt;
 
-/// A replica's role, as it sees it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Role {
-    /// Leader of the latest epoch.
-    Leader,
-    /// Leader of an earlier epoch.
-    Deposed,
-    /// A follower.
-    Follower,
-    /// Knows of no leader.
-    Idle,
+use crate::wording::{displayed, when};
+
+displayed! {
+    /// A replica's role, as it sees it.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Role {
+        /// Leader of the latest epoch.
+        Leader = "leader",
+        /// Leader of an earlier epoch.
+        Deposed = "deposed leader",
+        /// A follower.
+        Follower = "follower",
+        /// Knows of no leader.
+        Idle = "leaderless replica",
+    }
 }
 
 impl Role {
@@ -29,19 +33,21 @@ impl Role {
     }
 }
 
-/// How a follower's log compares with the receiver's.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Position {
-    /// It is not a prefix of the receiver's log.
-    Diverging,
-    /// It lacks committed records.
-    BelowHighWatermark,
-    /// It lacks records of earlier epochs.
-    BelowEpochStart,
-    /// It lacks newer records.
-    Behind,
-    /// The logs are equal.
-    AtEnd,
+displayed! {
+    /// How a follower's log compares with the receiver's.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Position {
+        /// It is not a prefix of the receiver's log.
+        Diverging = "diverging",
+        /// It lacks committed records.
+        BelowHighWatermark = "below HW",
+        /// It lacks records of earlier epochs.
+        BelowEpochStart = "below epoch start",
+        /// It lacks newer records.
+        Behind = "behind",
+        /// The logs are equal.
+        AtEnd = "at log end",
+    }
 }
 
 impl Position {
@@ -57,47 +63,53 @@ impl Position {
     }
 }
 
-/// The content of a fetch response.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Content {
-    /// Records.
-    Records,
-    /// Only the high watermark.
-    Nothing,
-    /// The point where the logs diverge.
-    Divergence,
-    /// An error.
-    Error,
+displayed! {
+    /// The content of a fetch response.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Content {
+        /// Records.
+        Records = "records",
+        /// Only the high watermark.
+        Nothing = "empty answer",
+        /// The point where the logs diverge.
+        Divergence = "divergence",
+        /// An error.
+        Error = "fetch error",
+    }
 }
 
-/// The reason an AlterPartition must be rejected.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Defect {
-    /// Its sender has registered again.
-    SenderRestarted,
-    /// Its leader epoch is stale.
-    LeaderEpoch,
-    /// Its partition epoch is stale.
-    PartitionEpoch,
-    /// No leader would send it to this controller.
-    Invalid,
-    /// A member is fenced.
-    MemberFenced,
-    /// A member has registered again.
-    MemberRestarted,
+displayed! {
+    /// The reason an AlterPartition must be rejected.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Defect {
+        /// Its sender has registered again.
+        SenderRestarted = "sender restarted",
+        /// Its leader epoch is stale.
+        LeaderEpoch = "older leader epoch",
+        /// Its partition epoch is stale.
+        PartitionEpoch = "older partition epoch",
+        /// No leader would send it to this controller.
+        Invalid = "invalid",
+        /// A member is fenced.
+        MemberFenced = "member fenced",
+        /// A member has registered again.
+        MemberRestarted = "member restarted",
+    }
 }
 
-/// A replica's status according to the controller.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Standing {
-    /// The leader.
-    Leader,
-    /// An ISR member other than the leader.
-    InSync,
-    /// In the ELR.
-    Eligible,
-    /// In neither the ISR nor the ELR.
-    Outside,
+displayed! {
+    /// A replica's status according to the controller.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Standing {
+        /// The leader.
+        Leader = "leader",
+        /// An ISR member other than the leader.
+        InSync = "ISR member",
+        /// In the ELR.
+        Eligible = "ELR member",
+        /// In neither the ISR nor the ELR.
+        Outside = "outsider",
+    }
 }
 
 /// A class of transitions. `change` compares the new ISR size with the old one, and `size` compares the ISR
@@ -127,64 +139,6 @@ pub enum Class {
     Start { standing: Standing, led: bool },
 }
 
-impl fmt::Display for Role {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Leader => "leader",
-            Self::Deposed => "deposed leader",
-            Self::Follower => "follower",
-            Self::Idle => "leaderless replica",
-        })
-    }
-}
-
-impl fmt::Display for Position {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Diverging => "diverging",
-            Self::BelowHighWatermark => "below HW",
-            Self::BelowEpochStart => "below epoch start",
-            Self::Behind => "behind",
-            Self::AtEnd => "at log end",
-        })
-    }
-}
-
-impl fmt::Display for Content {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Records => "records",
-            Self::Nothing => "empty answer",
-            Self::Divergence => "divergence",
-            Self::Error => "fetch error",
-        })
-    }
-}
-
-impl fmt::Display for Defect {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::SenderRestarted => "sender restarted",
-            Self::LeaderEpoch => "older leader epoch",
-            Self::PartitionEpoch => "older partition epoch",
-            Self::Invalid => "invalid",
-            Self::MemberFenced => "member fenced",
-            Self::MemberRestarted => "member restarted",
-        })
-    }
-}
-
-impl fmt::Display for Standing {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Leader => "leader",
-            Self::InSync => "ISR member",
-            Self::Eligible => "ELR member",
-            Self::Outside => "outsider",
-        })
-    }
-}
-
 const EPOCH: [&str; 3] = ["older epoch", "same epoch", "newer epoch"];
 const CHANGE: [&str; 3] = ["smaller ISR", "ISR of equal size", "larger ISR"];
 const SIZE: [&str; 3] = ["below min ISR", "at min ISR", "above min ISR"];
@@ -196,10 +150,6 @@ fn word(order: Ordering, [less, equal, greater]: [&str; 3]) -> &str {
         Ordering::Equal => equal,
         Ordering::Greater => greater,
     }
-}
-
-fn when(holds: bool, text: &str) -> &str {
-    if holds { text } else { "" }
 }
 
 impl fmt::Display for Class {

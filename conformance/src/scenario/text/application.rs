@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::super::{Action, Fate, Line, Scenario, Step, Usage, Who};
-use super::check::Wrong;
+use super::check::{Wrong, each_step};
 use super::words::Words;
 
 /// Parses the rest of a `send`, `retry`, `join`, `locate` or `commit` step.
@@ -19,10 +19,7 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Step, String> {
         _ => {
             let to = words.flag("to").then(|| words.who()).transpose()?;
             let values = words.values(&["fails", "refused", "anyhow", "acks"]);
-            let fate = [("fails", Fate::Fails), ("anyhow", Fate::Anyhow)]
-                .into_iter()
-                .find(|(word, _)| words.flag(word));
-            Action::Send { to, values, fate: fate.map_or(Fate::Acknowledged, |(_, fate)| fate) }
+            Action::Send { to, values, fate: words.fate(&["fails", "anyhow"]) }
         }
     };
     Ok(Usage { topic, action }.into())
@@ -54,33 +51,32 @@ pub(super) fn expectation(all: &mut Words<'_>) -> Result<Option<Step>, String> {
 pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     let (mut sent, mut joined) = (BTreeSet::new(), BTreeSet::new());
     let mut has_topic = !scenario.topics.is_empty();
-    for Line { line, step } in &scenario.steps {
-        let wrong = |because: String| Err((Some(*line), because));
+    each_step(scenario, |step| {
         if !has_topic && step.who().contains(&Who::Leader) {
-            return wrong("found leader, but no topic exists yet; create one first".to_owned());
+            return Err("found leader, but no topic exists yet; create one first".to_owned());
         }
         has_topic |= matches!(step, Step::Create(_));
-        let Some(Usage { topic, action }) = step.usage() else { continue };
+        let Some(Usage { topic, action }) = step.usage() else { return Ok(()) };
         let with_topic = |name: &String| (topic.clone(), name.clone());
         match &action {
             Action::Send { values, .. } | Action::Retry(values) if values.is_empty() => {
-                return wrong("found no record, expected at least one value".to_owned());
+                return Err("found no record, expected at least one value".to_owned());
             }
             Action::Send { fate: Fate::Refused(_), .. } => {
-                return wrong("found refused, expected fails or anyhow".to_owned());
+                return Err("found refused, expected fails or anyhow".to_owned());
             }
             Action::Send { values, .. } => sent.extend(values.iter().map(with_topic)),
             Action::Retry(values) => {
                 if let Some(value) = values.iter().find(|value| !sent.contains(&with_topic(value))) {
-                    return wrong(format!("found {value}, expected a value from an earlier `send {topic}`"));
+                    return Err(format!("found {value}, expected a value from an earlier `send {topic}`"));
                 }
             }
             Action::Join(group) => drop(joined.insert(with_topic(group))),
             Action::Assigned(group) if !joined.contains(&with_topic(group)) => {
-                return wrong(format!("found {group}, expected `join {group} {topic}` before it"));
+                return Err(format!("found {group}, expected `join {group} {topic}` before it"));
             }
             _ => {}
         }
-    }
-    Ok(())
+        Ok(())
+    })
 }

@@ -6,54 +6,69 @@ use super::super::{
     About, Action, Ask, Base, Deed, Expectation, Forged, Line, Member, OfEnsemble, Post, Produce, Prospect,
     Scenario, Sight, Step, Usage, Who,
 };
+use super::ParseError;
 use crate::targets::cluster::Topic;
+use crate::wording::{names, names_or};
 
-/// The line number, if any, and the error message.
-pub(in super::super) type Wrong = (Option<usize>, String);
+/// An error at a step, or with line 0 in the scenario as a whole.
+pub(in super::super) struct Wrong(ParseError);
+
+impl<T: Into<String>> From<T> for Wrong {
+    fn from(because: T) -> Self {
+        Self(ParseError { line: 0, because: because.into() })
+    }
+}
+
+impl Wrong {
+    /// The error at its own line, or at `line` if it has none.
+    pub(in super::super) fn or_at_line(self, line: usize) -> ParseError {
+        if self.0.line == 0 { ParseError { line, ..self.0 } } else { self.0 }
+    }
+}
+
+/// Checks the steps in order, and gives the first error its line.
+pub(super) fn each_step<'a>(
+    scenario: &'a Scenario,
+    mut check: impl FnMut(&'a Step) -> Result<(), String>,
+) -> Result<(), Wrong> {
+    let mut lines = scenario.steps.iter();
+    lines.try_for_each(|Line { line, step }| {
+        check(step).map_err(|because| Wrong(ParseError { line: *line, because }))
+    })
+}
 
 /// Rejects a scenario that is inconsistent as a whole.
 pub(in super::super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     if scenario.title.is_empty() {
-        return Err((
-            None,
-            "no title; add one sentence that says what the scenario shows: title: …".to_owned(),
-        ));
+        return Err("no title; add one sentence that says what the scenario shows: title: …".into());
     }
     if scenario.members().is_empty() {
-        return Err((
-            None,
-            "no nodes; list them before the first step, as in quorum: n1 n2 n3 (or cluster: or ensemble:)"
-                .to_owned(),
-        ));
+        let because =
+            "no nodes; list them before the first step, as in quorum: n1 n2 n3 (or cluster: or ensemble:)";
+        return Err(because.into());
     }
     let named =
         [("quorum", &scenario.quorum), ("cluster", &scenario.cluster), ("ensemble", &scenario.ensemble)];
     let mut named = named.iter().filter(|(_, nodes)| !nodes.is_empty()).map(|(key, _)| *key);
     if let (Some(one), Some(other)) = (named.next(), named.next()) {
-        return Err((None, format!("found both {one}: and {other}:, expected only one")));
+        return Err(format!("found both {one}: and {other}:, expected only one").into());
     }
     if scenario.about() != About::Ensemble && !scenario.is_dynamic() && !scenario.observers.is_empty() {
-        return Err((None, "found observers:, which needs ensemble: or needs: voter-changes".to_owned()));
+        return Err("found observers:, which needs ensemble: or needs: voter-changes".into());
     }
     super::voters::check(scenario)?;
-    for line in &scenario.steps {
-        if !scenario.is_live() && matches!(&line.step, Step::Produce(produce) if produce.topic.is_empty()) {
-            return Err((
-                Some(line.line),
-                "found propose, which needs both quorum: and needs: live".to_owned(),
-            ));
+    each_step(scenario, |step| {
+        if !scenario.is_live() && matches!(step, Step::Produce(produce) if produce.topic.is_empty()) {
+            return Err("found propose, which needs both quorum: and needs: live".to_owned());
         }
-        if !scenario.is_live() && line.step.live_step().is_some() {
-            let because = format!("found \"{}\", which needs both quorum: and needs: live", line.step);
-            return Err((Some(line.line), because));
+        if !scenario.is_live() && step.live_step().is_some() {
+            return Err(format!("found \"{step}\", which needs both quorum: and needs: live"));
         }
-        if let Step::Ask(ask) = &line.step {
-            ask.check().map_err(|because| (Some(line.line), because))?;
+        if let Step::Ask(ask) = step {
+            ask.check()?;
         }
-        for member in line.step.members() {
-            known(scenario.members(), member).map_err(|because| (Some(line.line), because))?;
-        }
-    }
+        known(scenario, &step.members())
+    })?;
     match scenario.about() {
         About::Quorum if scenario.is_live() => super::live::check(scenario),
         About::Quorum => quorum(scenario),
@@ -62,42 +77,36 @@ pub(in super::super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     }
 }
 
-pub(super) fn known(members: &[Member], member: Member) -> Result<(), String> {
-    if members.contains(&member) {
+/// Checks that all these nodes belong to the scenario.
+pub(super) fn known(scenario: &Scenario, nodes: &[Member]) -> Result<(), String> {
+    let unknown = nodes.iter().find(|node| !scenario.members().contains(node));
+    unknown.map_or(Ok(()), |node| Err(format!("found {node}, expected one of {}", names(scenario.members()))))
+}
+
+fn no_cluster_keys(scenario: &Scenario, kind: &str) -> Result<(), String> {
+    if scenario.topics.is_empty() && scenario.loses.is_empty() && scenario.controllers.is_empty() {
         return Ok(());
     }
-    let known: Vec<String> = members.iter().map(Member::to_string).collect();
-    Err(format!("found {member}, expected one of {}", known.join(" ")))
+    Err(format!("found controllers:, topic: or loses: in {kind} scenario; they need cluster:"))
 }
 
 fn quorum(scenario: &Scenario) -> Result<(), Wrong> {
-    if !scenario.topics.is_empty() || !scenario.loses.is_empty() || !scenario.controllers.is_empty() {
-        return Err((
-            None,
-            "found controllers:, topic: or loses: in a quorum scenario; they need cluster:".to_owned(),
-        ));
-    }
+    no_cluster_keys(scenario, "a quorum")?;
     let mut values: BTreeSet<&str> = BTreeSet::new();
-    for Line { line, step } in &scenario.steps {
-        if let Step::Append { value, .. } = step {
-            values.insert(value);
-        }
-        let named = step.who().into_iter().all(|who| who.member().is_some());
-        if step.is_of_clusters() || !named {
-            return Err((
-                Some(*line),
-                format!("found {step:?}, a cluster step, in a quorum scenario; use a quorum step, or list the nodes with cluster:")
-                    .replace(&format!("{step:?}"), &format!("\"{step}\"")),
+    each_step(scenario, |step| {
+        if step.is_of_clusters() || step.who().into_iter().any(|who| who.member().is_none()) {
+            return Err(format!(
+                "found \"{step}\", a cluster step, in a quorum scenario; use a quorum step, or list the nodes with cluster:"
             ));
         }
-        if let Step::Ask(ask) = step {
-            of_known(ask, |value| values.contains(value)).map_err(|because| (Some(*line), because))?;
+        match step {
+            Step::Append { value, .. } => drop(values.insert(value)),
+            Step::Ask(ask) => of_known(ask, |value| values.contains(value))?,
+            Step::Forge { leader, follower, records } => forged(*leader, *follower, records)?,
+            _ => {}
         }
-        if let Step::Forge { leader, follower, records } = step {
-            forged(*leader, *follower, records).map_err(|because| (Some(*line), because))?;
-        }
-    }
-    Ok(())
+        Ok(())
+    })
 }
 
 /// Validates a forged response.
@@ -117,122 +126,80 @@ fn forged(leader: Member, follower: Member, records: &[Forged]) -> Result<(), St
 }
 
 fn ensemble(scenario: &Scenario) -> Result<(), Wrong> {
-    if !scenario.topics.is_empty() || !scenario.loses.is_empty() || !scenario.controllers.is_empty() {
-        return Err((
-            None,
-            "found controllers:, topic: or loses: in an ensemble scenario; they need cluster:".to_owned(),
-        ));
-    }
+    no_cluster_keys(scenario, "an ensemble")?;
     if scenario.pre_vote.is_some() {
-        return Err((None, "found pre-vote: in an ensemble scenario; it needs quorum:".to_owned()));
+        return Err("found pre-vote: in an ensemble scenario; it needs quorum:".into());
     }
-    scenario
-        .observers
-        .iter()
-        .try_for_each(|member| known(&scenario.ensemble, *member))
-        .map_err(|because| (None, because))?;
+    known(scenario, &scenario.observers)?;
     if scenario.observers.len() >= scenario.ensemble.len() {
-        return Err((None, "found only observers, expected at least one voting server".to_owned()));
+        return Err("found only observers, expected at least one voting server".into());
     }
-    for Line { line, step } in &scenario.steps {
+    each_step(scenario, |step| {
         if !step.is_for_ensembles() {
-            let because = format!(
+            return Err(format!(
                 "found \"{step}\", expected an ensemble step; or list the nodes with quorum: or cluster:"
-            );
-            return Err((Some(*line), because));
+            ));
         }
         if let Step::Rumour(rumour) = step {
-            rumour.check().map_err(|because| (Some(*line), because))?;
+            rumour.check()?;
         }
-        for who in step.who() {
-            let fits = match who {
-                Who::Node(_) | Who::Leader | Who::Former => true,
-                Who::Client(_) => step.is_for_clients(),
-                Who::Controller => false,
-            };
-            if !fits {
-                let because =
-                    format!("found {who} in \"{step}\", expected a server: n1, n2, …, leader or former");
-                return Err((Some(*line), because));
-            }
-        }
-    }
-    Ok(())
+        let fits = |who: &Who| match who {
+            Who::Node(_) | Who::Leader | Who::Former => true,
+            Who::Client(_) => step.is_for_clients(),
+            Who::Controller => false,
+        };
+        step.who().into_iter().find(|who| !fits(who)).map_or(Ok(()), |who| {
+            Err(format!("found {who} in \"{step}\", expected a server: n1, n2, …, leader or former"))
+        })
+    })
 }
 
 fn cluster(scenario: &Scenario) -> Result<(), Wrong> {
-    scenario
-        .controllers
-        .iter()
-        .try_for_each(|member| known(&scenario.cluster, *member))
-        .map_err(|because| (None, because))?;
+    known(scenario, &scenario.controllers)?;
     let mut topics: BTreeSet<&str> = BTreeSet::new();
-    for topic in &scenario.topics {
-        new_topic(scenario, &mut topics, topic).map_err(|because| (None, because))?;
-    }
-    let mut values: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    let mut gone = BTreeSet::new();
-    let usages: Vec<Option<Usage>> = scenario.steps.iter().map(|line| line.step.usage()).collect();
-    for (Line { line, step }, usage) in scenario.steps.iter().zip(&usages) {
-        let at = |because| (Some(*line), because);
+    scenario.topics.iter().try_for_each(|topic| new_topic(scenario, &mut topics, topic))?;
+    let (mut written, mut gone) = (BTreeSet::new(), BTreeSet::new());
+    each_step(scenario, |step| {
         if let Some(who) = step.who().into_iter().find(|who| matches!(who, Who::Client(_))) {
-            return Err(at(format!("found {who}, expected a node: n1, n2, …, controller, leader or former")));
+            return Err(format!("found {who}, expected a node: n1, n2, …, controller, leader or former"));
         }
         if step.is_of_quorums() && (*step != Step::Settle || scenario.judge.is_steps()) {
-            return Err(at(format!(
+            return Err(format!(
                 "found \"{step}\", a quorum step, in a cluster scenario; use a cluster step, or list the nodes with quorum:"
-            )));
+            ));
         }
-        if let Step::Create(topic) = step {
-            if gone.contains(&topic.name) {
-                return Err(at(format!(
-                    "found the topic {} again; give the new one a different name",
-                    topic.name
-                )));
+        if let Step::Create(topic @ Topic { name, .. }) = step {
+            if gone.contains(name) {
+                return Err(format!("found the topic {name} again; give the new one a different name"));
             }
-            new_topic(scenario, &mut topics, topic).map_err(at)?;
+            new_topic(scenario, &mut topics, topic)?;
         }
-        if let Some(topic) = step.topic()
-            && !topics.contains(topic)
-            // A probe may ask about Kafka's own topics, which no scenario creates.
-            && !(topic.starts_with("__") && matches!(step, Step::Ask(_)))
-        {
-            let known: Vec<&str> = topics.iter().copied().collect();
-            return Err(at(format!(
-                "found the topic {topic:?}, expected one that exists at this step: {}",
-                if known.is_empty() {
-                    "none; declare it in the header: topic: …".to_owned()
-                } else {
-                    known.join(" ")
-                }
-            )));
-        }
-        if let Step::Delete { topic } = step {
-            topics.remove(topic.as_str());
-            gone.insert(topic);
-        }
-        if let Step::Ask(ask) = step {
-            let sent = ask.question.topic().and_then(|topic| values.get(topic));
-            of_known(ask, |value| sent.is_some_and(|sent| sent.contains(value))).map_err(at)?;
-        }
-        let written = match (step, usage) {
-            (Step::Produce(Produce { topic, values, .. }), _)
-            | (_, Some(Usage { topic, action: Action::Send { values, .. } })) => Some((topic, values)),
-            _ => None,
+        let Some(topic) = step.topic() else {
+            // The quorum's log has no records that a probe could name.
+            return if let Step::Ask(ask) = step { of_known(ask, |_| false) } else { Ok(()) };
         };
-        if let Some((topic, new)) = written {
-            let sent = values.entry(topic).or_default();
-            if let Some(twice) = new.iter().find(|value| !sent.insert(value)) {
-                return Err(at(format!(
-                    "found {twice} a second time in {topic}; give each record a unique value"
-                )));
-            }
+        // A probe may ask about Kafka's own topics, which no scenario creates.
+        let is_internal = topic.starts_with("__") && matches!(step, Step::Ask(_));
+        if !topics.contains(topic) && !is_internal {
+            let known = names_or(&topics, "none; declare it in the header: topic: …");
+            return Err(format!("found the topic {topic:?}, expected one that exists at this step: {known}"));
         }
-    }
-    if let Some(unknown) = scenario.loses.iter().find(|topic| !topics.contains(topic.as_str())) {
-        return Err((None, format!("found loses: {unknown}, expected topic names")));
-    }
-    Ok(())
+        let mut write = |values: &[String]| {
+            values.iter().find(|value| !written.insert((topic, (*value).clone()))).map_or(Ok(()), |twice| {
+                Err(format!("found {twice} a second time in {topic}; give each record a unique value"))
+            })
+        };
+        match (step, step.usage()) {
+            (Step::Delete { topic }, _) => gone.extend(topics.remove(topic.as_str()).then_some(topic)),
+            (Step::Ask(ask), _) => of_known(ask, |value| written.contains(&(topic, value.to_owned())))?,
+            (Step::Produce(produce), _) => write(&produce.values)?,
+            (_, Some(Usage { action: Action::Send { values, .. }, .. })) => write(&values)?,
+            _ => {}
+        }
+        Ok(())
+    })?;
+    let unknown = scenario.loses.iter().find(|topic| !topics.contains(topic.as_str()));
+    unknown.map_or(Ok(()), |topic| Err(format!("found loses: {topic}, expected topic names").into()))
 }
 
 /// Checks that the records a probe refers to have already been written.
@@ -248,7 +215,7 @@ fn new_topic<'a>(
     topics: &mut BTreeSet<&'a str>,
     topic: &'a Topic,
 ) -> Result<(), String> {
-    topic.replicas.iter().try_for_each(|member| known(&scenario.cluster, *member))?;
+    known(scenario, &topic.replicas)?;
     if topic.replicas.iter().collect::<BTreeSet<_>>().len() != topic.replicas.len() {
         return Err(format!("found a node twice in the topic {}; list each once", topic.name));
     }
@@ -261,19 +228,15 @@ fn new_topic<'a>(
 impl Step {
     /// The nodes that the step names explicitly.
     pub fn members(&self) -> Vec<Member> {
+        if let Some(post) = self.post() {
+            return vec![post.from, post.to];
+        }
         match self {
             Self::Campaign { node, .. }
             | Self::Expire { node }
             | Self::Beat { node }
             | Self::Append { node, .. }
-            | Self::Resign { node } => {
-                vec![*node]
-            }
-            Self::Deliver(post)
-            | Self::Bring(post)
-            | Self::Drop(post)
-            | Self::Hold(post)
-            | Self::Copy(post) => post.members(),
+            | Self::Resign { node } => vec![*node],
             Self::Exchange { one, other } => vec![*one, *other],
             Self::Replicate { leader, follower, .. } | Self::Forge { leader, follower, .. } => {
                 vec![*leader, *follower]
@@ -354,8 +317,10 @@ impl Step {
             | Self::Resume { .. }
             | Self::Rumour(_)
             | Self::Client(_) => true,
-            Self::Hold(post) | Self::Deliver(post) | Self::Drop(post) => post.kind.is_of(About::Ensemble),
-            Self::Expect(Expectation::Held(post) | Expectation::NotHeld { post, .. }) => {
+            Self::Hold(post)
+            | Self::Deliver(post)
+            | Self::Drop(post)
+            | Self::Expect(Expectation::Held(post) | Expectation::NotHeld { post, .. }) => {
                 post.kind.is_of(About::Ensemble)
             }
             Self::Expect(expectation) => matches!(
@@ -389,9 +354,6 @@ impl Step {
                     | Self::Pause { .. }
                     | Self::Resume { .. }
                     | Self::Create(_)
-                    | Self::Produce(_)
-                    | Self::Elect { .. }
-                    | Self::Configure { .. }
                     | Self::Rumour(_)
                     | Self::Client(_)
                     | Self::Expect(
@@ -436,7 +398,7 @@ impl Expectation {
             Self::Follows { node, leader } => vec![*node, *leader],
             Self::Voted { node, candidate } => [Some(*node), *candidate].into_iter().flatten().collect(),
             Self::LogsAgree | Self::NoLeader => Vec::new(),
-            Self::Held(post) | Self::NotHeld { post, .. } => post.members(),
+            Self::Held(post) | Self::NotHeld { post, .. } => vec![post.from, post.to],
             Self::Controller { node, .. } => node.iter().copied().filter_map(Who::member).collect(),
             Self::Topic(of) => of.at.iter().copied().chain(of.sight.members()).collect(),
             Self::Ensemble(of) => of.who().into_iter().filter_map(Who::member).collect(),
@@ -453,12 +415,6 @@ impl OfEnsemble {
             _ => None,
         };
         self.at.into_iter().chain(named).collect()
-    }
-}
-
-impl Post {
-    fn members(&self) -> Vec<Member> {
-        vec![self.from, self.to]
     }
 }
 

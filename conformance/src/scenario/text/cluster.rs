@@ -1,8 +1,10 @@
 //! Parsing of cluster steps.
 
 use super::super::{About, Expectation, Fate, OfTopic, Produce, Sight, Step, Who};
-use super::words::Words;
+use super::words::{FATES, Words};
 use crate::targets::cluster::{Acks, Election, Topic};
+
+pub(super) const SWITCH: [(&str, bool); 2] = [("on", true), ("off", false)];
 
 /// `NAME on n1 n2 n3 [min-isr N] [unclean on|off]`.
 pub(super) fn topic(words: &mut Words<'_>) -> Result<Topic, String> {
@@ -14,16 +16,8 @@ pub(super) fn topic(words: &mut Words<'_>) -> Result<Topic, String> {
     }
     let min_isr =
         if words.flag("min-isr") { words.number("the minimum number of in-sync replicas")? } else { 1 };
-    let unclean = words.flag("unclean").then(|| switch(words)).transpose()?;
+    let unclean = words.flag("unclean").then(|| words.choice("on or off", &SWITCH)).transpose()?;
     Ok(Topic { name, replicas, min_isr, unclean })
-}
-
-fn switch(words: &mut Words<'_>) -> Result<bool, String> {
-    match words.word("on or off")? {
-        "on" => Ok(true),
-        "off" => Ok(false),
-        other => Err(format!("found {other:?}, expected on or off")),
-    }
 }
 
 /// `5s`.
@@ -49,26 +43,14 @@ pub(super) fn produce(words: &mut Words<'_>) -> Result<Produce, String> {
         Some("1") => Acks::Leader,
         Some(other) => return Err(format!("found acks {other}, expected 0, 1 or all")),
     };
-    let values = words.values(&["fails", "refused", "anyhow"]);
-    if values.is_empty() {
-        return Err("found no record, expected at least one value".to_owned());
-    }
-    let fate = match words.maybe() {
-        None => Fate::Acknowledged,
-        Some("fails") => Fate::Fails,
-        Some("anyhow") => Fate::Anyhow,
-        Some(_) => Fate::Refused(words.maybe().map(str::to_owned)),
-    };
+    let (values, fate) = words.records(&FATES)?;
     Ok(Produce { topic, to, acks, values, fate })
 }
 
 /// `preferred|unclean TOPIC [refused NAME]`.
 pub(super) fn elect(words: &mut Words<'_>) -> Result<Step, String> {
-    let election = match words.word("preferred or unclean")? {
-        "preferred" => Election::Preferred,
-        "unclean" => Election::Unclean,
-        other => return Err(format!("found {other:?}, expected preferred or unclean")),
-    };
+    let elections = [("preferred", Election::Preferred), ("unclean", Election::Unclean)];
+    let election = words.choice("preferred or unclean", &elections)?;
     let topic = words.word("a topic name")?.to_owned();
     Ok(Step::Elect { topic, election, refused: refusal(words)? })
 }
@@ -98,14 +80,18 @@ pub(super) fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> 
         return super::steps::post(words, About::Cluster).map(Expectation::Held);
     }
     if words.flag("not") {
-        words.exactly("held")?;
-        let post = super::steps::post(words, About::Cluster)?;
-        return Ok(Expectation::NotHeld { post, for_seconds: how_long(words)? });
+        return not_held(words, About::Cluster);
     }
     let topic = words.word("controller, held, not held or a topic name")?.to_owned();
     let sight = sight(words)?;
     let at = words.flag("at").then(|| words.node()).transpose()?;
     Ok(Expectation::Topic(OfTopic { topic, sight, at, for_seconds: how_long(words)? }))
+}
+
+/// The rest of `not held KIND NODE -> NODE [for Ns]`.
+pub(super) fn not_held(words: &mut Words<'_>, about: About) -> Result<Expectation, String> {
+    words.exactly("held")?;
+    Ok(Expectation::NotHeld { post: super::steps::post(words, about)?, for_seconds: how_long(words)? })
 }
 
 /// `[for Ns]`.

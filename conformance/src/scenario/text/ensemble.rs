@@ -7,12 +7,12 @@ use super::super::{
     Step,
 };
 use super::cluster;
-use super::words::Words;
+use super::words::{FATES, Words};
+use super::write::duration;
+use crate::wording::{join, prefixed, when};
 
 /// Separates the changes of one request.
 const AND: &str = "&";
-/// The keywords that introduce an expected outcome.
-const FATES: [&str; 3] = ["fails", "refused", "anyhow"];
 
 /// Parses an ensemble-only step. Returns `None` if the verb means the same in other kinds of scenario.
 pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, String> {
@@ -26,18 +26,15 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, St
         "expire" => Deed::Expire { client: words.client()? },
         "create" | "set" | "delete" => {
             let client = words.client()?;
-            Deed::Change(Changes { client, changes: vec![change(verb, words)?], fate: fate(words) })
+            Deed::Change(Changes { client, changes: vec![change(verb, words)?], fate: words.fate(&FATES) })
         }
         "multi" => {
             let client = words.client()?;
             let mut changes = Vec::new();
-            loop {
+            while changes.is_empty() || words.flag(AND) {
                 changes.push(change(words.word("create, set, delete or check")?, words)?);
-                if !words.flag(AND) {
-                    break;
-                }
             }
-            Deed::Change(Changes { client, changes, fate: fate(words) })
+            Deed::Change(Changes { client, changes, fate: words.fate(&FATES) })
         }
         // Messages between servers are parsed as in a cluster.
         "hold" | "deliver" | "drop" if is_post(words) => return Ok(None),
@@ -54,7 +51,7 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, St
 /// `/a VALUE…`, depending on the verb.
 fn change(verb: &str, words: &mut Words<'_>) -> Result<Change, String> {
     const AFTER: [&str; 7] = ["ephemeral", "sequential", "version", AND, "fails", "refused", "anyhow"];
-    let path = path(words)?;
+    let path = path(words.word("a node path")?)?;
     let version =
         |words: &mut Words<'_>| words.flag("version").then(|| words.number("a version number")).transpose();
     Ok(match verb {
@@ -63,14 +60,9 @@ fn change(verb: &str, words: &mut Words<'_>) -> Result<Change, String> {
             if value.len() > 1 {
                 return Err(format!("found {:?} after the node's data, expected one word of data", value[1]));
             }
-            let ephemeral = words.flag("ephemeral");
-            let sequential = words.flag("sequential");
-            Change::Create {
-                path,
-                value: value.into_iter().next().unwrap_or_default(),
-                ephemeral,
-                sequential,
-            }
+            let value = value.into_iter().next().unwrap_or_default();
+            let (ephemeral, sequential) = (words.flag("ephemeral"), words.flag("sequential"));
+            Change::Create { path, value, ephemeral, sequential }
         }
         "set" => {
             let value = words.word("the node's data")?.to_owned();
@@ -85,8 +77,7 @@ fn change(verb: &str, words: &mut Words<'_>) -> Result<Change, String> {
     })
 }
 
-fn path(words: &mut Words<'_>) -> Result<String, String> {
-    let path = words.word("a node path")?;
+fn path(path: &str) -> Result<String, String> {
     let is_path = path.len() > 1 && path.starts_with('/') && !path.ends_with('/') && !path.contains("//");
     if is_path {
         Ok(path.to_owned())
@@ -95,22 +86,12 @@ fn path(words: &mut Words<'_>) -> Result<String, String> {
     }
 }
 
-fn fate(words: &mut Words<'_>) -> Fate {
-    match FATES.iter().position(|word| words.flag(word)) {
-        None => Fate::Acknowledged,
-        Some(0) => Fate::Fails,
-        Some(1) => Fate::Refused(words.maybe().map(str::to_owned)),
-        Some(_) => Fate::Anyhow,
-    }
-}
-
 /// `notification NODE -> NODE looking for NODE`, or `following NODE`, or `leading NODE`, `[round=N] [epoch=N] [zxid=N]`.
 fn rumour(words: &mut Words<'_>) -> Result<Rumour, String> {
     words.exactly(Kind::Notification.word())?;
     let (from, to) = words.arrow()?;
-    let word = words.word("looking, following or leading")?;
-    let state = State::ALL.into_iter().find(|state| state.word() == word);
-    let state = state.ok_or_else(|| format!("found {word:?}, expected looking, following or leading"))?;
+    let state =
+        words.choice("looking, following or leading", &State::ALL.map(|state| (state.word(), state)))?;
     if state == State::Looking {
         words.exactly("for")?;
     }
@@ -138,13 +119,10 @@ fn is_post(words: &Words<'_>) -> bool {
 fn letter(words: &mut Words<'_>) -> Result<Letter, String> {
     let word = words.word("a message kind")?;
     let kind = Call::ALL.into_iter().find(|kind| kind.word() == word).ok_or_else(|| {
-        let known: Vec<&str> = Call::ALL.into_iter().map(Call::word).collect();
-        let posts = Kind::ALL.into_iter().filter(|kind| kind.is_of(About::Ensemble)).map(Kind::word);
-        format!(
-            "found {word:?}, expected a client message kind: {}, or a server message kind: {}",
-            known.join(", "),
-            posts.collect::<Vec<_>>().join(", ")
-        )
+        let calls = join(Call::ALL.map(Call::word), ", ");
+        let posts =
+            join(Kind::ALL.into_iter().filter(|kind| kind.is_of(About::Ensemble)).map(Kind::word), ", ");
+        format!("found {word:?}, expected a client message kind: {calls}, or a server message kind: {posts}")
     })?;
     Ok(Letter { kind, client: words.client()? })
 }
@@ -152,60 +130,40 @@ fn letter(words: &mut Words<'_>) -> Result<Letter, String> {
 /// `NODE ROLE…` as in a quorum, or an ensemble-only expectation with `[at NODE] [for Ns]`.
 fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {
     const ENDS: [&str; 2] = ["at", "for"];
-    let first = words.peek().unwrap_or_default();
-    let prospect = if first.starts_with('/') {
-        let path = path(words)?;
-        match words.word("is, missing or children")? {
-            "is" => Prospect::Is { path, value: words.word("the node's data")?.to_owned() },
-            "missing" => Prospect::Missing(path),
-            "children" => Prospect::Children { path, content: words.content(&ENDS)? },
-            other => return Err(format!("found {other:?}, expected is, missing or children")),
+    let start = words.clone();
+    let prospect = match words.maybe().unwrap_or_default() {
+        word if word.starts_with('/') => {
+            let path = path(word)?;
+            match words.word("is, missing or children")? {
+                "is" => Prospect::Is { path, value: words.word("the node's data")?.to_owned() },
+                "missing" => Prospect::Missing(path),
+                "children" => Prospect::Children { path, content: words.content(&ENDS)? },
+                other => return Err(format!("found {other:?}, expected is, missing or children")),
+            }
         }
-    } else if words.flag("trees") {
-        words.exactly("agree")?;
-        Prospect::TreesAgree
-    } else if words.flag("one") {
-        words.exactly("leads")?;
-        Prospect::OneLeads
-    } else if words.flag("nobody") {
-        words.exactly("leads")?;
-        Prospect::NobodyLeads
-    } else if words.flag("not") {
-        words.exactly("held")?;
-        let post = super::steps::post(words, About::Ensemble)?;
-        return Ok(Expectation::NotHeld { post, for_seconds: cluster::how_long(words)? });
-    } else if words.flag("held") {
-        if is_post(words) {
-            return Ok(Expectation::Held(super::steps::post(words, About::Ensemble)?));
+        "trees" => words.exactly("agree").map(|()| Prospect::TreesAgree)?,
+        "one" => words.exactly("leads").map(|()| Prospect::OneLeads)?,
+        "nobody" => words.exactly("leads").map(|()| Prospect::NobodyLeads)?,
+        "not" => return cluster::not_held(words, About::Ensemble),
+        "held" if is_post(words) => return super::steps::post(words, About::Ensemble).map(Expectation::Held),
+        "held" => Prospect::Held(letter(words)?),
+        "accepted-epoch" => Prospect::Accepted(words.number("an epoch number")?),
+        "current-epoch" => Prospect::Current(words.number("an epoch number")?),
+        "elected" => Prospect::Elected(words.who()?),
+        "looking" => Prospect::Looking,
+        "woken" => Prospect::Woken(words.nodes(&ENDS)?),
+        "leader" if words.flag("not") => Prospect::LeaderNot(words.who()?),
+        "leader" if words.peek().is_none_or(|word| ENDS.contains(&word)) => Prospect::Leader(None),
+        "leader" => Prospect::Leader(Some(words.who()?)),
+        word if word.starts_with('c') => {
+            let client = word.parse()?;
+            let leads = words.choice("leads or waits", &[("leads", true), ("waits", false)])?;
+            if leads { Prospect::Leads(client) } else { Prospect::Waits(client) }
         }
-        Prospect::Held(letter(words)?)
-    } else if words.flag("accepted-epoch") {
-        Prospect::Accepted(words.number("an epoch number")?)
-    } else if words.flag("current-epoch") {
-        Prospect::Current(words.number("an epoch number")?)
-    } else if words.flag("elected") {
-        Prospect::Elected(words.who()?)
-    } else if words.flag("looking") {
-        Prospect::Looking
-    } else if words.flag("woken") {
-        let clients = words.values(&ENDS);
-        Prospect::Woken(clients.iter().map(|word| word.parse()).collect::<Result<_, _>>()?)
-    } else if words.flag("leader") {
-        if words.flag("not") {
-            Prospect::LeaderNot(words.who()?)
-        } else {
-            let named = words.peek().is_some_and(|word| !ENDS.contains(&word));
-            Prospect::Leader(named.then(|| words.who()).transpose()?)
+        _ => {
+            *words = start;
+            return super::steps::expectation(words);
         }
-    } else if first.starts_with('c') {
-        let client = words.client()?;
-        match words.word("leads or waits")? {
-            "leads" => Prospect::Leads(client),
-            "waits" => Prospect::Waits(client),
-            other => return Err(format!("found {other:?}, expected leads or waits")),
-        }
-    } else {
-        return super::steps::expectation(words);
     };
     let at = words.flag("at").then(|| words.who()).transpose()?;
     Ok(Expectation::Ensemble(OfEnsemble { prospect, at, for_seconds: cluster::how_long(words)? }))
@@ -214,8 +172,7 @@ fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {
 impl fmt::Display for Deed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Connect { client, to: None } => write!(f, "connect {client}"),
-            Self::Connect { client, to: Some(to) } => write!(f, "connect {client} to {to}"),
+            Self::Connect { client, to } => write!(f, "connect {client}{}", prefixed(" to ", to)),
             Self::Offer { client } => write!(f, "offer {client}"),
             Self::Resign { client } => write!(f, "resign {client}"),
             Self::Expire { client } => write!(f, "expire {client}"),
@@ -245,72 +202,51 @@ impl fmt::Display for Letter {
 impl fmt::Display for Changes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { client, changes, fate } = self;
-        match changes.as_slice() {
-            [change @ (Change::Create { .. } | Change::Set { .. } | Change::Delete { .. })] => {
-                write!(f, "{} {client}{}", change.verb(), change.rest())?;
-            }
-            changes => {
-                write!(f, "multi {client}")?;
-                for (place, change) in changes.iter().enumerate() {
-                    let and = if place == 0 { "" } else { " &" };
-                    write!(f, "{and} {}{}", change.verb(), change.rest())?;
-                }
+        let words = changes.iter().map(Change::words);
+        match &words.collect::<Vec<_>>()[..] {
+            [(verb, rest)] if *verb != "check" => write!(f, "{verb} {client} {rest}{fate}"),
+            all => {
+                let all = join(all.iter().map(|(verb, rest)| format!(" {verb} {rest}")), " &");
+                write!(f, "multi {client}{all}{fate}")
             }
         }
-        write!(f, "{fate}")
     }
 }
 
 impl Change {
-    fn verb(&self) -> &'static str {
-        match self {
-            Self::Create { .. } => "create",
-            Self::Set { .. } => "set",
-            Self::Delete { .. } => "delete",
-            Self::Check { .. } => "check",
-        }
-    }
-
-    /// The text after the verb, with a space before each word.
-    fn rest(&self) -> String {
-        let version =
-            |version: &Option<u32>| version.map_or_else(String::new, |version| format!(" version {version}"));
+    /// Its verb, and the text after the verb.
+    fn words(&self) -> (&'static str, String) {
         match self {
             Self::Create { path, value, ephemeral, sequential } => {
-                let value = if value.is_empty() { String::new() } else { format!(" {value}") };
-                let ephemeral = if *ephemeral { " ephemeral" } else { "" };
-                format!(" {path}{value}{ephemeral}{}", if *sequential { " sequential" } else { "" })
+                let flags = [when(*ephemeral, " ephemeral"), when(*sequential, " sequential")].concat();
+                ("create", format!("{path}{}{value}{flags}", when(!value.is_empty(), " ")))
             }
-            Self::Set { path, value, version: of } => format!(" {path} {value}{}", version(of)),
-            Self::Delete { path, version: of } => format!(" {path}{}", version(of)),
-            Self::Check { path, version } => format!(" {path} version {version}"),
+            Self::Set { path, value, version } => {
+                ("set", format!("{path} {value}{}", prefixed(" version ", version)))
+            }
+            Self::Delete { path, version } => ("delete", format!("{path}{}", prefixed(" version ", version))),
+            Self::Check { path, version } => ("check", format!("{path} version {version}")),
         }
     }
 }
 
 impl fmt::Display for OfEnsemble {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.prospect)?;
-        self.at.map_or(Ok(()), |node| write!(f, " at {node}"))?;
-        self.for_seconds.map_or(Ok(()), |seconds| write!(f, " for {seconds}s"))
+        write!(f, "{}{}{}", self.prospect, prefixed(" at ", self.at), duration(self.for_seconds))
     }
 }
 
 impl fmt::Display for Prospect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Leader(None) => write!(f, "leader"),
-            Self::Leader(Some(who)) => write!(f, "leader {who}"),
+            Self::Leader(who) => write!(f, "leader{}", prefixed(" ", who)),
             Self::LeaderNot(who) => write!(f, "leader not {who}"),
             Self::Leads(client) => write!(f, "{client} leads"),
             Self::Waits(client) => write!(f, "{client} waits"),
             Self::OneLeads => write!(f, "one leads"),
             Self::NobodyLeads => write!(f, "nobody leads"),
             Self::Held(letter) => write!(f, "held {letter}"),
-            Self::Woken(clients) => {
-                write!(f, "woken")?;
-                clients.iter().try_for_each(|client| write!(f, " {client}"))
-            }
+            Self::Woken(clients) => write!(f, "woken{}", prefixed(" ", clients)),
             Self::Is { path, value } => write!(f, "{path} is {value}"),
             Self::Missing(path) => write!(f, "{path} missing"),
             Self::Children { path, content } => write!(f, "{path} children {content}"),

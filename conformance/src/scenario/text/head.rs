@@ -1,5 +1,6 @@
 //! Parsing of the scenario header.
 
+use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use super::super::{Demand, Judge, Member, Scenario};
@@ -27,6 +28,10 @@ pub const HEAD: [&str; 17] = [
     "loses",
     "judge",
 ];
+
+const JUDGES: [(&str, Judge); 2] = [("steps", Judge::Steps), ("invariants", Judge::Invariants)];
+const DEMANDS: [(&str, Demand); 3] =
+    [("must", Demand::Must), ("should", Demand::Should), ("varies", Demand::Varies)];
 
 /// Parses one header line into `scenario`.
 pub(super) fn take(scenario: &mut Scenario, key: &str, value: &str) -> Result<(), String> {
@@ -68,46 +73,30 @@ pub(super) fn take(scenario: &mut Scenario, key: &str, value: &str) -> Result<()
         }
         "within" => scenario.within_seconds = Some(cluster::seconds(value)?),
         "loses" => scenario.loses = words(),
-        "pre-vote" => {
-            scenario.pre_vote = match value {
-                "on" => Some(true),
-                "off" => Some(false),
-                other => return Err(format!("found pre-vote: {other}, expected on or off")),
-            };
-        }
-        "judge" => {
-            scenario.judge = match value {
-                "steps" => Judge::Steps,
-                "invariants" => Judge::Invariants,
-                other => return Err(format!("found judge: {other}, expected steps or invariants")),
-            };
-        }
-        "demand" => {
-            scenario.demand = match value {
-                "must" => Demand::Must,
-                "should" => Demand::Should,
-                "varies" => Demand::Varies,
-                other => return Err(format!("found demand: {other}, expected must, should or varies")),
-            };
-        }
-        other => {
-            return Err(format!(
-                "found {other}:, expected title, clauses, source, demand, needs, kills, quorum, pre-vote, cluster, controllers, \
-                 ensemble, observers, topic, config, within, loses or judge"
-            ));
-        }
+        "pre-vote" => scenario.pre_vote = Some(choice(key, value, &cluster::SWITCH)?),
+        "judge" => scenario.judge = choice(key, value, &JUDGES)?,
+        "demand" => scenario.demand = choice(key, value, &DEMANDS)?,
+        other => return Err(format!("found {other}:, expected {}", alternatives(&HEAD))),
     }
     Ok(())
 }
 
+fn choice<T: Copy, const N: usize>(key: &str, value: &str, choices: &[(&str, T); N]) -> Result<T, String> {
+    let chosen = choices.iter().find(|(word, _)| *word == value).map(|(_, chosen)| *chosen);
+    chosen.ok_or_else(|| {
+        format!("found {key}: {value}, expected {}", alternatives(&choices.map(|(word, _)| word)))
+    })
+}
+
+/// `a, b or c`.
+fn alternatives(words: &[&str]) -> String {
+    words.split_last().map_or_else(String::new, |(last, others)| format!("{} or {last}", others.join(", ")))
+}
+
 fn nodes(text: &str) -> Result<Vec<Member>, String> {
-    let nodes: Vec<Member> = text.split_whitespace().map(str::parse).collect::<Result<_, _>>()?;
-    let mut sorted = nodes.clone();
-    sorted.sort_unstable();
-    sorted.dedup();
-    if sorted.len() == nodes.len() {
-        Ok(nodes)
-    } else {
-        Err(format!("found a node twice in {text:?}; list each once"))
+    let nodes: Vec<Member> = Words::new(text).nodes(&[])?;
+    if BTreeSet::from_iter(&nodes).len() < nodes.len() {
+        return Err(format!("found a node twice in {text:?}; list each once"));
     }
+    Ok(nodes)
 }

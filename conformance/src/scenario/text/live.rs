@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::super::{Fate, Line, LiveStep, Produce, Scenario, Step, Who};
-use super::check::Wrong;
+use super::check::{Wrong, each_step};
 use super::words::Words;
 use crate::targets::cluster::Acks;
 
@@ -17,15 +17,7 @@ impl Produce {
 /// `[to NODE] VALUE… [fails|anyhow]`.
 pub(super) fn proposal(words: &mut Words<'_>) -> Result<Produce, String> {
     let to = words.flag("to").then(|| words.who()).transpose()?;
-    let values = words.values(&["fails", "anyhow"]);
-    if values.is_empty() {
-        return Err("found no record, expected at least one value".to_owned());
-    }
-    let fate = match words.maybe() {
-        None => Fate::Acknowledged,
-        Some("fails") => Fate::Fails,
-        Some(_) => Fate::Anyhow,
-    };
+    let (values, fate) = words.records(&["fails", "anyhow"])?;
     Ok(Produce::proposal(to, values, fate))
 }
 
@@ -51,16 +43,13 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     if let Some(offset) =
         scenario.config.get(Scenario::SEED_OFFSET).filter(|text| text.parse::<u64>().is_err())
     {
-        return Err((None, format!("found {}={offset}, expected a whole number", Scenario::SEED_OFFSET)));
+        return Err(format!("found {}={offset}, expected a whole number", Scenario::SEED_OFFSET).into());
     }
-    for Line { line, step } in &scenario.steps {
+    each_step(scenario, |step| {
         if let Some(LiveStep::Reconfigure { voters, .. }) = step.live_step()
             && (voters.is_empty() || BTreeSet::from_iter(&voters).len() < voters.len())
         {
-            return Err((
-                Some(*line),
-                format!("found \"{step}\", expected at least one voter, and each only once"),
-            ));
+            return Err(format!("found \"{step}\", expected at least one voter, and each only once"));
         }
         let fits = match step {
             Step::Produce(produce) => produce.topic.is_empty() && produce.acks == Acks::All,
@@ -71,12 +60,11 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
             _ => step.live_step().is_some(),
         };
         if !fits || step.who().iter().any(|who| matches!(who, Who::Controller | Who::Client(_))) {
-            let because = format!(
+            return Err(format!(
                 "found \"{step}\" with needs: live, expected propose, settle, kill, crash, start, restart, pause, resume, cut, \
                  isolate, heal, campaign, transfer, reconfigure, pass or race, of n1, n2, …, leader or former"
-            );
-            return Err((Some(*line), because));
+            ));
         }
-    }
-    Ok(())
+        Ok(())
+    })
 }

@@ -68,6 +68,6 @@ pub fn parse(text: &str) -> Result<Scenario, ParseError> {
         }
     }
     let last = text.lines().count().max(1);
-    check(&scenario).map_err(|(line, because)| ParseError { line: line.unwrap_or(last), because })?;
+    check(&scenario).map_err(|wrong| wrong.or_at_line(last))?;
     Ok(scenario)
 }

@@ -59,9 +59,20 @@ impl Fields {
         Ok(Self(fields))
     }
 
+    /// Takes a field, if it is there, and parses it.
+    fn take<T>(
+        &mut self,
+        key: &str,
+        parse: impl FnOnce(&str) -> Result<T, String>,
+    ) -> Result<Option<T>, String> {
+        self.0
+            .remove(key)
+            .map(|value| parse(&value).map_err(|because| format!("{key}: {because}")))
+            .transpose()
+    }
+
     fn maybe<T: FromStr<Err = String>>(&mut self, key: &str) -> Result<Option<T>, String> {
-        let value = self.0.remove(key).map(|value| value.parse()).transpose();
-        value.map_err(|because: String| format!("{key}: {because}"))
+        self.take(key, str::parse)
     }
 
     fn must<T: FromStr<Err = String>>(&mut self, key: &str) -> Result<T, String> {
@@ -73,11 +84,11 @@ impl Fields {
     }
 
     fn maybe_term(&mut self, key: &str, sort: Sort) -> Result<Option<Term>, String> {
-        let Some(term) = self.maybe::<Term>(key)? else { return Ok(None) };
-        // It does not matter yet which broker the epoch belongs to.
-        let sense = term.landmark(sort, Some(Member(1)));
-        sense.map_err(|because| format!("{key}: {because}"))?;
-        Ok(Some(term))
+        self.take(key, |text| {
+            let term: Term = text.parse()?;
+            // It does not matter yet which broker the epoch belongs to.
+            term.landmark(sort, Some(Member(1))).map(|_| term)
+        })
     }
 
     fn none_left(self) -> Result<(), String> {
@@ -119,7 +130,7 @@ fn question(request: &str, words: &mut Words<'_>) -> Result<Question<Term>, Stri
             leader_epoch: fields.term("leader-epoch", Sort::Epoch)?,
             partition_epoch: fields.term("partition-epoch", Sort::PartitionEpoch)?,
             broker_epoch: fields.maybe_term("broker-epoch", Sort::BrokerEpoch)?,
-            isr: fields.must::<Nodes>("isr")?.0,
+            isr: fields.take("isr", nodes)?.ok_or("found no isr=")?,
         },
         "quorum-fetch" => Question::QuorumFetch {
             reader: fields.maybe("as")?,
@@ -146,15 +157,8 @@ fn question(request: &str, words: &mut Words<'_>) -> Result<Question<Term>, Stri
 }
 
 /// `n1,n2`.
-struct Nodes(Vec<Member>);
-
-impl FromStr for Nodes {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let names = text.split(',').filter(|name| !name.is_empty());
-        names.map(str::parse).collect::<Result<_, _>>().map(Self)
-    }
+fn nodes(text: &str) -> Result<Vec<Member>, String> {
+    text.split(',').filter(|name| !name.is_empty()).map(str::parse).collect()
 }
 
 impl FromStr for Edge {
@@ -201,7 +205,7 @@ fn answer(words: &mut Words<'_>) -> Result<Answer<Term>, String> {
     let epoch = fields.term("epoch", Sort::Epoch)?;
     let answer = if diverging {
         Answer::Diverging { epoch, end: fields.term("end", Sort::Offset)? }
-    } else if let Some(Leader(node)) = fields.maybe("leader")? {
+    } else if let Some(node) = fields.take("leader", leader)? {
         Answer::Leader { node, epoch }
     } else if let Some(offset) = fields.maybe_term("offset", Sort::Offset)? {
         Answer::Offset { epoch, offset }
@@ -213,12 +217,6 @@ fn answer(words: &mut Words<'_>) -> Result<Answer<Term>, String> {
 }
 
 /// A node, or `nobody`.
-struct Leader(Option<Member>);
-
-impl FromStr for Leader {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        if text == "nobody" { Ok(Self(None)) } else { text.parse().map(|node| Self(Some(node))) }
-    }
+fn leader(text: &str) -> Result<Option<Member>, String> {
+    (text != "nobody").then(|| text.parse()).transpose()
 }

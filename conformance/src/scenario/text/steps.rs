@@ -139,11 +139,8 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: About) -> Result<Vec<Step>
                 other => return Err(format!("found {other:?}, expected \"->\" or \"--\"")),
             };
             let to = words.who()?;
-            let mut cuts = vec![Step::Cut { from, to }];
-            if both {
-                cuts.push(Step::Cut { from: to, to: from });
-            }
-            return Ok(cuts);
+            let back = both.then_some(Step::Cut { from: to, to: from });
+            return Ok([Step::Cut { from, to }].into_iter().chain(back).collect());
         }
         "isolate" => Step::Isolate { node: words.who()? },
         "heal" => Step::Heal { node: words.maybe().map(str::parse).transpose()? },
@@ -253,10 +250,8 @@ pub(super) fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> 
             let number = |word: &String| {
                 word.parse::<u64>().map_err(|_| format!("found {word:?} among epochs, expected a number"))
             };
-            Expectation::LogEpochs {
-                node,
-                epochs: words.values(&[]).iter().map(number).collect::<Result<_, _>>()?,
-            }
+            let epochs = words.values(&[]).iter().map(number).collect::<Result<_, _>>()?;
+            Expectation::LogEpochs { node, epochs }
         }
         "log" => Expectation::Log { node, content: words.content(&[])? },
         "committed" => Expectation::Committed { node, content: words.content(&[])? },

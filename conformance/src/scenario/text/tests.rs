@@ -3,9 +3,31 @@
 use super::*;
 
 const HEAD: &str = "title: t\nquorum: n1 n2 n3\n";
+const CLUSTER: &str = "title: t\ncluster: n1 n2 n3\ntopic: t on n1 n2 n3 min-isr 2\n";
+const ENSEMBLE: &str = "title: t\nensemble: n1 n2 n3\n";
 
-fn error(steps: &str) -> String {
-    parse(&format!("{HEAD}{steps}")).expect_err("it makes no sense").to_string()
+fn error(head: &str, steps: &str) -> String {
+    parse(&format!("{head}{steps}")).expect_err("it makes no sense").to_string()
+}
+
+/// Asserts that each text is refused after this head, with an error that contains the given words.
+#[track_caller]
+fn assert_errors(head: &str, cases: &[(&str, &str)]) {
+    for (steps, expected) in cases {
+        let error = error(head, steps);
+        assert!(error.contains(expected), "{steps}: {error}");
+    }
+}
+
+/// Parses a scenario, and asserts that it survives being written as text and as JSON.
+#[track_caller]
+fn round_trip(head: &str, steps: &str) -> Scenario {
+    let text = format!("{head}{steps}");
+    let scenario = parse(&text).expect("it makes sense");
+    assert_eq!(scenario.to_string(), text);
+    let json = serde_json::to_string(&scenario).expect("it can be written");
+    assert_eq!(super::super::read(&json).expect("it can be read"), scenario, "{json}");
+    scenario
 }
 
 #[test]
@@ -18,11 +40,8 @@ fn every_step_reads_as_it_is_written() {
         expect no leader\nexpect n1 log epochs 1 1 2\nexpect n1 log epochs\nforge n1 -> n2 x@current y@current+1 z@3\n";
     let head = "title: t\nclauses: kraft/commit/1 isr/ack/1\nsource: KIP-595\ndemand: should\nneeds: pull\nkills: A01\n\
         quorum: n1 n2 n3\npre-vote: on\njudge: invariants\n\n";
-    let scenario = parse(&format!("{head}{steps}")).expect("it makes sense");
-    assert_eq!(scenario.to_string(), format!("{head}{steps}"));
+    let scenario = round_trip(head, steps);
     assert_eq!(scenario.steps.last().map(|line| line.line), Some(49));
-    let json = serde_json::to_string(&scenario).expect("it can be written");
-    assert_eq!(serde_json::from_str::<Scenario>(&json).expect("it can be read"), scenario, "{json}");
 }
 
 #[test]
@@ -35,36 +54,39 @@ fn words_that_stand_for_two_steps_are_two_steps() {
 #[test]
 fn errors_name_line_and_cure() {
     assert_eq!(
-        error("campain n1"),
+        error(HEAD, "campain n1"),
         "line 3: found \"campain\", expected a step: add-voter, append, ask, beat, bring, campaign, commit, configure, connect, copy, crash, create, cut, delete, deliver, \
          drop, elect, exchange, expect, expire, forge, heal, hold, isolate, join, kill, locate, multi, offer, pass, pause, produce, propose, race, reconfigure, remove-voter, replicate, resign, restart, \
          resume, retry, send, set, settle, snapshot, start, stop, transfer, wipe"
     );
-    assert_eq!(error("\nkill"), "line 4: the step ends where a node name was expected; write: kill NODE");
-    assert_eq!(error("kill n1 n2"), "line 3: found \"n2\", expected the end of the step; write: kill NODE");
-    assert_eq!(error("kill n4"), "line 3: found n4, expected one of n1 n2 n3");
-    assert!(error("deliver letter n1 -> n2").contains("found \"letter\", expected a message kind: vote,"));
-    assert!(error("expect n1 log has").contains("found nothing after has, expected at least one value"));
-    assert!(error("expect n1 log epochs 1 x").contains("found \"x\" among epochs, expected a number"));
-    assert!(
-        error("forge n1 -> n2 x")
-            .contains("found \"x\", expected a record with its epoch, such as x@current")
+    assert_eq!(
+        error(HEAD, "\nkill"),
+        "line 4: the step ends where a node name was expected; write: kill NODE"
     );
-    assert!(error("forge n1 -> n2").contains("line 3: found no record, expected at least one"));
-    assert!(error("forge n1 -> n1 x@1").contains("found n1 twice, expected a leader and a different node"));
-    assert!(
-        error("forge n1 -> n2 x@end")
-            .contains("found the epoch end, expected current, current+N or a number")
+    assert_eq!(
+        error(HEAD, "kill n1 n2"),
+        "line 3: found \"n2\", expected the end of the step; write: kill NODE"
     );
-    assert!(error("cut n1 n2").contains("found \"n2\", expected \"->\" or \"--\""));
-    let bad = |text: &str| parse(text).expect_err("it makes no sense").to_string();
-    assert!(bad("quorum: n1\nsettle\n").contains("line 2: no title"));
-    assert!(bad("title: t\nquorum: n1 n1\n").contains("line 2: found a node twice"));
-    assert!(bad("title: t\nsettle\n").contains("no nodes; list them"));
-    assert!(bad("titel: t\n").contains("line 1: found titel:, expected title, clauses"));
+    assert_eq!(error(HEAD, "kill n4"), "line 3: found n4, expected one of n1 n2 n3");
+    let cases = [
+        ("deliver letter n1 -> n2", "found \"letter\", expected a message kind: vote,"),
+        ("expect n1 log has", "found nothing after has, expected at least one value"),
+        ("expect n1 log epochs 1 x", "found \"x\" among epochs, expected a number"),
+        ("forge n1 -> n2 x", "found \"x\", expected a record with its epoch, such as x@current"),
+        ("forge n1 -> n2", "line 3: found no record, expected at least one"),
+        ("forge n1 -> n1 x@1", "found n1 twice, expected a leader and a different node"),
+        ("forge n1 -> n2 x@end", "found the epoch end, expected current, current+N or a number"),
+        ("cut n1 n2", "found \"n2\", expected \"->\" or \"--\""),
+    ];
+    assert_errors(HEAD, &cases);
+    let cases = [
+        ("quorum: n1\nsettle\n", "line 2: no title"),
+        ("title: t\nquorum: n1 n1\n", "line 2: found a node twice"),
+        ("title: t\nsettle\n", "no nodes; list them"),
+        ("titel: t\n", "line 1: found titel:, expected title, clauses"),
+    ];
+    assert_errors("", &cases);
 }
-
-const CLUSTER: &str = "title: t\ncluster: n1 n2 n3\ntopic: t on n1 n2 n3 min-isr 2\n";
 
 #[test]
 fn every_step_of_a_cluster_reads_as_it_is_written() {
@@ -80,10 +102,7 @@ fn every_step_of_a_cluster_reads_as_it_is_written() {
         expect not held heartbeat n1 -> n3 for 2s\n";
     let head = "title: t\ncluster: n1 n2 n3\ncontrollers: n3\ntopic: t on n1 n2 n3 min-isr 2 unclean on\ntopic: w on n1\n\
         config: unclean.leader.election.enable=true\nwithin: 60s\nloses: t w\n\n";
-    let scenario = parse(&format!("{head}{steps}")).expect("it makes sense");
-    assert_eq!(scenario.to_string(), format!("{head}{steps}"));
-    let json = serde_json::to_string(&scenario).expect("it can be written");
-    assert_eq!(serde_json::from_str::<Scenario>(&json).expect("it can be read"), scenario, "{json}");
+    round_trip(head, steps);
 }
 
 #[test]
@@ -95,53 +114,51 @@ fn restart_of_the_controller_starts_whom_it_killed() {
 
 #[test]
 fn errors_of_clusters_name_line_and_cure() {
-    let error = |steps: &str| parse(&format!("{CLUSTER}{steps}")).expect_err("it makes no sense").to_string();
     assert_eq!(
-        error("settle"),
+        error(CLUSTER, "settle"),
         "line 4: found \"settle\", a quorum step, in a cluster scenario; use a cluster step, or list the nodes with quorum:"
     );
-    assert_eq!(error("kill n4"), "line 4: found n4, expected one of n1 n2 n3");
+    assert_eq!(error(CLUSTER, "kill n4"), "line 4: found n4, expected one of n1 n2 n3");
     assert_eq!(
-        error("expect u led"),
+        error(CLUSTER, "expect u led"),
         "line 4: found the topic \"u\", expected one that exists at this step: t"
     );
     assert_eq!(
-        error("produce t a; produce t b a"),
+        error(CLUSTER, "produce t a; produce t b a"),
         "line 4: found a a second time in t; give each record a unique value"
     );
-    assert!(error("produce t acks 2 a").contains("found acks 2, expected 0, 1 or all; write: produce TOPIC"));
-    assert!(error("produce t fails").contains("found no record, expected at least one value"));
-    assert!(error("expect t follows n1").contains("found \"follows\", expected leader, no leader, led,"));
-    assert!(error("expect not led").contains("found \"led\", expected \"held\""));
-    assert!(error("expect t led for 5").contains("found \"5\", expected whole seconds, such as 5s"));
-    assert!(error("create t on n1").contains("found the topic t a second time"));
-    assert!(error("elect clean t").contains("found \"clean\", expected preferred or unclean"));
-    assert!(error("configure t a").contains("found \"a\", expected KEY=VALUE"));
-    let bad = |text: &str| parse(text).expect_err("it makes no sense").to_string();
-    assert!(bad("title: t\ncluster: n1\nquorum: n1\n").contains("found both quorum: and cluster:"));
-    assert!(
-        bad("title: t\ncluster: n1\ntopic: t n1\n")
-            .contains("line 3: found \"n1\", expected \"on\"; write: topic:")
-    );
-    assert!(bad("title: t\ncluster: n1\ntopic: t on n2\n").contains("found n2, expected one of n1"));
-    assert!(bad("title: t\ncluster: n1\nloses: u\n").contains("found loses: u, expected topic names"));
-    assert!(
-        bad("title: t\nquorum: n1\nkill controller\n")
-            .contains("line 3: found \"kill controller\", a cluster step")
-    );
-    assert!(bad("title: t\nquorum: n1\ntopic: t on n1\n").contains("they need cluster:"));
-    assert!(bad("title: t\nquorum: n1\ncontrollers: n1\n").contains("they need cluster:"));
-    assert!(bad("title: t\ncluster: n1\ncontrollers: n2\n").contains("found n2, expected one of n1"));
+    let cases = [
+        ("produce t acks 2 a", "found acks 2, expected 0, 1 or all; write: produce TOPIC"),
+        ("produce t fails", "found no record, expected at least one value"),
+        ("expect t follows n1", "found \"follows\", expected leader, no leader, led,"),
+        ("expect not led", "found \"led\", expected \"held\""),
+        ("expect t led for 5", "found \"5\", expected whole seconds, such as 5s"),
+        ("create t on n1", "found the topic t a second time"),
+        ("elect clean t", "found \"clean\", expected preferred or unclean"),
+        ("configure t a", "found \"a\", expected KEY=VALUE"),
+    ];
+    assert_errors(CLUSTER, &cases);
+    let cases = [
+        ("title: t\ncluster: n1\nquorum: n1\n", "found both quorum: and cluster:"),
+        ("title: t\ncluster: n1\ntopic: t n1\n", "line 3: found \"n1\", expected \"on\"; write: topic:"),
+        ("title: t\ncluster: n1\ntopic: t on n2\n", "found n2, expected one of n1"),
+        ("title: t\ncluster: n1\nloses: u\n", "found loses: u, expected topic names"),
+        ("title: t\nquorum: n1\nkill controller\n", "line 3: found \"kill controller\", a cluster step"),
+        ("title: t\nquorum: n1\ntopic: t on n1\n", "they need cluster:"),
+        ("title: t\nquorum: n1\ncontrollers: n1\n", "they need cluster:"),
+        ("title: t\ncluster: n1\ncontrollers: n2\n", "found n2, expected one of n1"),
+    ];
+    assert_errors("", &cases);
 }
 
 #[test]
 fn kinds_of_messages_are_those_of_a_quorum_or_those_of_a_cluster() {
-    let of_quorum = error("hold fetch n1 -> n2");
+    let of_quorum = error(HEAD, "hold fetch n1 -> n2");
     assert!(
         of_quorum.contains("found \"fetch\", expected a message kind: vote,")
             && !of_quorum.contains("alter-partition")
     );
-    let of_cluster = parse(&format!("{CLUSTER}hold vote n1 -> n2\n")).expect_err("a quorum's").to_string();
+    let of_cluster = error(CLUSTER, "hold vote n1 -> n2\n");
     assert!(of_cluster.contains("found \"vote\", expected a message kind: fetch, fetch-answer, alter-"));
     let json = |nodes: &str, step: &str| {
         let text = format!(r#"{{"title": "t", {nodes}: ["n1", "n2"], "steps": [{step}]}}"#);
@@ -166,56 +183,39 @@ fn every_probe_reads_as_it_is_written() {
         ask former pre-vote epoch=current last-epoch=0 end=end -> denied\n\
         ask controller quorum-fetch as=n2 epoch=current offset=0 last-epoch=0 -> snapshot\n\
         ask n1 begin-epoch from=n9 epoch=current+1 -> INCONSISTENT_VOTER_SET\nask n1 end-epoch from=n2 epoch=current -> done\n";
-    let text = format!("{CLUSTER}\n{steps}");
-    let scenario = parse(&text).expect("it makes sense");
-    assert_eq!(scenario.to_string(), text);
-    let json = serde_json::to_string(&scenario).expect("it can be written");
-    assert_eq!(serde_json::from_str::<Scenario>(&json).expect("it can be read"), scenario, "{json}");
-    assert_eq!(super::super::read(&json).expect("it makes sense"), scenario);
+    round_trip(&format!("{CLUSTER}\n"), steps);
 }
 
 #[test]
 fn errors_of_probes_name_line_and_cure() {
-    let of_cluster =
-        |steps: &str| parse(&format!("{CLUSTER}{steps}")).expect_err("it makes no sense").to_string();
-    assert!(of_cluster("ask n1 fetsh t").contains("found \"fetsh\", expected a request: fetch, end-offset,"));
-    assert!(
-        of_cluster("ask n1 fetch t -> nothing").contains("found no offset=; write: fetch TOPIC [as=NODE]")
-    );
-    assert!(
-        of_cluster("ask n1 fetch t offset=0 ofset=1 -> nothing")
-            .contains("found ofset=, which is not a valid key here")
-    );
-    assert!(of_cluster("ask n1 fetch t offset=0 offset=1 -> nothing").contains("expected each key once"));
-    assert!(
-        of_cluster("ask n1 fetch t offset=current -> nothing")
-            .contains("offset: found current, expected an offset: of:VALUE, start, end or a number")
-    );
-    assert!(
-        of_cluster("ask n1 fetch t offset=after -> nothing")
-            .contains("found \"after\", expected a number, or current")
-    );
-    assert!(of_cluster("ask n1 fetch t offset=0").contains("the step ends where -> was expected"));
-    assert!(
-        of_cluster("ask n1 fetch t offset=0 ->")
-            .contains("the step ends where a response was expected; write: a Kafka error name")
-    );
-    assert!(
-        of_cluster("ask n1 fetch t offset=0 -> granted twice")
-            .contains("found \"twice\", expected the end of the step")
-    );
-    assert!(
-        of_cluster("ask n1 fetch t offset=of:z -> nothing")
-            .contains("line 4: found of:z, expected a record already written to that log")
-    );
-    assert!(
-        of_cluster("ask n1 fetch t as=n4 offset=0 -> nothing").contains("found n4, expected one of n1 n2 n3")
-    );
-    assert!(of_cluster("ask n1 fetch u offset=0 -> nothing").contains("found the topic \"u\""));
-    assert!(error("ask n1 fetch t offset=0 -> nothing").contains("a cluster step, in a quorum scenario"));
-    assert!(
-        error("ask n1 vote epoch=current last-epoch=of:x end=0 -> denied")
-            .contains("found of:x, expected a record")
+    let cases = [
+        ("ask n1 fetsh t", "found \"fetsh\", expected a request: fetch, end-offset,"),
+        ("ask n1 fetch t -> nothing", "found no offset=; write: fetch TOPIC [as=NODE]"),
+        ("ask n1 fetch t offset=0 ofset=1 -> nothing", "found ofset=, which is not a valid key here"),
+        ("ask n1 fetch t offset=0 offset=1 -> nothing", "expected each key once"),
+        (
+            "ask n1 fetch t offset=current -> nothing",
+            "offset: found current, expected an offset: of:VALUE, start, end or a number",
+        ),
+        ("ask n1 fetch t offset=after -> nothing", "found \"after\", expected a number, or current"),
+        ("ask n1 fetch t offset=0", "the step ends where -> was expected"),
+        (
+            "ask n1 fetch t offset=0 ->",
+            "the step ends where a response was expected; write: a Kafka error name",
+        ),
+        ("ask n1 fetch t offset=0 -> granted twice", "found \"twice\", expected the end of the step"),
+        (
+            "ask n1 fetch t offset=of:z -> nothing",
+            "line 4: found of:z, expected a record already written to that log",
+        ),
+        ("ask n1 fetch t as=n4 offset=0 -> nothing", "found n4, expected one of n1 n2 n3"),
+        ("ask n1 fetch u offset=0 -> nothing", "found the topic \"u\""),
+    ];
+    assert_errors(CLUSTER, &cases);
+    assert_errors(HEAD, &[("ask n1 fetch t offset=0 -> nothing", "a cluster step, in a quorum scenario")]);
+    assert_errors(
+        HEAD,
+        &[("ask n1 vote epoch=current last-epoch=of:x end=0 -> denied", "found of:x, expected a record")],
     );
 }
 
@@ -232,55 +232,36 @@ fn every_step_of_an_ensemble_reads_as_it_is_written() {
         expect elected n3 at n1\nexpect looking at leader for 1s\nforge notification n1 -> n2 looking for n1\n\
         forge notification n1 -> n2 following n3 round=current-1 epoch=2 zxid=current+1\n";
     let head = "title: t\nclauses: zk-election/lead/1\nensemble: n1 n2 n3\nobservers: n3\nconfig: tickTime=500\nwithin: 20s\n\n";
-    let scenario = parse(&format!("{head}{steps}")).expect("it makes sense");
-    assert_eq!(scenario.to_string(), format!("{head}{steps}"));
-    let json = serde_json::to_string(&scenario).expect("it can be written");
-    assert_eq!(serde_json::from_str::<Scenario>(&json).expect("it can be read"), scenario, "{json}");
+    round_trip(head, steps);
 }
 
 #[test]
 fn errors_in_scenarios_of_ensembles_name_line_and_cure() {
-    let error = |steps: &str| {
-        parse(&format!("title: t\nensemble: n1 n2 n3\n{steps}")).expect_err("it makes no sense").to_string()
-    };
     assert_eq!(
-        error("offer n1"),
+        error(ENSEMBLE, "offer n1"),
         "line 3: found \"n1\", expected a client name: c1 to c99; write: offer CLIENT"
     );
-    assert!(error("create c1 a").contains("found \"a\", expected a node path, such as /a/b"));
-    assert!(error("multi c1 create /a; settle").contains("found \"settle\", expected an ensemble step"));
-    assert!(error("pause c1").contains("found c1 in \"pause c1\", expected a server"));
-    assert!(error("kill controller").contains("expected a server: n1, n2, …, leader or former"));
-    assert!(error("hold letter c1").contains("expected a client message kind: create, create-answer,"));
-    assert!(error("hold letter c1").contains("or a server message kind: flush, notification,"));
-    assert!(error("hold fetch n1 -> n2").contains("found \"fetch\", expected a client message kind"));
-    assert!(
-        error("copy proposal n3 -> n1")
-            .contains("line 3: found \"copy proposal n3 -> n1\", expected an ensemble step")
-    );
-    assert!(
-        error("forge notification n1 -> n2 leads n1")
-            .contains("found \"leads\", expected looking, following or")
-    );
-    assert!(
-        error("forge notification n1 -> n1 leading n1")
-            .contains("found n1 twice, expected two different servers")
-    );
-    assert!(
-        error("forge notification n1 -> n2 leading n1 round=end")
-            .contains("found round=end, expected a number, current,")
-    );
-    let bad = |text: &str| parse(text).expect_err("it makes no sense").to_string();
-    assert!(bad("title: t\nquorum: n1\nobservers: n1\n").contains("found observers:, which needs ensemble:"));
-    assert!(bad("title: t\nensemble: n1\nobservers: n2\n").contains("found n2, expected one of n1"));
-    assert!(bad("title: t\nensemble: n1\nobservers: n1\n").contains("found only observers"));
-    assert!(error("expect c1 sleeps").contains("found \"sleeps\", expected leads or waits"));
-    let elsewhere =
-        |steps: &str| parse(&format!("{HEAD}{steps}")).expect_err("it makes no sense").to_string();
-    assert!(elsewhere("offer c1").contains("found offer, an ensemble step"), "{}", elsewhere("offer c1"));
-    assert!(
-        elsewhere("kill leader").contains("line 3: found \"kill leader\""),
-        "{}",
-        elsewhere("kill leader")
-    );
+    let cases = [
+        ("create c1 a", "found \"a\", expected a node path, such as /a/b"),
+        ("multi c1 create /a; settle", "found \"settle\", expected an ensemble step"),
+        ("pause c1", "found c1 in \"pause c1\", expected a server"),
+        ("kill controller", "expected a server: n1, n2, …, leader or former"),
+        ("hold letter c1", "expected a client message kind: create, create-answer,"),
+        ("hold letter c1", "or a server message kind: flush, notification,"),
+        ("hold fetch n1 -> n2", "found \"fetch\", expected a client message kind"),
+        ("copy proposal n3 -> n1", "line 3: found \"copy proposal n3 -> n1\", expected an ensemble step"),
+        ("forge notification n1 -> n2 leads n1", "found \"leads\", expected looking, following or"),
+        ("forge notification n1 -> n1 leading n1", "found n1 twice, expected two different servers"),
+        ("forge notification n1 -> n2 leading n1 round=end", "found round=end, expected a number, current,"),
+        ("expect c1 sleeps", "found \"sleeps\", expected leads or waits"),
+    ];
+    assert_errors(ENSEMBLE, &cases);
+    let cases = [
+        ("title: t\nquorum: n1\nobservers: n1\n", "found observers:, which needs ensemble:"),
+        ("title: t\nensemble: n1\nobservers: n2\n", "found n2, expected one of n1"),
+        ("title: t\nensemble: n1\nobservers: n1\n", "found only observers"),
+    ];
+    assert_errors("", &cases);
+    assert_errors(HEAD, &[("offer c1", "found offer, an ensemble step")]);
+    assert_errors(HEAD, &[("kill leader", "line 3: found \"kill leader\"")]);
 }

@@ -1,7 +1,7 @@
 //! Parsing of voter changes and snapshots.
 
 use super::super::{About, Fate, Line, Scenario, Step, VoterRequest, VoterStep};
-use super::check::{Wrong, known};
+use super::check::{Wrong, each_step, known};
 use super::words::Words;
 
 /// Parses the rest of an `add-voter`, `remove-voter` or `snapshot` step.
@@ -11,14 +11,7 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Step, String> {
     }
     let voter = words.who()?;
     let at = words.flag("at").then(|| words.node()).transpose()?;
-    let fate = if words.flag("refused") {
-        Fate::Refused(words.maybe().map(str::to_owned))
-    } else if words.flag("anyhow") {
-        Fate::Anyhow
-    } else {
-        Fate::Acknowledged
-    };
-    let request = VoterRequest { voter, at, fate };
+    let request = VoterRequest { voter, at, fate: words.fate(&["refused", "anyhow"]) };
     Ok(if verb == "add-voter" { VoterStep::Add(request) } else { VoterStep::Remove(request) }.into())
 }
 
@@ -39,19 +32,17 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     if scenario.is_dynamic() {
         if scenario.about() == About::Ensemble || scenario.is_live() || !scenario.controllers.is_empty() {
             let because = "found needs: voter-changes, expected it only with quorum: or cluster:, and without needs: live or controllers:";
-            return Err((None, because.to_owned()));
+            return Err(because.into());
         }
-        for observer in &scenario.observers {
-            known(scenario.members(), *observer).map_err(|because| (None, because))?;
-        }
+        known(scenario, &scenario.observers)?;
         if scenario.observers.len() >= scenario.members().len() {
-            return Err((None, "found only observers, expected at least one voter".to_owned()));
+            return Err("found only observers, expected at least one voter".into());
         }
     }
-    for Line { line, step } in &scenario.steps {
-        let Some(step) = step.voter_step() else { continue };
+    each_step(scenario, |step| {
+        let Some(step) = step.voter_step() else { return Ok(()) };
         let lacks = match &step {
-            VoterStep::Snapshot(_) if is_quorum => continue,
+            VoterStep::Snapshot(_) if is_quorum => return Ok(()),
             VoterStep::Snapshot(_) => "quorum: in the header",
             _ if !scenario.is_dynamic() => "needs: voter-changes in the header",
             VoterStep::Expect { at: None, .. } if is_quorum => "a node: expect NODE voters NODE…",
@@ -64,11 +55,10 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
                     "refused without a name, since only a cluster has Kafka's errors"
                 }
                 Fate::Fails => "refused or anyhow",
-                _ => continue,
+                _ => return Ok(()),
             },
-            VoterStep::Expect { .. } => continue,
+            VoterStep::Expect { .. } => return Ok(()),
         };
-        return Err((Some(*line), format!("found \"{step}\", expected {lacks}")));
-    }
-    Ok(())
+        Err(format!("found \"{step}\", expected {lacks}"))
+    })
 }

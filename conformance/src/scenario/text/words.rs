@@ -1,6 +1,11 @@
 //! Tokenizing of steps.
 
-use super::super::{Client, Content, Member, Who};
+use std::str::FromStr;
+
+use super::super::{Client, Content, Fate, Member, Who};
+
+/// The keywords that introduce a required outcome.
+pub(super) const FATES: [&str; 3] = ["fails", "refused", "anyhow"];
 
 /// A cursor over the words of a step.
 #[derive(Clone)]
@@ -15,7 +20,7 @@ impl<'a> Words<'a> {
     }
 
     pub(super) fn maybe(&mut self) -> Option<&'a str> {
-        let word = self.words.get(self.next).copied();
+        let word = self.peek();
         self.next += usize::from(word.is_some());
         word
     }
@@ -42,7 +47,7 @@ impl<'a> Words<'a> {
         self.word("a node name")?.parse()
     }
 
-    pub(super) fn number<N: std::str::FromStr>(&mut self, what: &str) -> Result<N, String> {
+    pub(super) fn number<N: FromStr>(&mut self, what: &str) -> Result<N, String> {
         let word = self.word(what)?;
         word.parse().map_err(|_| format!("found {word:?}, expected {what}"))
     }
@@ -52,6 +57,32 @@ impl<'a> Words<'a> {
             found if found == expected => Ok(()),
             found => Err(format!("found {found:?}, expected {expected:?}")),
         }
+    }
+
+    /// Parses one of the words in `choices`, which `what` lists for the error message.
+    pub(super) fn choice<T: Copy>(&mut self, what: &str, choices: &[(&str, T)]) -> Result<T, String> {
+        let word = self.word(what)?;
+        let chosen = choices.iter().find(|(known, _)| *known == word);
+        chosen.map(|(_, value)| *value).ok_or_else(|| format!("found {word:?}, expected {what}"))
+    }
+
+    /// Parses the required outcome, if the next word is one of `allowed`: `fails`, `refused [NAME]` or `anyhow`.
+    pub(super) fn fate(&mut self, allowed: &[&str]) -> Fate {
+        match allowed.iter().copied().find(|word| self.flag(word)) {
+            None => Fate::Acknowledged,
+            Some("fails") => Fate::Fails,
+            Some("anyhow") => Fate::Anyhow,
+            Some(_) => Fate::Refused(self.maybe().map(str::to_owned)),
+        }
+    }
+
+    /// Parses at least one value, and then their [`fate`](Self::fate).
+    pub(super) fn records(&mut self, allowed: &[&str]) -> Result<(Vec<String>, Fate), String> {
+        let values = self.values(allowed);
+        if values.is_empty() {
+            return Err("found no record, expected at least one value".to_owned());
+        }
+        Ok((values, self.fate(allowed)))
     }
 
     /// Parses `NODE -> NODE`.
@@ -70,8 +101,8 @@ impl<'a> Words<'a> {
         values
     }
 
-    /// Parses nodes up to one of `ends`.
-    pub(super) fn nodes(&mut self, ends: &[&str]) -> Result<Vec<Member>, String> {
+    /// Parses nodes or clients up to one of `ends`.
+    pub(super) fn nodes<T: FromStr<Err = String>>(&mut self, ends: &[&str]) -> Result<Vec<T>, String> {
         self.values(ends).iter().map(|word| word.parse()).collect()
     }
 

@@ -7,56 +7,37 @@ use super::super::{
 };
 use crate::targets::Extension;
 use crate::targets::cluster::{Acks, Election, Topic};
+use crate::wording::{names, prefixed, when};
 
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let list = |words: &[String]| words.join(" ");
-        writeln!(f, "title: {}", self.title)?;
-        if !self.clauses.is_empty() {
-            writeln!(f, "clauses: {}", list(&self.clauses))?;
-        }
-        if let Some(source) = &self.source {
-            writeln!(f, "source: {source}")?;
-        }
-        match self.demand {
-            Demand::Must => {}
-            Demand::Should => writeln!(f, "demand: should")?,
-            Demand::Varies => writeln!(f, "demand: varies")?,
-        }
         let extensions = self.extensions().into_iter().map(Extension::word);
         let needs: Vec<&str> = extensions.chain(self.needs.iter().map(|need| need.word())).collect();
-        if !needs.is_empty() {
-            writeln!(f, "needs: {}", needs.join(" "))?;
-        }
-        if !self.kills.is_empty() {
-            writeln!(f, "kills: {}", list(&self.kills))?;
-        }
+        let demand = match self.demand {
+            Demand::Must => None,
+            Demand::Should => Some("should"),
+            Demand::Varies => Some("varies"),
+        };
         let kind = match self.about() {
             About::Quorum => "quorum",
             About::Cluster => "cluster",
             About::Ensemble => "ensemble",
         };
+        writeln!(f, "title: {}", self.title)?;
+        header(f, "clauses", &self.clauses)?;
+        header(f, "source", &self.source)?;
+        header(f, "demand", demand)?;
+        header(f, "needs", needs)?;
+        header(f, "kills", &self.kills)?;
         writeln!(f, "{kind}: {}", names(self.members()))?;
-        if !self.observers.is_empty() {
-            writeln!(f, "observers: {}", names(&self.observers))?;
-        }
-        if let Some(pre_vote) = self.pre_vote {
-            writeln!(f, "pre-vote: {}", if pre_vote { "on" } else { "off" })?;
-        }
-        if !self.controllers.is_empty() {
-            writeln!(f, "controllers: {}", names(&self.controllers))?;
-        }
-        if !self.judge.is_steps() {
-            writeln!(f, "judge: invariants")?;
-        }
+        header(f, "observers", &self.observers)?;
+        header(f, "pre-vote", self.pre_vote.map(switch))?;
+        header(f, "controllers", &self.controllers)?;
+        header(f, "judge", (!self.judge.is_steps()).then_some("invariants"))?;
         self.topics.iter().try_for_each(|topic| writeln!(f, "topic: {topic}"))?;
         self.settings().iter().try_for_each(|(key, value)| writeln!(f, "config: {key}={value}"))?;
-        if let Some(seconds) = self.within_seconds {
-            writeln!(f, "within: {seconds}s")?;
-        }
-        if !self.loses.is_empty() {
-            writeln!(f, "loses: {}", list(&self.loses))?;
-        }
+        header(f, "within", self.within_seconds.map(|seconds| format!("{seconds}s")))?;
+        header(f, "loses", &self.loses)?;
         writeln!(f)?;
         self.steps.iter().try_for_each(|line| writeln!(f, "{}", line.step))
     }
@@ -73,7 +54,6 @@ impl fmt::Display for Step {
         if let Some(step) = self.live_step() {
             return write!(f, "{step}");
         }
-        let word = |is: bool, word: &'static str| if is { word } else { "" };
         match self {
             Self::Kill { node } => write!(f, "kill {node}"),
             Self::Crash { node } => write!(f, "crash {node}"),
@@ -81,11 +61,10 @@ impl fmt::Display for Step {
             Self::Wipe { node } => write!(f, "wipe {node}"),
             Self::Cut { from, to } => write!(f, "cut {from} -> {to}"),
             Self::Isolate { node } => write!(f, "isolate {node}"),
-            Self::Heal { node: None } => write!(f, "heal"),
-            Self::Heal { node: Some(node) } => write!(f, "heal {node}"),
+            Self::Heal { node } => write!(f, "heal{}", prefixed(" ", node)),
             Self::Expire { node } => write!(f, "expire {node}"),
             Self::Beat { node } => write!(f, "beat {node}"),
-            Self::Campaign { node, loses } => write!(f, "campaign {node}{}", word(*loses, " loses")),
+            Self::Campaign { node, loses } => write!(f, "campaign {node}{}", when(*loses, " loses")),
             Self::Deliver(post) => write!(f, "deliver {post}"),
             Self::Bring(post) => write!(f, "bring {post}"),
             Self::Drop(post) => write!(f, "drop {post}"),
@@ -93,11 +72,10 @@ impl fmt::Display for Step {
             Self::Copy(post) => write!(f, "copy {post}"),
             Self::Exchange { one, other } => write!(f, "exchange {one} -- {other}"),
             Self::Append { node, value, refused } => {
-                write!(f, "append {node} {value}{}", word(*refused, " refused"))
+                write!(f, "append {node} {value}{}", when(*refused, " refused"))
             }
             Self::Replicate { leader, follower, until } => {
-                write!(f, "replicate {leader} -> {follower}")?;
-                until.as_ref().map_or(Ok(()), |value| write!(f, " until {value}"))
+                write!(f, "replicate {leader} -> {follower}{}", prefixed(" until ", until))
             }
             Self::Resign { node } => write!(f, "resign {node}"),
             Self::Settle => write!(f, "settle"),
@@ -112,11 +90,11 @@ impl fmt::Display for Step {
                     Election::Preferred => "preferred",
                     Election::Unclean => "unclean",
                 };
-                write!(f, "elect {how} {topic}{}", refusal(refused.as_deref()))
+                write!(f, "elect {how} {topic}{}", prefixed(" refused ", refused))
             }
             Self::Delete { topic } => write!(f, "delete {topic}"),
             Self::Configure { topic, key, value, refused } => {
-                write!(f, "configure {topic} {key}={value}{}", refusal(refused.as_deref()))
+                write!(f, "configure {topic} {key}={value}{}", prefixed(" refused ", refused))
             }
             Self::Ask(ask) => write!(f, "ask {ask}"),
             Self::Forge { leader, follower, records } => {
@@ -139,30 +117,22 @@ impl fmt::Display for Post {
 impl fmt::Display for Expectation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Role { node, role, not: false } => write!(f, "{node} {}", role.word()),
-            Self::Role { node, role, not: true } => write!(f, "{node} not {}", role.word()),
+            Self::Role { node, role, not } => write!(f, "{node} {}{}", when(*not, "not "), role.word()),
             Self::Follows { node, leader } => write!(f, "{node} follows {leader}"),
             Self::Epoch { node, epoch } => write!(f, "{node} epoch {epoch}"),
             Self::Voted { node, candidate: Some(candidate) } => write!(f, "{node} voted {candidate}"),
             Self::Voted { node, candidate: None } => write!(f, "{node} voted nobody"),
             Self::Log { node, content } => write!(f, "{node} log {content}"),
-            Self::LogEpochs { node, epochs } => {
-                write!(f, "{node} log epochs")?;
-                epochs.iter().try_for_each(|epoch| write!(f, " {epoch}"))
-            }
+            Self::LogEpochs { node, epochs } => write!(f, "{node} log epochs{}", prefixed(" ", epochs)),
             Self::Committed { node, content } => write!(f, "{node} committed {content}"),
             Self::LogsAgree => write!(f, "logs agree"),
             Self::NoLeader => write!(f, "no leader"),
             Self::Topic(of) => write!(f, "{of}"),
             Self::Ensemble(of) => write!(f, "{of}"),
             Self::Held(post) => write!(f, "held {post}"),
-            Self::NotHeld { post, for_seconds } => {
-                write!(f, "not held {post}")?;
-                for_seconds.map_or(Ok(()), |seconds| write!(f, " for {seconds}s"))
-            }
+            Self::NotHeld { post, for_seconds } => write!(f, "not held {post}{}", duration(*for_seconds)),
             Self::Controller { node, not } => {
-                write!(f, "controller{}", if *not { " not" } else { "" })?;
-                node.map_or(Ok(()), |node| write!(f, " {node}"))
+                write!(f, "controller{}{}", when(*not, " not"), prefixed(" ", node))
             }
         }
     }
@@ -170,9 +140,7 @@ impl fmt::Display for Expectation {
 
 impl fmt::Display for OfTopic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.topic, self.sight)?;
-        self.at.map_or(Ok(()), |node| write!(f, " at {node}"))?;
-        self.for_seconds.map_or(Ok(()), |seconds| write!(f, " for {seconds}s"))
+        write!(f, "{} {}{}{}", self.topic, self.sight, prefixed(" at ", self.at), duration(self.for_seconds))
     }
 }
 
@@ -185,8 +153,7 @@ impl fmt::Display for Sight {
             Self::Led => write!(f, "led"),
             Self::Isr(nodes) => write!(f, "isr {}", names(nodes)),
             Self::IsrLacks(node) => write!(f, "isr lacks {node}"),
-            Self::Elr(nodes) if nodes.is_empty() => write!(f, "elr"),
-            Self::Elr(nodes) => write!(f, "elr {}", names(nodes)),
+            Self::Elr(nodes) => write!(f, "elr{}", prefixed(" ", nodes)),
             Self::Reads(content) => write!(f, "reads {content}"),
             Self::HighWatermark(offset) => write!(f, "high-watermark {offset}"),
             Self::LogEnd(offset) => write!(f, "log-end {offset}"),
@@ -196,29 +163,21 @@ impl fmt::Display for Sight {
 
 impl fmt::Display for Topic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} on {}", self.name, names(&self.replicas))?;
-        if self.min_isr != 1 {
-            write!(f, " min-isr {}", self.min_isr)?;
-        }
-        match self.unclean {
-            Some(true) => write!(f, " unclean on"),
-            Some(false) => write!(f, " unclean off"),
-            None => Ok(()),
-        }
+        let min_isr = prefixed(" min-isr ", (self.min_isr != 1).then_some(self.min_isr));
+        let unclean = prefixed(" unclean ", self.unclean.map(switch));
+        write!(f, "{} on {}{min_isr}{unclean}", self.name, names(&self.replicas))
     }
 }
 
 impl fmt::Display for Produce {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.topic)?;
-        self.to.map_or(Ok(()), |node| write!(f, " to {node}"))?;
-        match self.acks {
-            Acks::None => write!(f, " acks 0")?,
-            Acks::Leader => write!(f, " acks 1")?,
-            Acks::All => {}
-        }
-        self.values.iter().try_for_each(|value| write!(f, " {value}"))?;
-        write!(f, "{}", self.fate)
+        let Self { topic, to, acks, values, fate } = self;
+        let acks = match acks {
+            Acks::None => " acks 0",
+            Acks::Leader => " acks 1",
+            Acks::All => "",
+        };
+        write!(f, "{topic}{}{acks}{}{fate}", prefixed(" to ", to), prefixed(" ", values))
     }
 }
 
@@ -229,18 +188,9 @@ impl fmt::Display for Fate {
             Self::Acknowledged => Ok(()),
             Self::Fails => write!(f, " fails"),
             Self::Anyhow => write!(f, " anyhow"),
-            Self::Refused(None) => write!(f, " refused"),
-            Self::Refused(Some(name)) => write!(f, " refused {name}"),
+            Self::Refused(name) => write!(f, " refused{}", prefixed(" ", name)),
         }
     }
-}
-
-fn refusal(name: Option<&str>) -> String {
-    name.map_or_else(String::new, |name| format!(" refused {name}"))
-}
-
-fn names(nodes: &[Member]) -> String {
-    nodes.iter().map(Member::to_string).collect::<Vec<_>>().join(" ")
 }
 
 impl fmt::Display for Content {
@@ -250,7 +200,25 @@ impl fmt::Display for Content {
             Self::Has(values) => ("has", values),
             Self::Lacks(values) => ("lacks", values),
         };
-        write!(f, "{word}")?;
-        values.iter().try_for_each(|value| write!(f, " {value}"))
+        write!(f, "{word}{}", prefixed(" ", values))
     }
+}
+
+/// Writes a header line, unless it has no values.
+fn header(
+    f: &mut fmt::Formatter<'_>,
+    key: &str,
+    values: impl IntoIterator<Item: fmt::Display>,
+) -> fmt::Result {
+    let values = prefixed(" ", values);
+    if values.is_empty() { Ok(()) } else { writeln!(f, "{key}:{values}") }
+}
+
+fn switch(is_on: bool) -> &'static str {
+    if is_on { "on" } else { "off" }
+}
+
+/// `[for Ns]`, after a space.
+pub(super) fn duration(seconds: Option<u32>) -> String {
+    seconds.map_or_else(String::new, |seconds| format!(" for {seconds}s"))
 }
