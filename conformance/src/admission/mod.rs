@@ -259,17 +259,9 @@ impl fmt::Display for Glimpse {
 }
 
 /// The view of a node that has never run.
-fn blank() -> NodeView {
-    let (epoch, log_start, committed) = (0, 0, 0);
-    NodeView {
-        role: Role::Unattached,
-        epoch,
-        leader: None,
-        voted: None,
-        log_start,
-        log: Vec::new(),
-        committed,
-    }
+pub(crate) fn blank() -> NodeView {
+    let (role, log) = (Role::Unattached, Vec::new());
+    NodeView { role, epoch: 0, leader: None, voted: None, log_start: 0, log, committed: 0 }
 }
 
 /// Infers a node's view before its first step from `view`. In a quorum with voter changes, some nodes start

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::improvise::{Went, at_the_end};
+use super::improvise::at_the_end;
 use super::steps::is_same;
 use super::{Act, End, Player, Verdict, Views, caught};
 use crate::scenario::{Expectation, Kind, Member, Role, Step, Who};
@@ -267,10 +267,7 @@ impl Player {
             step => step,
         };
         if self.off_course.is_some() {
-            if let Went::Not(because) = self.take_and_look(step)? {
-                self.acts.push(Act::PassedOver(because));
-            }
-            return Ok(());
+            return self.take_or_skip(step).map(drop);
         }
         let because = match self.perform_and_look(step) {
             // The case may rely on a capability that the adapter declared, so the design is no excuse.
@@ -292,14 +289,12 @@ impl Player {
     /// Returns the verdict for a case that went off course. It fails if the quorum is stuck, and never
     /// passes.
     pub(super) fn conclude_off_course(&mut self, deviation: &str) -> Verdict {
-        match caught(|| self.recover()).and_then(|recovered| recovered) {
-            Err(end) => at_the_end(end),
-            Ok(()) => Verdict::Skip {
-                because: format!(
-                    "the invariants held, but the case cannot be staged on this design ({}): {deviation}",
-                    self.design
-                ),
-            },
-        }
+        let recovered = caught(|| self.recover()).flatten();
+        self.record_last_scene();
+        let design = &self.design;
+        let because = format!(
+            "the invariants held, but the case cannot be staged on this design ({design}): {deviation}"
+        );
+        recovered.map_or_else(at_the_end, |()| Verdict::Skip { because })
     }
 }

@@ -96,18 +96,16 @@ impl Player {
             }
             for (question, invariant, right) in checks {
                 let answer = probes(self.acting())?.ask(node, &question)?;
-                if !matches!((&answer, &right), (Answer::Records { .. }, Answer::Records { .. }))
-                    && !right.is_met_by(&answer)
-                {
-                    let found = format!("{node}, which answers \"{question}\" with: {answer}");
-                    let expected = if let Answer::Records { .. } = right {
-                        "records".to_owned()
-                    } else {
-                        right.to_string()
-                    };
-                    self.acts.push(Act::Asked(Asked { node, question, answer }));
-                    return Err(Broken { invariant, found, expected }.into());
-                }
+                let expected = match (&right, &answer) {
+                    (Answer::Records { .. }, Answer::Records { .. }) => continue,
+                    _ if right.is_met_by(&answer) => continue,
+                    (Answer::Records { .. }, _) => "records".to_owned(),
+                    _ => right.to_string(),
+                };
+                let asked = Asked { node, question, answer };
+                let found = asked.finding();
+                self.acts.push(Act::Asked(asked));
+                return Err(Broken { invariant, found, expected }.into());
             }
         }
         self.look()

@@ -34,7 +34,7 @@ pub(crate) fn calibrate(builder: &mut dyn Builder, design: &mut Design, seed: u6
             *design = player.design;
             ended
         });
-        match ended.and_then(|ended| ended) {
+        match ended.flatten() {
             Err(End::Fault(fault @ Fault::Misbehaved { .. })) => Err(fault),
             Err(End::Broken(broken)) => Ok(Some(broken.invariant)),
             _ => Ok(None),

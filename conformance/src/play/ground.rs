@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use super::steps::wrong;
-use super::{End, unsupported};
-use crate::scenario::{Member, Scenario, Step, Who};
+use super::steps::{down, wrong};
+use super::{Act, End, Played, Scene, Verdict, caught, unsupported, verdict};
+use crate::scenario::{Line, Member, Scenario, Step, Who};
 use crate::targets::cluster::{Clock, Links, Pauses};
 use crate::targets::{Capability, Fault, Lifecycle, System};
 
@@ -14,12 +14,32 @@ use crate::targets::{Capability, Fault, Lifecycle, System};
 pub(super) const LOOK: Duration = Duration::from_millis(100);
 
 /// An expectation that is not met yet.
-pub(super) struct NotYet {
-    pub(super) found: String,
-    pub(super) expected: String,
+pub(super) fn not_yet(found: impl Into<String>, expected: impl Into<String>) -> End {
+    End::NotYet { found: found.into(), expected: expected.into() }
 }
 
-/// Machines, links and time.
+/// Succeeds if an expectation is met, and is [`not_yet`] otherwise.
+pub(super) fn met(holds: bool, found: impl Into<String>, expected: impl Into<String>) -> Result<(), End> {
+    if holds { Ok(()) } else { Err(not_yet(found, expected)) }
+}
+
+/// Makes a request that was refused or is in doubt [`not_yet`], with `context` before the target's message.
+pub(super) fn retried<T>(result: Result<T, Fault>, context: &str, expected: &str) -> Result<T, End> {
+    result.map_err(|fault| match fault {
+        Fault::Refused(why) | Fault::InDoubt(why) => not_yet(format!("{context}{why}"), expected),
+        fault => fault.into(),
+    })
+}
+
+/// Separates [`not_yet`], as the inner error, from whatever ends the run.
+pub(super) fn polled<T>(result: Result<T, End>) -> Result<Result<T, End>, End> {
+    match result {
+        Ok(_) | Err(End::NotYet { .. }) => Ok(result),
+        Err(end) => Err(end),
+    }
+}
+
+/// Machines, links and time, and the record of what happened.
 pub(super) struct Ground {
     pub(super) system: Box<dyn System>,
     pub(super) members: Vec<Member>,
@@ -28,6 +48,11 @@ pub(super) struct Ground {
     pub(super) down: BTreeSet<Member>,
     pub(super) paused: BTreeSet<Member>,
     pub(super) cut: BTreeSet<(Member, Member)>,
+    /// The node that a role, such as `leader`, last resolved to.
+    pub(super) former: Option<Member>,
+    /// The acts since the last scene.
+    pub(super) acts: Vec<Act>,
+    pub(super) scenes: Vec<Scene>,
 }
 
 impl Ground {
@@ -40,7 +65,41 @@ impl Ground {
             down: BTreeSet::new(),
             paused: BTreeSet::new(),
             cut: BTreeSet::new(),
+            former: None,
+            acts: Vec::new(),
+            scenes: Vec::new(),
         }
+    }
+
+    /// Records a step's scene, with the acts since the last one.
+    pub(super) fn scene(&mut self, step: impl ToString) -> &mut Scene {
+        let acts = std::mem::take(&mut self.acts);
+        self.scenes.push(Scene { step: step.to_string(), acts, ..Scene::default() });
+        self.scenes.last_mut().expect("a scene was just added")
+    }
+
+    /// Records an act of a polling loop, unless it repeats the last one.
+    pub(super) fn note_once(&mut self, act: Act) {
+        if self.acts.last() != Some(&act) {
+            self.acts.push(act);
+        }
+    }
+
+    /// Attributes the last scene and its verdict to a phase of the run, in place of a step.
+    pub(super) fn during(&mut self, phase: &str, verdict: Verdict) -> Verdict {
+        if let Some(last) = self.scenes.last_mut() {
+            phase.clone_into(&mut last.step);
+        }
+        verdict.during(phase)
+    }
+
+    pub(super) fn played(self, verdict: Verdict) -> Played {
+        Played::new(verdict, self.scenes)
+    }
+
+    /// The given node, or else all that are [in touch](Self::in_touch).
+    pub(super) fn one_or_in_touch(&self, node: Option<Member>) -> Vec<Member> {
+        node.map_or_else(|| self.in_touch(), |node| vec![node])
     }
 
     /// Nodes that are up and not paused.
@@ -64,10 +123,7 @@ impl Ground {
     }
 
     pub(super) fn is_up(&self, node: Member) -> Result<(), End> {
-        if self.down.contains(&node) {
-            return Err(wrong(format!("{node} down"), "a node that is up"));
-        }
-        Ok(())
+        if self.down.contains(&node) { Err(down(node)) } else { Ok(()) }
     }
 
     pub(super) fn now(&mut self) -> Result<Duration, End> {
@@ -75,19 +131,46 @@ impl Ground {
         Ok(self.clock()?.elapsed().unwrap_or_else(|| began.elapsed()))
     }
 
-    fn end(
-        &mut self,
-        node: Member,
-        how: impl FnOnce(&mut dyn Lifecycle, Member) -> Result<(), Fault>,
-    ) -> Result<(), End> {
-        self.is_up(node)?;
-        how(self.lifecycle()?, node)?;
-        self.down.insert(node);
+    /// Performs a step on one node.
+    fn perform(&mut self, step: &Step, node: Member) -> Result<(), End> {
+        if let Step::Kill { .. } | Step::Crash { .. } | Step::Stop { .. } | Step::Pause { .. } = step {
+            self.is_up(node)?;
+        }
+        match step {
+            Step::Start { .. } if !self.down.contains(&node) => {
+                return Err(wrong(format!("{node} up"), "a node that is down"));
+            }
+            Step::Resume { .. } if !self.paused.contains(&node) => {
+                return Err(wrong(format!("{node} not paused"), "a node that is"));
+            }
+            Step::Kill { .. } => self.lifecycle()?.kill(node)?,
+            Step::Crash { .. } => self.lifecycle()?.crash(node)?,
+            Step::Stop { .. } => self.lifecycle()?.stop(node)?,
+            Step::Start { .. } => self.lifecycle()?.start(node)?,
+            Step::Wipe { .. } => self.lifecycle()?.wipe(node)?,
+            Step::Pause { .. } => self.pauses()?.pause(node)?,
+            _ => self.pauses()?.resume(node)?,
+        }
+        self.down.remove(&node);
         self.paused.remove(&node);
+        match step {
+            Step::Kill { .. } | Step::Crash { .. } | Step::Stop { .. } => _ = self.down.insert(node),
+            Step::Pause { .. } => _ = self.paused.insert(node),
+            _ => {}
+        }
         Ok(())
     }
 
-    fn cut(&mut self, from: Member, to: Member) -> Result<(), End> {
+    /// Cuts all links between two groups of nodes, in both directions.
+    pub(super) fn separate(&mut self, some: &[Member], others: &[Member]) -> Result<(), End> {
+        for (one, other) in some.iter().flat_map(|one| others.iter().map(move |other| (*one, *other))) {
+            self.cut(one, other)?;
+            self.cut(other, one)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn cut(&mut self, from: Member, to: Member) -> Result<(), End> {
         if self.cut.insert((from, to)) {
             self.links()?.cut(from, to)?;
         }
@@ -121,8 +204,17 @@ pub(super) trait Grounded: Sized {
     /// Resolves a node reference.
     fn resolve(&mut self, who: Who) -> Result<Member, End>;
 
-    /// Polls `look` until it succeeds, letting time pass in between.
-    fn wait<T>(&mut self, look: impl FnMut(&mut Self) -> Result<Result<T, NotYet>, End>) -> Result<T, End> {
+    /// Runs `act` for a step, which returns a verdict if the run is over. So does a panic, and then the
+    /// system is not touched again.
+    fn guarded(&mut self, line: &Line, act: impl FnOnce(&mut Self) -> Option<Verdict>) -> Option<Verdict> {
+        caught(|| act(self)).unwrap_or_else(|end| {
+            self.ground().scene(&line.step);
+            Some(verdict(line, end))
+        })
+    }
+
+    /// Polls `look` until it is no longer [`not_yet`], letting time pass in between.
+    fn wait<T>(&mut self, look: impl FnMut(&mut Self) -> Result<T, End>) -> Result<T, End> {
         self.wait_at(LOOK, look)
     }
 
@@ -130,19 +222,18 @@ pub(super) trait Grounded: Sized {
     fn wait_at<T>(
         &mut self,
         pace: Duration,
-        mut look: impl FnMut(&mut Self) -> Result<Result<T, NotYet>, End>,
+        mut look: impl FnMut(&mut Self) -> Result<T, End>,
     ) -> Result<T, End> {
         let within = self.ground().within;
         let until = self.ground().now()? + within;
         loop {
-            let not_yet = match look(self)? {
-                Ok(done) => return Ok(done),
-                Err(not_yet) => not_yet,
-            };
-            if self.ground().now()? >= until {
-                let NotYet { found, expected } = not_yet;
-                let expected = format!("{expected}, within {} s", within.as_secs());
-                return Err(End::Wrong { found, expected });
+            match look(self) {
+                Err(End::NotYet { found, expected }) => {
+                    if self.ground().now()? >= until {
+                        return Err(wrong(found, format!("{expected}, within {} s", within.as_secs())));
+                    }
+                }
+                done => return done,
             }
             self.ground().clock()?.pass(pace)?;
         }
@@ -152,17 +243,17 @@ pub(super) trait Grounded: Sized {
     fn wait_and_watch(
         &mut self,
         for_seconds: Option<u32>,
-        mut look: impl FnMut(&mut Self) -> Result<Result<(), NotYet>, End>,
+        mut look: impl FnMut(&mut Self) -> Result<(), End>,
     ) -> Result<(), End> {
         self.wait(&mut look)?;
         let Some(seconds) = for_seconds else { return Ok(()) };
         let until = self.ground().now()? + Duration::from_secs(seconds.into());
         while self.ground().now()? < until {
             self.ground().clock()?.pass(LOOK)?;
-            if let Err(NotYet { found, expected }) = look(self)? {
-                let expected = format!("{expected}, for {seconds} s");
-                return Err(End::Wrong { found, expected });
-            }
+            look(self).map_err(|end| match end {
+                End::NotYet { found, expected } => wrong(found, format!("{expected}, for {seconds} s")),
+                other => other,
+            })?;
         }
         Ok(())
     }
@@ -170,49 +261,15 @@ pub(super) trait Grounded: Sized {
     /// Performs a step on machines or links. Returns false for any other kind of step.
     fn perform_on_ground(&mut self, step: &Step) -> Result<bool, End> {
         match step {
-            Step::Kill { node } => {
+            Step::Kill { node }
+            | Step::Crash { node }
+            | Step::Stop { node }
+            | Step::Start { node }
+            | Step::Wipe { node }
+            | Step::Pause { node }
+            | Step::Resume { node } => {
                 let node = self.resolve(*node)?;
-                self.ground().end(node, |nodes, node| nodes.kill(node))?;
-            }
-            Step::Crash { node } => {
-                let node = self.resolve(*node)?;
-                self.ground().end(node, |nodes, node| nodes.crash(node))?;
-            }
-            Step::Stop { node } => {
-                let node = self.resolve(*node)?;
-                self.ground().end(node, |nodes, node| nodes.stop(node))?;
-            }
-            Step::Start { node } => {
-                let node = self.resolve(*node)?;
-                let ground = self.ground();
-                if !ground.down.contains(&node) {
-                    return Err(wrong(format!("{node} up"), "a node that is down"));
-                }
-                ground.lifecycle()?.start(node)?;
-                ground.down.remove(&node);
-            }
-            Step::Wipe { node } => {
-                let node = self.resolve(*node)?;
-                let ground = self.ground();
-                ground.lifecycle()?.wipe(node)?;
-                ground.down.remove(&node);
-                ground.paused.remove(&node);
-            }
-            Step::Pause { node } => {
-                let node = self.resolve(*node)?;
-                let ground = self.ground();
-                ground.is_up(node)?;
-                ground.pauses()?.pause(node)?;
-                ground.paused.insert(node);
-            }
-            Step::Resume { node } => {
-                let node = self.resolve(*node)?;
-                let ground = self.ground();
-                if !ground.paused.contains(&node) {
-                    return Err(wrong(format!("{node} not paused"), "a node that is"));
-                }
-                ground.pauses()?.resume(node)?;
-                ground.paused.remove(&node);
+                self.ground().perform(step, node)?;
             }
             Step::Cut { from, to } => {
                 let (from, to) = (self.resolve(*from)?, self.resolve(*to)?);
@@ -220,11 +277,9 @@ pub(super) trait Grounded: Sized {
             }
             Step::Isolate { node } => {
                 let node = self.resolve(*node)?;
-                let ground = self.ground();
-                for other in ground.members.clone().into_iter().filter(|other| *other != node) {
-                    ground.cut(node, other)?;
-                    ground.cut(other, node)?;
-                }
+                let others: Vec<Member> =
+                    self.ground().members.iter().copied().filter(|other| *other != node).collect();
+                self.ground().separate(&[node], &others)?;
             }
             Step::Heal { node } => {
                 let node = node.map(|node| self.resolve(node)).transpose()?;

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use super::{Act, End, Failure, Played, Player, Scene, Verdict, caught, open, verdict};
+use super::{Act, End, Failure, Played, Player, Verdict, caught, open, verdict, verdict_in};
 use crate::scenario::{Line, Member, Post, Role, Scenario, Step, VoterStep};
 use crate::targets::{Builder, Fault, NodeView};
 
@@ -53,6 +53,10 @@ pub struct Improvised {
 }
 
 impl Improvised {
+    /// A run that ended before its first step.
+    pub(crate) fn unplayed(verdict: Verdict) -> Self {
+        Self { played: Played::new(verdict, Vec::new()), taken: Vec::new() }
+    }
     /// The result for a written scenario, which does not pass if none of its steps could be taken.
     pub(super) fn judged(mut self) -> Played {
         if self.played.verdict == Verdict::Pass && self.taken.is_empty() {
@@ -72,10 +76,7 @@ pub fn improvise(
     next: &mut dyn FnMut(&Situation) -> Option<Step>,
 ) -> Improvised {
     match open(head, builder, seed) {
-        Err(verdict) => {
-            let played = Played { verdict, scenes: Vec::new(), events: Vec::new() };
-            Improvised { played, taken: Vec::new() }
-        }
+        Err(verdict) => Improvised::unplayed(verdict),
         Ok(system) if head.is_of_cluster() => super::cluster::improvise(system, head, next),
         Ok(system) => Player::new(system, head, builder).improvise(next),
     }
@@ -85,10 +86,7 @@ pub fn improvise(
 pub(super) const AT_THE_END: &str = "the checks at the end";
 
 pub(super) fn at_the_end(end: End) -> Verdict {
-    match verdict(&Line { line: 0, step: Step::Settle }, end) {
-        Verdict::Fail(failure) => Verdict::Fail(Failure { step: AT_THE_END.to_owned(), ..failure }),
-        other => other,
-    }
+    verdict_in(AT_THE_END, end)
 }
 
 /// Whether a step consists of multiple acts.
@@ -125,7 +123,7 @@ impl Player {
     }
 
     fn improvise(mut self, next: &mut dyn FnMut(&Situation) -> Option<Step>) -> Improvised {
-        let (mut scenes, mut taken) = (Vec::new(), Vec::new());
+        let mut taken = Vec::new();
         let verdict = loop {
             let situation = match self.situation() {
                 Ok(situation) => situation,
@@ -140,21 +138,10 @@ impl Player {
                     }
                     Err(end) => at_the_end(end),
                 };
-                let (acts, views) = (std::mem::take(&mut self.acts), self.labelled(&self.checked));
-                scenes.push(Scene { step: AT_THE_END.to_owned(), acts, views, ..Scene::default() });
+                self.record_last_scene();
                 break verdict;
             };
-            let performed = caught(|| self.take_and_look(&step));
-            let panicked = performed.is_err();
-            let went = performed.and_then(|result| result);
-            if let Ok(Went::Not(because)) = &went {
-                self.acts.push(Act::PassedOver(because.clone()));
-            }
-            // Do not touch a system that panicked again.
-            let views = if panicked { BTreeMap::new() } else { self.scene_views() };
-            let acts = std::mem::take(&mut self.acts);
-            scenes.push(Scene { step: step.to_string(), acts, views, ..Scene::default() });
-            match went {
+            match self.in_scene(&step, |player| player.take_or_skip(&step)) {
                 Ok(Went::As(as_it_went)) => taken.push(as_it_went),
                 // A multi-act step has effects even if it did not reach its goal.
                 Ok(Went::Not(_)) if is_of_many(&step) => taken.push(step),
@@ -165,8 +152,7 @@ impl Player {
                 }
             }
         };
-        let events = self.recorder.events();
-        Improvised { played: Played { verdict, scenes, events }, taken }
+        Improvised { played: self.played(verdict), taken }
     }
 
     /// Returns the current situation, without dropping or delivering any message.
@@ -202,20 +188,21 @@ impl Player {
         Ok(audit.or(recovery))
     }
 
+    /// Like `take_and_look`, and records why a step was skipped.
+    pub(super) fn take_or_skip(&mut self, step: &Step) -> Result<Went, End> {
+        let went = self.take_and_look(step)?;
+        if let Went::Not(because) = &went {
+            self.acts.push(Act::PassedOver(because.clone()));
+        }
+        Ok(went)
+    }
+
     pub(super) fn take_and_look(&mut self, step: &Step) -> Result<Went, End> {
         let went = self.take(step);
-        let went = went.and_then(|went| Ok(self.notice().map(|()| went)?));
-        match self.look() {
-            // A violated invariant is more informative than the step that exposed it.
-            Err(end @ End::Broken(_)) => Err(end),
-            Err(end) => went.and(Err(end)),
-            Ok(()) => {
-                let went = went?;
-                self.audit_if_suspect()?;
-                self.system.self_check()?;
-                Ok(went)
-            }
-        }
+        let went = self.look_after(went)?;
+        self.audit_if_suspect()?;
+        self.system.self_check()?;
+        Ok(went)
     }
 
     /// Takes a step, if possible.
@@ -242,13 +229,7 @@ impl Player {
             (end @ End::Wrong { .. }, _) if matches!(step.voter_step(), Some(VoterStep::Expect { .. })) => {
                 Err(end)
             }
-            (End::Wrong { found, expected }, _) => {
-                Ok(Went::Not(format!("found {found}, expected {expected}")))
-            }
-            (End::Fault(fault @ (Fault::Refused(_) | Fault::InDoubt(_) | Fault::Unsupported(_))), _) => {
-                Ok(Went::Not(fault.to_string()))
-            }
-            (end, _) => Err(end),
+            (end, _) => end.reason_to_skip().map(Went::Not),
         }
     }
 }

@@ -23,9 +23,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Views;
+use super::steps::entry_at;
 use crate::scenario::{Member, Role};
 use crate::targets::design::Design;
 use crate::targets::{Entry, NodeView, Progress};
+use crate::wording::names;
 
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,8 +63,6 @@ pub struct History {
     committed_by: Option<Vec<Member>>,
 }
 
-type Views = BTreeMap<Member, Option<NodeView>>;
-
 impl History {
     /// Checks the invariants on a new set of views.
     ///
@@ -73,23 +74,14 @@ impl History {
             if view.role == Role::Leader {
                 let first = *self.leaders.entry(view.epoch).or_insert(node);
                 if first != node {
-                    return broken(
-                        "kraft/safety/1",
-                        format!("{first} and {node}, both leaders of epoch {}", view.epoch),
-                        "one leader an epoch",
-                    );
+                    let found = format!("{first} and {node}, both leaders of epoch {}", view.epoch);
+                    return broken("kraft/safety/1", found, "one leader an epoch");
                 }
             }
             if view.committed > view.log_end() {
-                return broken(
-                    "kraft/commit/5",
-                    format!(
-                        "the high watermark {} at {node}, whose log ends at {}",
-                        view.committed,
-                        view.log_end()
-                    ),
-                    "a high watermark within its own log",
-                );
+                let (committed, end) = (view.committed, view.log_end());
+                let found = format!("the high watermark {committed} at {node}, whose log ends at {end}");
+                return broken("kraft/commit/5", found, "a high watermark within its own log");
             }
             if let Some(before) = self.before.get(&node) {
                 not_back(node, before, view)?;
@@ -97,11 +89,8 @@ impl History {
             }
             let epoch = self.epochs.entry(node).or_default();
             if view.epoch < *epoch {
-                return broken(
-                    "kraft/epoch/7",
-                    format!("{node} in epoch {}", view.epoch),
-                    &format!("no epoch before {epoch}, in which it was"),
-                );
+                let found = format!("{node} in epoch {}", view.epoch);
+                return broken("kraft/epoch/7", found, format!("no epoch before {epoch}, in which it was"));
             }
             *epoch = view.epoch;
         }
@@ -123,19 +112,14 @@ impl History {
     /// If its offsets are out of order.
     pub fn look_at_progress(node: Member, view: &NodeView, progress: &Progress) -> Result<(), Broken> {
         let Progress { snapshot, applied, committed } = *progress;
-        let steps = [view.log_start, snapshot, applied, committed, view.log_end()];
-        if steps.is_sorted() {
+        let (start, end) = (view.log_start, view.log_end());
+        if [start, snapshot, applied, committed, end].is_sorted() {
             return Ok(());
         }
-        broken(
-            "kraft/snapshot/2",
-            format!(
-                "{node}, whose log begins at {} and ends at {}, with a snapshot up to {snapshot}, records applied up to {applied} and committed up to {committed}",
-                view.log_start,
-                view.log_end()
-            ),
-            "log start <= snapshot <= applied <= high watermark <= log end",
-        )
+        let found = format!(
+            "{node}, whose log begins at {start} and ends at {end}, with a snapshot up to {snapshot}, records applied up to {applied} and committed up to {committed}"
+        );
+        broken("kraft/snapshot/2", found, "log start <= snapshot <= applied <= high watermark <= log end")
     }
 
     /// Notes that a process stopped. It may have forgotten its high watermark when it restarts.
@@ -160,11 +144,7 @@ impl History {
     /// Checks that the last committed record is on a majority. By log matching, all earlier ones are too.
     fn on_majority(&self, voters: usize) -> Result<(), Broken> {
         let Some((offset, (entry, _))) = self.committed.last_key_value() else { return Ok(()) };
-        let lacks = |view: &&NodeView| {
-            let place =
-                offset.checked_sub(view.log_start).map(|place| usize::try_from(place).unwrap_or(usize::MAX));
-            place.is_some_and(|place| view.log.get(place) != Some(entry))
-        };
+        let lacks = |view: &NodeView| *offset >= view.log_start && entry_at(view, *offset) != Some(entry);
         let voters = self.committed_by.as_ref().map_or(voters, Vec::len);
         let votes = |node: &Member| self.committed_by.as_ref().is_none_or(|voters| voters.contains(node));
         let known = self.disks.iter().filter(|(node, _)| votes(node) && !self.wiped.contains(node));
@@ -172,12 +152,9 @@ impl History {
         if self.design.commits(voters - lacking.len(), voters) {
             return Ok(());
         }
-        let names: Vec<String> = lacking.iter().map(Member::to_string).collect();
-        broken(
-            "kraft/safety/8",
-            format!("{} committed at offset {offset}, which {} lack", told(entry), names.join(" ")),
-            &format!("it in the logs of more than half of {voters}"),
-        )
+        let found =
+            format!("{} committed at offset {offset}, which {} lack", entry_text(entry), names(lacking));
+        broken("kraft/safety/8", found, format!("it in the logs of more than half of {voters}"))
     }
 
     fn commit(&mut self, node: Member, view: &NodeView) -> Result<(), Broken> {
@@ -187,10 +164,11 @@ impl History {
                 (entry.clone(), view.epoch)
             });
             if first != entry {
+                let found = format!("{} committed at offset {offset} of {node}", entry_text(entry));
                 return broken(
                     "kraft/safety/6",
-                    format!("{} committed at offset {offset} of {node}", told(entry)),
-                    &format!("{}, which was committed there", told(first)),
+                    found,
+                    format!("{}, which was committed there", entry_text(first)),
                 );
             }
         }
@@ -202,14 +180,13 @@ impl History {
             return Ok(());
         }
         for (offset, (entry, known_in)) in self.committed.range(view.log_start..) {
-            let place = usize::try_from(offset - view.log_start).unwrap_or(usize::MAX);
-            if *known_in <= view.epoch && view.log.get(place) != Some(entry) {
-                let found = view.log.get(place).map_or_else(|| "nothing".to_owned(), told);
-                return broken(
-                    "kraft/safety/5",
-                    format!("{found} at offset {offset} of {node}, leader of epoch {}", view.epoch),
-                    &format!("{}, which was committed there in epoch {known_in}", told(entry)),
-                );
+            let held = entry_at(view, *offset);
+            if *known_in <= view.epoch && held != Some(entry) {
+                let held = held.map_or_else(|| "nothing".to_owned(), entry_text);
+                let found = format!("{held} at offset {offset} of {node}, leader of epoch {}", view.epoch);
+                let expected =
+                    format!("{}, which was committed there in epoch {known_in}", entry_text(entry));
+                return broken("kraft/safety/5", found, expected);
             }
         }
         Ok(())
@@ -219,34 +196,23 @@ impl History {
 /// Checks that a node that has stayed up has not rolled anything back.
 fn not_back(node: Member, before: &NodeView, view: &NodeView) -> Result<(), Broken> {
     if view.committed < before.committed {
-        return broken(
-            "kraft/safety/7",
-            format!("the high watermark {} at {node}", view.committed),
-            &format!("at least {}, where it was", before.committed),
-        );
+        let found = format!("the high watermark {} at {node}", view.committed);
+        return broken("kraft/safety/7", found, format!("at least {}, where it was", before.committed));
     }
     let still_leads = view.role == Role::Leader && before.role == Role::Leader && view.epoch == before.epoch;
     if still_leads {
-        if view.log_start > before.log_end() {
-            return broken(
-                "kraft/snapshot/3",
-                format!("{node}, leader of epoch {}, whose log begins at {}", view.epoch, view.log_start),
-                &format!(
-                    "a start at or before {}, where its log ended: a leader installs no snapshot",
-                    before.log_end()
-                ),
-            );
+        let (epoch, start, end) = (view.epoch, view.log_start, before.log_end());
+        if start > end {
+            let found = format!("{node}, leader of epoch {epoch}, whose log begins at {start}");
+            let expected =
+                format!("a start at or before {end}, where its log ended: a leader installs no snapshot");
+            return broken("kraft/snapshot/3", found, expected);
         }
-        let kept = before
-            .log
-            .iter()
-            .skip(usize::try_from(view.log_start.saturating_sub(before.log_start)).unwrap_or(0));
-        if !kept.zip(&view.log).all(|(was, is)| was == is) || view.log_end() < before.log_end() {
-            return broken(
-                "kraft/safety/2",
-                format!("{node}, leader of epoch {}, with other records than before", view.epoch),
-                "a leader to append only",
-            );
+        let kept =
+            before.log.iter().skip(usize::try_from(start.saturating_sub(before.log_start)).unwrap_or(0));
+        if !kept.zip(&view.log).all(|(was, is)| was == is) || view.log_end() < end {
+            let found = format!("{node}, leader of epoch {epoch}, with other records than before");
+            return broken("kraft/safety/2", found, "a leader to append only");
         }
     }
     Ok(())
@@ -263,7 +229,7 @@ fn moves_on(moved: &mut (u64, u64), node: Member, before: &NodeView, view: &Node
         return broken(
             "kraft/safety/9",
             format!("the high watermark {} of {node}, leader of epoch {}", view.committed, view.epoch),
-            &format!("at least {reached}, which the leader of epoch {epoch} committed"),
+            format!("at least {reached}, which the leader of epoch {epoch} committed"),
         );
     }
     *moved = (view.epoch, view.committed);
@@ -275,43 +241,35 @@ fn matching(views: &[(Member, &NodeView)]) -> Result<(), Broken> {
         for (other, second) in &views[place + 1..] {
             let start = first.log_start.max(second.log_start);
             let end = first.log_end().min(second.log_end());
-            let at = |view: &NodeView, offset: u64| {
-                usize::try_from(offset - view.log_start).ok().and_then(|place| view.log.get(place).cloned())
-            };
+            let both = |offset| Some((offset, entry_at(first, offset)?, entry_at(second, offset)?));
             // The logs must agree at and below the last offset where their epochs agree.
-            let mut agreed = None;
-            for offset in (start..end).rev() {
-                let (a, b) = (at(first, offset), at(second, offset));
-                let same_epoch = a.as_ref().map(|entry| entry.epoch) == b.as_ref().map(|entry| entry.epoch);
-                if agreed.is_none() && same_epoch {
-                    agreed = Some(offset);
-                }
-                if let Some(agreed) = agreed
-                    && a != b
-                {
-                    return broken(
-                        "kraft/safety/4",
-                        format!(
-                            "{} at offset {offset} of {one} and {} of {other}, although offset {agreed} is of the same epoch",
-                            a.as_ref().map_or_else(String::new, told),
-                            b.as_ref().map_or_else(String::new, told)
-                        ),
-                        "the same",
-                    );
-                }
+            let mut below =
+                (start..end).rev().filter_map(both).skip_while(|(_, a, b)| a.epoch != b.epoch).peekable();
+            if let Some(&(agreed, ..)) = below.peek()
+                && let Some((offset, a, b)) = below.find(|(_, a, b)| a != b)
+            {
+                let (a, b) = (entry_text(a), entry_text(b));
+                let found = format!(
+                    "{a} at offset {offset} of {one} and {b} of {other}, although offset {agreed} is of the same epoch"
+                );
+                return broken("kraft/safety/4", found, "the same");
             }
         }
     }
     Ok(())
 }
 
-fn told(entry: &Entry) -> String {
+fn entry_text(entry: &Entry) -> String {
     let value = entry.value.as_deref().unwrap_or("a record of the protocol's own");
     format!("{value} of epoch {}", entry.epoch)
 }
 
-pub(super) fn broken(invariant: &'static str, found: String, expected: &str) -> Result<(), Broken> {
-    Err(Broken { invariant, found, expected: expected.to_owned() })
+pub(super) fn broken(
+    invariant: &'static str,
+    found: String,
+    expected: impl Into<String>,
+) -> Result<(), Broken> {
+    Err(Broken { invariant, found, expected: expected.into() })
 }
 
 #[cfg(test)]

@@ -79,6 +79,21 @@ pub enum Verdict {
     },
 }
 
+impl Verdict {
+    /// The failure, if there is one.
+    pub(crate) fn failure(&self) -> Option<&Failure> {
+        if let Self::Fail(failure) = self { Some(failure) } else { None }
+    }
+
+    /// Attributes a failure to a phase of the run, in place of a step.
+    fn during(self, phase: &str) -> Self {
+        match self {
+            Self::Fail(failure) => Self::Fail(Failure { step: phase.to_owned(), ..failure }),
+            other => other,
+        }
+    }
+}
+
 /// Where a scenario first went wrong.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Failure {
@@ -114,6 +129,13 @@ pub struct Played {
     /// The observed events of a quorum's nodes, for [`admission`](crate::admission).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<Event>,
+}
+
+impl Played {
+    /// A run without events.
+    pub(crate) fn new(verdict: Verdict, scenes: Vec<Scene>) -> Self {
+        Self { verdict, scenes, events: Vec::new() }
+    }
 }
 
 /// A step as it was played.
@@ -176,8 +198,39 @@ pub struct Asked {
 /// The reason a step ended the run.
 enum End {
     Fault(Fault),
-    Wrong { found: String, expected: String },
+    Wrong {
+        found: String,
+        expected: String,
+    },
+    /// An expectation is not met yet. `Grounded::wait` polls again, and gives up with `Wrong`.
+    NotYet {
+        found: String,
+        expected: String,
+    },
     Broken(Broken),
+}
+
+impl End {
+    /// Makes an unmet expectation the violation of a clause.
+    fn violating(self, invariant: &'static str) -> Self {
+        match self {
+            Self::Wrong { found, expected } => Broken { invariant, found, expected }.into(),
+            other => other,
+        }
+    }
+
+    /// The reason to skip a step where only invariants are checked. Any other end still ends the run.
+    fn reason_to_skip(self) -> Result<String, Self> {
+        match self {
+            Self::Wrong { found, expected } | Self::NotYet { found, expected } => {
+                Ok(format!("found {found}, expected {expected}"))
+            }
+            Self::Fault(fault @ (Fault::Refused(_) | Fault::InDoubt(_) | Fault::Unsupported(_))) => {
+                Ok(fault.to_string())
+            }
+            end => Err(end),
+        }
+    }
 }
 
 impl From<Broken> for End {
@@ -208,7 +261,7 @@ fn play_as(scenario: &Scenario, builder: &mut dyn Builder, seed: u64, is_built_i
         return live::play(scenario, builder, seed);
     }
     let mut played = match open(scenario, builder, seed) {
-        Err(verdict) => Played { verdict, scenes: Vec::new(), events: Vec::new() },
+        Err(verdict) => Played::new(verdict, Vec::new()),
         Ok(system) if scenario.about() == About::Cluster => cluster::play(system, scenario),
         Ok(system) if scenario.about() == About::Ensemble => ensemble::play(system, scenario),
         Ok(system) => {
@@ -256,7 +309,6 @@ fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box
         pre_vote,
         seed,
     };
-    let step = BEGINNING.to_owned();
     let built = if scenario.is_live() {
         let offset = setup.config.remove(Scenario::SEED_OFFSET).and_then(|text| text.parse().ok());
         setup.seed = seed.wrapping_add(offset.unwrap_or(0));
@@ -267,10 +319,8 @@ fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box
         builder.build(&setup)
     };
     built.map_err(|fault| match fault {
-        Fault::Unsupported(because) => Verdict::Skip { because },
-        Fault::Violated(what) => Verdict::Fail(Failure { step, ..violated(what) }),
-        Fault::Misbehaved { found, expected } => {
-            Verdict::Fail(Failure { line: 0, step, found, expected, invariant: None })
+        Fault::Unsupported(_) | Fault::Violated(_) | Fault::Misbehaved { .. } => {
+            verdict_in(BEGINNING, fault.into())
         }
         fault => Verdict::Inconclusive { because: format!("no system to play on: {fault}") },
     })
@@ -282,33 +332,32 @@ fn uses_pre_vote(scenario: &Scenario, capabilities: &BTreeSet<Capability>) -> bo
 
 /// Returns the verdict for a step that did not go as written.
 fn verdict(line: &Line, end: End) -> Verdict {
-    let wrong = |found, expected, invariant| {
-        let step = line.step.to_string();
-        Verdict::Fail(Failure { line: line.line, step, found, expected, invariant })
-    };
-    match end {
-        End::Wrong { found, expected } | End::Fault(Fault::Misbehaved { found, expected }) => {
-            wrong(found, expected, None)
-        }
-        End::Broken(broken) => wrong(broken.found, broken.expected, Some(broken.invariant.to_owned())),
-        End::Fault(Fault::Unsupported(because)) => Verdict::Skip { because },
-        End::Fault(Fault::Refused(why)) => {
-            wrong(format!("a refusal, {why}"), "that it is done".to_owned(), None)
-        }
-        End::Fault(Fault::InDoubt(why)) => {
-            wrong(format!("no answer, {why}"), "that it is done".to_owned(), None)
-        }
-        End::Fault(Fault::Violated(what)) => {
-            let step = line.step.to_string();
-            Verdict::Fail(Failure { line: line.line, step, ..violated(what) })
-        }
-        End::Fault(Fault::Broken(because)) => Verdict::Inconclusive { because },
+    match verdict_in(&line.step.to_string(), end) {
+        Verdict::Fail(failure) => Verdict::Fail(Failure { line: line.line, ..failure }),
+        other => other,
     }
 }
 
-/// Parses a violation reported by the system itself. It may have the form `RULE: found X; expected Y`, or end
-/// with `(CLAUSE)`.
-fn violated(text: String) -> Failure {
+/// Returns the verdict for a step or a phase of the run that has no line.
+fn verdict_in(step: &str, end: End) -> Verdict {
+    let done = || "that it is done".to_owned();
+    let (found, expected, invariant) = match end {
+        End::Wrong { found, expected }
+        | End::NotYet { found, expected }
+        | End::Fault(Fault::Misbehaved { found, expected }) => (found, expected, None),
+        End::Broken(broken) => (broken.found, broken.expected, Some(broken.invariant.to_owned())),
+        End::Fault(Fault::Refused(why)) => (format!("a refusal, {why}"), done(), None),
+        End::Fault(Fault::InDoubt(why)) => (format!("no answer, {why}"), done(), None),
+        End::Fault(Fault::Violated(what)) => violated(&what),
+        End::Fault(Fault::Unsupported(because)) => return Verdict::Skip { because },
+        End::Fault(Fault::Broken(because)) => return Verdict::Inconclusive { because },
+    };
+    Verdict::Fail(Failure { line: 0, step: step.to_owned(), found, expected, invariant })
+}
+
+/// Parses a violation reported by the system itself into what was found, what was expected and the clause. It
+/// may have the form `RULE: found X; expected Y`, or end with `(CLAUSE)`.
+fn violated(text: &str) -> (String, String, Option<String>) {
     const WATCHED: &str = "the system's own assertions to hold";
     let in_full = || {
         let (rule, rest) = text.split_once(": found ").filter(|(rule, _)| !rule.contains(' '))?;
@@ -316,15 +365,11 @@ fn violated(text: String) -> Failure {
     };
     let with_clause = || {
         let (found, clause) = text.strip_suffix(')')?.rsplit_once(" (")?;
-        (clause.starts_with("zab/") || clause.starts_with("coordination/")).then_some((
-            found,
-            WATCHED,
-            Some(clause),
-        ))
+        let is_clause = clause.starts_with("zab/") || clause.starts_with("coordination/");
+        is_clause.then_some((found, WATCHED, Some(clause)))
     };
-    let (found, expected, rule) = in_full().or_else(with_clause).unwrap_or((&text, WATCHED, None));
-    let (found, expected) = (found.to_owned(), expected.to_owned());
-    Failure { line: 0, step: String::new(), found, expected, invariant: rule.map(str::to_owned) }
+    let (found, expected, rule) = in_full().or_else(with_clause).unwrap_or((text, WATCHED, None));
+    (found.to_owned(), expected.to_owned(), rule.map(str::to_owned))
 }
 
 /// The state of each node, or `None` if it is down.
@@ -359,6 +404,7 @@ struct Player {
     history: History,
     recorder: Recorder,
     acts: Vec<Act>,
+    scenes: Vec<Scene>,
     /// Ids of the messages seen in flight.
     seen: BTreeSet<u64>,
     judge: StepJudge,
@@ -402,6 +448,7 @@ impl Player {
             history,
             recorder: Recorder::default(),
             acts: Vec::new(),
+            scenes: Vec::new(),
             seen: BTreeSet::new(),
             judge,
             input: Input::Other,
@@ -418,32 +465,49 @@ impl Player {
     }
 
     fn play(mut self, steps: &[Line]) -> Played {
-        let mut scenes = Vec::new();
-        let mut came_to = Verdict::Pass;
-        for line in steps {
-            let perform = if self.adapts_case { Self::perform_in_case } else { Self::perform_and_look };
-            let performed = caught(|| perform(&mut self, &line.step));
-            let panicked = performed.is_err();
-            let end = performed.and_then(|result| result).err().map(|end| verdict(line, end));
-            // Do not touch a system that panicked again.
-            let views = if panicked { BTreeMap::new() } else { self.scene_views() };
-            let (step, acts) = (line.step.to_string(), std::mem::take(&mut self.acts));
-            scenes.push(Scene { step, acts, views, ..Scene::default() });
-            if let Some(end) = end {
-                came_to = end;
-                break;
-            }
-        }
-        if let Some(deviation) = self.off_course.clone().filter(|_| came_to == Verdict::Pass) {
-            came_to = self.conclude_off_course(&deviation);
-            let (acts, views) = (std::mem::take(&mut self.acts), self.labelled(&self.checked));
-            scenes.push(Scene { step: improvise::AT_THE_END.to_owned(), acts, views, ..Scene::default() });
-        }
-        Played { verdict: came_to, scenes, events: self.recorder.events() }
+        let perform = if self.adapts_case { Self::perform_in_case } else { Self::perform_and_look };
+        let ended = steps.iter().find_map(|line| {
+            let performed = self.in_scene(&line.step, |player| perform(player, &line.step));
+            performed.err().map(|end| verdict(line, end))
+        });
+        let verdict = match (ended, self.off_course.clone()) {
+            (None, Some(deviation)) => self.conclude_off_course(&deviation),
+            (ended, _) => ended.unwrap_or(Verdict::Pass),
+        };
+        self.played(verdict)
+    }
+
+    /// Runs `act` for a step, and records the scene.
+    fn in_scene<T>(&mut self, step: &Step, act: impl FnOnce(&mut Self) -> Result<T, End>) -> Result<T, End> {
+        let performed = caught(|| act(self));
+        // Do not touch a system that panicked again.
+        let views = if performed.is_ok() { self.views().unwrap_or_default() } else { Rc::default() };
+        self.record_scene(step.to_string(), &views);
+        performed.flatten()
+    }
+
+    /// Records the scene of the final checks.
+    fn record_last_scene(&mut self) {
+        self.record_scene(improvise::AT_THE_END.to_owned(), &Rc::clone(&self.checked));
+    }
+
+    fn record_scene(&mut self, step: String, views: &Views) {
+        let (acts, views) = (std::mem::take(&mut self.acts), self.labelled(views));
+        self.scenes.push(Scene { step, acts, views, ..Scene::default() });
+    }
+
+    fn played(self, verdict: Verdict) -> Played {
+        Played { verdict, scenes: self.scenes, events: self.recorder.events() }
     }
 
     fn perform_and_look(&mut self, step: &Step) -> Result<(), End> {
-        let result = self.perform(step).and_then(|()| Ok(self.notice()?));
+        let result = self.perform(step);
+        self.look_after(result)
+    }
+
+    /// Checks all invariants after a step with this result.
+    fn look_after<T>(&mut self, result: Result<T, End>) -> Result<T, End> {
+        let result = result.and_then(|done| Ok(self.notice().map(|()| done)?));
         match self.look() {
             // A violated invariant is more informative than the step that exposed it.
             Err(end @ End::Broken(_)) => Err(end),
@@ -525,11 +589,8 @@ impl Player {
             return Ok(None);
         }
         let system = self.system.quorum().ok_or_else(|| unsupported(Capability::Quorum))?;
-        let view = system.view(node)?;
-        view.map_or_else(
-            || Err(Fault::Broken(format!("{node} is up, but its state cannot be read"))),
-            |view| Ok(Some(view)),
-        )
+        let unreadable = || Fault::Broken(format!("{node} is up, but its state cannot be read"));
+        system.view(node)?.ok_or_else(unreadable).map(Some)
     }
 }
 
@@ -537,6 +598,12 @@ impl Player {
 fn caught<T>(act: impl FnOnce() -> T) -> Result<T, End> {
     catch_unwind(AssertUnwindSafe(act))
         .map_err(|panic| steps::wrong(format!("a panic: {}", panic_message(panic.as_ref())), "none"))
+}
+
+/// Runs a whole schedule. The players report panics in steps, so any other is a failure of the target.
+pub(crate) fn caught_outside_steps<T>(run: impl FnOnce() -> T) -> Result<T, String> {
+    catch_unwind(AssertUnwindSafe(run))
+        .map_err(|panic| format!("a panic outside of any step: {}", panic_message(panic.as_ref())))
 }
 
 /// Extracts a panic's message.

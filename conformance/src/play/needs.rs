@@ -3,124 +3,102 @@
 use std::collections::BTreeSet;
 
 use crate::scenario::{About, Deed, Expectation, Kind, OfTopic, Post, Prospect, Scenario, Sight, Step, Who};
-use crate::targets::Capability;
+use crate::targets::{Capability, Capability as C};
 
 /// Returns the capabilities that a scenario declares, plus those that its steps require.
 pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
     let mut needs: BTreeSet<Capability> = scenario.needs.iter().copied().collect();
-    match scenario.pre_vote {
-        Some(true) => needs.insert(Capability::PreVote),
-        Some(false) => needs.insert(Capability::NoPreVote),
-        None => false,
-    };
-    if !scenario.controllers.is_empty() {
-        needs.insert(Capability::BrokersAlone);
-    }
-    if !scenario.observers.is_empty() && !scenario.is_dynamic() {
-        needs.insert(Capability::Observers);
-    }
+    let (is_cluster, is_live) = (scenario.is_of_cluster(), scenario.is_live());
+    needs.extend(scenario.pre_vote.map(|is_on| if is_on { C::PreVote } else { C::NoPreVote }));
+    needs.extend((!scenario.controllers.is_empty()).then_some(C::BrokersAlone));
+    needs.extend((!scenario.observers.is_empty() && !scenario.is_dynamic()).then_some(C::Observers));
     match scenario.about() {
-        About::Quorum if scenario.is_live() => true,
-        About::Quorum => needs.insert(Capability::Quorum),
-        About::Cluster => needs.insert(Capability::Cluster),
+        About::Quorum => needs.extend((!is_live).then_some(C::Quorum)),
+        About::Cluster => needs.extend([C::Cluster]),
         About::Ensemble => return of_ensemble(scenario, needs),
-    };
-    let is_of_cluster = scenario.is_of_cluster();
-    let links = if is_of_cluster || scenario.is_live() { Capability::Links } else { Capability::Messages };
-    let messages = if is_of_cluster { Capability::LateMessages } else { Capability::Messages };
+    }
     for line in &scenario.steps {
-        match &line.step {
-            Step::Kill { .. } | Step::Start { .. } => needs.insert(Capability::Processes),
-            Step::Crash { .. } => needs.insert(Capability::LostTails),
-            Step::Wipe { .. } => needs.insert(Capability::LostDisks),
-            Step::Stop { .. } => needs.insert(Capability::GracefulStop),
-            Step::Pause { .. } | Step::Resume { .. } => needs.insert(Capability::Pauses),
-            Step::Expire { .. } | Step::Beat { .. } => needs.insert(Capability::Timers),
-            Step::Settle if is_of_cluster || scenario.is_live() => true,
-            Step::Campaign { .. } if scenario.is_live() => true,
-            Step::Campaign { .. } | Step::Replicate { .. } | Step::Exchange { .. } | Step::Settle => {
-                needs.extend([Capability::Timers, Capability::Messages]);
-                true
+        needs.extend(of_machines(&line.step));
+        needs.extend::<&[Capability]>(match &line.step {
+            Step::Expire { .. } | Step::Beat { .. } => &[C::Timers],
+            Step::Settle if is_cluster || is_live => &[],
+            Step::Campaign { .. } if is_live => &[],
+            Step::Campaign { .. }
+            | Step::Replicate { .. }
+            | Step::Exchange { .. }
+            | Step::Settle
+            | Step::Bring(_) => &[C::Timers, C::Messages],
+            Step::Cut { .. } | Step::Isolate { .. } | Step::Heal { .. } if is_cluster || is_live => {
+                &[C::Links]
             }
-            Step::Cut { .. } | Step::Isolate { .. } | Step::Heal { .. } => needs.insert(links),
-            Step::Deliver(_) | Step::Drop(_) | Step::Hold(_) | Step::Copy(_) => needs.insert(messages),
-            Step::Expect(Expectation::Held(_) | Expectation::NotHeld { .. }) => {
-                needs.insert(Capability::LateMessages)
+            Step::Cut { .. } | Step::Isolate { .. } | Step::Heal { .. } => &[C::Messages],
+            Step::Deliver(_) | Step::Drop(_) | Step::Hold(_) | Step::Copy(_) if is_cluster => {
+                &[C::LateMessages]
             }
+            Step::Deliver(_) | Step::Drop(_) | Step::Hold(_) | Step::Copy(_) => &[C::Messages],
+            Step::Resign { .. } => &[C::Resign],
+            Step::Ask(_) => &[C::Probes],
+            Step::Forge { .. } => &[C::Forgeries, C::Messages],
+            Step::Expect(Expectation::Held(_) | Expectation::NotHeld { .. }) => &[C::LateMessages],
+            Step::Expect(Expectation::Voted { .. }) => &[C::Votes],
             Step::Expect(Expectation::Topic(OfTopic { sight: Sight::Reads(_), at: Some(_), .. })) => {
-                needs.insert(Capability::FollowerReads)
+                &[C::FollowerReads]
             }
-            Step::Bring(_) => {
-                needs.extend([Capability::Timers, Capability::Messages]);
-                true
-            }
-            Step::Resign { .. } => needs.insert(Capability::Resign),
-            Step::Expect(Expectation::Voted { .. }) => needs.insert(Capability::Votes),
-            Step::Expect(Expectation::Topic(OfTopic { sight: Sight::Elr(_), .. })) => {
-                needs.insert(Capability::EligibleLeaders)
-            }
-            Step::Ask(_) => needs.insert(Capability::Probes),
-            Step::Forge { .. } => {
-                needs.extend([Capability::Forgeries, Capability::Messages]);
-                true
-            }
-            Step::Append { .. }
-            | Step::Create(_)
-            | Step::Produce(_)
-            | Step::Elect { .. }
-            | Step::Delete { .. }
-            | Step::Configure { .. }
-            | Step::Rumour(_)
-            | Step::Client(_)
-            | Step::Expect(_) => true,
-        };
+            Step::Expect(Expectation::Topic(OfTopic { sight: Sight::Elr(_), .. })) => &[C::EligibleLeaders],
+            _ => &[],
+        });
     }
     needs
+}
+
+/// The capability for a step that stops or starts a node, in any kind of system.
+fn of_machines(step: &Step) -> Option<Capability> {
+    Some(match step {
+        Step::Kill { .. } | Step::Start { .. } => C::Processes,
+        Step::Crash { .. } => C::LostTails,
+        Step::Wipe { .. } => C::LostDisks,
+        Step::Stop { .. } => C::GracefulStop,
+        Step::Pause { .. } | Step::Resume { .. } => C::Pauses,
+        _ => return None,
+    })
 }
 
 /// Adds an ensemble's requirements. Steps that involve only candidates can be played without servers.
 fn of_ensemble(scenario: &Scenario, mut needs: BTreeSet<Capability>) -> BTreeSet<Capability> {
     // Clients that are not candidates need the servers.
     let elects = scenario.steps.iter().any(|line| matches!(line.step, Step::Client(Deed::Offer { .. })));
-    let of_clients = if elects { Capability::Candidates } else { Capability::Ensemble };
+    let of_clients = if elects { C::Candidates } else { C::Ensemble };
     for line in &scenario.steps {
         let need = match &line.step {
             Step::Kill { node: Who::Client(_) } | Step::Stop { node: Who::Client(_) } => of_clients,
-            Step::Isolate { node: Who::Client(_) } | Step::Heal { node: Some(Who::Client(_)) } => {
-                Capability::Lines
-            }
-            Step::Kill { .. } | Step::Start { .. } => Capability::Processes,
-            Step::Crash { .. } => Capability::LostTails,
-            Step::Wipe { .. } => Capability::LostDisks,
-            Step::Stop { .. } => Capability::GracefulStop,
-            Step::Pause { .. } | Step::Resume { .. } => Capability::Pauses,
-            Step::Cut { .. } | Step::Isolate { .. } => Capability::Links,
-            Step::Client(Deed::Hold(_) | Deed::Deliver(_) | Deed::Drop(_)) => Capability::Lines,
-            Step::Hold(Post { kind: Kind::Flush, .. }) => Capability::Flushes,
-            Step::Hold(_) | Step::Deliver(_) | Step::Drop(_) => Capability::LateMessages,
-            Step::Expect(Expectation::Held(_) | Expectation::NotHeld { .. }) => Capability::LateMessages,
-            Step::Rumour(_) => Capability::Forgeries,
+            Step::Isolate { node: Who::Client(_) } | Step::Heal { node: Some(Who::Client(_)) } => C::Lines,
+            Step::Cut { .. } | Step::Isolate { .. } => C::Links,
+            Step::Client(Deed::Hold(_) | Deed::Deliver(_) | Deed::Drop(_)) => C::Lines,
+            Step::Hold(Post { kind: Kind::Flush, .. }) => C::Flushes,
+            Step::Hold(_) | Step::Deliver(_) | Step::Drop(_) => C::LateMessages,
+            Step::Expect(Expectation::Held(_) | Expectation::NotHeld { .. }) => C::LateMessages,
+            Step::Rumour(_) => C::Forgeries,
             Step::Client(Deed::Expire { .. }) => of_clients,
-            Step::Client(Deed::Offer { .. } | Deed::Resign { .. }) => Capability::Candidates,
+            Step::Client(Deed::Offer { .. } | Deed::Resign { .. }) => C::Candidates,
             Step::Expect(Expectation::Ensemble(of)) => match of.prospect {
                 Prospect::Leads(_)
                 | Prospect::Waits(_)
                 | Prospect::OneLeads
                 | Prospect::NobodyLeads
-                | Prospect::Woken(_) => Capability::Candidates,
-                Prospect::Held(_) => Capability::Lines,
+                | Prospect::Woken(_) => C::Candidates,
+                Prospect::Held(_) => C::Lines,
                 Prospect::Accepted(_) | Prospect::Current(_) | Prospect::Elected(_) | Prospect::Looking => {
-                    Capability::Epochs
+                    C::Epochs
                 }
-                _ => Capability::Ensemble,
+                _ => C::Ensemble,
             },
             // Healing needs nothing beyond what the earlier cut needed.
             Step::Heal { .. } => continue,
-            _ => Capability::Ensemble,
+            step => of_machines(step).unwrap_or(C::Ensemble),
         };
-        if !matches!(need, Capability::Candidates | Capability::Lines) {
+        if !matches!(need, C::Candidates | C::Lines) {
             // Everything else involves the servers.
-            needs.insert(Capability::Ensemble);
+            needs.insert(C::Ensemble);
         }
         needs.insert(need);
     }

@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use super::ground::{Grounded, LOOK, NotYet};
+use super::ground::{Grounded, LOOK, met};
 use super::steps::wrong;
 use super::{End, unsupported};
-use crate::scenario::{Member, Post, Step};
+use crate::scenario::{Post, Step};
 use crate::targets::cluster::Letters;
 use crate::targets::{Capability, Fault};
 
@@ -31,10 +31,8 @@ pub(super) trait Postal: Grounded {
 
     /// Waits until a matching message is held.
     fn expect_held(&mut self, post: &Post) -> Result<(), End> {
-        self.wait(|player| {
-            let is_held = player.letters()?.held(post)? > 0;
-            Ok(if is_held { Ok(()) } else { Err(not_caught(post)) })
-        })
+        let expected = format!("{post}; add a `hold` or `copy` step before it is sent");
+        self.wait(|player| met(player.letters()?.held(post)? > 0, "nothing of the kind held back", &expected))
     }
 
     /// Checks that no matching message is held, now or for the given time.
@@ -45,7 +43,7 @@ pub(super) trait Postal: Grounded {
             if held > 0 {
                 let for_so_long =
                     for_seconds.map_or_else(String::new, |seconds| format!(", for {seconds} s"));
-                return Err(wrong(format!("{post} held back"), &format!("none{for_so_long}")));
+                return Err(wrong(format!("{post} held back"), format!("none{for_so_long}")));
             }
             if self.ground().now()? >= until {
                 return Ok(());
@@ -57,20 +55,13 @@ pub(super) trait Postal: Grounded {
     /// Delivers the oldest matching message.
     fn deliver(&mut self, post: &Post) -> Result<(), End> {
         self.expect_held(post)?;
-        self.listens(post.to)?;
+        self.ground().is_up(post.to)?;
+        if self.ground().paused.contains(&post.to) {
+            return Err(wrong(format!("{} paused", post.to), "a node that takes messages"));
+        }
         match self.letters()?.deliver(post) {
             Err(Fault::Refused(why)) => Err(wrong(why, "a running recipient")),
             other => Ok(other?),
-        }
-    }
-
-    /// Fails if the node is down or paused, since it cannot receive messages then.
-    fn listens(&mut self, node: Member) -> Result<(), End> {
-        let ground = self.ground();
-        match (ground.down.contains(&node), ground.paused.contains(&node)) {
-            (true, _) => Err(wrong(format!("{node} down"), "a node that is up")),
-            (_, true) => Err(wrong(format!("{node} paused"), "a node that takes messages")),
-            _ => Ok(()),
         }
     }
 
@@ -81,30 +72,16 @@ pub(super) trait Postal: Grounded {
 
 impl<P: Grounded> Postal for P {}
 
-fn not_caught(post: &Post) -> NotYet {
-    NotYet {
-        found: "nothing of the kind held back".to_owned(),
-        expected: format!("{post}; add a `hold` or `copy` step before it is sent"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use crate::play::{Verdict, play};
-    use crate::scenario::parse;
-    use crate::targets::reference::Reference;
+    use crate::play::tests::failure_on_reference;
 
     const HEAD: &str =
         "title: t\nwithin: 2s\ncluster: n1 n2 n3\ncontrollers: n3\ntopic: t on n1 n2 min-isr 2\n";
 
     /// Plays these steps and returns the failure message, if any.
     fn failure(steps: &str) -> Option<String> {
-        let scenario = parse(&format!("{HEAD}{steps}")).expect("it makes sense");
-        match play(&scenario, &mut Reference::default(), 1).verdict {
-            Verdict::Pass => None,
-            Verdict::Fail(failure) => Some(failure.to_string()),
-            other => panic!("{other:?}"),
-        }
+        failure_on_reference(&format!("{HEAD}{steps}"))
     }
 
     #[test]

@@ -1,46 +1,17 @@
 //! Probes of a quorum, and code shared with cluster probes.
 
-use super::steps::wrong;
+use super::ground::not_yet;
+use super::steps::{down, wrong};
 use super::{Act, Asked, End, Player, unsupported};
 use crate::scenario::{Ask, Base, Forged, Kind, Member, Post, Sort, Term};
 use crate::targets::probe::{Answer, Probes, Question};
 use crate::targets::{Capability, Fault, System};
 
-/// The reason a number that a probe needs is unavailable.
-pub(super) enum Missing {
-    /// The described number does not exist, or not yet.
-    Number(String),
-    /// The target returned a fault.
-    Fault(Fault),
-}
-
-impl From<Fault> for Missing {
-    fn from(fault: Fault) -> Self {
-        Self::Fault(fault)
-    }
-}
+/// What is expected of a term that has no value, or none yet.
+pub(super) const A_NUMBER: &str = "a number to ask with";
 
 pub(super) fn probes(system: &mut dyn System) -> Result<&mut dyn Probes, Fault> {
     system.probes().ok_or_else(|| unsupported(Capability::Probes))
-}
-
-/// Evaluates a term at a node.
-fn reckon(
-    system: &mut dyn System,
-    (node, topic): (Member, Option<&str>),
-    sort: Sort,
-    of: Option<Member>,
-    term: &Term,
-) -> Result<i64, Missing> {
-    let landmark = term.landmark(sort, of).map_err(Missing::Number)?;
-    let base = match landmark {
-        None => 0,
-        Some(landmark) => {
-            let found = probes(system)?.landmark(node, topic, &landmark)?;
-            found.ok_or_else(|| Missing::Number(format!("no {term} at {node}")))?
-        }
-    };
-    Ok(base.saturating_add(term.plus))
 }
 
 /// Resolves a probe's request and expected response, using the node's current numbers.
@@ -49,22 +20,35 @@ pub(super) fn resolve(
     members: &[Member],
     node: Member,
     ask: &Ask,
-) -> Result<(Question, Answer), Missing> {
+) -> Result<(Question, Answer), End> {
     let other = members.iter().copied().find(|member| *member != node).unwrap_or(node);
-    let at = (node, ask.question.topic());
-    let mut number = |sort: Sort, of: Option<Member>, term: &Term| reckon(system, at, sort, of, term);
+    let mut number = |sort: Sort, of: Option<Member>, term: &Term| {
+        let base = match term.landmark(sort, of).map_err(|why| not_yet(why, A_NUMBER))? {
+            None => 0,
+            Some(landmark) => probes(system)?
+                .landmark(node, ask.question.topic(), &landmark)?
+                .ok_or_else(|| not_yet(format!("no {term} at {node}"), A_NUMBER))?,
+        };
+        Ok::<i64, End>(base.saturating_add(term.plus))
+    };
     let question = ask.question.resolve(other, &mut number)?;
     // Resolve this before sending, since the expectation refers to the state at that time.
     let expected = ask.answer.resolve(&mut number)?;
     Ok((question, expected))
 }
 
+impl Asked {
+    /// Describes the response as what was found.
+    pub(super) fn finding(&self) -> String {
+        format!("{}, which answers \"{}\" with: {}", self.node, self.question, self.answer)
+    }
+}
+
 /// Describes what was found and what was expected.
-pub(super) fn told(asked: &Asked, expected: &Answer, ask: &Ask) -> (String, String) {
-    let Asked { node, question, answer } = asked;
+pub(super) fn mismatch(asked: &Asked, expected: &Answer, ask: &Ask) -> (String, String) {
     let (expected, written) = (expected.to_string(), ask.answer.to_string());
     let meaning = if expected == written { String::new() } else { format!(", which is {written}") };
-    (format!("{node}, which answers \"{question}\" with: {answer}"), format!("{expected}{meaning}"))
+    (asked.finding(), format!("{expected}{meaning}"))
 }
 
 impl Player {
@@ -82,9 +66,10 @@ impl Player {
                 .map_err(|_| wrong(format!("the epoch {epoch}, which is before 0"), "an epoch"))?;
             forged.push((value.clone(), number));
         }
-        let forgeries =
-            self.acting().forgeries().ok_or_else(|| unsupported(Capability::Forgeries)).map_err(End::from)?;
-        forgeries.forge(fetch.id, &forged)?;
+        self.acting()
+            .forgeries()
+            .ok_or_else(|| unsupported(Capability::Forgeries))?
+            .forge(fetch.id, &forged)?;
         // The original receiver never sees the fetch.
         self.acts.push(Act::Lost(fetch));
         self.look()
@@ -94,13 +79,13 @@ impl Player {
     pub(super) fn ask(&mut self, ask: &Ask) -> Result<(), End> {
         let node = ask.node.member().ok_or_else(super::steps::of_clusters)?;
         if self.down.contains(&node) {
-            return Err(wrong(format!("{node} down"), "a node that is up"));
+            return Err(down(node));
         }
-        let resolved = resolve(self.system.as_mut(), &self.members, node, ask);
-        let (question, expected) = resolved.map_err(|missing| match missing {
-            Missing::Number(what) => wrong(what, "a number to ask with"),
-            Missing::Fault(fault) => fault.into(),
-        })?;
+        let (question, expected) =
+            resolve(self.system.as_mut(), &self.members, node, ask).map_err(|end| match end {
+                End::NotYet { found, expected } => wrong(found, expected),
+                other => other,
+            })?;
         self.judge.blind = true;
         let answer = probes(self.acting())?.ask(node, &question)?;
         let asked = Asked { node, question, answer };
@@ -108,7 +93,7 @@ impl Player {
         if expected.is_met_by(&asked.answer) {
             return Ok(());
         }
-        let (found, expected) = told(&asked, &expected, ask);
+        let (found, expected) = mismatch(&asked, &expected, ask);
         Err(End::Wrong { found, expected })
     }
 }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use super::invariant::Broken;
 use super::judge::{Membership, Seen};
-use super::steps::told;
+use super::steps::log_text;
 use super::{End, Player};
 use crate::scenario::{Kind, Member, Role, Step, Who};
 use crate::targets::design::Quirk;
@@ -107,7 +107,12 @@ impl Player {
         let mut found = Vec::new();
         for node in nodes {
             let view = self.up(*node)?;
-            found.push(format!("{node} {} in epoch {} with {}", view.role.word(), view.epoch, told(&view)));
+            found.push(format!(
+                "{node} {} in epoch {} with {}",
+                view.role.word(),
+                view.epoch,
+                log_text(&view)
+            ));
         }
         let expected =
             "a leader, and a new record committed on all of them, once the faults have ended".to_owned();

@@ -5,8 +5,8 @@ use std::rc::Rc;
 use super::improvise::at_the_end;
 use super::judge::{StepJudge, Transition};
 use super::steps::post_of;
-use super::{Player, Verdict, caught, open, verdict};
-use crate::scenario::{Line, Member, Post, Role, Scenario, Step};
+use super::{Player, Verdict, caught, open, verdict_in};
+use crate::scenario::{Member, Post, Role, Scenario, Step};
 use crate::targets::design::Quirk;
 use crate::targets::{Builder, Envelope};
 
@@ -37,9 +37,7 @@ impl Session {
         let player = &mut self.player;
         player.acts.clear();
         let taken = caught(|| player.take_and_look(step).and_then(|_| Ok(player.pending()?)));
-        self.pending = taken
-            .and_then(|result| result)
-            .map_err(|end| verdict(&Line { line: 0, step: step.clone() }, end))?;
+        self.pending = taken.flatten().map_err(|end| verdict_in(&step.to_string(), end))?;
         Ok(())
     }
 

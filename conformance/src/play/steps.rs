@@ -7,7 +7,7 @@ use super::judge::Input;
 use super::{Act, End, Player, unsupported};
 use crate::scenario::{Kind, Member, Post, Role, Step, Value, Who};
 use crate::targets::design::Quirk;
-use crate::targets::{Capability, Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, Timers};
+use crate::targets::{Capability, Entry, Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, Timers};
 
 /// Maximum number of campaigns for a node to become leader. Its epoch may be behind, which the first campaign
 /// reveals.
@@ -114,16 +114,7 @@ impl Player {
             Step::Ask(ask) => self.ask(ask),
             Step::Forge { leader, follower, records } => self.forge(*leader, *follower, records),
             Step::Expect(expectation) => self.expect(expectation),
-            Step::Stop { .. }
-            | Step::Pause { .. }
-            | Step::Resume { .. }
-            | Step::Create(_)
-            | Step::Produce(_)
-            | Step::Elect { .. }
-            | Step::Delete { .. }
-            | Step::Rumour(_)
-            | Step::Client(_)
-            | Step::Configure { .. } => Err(of_clusters()),
+            _ => Err(of_clusters()),
         }
     }
 
@@ -152,7 +143,7 @@ impl Player {
         how: impl FnOnce(&mut dyn Lifecycle, Member) -> Result<(), Fault>,
     ) -> Result<(), End> {
         if self.down.contains(&node) {
-            return Err(wrong(format!("{node} down"), "a node that is up"));
+            return Err(down(node));
         }
         self.lose_where(|envelope| envelope.from == node || envelope.to == node)?;
         how(self.lifecycle()?, node)?;
@@ -176,19 +167,16 @@ impl Player {
 
     pub(super) fn deliver(&mut self, envelope: Envelope) -> Result<(), End> {
         let (id, touched) = (envelope.id, self.cache.judged.then_some([envelope.from, envelope.to]));
-        let copied = self.copying.iter().position(|post| *post == post_of(&envelope));
-        match copied.map(|place| self.copying.swap_remove(place)) {
-            Some(_) => {
-                self.messages()?.duplicate(envelope.id)?;
-                self.held.insert(envelope.id);
-                self.copies.insert(envelope.id);
-                self.acts.push(Act::Copied(envelope));
-            }
-            None => {
-                self.messages()?.deliver(envelope.id)?;
-                self.held.remove(&envelope.id);
-                self.acts.push(Act::Delivered(envelope));
-            }
+        if let Some(place) = self.copying.iter().position(|post| *post == post_of(&envelope)) {
+            self.copying.swap_remove(place);
+            self.messages()?.duplicate(id)?;
+            self.held.insert(id);
+            self.copies.insert(id);
+            self.acts.push(Act::Copied(envelope));
+        } else {
+            self.messages()?.deliver(id)?;
+            self.held.remove(&id);
+            self.acts.push(Act::Delivered(envelope));
         }
         (self.input, self.cache.touched) = (Input::Delivered(id), touched);
         self.look()
@@ -280,7 +268,7 @@ impl Player {
         found.cloned().ok_or_else(|| {
             let told: Vec<String> = under_way.iter().map(|envelope| post_of(envelope).to_string()).collect();
             let told = if told.is_empty() { "nothing".to_owned() } else { told.join("; ") };
-            wrong(format!("{told} under way"), &format!("{post}"))
+            wrong(format!("{told} under way"), format!("{post}"))
         })
     }
 
@@ -296,7 +284,7 @@ impl Player {
         let mut all = self.under_way()?;
         all.retain(is_it);
         let latest = all.pop().ok_or_else(|| {
-            wrong(format!("{} with nothing of the kind to say", post.from), &post.to_string())
+            wrong(format!("{} with nothing of the kind to say", post.from), post.to_string())
         })?;
         all.into_iter().try_for_each(|overtaken| self.lose(overtaken))?;
         self.deliver(latest)
@@ -334,16 +322,11 @@ impl Player {
                 break;
             }
             self.expire(node)?;
-            let mut lull = Lull::default();
-            while let Some(envelope) = self.next_of(&mut lull, |envelope| {
-                envelope.kind.is_of_election() && (envelope.from == node || envelope.to == node)
-            })? {
-                let too_many = || {
-                    wrong(format!("more after {SETTLING_MAX} messages of elections"), "an election to end")
-                };
-                left = left.checked_sub(1).ok_or_else(too_many)?;
-                self.deliver(envelope)?;
-            }
+            let is_wanted =
+                |one: &Envelope| one.kind.is_of_election() && (one.from == node || one.to == node);
+            self.deliver_all(&mut left, is_wanted, || {
+                wrong(format!("more after {SETTLING_MAX} messages of elections"), "an election to end")
+            })?;
             if self.up(node)?.role == Role::Leader {
                 break;
             }
@@ -399,9 +382,9 @@ impl Player {
         let (at, from) = (self.up(follower)?, self.up(leader)?);
         let expected = match until {
             Some(value) => format!("{value} in its log"),
-            None => format!("what {leader} has, {}", told(&from)),
+            None => format!("what {leader} has, {}", log_text(&from)),
         };
-        Err(wrong(format!("{follower} with {}", told(&at)), &expected))
+        Err(wrong(format!("{follower} with {}", log_text(&at)), &expected))
     }
 
     fn exchange(&mut self, one: Member, other: Member) -> Result<(), End> {
@@ -433,10 +416,9 @@ impl Player {
 
     /// Delivers the follower's position to the leader.
     fn acknowledge(&mut self, leader: Member, follower: Member) -> Result<(), End> {
+        let position = Post { kind: Kind::Position, from: follower, to: leader };
         for _ in 0..PATIENCE {
-            let is_it = |envelope: &Envelope| {
-                (envelope.kind, envelope.from, envelope.to) == (Kind::Position, follower, leader)
-            };
+            let is_it = |envelope: &Envelope| post_of(envelope) == position;
             let mut answers: Vec<Envelope> = self.under_way()?.into_iter().filter(is_it).collect();
             if self.design.is_textbook() {
                 answers.truncate(1);
@@ -446,20 +428,21 @@ impl Player {
             }
             self.beat(follower)?;
         }
-        Err(wrong(format!("no word from {follower} of what it holds"), &format!("{leader} to be told")))
+        Err(wrong(format!("no word from {follower} of what it holds"), format!("{leader} to be told")))
     }
 
     fn settle(&mut self) -> Result<(), End> {
         let mut left = SETTLING_MAX;
+        let too_many = || wrong(format!("more after {SETTLING_MAX} messages"), "the quorum to come to rest");
         let (mut before, mut idle) = (self.views()?, 0);
         loop {
-            self.deliver_all(&mut left)?;
+            self.deliver_all(&mut left, |_| true, too_many)?;
             for node in self.members.clone() {
                 if !self.down.contains(&node) {
                     self.beat(node)?;
                 }
             }
-            self.deliver_all(&mut left)?;
+            self.deliver_all(&mut left, |_| true, too_many)?;
             let after = self.views()?;
             idle = if after == before { idle + 1 } else { 0 };
             let waits =
@@ -471,12 +454,15 @@ impl Player {
         }
     }
 
-    /// Delivers messages until none are in flight, up to a limit of `left`.
-    fn deliver_all(&mut self, left: &mut usize) -> Result<(), End> {
+    /// Delivers the wanted messages until none are in flight, up to a limit of `left`.
+    fn deliver_all(
+        &mut self,
+        left: &mut usize,
+        wanted: impl Fn(&Envelope) -> bool,
+        too_many: fn() -> End,
+    ) -> Result<(), End> {
         let mut lull = Lull::default();
-        while let Some(envelope) = self.next_of(&mut lull, |_| true)? {
-            let too_many =
-                || wrong(format!("more after {SETTLING_MAX} messages"), "the quorum to come to rest");
+        while let Some(envelope) = self.next_of(&mut lull, &wanted)? {
             *left = left.checked_sub(1).ok_or_else(too_many)?;
             self.deliver(envelope)?;
         }
@@ -485,7 +471,7 @@ impl Player {
 
     /// Returns the view of a node that must be up.
     pub(super) fn up(&mut self, node: Member) -> Result<NodeView, End> {
-        self.view(node)?.ok_or_else(|| wrong(format!("{node} down"), "a node that is up"))
+        self.view(node)?.ok_or_else(|| down(node))
     }
 }
 
@@ -496,23 +482,24 @@ fn named(who: Who) -> Result<Member, End> {
 
 /// The error for a cluster step, which the scenario parser already rejects.
 pub(super) fn of_clusters() -> End {
-    wrong("a step of clusters".to_owned(), "one of quorums")
+    wrong("a step of clusters", "one of quorums")
 }
 
 /// Whether two nodes have the same log, over the range that both still retain.
 pub(super) fn is_same(one: &NodeView, other: &NodeView) -> bool {
     let start = one.log_start.max(other.log_start);
-    let from = |view: &NodeView| {
-        let skip = usize::try_from(start - view.log_start).unwrap_or(usize::MAX);
-        view.log.iter().skip(skip).cloned().collect::<Vec<_>>()
-    };
-    one.log_end() == other.log_end() && from(one) == from(other)
+    one.log_end() == other.log_end()
+        && (start..one.log_end()).all(|offset| entry_at(one, offset) == entry_at(other, offset))
+}
+
+/// The entry at an offset of a node's log.
+pub(super) fn entry_at(view: &NodeView, offset: u64) -> Option<&Entry> {
+    view.log.get(usize::try_from(offset.checked_sub(view.log_start)?).ok()?)
 }
 
 /// Formats a log as values with their epochs: `x@1 -@2`.
-pub(super) fn told(view: &NodeView) -> String {
-    let entry =
-        |entry: &crate::targets::Entry| format!("{}@{}", entry.value.as_deref().unwrap_or("-"), entry.epoch);
+pub(super) fn log_text(view: &NodeView) -> String {
+    let entry = |entry: &Entry| format!("{}@{}", entry.value.as_deref().unwrap_or("-"), entry.epoch);
     let log: Vec<String> = view.log.iter().map(entry).collect();
     let log = if log.is_empty() { "an empty log".to_owned() } else { format!("the log {}", log.join(" ")) };
     format!("{log}, committed below {}", view.committed)
@@ -522,6 +509,11 @@ pub(super) fn post_of(envelope: &Envelope) -> Post {
     Post { kind: envelope.kind, from: envelope.from, to: envelope.to }
 }
 
-pub(super) fn wrong(found: String, expected: &str) -> End {
-    End::Wrong { found, expected: expected.to_owned() }
+pub(super) fn wrong(found: impl Into<String>, expected: impl Into<String>) -> End {
+    End::Wrong { found: found.into(), expected: expected.into() }
+}
+
+/// The error for a step that needs this node to be up.
+pub(super) fn down(node: Member) -> End {
+    wrong(format!("{node} down"), "a node that is up")
 }

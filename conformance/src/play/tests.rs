@@ -54,6 +54,16 @@ fn reference_plays_every_case_of_clusters() {
     }
 }
 
+/// Plays a scenario on the reference, and returns the failure message, if any.
+pub(super) fn failure_on_reference(text: &str) -> Option<String> {
+    let scenario = crate::scenario::parse(text).expect("it makes sense");
+    match play(&scenario, &mut Reference::default(), 1).verdict {
+        Verdict::Pass => None,
+        Verdict::Fail(failure) => Some(failure.to_string()),
+        other => panic!("{other:?}"),
+    }
+}
+
 fn fails(case: &Case, builder: &mut dyn Builder) -> bool {
     matches!(play(&case.scenario, builder, 1).verdict, Verdict::Fail(_))
 }

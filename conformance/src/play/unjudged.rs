@@ -7,7 +7,7 @@ use crate::targets::Builder;
 /// Plays a quorum scenario with the step judge off. Invariants still end the run.
 pub(crate) fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Played {
     match open(scenario, builder, seed) {
-        Err(verdict) => Played { verdict, scenes: Vec::new(), events: Vec::new() },
+        Err(verdict) => Played::new(verdict, Vec::new()),
         Ok(system) => {
             let mut player = Player::new(system, scenario, builder);
             player.judge.blind = true;

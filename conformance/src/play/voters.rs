@@ -7,6 +7,7 @@ use super::{End, Player, Views};
 use crate::scenario::{Fate, Member, Role, VoterRequest, VoterStep};
 use crate::targets::voters::{VoterView, Voters, set_text};
 use crate::targets::{Fault, System};
+use crate::wording::join;
 
 pub(super) fn voters_of(system: &mut dyn System) -> Result<&mut dyn Voters, Fault> {
     let missing =
@@ -18,13 +19,11 @@ pub(super) fn voters_of(system: &mut dyn System) -> Result<&mut dyn Voters, Faul
 pub(super) fn mismatch(node: Member, view: VoterView, expected: &[Member]) -> Option<(String, String)> {
     let (view, mut expected) = (view.sorted(), expected.to_vec());
     expected.sort_unstable();
-    let names: Vec<String> = expected.iter().map(Member::to_string).collect();
-    (view.nodes() != expected).then(|| {
-        (
-            format!("{node} with the voters {}", set_text(&view.voters)),
-            format!("the voters {{{}}}", names.join(",")),
-        )
-    })
+    if view.nodes() == expected {
+        return None;
+    }
+    let found = format!("{node} with the voters {}", set_text(&view.voters));
+    Some((found, format!("the voters {{{}}}", join(expected, ","))))
 }
 
 impl Player {
@@ -78,12 +77,6 @@ impl Player {
             }
         }
         Ok(())
-    }
-
-    /// The views for a scene.
-    pub(super) fn scene_views(&mut self) -> Views {
-        let views = self.views().unwrap_or_default();
-        self.labelled(&views)
     }
 
     /// Returns the views with each voter set as its record's value, so that diagrams show it.

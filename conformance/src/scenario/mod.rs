@@ -67,6 +67,7 @@ mod live;
 mod member;
 mod post;
 mod probe;
+pub(crate) mod shorthand;
 mod text;
 mod voters;
 

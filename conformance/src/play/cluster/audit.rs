@@ -117,7 +117,7 @@ impl Player {
         }
         if self.is_simulated && end > 0 && rng.u8(..3) == 0 {
             match self.consume(topic, Some(node)) {
-                Ok(_) | Err(End::Fault(Fault::Unsupported(_))) => {}
+                Ok(()) | Err(End::NotYet { .. } | End::Fault(Fault::Unsupported(_))) => {}
                 Err(end) => return Err(end),
             }
         }
@@ -137,8 +137,9 @@ impl Player {
         if matches!(answer, Answer::Refused { .. }) || holds(self, &answer)? {
             return Ok(Some(answer));
         }
-        let found = format!("{node}, which answers \"{question}\" with: {answer}");
-        self.acts.push(Act::Asked(Asked { node, question, answer }));
+        let asked = Asked { node, question, answer };
+        let found = asked.finding();
+        self.ground.acts.push(Act::Asked(asked));
         Err(Broken { invariant: clause, found, expected: expected.to_owned() }.into())
     }
 

@@ -1,117 +1,94 @@
 //! Checks expectations about a cluster.
 
-use super::{NotYet, Player, REQUEST};
-use crate::play::ground::Grounded;
+use super::{Player, REQUEST};
+use crate::play::ground::{Grounded, met, not_yet, retried};
 use crate::play::post::Postal;
 use crate::play::{Act, End};
-use crate::scenario::{Content, Expectation, Member, OfTopic, Sight, Who};
-use crate::targets::Fault;
+use crate::scenario::{Content, Expectation, Member, Sight, Who};
 use crate::targets::cluster::PartitionView;
+use crate::wording::{names, names_or, prefixed, when};
 
 use super::history::Consumed;
-
-/// Success, or a description of the mismatch.
-type Look = Result<Result<(), NotYet>, End>;
 
 impl Player {
     /// Waits until the expectation holds, then checks that it keeps holding for the required time.
     pub(super) fn expect(&mut self, expectation: &Expectation) -> Result<(), End> {
         match expectation {
-            Expectation::Topic(of) => self.expect_of_topic(of),
+            Expectation::Topic(of) => {
+                let sight = match &of.sight {
+                    Sight::Leader(who) => Sight::Leader(Who::Node(self.resolve(*who)?)),
+                    Sight::LeaderNot(who) => Sight::LeaderNot(Who::Node(self.resolve(*who)?)),
+                    other => other.clone(),
+                };
+                self.wait_and_watch(of.for_seconds, |player| player.look_at(&of.topic, &sight, of.at))
+            }
             Expectation::Controller { node, not } => {
                 let node = node.map(|node| self.resolve(node)).transpose()?;
+                let expected = format!("{}{}", when(*not, "another than "), names(node));
                 self.wait(|player| {
-                    let found = match player.agreed_controller()? {
-                        Ok(found) => found,
-                        Err(not_yet) => return Ok(Err(not_yet)),
-                    };
+                    let found = player.agreed_controller()?;
                     let holds = node.is_none_or(|node| (node == found) != *not);
-                    let expected = || {
-                        let node = node.map_or_else(String::new, |node| node.to_string());
-                        if *not { format!("another than {node}") } else { node }
-                    };
-                    Ok(hold(holds, || format!("{found} the active controller"), expected))
+                    met(holds, format!("{found} the active controller"), &expected)
                 })
             }
             Expectation::Held(post) => self.expect_held(post),
             Expectation::NotHeld { post, for_seconds } => self.expect_not_held(post, *for_seconds),
-            _ => Err(super::super::steps::wrong("an expectation of quorums".to_owned(), "one of clusters")),
+            _ => Err(super::super::steps::wrong("an expectation of quorums", "one of clusters")),
         }
     }
 
-    fn expect_of_topic(&mut self, of: &OfTopic) -> Result<(), End> {
-        let sight = self.resolved(&of.sight)?;
-        self.wait_and_watch(of.for_seconds, |player| player.look_at(&of.topic, &sight, of.at))
-    }
-
-    /// Returns `sight` with its node references resolved to names.
-    fn resolved(&mut self, sight: &Sight) -> Result<Sight, End> {
-        Ok(match sight {
-            Sight::Leader(who) => Sight::Leader(Who::Node(self.resolve(*who)?)),
-            Sight::LeaderNot(who) => Sight::LeaderNot(Who::Node(self.resolve(*who)?)),
-            other => other.clone(),
-        })
-    }
-
     /// Checks a partition once.
-    pub(super) fn look_at(&mut self, topic: &str, sight: &Sight, at: Option<Member>) -> Look {
+    pub(super) fn look_at(&mut self, topic: &str, sight: &Sight, at: Option<Member>) -> Result<(), End> {
         match sight {
             Sight::Reads(content) => {
-                if let Err(not_yet) = self.consume(topic, at)? {
-                    return Ok(Err(not_yet));
-                }
+                self.consume(topic, at)?;
                 let values = self.history.last_read(topic);
-                let at = at.map_or_else(String::new, |node| format!(" at {node}"));
-                let found = || match values.as_slice() {
-                    [] => format!("a consumer of {topic}{at} that reads nothing"),
-                    values => format!("a consumer of {topic}{at} that reads {}", values.join(" ")),
-                };
-                let expected = || match content {
+                let (at, read) = (prefixed(" at ", at), names_or(&values, "nothing"));
+                let expected = match content {
                     Content::Is(values) => format!("one that reads just {}", values.join(" ")),
                     Content::Has(values) => format!("one that reads {}", values.join(" ")),
                     Content::Lacks(values) => format!("one that does not read {}", values.join(" ")),
                 };
-                Ok(hold(content.holds(&values), found, expected))
+                met(content.holds(&values), format!("a consumer of {topic}{at} that reads {read}"), expected)
             }
             Sight::HighWatermark(offset) => self.look_at_replica(topic, "high watermark", *offset, at),
             Sight::LogEnd(offset) => self.look_at_replica(topic, "log end", *offset, at),
             _ => {
-                let nodes = at.map_or_else(|| self.ground.in_touch(), |node| vec![node]);
+                let nodes = self.ground.one_or_in_touch(at);
                 if nodes.is_empty() {
-                    return Ok(Err(NotYet {
-                        found: "no node that runs".to_owned(),
-                        expected: format!("{topic} {sight}"),
-                    }));
+                    return Err(not_yet("no node that runs", format!("{topic} {sight}")));
                 }
                 for node in nodes {
                     let view = self.partitions()?.partition(node, topic)?;
-                    let holds = view.as_ref().is_some_and(|view| self.is_like(view, sight));
-                    if !holds {
-                        let expected = format!("{topic} {sight}");
-                        return Ok(Err(NotYet { found: told(node, topic, view.as_ref()), expected }));
+                    if !view.as_ref().is_some_and(|view| self.is_like(view, sight)) {
+                        return Err(not_yet(
+                            partition_text(node, topic, view.as_ref()),
+                            format!("{topic} {sight}"),
+                        ));
                     }
                 }
-                Ok(Ok(()))
+                Ok(())
             }
         }
     }
 
-    fn look_at_replica(&mut self, topic: &str, what: &str, offset: u64, at: Option<Member>) -> Look {
-        let expected = || format!("{offset}");
+    fn look_at_replica(
+        &mut self,
+        topic: &str,
+        what: &str,
+        offset: u64,
+        at: Option<Member>,
+    ) -> Result<(), End> {
+        let leaderless =
+            || not_yet(format!("{topic} without a leader"), format!("one whose {what} is {offset}"));
         let node = match at {
             Some(node) => node,
-            None => match self.leader_now(topic)? {
-                Some(node) => node,
-                None => {
-                    let found = format!("{topic} without a leader");
-                    return Ok(Err(NotYet { found, expected: format!("one whose {what} is {offset}") }));
-                }
-            },
+            None => self.leader_now(topic)?.ok_or_else(leaderless)?,
         };
         let view = self.partitions()?.replica(node, topic)?.unwrap_or_default();
         let value = if what == "log end" { view.log_end } else { view.high_watermark };
-        let known = value.map_or_else(|| "no".to_owned(), |value| value.to_string());
-        Ok(hold(value == Some(offset), || format!("{known} as the {what} of {topic} at {node}"), expected))
+        let found = format!("{} as the {what} of {topic} at {node}", names_or(value, "no"));
+        met(value == Some(offset), found, offset.to_string())
     }
 
     /// Returns the leader of the newest epoch known to any node that reaches a majority.
@@ -145,66 +122,41 @@ impl Player {
     }
 
     /// Returns the active controller, if all nodes that reach a majority agree on one among them.
-    pub(super) fn agreed_controller(&mut self) -> Result<Result<Member, NotYet>, End> {
+    pub(super) fn agreed_controller(&mut self) -> Result<Member, End> {
+        const EXPECTED: &str = "one active controller, named by all nodes that reach a majority";
         let nodes = self.ground.in_touch();
-        let expected = || "one active controller, named by all nodes that reach a majority".to_owned();
         let mut agreed = None;
         for node in &nodes {
-            let Some(controller) = self.partitions()?.controller(*node)? else {
-                let found = format!("{node}, which knows of no active controller");
-                return Ok(Err(NotYet { found, expected: expected() }));
-            };
-            if !nodes.contains(&controller) || agreed.is_some_and(|agreed| agreed != controller) {
+            let none = || not_yet(format!("{node}, which knows of no active controller"), EXPECTED);
+            let controller = self.partitions()?.controller(*node)?.ok_or_else(none)?;
+            if !nodes.contains(&controller) || *agreed.get_or_insert(controller) != controller {
                 let found = format!("{node}, which takes {controller} for the active controller");
-                return Ok(Err(NotYet { found, expected: expected() }));
+                return Err(not_yet(found, EXPECTED));
             }
-            agreed = Some(controller);
         }
-        Ok(agreed.ok_or_else(|| NotYet { found: "no node that runs".to_owned(), expected: expected() }))
+        agreed.ok_or_else(|| not_yet("no node that runs", EXPECTED))
     }
 
     /// Consumes all available records from the leader or a given node, and checks them against the history.
-    pub(super) fn consume(&mut self, topic: &str, at: Option<Member>) -> Look {
+    pub(super) fn consume(&mut self, topic: &str, at: Option<Member>) -> Result<(), End> {
         let answer = match at {
             None => self.clients()?.consume(topic, REQUEST),
             Some(node) => self.clients()?.consume_at(node, topic, REQUEST),
         };
-        match answer {
-            Ok(records) => {
-                let consumed = Consumed { topic: topic.to_owned(), at, records };
-                let judged = self.history.consumed(&consumed);
-                if !matches!(self.acts.last(), Some(Act::Consumed(last)) if *last == consumed) {
-                    self.acts.push(Act::Consumed(consumed));
-                }
-                judged?;
-                Ok(Ok(()))
-            }
-            Err(Fault::Refused(why) | Fault::InDoubt(why)) => Ok(Err(NotYet {
-                found: format!("a consumer of {topic} that is given nothing, {why}"),
-                expected: "one that is given records".to_owned(),
-            })),
-            Err(fault) => Err(fault.into()),
-        }
+        let context = format!("a consumer of {topic} that is given nothing, ");
+        let records = retried(answer, &context, "one that is given records")?;
+        let consumed = Consumed { topic: topic.to_owned(), at, records };
+        let judged = self.history.consumed(&consumed);
+        self.ground.note_once(Act::Consumed(consumed));
+        Ok(judged?)
     }
 }
 
-fn hold(
-    holds: bool,
-    found: impl FnOnce() -> String,
-    expected: impl FnOnce() -> String,
-) -> Result<(), NotYet> {
-    if holds { Ok(()) } else { Err(NotYet { found: found(), expected: expected() }) }
-}
-
 /// Describes a node's view of a partition.
-fn told(node: Member, topic: &str, view: Option<&PartitionView>) -> String {
+fn partition_text(node: Member, topic: &str, view: Option<&PartitionView>) -> String {
     let Some(view) = view else { return format!("{node}, which says nothing of {topic}") };
-    let names = |nodes: &[Member]| nodes.iter().map(Member::to_string).collect::<Vec<_>>().join(" ");
     let leader = view.leader.map_or_else(|| "no leader".to_owned(), |leader| format!("leader {leader}"));
     let elr = if view.elr.is_empty() { String::new() } else { format!(", ELR {}", names(&view.elr)) };
-    format!(
-        "{topic} with {leader} in epoch {}, ISR {}{elr}, as {node} says",
-        view.leader_epoch,
-        names(&view.isr)
-    )
+    let (epoch, isr) = (view.leader_epoch, names(&view.isr));
+    format!("{topic} with {leader} in epoch {epoch}, ISR {isr}{elr}, as {node} says")
 }

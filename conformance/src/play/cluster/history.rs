@@ -32,7 +32,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{NotYet, View};
+use super::View;
+use crate::play::End;
+use crate::play::ground::not_yet;
 use crate::play::invariant::{Broken, broken};
 use crate::scenario::{Member, Value};
 use crate::targets::cluster::Acks;
@@ -226,22 +228,17 @@ impl History {
         if let Some(last) = topic.last
             && offset <= last
         {
-            return broken(
-                "isr/produce/1",
-                format!("{value} acknowledged at offset {offset}"),
-                &format!("one beyond {last}, which was acknowledged before it was sent"),
-            );
+            let found = format!("{value} acknowledged at offset {offset}");
+            let expected = format!("one beyond {last}, which was acknowledged before it was sent");
+            return broken("isr/produce/1", found, expected);
         }
         topic.last = Some(offset);
         let kept =
             topic.kept.entry(offset).or_insert_with(|| Kept { value: value.clone(), acknowledged: true });
         kept.acknowledged = true;
         if kept.value != *value {
-            return broken(
-                "isr/safety/6",
-                format!("{value} acknowledged at offset {offset}"),
-                &format!("{}, which was read there before", kept.value),
-            );
+            let found = format!("{value} acknowledged at offset {offset}");
+            return broken("isr/safety/6", found, format!("{}, which was read there before", kept.value));
         }
         Ok(())
     }
@@ -262,21 +259,19 @@ impl History {
     }
 
     /// Checks that the last read included every record that must be kept.
-    pub(super) fn is_complete(&self, topic: &str) -> Result<(), NotYet> {
+    pub(super) fn is_complete(&self, topic: &str) -> Result<(), End> {
         let Some(known) = self.topics.get(topic).filter(|_| !self.loses.contains(topic)) else {
             return Ok(());
         };
         let read: BTreeSet<u64> = known.read.iter().map(|(offset, _)| *offset).collect();
-        match known.kept.iter().find(|(offset, _)| !read.contains(offset)) {
-            None => Ok(()),
-            Some((offset, kept)) => Err(NotYet {
-                found: format!("a consumer of {topic} that is not given {} at offset {offset}", kept.value),
-                expected: format!(
-                    "all that was {}",
-                    if kept.acknowledged { "acknowledged" } else { "read before" }
-                ),
-            }),
-        }
+        let Some((offset, kept)) = known.kept.iter().find(|(offset, _)| !read.contains(offset)) else {
+            return Ok(());
+        };
+        let found = format!("a consumer of {topic} that is not given {} at offset {offset}", kept.value);
+        Err(not_yet(
+            found,
+            if kept.acknowledged { "all that was acknowledged" } else { "all that was read before" },
+        ))
     }
 }
 
@@ -284,36 +279,24 @@ impl Topic {
     /// Checks the invariants that hold even if records may be lost.
     fn well_formed(&self, records: &[(u64, Value)]) -> Result<(), Broken> {
         if let Some(pair) = records.windows(2).find(|pair| pair[0].0 >= pair[1].0) {
-            return broken(
-                "isr/produce/1",
-                format!("a consumer that is given offset {} after offset {}", pair[1].0, pair[0].0),
-                "offsets that grow",
-            );
+            let found = format!("a consumer that is given offset {} after offset {}", pair[1].0, pair[0].0);
+            return broken("isr/produce/1", found, "offsets that grow");
         }
         let mut seen: BTreeMap<&Value, u64> = BTreeMap::new();
         for (offset, value) in records {
             let Some(sent) = self.sent.get(value) else {
-                return broken(
-                    "isr/safety/6",
-                    format!("{value} read at offset {offset}"),
-                    "what somebody sent there",
-                );
+                let found = format!("{value} read at offset {offset}");
+                return broken("isr/safety/6", found, "what somebody sent there");
             };
             if sent.taken == 0 {
-                return broken(
-                    "isr/produce/3",
-                    format!("{value} read at offset {offset}, which was refused"),
-                    "nothing that was refused",
-                );
+                let found = format!("{value} read at offset {offset}, which was refused");
+                return broken("isr/produce/3", found, "nothing that was refused");
             }
             if let Some(first) = seen.insert(value, *offset)
                 && sent.taken == 1
             {
-                return broken(
-                    "isr/produce/1",
-                    format!("{value} read at offset {first} and at offset {offset}"),
-                    "each record to be read once",
-                );
+                let found = format!("{value} read at offset {first} and at offset {offset}");
+                return broken("isr/produce/1", found, "each record to be read once");
             }
         }
         Ok(())
@@ -325,32 +308,22 @@ impl Topic {
         let given: BTreeMap<u64, &Value> = records.iter().map(|(offset, value)| (*offset, value)).collect();
         for (offset, kept) in self.kept.range(..end) {
             let before = if kept.acknowledged { "was acknowledged there" } else { "was read there before" };
-            match given.get(offset) {
-                Some(value) if **value == kept.value => {}
-                Some(value) => {
-                    return broken(
-                        "isr/safety/6",
-                        format!("{value} read at offset {offset}"),
-                        &format!("{}, which {before}", kept.value),
-                    );
-                }
+            let (clause, found) = match given.get(offset) {
+                Some(value) if **value == kept.value => continue,
+                Some(value) => ("isr/safety/6", format!("{value} read at offset {offset}")),
                 None => {
-                    return broken(
-                        if kept.acknowledged { "isr/safety/3" } else { "isr/safety/5" },
-                        format!("nothing read at offset {offset}, and more beyond"),
-                        &format!("{}, which {before}", kept.value),
-                    );
+                    let clause = if kept.acknowledged { "isr/safety/3" } else { "isr/safety/5" };
+                    (clause, format!("nothing read at offset {offset}, and more beyond"))
                 }
-            }
+            };
+            return broken(clause, found, format!("{}, which {before}", kept.value));
         }
         for (offset, value) in records {
             let elsewhere = self.sent.get(value).filter(|sent| sent.taken == 1).and_then(|sent| sent.at);
             if let Some(at) = elsewhere.filter(|at| at != offset) {
-                return broken(
-                    "isr/produce/1",
-                    format!("{value} read at offset {offset}"),
-                    &format!("it at offset {at}, where it was acknowledged"),
-                );
+                let found = format!("{value} read at offset {offset}");
+                let expected = format!("it at offset {at}, where it was acknowledged");
+                return broken("isr/produce/1", found, expected);
             }
             self.kept.entry(*offset).or_insert_with(|| Kept { value: value.clone(), acknowledged: false });
         }

@@ -86,11 +86,8 @@ fn members_hold_committed(
             && nodes.values().all(|said| said.partition.as_ref() == Some(agreed))
         {
             let found = format!("{member} in the ISR of {topic} with log end {end}");
-            return broken(
-                "isr/safety/1",
-                found,
-                &format!("every record below the leader's high watermark, {committed}"),
-            );
+            let expected = format!("every record below the leader's high watermark, {committed}");
+            return broken("isr/safety/1", found, expected);
         }
     }
     Ok(())

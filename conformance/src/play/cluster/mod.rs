@@ -30,9 +30,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::ground::{Ground, Grounded, NotYet};
+use super::ground::{Ground, Grounded, polled};
 use super::steps::wrong;
-use super::{Act, End, Played, Scene, Verdict, caught, unsupported, verdict};
+use super::{End, Played, Verdict, unsupported, verdict};
 use crate::scenario::{Line, Member, Post, Scenario, Sight, Step, Who};
 use crate::targets::cluster::{Clients, PartitionView, Partitions, ReplicaView, Topic};
 use crate::targets::{Capability, Fault, System};
@@ -43,6 +43,9 @@ pub(crate) use improvise::{Observed, drive};
 
 /// Timeout for one producer or consumer request.
 const REQUEST: Duration = Duration::from_secs(6);
+
+/// The label used in place of a step for the final check.
+const IN_THE_END: &str = "in the end all that was acknowledged is read";
 
 /// The state of a cluster between steps.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -78,35 +81,30 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
         return improvise::play_what_can_be(system, scenario);
     }
     let mut player = Player::new(system, scenario);
-    let mut scenes = Vec::new();
-    let created = scenario.topics.iter().map(|topic| Line { line: 0, step: Step::Create(topic.clone()) });
-    let lines: Vec<Line> = created.chain(scenario.steps.iter().cloned()).collect();
-    for (done, line) in lines.iter().enumerate() {
-        let played = caught(|| {
+    let lines: Vec<Line> = creations(scenario).chain(scenario.steps.iter().cloned()).collect();
+    let ended = lines.iter().enumerate().find_map(|(done, line)| {
+        player.guarded(line, |player| {
             let mut result = player.perform(&line.step);
             if matches!(line.step, Step::Create(_)) {
                 result = result.and_then(|()| player.check_offered(&lines[done + 1..]));
             }
-            player.close(line, &mut scenes, result)
-        });
-        match played {
-            Ok(None) => {}
-            Ok(Some(verdict)) => return Played { verdict, scenes, events: Vec::new() },
-            Err(end) => return player.panicked(line, end, scenes),
-        }
-    }
-    let verdict = player.in_the_end(&mut scenes, false);
-    Played { verdict, scenes, events: Vec::new() }
+            player.close(line, result)
+        })
+    });
+    let verdict = ended.unwrap_or_else(|| player.in_the_end(false));
+    player.ground.played(verdict)
+}
+
+/// The steps that create the topics of a scenario's head.
+fn creations(head: &Scenario) -> impl Iterator<Item = Line> {
+    head.topics.iter().map(|topic| Line::unnumbered(Step::Create(topic.clone())))
 }
 
 /// Plays steps on one cluster.
 struct Player {
     ground: Ground,
     topics: Vec<Topic>,
-    /// The node that `controller`, `leader` or `coordinator` last resolved to.
-    former: Option<Member>,
     history: History,
-    acts: Vec<Act>,
     controllers: Vec<Member>,
     /// Whether time is frozen between requests, so that a view shows one instant.
     is_simulated: bool,
@@ -137,9 +135,7 @@ impl Player {
             target_objects: false,
             ground: Ground::new(system, scenario),
             topics: Vec::new(),
-            former: None,
             history: History::new(&scenario.loses),
-            acts: Vec::new(),
         }
     }
 
@@ -154,26 +150,11 @@ impl Player {
         Ok(())
     }
 
-    /// Ends the run without touching the system that panicked again.
-    fn panicked(mut self, line: &Line, end: End, mut scenes: Vec<Scene>) -> Played {
-        let (step, acts) = (line.step.to_string(), std::mem::take(&mut self.acts));
-        scenes.push(Scene { step, acts, ..Scene::default() });
-        Played { verdict: verdict(line, end), scenes, events: Vec::new() }
-    }
-
     /// Runs the final checks after the last step and returns the verdict.
-    fn in_the_end(&mut self, scenes: &mut Vec<Scene>, must_converge: bool) -> Verdict {
+    fn in_the_end(&mut self, must_converge: bool) -> Verdict {
         let result = self.finish().and_then(|()| if must_converge { self.converge() } else { Ok(()) });
-        let line = Line { line: 0, step: Step::Settle };
-        let verdict = self.close(&line, scenes, result).unwrap_or(Verdict::Pass);
-        let told = "in the end all that was acknowledged is read";
-        if let Some(last) = scenes.last_mut() {
-            told.clone_into(&mut last.step);
-        }
-        match verdict {
-            Verdict::Fail(failure) => Verdict::Fail(super::Failure { step: told.to_owned(), ..failure }),
-            other => other,
-        }
+        let verdict = self.close(&Line::unnumbered(Step::Settle), result);
+        self.ground.during(IN_THE_END, verdict.unwrap_or(Verdict::Pass))
     }
 
     fn ended(&mut self, line: &Line, end: End) -> Verdict {
@@ -182,7 +163,7 @@ impl Player {
     }
 
     /// Checks the whole cluster after a step. Returns a verdict if the run is over.
-    fn close(&mut self, line: &Line, scenes: &mut Vec<Scene>, result: Result<(), End>) -> Option<Verdict> {
+    fn close(&mut self, line: &Line, result: Result<(), End>) -> Option<Verdict> {
         let mut end = result.err().map(|end| self.ended(line, end));
         let view = self.view().unwrap_or_else(|fault| {
             end.get_or_insert_with(|| self.ended(line, fault.into()));
@@ -194,14 +175,13 @@ impl Player {
         {
             end = Some(verdict(line, broken.into()));
         }
-        let acts = std::mem::take(&mut self.acts);
-        scenes.push(Scene { step: line.step.to_string(), acts, cluster: Some(view), ..Scene::default() });
+        self.ground.scene(&line.step).cluster = Some(view);
         end
     }
 
     /// Checks and stores the view after a step.
     fn judge(&mut self, step: &Step, view: &View) -> Result<(), super::invariant::Broken> {
-        let wiped = if let Step::Wipe { node } = step { node.member().or(self.former) } else { None };
+        let wiped = if let Step::Wipe { node } = step { node.member().or(self.ground.former) } else { None };
         self.restarted.extend(view.down.iter().copied().chain(wiped));
         let before = std::mem::replace(&mut self.seen, view.clone());
         if before.topics == view.topics {
@@ -250,21 +230,15 @@ impl Player {
             if !self.history.knows(&topic.name) || topic.name.starts_with("__") {
                 continue;
             }
-            if self.look_at(&topic.name, &Sight::Led, None)?.is_err() {
+            if polled(self.look_at(&topic.name, &Sight::Led, None))?.is_err() {
                 self.mend()?;
             }
-            self.wait(|player| {
-                player
-                    .consume(&topic.name, None)?
-                    .map_or_else(|why| Ok(Err(why)), |()| Ok(player.history.is_complete(&topic.name)))
-            })
-            .map_err(|end| match end {
-                // The record is not merely late. It is lost.
-                End::Wrong { found, expected } => {
-                    End::Broken(super::invariant::Broken { invariant: "isr/safety/4", found, expected })
-                }
-                other => other,
-            })?;
+            let read = self.wait(|player| {
+                player.consume(&topic.name, None)?;
+                player.history.is_complete(&topic.name)
+            });
+            // The record is not merely late. It is lost.
+            read.map_err(|end| end.violating("isr/safety/4"))?;
         }
         Ok(())
     }
@@ -286,29 +260,23 @@ impl Grounded for Player {
     }
 
     fn resolve(&mut self, who: Who) -> Result<Member, End> {
-        match who {
-            Who::Node(node) => Ok(node),
-            Who::Controller => {
-                let node = self.wait(|player| player.agreed_controller())?;
-                self.former = Some(node);
-                Ok(node)
-            }
+        let node = match who {
+            Who::Node(node) => return Ok(node),
+            Who::Controller => self.wait(Self::agreed_controller)?,
             Who::Leader => {
-                let topic = self.topics.first().map(|topic| topic.name.clone());
-                let topic = topic.ok_or_else(|| wrong("leader without a topic".to_owned(), "a topic"))?;
-                let node = self.wait(|player| player.agreed_leader(&topic))?;
-                Ok(*self.former.insert(node))
+                let topic = self
+                    .topics
+                    .first()
+                    .ok_or_else(|| wrong("leader without a topic", "a topic"))?
+                    .name
+                    .clone();
+                self.wait(|player| player.agreed_leader(&topic))?
             }
-            Who::Former => {
-                let none = || {
-                    wrong(
-                        "`former` before any step named the controller".to_owned(),
-                        "controller before former",
-                    )
-                };
-                self.former.ok_or_else(none)
-            }
-            Who::Client(_) => Err(wrong(who.to_string(), "a node of a cluster")),
-        }
+            Who::Former => self.ground.former.ok_or_else(|| {
+                wrong("`former` before any step named the controller", "controller before former")
+            })?,
+            Who::Client(_) => return Err(wrong(who.to_string(), "a node of a cluster")),
+        };
+        Ok(*self.ground.former.insert(node))
     }
 }

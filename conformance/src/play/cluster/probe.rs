@@ -1,11 +1,11 @@
 //! Probes of a cluster.
 
-use super::{NotYet, Player};
-use crate::play::ground::Grounded;
-use crate::play::probe::{Missing, probes, resolve, told};
+use super::Player;
+use crate::play::ground::{Grounded, not_yet, retried};
+use crate::play::probe::{A_NUMBER, mismatch, probes, resolve};
+use crate::play::steps::wrong;
 use crate::play::{Act, Asked, End};
 use crate::scenario::{Ask, Member};
-use crate::targets::Fault;
 
 impl Player {
     /// Sends a probe. Retries only while there is no response, the node is not yet in the role being probed,
@@ -16,40 +16,19 @@ impl Player {
         self.wait(|player| player.ask_once(node, ask))
     }
 
-    pub(super) fn ask_once(&mut self, node: Member, ask: &Ask) -> Result<Result<(), NotYet>, End> {
+    pub(super) fn ask_once(&mut self, node: Member, ask: &Ask) -> Result<(), End> {
         let (question, expected) = match resolve(self.ground.system.as_mut(), &self.ground.members, node, ask)
         {
-            Ok(resolved) => resolved,
-            Err(Missing::Number(found)) => {
-                return Ok(Err(NotYet { found, expected: "a number to ask with".to_owned() }));
-            }
-            Err(Missing::Fault(Fault::InDoubt(why) | Fault::Refused(why))) => {
-                return Ok(Err(NotYet { found: why, expected: "a number to ask with".to_owned() }));
-            }
-            Err(Missing::Fault(fault)) => return Err(fault.into()),
+            Err(End::Fault(fault)) => retried(Err(fault), "", A_NUMBER)?,
+            resolved => resolved?,
         };
-        let answer = match probes(self.ground.system.as_mut())?.ask(node, &question) {
-            Ok(answer) => answer,
-            Err(Fault::InDoubt(why) | Fault::Refused(why)) => {
-                return Ok(Err(NotYet {
-                    found: format!("no answer, {why}"),
-                    expected: expected.to_string(),
-                }));
-            }
-            Err(fault) => return Err(fault.into()),
-        };
-        let asked = Asked { node, question, answer };
-        if !matches!(self.acts.last(), Some(Act::Asked(last)) if *last == asked) {
-            self.acts.push(Act::Asked(asked.clone()));
-        }
+        let answer = probes(self.ground.system.as_mut())?.ask(node, &question);
+        let asked = Asked { node, question, answer: retried(answer, "no answer, ", &expected.to_string())? };
+        self.ground.note_once(Act::Asked(asked.clone()));
         if expected.is_met_by(&asked.answer) {
-            return Ok(Ok(()));
+            return Ok(());
         }
-        let (found, expected) = told(&asked, &expected, ask);
-        if asked.answer.passes() {
-            Ok(Err(NotYet { found, expected }))
-        } else {
-            Err(End::Wrong { found, expected })
-        }
+        let (found, expected) = mismatch(&asked, &expected, ask);
+        Err(if asked.answer.passes() { not_yet(found, expected) } else { wrong(found, expected) })
     }
 }

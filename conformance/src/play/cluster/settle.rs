@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use super::{NotYet, Player};
+use super::Player;
 use crate::play::End;
-use crate::play::ground::Grounded;
-use crate::play::invariant::Broken;
+use crate::play::ground::{Grounded, met};
 use crate::play::post::Postal;
 use crate::scenario::{Expectation, Member, OfTopic, Post, Sight, Step};
 use crate::targets::Fault;
@@ -55,43 +54,33 @@ impl Player {
     /// Checks that, without faults, every replica of a topic that was written to eventually gets in sync.
     pub(super) fn converge(&mut self) -> Result<(), End> {
         for topic in self.topics.clone() {
-            if self.history.knows(&topic.name) && self.has_replicas_as_asked(&topic)? {
-                self.wait(|player| player.has_converged(&topic)).map_err(|end| match end {
-                    End::Wrong { found, expected } => {
-                        Broken { invariant: "isr/liveness/1", found, expected }.into()
-                    }
-                    other => other,
-                })?;
+            if self.history.knows(&topic.name) && self.can_have_isr(&topic.name, &topic.replicas)? {
+                self.wait(|player| player.has_converged(&topic))
+                    .map_err(|end| end.violating("isr/liveness/1"))?;
             }
         }
         Ok(())
     }
 
     /// False for a broker that places replicas itself.
-    fn has_replicas_as_asked(&mut self, topic: &Topic) -> Result<bool, End> {
-        let sight = Sight::Isr(topic.replicas.clone());
-        let of = OfTopic { topic: topic.name.clone(), sight, at: None, for_seconds: None };
+    pub(super) fn can_have_isr(&mut self, topic: &str, isr: &[Member]) -> Result<bool, End> {
+        let of =
+            OfTopic { topic: topic.to_owned(), sight: Sight::Isr(isr.to_vec()), at: None, for_seconds: None };
         match self.partitions()?.offers(&Step::Expect(Expectation::Topic(of))) {
             Err(Fault::Unsupported(_)) => Ok(false),
             offered => Ok(offered.map(|()| true)?),
         }
     }
 
-    fn has_converged(&mut self, topic: &Topic) -> Result<Result<(), NotYet>, End> {
-        let in_sync = self.look_at(&topic.name, &Sight::Isr(topic.replicas.clone()), None)?;
-        if in_sync.is_err() {
-            return Ok(in_sync);
-        }
+    fn has_converged(&mut self, topic: &Topic) -> Result<(), End> {
+        self.look_at(&topic.name, &Sight::Isr(topic.replicas.clone()), None)?;
         let (leader, mut offsets) = (self.leader_now(&topic.name)?, Vec::new());
         for node in &topic.replicas {
             let replica = self.partitions()?.replica(*node, &topic.name)?.unwrap_or_default();
             offsets.extend(replica.log_end);
             offsets.extend(replica.high_watermark.filter(|_| self.is_simulated || leader == Some(*node)));
         }
-        if offsets.windows(2).all(|pair| pair[0] == pair[1]) {
-            return Ok(Ok(()));
-        }
         let found = format!("the log ends and high watermarks {offsets:?} of {}", topic.name);
-        Ok(Err(NotYet { found, expected: "equal logs, fully committed".to_owned() }))
+        met(offsets.windows(2).all(|pair| pair[0] == pair[1]), found, "equal logs, fully committed")
     }
 }

@@ -1,14 +1,17 @@
 //! Implements cluster steps in terms of a target's individual acts.
 
 use super::history::{Outcome, Produced};
-use super::{NotYet, Player, REQUEST};
-use crate::play::ground::Grounded;
+use super::{Player, REQUEST};
+use crate::play::ground::{Grounded, met, not_yet, retried};
 use crate::play::post::Postal;
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
-use crate::scenario::{Expectation, Fate, Member, OfTopic, Produce, Sight, Step, Value};
+use crate::scenario::{Fate, Member, Produce, Sight, Step, Value};
 use crate::targets::Fault;
-use crate::targets::cluster::Topic;
+use crate::targets::cluster::{Partitions, Topic};
+
+/// A request to the controller.
+type Request<'a> = &'a dyn Fn(&mut dyn Partitions) -> Result<(), Fault>;
 
 impl Player {
     /// Performs a step.
@@ -32,20 +35,18 @@ impl Player {
             Step::Produce(produce) => self.produce(produce),
             Step::Elect { topic, election, refused } => {
                 let asked = format!("the election of {topic}");
-                self.change(&asked, refused.as_deref(), |player| {
-                    Ok(player.partitions()?.elect(topic, *election))
-                })
+                self.change(&asked, refused.as_deref(), &|cluster| cluster.elect(topic, *election))
             }
             Step::Delete { topic } => self.delete(topic),
             Step::Configure { topic, key, value, refused } => {
-                self.change(&format!("{key}={value}"), refused.as_deref(), |player| {
-                    Ok(player.partitions()?.configure(topic, key, value))
+                self.change(&format!("{key}={value}"), refused.as_deref(), &|cluster| {
+                    cluster.configure(topic, key, value)
                 })
             }
             Step::Settle => self.settle(),
             Step::Ask(ask) => self.ask(ask),
             Step::Expect(expectation) => self.expect(expectation),
-            _ => Err(wrong("a step of quorums".to_owned(), "one of clusters")),
+            _ => Err(wrong("a step of quorums", "one of clusters")),
         }
     }
 
@@ -53,73 +54,55 @@ impl Player {
 
     /// Deletes a topic, and waits until no running node that hears from the controller knows it.
     fn delete(&mut self, topic: &str) -> Result<(), End> {
-        self.wait(|player| match player.partitions()?.delete(topic) {
-            Ok(()) => Ok(Ok(())),
-            // An earlier request that was in doubt may already have deleted it.
-            Err(Fault::Refused(why)) if why.starts_with("UNKNOWN_TOPIC_OR_PARTITION") => Ok(Ok(())),
-            Err(Fault::Refused(why) | Fault::InDoubt(why)) => {
-                Ok(Err(NotYet { found: why, expected: format!("{topic} to be deleted") }))
-            }
-            Err(fault) => Err(fault.into()),
-        })?;
+        let expected = format!("{topic} to be deleted");
+        self.request(&expected, "UNKNOWN_TOPIC_OR_PARTITION", &|cluster| cluster.delete(topic))?;
         self.topics.retain(|known| known.name != topic);
         self.wait(|player| {
             for node in player.ground.in_touch() {
-                if player.partitions()?.partition(node, topic)?.is_some() {
-                    let found = format!("{node}, which still knows {topic}");
-                    return Ok(Err(NotYet { found, expected: "that it is gone".to_owned() }));
-                }
+                let is_gone = player.partitions()?.partition(node, topic)?.is_none();
+                met(is_gone, format!("{node}, which still knows {topic}"), "that it is gone")?;
             }
-            Ok(Ok(()))
+            Ok(())
         })
     }
 
     /// Creates a topic, and waits until all running nodes know it and its running replicas are in sync.
     fn create(&mut self, topic: &Topic) -> Result<(), End> {
-        self.wait(|player| match player.partitions()?.create(topic) {
-            Ok(()) => Ok(Ok(())),
-            // An earlier request that was in doubt may already have created it.
-            Err(Fault::Refused(why)) if why.starts_with("TOPIC_ALREADY_EXISTS") => Ok(Ok(())),
-            Err(Fault::Refused(why) | Fault::InDoubt(why)) => {
-                Ok(Err(NotYet { found: why, expected: format!("{} to be created", topic.name) }))
-            }
-            Err(fault) => Err(fault.into()),
-        })?;
+        let expected = format!("{} to be created", topic.name);
+        self.request(&expected, "TOPIC_ALREADY_EXISTS", &|cluster| cluster.create(topic))?;
         self.topics.push(topic.clone());
         let running = self.ground.in_touch();
         let in_sync: Vec<Member> =
             topic.replicas.iter().filter(|node| running.contains(node)).copied().collect();
         self.wait(|player| player.look_at(&topic.name, &Sight::Led, None))?;
-        let of =
-            OfTopic { topic: topic.name.clone(), sight: Sight::Isr(in_sync), at: None, for_seconds: None };
-        match self.partitions()?.offers(&Step::Expect(Expectation::Topic(of.clone()))) {
-            // The broker places replicas itself, which matters only to steps that name them.
-            Err(Fault::Unsupported(_)) => return Ok(()),
-            offered => offered?,
+        // If the broker places replicas itself, that matters only to steps that name them.
+        if !self.can_have_isr(&topic.name, &in_sync)? {
+            return Ok(());
         }
-        self.wait(|player| player.look_at(&topic.name, &of.sight, None))
+        let sight = Sight::Isr(in_sync);
+        self.wait(|player| player.look_at(&topic.name, &sight, None))
+    }
+
+    /// Retries a request until it succeeds. The error `repeated` means that an earlier attempt did, although
+    /// it was in doubt.
+    fn request(&mut self, expected: &str, repeated: &str, send: Request<'_>) -> Result<(), End> {
+        self.wait(|player| match send(player.partitions()?) {
+            Err(Fault::Refused(why)) if why.starts_with(repeated) => Ok(()),
+            response => retried(response, "", expected),
+        })
     }
 
     /// Retries a controller request until it succeeds or is refused as expected. The request may be sent
     /// twice.
-    fn change(
-        &mut self,
-        what: &str,
-        refused: Option<&str>,
-        mut ask: impl FnMut(&mut Self) -> Result<Result<(), Fault>, End>,
-    ) -> Result<(), End> {
-        self.wait(|player| match (ask(player)?, refused) {
-            (Ok(()), None) => Ok(Ok(())),
+    fn change(&mut self, what: &str, refused: Option<&str>, send: Request<'_>) -> Result<(), End> {
+        let expected = refused.map_or_else(|| format!("{what} to be done"), str::to_owned);
+        self.wait(|player| match (send(player.partitions()?), refused) {
             (Ok(()), Some(name)) => Err(wrong(format!("{what} done"), name)),
-            (Err(Fault::Refused(why)), Some(name)) if why.starts_with(name) => Ok(Ok(())),
+            (Err(Fault::Refused(why)), Some(name)) if why.starts_with(name) => Ok(()),
             (Err(Fault::Refused(why)), None) if why.starts_with("INVALID_CONFIG") && !player.is_simulated => {
                 Err(Fault::Unsupported(format!("the broker has no setting {what}: {why}")).into())
             }
-            (Err(Fault::Refused(why) | Fault::InDoubt(why)), _) => {
-                let expected = refused.map_or_else(|| format!("{what} to be done"), str::to_owned);
-                Ok(Err(NotYet { found: why, expected }))
-            }
-            (Err(fault), _) => Err(fault.into()),
+            (response, _) => retried(response, "", &expected),
         })
     }
 
@@ -133,13 +116,12 @@ impl Player {
                 let (outcome, told) = player.send(produce, to, value)?;
                 let is_misdirected = told.starts_with("NOT_LEADER_OR_FOLLOWER");
                 match outcome {
-                    Outcome::Acknowledged { .. } | Outcome::Sent => Ok(Ok(())),
+                    Outcome::Acknowledged { .. } | Outcome::Sent => Ok(()),
                     Outcome::InDoubt if !is_misdirected => {
                         Err(wrong(format!("{value} in doubt, {told}"), "its acknowledgement"))
                     }
                     Outcome::InDoubt | Outcome::Refused => {
-                        let found = format!("{value} not acknowledged, {told}");
-                        Ok(Err(NotYet { found, expected: "its acknowledgement".to_owned() }))
+                        Err(not_yet(format!("{value} not acknowledged, {told}"), "its acknowledgement"))
                     }
                 }
             }),
@@ -170,12 +152,12 @@ impl Player {
         to: Option<Member>,
         value: &Value,
     ) -> Result<(Outcome, String), End> {
-        let topic = &produce.topic;
+        let (topic, acks) = (&produce.topic, produce.acks);
         let values = std::slice::from_ref(value);
         self.history.sends(topic, value);
         let answer = match to {
-            None => self.clients()?.produce(topic, produce.acks, values, REQUEST),
-            Some(node) => self.clients()?.produce_to(node, topic, produce.acks, values, REQUEST),
+            None => self.clients()?.produce(topic, acks, values, REQUEST),
+            Some(node) => self.clients()?.produce_to(node, topic, acks, values, REQUEST),
         };
         let (outcome, told) = match answer {
             Ok(offsets) => match offsets.first() {
@@ -186,16 +168,10 @@ impl Player {
             Err(Fault::InDoubt(why)) => (Outcome::InDoubt, why),
             Err(fault) => return Err(fault.into()),
         };
-        let produced = Produced {
-            topic: topic.clone(),
-            to,
-            acks: produce.acks,
-            value: value.clone(),
-            outcome,
-            told: told.clone(),
-        };
+        let produced =
+            Produced { topic: topic.clone(), to, acks, value: value.clone(), outcome, told: told.clone() };
         let judged = self.history.produced(&produced);
-        self.acts.push(Act::Produced(produced));
+        self.ground.acts.push(Act::Produced(produced));
         judged?;
         Ok((outcome, told))
     }

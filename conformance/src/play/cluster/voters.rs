@@ -1,8 +1,8 @@
 //! Voter changes in a cluster.
 
-use super::{NotYet, Player};
+use super::Player;
 use crate::play::End;
-use crate::play::ground::Grounded;
+use crate::play::ground::{Grounded, not_yet, retried};
 use crate::play::steps::wrong;
 use crate::play::voters::{mismatch, voters_of};
 use crate::scenario::{Fate, Member, VoterRequest, VoterStep};
@@ -14,7 +14,7 @@ impl Player {
             VoterStep::Add(request) => self.change_voters(request, true),
             VoterStep::Remove(request) => self.change_voters(request, false),
             VoterStep::Expect { voters, .. } => self.wait(|player| player.has_voters(voters)),
-            VoterStep::Snapshot(_) => Err(wrong("a step of quorums".to_owned(), "one of clusters")),
+            VoterStep::Snapshot(_) => Err(wrong("a step of quorums", "one of clusters")),
         }
     }
 
@@ -29,56 +29,37 @@ impl Player {
         let (verb, repeated) =
             if adds { ("added", "DUPLICATE_VOTER") } else { ("removed", "VOTER_NOT_FOUND") };
         let mut is_in_doubt = false;
+        let expected = match fate {
+            Fate::Refused(name) => name.as_deref().unwrap_or("a refusal").to_owned(),
+            _ => format!("{voter} to be {verb}"),
+        };
         self.wait(|player| {
-            let at = match player.agreed_controller()? {
-                Ok(controller) => controller,
-                Err(not_yet) => return Ok(Err(not_yet)),
-            };
+            let at = player.agreed_controller()?;
             let system = voters_of(player.ground.system.as_mut())?;
-            let answer = if adds { system.add(at, voter) } else { system.remove(at, voter) };
-            let found = match (answer, fate) {
-                (Ok(()), Fate::Refused(name)) => {
-                    return Err(wrong(format!("{voter} {verb}"), name.as_deref().unwrap_or("a refusal")));
+            let response = if adds { system.add(at, voter) } else { system.remove(at, voter) };
+            is_in_doubt |= matches!(response, Err(Fault::InDoubt(_)));
+            let is_as_required = match (&response, fate) {
+                (Ok(()), Fate::Refused(_)) => return Err(wrong(format!("{voter} {verb}"), &expected)),
+                (Err(Fault::Refused(_) | Fault::InDoubt(_)), Fate::Anyhow) => true,
+                (Err(Fault::Refused(_)), Fate::Refused(None)) => true,
+                (Err(Fault::Refused(why) | Fault::InDoubt(why)), Fate::Refused(Some(name))) => {
+                    why.starts_with(name)
                 }
-                (Ok(()), _) | (Err(Fault::Refused(_) | Fault::InDoubt(_)), Fate::Anyhow) => {
-                    return Ok(Ok(()));
-                }
-                (Err(Fault::Refused(_)), Fate::Refused(None)) => return Ok(Ok(())),
-                (Err(Fault::Refused(why) | Fault::InDoubt(why)), Fate::Refused(Some(name)))
-                    if why.starts_with(name) =>
-                {
-                    return Ok(Ok(()));
-                }
-                (Err(Fault::Refused(why)), Fate::Acknowledged)
-                    if is_in_doubt && why.starts_with(repeated) =>
-                {
-                    return Ok(Ok(()));
-                }
-                (Err(Fault::Refused(why)), _) => why,
-                (Err(Fault::InDoubt(why)), _) => {
-                    is_in_doubt = true;
-                    why
-                }
-                (Err(fault), _) => return Err(fault.into()),
+                (Err(Fault::Refused(why)), Fate::Acknowledged) => is_in_doubt && why.starts_with(repeated),
+                _ => false,
             };
-            let expected = match fate {
-                Fate::Refused(name) => name.as_deref().unwrap_or("a refusal").to_owned(),
-                _ => format!("{voter} to be {verb}"),
-            };
-            Ok(Err(NotYet { found, expected }))
+            if is_as_required { Ok(()) } else { retried(response, "", &expected) }
         })
     }
 
-    fn has_voters(&mut self, voters: &[Member]) -> Result<Result<(), NotYet>, End> {
+    fn has_voters(&mut self, voters: &[Member]) -> Result<(), End> {
         for node in self.ground.in_touch() {
-            let wrong = match voters_of(self.ground.system.as_mut())?.voters(node)? {
-                Some(view) => mismatch(node, view, voters),
-                None => Some((format!("{node}, which cannot describe the quorum"), "its voters".to_owned())),
-            };
-            if let Some((found, expected)) = wrong {
-                return Ok(Err(NotYet { found, expected }));
+            let silent = || not_yet(format!("{node}, which cannot describe the quorum"), "its voters");
+            let view = voters_of(self.ground.system.as_mut())?.voters(node)?.ok_or_else(silent)?;
+            if let Some((found, expected)) = mismatch(node, view, voters) {
+                return Err(not_yet(found, expected));
             }
         }
-        Ok(Ok(()))
+        Ok(())
     }
 }

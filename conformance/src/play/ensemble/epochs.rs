@@ -61,11 +61,8 @@ impl Epochs {
                 && (accepted < before.accepted || current < before.current)
             {
                 let found = format!("{node} with accepted epoch {accepted} and current epoch {current}");
-                return broken(
-                    "zab/log/1",
-                    found,
-                    &format!("at least {} and {}, as before", before.accepted, before.current),
-                );
+                let expected = format!("at least {} and {}, as before", before.accepted, before.current);
+                return broken("zab/log/1", found, expected);
             }
             if let Some(leader) = elected.filter(|leader| !self.voters.contains(leader)) {
                 return broken("zab/vote/11", format!("{leader} elected at {node}"), "a voter");
@@ -85,47 +82,32 @@ impl Epochs {
         };
         for (node, &ZabView { accepted, current, .. }) in &view.zab {
             if current > accepted {
-                return broken(
-                    "zab/log/3",
-                    format!("{node} with current epoch {current} and accepted epoch {accepted}"),
-                    "no later current epoch",
-                );
+                let found = format!("{node} with current epoch {current} and accepted epoch {accepted}");
+                return broken("zab/log/3", found, "no later current epoch");
             }
             if no_quorum(&|zab| zab.accepted < current) {
-                return broken(
-                    "zab/discovery/5",
-                    format!("{node} in epoch {current}"),
-                    "that a quorum accepts it first",
-                );
+                let found = format!("{node} in epoch {current}");
+                return broken("zab/discovery/5", found, "that a quorum accepts it first");
             }
             let Some(Some(server)) = view.servers.get(node) else { continue };
             if !matches!(server.role, Role::Leader | Role::Follower | Role::Observer) {
                 continue;
             }
             if no_quorum(&|zab| zab.current < current) {
-                return broken(
-                    "zab/sync/13",
-                    format!("{node} serving in epoch {current}"),
-                    "that a quorum has its history first",
-                );
+                let found = format!("{node} serving in epoch {current}");
+                return broken("zab/sync/13", found, "that a quorum has its history first");
             }
             if server.role == Role::Leader && *self.leaders.entry(current).or_insert(*node) != *node {
-                return broken(
-                    "zab/safety/4",
-                    format!("{} and {node}, both leaders in epoch {current}", self.leaders[&current]),
-                    "one",
-                );
+                let found = format!("{} and {node}, both leaders in epoch {current}", self.leaders[&current]);
+                return broken("zab/safety/4", found, "one");
             }
             if server.zxid as u32 != 0 {
                 self.delivered = self.delivered.max(server.zxid);
             }
         }
         if no_quorum(&|zab| zab.logged < self.delivered) {
-            return broken(
-                "zab/safety/8",
-                format!("{:#x} delivered", self.delivered),
-                "it in the logs of a quorum",
-            );
+            let found = format!("{:#x} delivered", self.delivered);
+            return broken("zab/safety/8", found, "it in the logs of a quorum");
         }
         Ok(())
     }

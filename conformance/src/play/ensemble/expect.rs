@@ -2,17 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use super::{NotYet, Player};
+use super::Player;
 use crate::play::End;
-use crate::play::ground::Grounded;
+use crate::play::ground::{Grounded, met, not_yet, retried};
 use crate::play::post::Postal;
 use crate::play::steps::wrong;
 use crate::scenario::{Client, Expectation, Member, OfEnsemble, Prospect, Role, Who};
-use crate::targets::Fault;
 use crate::targets::ensemble::{ZabView, Znode};
-
-/// Success, or a description of the mismatch.
-type Look = Result<Result<(), NotYet>, End>;
+use crate::wording::{names, names_or, when};
 
 /// ZooKeeper's internal znodes, which each server creates locally.
 const OWN: &str = "/zookeeper";
@@ -33,37 +30,30 @@ impl Player {
             }
             Expectation::Role { node, role, not } => self.wait(|player| {
                 let is = player.role(*node)?;
-                let expected = format!("{}{}", if *not { "not " } else { "" }, role.word());
-                hold((is == *role) != *not, || format!("{node} {}", is.word()), || expected)
+                met(
+                    (is == *role) != *not,
+                    format!("{node} {}", is.word()),
+                    [when(*not, "not "), role.word()].concat(),
+                )
             }),
             Expectation::Follows { node, leader } => self.wait(|player| {
-                let found = match player.agreed_leader()? {
-                    Ok(found) => found,
-                    Err(not_yet) => return Ok(Err(not_yet)),
-                };
-                let role = player.role(*node)?;
-                let holds = role == Role::Follower && found == *leader;
-                hold(
-                    holds,
-                    || format!("{node} {}, and {found} leader", role.word()),
-                    || format!("{node} to follow {leader}"),
-                )
+                let (agreed, role) = (player.agreed_leader()?, player.role(*node)?);
+                let found = format!("{node} {}, and {agreed} leader", role.word());
+                met(role == Role::Follower && agreed == *leader, found, format!("{node} to follow {leader}"))
             }),
             Expectation::Epoch { node, epoch } => self.wait(|player| {
                 let found = player.servers()?.server(*node)?.map_or(0, |view| view.epoch());
-                hold(found == *epoch, || format!("{node} in epoch {found}"), || format!("{epoch}"))
+                met(found == *epoch, format!("{node} in epoch {found}"), epoch.to_string())
             }),
             Expectation::NoLeader => self.wait(|player| {
-                for node in player.ground.running() {
-                    if player.role(node)? == Role::Leader {
-                        return hold(false, || format!("{node} leader"), || "none".to_owned());
-                    }
-                }
-                Ok(Ok(()))
+                let mut nodes = player.ground.running().into_iter();
+                nodes.try_for_each(|node| {
+                    met(player.role(node)? != Role::Leader, format!("{node} leader"), "none")
+                })
             }),
             Expectation::Held(post) => self.expect_held(post),
             Expectation::NotHeld { post, for_seconds } => self.expect_not_held(post, *for_seconds),
-            _ => Err(wrong("an expectation of others".to_owned(), "one of ensembles")),
+            _ => Err(wrong("an expectation of others", "one of ensembles")),
         }
     }
 
@@ -73,196 +63,126 @@ impl Player {
         Ok(self.servers()?.server(node)?.map_or(Role::Unattached, |view| view.role))
     }
 
-    fn look_for(&mut self, prospect: &Prospect, at: Option<Member>) -> Look {
+    fn look_for(&mut self, prospect: &Prospect, at: Option<Member>) -> Result<(), End> {
         match prospect {
             Prospect::Leader(who) => {
-                let found = match self.agreed_leader()? {
-                    Ok(found) => found,
-                    Err(not_yet) => return Ok(Err(not_yet)),
-                };
-                let who = who.and_then(Who::member);
-                let expected = || who.map_or_else(String::new, |node| node.to_string());
-                hold(who.is_none_or(|node| node == found), || format!("{found} leader"), expected)
+                let (found, node) = (self.agreed_leader()?, who.and_then(Who::member));
+                met(node.is_none_or(|node| node == found), format!("{found} leader"), names(node))
             }
-            Prospect::LeaderNot(who) => match self.agreed_leader()? {
-                Ok(found) => hold(
-                    who.member() != Some(found),
-                    || format!("{found} leader"),
-                    || format!("another than {who}"),
-                ),
-                Err(not_yet) => Ok(Err(not_yet)),
-            },
+            Prospect::LeaderNot(who) => {
+                let found = self.agreed_leader()?;
+                met(who.member() != Some(found), format!("{found} leader"), format!("another than {who}"))
+            }
             Prospect::Leads(client) => self.stands(*client, true),
             Prospect::Waits(client) => self.stands(*client, false),
             Prospect::OneLeads => self.one_leads(),
-            Prospect::NobodyLeads => {
-                for client in self.candidates.keys().copied().collect::<Vec<_>>() {
-                    if self.candidates()?.standing(client)?.leads.is_some() {
-                        return hold(
-                            false,
-                            || format!("{client}, which leads"),
-                            || "nobody to lead".to_owned(),
-                        );
-                    }
-                }
-                Ok(Ok(()))
-            }
+            Prospect::NobodyLeads => self.standings()?.iter().try_for_each(|(client, standing)| {
+                met(standing.leads.is_none(), format!("{client}, which leads"), "nobody to lead")
+            }),
             Prospect::Held(letter) => self.is_held(*letter),
             Prospect::Woken(clients) => self.woken(clients),
-            Prospect::TreesAgree => self.trees_agree(),
+            Prospect::TreesAgree => self.agreed_tree().map(drop),
             Prospect::Accepted(_) | Prospect::Current(_) | Prospect::Elected(_) | Prospect::Looking => {
-                let nodes = at.map_or_else(|| self.ground.in_touch(), |node| vec![node]);
-                for node in nodes {
+                self.ground.one_or_in_touch(at).into_iter().try_for_each(|node| {
                     self.ground.is_up(node)?;
-                    let Some(zab) = self.servers()?.zab(node)? else {
-                        return hold(
-                            false,
-                            || format!("{node}, which does not answer"),
-                            || prospect.to_string(),
-                        );
-                    };
-                    if let Err(not_yet) = is_in(node, zab, prospect) {
-                        return Ok(Err(not_yet));
-                    }
-                }
-                Ok(Ok(()))
+                    let silent = || not_yet(format!("{node}, which does not answer"), prospect.to_string());
+                    is_in(node, self.servers()?.zab(node)?.ok_or_else(silent)?, prospect)
+                })
             }
             Prospect::Is { path, .. } | Prospect::Missing(path) | Prospect::Children { path, .. } => {
-                let nodes = at.map_or_else(|| self.ground.in_touch(), |node| vec![node]);
-                for node in nodes {
-                    let znode = match self.znode(node, path)? {
-                        Ok(znode) => znode,
-                        Err(not_yet) => return Ok(Err(not_yet)),
-                    };
-                    if let Err(not_yet) = is_like(node, path, znode.as_ref(), prospect) {
-                        return Ok(Err(not_yet));
-                    }
-                }
-                Ok(Ok(()))
+                let mut nodes = self.ground.one_or_in_touch(at).into_iter();
+                nodes.try_for_each(|node| is_like(node, path, self.znode(node, path)?.as_ref(), prospect))
             }
         }
     }
 
     // ---- candidates ----
 
-    fn stands(&mut self, client: Client, leads: bool) -> Look {
+    fn stands(&mut self, client: Client, leads: bool) -> Result<(), End> {
         let standing = self.candidates()?.standing(client)?;
-        let found = || match (standing.offers, standing.leads) {
+        let found = match (standing.offers, standing.leads) {
             (_, Some(_)) => format!("{client}, which leads"),
             (true, None) if standing.watches => format!("{client}, which waits"),
             (true, None) => format!("{client}, which has an offer and watches nobody"),
             (false, None) => format!("{client} without an offer"),
         };
         let holds = standing.offers && standing.leads.is_some() == leads && (leads || standing.watches);
-        hold(holds, found, || if leads { "that it leads" } else { "that it waits" }.to_owned())
+        met(holds, found, if leads { "that it leads" } else { "that it waits" })
     }
 
-    pub(super) fn one_leads(&mut self) -> Look {
+    pub(super) fn one_leads(&mut self) -> Result<(), End> {
         let (mut leading, mut waiting, mut without) = (Vec::new(), 0, Vec::new());
-        for client in self.candidates.keys().copied().collect::<Vec<_>>() {
-            let standing = self.candidates()?.standing(client)?;
+        for (client, standing) in self.standings()? {
             match (standing.offers, standing.leads) {
-                (_, Some(_)) => leading.push(client.to_string()),
+                (_, Some(_)) => leading.push(client),
                 (true, None) => waiting += 1,
-                (false, None) => without.push(client.to_string()),
+                (false, None) => without.push(client),
             }
         }
-        let found = || {
-            let names =
-                |names: &[String]| if names.is_empty() { "nobody".to_owned() } else { names.join(" ") };
-            let without = names(&without);
-            format!("{} leading, {waiting} waiting, {without} without an offer", names(&leading))
-        };
-        hold(leading.len() == 1 && without.is_empty(), found, || {
-            "one to lead, and all others to wait".to_owned()
-        })
+        let holds = leading.len() == 1 && without.is_empty();
+        let (leading, without) = (names_or(leading, "nobody"), names_or(without, "nobody"));
+        let found = format!("{leading} leading, {waiting} waiting, {without} without an offer");
+        met(holds, found, "one to lead, and all others to wait")
     }
 
     /// Checks which clients received events from the last step. An unexpected one fails immediately, since
     /// waiting cannot undo it.
-    fn woken(&mut self, expected: &[Client]) -> Look {
-        let mut woken = Vec::new();
-        for (client, before) in self.candidates.clone() {
-            if self.candidates()?.standing(client)?.events > before {
-                woken.push(client);
-            }
+    fn woken(&mut self, expected: &[Client]) -> Result<(), End> {
+        let mut woken = self.standings()?;
+        woken.retain(|client, standing| standing.events > self.candidates[client]);
+        let (found, named) =
+            (format!("{} woken", names_or(woken.keys(), "nobody")), names_or(expected, "nobody"));
+        if woken.keys().any(|client| !expected.contains(client)) {
+            return Err(wrong(found, format!("{named} alone")));
         }
-        let names = |clients: &[Client]| match clients {
-            [] => "nobody".to_owned(),
-            clients => clients.iter().map(Client::to_string).collect::<Vec<_>>().join(" "),
-        };
-        if woken.iter().any(|client| !expected.contains(client)) {
-            return Err(wrong(format!("{} woken", names(&woken)), &format!("{} alone", names(expected))));
-        }
-        hold(woken.len() == expected.len(), || format!("{} woken", names(&woken)), || names(expected))
+        met(woken.len() == expected.len(), found, named)
     }
 
     // ---- the tree ----
 
     /// Reads a znode from a server, once the server responds.
-    pub(super) fn znode(&mut self, node: Member, path: &str) -> Result<Result<Option<Znode>, NotYet>, End> {
+    pub(super) fn znode(&mut self, node: Member, path: &str) -> Result<Option<Znode>, End> {
         self.ground.is_up(node)?;
-        match self.servers()?.znode(node, path) {
-            Ok(znode) => Ok(Ok(znode)),
-            Err(Fault::InDoubt(why) | Fault::Refused(why)) => Ok(Err(NotYet {
-                found: format!("{node}, which does not tell of {path}: {why}"),
-                expected: "its answer".to_owned(),
-            })),
-            Err(fault) => Err(fault.into()),
-        }
+        let context = format!("{node}, which does not tell of {path}: ");
+        retried(self.servers()?.znode(node, path), &context, "its answer")
     }
 
-    /// Checks that all servers that reach a majority have the same znodes.
-    pub(super) fn trees_agree(&mut self) -> Look {
-        Ok(self.agreed_tree()?.map(drop))
-    }
-
-    pub(super) fn agreed_tree(&mut self) -> Result<Result<BTreeMap<String, Znode>, NotYet>, End> {
-        let mut first: Option<(Member, BTreeMap<String, Znode>)> = None;
-        for node in self.ground.in_touch() {
-            let tree = match self.tree(node)? {
-                Ok(tree) => tree,
-                Err(not_yet) => return Ok(Err(not_yet)),
-            };
-            let Some((other, known)) = &first else {
-                first = Some((node, tree));
-                continue;
-            };
-            let paths = known.keys().chain(tree.keys());
-            if let Some(path) = paths.into_iter().find(|path| known.get(*path) != tree.get(*path)) {
-                let found = format!(
-                    "{path} {} at {other}, and {} at {node}",
-                    told(known.get(path)),
-                    told(tree.get(path))
-                );
-                return Ok(Err(NotYet { found, expected: "the same at all servers".to_owned() }));
+    /// Returns the znodes, if all servers that reach a majority have the same.
+    pub(super) fn agreed_tree(&mut self) -> Result<BTreeMap<String, Znode>, End> {
+        let nodes = self.ground.in_touch();
+        let Some((&first, others)) = nodes.split_first() else { return Ok(BTreeMap::new()) };
+        let known = self.tree(first)?;
+        for &node in others {
+            let tree = self.tree(node)?;
+            if let Some(path) =
+                known.keys().chain(tree.keys()).find(|path| known.get(*path) != tree.get(*path))
+            {
+                let (one, other) = (znode_text(known.get(path)), znode_text(tree.get(path)));
+                let found = format!("{path} {one} at {first}, and {other} at {node}");
+                return Err(not_yet(found, "the same at all servers"));
             }
         }
-        Ok(Ok(first.map(|(_, tree)| tree).unwrap_or_default()))
+        Ok(known)
     }
 
-    fn tree(&mut self, node: Member) -> Result<Result<BTreeMap<String, Znode>, NotYet>, End> {
+    fn tree(&mut self, node: Member) -> Result<BTreeMap<String, Znode>, End> {
         let mut tree = BTreeMap::new();
         let mut open = vec!["/".to_owned()];
         while let Some(path) = open.pop() {
-            let znode = match self.znode(node, &path)? {
-                Ok(Some(znode)) => znode,
-                // It was deleted after its parent was read.
-                Ok(None) => continue,
-                Err(not_yet) => return Ok(Err(not_yet)),
-            };
+            // It may have been deleted after its parent was read.
+            let Some(znode) = self.znode(node, &path)? else { continue };
             let below = |name: &String| format!("{}/{name}", path.trim_end_matches('/'));
             open.extend(znode.children.iter().map(below).filter(|path| path != OWN));
             if path != "/" {
                 tree.insert(path, znode);
             }
         }
-        Ok(Ok(tree))
+        Ok(tree)
     }
 }
 
 /// Checks that a server is at the expected stage of joining a leader.
-fn is_in(node: Member, zab: ZabView, prospect: &Prospect) -> Result<(), NotYet> {
+fn is_in(node: Member, zab: ZabView, prospect: &Prospect) -> Result<(), End> {
     let elected = || {
         zab.elected.map_or_else(|| format!("{node} looking"), |leader| format!("{leader} elected at {node}"))
     };
@@ -276,30 +196,27 @@ fn is_in(node: Member, zab: ZabView, prospect: &Prospect) -> Result<(), NotYet> 
         Prospect::Elected(who) => (zab.elected.is_some() && zab.elected == who.member(), elected()),
         _ => (zab.elected.is_none(), elected()),
     };
-    if holds { Ok(()) } else { Err(NotYet { found, expected: prospect.to_string() }) }
+    met(holds, found, prospect.to_string())
 }
 
-fn is_like(node: Member, path: &str, znode: Option<&Znode>, prospect: &Prospect) -> Result<(), NotYet> {
+fn is_like(node: Member, path: &str, znode: Option<&Znode>, prospect: &Prospect) -> Result<(), End> {
     let holds = match (prospect, znode) {
         (Prospect::Is { value, .. }, Some(znode)) => znode.value == *value,
         (Prospect::Missing(_), znode) => znode.is_none(),
         (Prospect::Children { content, .. }, Some(znode)) => content.holds(&znode.children),
         _ => false,
     };
-    if holds {
-        return Ok(());
-    }
     let found = match (prospect, znode) {
         (Prospect::Children { .. }, Some(znode)) => {
             format!("{path} with the children {} at {node}", znode.children.join(" "))
         }
-        _ => format!("{path} {} at {node}", told(znode)),
+        _ => format!("{path} {} at {node}", znode_text(znode)),
     };
-    Err(NotYet { found, expected: prospect.to_string() })
+    met(holds, found, prospect.to_string())
 }
 
 /// Describes a znode.
-pub(super) fn told(znode: Option<&Znode>) -> String {
+pub(super) fn znode_text(znode: Option<&Znode>) -> String {
     match znode {
         None => "missing".to_owned(),
         Some(Znode { value, created, modified, .. }) => {
@@ -307,8 +224,4 @@ pub(super) fn told(znode: Option<&Znode>) -> String {
             format!("{value} (created by {created:#x}, changed by {modified:#x})")
         }
     }
-}
-
-fn hold(holds: bool, found: impl FnOnce() -> String, expected: impl FnOnce() -> String) -> Look {
-    Ok(if holds { Ok(()) } else { Err(NotYet { found: found(), expected: expected() }) })
 }

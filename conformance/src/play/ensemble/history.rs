@@ -18,7 +18,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::View;
-use super::expect::told;
+use super::expect::znode_text;
 use crate::play::invariant::{Broken, broken};
 use crate::scenario::{Change, Client, Member, Role, Value};
 use crate::targets::ensemble::{Belief, Znode};
@@ -106,11 +106,8 @@ impl History {
                 let epoch = server.epoch();
                 let first = *self.leaders.entry(epoch).or_insert(*node);
                 if first != *node {
-                    return broken(
-                        "zab/safety/4",
-                        format!("{first} and {node}, both leaders in epoch {epoch}"),
-                        "one",
-                    );
+                    let found = format!("{first} and {node}, both leaders in epoch {epoch}");
+                    return broken("zab/safety/4", found, "one");
                 }
             }
             let before = self.delivered.insert(*node, server.zxid).unwrap_or(0);
@@ -172,7 +169,7 @@ impl History {
         }
         let of = |value: &Option<Value>| value.clone().unwrap_or_else(|| "that it is missing".to_owned());
         let expected = known.iter().map(of).collect::<Vec<_>>().join(", or ");
-        broken("zab/safety/8", format!("{path} {} at {node}", told(znode)), &expected)
+        broken("zab/safety/8", format!("{path} {} at {node}", znode_text(znode)), &expected)
     }
 
     /// Notes that the service is about to forcibly expire a client's session.

@@ -29,11 +29,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::ground::{Ground, Grounded, NotYet};
+use super::ground::{Ground, Grounded, not_yet, polled};
 use super::invariant::Broken;
 use super::steps::wrong;
-use super::{Act, End, Played, Scene, Verdict, caught, unsupported, verdict};
-use crate::scenario::{Client, Expectation, Line, Member, OfEnsemble, Prospect, Role, Scenario, Step, Who};
+use super::{End, Played, Verdict, unsupported, verdict};
+use crate::scenario::{Client, Line, Member, Role, Scenario, Step, Who};
 use crate::targets::ensemble::{Candidates, Lines, ServerView, Servers, Sessions, Standing, ZabView};
 use crate::targets::{Capability, Fault, System};
 use epochs::Epochs;
@@ -70,44 +70,23 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
         return schedule::play(system, scenario);
     }
     let mut player = Player::new(system, scenario);
-    let mut scenes = Vec::new();
-    for line in &scenario.steps {
-        let played = caught(|| {
+    let ended = scenario.steps.iter().find_map(|line| {
+        player.guarded(line, |player| {
             let result = player.perform(&line.step);
-            player.close(line, &mut scenes, result)
-        });
-        let verdict = match played {
-            Ok(None) => continue,
-            Ok(Some(verdict)) => verdict,
-            // Do not touch a system that panicked again.
-            Err(end) => {
-                let acts = std::mem::take(&mut player.acts);
-                scenes.push(Scene { step: line.step.to_string(), acts, ..Scene::default() });
-                verdict(line, end)
-            }
-        };
-        return Played { verdict, scenes, events: Vec::new() };
-    }
-    let agree = OfEnsemble { prospect: Prospect::TreesAgree, at: None, for_seconds: None };
-    let line = Line { line: 0, step: Step::Expect(Expectation::Ensemble(agree)) };
-    let result = player.finish();
-    let verdict = player.close(&line, &mut scenes, result).unwrap_or(Verdict::Pass);
-    let told = "in the end all servers have what was acknowledged";
-    if let Some(last) = scenes.last_mut() {
-        told.clone_into(&mut last.step);
-    }
-    let verdict = match verdict {
-        Verdict::Fail(failure) => Verdict::Fail(super::Failure { step: told.to_owned(), ..failure }),
-        other => other,
-    };
-    Played { verdict, scenes, events: Vec::new() }
+            player.close(line, result)
+        })
+    });
+    let verdict = ended.unwrap_or_else(|| {
+        let result = player.finish();
+        let verdict = player.close(&Line::unnumbered(Step::Settle), result).unwrap_or(Verdict::Pass);
+        player.ground.during("in the end all servers have what was acknowledged", verdict)
+    });
+    player.ground.played(verdict)
 }
 
 /// Plays steps on one ensemble.
 struct Player {
     ground: Ground,
-    /// The server that `leader` last resolved to.
-    former: Option<Member>,
     /// Candidate clients, each with the number of events it had received before the last non-expectation
     /// step.
     candidates: BTreeMap<Client, u64>,
@@ -118,7 +97,6 @@ struct Player {
     is_simulated: bool,
     /// With `judge: invariants`, how long a write marked `anyhow` waits.
     patience: Option<Duration>,
-    acts: Vec<Act>,
 }
 
 impl Grounded for Player {
@@ -127,20 +105,18 @@ impl Grounded for Player {
     }
 
     fn resolve(&mut self, who: Who) -> Result<Member, End> {
-        match who {
-            Who::Node(node) => Ok(node),
-            Who::Leader => {
-                let node = self.wait(|player| player.agreed_leader())?;
-                self.former = Some(node);
-                Ok(node)
+        let node = match who {
+            Who::Node(node) => return Ok(node),
+            Who::Leader => self.wait(Self::agreed_leader)?,
+            Who::Former => self
+                .ground
+                .former
+                .ok_or_else(|| wrong("`former` before any step named the leader", "leader before former"))?,
+            Who::Controller | Who::Client(_) => {
+                return Err(wrong(who.to_string(), "a server of an ensemble"));
             }
-            Who::Former => {
-                let none =
-                    || wrong("`former` before any step named the leader".to_owned(), "leader before former");
-                self.former.ok_or_else(none)
-            }
-            Who::Controller | Who::Client(_) => Err(wrong(who.to_string(), "a server of an ensemble")),
-        }
+        };
+        Ok(*self.ground.former.insert(node))
     }
 }
 
@@ -149,48 +125,34 @@ impl Player {
         let is_simulated = system.clock().is_some_and(|clock| clock.elapsed().is_some());
         Self {
             ground: Ground::new(system, scenario),
-            former: None,
             candidates: BTreeMap::new(),
             history: History::default(),
             epochs: Epochs::new(scenario),
             oracle: Oracle::new(is_simulated && scenario.config.is_empty()),
             is_simulated,
             patience: None,
-            acts: Vec::new(),
         }
     }
 
     /// Checks the whole ensemble after a step. Returns a verdict if the run is over.
-    fn close(&mut self, line: &Line, scenes: &mut Vec<Scene>, result: Result<(), End>) -> Option<Verdict> {
+    fn close(&mut self, line: &Line, result: Result<(), End>) -> Option<Verdict> {
         let mut end = result.err().map(|end| verdict(line, end));
-        let looked = self.view().map_err(End::from).and_then(|view| {
-            let judged = self.judge(&view);
-            Ok((view, judged?))
-        });
-        let view = match looked {
-            Ok((view, ())) => view,
-            Err(other) => {
-                // A violated invariant is more informative than the step that exposed it.
-                let is_broken = matches!(other, End::Broken(_));
-                if end.is_none() || is_broken && !matches!(end, Some(Verdict::Inconclusive { .. })) {
-                    end = Some(verdict(line, other));
-                }
-                self.view().unwrap_or_default()
+        let looked = self.view().map_err(End::from).and_then(|view| Ok(self.judge(&view).map(|()| view)?));
+        let view = looked.unwrap_or_else(|other| {
+            // A violated invariant is more informative than the step that exposed it.
+            let is_broken = matches!(other, End::Broken(_));
+            if end.is_none() || is_broken && !matches!(end, Some(Verdict::Inconclusive { .. })) {
+                end = Some(verdict(line, other));
             }
-        };
-        let acts = std::mem::take(&mut self.acts);
-        scenes.push(Scene { step: line.step.to_string(), acts, ensemble: Some(view), ..Scene::default() });
+            self.view().unwrap_or_default()
+        });
+        self.ground.scene(&line.step).ensemble = Some(view);
         end
     }
 
     fn judge(&mut self, view: &View) -> Result<(), Broken> {
         self.history.look(view)?;
         self.epochs.look(view, self.is_simulated)?;
-        self.believe()
-    }
-
-    /// Checks the candidates' leadership beliefs.
-    fn believe(&mut self) -> Result<(), Broken> {
         let beliefs = self.ground.system.candidates().and_then(|candidates| candidates.beliefs().ok());
         beliefs.map_or(Ok(()), |beliefs| self.history.believed(&beliefs))
     }
@@ -210,10 +172,13 @@ impl Player {
                 }
             }
         }
-        for client in self.candidates.keys().copied().collect::<Vec<_>>() {
-            view.candidates.insert(client, self.candidates()?.standing(client)?);
-        }
+        view.candidates = self.standings()?;
         Ok(view)
+    }
+
+    fn standings(&mut self) -> Result<BTreeMap<Client, Standing>, Fault> {
+        let clients: Vec<Client> = self.candidates.keys().copied().collect();
+        clients.into_iter().map(|client| Ok((client, self.candidates()?.standing(client)?))).collect()
     }
 
     /// Checks that every server that reaches a majority has all acknowledged writes at the end.
@@ -221,11 +186,11 @@ impl Player {
         if self.ground.system.servers().is_none() {
             return Ok(());
         }
-        if self.agreed_leader()?.is_err() {
+        if polled(self.agreed_leader())?.is_err() {
             self.epochs.thaw();
             self.mend()?;
         }
-        self.wait(|player| player.trees_agree())?;
+        self.wait(Self::agreed_tree)?;
         let nodes = self.ground.in_touch();
         for path in self.history.paths() {
             for node in &nodes {
@@ -237,26 +202,20 @@ impl Player {
     }
 
     /// Returns the leader, if all servers that reach a majority are serving and one of them leads.
-    fn agreed_leader(&mut self) -> Result<Result<Member, NotYet>, End> {
-        let expected = || "one leader, named by all servers that reach a majority".to_owned();
+    fn agreed_leader(&mut self) -> Result<Member, End> {
+        const EXPECTED: &str = "one leader, named by all servers that reach a majority";
         let mut leader = None;
         for node in self.ground.in_touch() {
-            let view = self.servers()?.server(node)?;
-            match view.map(|view| view.role) {
-                Some(Role::Leader) if leader.is_none() => leader = Some(node),
-                Some(Role::Follower | Role::Observer) => {}
-                role => {
-                    let found = match role {
-                        Some(Role::Leader) => format!("{node}, which leads as another does"),
-                        Some(role) => format!("{node}, which is {}", role.word()),
-                        None => format!("{node}, which does not answer"),
-                    };
-                    return Ok(Err(NotYet { found, expected: expected() }));
-                }
-            }
+            let found = match self.servers()?.server(node)?.map(|view| view.role) {
+                Some(Role::Follower | Role::Observer) => continue,
+                Some(Role::Leader) if leader.replace(node).is_none() => continue,
+                Some(Role::Leader) => format!("{node}, which leads as another does"),
+                Some(role) => format!("{node}, which is {}", role.word()),
+                None => format!("{node}, which does not answer"),
+            };
+            return Err(not_yet(found, EXPECTED));
         }
-        let none = || NotYet { found: "no server that leads".to_owned(), expected: expected() };
-        Ok(leader.ok_or_else(none))
+        leader.ok_or_else(|| not_yet("no server that leads", EXPECTED))
     }
 
     // ---- access to the target ----

@@ -16,7 +16,7 @@ use crate::targets::ensemble::tree::{Entry, REFUSALS, Tree};
 /// Maximum number of possible trees. A request that would exceed it is treated as in doubt.
 const TREES_MAX: usize = 32;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Oracle {
     trees: Vec<Tree>,
     /// Top-level names that are not checked.
@@ -37,14 +37,7 @@ fn top(path: &str) -> &str {
 impl Oracle {
     pub(super) fn new(is_calm: bool) -> Self {
         let unknown = ["zookeeper", "election"].map(str::to_owned).into();
-        Self {
-            trees: vec![Tree::default()],
-            unknown,
-            numbered: Vec::new(),
-            sessions: BTreeMap::new(),
-            opened: 0,
-            is_calm,
-        }
+        Self { trees: vec![Tree::default()], unknown, is_calm, ..Self::default() }
     }
 
     /// Notes that a client abandons its session. Its znodes may linger unless the service confirmed the
@@ -148,11 +141,8 @@ impl Oracle {
                 }
                 Some(znode) if znode.value == entry.value && znode.ephemeral == entry.owner.is_some() => {}
                 znode => {
-                    return broken(
-                        "zab/safety/8",
-                        format!("{path} {}", super::expect::told(znode)),
-                        &format!("{:?}, as was acknowledged", entry.value),
-                    );
+                    let found = format!("{path} {}", super::expect::znode_text(znode));
+                    return broken("zab/safety/8", found, format!("{:?}, as was acknowledged", entry.value));
                 }
             }
         }

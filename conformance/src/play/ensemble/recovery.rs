@@ -2,7 +2,7 @@
 //! have kept its guarantees.
 
 use super::schedule::{Schedule, remove_one};
-use super::{NotYet, Outcome, REQUEST};
+use super::{Outcome, REQUEST};
 use crate::play::ground::{Grounded, LOOK};
 use crate::play::invariant::Broken;
 use crate::play::post::Postal;
@@ -18,8 +18,12 @@ const SIMULATED_FACTOR: u32 = 3;
 /// The result of one check of a condition.
 type Look = Result<Result<(), Broken>, End>;
 
-fn under<T>(invariant: &'static str, looked: Result<T, NotYet>) -> Result<T, Broken> {
-    looked.map_err(|NotYet { found, expected }| Broken { invariant, found, expected })
+/// Makes an expectation that is not met yet the violation of a clause.
+fn under<T>(invariant: &'static str, looked: Result<T, End>) -> Result<Result<T, Broken>, End> {
+    match looked {
+        Err(End::NotYet { found, expected }) => Ok(Err(Broken { invariant, found, expected })),
+        looked => looked.map(Ok),
+    }
 }
 
 impl Schedule {
@@ -33,7 +37,7 @@ impl Schedule {
             let mut attempts = 0;
             self.eventually(|schedule| schedule.commits(&mut attempts))?;
             self.eventually(|Self { player, .. }| {
-                Ok(under("zab/safety/1", player.agreed_tree()?).and_then(|tree| player.oracle.allows(&tree)))
+                Ok(under("zab/safety/1", player.agreed_tree())?.and_then(|tree| player.oracle.allows(&tree)))
             })?;
         }
         // Each candidate must get to lead in turn, since that is the only way a lost watch shows up.
@@ -72,23 +76,16 @@ impl Schedule {
     /// Checks that all servers are serving and that a new write is acknowledged.
     fn commits(&mut self, attempts: &mut u32) -> Look {
         const CLAUSE: &str = "zab/liveness/1";
-        if let Err(broken) = under(CLAUSE, self.player.agreed_leader()?) {
+        if let Err(broken) = under(CLAUSE, self.player.agreed_leader())? {
             return Ok(Err(broken));
         }
         *attempts += 1;
-        let create = Change::Create {
-            path: format!("/recovered-{attempts}"),
-            value: String::new(),
-            ephemeral: false,
-            sequential: false,
-        };
-        self.player.perform(&Step::Client(Deed::Change(Changes {
-            client: LAST,
-            changes: vec![create],
-            fate: Fate::Anyhow,
-        })))?;
+        let (path, value) = (format!("/recovered-{attempts}"), String::new());
+        let changes = vec![Change::Create { path, value, ephemeral: false, sequential: false }];
+        let write = Changes { client: LAST, changes, fate: Fate::Anyhow };
+        self.player.perform(&Step::Client(Deed::Change(write)))?;
         self.player.patience = self.player.patience.map(|patience| REQUEST.min(patience * 2));
-        Ok(match self.player.acts.last() {
+        Ok(match self.player.ground.acts.last() {
             Some(Act::Changed(changed)) if !matches!(changed.outcome, Outcome::Acknowledged { .. }) => {
                 let found = format!("a new write {}: {}", changed.outcome, changed.told);
                 Err(Broken { invariant: CLAUSE, found, expected: "its acknowledgement".to_owned() })
@@ -99,7 +96,7 @@ impl Schedule {
 
     /// Checks that one candidate leads, and stops it.
     fn hands_over(&mut self) -> Look {
-        if let Err(broken) = under("zk-election/liveness/1", self.player.one_leads()?) {
+        if let Err(broken) = under("zk-election/liveness/1", self.player.one_leads())? {
             return Ok(Err(broken));
         }
         for (client, standing) in self.player.view()?.candidates {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::{Player, View};
 use crate::play::ground::Grounded;
 use crate::play::post::Postal;
-use crate::play::{Act, End, Improvised, Played, Scene, Verdict, caught, open, verdict};
+use crate::play::{Act, BEGINNING, End, Improvised, Played, Verdict, caught, open, verdict};
 use crate::scenario::{
     Client, Deed, Expectation, Kind, Letter, Line, Member, Post, Role, Scenario, Step, Who,
 };
@@ -28,7 +28,6 @@ pub(crate) struct Schedule {
     observers: Vec<Member>,
     /// Whether scenes are recorded for a story.
     records: bool,
-    scenes: Vec<Scene>,
     restarted: BTreeSet<Member>,
     pub(super) isolated: BTreeSet<Client>,
     pub(super) letters: Vec<Letter>,
@@ -48,8 +47,7 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
     let mut schedule = Schedule::new(system, scenario, true);
     scenario.steps.iter().for_each(|line| schedule.take(line));
     schedule.finish();
-    let Schedule { verdict, scenes, taken, .. } = schedule;
-    Improvised { played: Played { verdict, scenes, events: Vec::new() }, taken }.judged()
+    Improvised { played: schedule.player.ground.played(schedule.verdict), taken: schedule.taken }.judged()
 }
 
 impl Schedule {
@@ -66,7 +64,6 @@ impl Schedule {
             player: Player::new(system, head),
             observers: head.observers.clone(),
             records,
-            scenes: Vec::new(),
             restarted: BTreeSet::new(),
             isolated: BTreeSet::new(),
             letters: Vec::new(),
@@ -78,9 +75,9 @@ impl Schedule {
             verdict: Verdict::Pass,
         };
         schedule.player.patience = Some(schedule.pace().0);
-        schedule.phase("the beginning", |_| Ok(()));
+        schedule.phase(BEGINNING, |_| Ok(()));
         if schedule.verdict == Verdict::Pass {
-            schedule.scenes.clear();
+            schedule.player.ground.scenes.clear();
         }
         schedule
     }
@@ -94,19 +91,16 @@ impl Schedule {
         self.judged(line, |schedule| {
             let step = &line.step;
             if let Some(why) = schedule.obstacle(step) {
-                schedule.player.acts.push(Act::PassedOver(why.to_owned()));
+                schedule.player.ground.acts.push(Act::PassedOver(why.to_owned()));
                 return Ok(());
             }
             schedule.taken.push(step.clone());
             let why = match schedule.perform(step) {
                 Err(end) if matches!(step, Step::Expect(_)) => return Err(end),
-                Err(End::Wrong { found, expected }) => format!("found {found}, expected {expected}"),
-                Err(End::Fault(fault @ (Fault::Refused(_) | Fault::InDoubt(_) | Fault::Unsupported(_)))) => {
-                    fault.to_string()
-                }
-                other => return other,
+                Err(end) => end.reason_to_skip()?,
+                Ok(()) => return Ok(()),
             };
-            schedule.player.acts.push(Act::PassedOver(why));
+            schedule.player.ground.acts.push(Act::PassedOver(why));
             Ok(())
         });
     }
@@ -122,12 +116,7 @@ impl Schedule {
             return;
         }
         self.judged(&Line { line: 0, step: Step::Heal { node: None } }, act);
-        if let Some(scene) = self.scenes.last_mut() {
-            name.clone_into(&mut scene.step);
-        }
-        if let Verdict::Fail(failure) = &mut self.verdict {
-            name.clone_into(&mut failure.step);
-        }
+        self.verdict = self.player.ground.during(name, self.verdict.clone());
     }
 
     fn judged(&mut self, line: &Line, act: impl FnOnce(&mut Self) -> Result<(), End>) {
@@ -140,13 +129,13 @@ impl Schedule {
             let looked = if matches!(line.step, Step::Hold(_)) { Ok(()) } else { self.look() };
             result.and(looked)
         });
-        if let Err(end) = result.and_then(|result| result) {
+        if let Err(end) = result.flatten() {
             self.verdict = verdict(line, end);
         }
-        self.acts = std::mem::take(&mut self.player.acts);
+        self.acts = std::mem::take(&mut self.player.ground.acts);
         if self.records {
-            let (step, acts) = (line.step.to_string(), self.acts.clone());
-            self.scenes.push(Scene { step, acts, ensemble: Some(self.view.clone()), ..Scene::default() });
+            let scene = self.player.ground.scene(&line.step);
+            (scene.acts, scene.ensemble) = (self.acts.clone(), Some(self.view.clone()));
         }
     }
 
@@ -283,13 +272,8 @@ impl Schedule {
     /// Returns a running server's state, if the target reports its epochs.
     pub(crate) fn peer(&self, node: Member) -> Option<Peer> {
         let (observes, restarted) = (self.observers.contains(&node), self.restarted.contains(&node));
-        Some(Peer {
-            node,
-            zab: *self.view.zab.get(&node)?,
-            serves: self.view.serves(node),
-            observes,
-            restarted,
-        })
+        let (zab, serves) = (*self.view.zab.get(&node)?, self.view.serves(node));
+        Some(Peer { node, zab, serves, observes, restarted })
     }
 }
 

@@ -1,8 +1,8 @@
 //! Implements ensemble steps in terms of a target's individual acts.
 
 use super::history::{Changed, Outcome};
-use super::{NotYet, Player, REQUEST};
-use crate::play::ground::{Grounded, LOOK};
+use super::{Player, REQUEST};
+use crate::play::ground::{Grounded, LOOK, met};
 use crate::play::post::Postal;
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
@@ -18,15 +18,9 @@ pub(super) fn notice(rumour: &Rumour, own: &ZabView) -> Notice {
         Some(Term { base: Base::Current, plus }) => current.saturating_add_signed(*plus),
         Some(Term { plus, .. }) => u64::try_from(*plus).unwrap_or(0),
     };
-    Notice {
-        from,
-        to,
-        state,
-        leader,
-        round: number(&rumour.round, own.round),
-        epoch: number(&rumour.epoch, own.current),
-        zxid: number(&rumour.zxid, own.logged),
-    }
+    let round = number(&rumour.round, own.round);
+    let (epoch, zxid) = (number(&rumour.epoch, own.current), number(&rumour.zxid, own.logged));
+    Notice { from, to, state, leader, round, epoch, zxid }
 }
 
 impl Player {
@@ -35,10 +29,8 @@ impl Player {
         if let Step::Expect(expectation) = step {
             return self.expect(expectation);
         }
-        for client in self.candidates.keys().copied().collect::<Vec<_>>() {
-            let events = self.candidates()?.standing(client)?.events;
-            self.candidates.insert(client, events);
-        }
+        self.candidates =
+            self.standings()?.into_iter().map(|(client, standing)| (client, standing.events)).collect();
         self.epochs.before(step);
         self.oracle.is_calm &= matches!(
             step,
@@ -64,7 +56,7 @@ impl Player {
             Step::Rumour(rumour) => self.spread(rumour),
             Step::Client(deed) => self.client(deed),
             step if self.perform_on_ground(step)? || self.perform_on_post(step)? => Ok(()),
-            _ => Err(wrong("a step of others".to_owned(), "one of ensembles")),
+            _ => Err(wrong("a step of others", "one of ensembles")),
         }
     }
 
@@ -115,12 +107,9 @@ impl Player {
         }
     }
 
-    pub(super) fn is_held(&mut self, letter: Letter) -> Result<Result<(), NotYet>, End> {
-        let not_yet = || NotYet {
-            found: "nothing of the kind held back".to_owned(),
-            expected: format!("{letter}; add a `hold` step before it is sent"),
-        };
-        Ok(if self.lines()?.is_held(letter)? { Ok(()) } else { Err(not_yet()) })
+    pub(super) fn is_held(&mut self, letter: Letter) -> Result<(), End> {
+        let expected = format!("{letter}; add a `hold` step before it is sent");
+        met(self.lines()?.is_held(letter)?, "nothing of the kind held back", expected)
     }
 
     /// Makes a client a candidate. Waits for its offer if a majority of servers could accept it and none of
@@ -133,9 +122,7 @@ impl Player {
         }
         self.wait(|player| {
             let offers = player.candidates()?.standing(client)?.offers || player.holds_any(client)?;
-            let not_yet =
-                || NotYet { found: format!("{client} without an offer"), expected: "its offer".to_owned() };
-            Ok(if offers { Ok(()) } else { Err(not_yet()) })
+            met(offers, format!("{client} without an offer"), "its offer")
         })
     }
 
@@ -166,7 +153,7 @@ impl Player {
         };
         let changed = Changed { client: *client, changes: changes.clone(), outcome, told: told.clone() };
         let judged = self.history.changed(&changed).and_then(|()| self.oracle.changed(&changed));
-        self.acts.push(Act::Changed(changed));
+        self.ground.acts.push(Act::Changed(changed));
         judged?;
         let is_as_said = match (fate, outcome) {
             (Fate::Anyhow, _)

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::history::{Changed, History, Outcome};
 use super::{Epochs, Oracle, ServerView, View, ZabView};
-use crate::play::{Verdict, play};
+use crate::play::play;
 use crate::scenario::{Change, Changes, Client, Deed, Fate, Member, Role, Step, parse};
 use crate::targets::ensemble::{Belief, Znode};
 use crate::targets::reference::Reference;
@@ -84,28 +84,21 @@ fn two_candidates_lead_at_once_only_after_the_first_was_expired() {
 
 /// Plays these steps on the reference and returns the failure message, if any.
 fn failure(steps: &str) -> Option<String> {
-    let scenario =
-        parse(&format!("title: t\nwithin: 5s\nensemble: n1 n2 n3\n{steps}")).expect("it makes sense");
-    match play(&scenario, &mut Reference::default(), 1).verdict {
-        Verdict::Pass => None,
-        Verdict::Fail(failure) => Some(failure.to_string()),
-        other => panic!("{other:?}"),
-    }
+    crate::play::tests::failure_on_reference(&format!("title: t\nwithin: 5s\nensemble: n1 n2 n3\n{steps}"))
+}
+
+#[track_caller]
+fn passes(steps: &str) {
+    assert_eq!(failure(steps), None);
 }
 
 #[test]
 fn what_is_held_on_a_connection_holds_what_follows_it() {
     let held = "connect c1 to n2\nhold proposal n3 -> n1\ncreate c1 /a x\nexpect held proposal n3 -> n1\n";
-    assert_eq!(
-        failure(&format!("{held}expect /a missing at n1\nset c1 /a y\nexpect /a missing at n1 for 1s\n")),
-        None
-    );
-    assert_eq!(
-        failure(&format!("{held}set c1 /a y\ndeliver proposal n3 -> n1\nexpect /a is y at n1\n")),
-        None
-    );
+    passes(&format!("{held}expect /a missing at n1\nset c1 /a y\nexpect /a missing at n1 for 1s\n"));
+    passes(&format!("{held}set c1 /a y\ndeliver proposal n3 -> n1\nexpect /a is y at n1\n"));
     // Dropping it closes the connection, and n1 reconnects.
-    assert_eq!(failure(&format!("{held}drop proposal n3 -> n1\nexpect /a is x at n1\n")), None);
+    passes(&format!("{held}drop proposal n3 -> n1\nexpect /a is x at n1\n"));
 }
 
 #[test]
@@ -123,39 +116,30 @@ fn flush_that_is_held_is_lost_with_the_machine_and_not_with_the_process() {
     // The others are paused, so only n3 has the write, in memory.
     let held = "connect c1 to n3\npause n1; pause n2\nhold flush n3 -> n3\ncreate c1 /a x fails\n";
     let end = "restart n1; restart n2; start n3\nexpect leader n3\n";
-    assert_eq!(failure(&format!("{held}kill n3\n{end}expect /a is x\n")), None);
-    assert_eq!(failure(&format!("{held}crash n3\n{end}expect /a missing\n")), None);
+    passes(&format!("{held}kill n3\n{end}expect /a is x\n"));
+    passes(&format!("{held}crash n3\n{end}expect /a missing\n"));
 }
 
 #[test]
 fn link_that_is_cut_stops_one_way_and_goes_on_when_it_is_healed() {
-    assert_eq!(
-        failure(
-            "connect c1 to n2\ncut n3 -> n1\ncreate c1 /a x\nexpect /a missing at n1\nheal\nexpect /a is x at n1\n"
-        ),
-        None
+    passes(
+        "connect c1 to n2\ncut n3 -> n1\ncreate c1 /a x\nexpect /a missing at n1\nheal\nexpect /a is x at n1\n",
     );
-    assert_eq!(
-        failure("isolate n3\nexpect leader not n3\nexpect n3 unattached\nheal\nexpect n3 follower\n"),
-        None
-    );
+    passes("isolate n3\nexpect leader not n3\nexpect n3 unattached\nheal\nexpect n3 follower\n");
 }
 
 #[test]
 fn session_ends_with_its_client_and_takes_its_nodes() {
     let created = "create c1 /e x ephemeral\ncreate c2 /p x\n";
-    assert_eq!(failure(&format!("{created}stop c1\nexpect /e missing\nexpect /p is x\n")), None);
-    assert_eq!(failure(&format!("{created}kill c1\nexpect /e is x for 1s\nexpect /e missing\n")), None);
-    assert_eq!(failure(&format!("{created}expire c1\nexpect /e missing\ncreate c1 /f x ephemeral\n")), None);
+    passes(&format!("{created}stop c1\nexpect /e missing\nexpect /p is x\n"));
+    passes(&format!("{created}kill c1\nexpect /e is x for 1s\nexpect /e missing\n"));
+    passes(&format!("{created}expire c1\nexpect /e missing\ncreate c1 /f x ephemeral\n"));
 }
 
 #[test]
 fn refusals_are_told_by_their_names() {
-    assert_eq!(
-        failure(
-            "create c1 /a x\ncreate c1 /a x refused NODEEXISTS\nmulti c1 create /b x & delete /c refused NONODE\nexpect /b missing\n"
-        ),
-        None
+    passes(
+        "create c1 /a x\ncreate c1 /a x refused NODEEXISTS\nmulti c1 create /b x & delete /c refused NONODE\nexpect /b missing\n",
     );
     let found = failure("set c1 /a x\n");
     assert!(found.as_ref().is_some_and(|told| told.contains("found it refused NONODE")), "{found:?}");
@@ -226,24 +210,21 @@ fn half_of_the_voters_carry_no_epoch_and_no_transaction() {
 #[test]
 fn schedule_passes_over_faults_that_zab_does_not_tolerate() {
     let steps = "judge: invariants\ncreate c1 /a x\nwipe n1; wipe n2; wipe n3; start n1\n";
-    assert_eq!(failure(steps), None);
+    passes(steps);
     assert!(failure(&format!("{steps}expect /a missing")).is_some_and(|told| told.starts_with("line 7")));
 }
 
 #[test]
 fn writes_behind_a_sync_are_answered_when_committed_in_one_batch() {
     let writes = "set c1 /a y anyhow\n".repeat(12);
-    assert_eq!(
-        failure(&format!(
-            "judge: invariants\nconnect c1 to n3\ncreate c1 /a x\nhold ack n1 -> n3; hold ack n2 -> n3\nhold flush n1 -> n1; hold flush n2 -> n2\n{writes}"
-        )),
-        None
-    );
+    passes(&format!(
+        "judge: invariants\nconnect c1 to n3\ncreate c1 /a x\nhold ack n1 -> n3; hold ack n2 -> n3\nhold flush n1 -> n1; hold flush n2 -> n2\n{writes}"
+    ));
 }
 
 #[test]
 fn second_snapshot_survives_the_discarding_of_the_first() {
     let first = "create c1 /a x\nhold flush n1 -> n1; wipe n1; expect held flush n1 -> n1\n";
     let second = "hold ping n3 -> n1; hold snap n3 -> n1; drop ping n3 -> n1; deliver snap n3 -> n1\n";
-    assert_eq!(failure(&format!("{first}{second}deliver flush n1 -> n1\nexpect /a is x at n1")), None);
+    passes(&format!("{first}{second}deliver flush n1 -> n1\nexpect /a is x at n1"));
 }

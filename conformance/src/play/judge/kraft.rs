@@ -28,11 +28,8 @@ impl StepJudge {
             _ => {}
         }
         if self.is_wiped(*node) && self.can(Capability::DirectoryIds) {
-            let was_added = self
-                .ledger
-                .as_ref()
-                .zip(after.membership.as_ref())
-                .is_some_and(|(ledger, own)| ledger.ever_lists(own.me));
+            let voters = self.ledger.as_ref().zip(after.membership.as_ref());
+            let was_added = voters.is_some_and(|(ledger, own)| ledger.ever_lists(own.me));
             if !was_added && (after.voted.is_some() || matches!(after.role, Role::Candidate | Role::Leader)) {
                 return broken(
                     "kraft/epoch/3",
@@ -48,11 +45,8 @@ impl StepJudge {
         if let (Role::Follower, Some(leader)) = (after.role, after.leader)
             && self.leaders.get(&after.epoch).is_none_or(|(elected, _)| *elected != leader)
         {
-            return broken(
-                "kraft/epoch/4",
-                format!("{}, following {leader}", found()),
-                "only the epoch's leader to be followed",
-            );
+            let found = format!("{}, following {leader}", found());
+            return broken("kraft/epoch/4", found, "only the epoch's leader to be followed");
         }
         if after.role == Role::Candidate
             && after.epoch > before.epoch
@@ -83,30 +77,11 @@ impl StepJudge {
         stamp: &Stamp,
     ) -> Result<(), Broken> {
         let (kind, from, epoch) = (stamp.post.kind, stamp.post.from, stamp.sender.epoch);
-        let found = || {
-            format!(
-                "{node} {} in epoch {} after {} of epoch {epoch} from {from}",
-                after.role.word(),
-                after.epoch,
-                kind.word()
-            )
-        };
-        if epoch < before.epoch {
-            let same = (before.role, before.epoch, before.voted) == (after.role, after.epoch, after.voted);
-            return if same || kind == Kind::Flush {
-                Ok(())
-            } else {
-                broken("kraft/vote/4", found(), "a message of an older epoch to change nothing")
-            };
-        }
-        if stamp.pre_vote && kind == Kind::Vote {
-            let bound = after.voted.is_some() && (before.epoch, before.voted) != (after.epoch, after.voted);
-            return if bound {
-                broken("kraft/prevote/1", found(), "a pre-vote to bind nobody")
-            } else {
-                Ok(())
-            };
-        }
+        let (role, now, word) = (after.role.word(), after.epoch, kind.word());
+        let found = || format!("{node} {role} in epoch {now} after {word} of epoch {epoch} from {from}");
+        let is_unchanged =
+            (before.role, before.epoch, before.voted) == (after.role, after.epoch, after.voted);
+        let is_bound = after.voted.is_some() && (before.epoch, before.voted) != (after.epoch, after.voted);
         let is_news = epoch > before.epoch;
         // With voter changes, an observer may be a voter without knowing it (`kraft/voters/6`).
         let is_idle_observer =
@@ -117,6 +92,14 @@ impl StepJudge {
                 && !self.leaders.contains_key(&epoch);
         let deserves = stamp.sender.tail().zip(before.tail()).is_some_and(|(theirs, mine)| theirs >= mine);
         match kind {
+            _ if epoch < before.epoch && (is_unchanged || kind == Kind::Flush) => Ok(()),
+            _ if epoch < before.epoch => {
+                broken("kraft/vote/4", found(), "a message of an older epoch to change nothing")
+            }
+            Kind::Vote if stamp.pre_vote && is_bound => {
+                broken("kraft/prevote/1", found(), "a pre-vote to bind nobody")
+            }
+            Kind::Vote if stamp.pre_vote => Ok(()),
             Kind::Vote | Kind::Announcement | Kind::Resignation if after.epoch < epoch => {
                 broken("kraft/epoch/1", found(), "it to adopt the later epoch")
             }

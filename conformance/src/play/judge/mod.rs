@@ -18,7 +18,7 @@ use std::rc::Rc;
 
 use super::Views;
 use super::invariant::{Broken, broken};
-use super::steps::post_of;
+use super::steps::{entry_at, post_of};
 use crate::scenario::{Kind, Member, Post, Role};
 use crate::targets::design::Design;
 use crate::targets::voters::VoterView;
@@ -49,7 +49,7 @@ impl Deref for Seen {
 
 impl Seen {
     pub(crate) fn entry(&self, offset: u64) -> Option<&Entry> {
-        self.log.get(offset.checked_sub(self.log_start)? as usize)
+        entry_at(self, offset)
     }
 
     /// Whether it has this entry, or a snapshot that covers the offset.
@@ -308,13 +308,8 @@ impl StepJudge {
             let reported = self.ledger.as_ref().zip(self.reported.get(&member));
             let membership =
                 reported.map(|(ledger, voters)| ledger.membership(member, node.disk, view, voters));
-            node.states.push(Rc::new(Seen {
-                view: view.clone(),
-                since: self.looks,
-                prospective,
-                restarted,
-                membership,
-            }));
+            let state = Seen { view: view.clone(), since: self.looks, prospective, restarted, membership };
+            node.states.push(Rc::new(state));
         } else if matches!(trigger, Trigger::Other) {
             return None;
         }
@@ -381,13 +376,10 @@ impl StepJudge {
             return;
         }
         // A node that finds its leader and appends records in one step may have fetched in between.
+        let differs = |last: &Rc<Seen>| (last.epoch, last.role) != (sender.epoch, sender.role);
         let joined = sender.since == self.looks
             && self.can.contains(&Capability::Pull)
-            && node
-                .states
-                .iter()
-                .nth_back(1)
-                .is_some_and(|last| (last.epoch, last.role) != (sender.epoch, sender.role));
+            && node.states.iter().nth_back(1).is_some_and(differs);
         let acknowledges = node.wiped.is_none() && !joined;
         match post.kind {
             Kind::Flush => node.flushing = true,

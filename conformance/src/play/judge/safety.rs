@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use super::{Broken, Membership, Seen, Stamp, StepJudge, Transition, Trigger, broken};
-use crate::play::steps::told;
+use super::{Broken, Membership, Node, Seen, Stamp, StepJudge, Transition, Trigger, broken};
+use crate::play::steps::log_text;
 use crate::scenario::{Kind, Member, Role};
 use crate::targets::Capability;
 
@@ -97,7 +97,8 @@ impl StepJudge {
             && let (Some(theirs), Some(mine)) = (asking.tail(), before.tail())
             && theirs < mine
         {
-            let found = format!("{node} with {}, voting for {candidate} with {}", told(before), told(asking));
+            let found =
+                format!("{node} with {}, voting for {candidate} with {}", log_text(before), log_text(asking));
             return broken("kraft/vote/2", found, "a vote only for a log at least as up to date");
         }
         Ok(())
@@ -115,11 +116,8 @@ impl StepJudge {
             return Ok(());
         }
         let found = format!("{node} leading epoch {epoch} with the votes of {} at most", votes.join(" "));
-        broken(
-            "kraft/vote/5",
-            found,
-            &format!("votes of that epoch from more than half of {}", self.voters_text(after)),
-        )
+        let expected = format!("votes of that epoch from more than half of {}", self.voters_text(after));
+        broken("kraft/vote/5", found, expected)
     }
 
     /// Checks the first node that reports an entry as committed.
@@ -132,23 +130,17 @@ impl StepJudge {
         let leads = after.role == Role::Leader;
         if entry.epoch != epoch && entry.epoch != before.epoch {
             // An entry on every node can never be overwritten (Raft 5.4.2).
-            if self
-                .nodes
-                .values()
-                .all(|one| one.states.last().is_some_and(|state| state.holds(offset, entry)))
-            {
+            let holds = |one: &Node| one.states.last().is_some_and(|state| state.holds(offset, entry));
+            if self.nodes.values().all(holds) {
                 return Ok(());
             }
             let found =
                 format!("{node} in epoch {epoch}, committing offset {offset} of epoch {}", entry.epoch);
-            return match leads {
-                true => broken(
-                    "kraft/commit/1",
-                    found,
-                    "older entries to be committed only with one of its own epoch",
-                ),
-                false => broken("kraft/commit/5", found, "no commit that a leader has not made"),
+            let (clause, expected) = match leads {
+                true => ("kraft/commit/1", "older entries to be committed only with one of its own epoch"),
+                false => ("kraft/commit/5", "no commit that a leader has not made"),
             };
+            return broken(clause, found, expected);
         }
         let acknowledged =
             self.witnesses(*node, after, |state| state.epoch == entry.epoch && state.holds(offset, entry));
@@ -172,17 +164,15 @@ impl StepJudge {
         if before.log_end() == after.log_end() && before.is_prefix_of(after) {
             return Ok(());
         }
-        let change =
-            || format!("{node} in epoch {}, going from {} to {}", after.epoch, told(before), told(after));
+        let change = || {
+            format!("{node} in epoch {}, going from {} to {}", after.epoch, log_text(before), log_text(after))
+        };
         if let Trigger::Message(stamp) = trigger
             && stamp.post.kind == Kind::Records
             && stamp.sender.epoch < before.epoch
         {
-            return broken(
-                "kraft/fetch/2",
-                change(),
-                &format!("a message of epoch {} to be ignored", stamp.sender.epoch),
-            );
+            let expected = format!("a message of epoch {} to be ignored", stamp.sender.epoch);
+            return broken("kraft/fetch/2", change(), expected);
         }
         if let Some(last) = after.log.last() {
             if last.epoch > after.epoch {

@@ -13,16 +13,7 @@ type Clause = Option<&'static str>;
 
 impl Stage {
     fn of(voters: u8) -> Self {
-        let blank = NodeView {
-            role: Role::Unattached,
-            epoch: 0,
-            leader: None,
-            voted: None,
-            log_start: 0,
-            log: Vec::new(),
-            committed: 0,
-        };
-        let views = (1..=voters).map(|node| (Member(node), Some(blank.clone()))).collect();
+        let views = (1..=voters).map(|node| (Member(node), Some(crate::admission::blank()))).collect();
         let judge = StepJudge::new([Capability::Messages, Capability::Votes].into(), false);
         let mut stage = Self { judge, views, sent: 0 };
         assert_eq!(stage.set(1, |_| {}), None);
@@ -65,12 +56,8 @@ impl Stage {
         };
         self.set(node, vote(Role::Candidate)).or_else(|| {
             voters.iter().find_map(|voter| {
-                self.tell(Kind::Vote, node, *voter, vote(Role::Unattached)).or(self.tell(
-                    Kind::VoteAnswer,
-                    *voter,
-                    node,
-                    |_| {},
-                ))
+                let asked = self.tell(Kind::Vote, node, *voter, vote(Role::Unattached));
+                asked.or(self.tell(Kind::VoteAnswer, *voter, node, |_| {}))
             })
         })
     }

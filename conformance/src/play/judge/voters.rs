@@ -65,6 +65,11 @@ impl Membership {
     }
 }
 
+/// The voter sets in a node's log.
+fn records(state: &Seen) -> impl Iterator<Item = &VotersRecord> {
+    state.membership.iter().flat_map(|own| &own.reported.records)
+}
+
 impl Ledger {
     pub(in crate::play) fn new(scenario: &Scenario) -> Self {
         let voters = scenario.quorum.iter().filter(|node| !scenario.observers.contains(node));
@@ -106,7 +111,7 @@ impl Ledger {
         let known = self.epochs.last_key_value().map_or(0, |(offset, _)| offset + 1);
         self.epochs
             .extend((known..state.committed).filter_map(|offset| Some((offset, state.entry(offset)?.epoch))));
-        for VotersRecord { offset, voters } in state.membership.iter().flat_map(|own| &own.reported.records) {
+        for VotersRecord { offset, voters } in records(state) {
             let Some(entry) = state.entry(*offset) else { continue };
             self.written.entry((*offset, entry.epoch)).or_insert_with(|| voters.clone());
             if *offset < state.committed {
@@ -129,13 +134,8 @@ impl StepJudge {
         let is_uncommitted = |state: &Seen, record: &VotersRecord| {
             state.entry(record.offset).map(|entry| &entry.epoch) != ledger.epochs.get(&record.offset)
         };
-        let is_pending = self.nodes.values().filter_map(|node| node.states.last()).any(|state| {
-            state
-                .membership
-                .iter()
-                .flat_map(|own| &own.reported.records)
-                .any(|record| is_uncommitted(state, record))
-        });
+        let mut states = self.nodes.values().filter_map(|node| node.states.last());
+        let is_pending = states.any(|state| records(state).any(|record| is_uncommitted(state, record)));
         Some((intact.map(|voter| voter.node).collect(), voters.len(), is_pending))
     }
 }
@@ -159,7 +159,7 @@ impl StepJudge {
                 None => self.change(step, own, record)?,
                 Some(first) if *first == record.voters => {}
                 Some(first) => {
-                    return broken("kraft/safety/3", found(), &format!("{}, as before", set_text(first)));
+                    return broken("kraft/safety/3", found(), format!("{}, as before", set_text(first)));
                 }
             }
         }
@@ -167,12 +167,8 @@ impl StepJudge {
         let campaigns =
             after.role == Role::Candidate && (before.role, before.epoch) != (after.role, after.epoch);
         if (campaigns || after.role == Role::Leader) && !own.may_lead() {
-            let found = format!(
-                "{node} {} in epoch {}, with the voters {}",
-                after.role.word(),
-                after.epoch,
-                set_text(own.voters())
-            );
+            let (role, voters) = (after.role.word(), set_text(own.voters()));
+            let found = format!("{node} {role} in epoch {}, with the voters {voters}", after.epoch);
             return match campaigns {
                 true => broken("kraft/observers/1", found, "only voters to campaign"),
                 false => broken("kraft/voters/4", found, "a leader to resign once its removal is committed"),
@@ -200,7 +196,7 @@ impl StepJudge {
             Some(_) => ("kraft/voters/2", "the last in its log"),
         };
         let found = format!("{node} acting on the voters {}", set_text(&own.reported.voters));
-        broken(clause, found, &format!("{}, {place}", set_text(own.voters())))
+        broken(clause, found, format!("{}, {place}", set_text(own.voters())))
     }
 
     /// Checks a voter set when it first appears, which is in the log of the leader that wrote it.
@@ -216,12 +212,8 @@ impl StepJudge {
         if changed == 0 {
             return Ok(());
         }
-        let found = format!(
-            "{node} in epoch {}, changing the voters from {} to {}",
-            after.epoch,
-            set_text(old),
-            set_text(&record.voters)
-        );
+        let (from, to) = (set_text(old), set_text(&record.voters));
+        let found = format!("{node} in epoch {}, changing the voters from {from} to {to}", after.epoch);
         if changed > 1 {
             return broken("kraft/voters/1", found, "one voter to be added or removed at a time");
         }

@@ -106,7 +106,7 @@ impl History {
                     return broken(
                         "live/apply/1",
                         format!("{node} with {value} as record {}: {}", place + 1, shown(&list[..=place])),
-                        &format!("{known}, which {first} applied there"),
+                        format!("{known}, which {first} applied there"),
                     );
                 }
                 None => self.extend(node, &list[..place], value)?,
@@ -124,11 +124,9 @@ impl History {
             );
         };
         if let Some(lost) = self.acknowledged[..*earlier].iter().find(|one| !before.contains(one)) {
-            return broken(
-                "live/commit/1",
-                format!("{node} applying {value} after {}, without {lost}", shown(before)),
-                &format!("{lost} first: it was acknowledged before {value} was proposed"),
-            );
+            let found = format!("{node} applying {value} after {}, without {lost}", shown(before));
+            let expected = format!("{lost} first: it was acknowledged before {value} was proposed");
+            return broken("live/commit/1", found, expected);
         }
         self.sequence.push((value.clone(), node));
         Ok(())
@@ -137,22 +135,17 @@ impl History {
     /// Checks a linearizable read that started after all acknowledgements so far.
     pub(super) fn read(&mut self, node: Member, list: &[Value]) -> Result<(), Broken> {
         self.applied(node, list)?;
-        match self.acknowledged.iter().find(|one| !list.contains(one)) {
-            Some(missing) => broken(
-                "live/read/1",
-                format!("a read at {node} that returns {}", shown(list)),
-                &format!("{missing} in it, which was acknowledged before"),
-            ),
-            None if list.len() < self.longest_read => broken(
-                "live/read/1",
-                format!("a read at {node} that returns {}", shown(list)),
-                &format!("{} in it, which an earlier read returned", self.sequence[list.len()].0),
-            ),
+        let expected = match self.acknowledged.iter().find(|one| !list.contains(one)) {
+            Some(missing) => format!("{missing} in it, which was acknowledged before"),
+            None if list.len() < self.longest_read => {
+                format!("{} in it, which an earlier read returned", self.sequence[list.len()].0)
+            }
             None => {
                 self.longest_read = list.len();
-                Ok(())
+                return Ok(());
             }
-        }
+        };
+        broken("live/read/1", format!("a read at {node} that returns {}", shown(list)), expected)
     }
 
     pub(super) fn terms_led(&self) -> usize {

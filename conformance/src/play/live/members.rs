@@ -86,11 +86,8 @@ impl Player {
             }
             if self.now >= until {
                 let expected = format!("{node} to lead within {} s", self.ground.within.as_secs());
-                return Err(self.violation(
-                    "live/transfer/1",
-                    &format!("transfers to {node} failing"),
-                    expected,
-                ));
+                let situation = format!("transfers to {node} failing");
+                return Err(self.violation("live/transfer/1", &situation, expected));
             }
             self.request_transfer(Who::Node(leader), node)?;
             self.pass(4 * LOOK)?;

@@ -19,10 +19,11 @@ use super::ground::{Ground, Grounded};
 use super::improvise::{AT_THE_END, at_the_end};
 use super::invariant::Broken;
 use super::steps::wrong;
-use super::{Act, BEGINNING, End, Failure, Played, Scene, Verdict, caught, open, verdict};
+use super::{Act, BEGINNING, End, Played, Verdict, caught, open, verdict, verdict_in};
 use crate::scenario::{Fate, Judge, Line, LiveStep, Member, Produce, Role, Scenario, Step, Value, Who};
 use crate::targets::live::{Live, Status};
 use crate::targets::{Builder, Capability, Entry, Extension, Fault, NodeView};
+use crate::wording::{join, names, prefixed};
 use history::{History, shown};
 
 /// The polling interval.
@@ -38,16 +39,17 @@ const WITHIN: Duration = Duration::from_secs(30);
 
 /// Plays a scenario on a fresh system.
 pub(super) fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Played {
-    let mut scenes = Vec::new();
-    let played = Player::open(scenario, builder, seed).and_then(|mut player| {
-        for line in &scenario.steps {
-            let taken = player.take(line);
-            scenes.push(player.scene(line.step.to_string()));
-            taken?;
-        }
-        player.finish().inspect_err(|_| scenes.push(player.scene(AT_THE_END.to_owned())))
+    let mut player = match Player::open(scenario, builder, seed) {
+        Ok(player) => player,
+        Err(verdict) => return Played::new(verdict, Vec::new()),
+    };
+    let taken = scenario.steps.iter().try_for_each(|line| {
+        let taken = player.take(line);
+        player.scene(&line.step);
+        taken.map(drop)
     });
-    Played { verdict: played.err().unwrap_or(Verdict::Pass), scenes, events: Vec::new() }
+    let ended = taken.and_then(|()| player.finish().inspect_err(|_| player.scene(AT_THE_END)));
+    player.ground.played(ended.err().unwrap_or(Verdict::Pass))
 }
 
 /// One run.
@@ -64,10 +66,8 @@ pub(crate) struct Player {
     statuses: BTreeMap<Member, Status>,
     /// The time spent in waits and calls.
     now: Duration,
-    former: Option<Member>,
     /// Why the last proposal failed.
     last_error: Option<String>,
-    acts: Vec<Act>,
 }
 
 impl Player {
@@ -87,17 +87,10 @@ impl Player {
             history: History::default(),
             statuses: BTreeMap::new(),
             now: Duration::ZERO,
-            former: None,
             last_error: None,
-            acts: Vec::new(),
         };
-        match caught(|| player.settle()).and_then(|settled| settled).map_err(at_the_end) {
-            Ok(()) => Ok(player),
-            Err(Verdict::Fail(failure)) => {
-                Err(Verdict::Fail(Failure { step: BEGINNING.to_owned(), ..failure }))
-            }
-            Err(other) => Err(other),
-        }
+        caught(|| player.settle()).flatten().map_err(|end| verdict_in(BEGINNING, end))?;
+        Ok(player)
     }
 
     /// Takes a step. Returns false if the step was impossible and only invariants are checked.
@@ -106,7 +99,7 @@ impl Player {
         match taken.map_err(|panic| verdict(line, panic))? {
             Ok(()) => Ok(true),
             Err(End::Wrong { found, expected }) if self.judge == Judge::Invariants => {
-                self.acts.push(Act::PassedOver(format!("found {found}, expected {expected}")));
+                self.ground.acts.push(Act::PassedOver(format!("found {found}, expected {expected}")));
                 Ok(false)
             }
             Err(end) => Err(verdict(line, end)),
@@ -116,9 +109,7 @@ impl Player {
     /// Repairs all faults, after which every node must catch up.
     pub(crate) fn finish(&mut self) -> Result<(), Verdict> {
         let checks = [Self::mend, Self::restore_voters, Self::settle, Self::demand_reads, Self::check_steady];
-        caught(|| checks.iter().try_for_each(|check| check(self)))
-            .and_then(|result| result)
-            .map_err(at_the_end)
+        caught(|| checks.iter().try_for_each(|check| check(self))).flatten().map_err(at_the_end)
     }
 
     pub(crate) fn declares(&self, extension: Extension) -> bool {
@@ -161,7 +152,7 @@ impl Player {
         ]
     }
 
-    fn scene(&mut self, step: String) -> Scene {
+    fn scene(&mut self, step: impl ToString) {
         let view = |status: &Status| NodeView {
             role: if status.leads { Role::Leader } else { Role::Follower },
             epoch: status.term.unwrap_or(0),
@@ -173,7 +164,7 @@ impl Player {
         };
         let views =
             self.ground.members.iter().map(|node| (*node, self.statuses.get(node).map(view))).collect();
-        Scene { step, acts: std::mem::take(&mut self.acts), views, ..Scene::default() }
+        self.ground.scene(step).views = views;
     }
 
     fn perform(&mut self, step: &Step) -> Result<(), End> {
@@ -253,23 +244,20 @@ impl Player {
     /// Describes all nodes as of the last poll, for a failure message.
     fn states(&self) -> String {
         let state = |node: &Member| match self.statuses.get(node) {
-            Some(Status { leads, term, applied }) => format!(
-                "{node} {}{} with {}",
-                if *leads { "leading" } else { "not leading" },
-                term.map_or_else(String::new, |term| format!(" in term {term}")),
-                shown(applied)
-            ),
+            Some(Status { leads, term, applied }) => {
+                let role = if *leads { "leading" } else { "not leading" };
+                format!("{node} {role}{} with {}", prefixed(" in term ", term), shown(applied))
+            }
             None if self.ground.down.contains(node) => format!("{node} down"),
             None => format!("{node} without a status"),
         };
-        self.ground.members.iter().map(state).collect::<Vec<_>>().join("; ")
+        join(self.ground.members.iter().map(state), "; ")
     }
 
     fn stuck(&self, expected: &str) -> End {
-        let mut found = vec![self.states()];
-        found.extend(self.last_error.iter().map(|error| format!("the last proposal: {error}")));
+        let found = self.states() + &prefixed("; the last proposal: ", &self.last_error);
         let expected = format!("{expected} within {} s", self.ground.within.as_secs());
-        Broken { invariant: "live/progress/1", found: found.join("; "), expected }.into()
+        Broken { invariant: "live/progress/1", found, expected }.into()
     }
 
     /// Proposes a record once. Returns it if it is acknowledged.
@@ -317,7 +305,7 @@ impl Player {
     fn propose(&mut self, Produce { to, values, fate, .. }: &Produce) -> Result<(), End> {
         let majority = self.majority();
         if let (None, Fate::Acknowledged) = (to, fate) {
-            let nodes = majority.ok_or_else(|| wrong("no connected majority".to_owned(), "one to commit"))?;
+            let nodes = majority.ok_or_else(|| wrong("no connected majority", "one to commit"))?;
             for name in values {
                 self.commit(&nodes, name)?;
             }
@@ -395,7 +383,7 @@ impl Player {
         self.look()?;
         let Some(nodes) = self.majority() else {
             let leader = self.leader_among(&self.ground.members, 0);
-            return leader.ok_or_else(|| wrong("no leader and no connected majority".to_owned(), "a leader"));
+            return leader.ok_or_else(|| wrong("no leader and no connected majority", "a leader"));
         };
         let until = self.now + self.ground.within;
         while self.now < until {
@@ -418,9 +406,9 @@ impl Grounded for Player {
             Who::Node(node) => Ok(node),
             Who::Leader => {
                 let leader = self.await_leader()?;
-                Ok(*self.former.insert(leader))
+                Ok(*self.ground.former.insert(leader))
             }
-            _ => self.former.ok_or_else(|| {
+            _ => self.ground.former.ok_or_else(|| {
                 wrong(format!("{who} before any leader"), "a step that names the leader first")
             }),
         }
@@ -435,10 +423,6 @@ fn answered<T>(result: Result<T, Fault>) -> Result<Option<T>, Fault> {
         Err(Fault::Refused(_) | Fault::InDoubt(_)) => Ok(None),
         Err(fault) => Err(fault),
     }
-}
-
-fn names(nodes: &[Member]) -> String {
-    nodes.iter().map(Member::to_string).collect::<Vec<_>>().join(" ")
 }
 
 /// Whether a live target runs in simulated time: it also offers the message level, or declares `steady`.

@@ -9,7 +9,7 @@ use super::{CALL, Player, answered, names};
 use crate::play::End;
 use crate::play::ground::Grounded;
 use crate::play::invariant::Broken;
-use crate::scenario::{Member, Step, Who};
+use crate::scenario::Member;
 use crate::targets::Extension;
 use crate::targets::live::Timing;
 
@@ -74,18 +74,6 @@ impl Player {
         Broken { invariant, found: format!("{situation}: {}", self.states()), expected }.into()
     }
 
-    fn cut(&mut self, from: Member, to: Member) -> Result<(), End> {
-        self.perform_on_ground(&Step::Cut { from: Who::Node(from), to: Who::Node(to) }).map(drop)
-    }
-
-    fn separate(&mut self, some: &[Member], others: &[Member]) -> Result<(), End> {
-        for (one, other) in some.iter().flat_map(|one| others.iter().map(move |other| (*one, *other))) {
-            self.cut(one, other)?;
-            self.cut(other, one)?;
-        }
-        Ok(())
-    }
-
     /// Lets every election timer fire twice, which must not depose the leader.
     fn outlasts(
         &mut self,
@@ -107,7 +95,7 @@ impl Player {
         self.outlasts(reign, timing, "live/leader/2", "without any fault")?;
         let (near, far) = reign.followers.split_at(self.ground.members.len() / 2);
         let Some(absent) = far.first() else { return Ok(()) };
-        self.separate(far, &[near, &[reign.leader]].concat())?;
+        self.ground.separate(far, &[near, &[reign.leader]].concat())?;
         if self.extensions.contains(&Extension::LeaderTransfer) {
             answered(self.live()?.transfer(reign.leader, *absent))?;
         }
@@ -123,7 +111,7 @@ impl Player {
     /// A follower with a complete log is cut off from the leader and asks the others for votes.
     fn shields_leader(&mut self, reign: &Reign, timing: &Timing) -> Result<(), End> {
         let ([rival, _, ..], true) = (&reign.followers[..], timing.sticky) else { return Ok(()) };
-        self.separate(&[reign.leader], &[*rival])?;
+        self.ground.separate(&[reign.leader], &[*rival])?;
         let when = format!("with only the link between {} and {rival} cut", reign.leader);
         self.outlasts(reign, timing, "live/leader/3", &when)
     }
@@ -134,7 +122,7 @@ impl Player {
         let transfers = self.extensions.contains(&Extension::LeaderTransfer);
         let (Some(&heir), true) = (reign.followers.first(), transfers) else { return Ok(()) };
         let bystander = reign.followers.get(1).copied();
-        bystander.map_or(Ok(()), |node| self.cut(heir, node))?;
+        bystander.map_or(Ok(()), |node| self.ground.cut(heir, node))?;
         self.live()?.transfer(reign.leader, heir)?;
         let limit = 2 * timing.election_timeout();
         if !self.comes_true(timing.heartbeat(), limit, |player| player.leads(heir))? {
@@ -147,11 +135,8 @@ impl Player {
         self.pass(2 * timing.heartbeat())?;
         if self.leads(heir) && self.term(bystander) < term {
             let when = format!("two heartbeats after {bystander} could hear the new leader {heir}");
-            return Err(self.violation(
-                "kraft/epoch/1",
-                &when,
-                format!("{bystander} to adopt the later term"),
-            ));
+            let expected = format!("{bystander} to adopt the later term");
+            return Err(self.violation("kraft/epoch/1", &when, expected));
         }
         Ok(())
     }
@@ -161,7 +146,7 @@ impl Player {
     fn steps_down(&mut self, reign: &Reign, timing: &Timing) -> Result<(), End> {
         let Some(kept) = (self.ground.members.len() / 2).checked_sub(1) else { return Ok(()) };
         let (near, far) = reign.followers.split_at(kept);
-        self.separate(far, &[near, &[reign.leader]].concat())?;
+        self.ground.separate(far, &[near, &[reign.leader]].concat())?;
         if !timing.check_quorum {
             return self.settle();
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::super::{Action, Fate, Line, Scenario, Step, Usage, Who};
+use super::super::{Action, Fate, Scenario, Step, Usage, Who};
 use super::check::{Wrong, each_step};
 use super::words::Words;
 

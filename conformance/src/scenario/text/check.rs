@@ -1,10 +1,10 @@
 //! Validation of a scenario as a whole.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::super::{
-    About, Action, Ask, Base, Deed, Expectation, Forged, Line, Member, OfEnsemble, Post, Produce, Prospect,
-    Scenario, Sight, Step, Usage, Who,
+    About, Action, Ask, Base, Deed, Expectation, Forged, Line, Member, OfEnsemble, Post, Prospect, Scenario,
+    Sight, Step, Usage, Who,
 };
 use super::ParseError;
 use crate::targets::cluster::Topic;

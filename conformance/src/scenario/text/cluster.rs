@@ -1,6 +1,6 @@
 //! Parsing of cluster steps.
 
-use super::super::{About, Expectation, Fate, OfTopic, Produce, Sight, Step, Who};
+use super::super::{About, Expectation, OfTopic, Produce, Sight, Step, Who};
 use super::words::{FATES, Words};
 use crate::targets::cluster::{Acks, Election, Topic};
 

@@ -3,8 +3,7 @@
 use std::fmt;
 
 use super::super::{
-    About, Call, Change, Changes, Deed, Expectation, Fate, Kind, Letter, OfEnsemble, Prospect, Rumour, State,
-    Step,
+    About, Call, Change, Changes, Deed, Expectation, Kind, Letter, OfEnsemble, Prospect, Rumour, State, Step,
 };
 use super::cluster;
 use super::words::{FATES, Words};

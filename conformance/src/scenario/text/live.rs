@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::super::{Fate, Line, LiveStep, Produce, Scenario, Step, Who};
+use super::super::{Fate, LiveStep, Produce, Scenario, Step, Who};
 use super::check::{Wrong, each_step};
 use super::words::Words;
 use crate::targets::cluster::Acks;

@@ -1,6 +1,6 @@
 //! Parsing of voter changes and snapshots.
 
-use super::super::{About, Fate, Line, Scenario, Step, VoterRequest, VoterStep};
+use super::super::{About, Fate, Scenario, Step, VoterRequest, VoterStep};
 use super::check::{Wrong, each_step, known};
 use super::words::Words;
 

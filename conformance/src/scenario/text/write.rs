@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::super::{
-    About, Content, Demand, Expectation, Fate, Member, OfTopic, Post, Produce, Scenario, Sight, Step,
+    About, Content, Demand, Expectation, Fate, OfTopic, Post, Produce, Scenario, Sight, Step,
 };
 use crate::targets::Extension;
 use crate::targets::cluster::{Acks, Election, Topic};

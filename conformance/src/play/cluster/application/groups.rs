@@ -1,9 +1,9 @@
 //! Consumer groups: committed offsets, and the single member that the suite simulates.
 
-use super::{Tried, answered, error_name, not_yet, tried, violation};
+use super::{error_name, tried, violation};
 use crate::play::End;
 use crate::play::cluster::Player;
-use crate::play::ground::Grounded;
+use crate::play::ground::{Grounded, not_yet, polled};
 use crate::play::steps::wrong;
 use crate::scenario::Member;
 use crate::targets::Fault;
@@ -14,10 +14,10 @@ const EVICTED: [&str; 4] =
     ["UNKNOWN_MEMBER_ID", "ILLEGAL_GENERATION", "REBALANCE_IN_PROGRESS", "GROUP_ID_NOT_FOUND"];
 
 /// Like [`tried`], for a group member's request.
-fn tried_as_member<T>(node: Member, request: &str, answer: Result<T, Fault>) -> Tried<T> {
+fn tried_as_member<T>(node: Member, request: &str, answer: Result<T, Fault>) -> Result<T, End> {
     if let Some(name) = error_name(&answer).filter(|name| EVICTED.contains(name)) {
         let found = format!("the coordinator {node}, which answers the member's {request} with {name}");
-        return violation("clients/group/2", found, "the member to stay in its generation".to_owned());
+        return violation("clients/group/2", found, "the member to stay in its generation");
     }
     tried(node, request, answer)
 }
@@ -43,13 +43,13 @@ impl Player {
         }
     }
 
-    pub(super) fn coordinator(&mut self, group: &str) -> Tried<Member> {
+    pub(super) fn coordinator(&mut self, group: &str) -> Result<Member, End> {
         let role = format!("the coordinator of {group}");
         self.agreed(("FindCoordinator", &role), |player, node| player.groups()?.coordinator(node, group))
     }
 
-    pub(super) fn join(&mut self, group: &str, topic: &str) -> Tried<()> {
-        let node = answered!(self.coordinator(group));
+    pub(super) fn join(&mut self, group: &str, topic: &str) -> Result<(), End> {
+        let node = self.coordinator(group)?;
         let before = self.memory.members.get(group).cloned();
         let answer = self.groups()?.join(node, group, topic, before.as_ref());
         if let Some(name) = error_name(&answer).filter(|name| EVICTED.contains(name)) {
@@ -57,12 +57,10 @@ impl Player {
             if name == "UNKNOWN_MEMBER_ID" {
                 self.memory.members.remove(group);
             }
-            return not_yet(
-                format!("the coordinator {node}, which answers JoinGroup with {name}"),
-                "its success",
-            );
+            let found = format!("the coordinator {node}, which answers JoinGroup with {name}");
+            return Err(not_yet(found, "its success"));
         }
-        let member = answered!(tried(node, "JoinGroup", answer));
+        let member = tried(node, "JoinGroup", answer)?;
         if let Some(before) =
             before.filter(|before| before.id == member.id && member.generation < before.generation)
         {
@@ -70,32 +68,30 @@ impl Player {
             return violation("clients/group/2", found, format!("at least {}, as before", before.generation));
         }
         self.memory.members.insert(group.to_owned(), member);
-        Ok(Ok(()))
+        Ok(())
     }
 
-    pub(super) fn is_assigned(&mut self, group: &str, topic: &str) -> Tried<()> {
-        let node = answered!(self.coordinator(group));
+    pub(super) fn is_assigned(&mut self, group: &str, topic: &str) -> Result<(), End> {
+        let node = self.coordinator(group)?;
         let member = self.memory.members.get(group).cloned();
         let member = member.ok_or_else(|| wrong(format!("no member of {group}"), "a join before it"))?;
         let answer = self.groups()?.is_assigned(node, group, topic, &member);
         // Kafka also returns this for SyncGroup while the coordinator is loading. A real rebalance ends in a
         // different error.
         if error_name(&answer) == Some("REBALANCE_IN_PROGRESS") {
-            return not_yet(
-                format!("the coordinator {node}, which rebalances {group}"),
-                "the member in its generation",
-            );
+            let found = format!("the coordinator {node}, which rebalances {group}");
+            return Err(not_yet(found, "the member in its generation"));
         }
-        if !answered!(tried_as_member(node, "Heartbeat or SyncGroup", answer)) {
+        if !tried_as_member(node, "Heartbeat or SyncGroup", answer)? {
             let found =
                 format!("the coordinator {node}, which gives the member of {group} another assignment");
             return violation("clients/group/2", found, format!("{topic}, as before"));
         }
-        Ok(Ok(()))
+        Ok(())
     }
 
-    pub(super) fn commit(&mut self, group: &str, topic: &str, offset: u64) -> Tried<()> {
-        let node = answered!(self.coordinator(group));
+    pub(super) fn commit(&mut self, group: &str, topic: &str, offset: u64) -> Result<(), End> {
+        let node = self.coordinator(group)?;
         let member = self.memory.members.get(group).cloned();
         let answer = self.groups()?.commit(node, group, topic, member.as_ref(), offset);
         if member.is_some() {
@@ -105,11 +101,11 @@ impl Player {
         }
     }
 
-    pub(super) fn is_committed(&mut self, group: &str, topic: &str, offset: u64) -> Tried<()> {
-        let node = answered!(self.coordinator(group));
+    pub(super) fn is_committed(&mut self, group: &str, topic: &str, offset: u64) -> Result<(), End> {
+        let node = self.coordinator(group)?;
         let committed = match self.groups()?.committed(node, group, topic) {
             answer if error_name(&answer) == Some("GROUP_ID_NOT_FOUND") => None,
-            answer => answered!(tried(node, "OffsetFetch", answer)),
+            answer => tried(node, "OffsetFetch", answer)?,
         };
         if committed != Some(offset) {
             let told = committed.map_or_else(|| "no offset".to_owned(), |offset| format!("offset {offset}"));
@@ -118,8 +114,8 @@ impl Player {
         }
         // A client with a stale coordinator must be redirected, not given a fatal error.
         for other in self.ground.in_touch().into_iter().filter(|other| *other != node) {
-            drop(tried(other, "OffsetFetch", self.groups()?.committed(other, group, topic))?);
+            drop(polled(tried(other, "OffsetFetch", self.groups()?.committed(other, group, topic)))?);
         }
-        Ok(Ok(()))
+        Ok(())
     }
 }

@@ -12,9 +12,9 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use super::{NotYet, Player};
+use super::Player;
 use crate::play::End;
-use crate::play::ground::Grounded;
+use crate::play::ground::{Grounded, not_yet, polled, retried};
 use crate::play::invariant::Broken;
 use crate::scenario::{Action, Member, Usage};
 use crate::targets::Fault;
@@ -46,27 +46,13 @@ const RETRIABLE: [&str; 22] = [
     "UNSTABLE_OFFSET_COMMIT",
 ];
 
-/// A response, or the reason there is none yet.
-type Tried<T> = Result<Result<T, NotYet>, End>;
-
-/// Unwraps a [`Tried`], returning early if there is no response yet.
-macro_rules! answered {
-    ($tried:expr) => {
-        match $tried? {
-            Ok(answer) => answer,
-            Err(not_yet) => return Ok(Err(not_yet)),
-        }
-    };
-}
-use answered;
-
 /// Client-side state of a scenario's applications.
 #[derive(Default)]
 pub(super) struct Memory {
     /// By topic.
     producers: BTreeMap<String, producer::Producer>,
     /// By topic.
-    told: BTreeMap<String, offsets::Told>,
+    reported: BTreeMap<String, offsets::Reported>,
     /// By group.
     members: BTreeMap<String, Membership>,
     has_coordinator: bool,
@@ -83,27 +69,16 @@ fn error_name<T>(answer: &Result<T, Fault>) -> Option<&str> {
 }
 
 /// Interprets a node's response the way a client would.
-fn tried<T>(node: Member, request: &str, answer: Result<T, Fault>) -> Tried<T> {
+fn tried<T>(node: Member, request: &str, answer: Result<T, Fault>) -> Result<T, End> {
     if let Some(name) = error_name(&answer).filter(|name| !RETRIABLE.contains(name)) {
         let found = format!("{node}, which answers {request} with {name}");
-        return violation("clients/errors/1", found, "success, or an error that clients retry".to_owned());
+        return violation("clients/errors/1", found, "success, or an error that clients retry");
     }
-    match answer {
-        Ok(answer) => Ok(Ok(answer)),
-        Err(Fault::Refused(why) | Fault::InDoubt(why)) => {
-            not_yet(format!("{request} failing at {node}: {why}"), "its success")
-        }
-        Err(fault) => Err(fault.into()),
-    }
+    retried(answer, &format!("{request} failing at {node}: "), "its success")
 }
 
-fn violation<T>(invariant: &'static str, found: String, expected: String) -> Result<T, End> {
-    Err(Broken { invariant, found, expected }.into())
-}
-
-#[expect(clippy::unnecessary_wraps, reason = "it is what a look returns")]
-fn not_yet<T>(found: String, expected: &str) -> Tried<T> {
-    Ok(Err(NotYet { found, expected: expected.to_owned() }))
+fn violation<T>(invariant: &'static str, found: String, expected: impl Into<String>) -> Result<T, End> {
+    Err(Broken { invariant, found, expected: expected.into() }.into())
 }
 
 impl Player {
@@ -120,7 +95,7 @@ impl Player {
             Action::Retry(values) => values.iter().try_for_each(|value| self.retry(topic, value)),
             Action::Join(group) => self.wait(|player| player.join(group, topic)),
             Action::Locate(group) => {
-                self.former = Some(self.wait(|player| player.coordinator(group))?);
+                self.ground.former = Some(self.wait(|player| player.coordinator(group))?);
                 Ok(())
             }
             Action::Commit { group, offset } => self.wait(|player| player.commit(group, topic, *offset)),
@@ -149,46 +124,50 @@ impl Player {
         &mut self,
         (request, role): (&str, &str),
         mut ask: impl FnMut(&mut Self, Member) -> Result<Member, Fault>,
-    ) -> Tried<Member> {
+    ) -> Result<Member, End> {
         let nodes = self.ground.in_touch();
         let mut agreed = None;
         for &node in &nodes {
-            let named = answered!(tried(node, request, ask(self, node)));
+            let named = tried(node, request, ask(self, node))?;
             if !nodes.contains(&named) || *agreed.get_or_insert(named) != named {
-                return not_yet(
-                    format!("{node}, which names {named} as {role}"),
-                    "a running leader that all nodes name",
-                );
+                let found = format!("{node}, which names {named} as {role}");
+                return Err(not_yet(found, "a running leader that all nodes name"));
             }
         }
-        agreed.map_or_else(|| not_yet("no node that runs".to_owned(), role), |node| Ok(Ok(node)))
+        agreed.ok_or_else(|| not_yet("no node that runs", role))
     }
 
-    pub(super) fn agreed_leader(&mut self, topic: &str) -> Tried<Member> {
+    pub(super) fn agreed_leader(&mut self, topic: &str) -> Result<Member, End> {
         let role = format!("the leader of {topic}");
         self.agreed(("Metadata", &role), |player, node| player.applications()?.leader(node, topic))
     }
 
+    /// The leader of a topic according to one node's Metadata.
+    fn leader_at(&mut self, node: Member, topic: &str) -> Result<Member, End> {
+        tried(node, "Metadata", self.applications()?.leader(node, topic))
+    }
+
     /// Checks that every node names a leader that responds. The other nodes must not return a fatal error to
     /// a client that asks them by mistake.
-    fn is_served(&mut self, topic: &str) -> Tried<()> {
+    fn is_served(&mut self, topic: &str) -> Result<(), End> {
         let mut leaders = Vec::new();
         for node in self.ground.in_touch() {
-            let leader = answered!(tried(node, "Metadata", self.applications()?.leader(node, topic)));
+            let leader = self.leader_at(node, topic)?;
             if !self.ground.running().contains(&leader) {
-                return not_yet(
-                    format!("{node}, which names {leader} as the leader of {topic}"),
-                    "one that runs",
-                );
+                return Err(not_yet(names_leader(node, leader, topic), "one that runs"));
             }
             leaders.push(leader);
         }
         for node in self.ground.running() {
-            let end = tried(node, "ListOffsets", self.applications()?.lookup(node, topic, None))?;
-            if let (Err(not_yet), true) = (end, leaders.contains(&node)) {
-                return Ok(Err(not_yet));
+            let end = polled(tried(node, "ListOffsets", self.applications()?.lookup(node, topic, None)))?;
+            if leaders.contains(&node) {
+                end?;
             }
         }
-        if leaders.is_empty() { not_yet("no node that runs".to_owned(), "a leader") } else { Ok(Ok(())) }
+        if leaders.is_empty() { Err(not_yet("no node that runs", "a leader")) } else { Ok(()) }
     }
+}
+
+fn names_leader(node: Member, leader: Member, topic: &str) -> String {
+    format!("{node}, which names {leader} as the leader of {topic}")
 }

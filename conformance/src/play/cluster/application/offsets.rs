@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Tried, answered, error_name, not_yet, tried, violation};
-use crate::play::End;
+use super::{error_name, tried, violation};
 use crate::play::cluster::Player;
-use crate::play::ground::{Grounded, LOOK};
+use crate::play::ground::{Grounded, LOOK, not_yet, polled};
+use crate::play::{Asked, End};
 use crate::scenario::Member;
 use crate::targets::Fault;
 use crate::targets::cluster::application::Position;
@@ -18,7 +18,7 @@ const PACE: Duration = Duration::from_millis(3);
 
 /// Earlier responses for a topic.
 #[derive(Default)]
-pub(super) struct Told {
+pub(super) struct Reported {
     end: i64,
     /// By offset.
     records: BTreeMap<i64, Position>,
@@ -26,7 +26,7 @@ pub(super) struct Told {
     epochs: BTreeMap<i64, i32>,
 }
 
-impl Told {
+impl Reported {
     /// Checks an end offset. `acknowledged` is the end of all records acknowledged to producers.
     pub(super) fn end(&mut self, node: Member, end: i64, acknowledged: i64) -> Result<(), End> {
         let least = self.end.max(acknowledged);
@@ -73,11 +73,8 @@ impl Told {
         let first = records.iter().find(|record| record.time >= time).map_or(-1, |record| record.offset);
         if answer.offset != first {
             let found = format!("{node}, which gives offset {} for the time of a record", answer.offset);
-            return violation(
-                "clients/offsets/2",
-                found,
-                format!("{first}, the first record at or after that time"),
-            );
+            let expected = format!("{first}, the first record at or after that time");
+            return violation("clients/offsets/2", found, expected);
         }
         match self.epochs.insert(time, answer.epoch) {
             Some(before) if answer.epoch < before => {
@@ -93,75 +90,69 @@ impl Player {
     pub(super) fn offsets_hold(&mut self, topic: &str) -> Result<(), End> {
         let mut acknowledged = self.history.acknowledged_end(topic).cast_signed();
         if self.history.may_lose(topic) {
-            self.memory.told.remove(topic);
+            self.memory.reported.remove(topic);
             acknowledged = 0;
         }
         let pace = if self.is_simulated { LOOK / 5 } else { PACE };
         let mut refused = BTreeSet::new();
         let (node, end) = self.wait_at(pace, |player| player.first_end(topic, &mut refused))?;
-        self.told(topic).end(node, end, acknowledged)?;
+        self.reported(topic).end(node, end, acknowledged)?;
         self.wait(|player| player.lookups_hold(topic))
     }
 
     /// Returns the end offset from the first node that reports it as the leader. A node may lead before its
     /// Metadata says so, so one that earlier `refused` as a follower and now responds counts as the leader.
-    fn first_end(&mut self, topic: &str, refused: &mut BTreeSet<Member>) -> Tried<(Member, i64)> {
+    fn first_end(&mut self, topic: &str, refused: &mut BTreeSet<Member>) -> Result<(Member, i64), End> {
         let mut last = not_yet(format!("no node that leads {topic}"), "a leader that gives the end offset");
         for node in self.ground.in_touch() {
             let leads = refused.contains(&node)
-                || tried(node, "Metadata", self.applications()?.leader(node, topic))?
-                    .is_ok_and(|leader| leader == node);
+                || polled(self.leader_at(node, topic))?.is_ok_and(|leader| leader == node);
             let answer = self.applications()?.lookup(node, topic, None);
             let follows = error_name(&answer) == Some("NOT_LEADER_OR_FOLLOWER");
-            match tried(node, "ListOffsets", answer)? {
-                Ok(end) if leads => return Ok(Ok((node, end.offset))),
+            match polled(tried(node, "ListOffsets", answer))? {
+                Ok(end) if leads => return Ok((node, end.offset)),
                 Err(_) if follows => drop(refused.insert(node)),
-                Err(not_yet) if leads => last = Ok(Err(not_yet)),
+                Err(not_yet) if leads => last = not_yet,
                 _ => {}
             }
         }
-        last
+        Err(last)
     }
 
-    fn told(&mut self, topic: &str) -> &mut Told {
-        self.memory.told.entry(topic.to_owned()).or_default()
+    fn reported(&mut self, topic: &str) -> &mut Reported {
+        self.memory.reported.entry(topic.to_owned()).or_default()
     }
 
-    fn lookups_hold(&mut self, topic: &str) -> Tried<()> {
-        let node = answered!(self.route(topic));
-        let records = answered!(tried(node, "Fetch", self.applications()?.positions(topic)));
-        self.told(topic).records(&records)?;
+    fn lookups_hold(&mut self, topic: &str) -> Result<(), End> {
+        let node = self.route(topic)?;
+        let records = tried(node, "Fetch", self.applications()?.positions(topic))?;
+        self.reported(topic).records(&records)?;
         for time in records.iter().map(|record| record.time).filter(|time| *time >= 0) {
-            let answer =
-                answered!(tried(node, "ListOffsets", self.applications()?.lookup(node, topic, Some(time))));
-            self.told(topic).lookup(node, &records, time, answer)?;
+            let answer = tried(node, "ListOffsets", self.applications()?.lookup(node, topic, Some(time)))?;
+            self.reported(topic).lookup(node, &records, time, answer)?;
         }
         let lasts: BTreeMap<i32, i64> = records.iter().map(|record| (record.epoch, record.offset)).collect();
         for (epoch, last) in lasts.range(0..) {
-            answered!(self.epoch_holds(node, topic, *epoch, *last));
+            self.epoch_holds(node, topic, *epoch, *last)?;
         }
-        Ok(Ok(()))
+        Ok(())
     }
 
     /// Checks the epoch's end offset for a consumer that has read offset `last`. An earlier end makes the
     /// consumer think that the log was truncated (KIP-320).
-    fn epoch_holds(&mut self, node: Member, topic: &str, epoch: i32, last: i64) -> Tried<()> {
+    fn epoch_holds(&mut self, node: Member, topic: &str, epoch: i32, last: i64) -> Result<(), End> {
         let question = Question::EndOffset { topic: topic.to_owned(), epoch: epoch.into(), current: None };
         let answer = match self.ground.system.probes().map(|probes| probes.ask(node, &question)) {
             // Consumers also manage without this request.
-            None | Some(Err(Fault::Unsupported(_))) => return Ok(Ok(())),
+            None | Some(Err(Fault::Unsupported(_))) => return Ok(()),
             Some(Ok(Answer::Refused { error })) => Err(Fault::Refused(error)),
             Some(answer) => answer,
         };
-        match answered!(tried(node, "OffsetForLeaderEpoch", answer)) {
-            Answer::EpochEnd { end, .. } if end > last => Ok(Ok(())),
+        match tried(node, "OffsetForLeaderEpoch", answer)? {
+            Answer::EpochEnd { end, .. } if end > last => Ok(()),
             answer => {
-                let found = format!("{node}, which answers \"{question}\" with: {answer}");
-                violation(
-                    "clients/offsets/3",
-                    found,
-                    format!("an end after offset {last}, which is in that epoch"),
-                )
+                let expected = format!("an end after offset {last}, which is in that epoch");
+                violation("clients/offsets/3", Asked { node, question, answer }.finding(), expected)
             }
         }
     }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::{Tried, answered, error_name, not_yet, tried, violation};
+use super::{error_name, names_leader, tried, violation};
 use crate::play::cluster::{Outcome, Player, Produced, REQUEST};
-use crate::play::ground::Grounded;
+use crate::play::ground::{Grounded, not_yet, polled};
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
 use crate::scenario::{Fate, Member, Value};
@@ -43,7 +43,7 @@ impl Player {
     ) -> Result<(), End> {
         if !self.memory.producers.contains_key(topic) {
             let first = self.wait(|player| {
-                let node = answered!(player.route(topic));
+                let node = player.route(topic)?;
                 tried(node, "InitProducerId", player.applications()?.producer(node))
             })?;
             self.memory.producers.insert(topic.to_owned(), Producer { first, batches: Vec::new() });
@@ -55,16 +55,12 @@ impl Player {
         }
         self.history.sends(topic, value);
         let after = self.history.acknowledged_end(topic);
-        self.producer(topic)?.batches.push(Batch {
-            value: value.clone(),
-            is_acknowledged: false,
-            offset: None,
-            after,
-        });
+        let batch = Batch { value: value.clone(), is_acknowledged: false, offset: None, after };
+        self.producer(topic)?.batches.push(batch);
         match fate {
             Fate::Acknowledged => self.wait(|player| player.attempt(topic, to, value, REQUEST)),
-            Fate::Anyhow => self.attempt(topic, to, value, ONE_TRY).map(drop),
-            Fate::Fails | Fate::Refused(_) => match self.attempt(topic, to, value, ONE_TRY)? {
+            Fate::Anyhow => polled(self.attempt(topic, to, value, ONE_TRY)).map(drop),
+            Fate::Fails | Fate::Refused(_) => match polled(self.attempt(topic, to, value, ONE_TRY))? {
                 Ok(()) => Err(wrong(format!("{value} acknowledged"), "no acknowledgement")),
                 Err(_) => Ok(()),
             },
@@ -81,27 +77,29 @@ impl Player {
     }
 
     /// Finds a node that reaches a majority and reports itself as the leader.
-    pub(super) fn route(&mut self, topic: &str) -> Tried<Member> {
-        let mut last = not_yet("no node that runs".to_owned(), "a leader");
+    pub(super) fn route(&mut self, topic: &str) -> Result<Member, End> {
+        let mut last = not_yet("no node that runs", "a leader");
         for node in self.ground.in_touch() {
-            last = match tried(node, "Metadata", self.applications()?.leader(node, topic))? {
-                Ok(leader) if leader == node => return Ok(Ok(node)),
-                Ok(leader) => not_yet(
-                    format!("{node}, which names {leader} as the leader of {topic}"),
-                    "a node that confirms that it leads",
-                ),
-                Err(not_yet) => Ok(Err(not_yet)),
+            last = match polled(self.leader_at(node, topic))? {
+                Ok(leader) if leader == node => return Ok(node),
+                Ok(leader) => {
+                    not_yet(names_leader(node, leader, topic), "a node that confirms that it leads")
+                }
+                Err(not_yet) => not_yet,
             };
         }
-        last
+        Err(last)
     }
 
     /// Sends a batch once.
-    fn attempt(&mut self, topic: &str, to: Option<Member>, value: &Value, within: Duration) -> Tried<()> {
-        let node = match to {
-            Some(node) => node,
-            None => answered!(self.route(topic)),
-        };
+    fn attempt(
+        &mut self,
+        topic: &str,
+        to: Option<Member>,
+        value: &Value,
+        within: Duration,
+    ) -> Result<(), End> {
+        let node = to.map_or_else(|| self.route(topic), Ok)?;
         let producer = self.producer(topic)?;
         let index = producer.batches.iter().position(|batch| batch.value == *value);
         let index =
@@ -115,26 +113,14 @@ impl Player {
             Err(Fault::InDoubt(why)) => (Outcome::InDoubt, why.clone()),
             Err(fault) => return Err(fault.clone().into()),
         };
-        let produced = Produced {
-            topic: topic.to_owned(),
-            to: Some(node),
-            acks: Acks::All,
-            value: value.clone(),
-            outcome,
-            told,
-        };
-        if !matches!(self.acts.last(), Some(Act::Produced(last)) if *last == produced) {
-            self.acts.push(Act::Produced(produced.clone()));
-        }
+        let (to, acks) = (Some(node), Acks::All);
+        let produced = Produced { topic: topic.to_owned(), to, acks, value: value.clone(), outcome, told };
+        self.ground.note_once(Act::Produced(produced.clone()));
         if let Some(name) = error_name(&answer).filter(|name| FORGOTTEN.contains(name)) {
             let found = format!("{node}, which answers {value}, batch {index} of its producer, with {name}");
-            return violation(
-                "clients/producer/2",
-                found,
-                "a leader that remembers the producer's batches".to_owned(),
-            );
+            return violation("clients/producer/2", found, "a leader that remembers the producer's batches");
         }
-        let offset = answered!(tried(node, "Produce", answer));
+        let offset = tried(node, "Produce", answer)?;
         let end = self.history.acknowledged_end(topic);
         let batch = &mut self.producer(topic)?.batches[index];
         batch.is_acknowledged = true;
@@ -153,6 +139,6 @@ impl Player {
             }
             _ => {}
         }
-        Ok(Ok(()))
+        Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! Tests which responses violate a rule, and which steps are invalid.
 
-use super::offsets::Told;
+use super::offsets::Reported;
 use super::*;
 use crate::scenario::{parse, read};
 use crate::targets::cluster::application::Position;
@@ -9,7 +9,7 @@ const N1: Member = Member(1);
 
 fn clause<T>(result: Result<T, End>) -> Option<&'static str> {
     match result {
-        Ok(_) => None,
+        Ok(_) | Err(End::NotYet { .. }) => None,
         Err(End::Broken(broken)) => Some(broken.invariant),
         Err(_) => Some("another end"),
     }
@@ -30,7 +30,7 @@ fn only_retriable_errors_and_lost_connections_are_tried_again() {
 
 #[test]
 fn end_offset_is_never_below_what_was_told_or_acknowledged() {
-    let mut told = Told::default();
+    let mut told = Reported::default();
     assert_eq!(clause(told.end(N1, 1, 2)), Some("clients/offsets/1"));
     assert_eq!(clause(told.end(N1, 3, 2)), None);
     assert_eq!(clause(told.end(N1, 2, 2)), Some("clients/offsets/1"));
@@ -38,7 +38,7 @@ fn end_offset_is_never_below_what_was_told_or_acknowledged() {
 
 #[test]
 fn records_keep_their_times_and_epochs() {
-    let mut told = Told::default();
+    let mut told = Reported::default();
     assert_eq!(clause(told.records(&[at(0, 10, 1), at(1, 10, 2)])), None);
     assert_eq!(clause(told.records(&[at(0, 11, 1)])), Some("clients/offsets/2"));
     assert_eq!(clause(told.records(&[at(0, 10, 2)])), Some("clients/offsets/3"));
@@ -47,7 +47,7 @@ fn records_keep_their_times_and_epochs() {
 
 #[test]
 fn lookup_gives_the_first_record_of_its_time() {
-    let (mut told, log) = (Told::default(), [at(0, 10, 1), at(1, 20, 2), at(2, 20, 2)]);
+    let (mut told, log) = (Reported::default(), [at(0, 10, 1), at(1, 20, 2), at(2, 20, 2)]);
     assert_eq!(clause(told.lookup(N1, &log, 20, log[1])), None);
     assert_eq!(clause(told.lookup(N1, &log, 20, log[2])), Some("clients/offsets/2"));
     assert_eq!(clause(told.lookup(N1, &log, 20, at(1, 20, 1))), Some("clients/offsets/3"));
