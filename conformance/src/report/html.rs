@@ -4,211 +4,191 @@
 //! The page is self-contained and follows the reader's light or dark preference. Everything except expanding
 //! for print works without scripts.
 
-mod markup;
-
 use std::collections::BTreeMap;
 
+use highwater_model::trace::html::head;
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::words::clean;
 use highwater_model::trace::{Story, svg};
+use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::{CaseReport, Outcome, Report, Verdict};
+use crate::play::Failure;
 use crate::suite::{about, group};
+use crate::wording::join;
+
+/// With more failures than this, all start collapsed.
+const OPEN_MAX: usize = 2;
+
+/// Expands every case for printing, and the case named in the URL fragment.
+const SCRIPT: &str = r#"
+addEventListener("beforeprint", () => document.querySelectorAll("details").forEach((one) => { one.open = true; }));
+if (location.hash) { const one = document.getElementById(decodeURIComponent(location.hash.slice(1))); if (one) { one.open = true; } }
+"#;
 
 /// Renders the page for these runs.
 ///
 /// # Errors
 /// None at present.
 pub fn render(reports: &[Report]) -> Result<String, String> {
-    Ok(markup::page(&Page::of(reports)).into_string())
+    Ok(page(reports).into_string())
 }
 
-/// With more failures than this, all start collapsed.
-const OPEN_MAX: usize = 2;
+/// A case's id, and its result in each run.
+type Row<'a> = (&'a str, Vec<Option<&'a CaseReport>>);
 
-struct Page {
-    title: String,
-    style: &'static str,
-    version: &'static str,
-    words: Vec<&'static str>,
-    columns: Vec<Column>,
-    groups: Vec<Group>,
-}
-
-/// A run.
-struct Column {
-    name: String,
-    outcome: &'static str,
-    class: &'static str,
-    cases: usize,
-    counts: Vec<usize>,
-    seed: u64,
-    strict: bool,
-}
-
-struct Group {
-    name: String,
-    about: &'static str,
-    rows: Vec<Row>,
-}
-
-/// A case.
-struct Row {
-    id: String,
-    title: String,
-    stake: &'static str,
-    clauses: Vec<String>,
-    source: Option<String>,
-    /// Additional notes, by run.
-    notes: Vec<(String, String)>,
-    lines: Vec<Line>,
-    cells: Vec<Cell>,
-    failures: Vec<Failure>,
-    open: bool,
-}
-
-struct Line {
-    code: String,
-    comment: String,
-    bad: bool,
-}
-
-struct Cell {
-    class: &'static str,
-    sign: &'static str,
-    word: &'static str,
-}
-
-struct Failure {
-    class: &'static str,
-    target: String,
-    word: &'static str,
-    step: String,
-    found: String,
-    expected: String,
-    invariant: Option<String>,
-    repeat: String,
-    diagram: Option<String>,
-}
-
-impl Page {
-    fn of(reports: &[Report]) -> Self {
-        let mut cases: BTreeMap<&str, Vec<Option<&CaseReport>>> = BTreeMap::new();
-        for (place, report) in reports.iter().enumerate() {
-            for case in &report.cases {
-                cases.entry(&case.id).or_insert_with(|| vec![None; reports.len()])[place] = Some(case);
+/// maud escapes every value that is not `PreEscaped`.
+fn page(reports: &[Report]) -> Markup {
+    let mut rows = BTreeMap::new();
+    for (place, report) in reports.iter().enumerate() {
+        for case in &report.cases {
+            rows.entry(case.id.as_str()).or_insert_with(|| vec![None; reports.len()])[place] = Some(case);
+        }
+    }
+    let rows: Vec<Row<'_>> = rows.into_iter().collect();
+    let violates = |(_, cases): &Row<'_>| cases.iter().flatten().any(|case| case.violates);
+    // Expand failures only if there are few, since many would hide the matrix.
+    let expands = rows.iter().filter(|row| violates(row)).count() <= OPEN_MAX;
+    let (title, mut diagrams) = (join(reports.iter().map(subject), ", "), 0);
+    html! {
+        (DOCTYPE)
+        html lang="en" {
+            (head(&title, include_str!("../../templates/report.css")))
+            body style={ "--targets: " (reports.len()) } {
+                header {
+                    p class="kind" { "Highwater conformance" }
+                    h1 { (title) }
+                    (totals(reports))
+                }
+                main {
+                    div class="matrix" {
+                        div class="head" {
+                            span {} span {}
+                            @for report in reports { span class="target" { (subject(report)) } }
+                        }
+                        @for rows in rows.chunk_by(|one, other| group(one.0) == group(other.0)) {
+                            @let name = group(rows[0].0);
+                            h2 { (name) @if !about(name).is_empty() { " " span { (about(name)) } } }
+                            @for row in rows { (case(reports, row, expands && violates(row), &mut diagrams)) }
+                        }
+                    }
+                }
+                footer {
+                    p {
+                        "Highwater " (env!("CARGO_PKG_VERSION"))
+                        ". A failed MUST is a violation. A failed SHOULD is one only with "
+                        code { "--strict" } ", and behaviour that may vary never is. Skipped cases were not run."
+                    }
+                }
+                script { (PreEscaped(SCRIPT)) }
             }
         }
-        let mut groups: Vec<Group> = Vec::new();
-        let mut diagrams = 0;
-        for (id, of) in cases {
-            let name = group(id);
-            if groups.last().is_none_or(|last| last.name != name) {
-                groups.push(Group { name: name.to_owned(), about: about(name), rows: Vec::new() });
+        "\n"
+    }
+}
+
+fn subject(report: &Report) -> String {
+    clean(&report.subject()).into_owned()
+}
+
+fn totals(reports: &[Report]) -> Markup {
+    html! {
+        table class="runs" {
+            thead {
+                tr {
+                    th { "Target" } th { "Outcome" } th class="number" { "Cases" }
+                    @for verdict in Verdict::ALL { th class="number" { (verdict.word()) } }
+                    th class="number" { "Seed" }
+                }
             }
-            if let Some(last) = groups.last_mut() {
-                last.rows.push(Row::of(id, reports, &of, &mut diagrams));
+            tbody {
+                @for report in reports {
+                    @let counts = Verdict::ALL.map(|verdict| report.totals.of(verdict));
+                    tr {
+                        td class="target" { (subject(report)) @if report.strict { " " span class="aside" { "strict" } } }
+                        @match report.outcome {
+                            Outcome::Holds => td class="good" { strong { "holds" } },
+                            Outcome::Incomplete => td class="warn" { strong { "incomplete" } },
+                            Outcome::Violated => td class="bad" { strong { "violated" } },
+                        }
+                        td class="number" { (report.totals.cases) }
+                        @for count in counts { td.number.zero[count == 0] { (count) } }
+                        td class="number" { (report.seed) }
+                    }
+                }
             }
-        }
-        // Expand failures only if there are few, since many would hide the matrix.
-        let open = groups.iter().flat_map(|group| &group.rows).filter(|row| row.open).count();
-        if open > OPEN_MAX {
-            groups.iter_mut().flat_map(|group| &mut group.rows).for_each(|row| row.open = false);
-        }
-        let subjects: Vec<String> = reports.iter().map(Report::subject).collect();
-        Self {
-            title: clean(&subjects.join(", ")).into_owned(),
-            style: include_str!("../../templates/report.css"),
-            version: env!("CARGO_PKG_VERSION"),
-            words: Verdict::ALL.map(Verdict::word).into(),
-            columns: reports.iter().map(Column::of).collect(),
-            groups,
         }
     }
 }
 
-impl Column {
-    fn of(report: &Report) -> Self {
-        let (outcome, class) = match report.outcome {
-            Outcome::Holds => ("holds", "good"),
-            Outcome::Incomplete => ("incomplete", "warn"),
-            Outcome::Violated => ("violated", "bad"),
-        };
-        Self {
-            name: clean(&report.subject()).into_owned(),
-            outcome,
-            class,
-            cases: report.totals.cases,
-            counts: Verdict::ALL.map(|verdict| report.totals.of(verdict)).into(),
-            seed: report.seed,
-            strict: report.strict,
-        }
-    }
-}
-
-impl Row {
-    fn of(id: &str, reports: &[Report], cases: &[Option<&CaseReport>], diagrams: &mut usize) -> Self {
-        let told = || cases.iter().copied().flatten();
-        let any = told().next();
-        let subject = |place: usize| clean(&reports[place].subject()).into_owned();
-        let bad: Vec<usize> =
-            told().filter_map(|case| case.failure.as_ref()).map(|failure| failure.line).collect();
-        let lines = any.map_or("", |case| case.scenario.as_str()).lines();
-        let line = |(number, line): (usize, &str)| {
-            let line = clean(line).into_owned();
-            let at = line.find('#').unwrap_or(line.len());
-            let (code, comment) = line.split_at(at);
-            Line { code: code.to_owned(), comment: comment.to_owned(), bad: bad.contains(&number) }
-        };
-        let note = |(place, case): (usize, &Option<&CaseReport>)| {
-            let because = case.as_ref()?.because.as_ref()?;
-            Some((subject(place), clean(because).into_owned()))
-        };
-        let mut failures = Vec::new();
-        for (place, case) in cases.iter().enumerate() {
-            if let Some(case) = case
-                && let Some(failure) = &case.failure
-            {
-                *diagrams += 1;
-                failures.push(Failure {
-                    class: class(case),
-                    target: subject(place),
-                    word: case.verdict.word(),
-                    step: clean(&failure.step).into_owned(),
-                    found: clean(&failure.found).into_owned(),
-                    expected: clean(&failure.expected).into_owned(),
-                    invariant: failure.invariant.clone(),
-                    repeat: clean(&case.repeat).into_owned(),
-                    diagram: case.story.as_ref().map(|story| diagram(story, *diagrams)),
-                });
+/// `diagrams` counts the failures on the page so far.
+fn case(reports: &[Report], (id, cases): &Row<'_>, is_open: bool, diagrams: &mut usize) -> Markup {
+    let runs: Vec<(&Report, &CaseReport)> =
+        reports.iter().zip(cases).filter_map(|(report, case)| Some((report, (*case)?))).collect();
+    let failures = || runs.iter().filter_map(|(report, case)| Some((report, case, case.failure.as_ref()?)));
+    let Some((_, first)) = runs.first() else { return html! {} };
+    html! {
+        "\n"
+        details id=(clean(id)) open[is_open] {
+            summary {
+                span class="id" { (clean(id)) }
+                span class="title" {
+                    (clean(&first.title)) @if !first.stake().is_empty() { " " span class="stake" { (first.stake()) } }
+                }
+                @for case in cases { (cell(*case)) }
+            }
+            div class="body" {
+                dl {
+                    @if !first.clauses.is_empty() {
+                        div { dt { "Clauses" } dd { @for clause in &first.clauses { code { (clause) } " " } } }
+                    }
+                    @if let Some(source) = &first.source { div { dt { "Source" } dd { (source) } } }
+                    @for (report, case) in &runs {
+                        @if let Some(note) = &case.because {
+                            div { dt class="target" { (subject(report)) } dd { (clean(note)) } }
+                        }
+                    }
+                }
+                ol class="scenario" {
+                    @for (number, line) in (1..).zip(first.scenario.lines().map(clean)) {
+                        @let (code, comment) = line.split_at(line.find('#').unwrap_or(line.len()));
+                        @let is_bad = failures().any(|(.., failure)| failure.line == number);
+                        li class=[is_bad.then_some("bad")] { code { (code) span class="comment" { (comment) } } }
+                    }
+                }
+                @for (report, case, found) in failures() { (failure(report, case, found, diagrams)) }
             }
         }
-        Self {
-            id: clean(id).into_owned(),
-            title: any.map_or_else(String::new, |case| clean(&case.title).into_owned()),
-            stake: any.map_or("", CaseReport::stake),
-            clauses: any.map(|case| case.clauses.clone()).unwrap_or_default(),
-            source: any.and_then(|case| case.source.clone()),
-            notes: cases.iter().enumerate().filter_map(note).collect(),
-            lines: (1..).zip(lines).map(line).collect(),
-            cells: cases.iter().map(|case| Cell::of(*case)).collect(),
-            failures,
-            open: told().any(|case| case.violates),
-        }
     }
 }
 
-impl Cell {
-    fn of(case: Option<&CaseReport>) -> Self {
-        let Some(case) = case else { return Self { class: "none", sign: " ", word: "" } };
-        let sign = match case.verdict {
-            Verdict::Pass => "✓",
-            Verdict::Fail | Verdict::Xfail => "✗",
-            Verdict::Xpass => "!",
-            Verdict::Skip => "–",
-            Verdict::Inconclusive => "?",
-        };
-        Self { class: class(case), sign, word: case.verdict.word() }
+fn cell(case: Option<&CaseReport>) -> Markup {
+    let sign = match case.map(|case| case.verdict) {
+        None => " ",
+        Some(Verdict::Pass) => "✓",
+        Some(Verdict::Fail | Verdict::Xfail) => "✗",
+        Some(Verdict::Xpass) => "!",
+        Some(Verdict::Skip) => "–",
+        Some(Verdict::Inconclusive) => "?",
+    };
+    let (class, word) = case.map_or(("none", ""), |case| (class(case), case.verdict.word()));
+    html! { span class={ "cell " (class) } { span aria-hidden="true" { (sign) } " " (word) } }
+}
+
+fn failure(report: &Report, case: &CaseReport, failure: &Failure, diagrams: &mut usize) -> Markup {
+    *diagrams += 1;
+    html! {
+        section class={ "failure " (class(case)) } {
+            h3 { span class="target" { (subject(report)) } ": " (case.verdict.word()) }
+            dl {
+                div { dt { "Step" } dd { code { (clean(&failure.step)) } } }
+                div { dt { "Found" } dd { (clean(&failure.found)) } }
+                div { dt { "Expected" } dd { (clean(&failure.expected)) } }
+                @if let Some(invariant) = &failure.invariant { div { dt { "Invariant" } dd { code { (invariant) } } } }
+                div { dt { "Repeat" } dd { code { (clean(&case.repeat)) } } }
+            }
+            @if let Some(story) = &case.story { div class="diagram" { (PreEscaped(diagram(story, *diagrams))) } }
+        }
     }
 }
 
@@ -223,13 +203,9 @@ fn class(case: &CaseReport) -> &'static str {
 
 /// Renders a failure's diagram with unique ids, since a page has many diagrams.
 fn diagram(story: &Story, number: usize) -> String {
-    let picture = svg::render(story, &Frame { standalone: false, ..Frame::default() });
-    picture
-        .replacen(
-            "aria-labelledby=\"hw-title hw-desc\"",
-            &format!("aria-labelledby=\"hw-title-{number} hw-desc-{number}\""),
-            1,
-        )
+    let labels = format!("aria-labelledby=\"hw-title-{number} hw-desc-{number}\"");
+    svg::render(story, &Frame { standalone: false, ..Frame::default() })
+        .replacen("aria-labelledby=\"hw-title hw-desc\"", &labels, 1)
         .replacen("<title id=\"hw-title\">", &format!("<title id=\"hw-title-{number}\">"), 1)
         .replacen("<desc id=\"hw-desc\">", &format!("<desc id=\"hw-desc-{number}\">"), 1)
 }

@@ -20,17 +20,11 @@ use crate::suite::group;
 /// If it cannot be written.
 pub fn render(report: &Report) -> Result<String, String> {
     let mut document = Document::new(format!("highwater conformance {}", report.subject()));
-    let mut groups: Vec<TestSuite> = Vec::new();
-    for case in &report.cases {
-        let of = group(&case.id);
-        if groups.last().is_none_or(|suite| suite.name.as_str() != of) {
-            groups.push(TestSuite::new(of.to_owned()));
-        }
-        if let Some(suite) = groups.last_mut() {
-            suite.add_test_case(test_case(case));
-        }
+    for cases in report.cases.chunk_by(|one, other| group(&one.id) == group(&other.id)) {
+        let mut suite = TestSuite::new(group(&cases[0].id).to_owned());
+        suite.add_test_cases(cases.iter().map(test_case));
+        document.add_test_suite(suite);
     }
-    document.add_test_suites(groups);
     let xml = document.to_string().map_err(|error| format!("cannot write the JUnit report: {error}"))?;
     Ok(xml.replace(|character| !is_xml(character), "\u{fffd}"))
 }

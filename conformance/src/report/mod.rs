@@ -23,6 +23,7 @@ pub use closing::worst_first;
 
 use crate::play;
 use crate::scenario::Demand;
+use crate::wording::prefixed;
 use highwater_model::trace::Story;
 
 /// The overall result of a run.
@@ -207,10 +208,7 @@ impl Report {
 
     /// The target and its enabled flaw, such as `reference with A01`.
     pub fn subject(&self) -> String {
-        match &self.flaw {
-            Some(flaw) => format!("{} with {flaw}", self.target),
-            None => self.target.clone(),
-        }
+        format!("{}{}", self.target, prefixed(" with ", &self.flaw))
     }
 
     /// Serializes the report as JSON.
@@ -283,11 +281,9 @@ pub(crate) mod testing {
 
     /// Builds a case with this id and verdict.
     pub(crate) fn case(id: &str, demand: Demand, verdict: Verdict, violates: bool) -> CaseReport {
+        let repeat = format!("highwater conformance --target t --seed 1 {id}");
         CaseReport {
-            id: id.to_owned(),
-            title: format!("The title of <{id}>"),
             clauses: vec!["kraft/commit/1".to_owned()],
-            source: None,
             demand,
             verdict,
             violates,
@@ -299,11 +295,9 @@ pub(crate) mod testing {
                 expected: "that its log lacks x".to_owned(),
                 invariant: Some("kraft/safety/5".to_owned()),
             }),
-            repeat: format!("highwater conformance --target t --seed 1 {id}"),
             seconds: 0.25,
             scenario: "title: t & u\nquorum: n1\n".to_owned(),
-            story: None,
-            events: Vec::new(),
+            ..CaseReport::inconclusive(id, &format!("The title of <{id}>"), "", repeat)
         }
     }
 

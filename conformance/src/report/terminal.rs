@@ -131,13 +131,11 @@ pub fn failure(case: &CaseReport) -> String {
         line("because", because);
     }
     if case.verdict == Verdict::Fail && !case.violates {
-        line(
-            "at stake",
-            match case.demand {
-                crate::scenario::Demand::Should => "a SHOULD: a violation under --strict only",
-                _ => "nothing: a choice of a version or a configuration",
-            },
-        );
+        let at_stake = match case.demand {
+            crate::scenario::Demand::Should => "a SHOULD: a violation under --strict only",
+            _ => "nothing: a choice of a version or a configuration",
+        };
+        line("at stake", at_stake);
     }
     if is_part(case) {
         for (place, text) in case.scenario.lines().enumerate() {
@@ -184,18 +182,12 @@ mod tests {
     use super::*;
     use crate::scenario::Demand;
 
+    /// Renders the report without colour escapes.
     fn plain(report: &Report) -> String {
-        without_escapes(&render(report))
-    }
-
-    fn without_escapes(text: &str) -> String {
-        let mut plain = String::new();
+        let text = render(report);
         let mut parts = text.split('\u{1b}');
-        plain.push_str(parts.next().unwrap_or_default());
-        for part in parts {
-            plain.push_str(part.split_once('m').map_or("", |(_, rest)| rest));
-        }
-        plain
+        let first = parts.next();
+        first.into_iter().chain(parts.filter_map(|part| Some(part.split_once('m')?.1))).collect()
     }
 
     #[test]

@@ -106,10 +106,8 @@ pub fn matrix(
             break;
         }
         // A quorum-only reference has no broker flaws, so those survive.
-        let report = match registry.open("reference", Some(flaw.id)) {
-            Ok(target) => Some(run(&target, items, options, observer)?),
-            Err(_) => None,
-        };
+        let target = registry.open("reference", Some(flaw.id)).ok();
+        let report = target.map(|target| run(&target, items, options, observer)).transpose()?;
         let mut row = Row::of(flaw, report.as_ref(), items);
         // Some kills show only on the model, so check there too.
         row.missed.retain(|id| !fails_on_model(registry, items, id, row.flaw.id, options));
@@ -140,13 +138,8 @@ impl Row {
         let was_played =
             |item: &&Item| cases().any(|case| case.id == item.id && case.verdict != Verdict::Skip);
         let missed = items.iter().filter(names).filter(was_played).filter(|item| !killers.contains(&item.id));
-        Self {
-            missed: missed.map(|item| item.id.clone()).collect(),
-            broke: broke.collect(),
-            killers,
-            first,
-            flaw,
-        }
+        let missed = missed.map(|item| item.id.clone()).collect();
+        Self { missed, broke: broke.collect(), killers, first, flaw }
     }
 
     /// Whether any case fails with the flaw.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::select::is_within;
-use crate::play::Failure;
+use crate::play::{Failure, Verdict};
 use crate::report::quoted;
 
 /// The `--except` patterns. A pattern matches a failure if it is the failure's clause (`kraft/commit/1`), a
@@ -35,6 +35,11 @@ impl Known {
                 || failure.found.contains(pattern)
         };
         self.0.iter().map(String::as_str).find(matches)
+    }
+
+    /// Returns a verdict's failure, unless it is a known one.
+    pub(crate) fn new_failure<'a>(&self, verdict: &'a Verdict) -> Option<&'a Failure> {
+        verdict.failure().filter(|failure| self.matching(failure).is_none())
     }
 
     /// These patterns as command-line flags, each preceded by a space.

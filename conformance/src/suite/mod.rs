@@ -46,9 +46,10 @@ pub use registry::{Kind, Registry, Target, Wish, not_built};
 pub use select::{Expected, Item, about, all, expected_failures, group, select};
 
 use crate::play::{self, Act, Failure, Played, panic_message, play};
-use crate::report::{CaseReport, Report, Verdict, quoted, story, terminal};
+use crate::report::{CaseReport, Outcome, Report, Verdict, quoted, story, terminal};
 use crate::scenario::{Demand, Scenario};
 use crate::targets::Builder;
+use crate::wording::when;
 
 /// The options of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -121,15 +122,8 @@ pub fn run(
     // Connect before playing anything, so that a mistyped address is the only error reported.
     let first = target.builder()?;
     let threads = options.threads.min(target.at_once).min(items.len()).max(1);
-    let shared = Shared {
-        target,
-        items,
-        options,
-        observer,
-        next: AtomicUsize::new(0),
-        done: AtomicUsize::new(0),
-        violated: AtomicBool::new(false),
-    };
+    let (next, done, violated) = Default::default();
+    let shared = Shared { target, items, options, observer, next, done, violated };
     let results: Mutex<Vec<Option<CaseReport>>> = Mutex::new(vec![None; items.len()]);
     let keep = |place: usize, case: CaseReport| {
         results.lock().unwrap_or_else(PoisonError::into_inner)[place] = Some(case);
@@ -157,7 +151,7 @@ pub fn run(
 /// Builds the report for a case that did not finish.
 pub fn unfinished(target: &Target, item: &Item, options: &Options, because: &str) -> CaseReport {
     let verdict = play::Verdict::Inconclusive { because: because.to_owned() };
-    Reporter { target, options }.told(item, &Played { verdict, scenes: Vec::new(), events: Vec::new() }, 0.0)
+    Reporter { target, options }.report(item, &Played::new(verdict, Vec::new()), 0.0)
 }
 
 /// Runs all cases against a target, for use in a test.
@@ -166,10 +160,7 @@ pub fn unfinished(target: &Target, item: &Item, options: &Options, because: &str
 /// The terminal report, if a case is violated or inconclusive, or if nothing was played.
 pub fn conforms(target: &Target) -> Result<Report, String> {
     let report = run(target, &all()?, &Options::default(), &Silent)?;
-    match report.outcome {
-        crate::report::Outcome::Holds => Ok(report),
-        _ => Err(terminal::render(&report)),
-    }
+    if report.outcome == Outcome::Holds { Ok(report) } else { Err(terminal::render(&report)) }
 }
 
 struct Shared<'a> {
@@ -198,14 +189,10 @@ impl Shared<'_> {
                     builder = kept.map(Ok);
                     played
                 }
-                Err(because) => Played {
-                    verdict: play::Verdict::Inconclusive { because },
-                    scenes: Vec::new(),
-                    events: Vec::new(),
-                },
+                Err(because) => Played::new(play::Verdict::Inconclusive { because }, Vec::new()),
             };
             let reporter = Reporter { target: self.target, options: self.options };
-            let case = reporter.told(item, &played, began.elapsed().as_secs_f64());
+            let case = reporter.report(item, &played, began.elapsed().as_secs_f64());
             if let Some(Ok(used)) = builder.as_ref().filter(|_| case.violates)
                 && let Some(why) = used.unusable().or_else(|| never_starts(item, &case))
             {
@@ -227,7 +214,7 @@ struct Reporter<'a> {
 }
 
 impl Reporter<'_> {
-    fn told(&self, item: &Item, played: &Played, seconds: f64) -> CaseReport {
+    fn report(&self, item: &Item, played: &Played, seconds: f64) -> CaseReport {
         let Item { id, scenario, text } = item;
         let reason = self.options.expected.get(id);
         let (verdict, because) = match (&played.verdict, reason) {
@@ -247,11 +234,8 @@ impl Reporter<'_> {
             Demand::Varies => false,
         };
         let repeat = self.repeat(id);
-        let failure = match &played.verdict {
-            play::Verdict::Fail(failure) => Some(failure.clone()),
-            _ => None,
-        };
-        let is_told = failure.is_some() || self.options.tell_all && !played.scenes.is_empty();
+        let failure = played.verdict.failure().cloned();
+        let has_story = failure.is_some() || self.options.tell_all && !played.scenes.is_empty();
         let subject = story::Subject { id, scenario, target: self.target, repeat: &repeat };
         CaseReport {
             id: id.clone(),
@@ -262,7 +246,7 @@ impl Reporter<'_> {
             verdict,
             violates: verdict == Verdict::Xpass || verdict == Verdict::Fail && at_stake,
             because,
-            story: is_told.then(|| story::tell(&subject, played)),
+            story: has_story.then(|| story::tell(&subject, played)),
             events: if self.options.tell_all { played.events.clone() } else { Vec::new() },
             failure,
             repeat,
@@ -273,11 +257,7 @@ impl Reporter<'_> {
 
     /// The command that replays a case.
     fn repeat(&self, id: &str) -> String {
-        let Target { name, flaw, .. } = self.target;
-        let seed = self.options.seed;
-        let flaw = flaw.as_ref().map_or_else(String::new, |flaw| format!(" --flaw {}", quoted(flaw)));
-        let strict = if self.options.strict { " --strict" } else { "" };
-        let rest = format!("--target {}{flaw} --seed {seed}", quoted(name));
+        let (rest, strict) = (self.target.flags(self.options.seed), when(self.options.strict, " --strict"));
         match &self.options.command {
             Some(command) => format!("{command} {rest}"),
             None => format!("highwater conformance {rest}{strict} {}", quoted(id)),
@@ -288,16 +268,10 @@ impl Reporter<'_> {
 /// Detects a live group of three that never starts, which would make every later case wait for its deadline
 /// too.
 fn never_starts(item: &Item, case: &CaseReport) -> Option<String> {
-    let failure = case
-        .failure
-        .as_ref()
-        .filter(|failure| failure.step == play::BEGINNING && failure.invariant.is_some())?;
-    (item.scenario.quorum.len() == 3).then(|| {
-        format!(
-            "a new group fails without any fault ({}); try `highwater adapter check`",
-            failure.invariant.as_deref().unwrap_or_default()
-        )
-    })
+    let clause =
+        case.failure.as_ref().filter(|failure| failure.step == play::BEGINNING)?.invariant.as_ref()?;
+    let because = format!("a new group fails without any fault ({clause}); try `highwater adapter check`");
+    (item.scenario.quorum.len() == 3).then_some(because)
 }
 
 /// Describes the steps skipped in a scenario judged only by invariants. They make a pass weaker.
@@ -342,7 +316,7 @@ fn caught(
                 expected: "none".to_owned(),
                 invariant: None,
             };
-            (Played { verdict: play::Verdict::Fail(failure), scenes: Vec::new(), events: Vec::new() }, None)
+            (Played::new(play::Verdict::Fail(failure), Vec::new()), None)
         }
     }
 }

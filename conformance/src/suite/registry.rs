@@ -8,10 +8,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::prepared::{Knowledge, Prepared};
+use crate::report::quoted;
 use crate::targets::Builder;
 use crate::targets::model::Models;
 use crate::targets::reference::Reference;
 use crate::targets::textbook::Textbook;
+use crate::wording::prefixed;
 
 /// A requested target.
 #[derive(Debug, Clone, Copy)]
@@ -113,8 +115,10 @@ impl Target {
         Self { name, flaw: None, at_once, make, knowledge: Arc::default(), is_foreign: true }
     }
 
-    fn own(self) -> Self {
-        Self { is_foreign: false, ..self }
+    /// The flags that select this target and a seed, for a command that repeats a run.
+    pub(crate) fn flags(&self, seed: u64) -> String {
+        let flaw = prefixed(" --flaw ", self.flaw.as_deref().map(quoted));
+        format!("--target {}{flaw} --seed {seed}", quoted(&self.name))
     }
 
     /// Records the flaw that is enabled in the target.
@@ -152,26 +156,29 @@ pub struct Registry {
 impl Default for Registry {
     fn default() -> Self {
         let kinds = vec![
-            Kind::new("model", "the models of Highwater, one action at a time", |wish| {
-                wish.no_argument()?;
-                let builder = wish.flaw.map_or(Ok(Models::default()), Models::with_flaw)?;
-                Ok(Target::new(wish.name, usize::MAX, move || Ok(Box::new(builder))).own().flawed(wish.flaw))
-            }),
-            Kind::new("reference", "the reference's nodes, in simulated time over simulated disks", |wish| {
-                wish.no_argument()?;
-                let builder = wish.flaw.map_or(Ok(Reference::default()), reference_with_flaw)?;
-                Ok(Target::new(wish.name, usize::MAX, move || Ok(Box::new(builder.clone())))
-                    .own()
-                    .flawed(wish.flaw))
-            }),
-            Kind::new("textbook", "a Raft with joint consensus and leases, in simulated time", |wish| {
-                wish.no_argument()?;
-                let builder = wish.flaw.map_or(Ok(Textbook::default()), Textbook::with_flaw)?;
-                Ok(Target::new(wish.name, usize::MAX, move || Ok(Box::new(builder))).own().flawed(wish.flaw))
-            }),
+            own("model", "the models of Highwater, one action at a time", Models::with_flaw),
+            own(
+                "reference",
+                "the reference's nodes, in simulated time over simulated disks",
+                reference_with_flaw,
+            ),
+            own("textbook", "a Raft with joint consensus and leases, in simulated time", Textbook::with_flaw),
         ];
         Self { kinds }
     }
+}
+
+/// One of this crate's own kinds, whose design is known.
+fn own<B>(usage: &'static str, summary: &'static str, with_flaw: fn(&str) -> Result<B, String>) -> Kind
+where
+    B: Builder + Clone + Default + Send + Sync + 'static,
+{
+    Kind::new(usage, summary, move |wish| {
+        wish.no_argument()?;
+        let builder = wish.flaw.map_or(Ok(B::default()), with_flaw)?;
+        let target = Target::new(wish.name, usize::MAX, move || Ok(Box::new(builder.clone())));
+        Ok(Target { is_foreign: false, ..target }.flawed(wish.flaw))
+    })
 }
 
 impl Registry {

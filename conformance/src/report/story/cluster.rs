@@ -7,13 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_model::trace::{Event, LaneView, Mark};
 
-use super::{Told, lane_of};
+use super::{Draft, bracketed, lane_of, lane_view};
 use crate::play::cluster::{Outcome, Said, View};
 use crate::play::{Act, Played};
 use crate::scenario::{Member, Scenario, Step as Does};
+use crate::wording::{join, names_or, prefixed};
 
 /// Builds the story's steps.
-pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
+pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Draft> {
     let members = &scenario.cluster;
     // The head's topics are created first, and everything is read at the end.
     let in_head = scenario.topics.len();
@@ -32,11 +33,11 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
         }
         let named = step.and_then(|line| line.step.members().first().copied());
         let is_expectation = step.is_some_and(|line| matches!(line.step, Does::Expect(_)));
-        steps.push(Told {
+        steps.push(Draft {
             action: scene.step.clone(),
             is_quiet: events.is_empty() && is_expectation,
             events,
-            lanes: lanes(members, &after),
+            lanes: members.iter().map(|member| lane(*member, &after)).chain([lane_view(true, "")]).collect(),
             about: named.map_or(members.len(), |member| lane_of(members, member)),
         });
         before = after;
@@ -50,36 +51,30 @@ type States = (BTreeSet<Member>, BTreeSet<Member>, BTreeSet<(Member, Member)>);
 /// Returns events for nodes that fail or come back, and links that are cut or healed.
 pub(super) fn fates(members: &[Member], step: Option<&Does>, before: &States, after: &States) -> Vec<Event> {
     let mut events = Vec::new();
-    for member in members {
-        let mut note = |mark: Mark, text: String| {
-            events.push(Event::Note { lane: lane_of(members, *member), mark, text });
-        };
+    for (lane, member) in members.iter().enumerate() {
+        let mut note = |mark: Mark, text: &str| events.push(super::note(lane, mark, text));
         let how = match step {
             Some(Does::Crash { .. }) => "crashes, and loses what it has not flushed",
             Some(Does::Stop { .. }) => "stops in good order",
             _ => "is killed",
         };
         match (before.0.contains(member), after.0.contains(member)) {
-            (false, true) => note(Mark::Crash, how.to_owned()),
-            (true, false) => note(Mark::Restart, "starts".to_owned()),
+            (false, true) => note(Mark::Crash, how),
+            (true, false) => note(Mark::Restart, "starts"),
             _ => {}
         }
         match (before.1.contains(member), after.1.contains(member)) {
-            (false, true) => note(Mark::Plain, "stands still".to_owned()),
-            (true, false) => note(Mark::Plain, "goes on".to_owned()),
+            (false, true) => note(Mark::Plain, "stands still"),
+            (true, false) => note(Mark::Plain, "goes on"),
             _ => {}
         }
         let unheard = |states: &States| -> Vec<String> {
             states.2.iter().filter(|(_, to)| to == member).map(|(from, _)| from.to_string()).collect()
         };
-        let (was, is) = (unheard(before), unheard(after));
-        if was != is {
-            let text = if is.is_empty() {
-                "hears all again".to_owned()
-            } else {
-                format!("does not hear {}", is.join(", "))
-            };
-            note(Mark::Plain, text);
+        match unheard(after) {
+            is if is == unheard(before) => {}
+            is if is.is_empty() => note(Mark::Plain, "hears all again"),
+            is => note(Mark::Plain, &format!("does not hear {}", is.join(", "))),
         }
     }
     events
@@ -106,17 +101,17 @@ fn client(members: &[Member], act: &Act) -> Option<Event> {
                 Outcome::Sent => Mark::Append,
                 Outcome::Refused | Outcome::InDoubt => Mark::Plain,
             };
-            let to = produced.to.map_or_else(String::new, |to| format!(" to {to}"));
-            let told = if produced.told.is_empty() { String::new() } else { format!(" ({})", produced.told) };
+            let (to, told) = (prefixed(" to ", produced.to), bracketed(&produced.told));
             note(mark, format!("{} in {}{to}: {}{told}", produced.value, produced.topic, produced.outcome))
         }
         Act::Consumed(consumed) => {
-            let values: Vec<&str> = consumed.records.iter().map(|(_, value)| value.as_str()).collect();
-            let values = if values.is_empty() { "nothing".to_owned() } else { values.join(" ") };
-            let at = consumed.at.map_or_else(String::new, |node| format!(" at {node}"));
-            note(Mark::Plain, format!("read {values} from {}{at}", consumed.topic))
+            let values = names_or(consumed.records.iter().map(|(_, value)| value), "nothing");
+            note(
+                Mark::Plain,
+                format!("read {values} from {}{}", consumed.topic, prefixed(" at ", consumed.at)),
+            )
         }
-        Act::Asked(asked) => note(Mark::Plain, super::probe(asked)),
+        Act::Asked(asked) => note(Mark::Plain, format!("{} {}", asked.node, super::probe(asked))),
         _ => None,
     }
 }
@@ -156,22 +151,15 @@ fn changes(members: &[Member], member: Member, before: &View, after: &View) -> V
     events
 }
 
-fn lanes(members: &[Member], view: &View) -> Vec<LaneView> {
-    let mut lanes: Vec<LaneView> = members.iter().map(|member| lane(*member, view)).collect();
-    lanes.push(LaneView { up: true, role: String::new(), fields: Vec::new(), log: None });
-    lanes
-}
-
 fn lane(member: Member, view: &View) -> LaneView {
-    let blank = |up: bool, role: &str| LaneView { up, role: role.to_owned(), fields: Vec::new(), log: None };
     if view.down.contains(&member) {
-        return blank(false, "");
+        return lane_view(false, "");
     }
     if view.paused.contains(&member) {
-        return blank(false, "paused");
+        return lane_view(false, "paused");
     }
     let led = led(member, view);
-    let mut lane = blank(true, if led.is_empty() { "broker" } else { "leader" });
+    let mut lane = lane_view(true, if led.is_empty() { "broker" } else { "leader" });
     let mut field = |name: String, value: String| lane.fields.push((name, value));
     // Diagrams are coloured by epoch.
     if let Some(epoch) = led.values().next() {
@@ -180,23 +168,19 @@ fn lane(member: Member, view: &View) -> LaneView {
     for (topic, said) in &view.topics {
         let Some(Said { partition, replica }) = said.get(&member) else { continue };
         if let Some(partition) = partition {
-            let leader = partition.leader.map_or_else(|| "nobody".to_owned(), |leader| leader.to_string());
-            let names =
-                |members: &[Member]| members.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+            let leader = names_or(partition.leader, "nobody");
             field(topic.clone(), format!("{leader}@{}", partition.leader_epoch));
-            field(format!("{topic} ISR"), names(&partition.isr));
+            field(format!("{topic} ISR"), join(&partition.isr, ","));
             if !partition.elr.is_empty() {
-                field(format!("{topic} ELR"), names(&partition.elr));
+                field(format!("{topic} ELR"), join(&partition.elr, ","));
             }
         }
-        if let Some(replica) = replica {
-            let mut offset = |name: &str, offset: Option<u64>| {
-                if let Some(offset) = offset {
-                    field(format!("{topic} {name}"), offset.to_string());
-                }
-            };
-            offset("LEO", replica.log_end);
-            offset("HW", replica.high_watermark);
+        for (name, offset) in
+            replica.iter().flat_map(|own| [("LEO", own.log_end), ("HW", own.high_watermark)])
+        {
+            if let Some(offset) = offset {
+                field(format!("{topic} {name}"), offset.to_string());
+            }
         }
     }
     if let Some(Some(controller)) = view.controller.get(&member) {

@@ -3,20 +3,20 @@
 //!
 //! The servers' lanes come first, then the clients'.
 
-use highwater_model::trace::{Event, LaneView, Mark};
+use std::collections::BTreeSet;
+
+use highwater_model::trace::{LaneView, Mark};
 
 use super::cluster::fates;
-use super::{Told, lane_of};
+use super::{Draft, bracketed, lane_of, lane_view, note};
 use crate::play::ensemble::{Outcome, View};
 use crate::play::{Act, Played};
 use crate::scenario::{Client, Expectation, Member, OfEnsemble, Prospect, Role, Scenario, Step as Does, Who};
 
 /// Returns the clients that a scenario names, sorted by name.
 pub(super) fn clients(scenario: &Scenario) -> Vec<Client> {
-    let mut clients: Vec<Client> = scenario.steps.iter().filter_map(|line| client_of(&line.step)).collect();
-    clients.sort_unstable();
-    clients.dedup();
-    clients
+    let clients: BTreeSet<Client> = scenario.steps.iter().filter_map(|line| client_of(&line.step)).collect();
+    clients.into_iter().collect()
 }
 
 fn client_of(step: &Does) -> Option<Client> {
@@ -35,7 +35,7 @@ fn client_of(step: &Does) -> Option<Client> {
 }
 
 /// Builds the story's steps.
-pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
+pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Draft> {
     let (members, clients) = (&scenario.ensemble, clients(scenario));
     let lane = |client: Client| members.len() + clients.iter().position(|one| *one == client).unwrap_or(0);
     let mut before = View::default();
@@ -48,48 +48,34 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
         let mut events = fates(members, step, &states(&before), &states(&after));
         for act in &scene.acts {
             if let Act::Changed(changed) = act {
-                let mark = if matches!(changed.outcome, Outcome::Acknowledged { .. }) {
-                    Mark::Commit
-                } else {
-                    Mark::Plain
-                };
-                let told =
-                    if changed.told.is_empty() { String::new() } else { format!(" ({})", changed.told) };
-                let text = format!("{}: {}{told}", scene.step, changed.outcome);
-                events.push(Event::Note { lane: lane(changed.client), mark, text });
+                let is_done = matches!(changed.outcome, Outcome::Acknowledged { .. });
+                let text = format!("{}: {}{}", scene.step, changed.outcome, bracketed(&changed.told));
+                events.push(note(
+                    lane(changed.client),
+                    if is_done { Mark::Commit } else { Mark::Plain },
+                    text,
+                ));
             }
         }
-        for member in members {
-            let role = |view: &View| view.servers.get(member).copied().flatten().map(|server| server.role);
-            let (was, is) = (role(&before), role(&after));
-            let note = |mark, text: &str| Event::Note {
-                lane: lane_of(members, *member),
-                mark,
-                text: text.to_owned(),
-            };
-            match is {
-                Some(Role::Leader) if was != is => events.push(note(Mark::Elected, "leads the ensemble")),
-                _ if was == Some(Role::Leader) && is != was => {
-                    events.push(note(Mark::Deposed, "stops leading the ensemble"));
-                }
+        for (lane, member) in members.iter().enumerate() {
+            match [&before, &after].map(|view| view.role(*member) == Some(Role::Leader)) {
+                [false, true] => events.push(note(lane, Mark::Elected, "leads the ensemble")),
+                [true, false] => events.push(note(lane, Mark::Deposed, "stops leading the ensemble")),
                 _ => {}
             }
         }
-        for client in &clients {
-            let leads = |view: &View| view.candidates.get(client).and_then(|standing| standing.leads);
-            let (was, is) = (leads(&before), leads(&after));
-            let mut note = |mark, text| events.push(Event::Note { lane: lane(*client), mark, text });
-            match (was, is) {
-                (was, Some(token)) if was != is => {
-                    note(Mark::Elected, format!("leads, with the token {token:#x}"))
+        for (lane, client) in (members.len()..).zip(&clients) {
+            match [&before, &after].map(|view| view.candidates.get(client)?.leads) {
+                [was, Some(token)] if was != Some(token) => {
+                    events.push(note(lane, Mark::Elected, format!("leads, with the token {token:#x}")));
                 }
-                (Some(_), None) => note(Mark::Deposed, "leads no more".to_owned()),
+                [Some(_), None] => events.push(note(lane, Mark::Deposed, "leads no more")),
                 _ => {}
             }
         }
         let about = step.and_then(client_of).map(lane);
         let named = step.and_then(|step| step.members().first().copied());
-        steps.push(Told {
+        steps.push(Draft {
             action: scene.step.clone(),
             is_quiet: events.is_empty() && step.is_none_or(|step| matches!(step, Does::Expect(_))),
             events,
@@ -102,21 +88,20 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
 }
 
 fn lanes(members: &[Member], clients: &[Client], view: &View) -> Vec<LaneView> {
-    let lane = |up: bool, role: &str| LaneView { up, role: role.to_owned(), fields: Vec::new(), log: None };
     let server = |member: &Member| {
         if view.down.contains(member) {
-            return lane(false, "");
+            return lane_view(false, "");
         }
         if view.paused.contains(member) {
-            return lane(true, "paused");
+            return lane_view(true, "paused");
         }
-        let Some(server) = view.servers.get(member).copied().flatten() else { return lane(true, "") };
+        let Some(server) = view.servers.get(member).copied().flatten() else { return lane_view(true, "") };
         // A server that is not serving yet may already have elected a leader.
         let elected =
             view.zab.get(member).and_then(|zab| zab.elected).filter(|_| server.role == Role::Unattached);
         let role =
             elected.map_or_else(|| server.role.word().to_owned(), |leader| format!("elected {leader}"));
-        let mut told = lane(true, &role);
+        let mut told = lane_view(true, &role);
         told.fields.push(("epoch".to_owned(), server.epoch().to_string()));
         told.fields.push(("zxid".to_owned(), format!("{:#x}", server.zxid)));
         if let Some(zab) = view.zab.get(member) {
@@ -126,10 +111,10 @@ fn lanes(members: &[Member], clients: &[Client], view: &View) -> Vec<LaneView> {
         told
     };
     let client = |client: &Client| match view.candidates.get(client) {
-        None => lane(true, ""),
-        Some(standing) if standing.leads.is_some() => lane(true, "leading"),
-        Some(standing) if standing.offers => lane(true, "waiting"),
-        Some(_) => lane(true, "without an offer"),
+        None => lane_view(true, ""),
+        Some(standing) if standing.leads.is_some() => lane_view(true, "leading"),
+        Some(standing) if standing.offers => lane_view(true, "waiting"),
+        Some(_) => lane_view(true, "without an offer"),
     };
     members.iter().map(server).chain(clients.iter().map(client)).collect()
 }

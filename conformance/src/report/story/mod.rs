@@ -15,6 +15,7 @@ use highwater_model::trace::{Event, Lane, LaneKind, LaneView, Mark, Scene, Step,
 use crate::play::{self, Played};
 use crate::scenario::{About, Member, Scenario};
 use crate::suite::Target;
+use crate::wording::when;
 
 /// What a story is about.
 #[derive(Debug, Clone, Copy)]
@@ -30,7 +31,7 @@ pub struct Subject<'a> {
 }
 
 /// A story step under construction.
-struct Told {
+struct Draft {
     action: String,
     events: Vec<Event>,
     lanes: Vec<LaneView>,
@@ -46,7 +47,7 @@ pub fn tell(subject: &Subject<'_>, played: &Played) -> Story {
     let node = |member: &Member| Lane { name: member.to_string(), kind: LaneKind::Node };
     let mut lanes: Vec<Lane> = scenario.members().iter().map(node).collect();
     let client = |name: String| Lane { name, kind: LaneKind::Client };
-    let mut told = match scenario.about() {
+    let mut drafts = match scenario.about() {
         About::Quorum => quorum::steps(scenario, played),
         About::Cluster => {
             lanes.push(client("clients".to_owned()));
@@ -57,11 +58,8 @@ pub fn tell(subject: &Subject<'_>, played: &Played) -> Story {
             ensemble::steps(scenario, played)
         }
     };
-    let failure = match &played.verdict {
-        play::Verdict::Fail(failure) => Some(failure),
-        _ => None,
-    };
-    if let (Some(last), Some(failure)) = (told.last_mut(), failure) {
+    let failure = played.verdict.failure();
+    if let (Some(last), Some(failure)) = (drafts.last_mut(), failure) {
         last.is_quiet = false;
         // A note is shown after its lane's name.
         let name = lanes.get(last.about).map(|lane| format!("{} ", lane.name)).unwrap_or_default();
@@ -70,22 +68,15 @@ pub fn tell(subject: &Subject<'_>, played: &Played) -> Story {
             None => format!("found {}", failure.found),
         };
         let notes = if scenario.is_of_cluster() { pieces(&text) } else { vec![text] };
-        last.events.extend(notes.into_iter().map(|text| Event::Note {
-            lane: last.about,
-            mark: Mark::Expire,
-            text,
-        }));
+        last.events.extend(notes.into_iter().map(|text| note(last.about, Mark::Expire, text)));
     }
     let scene = |lanes: Vec<LaneView>| Scene { landmark: None, lanes, state: serde_json::Value::Null };
-    let blank = |lane: &Lane| {
-        let role = if lane.kind == LaneKind::Node { "blank" } else { "" };
-        LaneView { up: true, role: role.to_owned(), fields: Vec::new(), log: None }
-    };
-    let step = |told: Told| Step {
+    let blank = |lane: &Lane| lane_view(true, when(lane.kind == LaneKind::Node, "blank"));
+    let step = |draft: Draft| Step {
         // Avoid a line break at an arrow.
-        action: told.action.replace(" -> ", "→"),
-        events: told.events,
-        scene: scene(told.lanes),
+        action: draft.action.replace(" -> ", "→"),
+        events: draft.events,
+        scene: scene(draft.lanes),
     };
     let clause = failure.and_then(|failure| failure.invariant.as_ref()).or(scenario.clauses.first());
     Story {
@@ -97,7 +88,7 @@ pub fn tell(subject: &Subject<'_>, played: &Played) -> Story {
         summary: failure.map_or(&scenario.title, |failure| &failure.expected).clone(),
         command: (*repeat).to_owned(),
         start: scene(lanes.iter().map(blank).collect()),
-        steps: told.into_iter().filter(|told| !told.is_quiet).map(step).collect(),
+        steps: drafts.into_iter().filter(|draft| !draft.is_quiet).map(step).collect(),
         lanes,
         loop_to: None,
     }
@@ -116,12 +107,25 @@ fn pieces(text: &str) -> Vec<String> {
     pieces
 }
 
-/// Describes a probe and its response.
-fn probe(asked: &play::Asked) -> String {
-    let play::Asked { node, question, answer } = asked;
-    format!("{node} is asked \"{question}\", and answers: {answer}")
+/// Describes a probe and its response, after the name of the node.
+fn probe(play::Asked { question, answer, .. }: &play::Asked) -> String {
+    format!("is asked \"{question}\", and answers: {answer}")
 }
 
 fn lane_of(members: &[Member], member: Member) -> usize {
     members.iter().position(|one| *one == member).unwrap_or(members.len())
+}
+
+fn note(lane: usize, mark: Mark, text: impl Into<String>) -> Event {
+    Event::Note { lane, mark, text: text.into() }
+}
+
+/// A lane without fields or a log.
+fn lane_view(up: bool, role: &str) -> LaneView {
+    LaneView { up, role: role.to_owned(), fields: Vec::new(), log: None }
+}
+
+/// The target's own message in brackets, if it gave one.
+fn bracketed(message: &str) -> String {
+    if message.is_empty() { String::new() } else { format!(" ({message})") }
 }

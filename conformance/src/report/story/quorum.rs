@@ -7,16 +7,17 @@ use std::collections::{BTreeMap, HashSet};
 
 use highwater_model::trace::{Event, LaneView, LogView, Mark, RecordView};
 
-use super::{Told, lane_of};
+use super::{Draft, lane_of, lane_view, note};
 use crate::play::{Act, Played};
-use crate::scenario::{Line, LiveStep, Member, Role, Scenario, Step as Does, VoterRequest, VoterStep, Who};
+use crate::scenario::{Line, LiveStep, Member, Role, Scenario, Step as Does, VoterStep, Who};
 use crate::targets::{Entry, Envelope, NodeView};
+use crate::wording::names;
 
 /// A step with more messages than this omits those that carry nothing new.
 const MESSAGES_MAX: usize = 14;
 
 /// Builds the story's steps.
-pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
+pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Draft> {
     let members = &scenario.quorum;
     let mut before: BTreeMap<Member, Option<NodeView>> = BTreeMap::new();
     let mut steps = Vec::new();
@@ -31,7 +32,7 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
             let seen = |views: &BTreeMap<Member, Option<NodeView>>| views.get(member).cloned().flatten();
             events.extend(changes(lane, seen(&before).as_ref(), seen(&after).as_ref()));
         }
-        steps.push(Told {
+        steps.push(Draft {
             action: scene.step.clone(),
             is_quiet: events.is_empty() && matches!(line.step, Does::Expect(_)),
             events,
@@ -45,111 +46,85 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Told> {
 
 /// Returns events for what the step itself does to a node.
 fn deeds(members: &[Member], step: &Does) -> Vec<Event> {
-    let on = |member: Member, mark: Mark, text: String| {
-        vec![Event::Note { lane: lane_of(members, member), mark, text }]
-    };
-    let note = |who: &Who, mark: Mark, text: String| {
-        who.member().map_or_else(Vec::new, |member| on(member, mark, text))
-    };
-    match step {
-        Does::Kill { node } => note(node, Mark::Crash, "is killed".to_owned()),
-        Does::Crash { node } => {
-            note(node, Mark::Crash, "crashes, and loses what it has not flushed".to_owned())
-        }
-        Does::Start { node } => note(node, Mark::Restart, "starts".to_owned()),
-        Does::Wipe { node } => note(node, Mark::Restart, "comes back on a blank disk".to_owned()),
-        Does::Cut { from, to } => note(to, Mark::Plain, format!("no longer hears {from}")),
-        Does::Isolate { node } => note(node, Mark::Plain, "is cut off".to_owned()),
-        Does::Heal { node: Some(node) } => note(node, Mark::Plain, "is reached again".to_owned()),
-        Does::Heal { node: None } => {
-            members.iter().flat_map(|node| on(*node, Mark::Plain, "is reached again".to_owned())).collect()
-        }
-        Does::Append { node, value, refused: false } => on(*node, Mark::Append, format!("is given {value}")),
-        Does::Append { node, value, refused: true } => {
-            on(*node, Mark::Plain, format!("is given {value}, and must refuse it"))
-        }
-        Does::Resign { node } => on(*node, Mark::Plain, "is asked to resign".to_owned()),
-        _ if step.live_step().is_some() => match step.live_step() {
-            Some(LiveStep::Reconfigure { voters, at: Some(at) }) => {
-                let voters: Vec<String> = voters.iter().map(Member::to_string).collect();
-                note(&at, Mark::Append, format!("is asked for the voters {}", voters.join(" ")))
-            }
-            Some(LiveStep::Transfer { from, to }) => {
-                note(&from, Mark::Plain, format!("is asked to hand over to {to}"))
-            }
-            _ => Vec::new(),
-        },
-        _ => match step.voter_step() {
-            Some(VoterStep::Add(VoterRequest { voter, at: Some(at), .. })) => {
-                on(at, Mark::Append, format!("is asked to add {voter}"))
-            }
-            Some(VoterStep::Remove(VoterRequest { voter, at: Some(at), .. })) => {
-                on(at, Mark::Append, format!("is asked to remove {voter}"))
-            }
-            Some(VoterStep::Snapshot(node)) => on(node, Mark::Plain, "takes a snapshot".to_owned()),
-            _ => Vec::new(),
-        },
+    if let Does::Heal { node: None } = step {
+        return (0..members.len()).map(|lane| note(lane, Mark::Plain, "is reached again")).collect();
     }
+    let event =
+        deed(step).and_then(|(who, mark, text)| Some(note(lane_of(members, who.member()?), mark, text)));
+    event.into_iter().collect()
+}
+
+/// Returns the one node that a step acts on, and what it does to it.
+fn deed(step: &Does) -> Option<(Who, Mark, String)> {
+    Some(match step {
+        Does::Kill { node } => (*node, Mark::Crash, "is killed".to_owned()),
+        Does::Crash { node } => (*node, Mark::Crash, "crashes, and loses what it has not flushed".to_owned()),
+        Does::Start { node } => (*node, Mark::Restart, "starts".to_owned()),
+        Does::Wipe { node } => (*node, Mark::Restart, "comes back on a blank disk".to_owned()),
+        Does::Cut { from, to } => (*to, Mark::Plain, format!("no longer hears {from}")),
+        Does::Isolate { node } => (*node, Mark::Plain, "is cut off".to_owned()),
+        Does::Heal { node } => ((*node)?, Mark::Plain, "is reached again".to_owned()),
+        Does::Append { node, value, refused: false } => {
+            (Who::Node(*node), Mark::Append, format!("is given {value}"))
+        }
+        Does::Append { node, value, refused: true } => {
+            (Who::Node(*node), Mark::Plain, format!("is given {value}, and must refuse it"))
+        }
+        Does::Resign { node } => (Who::Node(*node), Mark::Plain, "is asked to resign".to_owned()),
+        _ => match (step.live_step(), step.voter_step()) {
+            (Some(LiveStep::Reconfigure { voters, at }), _) => {
+                (at?, Mark::Append, format!("is asked for the voters {}", names(voters)))
+            }
+            (Some(LiveStep::Transfer { from, to }), _) => {
+                (from, Mark::Plain, format!("is asked to hand over to {to}"))
+            }
+            (_, Some(VoterStep::Add(add))) => {
+                (add.at?.into(), Mark::Append, format!("is asked to add {}", add.voter))
+            }
+            (_, Some(VoterStep::Remove(remove))) => {
+                (remove.at?.into(), Mark::Append, format!("is asked to remove {}", remove.voter))
+            }
+            (_, Some(VoterStep::Snapshot(node))) => (node.into(), Mark::Plain, "takes a snapshot".to_owned()),
+            _ => return None,
+        },
+    })
 }
 
 fn messages(members: &[Member], acts: &[Act]) -> Vec<Event> {
     let count = acts.iter().filter(|act| matches!(act, Act::Delivered(_))).count();
     let idle = if count > MESSAGES_MAX { idle(acts) } else { HashSet::new() };
-    let mut events = Vec::new();
-    for act in acts {
-        let route = |envelope: &Envelope| {
-            (lane_of(members, envelope.from), lane_of(members, envelope.to), words(envelope))
-        };
-        let is_told = |envelope: &Envelope| !idle.contains(&envelope.id);
-        match act {
-            Act::Sent(envelope) if is_told(envelope) => {
-                let (from, to, text) = route(envelope);
-                events.push(Event::Send { from, to, text });
-            }
-            Act::Delivered(envelope) | Act::Copied(envelope) if is_told(envelope) => {
-                let (from, to, text) = route(envelope);
-                events.push(Event::Receive { from, to, text });
-            }
-            Act::Lost(envelope) if is_told(envelope) => {
-                let (from, to, text) = route(envelope);
-                events.push(Event::Lose { from, to, text });
-            }
-            Act::Expired(node) => {
-                let text = "its timer runs out".to_owned();
-                events.push(Event::Note { lane: lane_of(members, *node), mark: Mark::Timeout, text });
-            }
-            Act::Asked(asked) => {
-                let name = format!("{} ", asked.node);
-                let text = super::probe(asked).replacen(&name, "", 1);
-                events.push(Event::Note { lane: lane_of(members, asked.node), mark: Mark::Plain, text });
-            }
-            _ => {}
+    let lane = |member: Member| lane_of(members, member);
+    let event = |act: &Act| match act {
+        Act::Sent(message) | Act::Delivered(message) | Act::Copied(message) | Act::Lost(message) => {
+            let (from, to, text) = (lane(message.from), lane(message.to), words(message));
+            (!idle.contains(&message.id)).then_some(match act {
+                Act::Sent(_) => Event::Send { from, to, text },
+                Act::Lost(_) => Event::Lose { from, to, text },
+                _ => Event::Receive { from, to, text },
+            })
         }
-    }
-    if !idle.is_empty() {
-        let text = format!("and {} more messages that change nothing", idle.len());
-        events.push(Event::Note { lane: 0, mark: Mark::Plain, text });
-    }
-    events
+        Act::Expired(node) => Some(note(lane(*node), Mark::Timeout, "its timer runs out")),
+        Act::Asked(asked) => Some(note(lane(asked.node), Mark::Plain, super::probe(asked))),
+        _ => None,
+    };
+    let omitted = format!("and {} more messages that change nothing", idle.len());
+    acts.iter().filter_map(event).chain((!idle.is_empty()).then(|| note(0, Mark::Plain, omitted))).collect()
 }
 
 /// Returns the messages that are sent and delivered within a step and repeat an earlier one in that step on
 /// the same link.
 fn idle(acts: &[Act]) -> HashSet<u64> {
-    let sent: HashSet<u64> = acts
-        .iter()
-        .filter_map(|act| if let Act::Sent(envelope) = act { Some(envelope.id) } else { None })
-        .collect();
-    let mut said = HashSet::new();
-    let mut idle = HashSet::new();
+    let (mut sent, mut delivered, mut idle) = (HashSet::new(), HashSet::new(), HashSet::new());
     for act in acts {
-        if let Act::Delivered(envelope) = act {
-            let fresh = said.insert((envelope.from, envelope.to, words(envelope)));
-            if !fresh && sent.contains(&envelope.id) {
-                idle.insert(envelope.id);
+        match act {
+            Act::Sent(envelope) => _ = sent.insert(envelope.id),
+            Act::Delivered(envelope) if !delivered.insert((envelope.from, envelope.to, words(envelope))) => {
+                _ = idle.insert(envelope.id)
             }
+            _ => {}
         }
     }
+    idle.retain(|id| sent.contains(id));
     idle
 }
 
@@ -184,9 +159,7 @@ fn changes(lane: usize, before: Option<&NodeView>, after: Option<&NodeView>) -> 
 
 /// Builds a node's lane. `view` is `None` if the node is down.
 fn lane(view: Option<&NodeView>) -> LaneView {
-    let Some(view) = view else {
-        return LaneView { up: false, role: String::new(), fields: Vec::new(), log: None };
-    };
+    let Some(view) = view else { return lane_view(false, "") };
     let mut fields = vec![("epoch".to_owned(), view.epoch.to_string())];
     let mut named = |name: &str, member: Option<Member>| {
         fields.extend(member.map(|member| (name.to_owned(), member.to_string())));
@@ -203,14 +176,7 @@ fn lane(view: Option<&NodeView>) -> LaneView {
     // A diagram's log starts at 0, so the records replaced by a snapshot are drawn as one placeholder.
     let gap = (view.log_start > 0).then(|| RecordView { epoch: 0, value: "…".to_owned() });
     let shift = view.log_start - u64::from(gap.is_some());
-    LaneView {
-        up: true,
-        role: view.role.word().to_owned(),
-        fields,
-        log: Some(LogView {
-            records: gap.into_iter().chain(view.log.iter().map(record)).collect(),
-            high_watermark: Some(view.committed.saturating_sub(shift)),
-            flushed: None,
-        }),
-    }
+    let records = gap.into_iter().chain(view.log.iter().map(record)).collect();
+    let log = LogView { records, high_watermark: Some(view.committed.saturating_sub(shift)), flushed: None };
+    LaneView { fields, log: Some(log), ..lane_view(true, view.role.word()) }
 }

@@ -1,7 +1,5 @@
 //! Stories of scenarios on the model and the reference.
 
-use std::collections::BTreeMap;
-
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::text::{self, TextStyle};
 use highwater_model::trace::{html, svg};
@@ -75,21 +73,14 @@ fn cluster_is_told_by_who_leads_and_what_clients_were_told() {
         let replica = ReplicaView { log_end: Some(mark), high_watermark: Some(mark) };
         let said = Said { partition: Some(partition), replica: Some(replica) };
         let running = [n1, n2].into_iter().filter(|member| !down.contains(member));
-        View {
-            down: down.iter().copied().collect(),
-            topics: BTreeMap::from([(
-                "t".to_owned(),
-                running.map(|member| (member, said.clone())).collect(),
-            )]),
-            ..View::default()
-        }
+        let topics = [("t".to_owned(), running.map(|member| (member, said.clone())).collect())].into();
+        View { down: down.iter().copied().collect(), topics, ..View::default() }
     };
     let scene = |step: &str, acts: Vec<Act>, view: View| Seen {
         step: step.to_owned(),
         acts,
-        views: BTreeMap::new(),
         cluster: Some(view),
-        ensemble: None,
+        ..Seen::default()
     };
     let produced = Act::Produced(Produced {
         topic: "t".to_owned(),
@@ -106,16 +97,13 @@ fn cluster_is_told_by_who_leads_and_what_clients_were_told() {
         expected: "a".to_owned(),
         invariant: Some("isr/safety/4".to_owned()),
     };
-    let played = Played {
-        verdict: Verdict::Fail(failure),
-        scenes: vec![
-            scene("create t on n1 n2", Vec::new(), view(n1, 0, &[], 0)),
-            scene("kill n1", Vec::new(), view(n2, 1, &[n1], 0)),
-            scene("produce t a", vec![produced], view(n2, 1, &[n1], 1)),
-            scene("expect t reads is a", Vec::new(), view(n2, 1, &[n1], 1)),
-        ],
-        events: Vec::new(),
-    };
+    let scenes = vec![
+        scene("create t on n1 n2", Vec::new(), view(n1, 0, &[], 0)),
+        scene("kill n1", Vec::new(), view(n2, 1, &[n1], 0)),
+        scene("produce t a", vec![produced], view(n2, 1, &[n1], 1)),
+        scene("expect t reads is a", Vec::new(), view(n2, 1, &[n1], 1)),
+    ];
+    let played = Played::new(Verdict::Fail(failure), scenes);
     let target = Registry::default().open("model", None).expect("a target");
     let story = tell(&Subject { id: "T-02", scenario: &scenario, target: &target, repeat: "again" }, &played);
     let transcript = text::render(&story, &TextStyle::default());
