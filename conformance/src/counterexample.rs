@@ -40,8 +40,9 @@ use highwater_model::kraft::state::{Fields, Message, kind};
 use highwater_model::kraft::{Action, Kraft, Rules, State};
 use stateright::Model;
 
-use crate::play::{Failure, Played, Verdict, play};
-use crate::scenario::{self, Judge, Kind, Line, Member, Post, Scenario, Step, Who};
+use crate::play::{Played, play};
+use crate::scenario::shorthand::{fail, start};
+use crate::scenario::{self, Judge, Kind, Line, Member, Post, Scenario, Step};
 use crate::targets::model::KraftModel;
 
 /// The clauses that the suite checks after each step and that correspond to a property of the model.
@@ -64,29 +65,22 @@ pub const GRAIN: &str = "connections";
 /// If the counterexample cannot be translated, or the translation violates nothing on the model.
 pub fn of_kraft(run: &RunReport, rules: Rules) -> Result<Scenario, String> {
     // A node that goes down takes messages with it, so try stopping it both late and immediately.
-    let breaks = |patient| -> Result<Result<(Scenario, String), Verdict>, String> {
-        let (scenario, played) = said(run, rules, patient)?;
-        Ok(match played.verdict {
-            Verdict::Fail(Failure { invariant: Some(clause), .. }) => Ok((scenario, clause)),
-            other => Err(other),
-        })
-    };
-    let found = match breaks(true)? {
-        Ok(found) => Ok(found),
-        Err(_) => breaks(false)?,
-    };
-    match found {
-        Ok((mut scenario, clause)) => {
-            // The suite may detect the bug earlier, through a different invariant.
-            if !scenario.clauses.contains(&clause) {
-                scenario.clauses.push(clause);
-            }
-            Ok(scenario)
-        }
-        Err(other) => Err(format!(
-            "the counterexample cannot be written as a scenario: the steps that can be written violate nothing on the model ({other:?})"
-        )),
+    let (mut scenario, mut played) = translate(run, rules, true)?;
+    let clause = |played: &Played| played.verdict.failure()?.invariant.clone();
+    if clause(&played).is_none() {
+        (scenario, played) = translate(run, rules, false)?;
     }
+    let Some(clause) = clause(&played) else {
+        return Err(format!(
+            "the counterexample cannot be written as a scenario: the steps that can be written violate nothing on the model ({:?})",
+            played.verdict
+        ));
+    };
+    // The suite may detect the bug earlier, through a different invariant.
+    if !scenario.clauses.contains(&clause) {
+        scenario.clauses.push(clause);
+    }
+    Ok(scenario)
 }
 
 /// Returns the rules that `switch` selects.
@@ -161,7 +155,7 @@ pub fn seek(request: &Request, options: &Options<'_>) -> Result<Scenario, String
 }
 
 /// Translates as much of a counterexample as possible and plays it on the model.
-fn said(run: &RunReport, rules: Rules, patient: bool) -> Result<(Scenario, Played), String> {
+fn translate(run: &RunReport, rules: Rules, patient: bool) -> Result<(Scenario, Played), String> {
     let story = run.counterexample.as_ref().ok_or("the search found no counterexample")?;
     if run.model != Kraft::NAME {
         return Err(format!(
@@ -194,7 +188,7 @@ fn said(run: &RunReport, rules: Rules, patient: bool) -> Result<(Scenario, Playe
         ..Scenario::default()
     };
     let mut model = KraftModel::new(rules);
-    let steps = Teller::new(&walk, patient).tell().into_iter().map(|step| Line { line: 0, step }).collect();
+    let steps = Translator::steps(&walk, patient).into_iter().map(Line::unnumbered).collect();
     let scenario = scenario::parse(&Scenario { steps, ..head }.to_string())
         .map_err(|error| format!("the counterexample cannot be written: {error}"))?;
     let played = play(&scenario, &mut model, 1);
@@ -248,59 +242,44 @@ fn walk(kraft: &Kraft, run: &RunReport) -> Result<Vec<Taken>, String> {
 }
 
 /// Translates a trace into scenario steps.
-struct Teller<'a> {
+struct Translator<'a> {
     walk: &'a [Taken],
-    /// Pending faults, each applied when its node next acts.
-    owed: BTreeMap<u8, Blow>,
+    /// The steps of pending faults, each applied when its node next acts.
+    pending: BTreeMap<u8, Vec<Step>>,
     /// Whether faults are deferred until then.
     patient: bool,
     /// The steps so far.
-    said: Vec<Step>,
-}
-
-#[derive(Debug, Clone, Copy)]
-enum Blow {
-    Restart { lost: bool },
-    Wipe,
+    steps: Vec<Step>,
 }
 
 fn member(index: impl Into<usize>) -> Member {
     Member(u8::try_from(index.into() + 1).unwrap_or(u8::MAX))
 }
 
-fn kind_of(fields: &Fields) -> Kind {
-    match fields.kind {
+fn post_of(fields: &Fields) -> Post {
+    let kind = match fields.kind {
         kind::VOTE_GRANTED => Kind::VoteAnswer,
         kind::FETCH => Kind::Position,
         _ => Kind::Records,
-    }
-}
-
-fn post_of(fields: &Fields) -> Post {
-    Post { kind: kind_of(fields), from: member(fields.from), to: member(fields.to) }
+    };
+    Post { kind, from: member(fields.from), to: member(fields.to) }
 }
 
 fn to(message: Message) -> u8 {
     u8::try_from(message.fields().to).unwrap_or(u8::MAX)
 }
 
-impl<'a> Teller<'a> {
-    fn new(walk: &'a [Taken], patient: bool) -> Self {
-        Self { walk, patient, owed: BTreeMap::new(), said: Vec::new() }
+impl<'a> Translator<'a> {
+    fn steps(walk: &'a [Taken], patient: bool) -> Vec<Step> {
+        let mut translator = Self { walk, patient, pending: BTreeMap::new(), steps: Vec::new() };
+        walk.iter().enumerate().for_each(|(place, taken)| translator.translate(place, taken));
+        translator.steps
     }
 
-    fn tell(mut self) -> Vec<Step> {
-        for (place, taken) in self.walk.iter().enumerate() {
-            self.say(place, taken);
-        }
-        self.said
-    }
-
-    fn say(&mut self, place: usize, taken: &Taken) {
+    fn translate(&mut self, place: usize, taken: &Taken) {
         self.hold_flushes(place);
         let Taken { action, before, .. } = taken;
-        let deliver =
-            |kind: Kind, from: u8, to: u8| Step::Deliver(Post { kind, from: member(from), to: member(to) });
+        let post = |kind: Kind, from: u8, to: u8| Post { kind, from: member(from), to: member(to) };
         match *action {
             Action::FetchTimeout { node }
             | Action::ElectionTimeout { node }
@@ -313,50 +292,36 @@ impl<'a> Teller<'a> {
                     later.action == *action && later.before.nodes[usize::from(candidate)].asked == asked
                 });
                 if again {
-                    self.owe(voter);
-                    let post = Post { kind: Kind::Vote, from: member(candidate), to: member(voter) };
-                    self.said.push(Step::Copy(post));
+                    self.on(voter, Step::Copy(post(Kind::Vote, candidate, voter)));
                 }
-                let post = Post { kind: Kind::Vote, from: member(candidate), to: member(voter) };
-                self.on(voter, Step::Bring(post));
+                self.on(voter, Step::Bring(post(Kind::Vote, candidate, voter)));
                 // In the model, the candidate learns of a later epoch immediately.
                 if asked < before.nodes[usize::from(voter)].ballot.epoch {
-                    self.on(candidate, deliver(Kind::VoteAnswer, voter, candidate));
+                    self.on(candidate, Step::Deliver(post(Kind::VoteAnswer, voter, candidate)));
                 }
             }
             Action::BeginQuorumEpoch { voter, epoch } => {
                 let leader = before.leaders.get(epoch).saturating_sub(1);
-                let post = Post { kind: Kind::Announcement, from: member(leader), to: member(voter) };
-                self.on(voter, Step::Bring(post));
+                self.on(voter, Step::Bring(post(Kind::Announcement, leader, voter)));
             }
             // A fetch that arrives before its sender does anything else is translated at its arrival.
             Action::Fetch { node } if self.arrival(place, node).is_some() => {}
             Action::Fetch { node } => self.on(node, Step::Beat { node: member(node) }),
-            Action::Deliver { message } => {
-                let arrives = self.arrives(place, message);
-                self.on(to(message), arrives);
-            }
+            Action::Deliver { message } => self.on(to(message), self.arrives(place, message)),
             Action::Duplicate { message } => {
-                let arrives = self.arrives(place, message);
                 self.on(to(message), Step::Copy(post_of(&message.fields())));
-                self.said.push(arrives);
+                self.steps.push(self.arrives(place, message));
             }
-            Action::Lose { message } => self.said.push(Step::Drop(post_of(&message.fields()))),
+            Action::Lose { message } => self.steps.push(Step::Drop(post_of(&message.fields()))),
             Action::Append { node } => {
                 let value = format!("x{}", taken.after.produced);
                 self.on(node, Step::Append { node: member(node), value, refused: false });
             }
             Action::Resign { node } => self.on(node, Step::Resign { node: member(node) }),
             Action::Restart { node, lost } => {
-                self.owe(node);
-                self.owed.insert(node, Blow::Restart { lost });
-                self.pay();
+                self.fault(node, vec![fail(member(node), lost), start(member(node))])
             }
-            Action::Wipe { node } => {
-                self.owe(node);
-                self.owed.insert(node, Blow::Wipe);
-                self.pay();
-            }
+            Action::Wipe { node } => self.fault(node, vec![Step::Wipe { node: member(node).into() }]),
             // Only relevant to liveness.
             Action::Stabilise { .. } => {}
         }
@@ -393,27 +358,13 @@ impl<'a> Teller<'a> {
 
     /// Adds a step at a node, after any pending fault.
     fn on(&mut self, node: u8, step: Step) {
-        self.owe(node);
-        self.said.push(step);
+        self.steps.extend(self.pending.remove(&node).into_iter().flatten().chain([step]));
     }
 
-    /// Applies a node's pending fault now.
-    fn owe(&mut self, node: u8) {
-        let who = Who::Node(member(node));
-        match self.owed.remove(&node) {
-            None => {}
-            Some(Blow::Wipe) => self.said.push(Step::Wipe { node: who }),
-            Some(Blow::Restart { lost }) => {
-                let end = if lost { Step::Crash { node: who } } else { Step::Kill { node: who } };
-                self.said.extend([end, Step::Start { node: who }]);
-            }
-        }
-    }
-
-    fn pay(&mut self) {
-        if !self.patient {
-            self.owed.keys().copied().collect::<Vec<_>>().into_iter().for_each(|node| self.owe(node));
-        }
+    /// Adds the steps of a fault, after any earlier one that is still pending.
+    fn fault(&mut self, node: u8, steps: Vec<Step>) {
+        let due = if self.patient { self.pending.insert(node, steps) } else { Some(steps) };
+        self.steps.extend(due.into_iter().flatten());
     }
 
     /// Returns where the fetch sent at `place` arrives, provided its sender does nothing before then.
@@ -455,7 +406,7 @@ impl<'a> Teller<'a> {
             });
             if falls == Some(true) {
                 let node = member(index);
-                self.said.push(Step::Hold(Post { kind: Kind::Flush, from: node, to: node }));
+                self.steps.push(Step::Hold(Post { kind: Kind::Flush, from: node, to: node }));
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Translates every flaw of the model into a scenario, and plays it on the model and the reference.
 
 use super::*;
+use crate::play::{Failure, Verdict};
 
 fn written(flaw: &str) -> Result<Scenario, String> {
     let request = Request { switch: Switch::Flaw(flaw.to_owned()), ..Request::default() };

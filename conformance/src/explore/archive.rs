@@ -120,13 +120,7 @@ impl Archive {
             1 => (&steps[..steps.len().saturating_sub(rng.usize(1..=3))], Extend::Much, &[][..]),
             _ => (steps, Extend::Much, &[][..]),
         };
-        Job {
-            head: Arc::clone(&goal.schedule.head),
-            before: before.to_vec(),
-            extend,
-            dice,
-            after: after.to_vec(),
-        }
+        Job { extend, dice, after: after.to_vec(), ..Job::exactly(&goal.schedule.head, before.to_vec()) }
     }
 
     /// Returns up to `limit` schedules worth keeping, ranked by the number of classes they reach, then by the

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
 use std::sync::Arc;
 
+use fastrand::Rng;
+
 use crate::play::Verdict;
 use crate::scenario::{Line, Scenario, Step};
 use crate::targets::{Builder, Capability};
@@ -59,10 +61,26 @@ pub enum Extend {
     Much,
 }
 
+impl Extend {
+    /// Draws the number of moves for a cluster or an ensemble.
+    pub(super) fn moves(self, rng: &mut Rng) -> usize {
+        match self {
+            Self::No => 0,
+            Self::Little => rng.usize(1..=3),
+            Self::Much => rng.usize(6..=16),
+        }
+    }
+}
+
 impl Job {
     /// A job that plays exactly these steps.
     pub fn exactly(head: &Arc<Scenario>, steps: Vec<Step>) -> Self {
         Self { head: Arc::clone(head), before: steps, extend: Extend::No, dice: 0, after: Vec::new() }
+    }
+
+    /// The head with the fixed steps, which says what the target must offer.
+    pub(super) fn given(&self) -> Scenario {
+        scenario(&self.head, &[&self.before[..], &self.after[..]].concat())
     }
 
     /// A job that plays a scenario as written.
@@ -92,20 +110,26 @@ pub struct Run {
 impl Run {
     /// A run with no observations.
     pub fn empty(verdict: Verdict) -> Self {
-        Self {
-            verdict,
-            steps: Vec::new(),
-            states: Vec::new(),
-            classes: BTreeMap::new(),
-            next: Vec::new(),
-            committed: false,
+        let (steps, states, classes, next) = Default::default();
+        Self { verdict, steps, states, classes, next, committed: false }
+    }
+
+    /// Records a class, unless it was reached with fewer steps.
+    pub(super) fn reach_class(&mut self, class: impl ToString, steps: usize) {
+        self.classes.entry(class.to_string()).or_insert(steps);
+    }
+
+    /// Records a state, unless it was reached with fewer steps.
+    pub(super) fn reach_state(&mut self, state: u64, steps: usize) {
+        if self.states.iter().all(|(known, _)| *known != state) {
+            self.states.push((state, steps));
         }
     }
 }
 
 /// Builds a scenario from a head and steps.
 pub fn scenario(head: &Scenario, steps: &[Step]) -> Scenario {
-    let steps = steps.iter().map(|step| Line { line: 0, step: step.clone() }).collect();
+    let steps = steps.iter().cloned().map(Line::unnumbered).collect();
     Scenario { steps, ..head.clone() }
 }
 

@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use fastrand::Rng;
 
+use super::Part;
 use super::runner::Runner;
-use super::{Part, unfinished};
 use crate::play::{Failure, panic_message};
 use crate::report::{CaseReport, Verdict};
 use crate::targets::Fault;
@@ -44,10 +44,7 @@ impl Runner<'_> {
                 threads.into_iter().map(|thread| thread.join().map_err(|panic| panic_message(&*panic))?);
             joined.collect::<Result<Vec<_>, String>>()
         })?;
-        let mut case = CaseReport {
-            seconds: began.elapsed().as_secs_f64(),
-            ..unfinished(self.target, self.plan, self.options, part, "")
-        };
+        let mut case = CaseReport { seconds: began.elapsed().as_secs_f64(), ..self.unfinished(part, "") };
         case.title = format!("{runs} runs of random inputs");
         (case.verdict, case.because) = match ends.into_iter().flatten().min_by_key(|(run, _)| *run) {
             Some((run, Fault::Violated(what))) => {

@@ -30,15 +30,12 @@ macro_rules! generated {
     };
 }
 
-macro_rules! fuzz {
-    ($core:literal, $about:ident, $runs:literal) => {
-        Part {
-            id: concat!("fuzz-", $core),
-            about: About::$about,
-            generated: None,
-            fuzzed: Some(($core, $runs)),
-        }
-    };
+const fn search(id: &'static str, about: About) -> Part {
+    Part { id, about, generated: None, fuzzed: None }
+}
+
+const fn fuzz(id: &'static str, about: About, runs: usize) -> Part {
+    Part { fuzzed: Some((id.split_at("fuzz-".len()).1, runs)), ..search(id, about) }
 }
 
 /// The live search of a library that runs in simulated time.
@@ -53,16 +50,16 @@ pub static PARTS: &[Part] = &[
     generated!("zab", Ensemble),
     generated!("zk-election", Ensemble),
     generated!("zk-controller", Ensemble),
-    Part { id: "search-quorums", about: About::Quorum, generated: None, fuzzed: None },
-    Part { id: SEARCH_LIVE, about: About::Quorum, generated: None, fuzzed: None },
-    Part { id: "search-voters", about: About::Quorum, generated: None, fuzzed: None },
-    Part { id: "search-clusters", about: About::Cluster, generated: None, fuzzed: None },
-    Part { id: "search-ensembles", about: About::Ensemble, generated: None, fuzzed: None },
-    fuzz!("quorum", Quorum, 3000),
-    fuzz!("voters", Quorum, 1500),
-    fuzz!("partition", Cluster, 2000),
-    fuzz!("controller", Cluster, 800),
-    fuzz!("zab", Ensemble, 4000),
+    search("search-quorums", About::Quorum),
+    search(SEARCH_LIVE, About::Quorum),
+    search("search-voters", About::Quorum),
+    search("search-clusters", About::Cluster),
+    search("search-ensembles", About::Ensemble),
+    fuzz("fuzz-quorum", About::Quorum, 3000),
+    fuzz("fuzz-voters", About::Quorum, 1500),
+    fuzz("fuzz-partition", About::Cluster, 2000),
+    fuzz("fuzz-controller", About::Cluster, 800),
+    fuzz("fuzz-zab", About::Ensemble, 4000),
 ];
 
 impl Part {

@@ -1,13 +1,12 @@
 //! Plays jobs on several threads, each with its own builder, and returns the results in job order.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use super::domain::{Domain, Job, Run};
-use crate::play::{Failure, Verdict, panic_message};
+use crate::play::{Verdict, caught_outside_steps};
 use crate::suite::{Known, Observer, Options, Target};
 use crate::targets::Builder;
 
@@ -43,7 +42,7 @@ pub(super) fn with<T>(
                         && Instant::now() < deadline
                         && observer.goes_on();
                     let run = wanted.then(|| play(domain, target, &job, &mut builder, options.seed));
-                    if run.as_ref().and_then(|run| new_failure(run, known)).is_some() {
+                    if run.as_ref().and_then(|run| known.new_failure(&run.verdict)).is_some() {
                         failed.fetch_min(place, Ordering::Relaxed);
                     }
                     if done.send((place, job, run)).is_err() {
@@ -57,14 +56,6 @@ pub(super) fn with<T>(
     })
 }
 
-/// Returns a run's failure, unless it is a known one.
-pub(super) fn new_failure<'a>(run: &'a Run, known: &Known) -> Option<&'a Failure> {
-    match &run.verdict {
-        Verdict::Fail(failure) if known.matching(failure).is_none() => Some(failure),
-        _ => None,
-    }
-}
-
 /// A builder that broke or panicked is not reused.
 fn play(
     domain: &dyn Domain,
@@ -73,19 +64,15 @@ fn play(
     kept: &mut Option<Box<dyn Builder>>,
     seed: u64,
 ) -> Run {
-    let played = catch_unwind(AssertUnwindSafe(|| {
+    let played = caught_outside_steps(|| {
         let mut builder = kept.take().map_or_else(|| target.builder(), Ok)?;
         let run = domain.run(job, builder.as_mut(), seed);
         if !matches!(run.verdict, Verdict::Inconclusive { .. }) {
             *kept = Some(builder);
         }
         Ok(run)
-    }));
-    played
-        .unwrap_or_else(|panic| {
-            Err(format!("a panic outside of any step: {}", panic_message(panic.as_ref())))
-        })
-        .unwrap_or_else(|because| Run::empty(Verdict::Inconclusive { because }))
+    });
+    played.flatten().unwrap_or_else(|because| Run::empty(Verdict::Inconclusive { because }))
 }
 
 impl Pool<'_> {

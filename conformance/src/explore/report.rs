@@ -8,7 +8,7 @@ use super::runner::Runner;
 use super::search::Tally;
 use super::{Coverage, Part, Plan};
 use crate::play::{self, Played};
-use crate::report::{CaseReport, Verdict, quoted, story};
+use crate::report::{CaseReport, Verdict, story};
 use crate::scenario::{Scenario, parse};
 use crate::suite::{Known, Options, Target, play_caught};
 
@@ -63,9 +63,7 @@ pub fn unfinished(target: &Target, plan: &Plan, options: &Options, part: &Part, 
 /// Builds the command that repeats a part. A search starts from the generated tests of its kind, so its
 /// command names those too.
 fn repeat(target: &Target, plan: &Plan, options: &Options, part: &Part) -> String {
-    let mut words = vec![format!("highwater conformance --target {}", quoted(&target.name))];
-    words.extend(target.flaw.iter().map(|flaw| format!("--flaw {}", quoted(flaw))));
-    words.push(format!("--seed {}", options.seed));
+    let mut words = vec![format!("highwater conformance {}", target.flags(options.seed))];
     words.extend(plan.time.map(|time| format!("--search-time {}s", time.as_secs().max(1))));
     let schedules = plan.schedules.filter(|_| part.is_search());
     words.extend(schedules.map(|count| format!("--schedules {count}")));
@@ -81,28 +79,21 @@ fn repeat(target: &Target, plan: &Plan, options: &Options, part: &Part) -> Strin
 }
 
 impl Runner<'_> {
+    pub(super) fn unfinished(&self, part: &Part, because: &str) -> CaseReport {
+        unfinished(self.target, self.plan, self.options, part, because)
+    }
     pub(super) fn report(&self, part: &Part, done: &Done, took: Duration) -> CaseReport {
         let (verdict, because) = verdict(part, done, &self.plan.known);
         let (title, seconds) = (done.title.clone(), took.as_secs_f64());
-        let mut case = CaseReport {
-            title,
-            verdict,
-            because,
-            seconds,
-            ..unfinished(self.target, self.plan, self.options, part, "")
-        };
+        let mut case = CaseReport { title, verdict, because, seconds, ..self.unfinished(part, "") };
         if let (Some(shrunk), Some((job, run))) = (&done.shrunk, &done.tally.failed) {
             let (long, short) = (run.steps.len(), shrunk.steps.len());
             case.because =
                 Some(format!("a schedule of {long} steps fails; {short} are left after shrinking"));
             let verdict = match self.replay(shrunk) {
                 Ok((written, played)) => {
-                    let subject = story::Subject {
-                        id: part.id,
-                        scenario: &written,
-                        target: self.target,
-                        repeat: &case.repeat,
-                    };
+                    let (target, repeat) = (self.target, &case.repeat);
+                    let subject = story::Subject { id: part.id, scenario: &written, target, repeat };
                     case.story = Some(story::tell(&subject, &played));
                     case.scenario = written.to_string();
                     played.verdict
@@ -114,9 +105,7 @@ impl Runner<'_> {
                     run.verdict.clone()
                 }
             };
-            if let play::Verdict::Fail(failure) = verdict {
-                case.failure = Some(failure);
-            }
+            case.failure = verdict.failure().cloned();
             match self.options.expected.get(part.id) {
                 Some(reason) => (case.verdict, case.because) = (Verdict::Xfail, Some(reason.clone())),
                 None => (case.verdict, case.violates) = (Verdict::Fail, true),

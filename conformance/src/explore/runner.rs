@@ -121,30 +121,22 @@ impl Runner<'_> {
         let (mut seen, mut models) = (BTreeSet::new(), Vec::new());
         for (place, part) in parts.iter().enumerate() {
             if self.options.fail_fast && explored.cases.iter().any(|case| case.violates) {
-                let because = "not started: an earlier case failed";
-                explored.cases.push(report::unfinished(self.target, self.plan, self.options, part, because));
+                explored.cases.push(self.unfinished(part, "not started: an earlier case failed"));
                 continue;
             }
             let (began, set) = (Instant::now(), part.set()?);
             let deadline = if place + 1 == parts.len() { end } else { share(end, 1, 2) };
-            let mut done = pool::with(
-                kind.domain(),
-                self.target,
-                self.options,
-                &self.plan.known,
-                self.observer,
-                |pool| {
-                    let (id, observer, archive) = (part.id, self.observer, &mut archive);
-                    let mut search =
-                        Search { id, pool, observer, archive, deadline, tally: Tally::default() };
-                    let title = match part.model() {
-                        Some(_) => self.generated(&mut search, kind.about, &set.scenarios),
-                        None if id == SEARCH_LIVE => self.search_live(&mut search, &explored.corpus),
-                        None => self.search(&mut search, kind, &mut explored.corpus),
-                    };
-                    self.conclude(pool, part, title, search.tally)
-                },
-            );
+            let Self { target, options, plan, observer, .. } = *self;
+            let mut done = pool::with(kind.domain(), target, options, &plan.known, observer, |pool| {
+                let (id, archive) = (part.id, &mut archive);
+                let mut search = Search { id, pool, observer, archive, deadline, tally: Tally::default() };
+                let title = match part.model() {
+                    Some(_) => self.generated(&mut search, kind.about, &set.scenarios),
+                    None if id == SEARCH_LIVE => self.search_live(&mut search, &explored.corpus),
+                    None => self.search(&mut search, kind, &mut explored.corpus),
+                };
+                self.conclude(pool, part, title, search.tally)
+            });
             seen.append(&mut done.tally.classes);
             if let Some(model) = part.model().filter(|_| done.tally.played > 0) {
                 models.push((explored.cases.len(), model, set.classes));

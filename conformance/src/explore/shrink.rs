@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::domain::{Job, Run};
-use super::pool::{Pool, new_failure};
+use super::pool::Pool;
 use crate::scenario::Step;
 
 /// After this long, shrinking stops and returns the shortest schedule so far.
@@ -11,7 +11,7 @@ const TIME_MAX: Duration = Duration::from_secs(20);
 
 /// Returns the steps that remain after at most `plays` attempts.
 pub(super) fn shrink(pool: &Pool<'_>, job: &Job, failed: &Run, mut plays: u32) -> Vec<Step> {
-    let clause = |run: &Run| new_failure(run, pool.known).map(|failure| failure.invariant.clone());
+    let clause = |run: &Run| pool.known.new_failure(&run.verdict).map(|failure| failure.invariant.clone());
     let deadline = Instant::now() + TIME_MAX;
     let mut best = failed.steps.clone();
     let mut size = best.len().div_ceil(2);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use highwater_core::controller::MIN_ISR;
 
-use super::picture::Picture;
+use super::topic::TopicState;
 use crate::scenario::{Kind, Member, Step, Who};
 use crate::targets::cluster::Election;
 
@@ -48,7 +48,7 @@ impl Assumptions {
         Self { real_time, ..Self::default() }
     }
 
-    pub(super) fn observe(&mut self, at: &Picture<'_>) {
+    pub(super) fn observe(&mut self, at: &TopicState<'_>) {
         self.damaged.retain(|node, _| at.topic.replicas.contains(node));
         if self.damaged.is_empty() || !at.is_agreed() {
             return;
@@ -62,7 +62,7 @@ impl Assumptions {
         });
     }
 
-    pub(super) fn allow(&self, at: &Picture<'_>, step: &Step) -> bool {
+    pub(super) fn allow(&self, at: &TopicState<'_>, step: &Step) -> bool {
         let view = at.view;
         if let Some((node, damage)) = damage(step) {
             return !view.down.contains(&node) && self.tolerates(at, node, damage);
@@ -110,7 +110,7 @@ impl Assumptions {
 
     /// Any number of processes may die. Once data is lost, fewer than `min.insync.replicas` replicas may have
     /// any kind of damage.
-    fn tolerates(&self, at: &Picture<'_>, node: Member, damage: Damage) -> bool {
+    fn tolerates(&self, at: &TopicState<'_>, node: Member, damage: Damage) -> bool {
         if damage == Damage::Disk
             && (at.is_controller(node) || at.newest.isr.len() < at.min_isr || at.may_lose())
         {

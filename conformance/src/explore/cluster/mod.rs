@@ -4,10 +4,10 @@ mod assumptions;
 pub mod class;
 mod coverage;
 mod moves;
-mod picture;
 pub mod steps;
 #[cfg(test)]
 mod tests;
+mod topic;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -15,15 +15,15 @@ use fastrand::Rng;
 
 use super::domain::{Domain, Extend, Job, Run};
 use crate::play::cluster::{Observed, Outcome, Produced, drive};
-use crate::play::{Act, needs};
+use crate::play::{Act, Verdict, needs};
 use crate::scenario::{Line, Scenario, Step};
 use crate::targets::cluster::Acks;
 use crate::targets::{Builder, Capability};
 use assumptions::Assumptions;
 use coverage::Coverage;
 use moves::Moves;
-use picture::Picture;
 use steps::Loss;
+use topic::TopicState;
 
 /// Nodes, controllers (the last nodes), replicas (the first), `min.insync.replicas`, and what may be lost.
 const HEADS: [(u8, u8, u8, u8, Loss); 14] = [
@@ -66,11 +66,7 @@ impl Domain for Clusters {
 
     fn run(&self, job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
         let mut rng = Rng::with_seed(job.dice);
-        let moves = match job.extend {
-            Extend::No => 0,
-            Extend::Little => rng.usize(1..=3),
-            Extend::Much => rng.usize(6..=16),
-        };
+        let moves = job.extend.moves(&mut rng);
         let can = builder.capabilities();
         let assumptions = Assumptions::new(!can.contains(&Capability::LateMessages));
         let mut schedule = Schedule {
@@ -83,8 +79,7 @@ impl Domain for Clusters {
             values: BTreeSet::new(),
             assumptions,
             coverage: Coverage::default(),
-            steps: Vec::new(),
-            next: Vec::new(),
+            run: Run::empty(Verdict::Pass),
         };
         let given = super::domain::scenario(&job.head, &job.before);
         let played = drive(&given, builder, seed, &mut |observed| schedule.step(observed));
@@ -93,9 +88,7 @@ impl Domain for Clusters {
             Act::Consumed(consumed) => !consumed.records.is_empty(),
             _ => false,
         });
-        let Schedule { steps, next, coverage, .. } = schedule;
-        let (states, classes) = coverage.reached();
-        Run { steps, states, classes, next, committed, ..Run::empty(played.verdict) }
+        Run { verdict: played.verdict, committed, ..schedule.run }
     }
 }
 
@@ -112,38 +105,39 @@ struct Schedule<'a> {
     values: BTreeSet<String>,
     assumptions: Assumptions,
     coverage: Coverage,
-    steps: Vec<Step>,
-    next: Vec<Step>,
+    run: Run,
 }
 
 impl Schedule<'_> {
     /// Returns the next step to play.
     fn step(&mut self, observed: &Observed<'_>) -> Option<Step> {
-        let Some(picture) = Picture::of(&self.job.head, observed, self.assumptions.min_isr) else {
+        let Some(state) = TopicState::of(&self.job.head, observed, self.assumptions.min_isr) else {
             // A corpus scenario may have no topic in its head. Play it as written.
-            return self.queue.pop_front().inspect(|step| self.steps.push(step.clone()));
+            return self.queue.pop_front().inspect(|step| self.run.steps.push(step.clone()));
         };
-        self.coverage.observe(&picture, observed.transitions, self.steps.len());
-        self.assumptions.observe(&picture);
+        self.coverage.observe(&mut self.run, &state, observed.transitions);
+        self.assumptions.observe(&state);
         loop {
             if let Some(mut step) = self.queue.pop_front() {
-                if self.assumptions.allow(&picture, &step) {
+                if self.assumptions.allow(&state, &step) {
                     self.name_records(&mut step);
                     self.assumptions.take(&step);
-                    self.steps.push(step.clone());
-                    self.coverage.take(&picture, &step, self.steps.len());
+                    self.run.steps.push(step.clone());
+                    if let Some(class) = coverage::class_of(&state, &step) {
+                        self.run.reach_class(class, self.run.steps.len());
+                    }
                     return Some(step);
                 }
             } else if self.moves > 0 {
                 self.moves -= 1;
-                let chosen = Moves { at: &picture, rng: &mut self.rng }.choose();
+                let chosen = Moves { at: &state, rng: &mut self.rng }.choose();
                 self.queue = self.supported(chosen).into();
             } else if !self.after.is_empty() {
                 self.queue.extend(std::mem::take(&mut self.after).iter().cloned());
             } else {
                 if self.job.extend == Extend::No {
-                    self.next = self.supported(moves::basic(&picture));
-                    self.next.retain(|step| self.assumptions.allow(&picture, step));
+                    self.run.next = self.supported(moves::basic(&state));
+                    self.run.next.retain(|step| self.assumptions.allow(&state, step));
                 }
                 return None;
             }

@@ -4,14 +4,15 @@ use fastrand::Rng;
 use highwater_core::controller::{MIN_ISR, UNCLEAN_ELECTION};
 
 use super::class::Role;
-use super::picture::Picture;
 use super::steps::{cut, elect, produce};
+use super::topic::TopicState;
+use crate::scenario::shorthand::{isolate, revive};
 use crate::scenario::{Ask, Base, Kind, Member, Post, Step, Term, Who};
 use crate::targets::cluster::{Acks, Election, Topic};
 use crate::targets::probe::{Answer, Question};
 
 /// The steps that the exhaustive search tries.
-pub(super) fn basic(at: &Picture<'_>) -> Vec<Step> {
+pub(super) fn basic(at: &TopicState<'_>) -> Vec<Step> {
     let mut steps = vec![Step::Settle, Step::Heal { node: None }, produce(None, Acks::Leader, 1)];
     if at.newest.leader != at.topic.replicas.first().copied() {
         steps.push(elect(Election::Preferred));
@@ -28,7 +29,7 @@ pub(super) fn basic(at: &Picture<'_>) -> Vec<Step> {
 }
 
 pub(super) struct Moves<'a> {
-    pub(super) at: &'a Picture<'a>,
+    pub(super) at: &'a TopicState<'a>,
     pub(super) rng: &'a mut Rng,
 }
 
@@ -59,7 +60,7 @@ impl Moves<'_> {
         }
     }
 
-    fn replica(&mut self, fits: impl Fn(&Picture<'_>, Member) -> bool) -> Option<Member> {
+    fn replica(&mut self, fits: impl Fn(&TopicState<'_>, Member) -> bool) -> Option<Member> {
         let fitting = self.at.topic.replicas.iter().copied().filter(|node| fits(self.at, *node));
         self.rng.choice(fitting.collect::<Vec<_>>())
     }
@@ -125,7 +126,7 @@ impl Moves<'_> {
         let (node, controller) = (self.running()?, self.at.controller);
         let steps = match self.rng.u8(..6) {
             0 => vec![Step::Pause { node: node.into() }],
-            1 => vec![Step::Isolate { node: node.into() }],
+            1 => vec![isolate(node)],
             // Its heartbeats still arrive, but it learns nothing.
             2 | 3 => return Some(vec![cut(controller, node)]),
             _ => vec![cut(node, controller)],
@@ -253,9 +254,7 @@ impl Moves<'_> {
     /// Repairs one fault, or all of them.
     fn mend(&mut self) -> Move {
         let view = self.at.view;
-        let mut steps: Vec<Step> =
-            view.down.iter().map(|node| Step::Start { node: (*node).into() }).collect();
-        steps.extend(view.paused.iter().map(|node| Step::Resume { node: (*node).into() }));
+        let mut steps = revive(&view.down, &view.paused);
         if let Some((from, _)) = self.rng.choice(&view.cut) {
             steps.push(Step::Heal { node: self.rng.bool().then_some((*from).into()) });
         }

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use self::clients::{Brokers, Candidates};
 use self::moves::Mover;
-use super::domain::{Domain, Extend, Job, Run, scenario};
+use super::domain::{Domain, Extend, Job, Run};
 use crate::play::ensemble::{Outcome, Schedule};
 use crate::play::{Act, Verdict};
 use crate::scenario::{Judge, Line, Member, Post, Scenario, Step};
@@ -71,16 +71,17 @@ impl Domain for Ensembles {
     }
 
     fn run(&self, job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
-        let given = scenario(&job.head, &[&job.before[..], &job.after[..]].concat());
-        let mut walk = match Schedule::open(&given, builder, seed) {
-            Ok(schedule) => Walk::new(schedule, &job.head),
+        let schedule = match Schedule::open(&job.given(), builder, seed) {
+            Ok(schedule) => schedule,
             Err(verdict) => return Run::empty(verdict),
         };
+        let (run, (held, seen, brokers, candidates)) = (Run::empty(Verdict::Pass), Default::default());
+        let mut walk = Walk { head: &job.head, schedule, held, run, seen, brokers, candidates };
         job.before.iter().for_each(|step| walk.take(step.clone()));
         // Candidates rely on timing that server faults can break, so their scenarios are not extended.
         if !job.head.needs.contains(&Capability::Candidates) {
             let mut mover = Mover::new(&job.head, builder.capabilities(), job.dice);
-            for _ in 0..mover.count(job.extend) {
+            for _ in 0..job.extend.moves(&mut mover.rng) {
                 mover.choose(&walk.schedule, &walk.held).into_iter().for_each(|step| walk.take(step));
             }
             if job.extend == Extend::No {
@@ -106,20 +107,7 @@ struct Walk<'a> {
     candidates: Candidates,
 }
 
-impl<'a> Walk<'a> {
-    fn new(schedule: Schedule, head: &'a Scenario) -> Self {
-        let (brokers, candidates) = Default::default();
-        Self {
-            head,
-            schedule,
-            held: Vec::new(),
-            run: Run::empty(Verdict::Pass),
-            seen: Vec::new(),
-            brokers,
-            candidates,
-        }
-    }
-
+impl Walk<'_> {
     fn take(&mut self, step: Step) {
         let (before, standings) = (self.schedule.taken.len(), self.schedule.view.candidates.clone());
         let line = Line { line: 0, step };
@@ -140,14 +128,11 @@ impl<'a> Walk<'a> {
             _ => self.brokers.class(&line.step, ""),
         };
         if let Some(class) = class {
-            self.run.classes.entry(class).or_insert(steps);
+            self.run.reach_class(class, steps);
         }
         self.note_transitions();
         self.held = self.schedule.held();
-        let state = state::abstracted(self.head, &self.schedule, &self.held);
-        if self.run.states.iter().all(|(known, _)| *known != state) {
-            self.run.states.push((state, steps));
-        }
+        self.run.reach_state(state::abstracted(self.head, &self.schedule, &self.held), steps);
     }
 
     fn note_transitions(&mut self) {

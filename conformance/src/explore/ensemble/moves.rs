@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use fastrand::Rng;
 
 use super::writes;
-use crate::explore::domain::{Extend, scenario};
+use crate::explore::domain::scenario;
 use crate::play::ensemble::Schedule;
 use crate::play::needs;
+use crate::scenario::shorthand::{fail, revive, start};
 use crate::scenario::{
     Base, Change, Changes, Client, Deed, Expectation, Fate, Kind, Member, Post, Role, Rumour, Scenario,
     State, Step, Term, Who,
@@ -64,7 +65,7 @@ const MOVES: [(usize, Move); 17] = [
 pub(super) struct Mover<'a> {
     head: &'a Scenario,
     can: BTreeSet<Capability>,
-    rng: Rng,
+    pub(super) rng: Rng,
     /// Each run favours different moves (swarm testing).
     moves: Vec<Move>,
     /// A step count, and the likely tree after that many steps.
@@ -81,14 +82,6 @@ impl<'a> Mover<'a> {
         let moves =
             MOVES.iter().flat_map(|(weight, one)| vec![*one; weight * [1, 1, 4][rng.usize(..3)]]).collect();
         Self { head, can, rng, moves, guess: Default::default() }
-    }
-
-    pub(super) fn count(&mut self, extend: Extend) -> usize {
-        match extend {
-            Extend::No => 0,
-            Extend::Little => self.rng.usize(1..=3),
-            Extend::Much => self.rng.usize(6..=16),
-        }
     }
 
     fn is_supported(&self, steps: &[Step]) -> bool {
@@ -122,12 +115,10 @@ impl<'a> Mover<'a> {
         let mut steps = vec![write(ROAMING, vec![writes::fresh(schedule.taken.len(), false)])];
         steps.extend(held.iter().map(|post| Step::Deliver(*post)));
         for member in &self.head.ensemble {
-            let (node, flush) = (Who::Node(*member), between(Kind::Flush, *member, *member));
-            steps.push(match schedule.view.down.contains(member) {
-                true => Step::Start { node },
-                false if self.can.contains(&Capability::LostTails) => Step::Crash { node },
-                false => Step::Kill { node },
-            });
+            let (is_down, flush) =
+                (schedule.view.down.contains(member), between(Kind::Flush, *member, *member));
+            let crashes = self.can.contains(&Capability::LostTails);
+            steps.push(if is_down { start(*member) } else { fail(*member, crashes) });
             steps.extend((!schedule.posts.contains(&flush)).then_some(Step::Hold(flush)));
         }
         steps.retain(|step| self.is_supported(std::slice::from_ref(step)));
@@ -180,21 +171,20 @@ impl Draft<'_> {
 
     /// Returns the elected server, or the one that would be elected without `gone`.
     fn favourite(&self, gone: Option<Member>) -> Option<Member> {
-        let voters = self
-            .schedule
-            .view
-            .zab
-            .iter()
-            .filter(|(node, _)| Some(**node) != gone && !self.head.observers.contains(node));
-        voters
-            .max_by_key(|(node, zab)| (zab.elected == Some(**node), zab.current, zab.logged))
-            .map(|(node, _)| *node)
+        let is_voter = |node: &Member| Some(*node) != gone && !self.head.observers.contains(node);
+        let voters = self.schedule.view.zab.iter().filter(|(node, _)| is_voter(node));
+        Some(*voters.max_by_key(|(node, zab)| (zab.elected == Some(**node), zab.current, zab.logged))?.0)
     }
 
     fn hold(&mut self, post: Post) {
         if !self.held.contains(&post) && (post.from != post.to || post.kind == Kind::Flush) {
             self.steps.push(Step::Hold(post));
         }
+    }
+
+    /// Holds the next message of a kind, and then releases the oldest.
+    fn let_one_pass(&mut self, post: Post) {
+        self.steps.extend([Step::Hold(post), Step::Deliver(post)]);
     }
 
     /// Returns a server's client, connecting it if necessary.
@@ -225,14 +215,13 @@ impl Draft<'_> {
     }
 
     fn bring_down(&mut self, server: Member) {
-        let node = Who::Node(server);
         let crashes = self.can.contains(&Capability::LostTails) && self.rng.bool();
-        self.steps.push(if crashes { Step::Crash { node } } else { Step::Kill { node } });
+        self.steps.push(fail(server, crashes));
     }
 
     fn restart(&mut self, server: Member) {
         self.bring_down(server);
-        self.steps.push(Step::Start { node: Who::Node(server) });
+        self.steps.push(start(server));
     }
 
     /// Breaks a learner's connection, leaving both processes alive.
@@ -278,9 +267,7 @@ impl Draft<'_> {
             self.write(clients[at], 3);
             match self.rng.u8(..4) {
                 0 => self.steps.push(Step::Stop { node: Who::Client(clients.remove(at)) }),
-                1 => self
-                    .steps
-                    .extend(flushes.iter().flat_map(|flush| [Step::Hold(*flush), Step::Deliver(*flush)])),
+                1 => flushes.iter().for_each(|flush| self.let_one_pass(*flush)),
                 _ => {}
             }
         }
@@ -302,11 +289,8 @@ impl Draft<'_> {
         if slow == leader && self.rng.bool() {
             // The old connection's close is stuck behind a ping, so the leader has two connections.
             let ping = between(Kind::Ping, leader, learner);
-            self.steps.extend([
-                Step::Hold(between(Kind::Ping, learner, leader)),
-                Step::Hold(ping),
-                Step::Deliver(ping),
-            ]);
+            self.steps.push(Step::Hold(between(Kind::Ping, learner, leader)));
+            self.let_one_pass(ping);
             self.restart(learner);
         } else {
             self.disconnect(leader, learner);
@@ -329,20 +313,18 @@ impl Draft<'_> {
     /// A server proposes epochs that few others receive, and then fails.
     fn waste_epochs(&mut self) -> Option<()> {
         let leader = self.leader()?;
-        let (next, kind) = (
-            self.favourite(Some(leader))?,
-            self.rng.choice([Kind::LeaderInfo, Kind::LeaderInfo, Kind::AckEpoch])?,
-        );
+        let next = self.favourite(Some(leader))?;
+        let kind = self.rng.choice([Kind::LeaderInfo, Kind::LeaderInfo, Kind::AckEpoch])?;
         let others = self.running().into_iter().filter(|node| ![leader, next].contains(node));
         let posts: Vec<Post> = others.map(|node| between(kind, next, node)).collect();
         for failing in [leader, next] {
             self.steps.extend(posts.iter().copied().map(Step::Hold));
-            self.steps.push(Step::Kill { node: Who::Node(failing) });
+            self.steps.push(fail(failing, false));
         }
         self.steps.extend(posts.iter().copied().map(Step::Drop));
-        self.steps.extend([Step::Start { node: Who::Node(next) }, Step::Kill { node: Who::Node(next) }]);
+        self.steps.extend([start(next), fail(next, false)]);
         self.steps.extend(posts.into_iter().map(Step::Drop));
-        self.steps.push(Step::Start { node: Who::Node(leader) });
+        self.steps.push(start(leader));
         Some(())
     }
 
@@ -412,10 +394,7 @@ impl Draft<'_> {
                 let leader = self.favourite(None).filter(|leader| *leader != post.to)?;
                 self.disconnect(leader, post.to);
             }
-            // Release only this one, and hold the next of its kind.
-            5 | 6 if BROADCAST.contains(&post.kind) => {
-                self.steps.extend([Step::Hold(post), Step::Deliver(post)])
-            }
+            5 | 6 if BROADCAST.contains(&post.kind) => self.let_one_pass(post),
             _ => self.steps.push(Step::Deliver(post)),
         }
         Some(())
@@ -423,9 +402,7 @@ impl Draft<'_> {
 
     fn repair(&mut self) -> Option<()> {
         let view = &self.schedule.view;
-        let mut repairs: Vec<Step> =
-            view.down.iter().map(|node| Step::Start { node: Who::Node(*node) }).collect();
-        repairs.extend(view.paused.iter().map(|node| Step::Resume { node: Who::Node(*node) }));
+        let mut repairs = revive(&view.down, &view.paused);
         repairs.extend(view.cut.first().map(|_| Step::Heal { node: None }));
         self.steps.push(self.rng.choice(repairs)?);
         Some(())
@@ -449,9 +426,7 @@ impl Draft<'_> {
         let mut servers = self.head.ensemble.clone();
         self.rng.shuffle(&mut servers);
         servers.iter().for_each(|server| self.bring_down(*server));
-        self.steps.extend(
-            servers[..=servers.len() / 2].iter().map(|server| Step::Start { node: Who::Node(*server) }),
-        );
+        self.steps.extend(servers[..=servers.len() / 2].iter().copied().map(start));
         Some(())
     }
 
@@ -498,15 +473,8 @@ impl Draft<'_> {
                 round = near(&mut self.rng);
             }
             if !self.one_in(5) {
-                self.steps.push(Step::Rumour(Rumour {
-                    from,
-                    to,
-                    state,
-                    leader,
-                    round: round.clone(),
-                    epoch: epoch.clone(),
-                    zxid: zxid.clone(),
-                }));
+                let (round, epoch, zxid) = (round.clone(), epoch.clone(), zxid.clone());
+                self.steps.push(Step::Rumour(Rumour { from, to, state, leader, round, epoch, zxid }));
             }
         }
         Some(())

@@ -16,16 +16,8 @@ pub(super) fn abstracted(head: &Scenario, schedule: &Schedule, held: &[Post]) ->
         // The packet held for a server reveals its phase.
         let waits = held.iter().find(|post| post.to == *node).map_or(0, |post| post.kind as u8);
         let (promised, behind) = (zab.accepted > zab.current, zab.current < current);
-        u64::from_le_bytes([
-            peer.role(),
-            peer.observes.into(),
-            promised.into(),
-            behind.into(),
-            zab.logged.cmp(&logged) as u8,
-            waits,
-            0,
-            0,
-        ])
+        let (observes, log) = (peer.observes.into(), zab.logged.cmp(&logged) as u8);
+        u64::from_le_bytes([peer.role(), observes, promised.into(), behind.into(), log, waits, 0, 0])
     };
     let mut servers: Vec<u64> = head.ensemble.iter().map(of_server).collect();
     servers.sort_unstable();

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::explore::PARTS;
+use crate::explore::domain::scenario;
 use crate::scenario::parse;
 use crate::targets::reference::ReferenceEnsemble;
 

@@ -11,8 +11,8 @@ use crate::scenario::{Kind, Member, Role};
 /// The states and classes that one run has reached, each with the number of steps it took.
 #[derive(Default)]
 pub(super) struct Coverage {
-    states: Vec<(u64, usize)>,
-    classes: BTreeMap<String, usize>,
+    pub(super) states: Vec<(u64, usize)>,
+    pub(super) classes: BTreeMap<String, usize>,
 }
 
 fn mix(parts: &[u64]) -> u64 {
@@ -61,12 +61,8 @@ fn class(stamp: &Stamp, receiver: &Seen) -> String {
         (.., true) => ", late",
         _ => "",
     };
-    format!(
-        "{} gets {}{epoch}{}{timing}",
-        role(receiver),
-        message(stamp),
-        LOGS[logs(&stamp.sender, receiver)]
-    )
+    let log = LOGS[logs(&stamp.sender, receiver)];
+    format!("{} gets {}{epoch}{log}{timing}", role(receiver), message(stamp))
 }
 
 /// Abstracts a single node's state, without ids or numbers.
@@ -95,30 +91,23 @@ impl Coverage {
 
     fn transition(&mut self, step: &Transition, voters: usize, steps: usize) {
         let Transition { node, trigger, before, after, answers } = step;
-        for class in voters::classes_of(step) {
-            self.classes.entry(class).or_insert(steps);
-        }
+        let mut reach = |class: String| _ = self.classes.entry(class).or_insert(steps);
+        voters::classes_of(step).into_iter().for_each(&mut reach);
         // With voter changes, only those classes guide the search.
         if after.membership.is_some() {
             return;
         }
-        let mut reach = |class: String| {
-            self.classes.entry(class).or_insert(steps);
-        };
         let cause = match trigger {
             Trigger::Message(stamp) if stamp.post.kind != Kind::Flush => {
                 reach(class(stamp, before));
                 let Stamp { post, sender, .. } = stamp;
-                if matches!(
+                let counts = matches!(
                     (before.role, post.kind),
                     (Role::Candidate, Kind::VoteAnswer) | (Role::Leader, Kind::Position)
-                ) && sender.epoch == before.epoch
-                {
-                    reach(format!(
-                        "{} among {voters} has heard {answers} by {}",
-                        role(before),
-                        message(stamp)
-                    ));
+                );
+                if counts && sender.epoch == before.epoch {
+                    let (role, message) = (role(before), message(stamp));
+                    reach(format!("{role} among {voters} has heard {answers} by {message}"));
                 }
                 let (epochs, lengths) =
                     (sender.epoch.cmp(&before.epoch), sender.log_end().cmp(&before.log_end()));
@@ -137,10 +126,8 @@ impl Coverage {
         if after.committed > before.committed && !after.restarted {
             reach(format!("{} among {voters} commits", role(after)));
         }
-        self.states.push((
-            mix(&[cause, shape(*node, before), shape(*node, after), logs(after, before) as u64]),
-            steps,
-        ));
+        let state = mix(&[cause, shape(*node, before), shape(*node, after), logs(after, before) as u64]);
+        self.states.push((state, steps));
     }
 
     /// Records the quorum as a set of nodes, each relative to the most advanced one, and each held message
@@ -175,15 +162,9 @@ impl Coverage {
             {
                 let epochs = stamp.sender.epoch.cmp(&receiver.epoch) as u64;
                 let log = logs(&stamp.sender, receiver) as u64;
-                self.states.push((
-                    mix(&[5, flying.post.kind as u64, shape(flying.post.to, receiver), epochs, log]),
-                    steps,
-                ));
+                let state = mix(&[5, flying.post.kind as u64, shape(flying.post.to, receiver), epochs, log]);
+                self.states.push((state, steps));
             }
         }
-    }
-
-    pub(super) fn finish(self) -> (Vec<(u64, usize)>, BTreeMap<String, usize>) {
-        (self.states, self.classes)
     }
 }

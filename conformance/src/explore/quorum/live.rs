@@ -1,15 +1,16 @@
 //! Random fault schedules for a library that runs its own timers. The seed fixes the choices, not the library's timing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use fastrand::Rng;
 
 use super::head;
-use super::races::Challenger;
-use crate::explore::domain::{Extend, Job, Run, hash, scenario};
+use super::races::{Challenger, separate};
+use crate::explore::domain::{Extend, Job, Run, hash};
 use crate::play::Verdict;
 use crate::play::live::Player;
+use crate::scenario::shorthand::{fail, revive};
 use crate::scenario::{Fate, Line, Member, Produce, Scenario, Step, Who};
 use crate::targets::{Builder, Capability, Extension};
 
@@ -32,12 +33,12 @@ pub(in crate::explore) fn simulated(rng: &mut Rng) -> Job {
 }
 
 pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
-    let given = scenario(&job.head, &[&job.before[..], &job.after[..]].concat());
+    let given = job.given();
     let mut player = match Player::open(&given, builder, seed) {
         Ok(player) => player,
         Err(verdict) => return Run::empty(verdict),
     };
-    let mut run = Run { committed: true, classes: BTreeMap::new(), ..Run::empty(Verdict::Pass) };
+    let mut run = Run { committed: true, ..Run::empty(Verdict::Pass) };
     let mut mover = Mover { rng: Rng::with_seed(job.dice), can: builder.capabilities(), nodes: given.quorum };
     let moves = match job.extend {
         Extend::No => 0,
@@ -116,8 +117,7 @@ impl Mover {
     }
 
     fn stop(&mut self, node: Who) -> Step {
-        let hard = self.can.contains(&Capability::LostTails) && self.rng.bool();
-        if hard { Step::Crash { node } } else { Step::Kill { node } }
+        fail(node, self.can.contains(&Capability::LostTails) && self.rng.bool())
     }
 
     /// One node misses some records, comes back, and must catch up before anything else happens.
@@ -145,12 +145,8 @@ impl Mover {
         let mut phases = vec![vec![propose(self.rng.usize(1..=3), None, Fate::Acknowledged)], cuts];
         phases.extend([(); 2].map(|()| vec![propose(self.rng.usize(1..=2), Some(leader), Fate::Anyhow)]));
         phases.insert([0, 0, 3][self.rng.usize(..3)], vec![Step::Pause { node }]);
-        phases.push(vec![
-            Step::Isolate { node: leader },
-            propose(1, None, Fate::Acknowledged),
-            Step::Resume { node },
-            Step::Settle,
-        ]);
+        let next = propose(1, None, Fate::Acknowledged);
+        phases.push(vec![Step::Isolate { node: leader }, next, Step::Resume { node }, Step::Settle]);
         phases.concat()
     }
 
@@ -162,10 +158,9 @@ impl Mover {
         let [stops, links, pauses] = [C::Processes, C::Links, C::Pauses].map(|one| self.can.contains(&one));
         let cuts = links && nodes.len() > 1;
         if self.rng.u8(..10) < if at.majority().is_some() { 2 } else { 8 } {
-            let starts = at.down().iter().map(|node| Step::Start { node: Who::Node(*node) });
-            let resumes = at.paused().iter().map(|node| Step::Resume { node: Who::Node(*node) });
-            let heal = cuts.then_some(Step::Heal { node: None });
-            return starts.chain(resumes).chain(heal).filter(|_| self.rng.u8(..5) > 0).collect();
+            let repairs =
+                revive(at.down(), at.paused()).into_iter().chain(cuts.then_some(Step::Heal { node: None }));
+            return repairs.filter(|_| self.rng.u8(..5) > 0).collect();
         }
         // Electing a leader with two nodes missing takes five nodes.
         if let Some(leader) =
@@ -191,11 +186,8 @@ impl Mover {
                     vec![Step::Heal { node: None }, Step::Isolate { node: Who::Leader }, stranded]
                 }
                 9 if cuts => {
-                    let (minority, rest) = nodes.split_at(nodes.len() / 2);
-                    let pairs = minority.iter().flat_map(|one| rest.iter().map(move |other| (*one, *other)));
-                    let both = pairs
-                        .flat_map(|(from, to)| [Step::Cut { from, to }, Step::Cut { from: to, to: from }]);
-                    [Step::Heal { node: None }].into_iter().chain(both).collect()
+                    let (minority, rest) = self.nodes.split_at(nodes.len() / 2);
+                    [vec![Step::Heal { node: None }], separate(minority, rest)].concat()
                 }
                 10 if cuts => vec![Step::Cut { from: nodes[0], to: nodes[1] }, Step::Settle],
                 11 if pauses => vec![Step::Pause { node: victim }],

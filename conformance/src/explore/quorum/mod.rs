@@ -12,7 +12,8 @@ use fastrand::Rng;
 use super::domain::{Domain, Extend, Job, Run, UNCHECKED, scenario};
 use super::voters;
 use crate::play::{RECOVERY, Session, Verdict};
-use crate::scenario::{Judge, Kind, Member, Post, Scenario, Step, Who};
+use crate::scenario::shorthand::{append, isolate};
+use crate::scenario::{Judge, Kind, Member, Post, Scenario, Step};
 use crate::targets::{Builder, Capability};
 use coverage::Coverage;
 use moves::{Mover, leads};
@@ -42,14 +43,9 @@ const LONG_LOG: usize = 280;
 /// Then all nodes must recover.
 pub(super) fn long_schedule() -> Job {
     let [leader, steady, absent] = [1, 2, 3].map(Member);
-    let append = Step::Append { node: leader, value: "x".to_owned(), refused: false };
-    let mut steps = vec![
-        Step::Campaign { node: leader, loses: false },
-        Step::Settle,
-        Step::Isolate { node: Who::Node(absent) },
-    ];
+    let mut steps = vec![Step::Campaign { node: leader, loses: false }, Step::Settle, isolate(absent)];
     for _ in 0..LONG_LOG / 20 {
-        steps.extend(std::iter::repeat_n(append.clone(), 20));
+        steps.extend(std::iter::repeat_n(append(leader), 20));
         steps.push(Step::Exchange { one: leader, other: steady });
     }
     Job::of(&scenario(&Scenario { clauses: vec![RECOVERY.to_owned()], ..head(3, None) }, &steps))
@@ -92,8 +88,7 @@ impl Domain for Quorums {
         if job.head.is_live() {
             return live::run(job, builder, seed);
         }
-        let given = scenario(&job.head, &[&job.before[..], &job.after[..]].concat());
-        let session = match Session::open(&given, builder, seed) {
+        let session = match Session::open(&job.given(), builder, seed) {
             Ok(session) => session,
             // A replay checks the initial state only after a step.
             Err(verdict) => return Run { steps: vec![Step::Heal { node: None }], ..Run::empty(verdict) },
@@ -117,7 +112,7 @@ impl Domain for Quorums {
             session.judge().state(*node).is_some_and(|state| !state.committed_values().is_empty())
         };
         let committed = session.members().iter().any(has_committed);
-        let (states, mut classes) = coverage.finish();
+        let Coverage { states, mut classes } = coverage;
         classes.extend(unchecked.map(|why| (format!("{UNCHECKED}{why}"), steps.len())));
         Run { verdict, steps, states, classes, next, committed }
     }
@@ -175,10 +170,8 @@ impl Play {
         }
         // Spliced schedules would repeat values.
         if let Step::Append { value, .. } = &mut step {
-            *value = format!(
-                "x{}",
-                1 + self.steps.iter().filter(|step| matches!(step, Step::Append { .. })).count()
-            );
+            let earlier = self.steps.iter().filter(|step| matches!(step, Step::Append { .. })).count();
+            *value = format!("x{}", earlier + 1);
         }
         let taken = self.session.take(&step);
         if matches!(step, Step::Campaign { node, .. } if self.session.was_seen_leading(node)) {

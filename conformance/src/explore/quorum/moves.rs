@@ -9,6 +9,7 @@ use fastrand::Rng;
 
 use crate::explore::domain::Extend;
 use crate::play::Session;
+use crate::scenario::shorthand::{append, fail, isolate, start};
 use crate::scenario::{Base, Forged, Kind, Member, Post, Role, Step, Term, Who};
 use crate::targets::Capability;
 
@@ -122,13 +123,8 @@ pub(super) fn leads(at: &Session, node: Member) -> bool {
     at.judge().state(node).is_some_and(|state| state.role == Role::Leader)
 }
 
-fn append(node: Member) -> Step {
-    Step::Append { node, value: "x".to_owned(), refused: false }
-}
-
 fn stop(at: &Session, node: Member, hard: bool) -> Step {
-    let node = Who::Node(node);
-    if hard && at.judge().can(Capability::LostTails) { Step::Crash { node } } else { Step::Kill { node } }
+    fail(node, hard && at.judge().can(Capability::LostTails))
 }
 
 /// Returns the steps for the exhaustive search: deliveries, timeouts, appends, crashes and starts.
@@ -141,7 +137,7 @@ pub(super) fn all(at: &Session) -> Vec<Step> {
     }
     for node in at.members().iter().copied() {
         if at.is_down(node) {
-            steps.push(Step::Start { node: Who::Node(node) });
+            steps.push(start(node));
             continue;
         }
         steps.push(if leads(at, node) { append(node) } else { Step::Expire { node } });
@@ -177,16 +173,8 @@ impl Mover {
         };
         let by_terms = extend == Extend::Much && rng.u8(..3) == 0;
         let moves = if by_terms { 2 + moves / 5 } else { moves };
-        Self {
-            by_terms,
-            favour: rng.u8(..),
-            copies: [0, 0, 1, 5][rng.usize(..4)],
-            rng,
-            moves,
-            faults,
-            plan: VecDeque::new(),
-            undecided: Vec::new(),
-        }
+        let (favour, copies) = (rng.u8(..), [0, 0, 1, 5][rng.usize(..4)]);
+        Self { by_terms, favour, copies, rng, moves, faults, plan: VecDeque::new(), undecided: Vec::new() }
     }
 
     pub(super) fn next(&mut self, at: &Session) -> Option<Step> {
@@ -217,7 +205,7 @@ impl Mover {
         let ballot = |node: Member| judge.state(node).map(|state| (state.epoch, state.voted.is_some()));
         let voter = self.undecided.iter().find(|(node, epoch)| ballot(*node) == Some((*epoch, true)));
         if let Some(&(node, _)) = voter.filter(|_| self.rng.bool()) {
-            self.plan.push_front(Planned::Step(Step::Start { node: Who::Node(node) }));
+            self.plan.push_front(Planned::Step(start(node)));
             self.plan.push_front(Planned::Step(stop(at, node, true)));
         }
         let undecided = |node| ballot(node).and_then(|(epoch, voted)| (!voted).then_some((node, epoch)));
@@ -248,12 +236,7 @@ impl Mover {
 
     /// Plans a move. Does nothing if the move has no target.
     fn begin(&mut self, chosen: Move, at: &Session) -> Option<()> {
-        self.steps(
-            at.members()
-                .iter()
-                .filter(|node| at.is_down(**node))
-                .map(|node| Step::Start { node: Who::Node(*node) }),
-        );
+        self.steps(at.members().iter().copied().filter(|node| at.is_down(*node)).map(start));
         if at.has_cuts() && self.rng.u8(..5) == 0 {
             self.steps([Step::Heal { node: None }]);
         }
@@ -281,21 +264,12 @@ impl Mover {
             }
             (Move::Replicate, Some(one)) => {
                 let left = self.rng.u8(1..=8);
-                self.plan.push_back(Planned::Talk {
-                    one,
-                    other: followers.get(self.rng.usize(..half.max(1))).copied()?,
-                    votes: false,
-                    left,
-                });
+                let other = *followers.get(self.rng.usize(..half.max(1)))?;
+                self.plan.push_back(Planned::Talk { one, other, votes: false, left });
             }
             (Move::Commit, Some(one)) => {
-                self.steps(
-                    followers
-                        .into_iter()
-                        .take(half)
-                        .map(|other| Step::Exchange { one, other })
-                        .chain([append(one)]),
-                );
+                self.steps(followers.into_iter().take(half).map(|other| Step::Exchange { one, other }));
+                self.steps([append(one)]);
             }
             (Move::Append, Some(one)) => self.steps([append(one)]),
             (Move::Canvass | Move::Replicate | Move::Commit | Move::Append, _) => {
@@ -305,12 +279,8 @@ impl Mover {
                 // One round for pre-votes, and one for votes.
                 for _ in 0..2 {
                     let left = if self.rng.u8(..5) == 0 { self.rng.u8(1..=3) } else { 6 };
-                    self.plan.extend(others(one).take(count).map(|other| Planned::Talk {
-                        one,
-                        other,
-                        votes: true,
-                        left,
-                    }));
+                    let talk = |other| Planned::Talk { one, other, votes: true, left };
+                    self.plan.extend(others(one).take(count).map(talk));
                 }
             }
             (Move::Term, _) => self.term(at, &nodes)?,
@@ -328,16 +298,12 @@ impl Mover {
                 let node =
                     flying.iter().find(|one| one.post.kind == Kind::Flush).map_or(node, |one| one.post.to);
                 let hard = self.rng.u8(..4) > 0;
-                self.steps([stop(at, node, hard), Step::Start { node: Who::Node(node) }]);
+                self.steps([stop(at, node, hard), start(node)]);
             }
             (Move::Blackout, _) => {
-                self.steps(
-                    nodes
-                        .iter()
-                        .flat_map(|node| [stop(at, *node, true), Step::Start { node: Who::Node(*node) }]),
-                );
+                self.steps(nodes.iter().flat_map(|node| [stop(at, *node, true), start(*node)]));
             }
-            (Move::Isolate, _) => self.steps([Step::Isolate { node: Who::Node(node) }]),
+            (Move::Isolate, _) => self.steps([isolate(node)]),
             (Move::Resign, _) => self.steps([Step::Resign { node: leader? }]),
             (Move::Wipe, _) => self.steps([Step::Wipe { node: Who::Node(node) }]),
             (Move::RunAhead, _) => {
@@ -350,14 +316,12 @@ impl Mover {
                     }
                 }
                 if at.judge().can(Capability::Processes) && self.rng.bool() {
-                    self.steps([stop(at, from, false), Step::Start { node: Who::Node(from) }]);
+                    self.steps([stop(at, from, false), start(from)]);
                 }
             }
             (Move::LaterBatch, _) => {
-                let fetch = flying
-                    .iter()
-                    .find(|one| one.post.kind == Kind::Position && Some(one.post.to) == leader)?
-                    .post;
+                let mut posts = flying.iter().map(|one| one.post);
+                let fetch = posts.find(|post| post.kind == Kind::Position && Some(post.to) == leader)?;
                 let records =
                     vec![Forged { value: "later".to_owned(), epoch: Term { base: Base::Current, plus: 1 } }];
                 self.steps([Step::Forge { leader: fetch.to, follower: fetch.from, records }]);

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 
 use fastrand::Rng;
 
+use crate::explore::cluster::steps::cut;
 use crate::play::live::Player;
+use crate::scenario::shorthand::{isolate, restart, revive};
 use crate::scenario::{Fate, LiveStep, Member, Produce, Step, Who};
 use crate::targets::{Capability, Extension};
 
@@ -22,11 +24,13 @@ fn race(ms: u16) -> Step {
     LiveStep::Race { ms }.into()
 }
 
-fn cut(from: Member, to: Member) -> Step {
-    Step::Cut { from: Who::Node(from), to: Who::Node(to) }
+/// Asks the leader once for these voters.
+fn reconfigure(leader: Member, voters: Vec<Member>) -> Step {
+    LiveStep::Reconfigure { voters, at: Some(Who::Node(leader)) }.into()
 }
 
-fn separate(some: &[Member], others: &[Member]) -> Vec<Step> {
+/// Cuts all links between two groups of nodes.
+pub(super) fn separate(some: &[Member], others: &[Member]) -> Vec<Step> {
     let pairs = some.iter().flat_map(|one| others.iter().map(move |other| (*one, *other)));
     pairs.flat_map(|(one, other)| [cut(one, other), cut(other, one)]).collect()
 }
@@ -40,9 +44,7 @@ impl Challenger<'_> {
 
     /// Repairs all faults, and sometimes picks new voters.
     pub(super) fn repair(&mut self, at: &Player) -> Vec<Step> {
-        let mut steps: Vec<Step> =
-            at.down().iter().map(|node| Step::Start { node: Who::Node(*node) }).collect();
-        steps.extend(at.paused().iter().map(|node| Step::Resume { node: Who::Node(*node) }));
+        let mut steps = revive(at.down(), at.paused());
         steps.push(Step::Heal { node: None });
         if at.declares(Extension::Reconfiguration) && (at.voters().is_none() || self.rng.bool()) {
             steps.push(LiveStep::Reconfigure { voters: self.voters(), at: None }.into());
@@ -80,8 +82,6 @@ impl Challenger<'_> {
     fn attack(&mut self, at: &Player, leader: Member, others: &[Member]) -> Option<Vec<Step>> {
         let (rival, rest) = (others[0], &others[1..]);
         let transfer = || Step::from(LiveStep::Transfer { from: Who::Node(leader), to: rival });
-        let restart =
-            |node: &Member| [Step::Kill { node: Who::Node(*node) }, Step::Start { node: Who::Node(*node) }];
         let [stops, pauses] = [Capability::Processes, Capability::Pauses].map(|one| self.can.contains(&one));
         let [transfers, changes] =
             [Extension::LeaderTransfer, Extension::Reconfiguration].map(|one| at.declares(one));
@@ -90,13 +90,13 @@ impl Challenger<'_> {
         Some(match self.rng.u8(..18) {
             0 => partition,
             1 => [separate(&[leader], &[rival]), vec![race(self.rng.u16(..ELECTION_MS))]].concat(),
-            2 => vec![self.moment(), Step::Isolate { node: Who::Node(leader) }],
+            2 => vec![self.moment(), isolate(leader)],
             // The rival is already asking for votes when the others come back.
             3 if stops => (separate(&[leader], &[rival]).into_iter())
-                .chain([race(ELECTION_MS / 2), Step::Isolate { node: Who::Node(leader) }])
-                .chain(rest.iter().flat_map(restart))
+                .chain([race(ELECTION_MS / 2), isolate(leader)])
+                .chain(rest.iter().copied().flat_map(restart))
                 .collect(),
-            4 if stops => others.iter().chain([&leader]).flat_map(restart).collect(),
+            4 if stops => others.iter().copied().chain([leader]).flat_map(restart).collect(),
             5 if transfers => vec![transfer()],
             // The rival reads the request only after the leader has given up.
             6 if transfers && pauses => {
@@ -110,15 +110,10 @@ impl Challenger<'_> {
                 let mut voters: Vec<Member> =
                     at.voters()?.iter().copied().filter(|voter| *voter != leader).collect();
                 voters.extend(voters.is_empty().then_some(rival));
-                let request = LiveStep::Reconfigure { voters, at: Some(node) }.into();
+                let request = vec![reconfigure(leader, voters), Step::Pause { node }, self.moment()];
                 let last = Step::Produce(Produce::proposal(Some(node), vec![String::new()], Fate::Anyhow));
                 let silence = others.iter().map(|other| cut(leader, *other)).collect();
-                [
-                    vec![request, Step::Pause { node }, self.moment()],
-                    silence,
-                    vec![Step::Resume { node }, last],
-                ]
-                .concat()
+                [request, silence, vec![Step::Resume { node }, last]].concat()
             }
             9 | 13..16 if changes => self.secede(leader, others, at.voters()?),
             10 if changes => {
@@ -131,9 +126,7 @@ impl Challenger<'_> {
                 let mut steps = partition;
                 for node in far {
                     voters.retain(|voter| voter != node);
-                    let request =
-                        LiveStep::Reconfigure { voters: voters.clone(), at: Some(Who::Node(leader)) };
-                    steps.extend((!voters.is_empty()).then(|| request.into()));
+                    steps.extend((!voters.is_empty()).then(|| reconfigure(leader, voters.clone())));
                 }
                 steps
             }
@@ -153,18 +146,14 @@ impl Challenger<'_> {
             if near.len() > 2 && self.rng.bool() {
                 voters.retain(|node| *node != leader);
             }
-            steps.extend([
-                LiveStep::Reconfigure { voters, at: Some(Who::Node(leader)) }.into(),
-                self.moment(),
-            ]);
+            steps.extend([reconfigure(leader, voters), self.moment()]);
         }
         steps
     }
 
     /// Requests a new voter set and lets the request spread as far as it can.
     fn change(&mut self, leader: Member) -> Vec<Step> {
-        let request = LiveStep::Reconfigure { voters: self.voters(), at: Some(Who::Node(leader)) };
-        vec![request.into(), self.moment()]
+        vec![reconfigure(leader, self.voters()), self.moment()]
     }
 
     /// Waits anywhere from less than one round trip to a few.

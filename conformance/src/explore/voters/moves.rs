@@ -5,6 +5,7 @@ use fastrand::Rng;
 
 use crate::play::Session;
 use crate::play::judge::{Membership, Seen};
+use crate::scenario::shorthand::{append, isolate, restart, start};
 use crate::scenario::{Fate, Kind, Member, Post, Role, Step, VoterRequest, VoterStep, Who};
 
 /// Returns the steps of one move. The move does nothing if it has no node to act on.
@@ -12,12 +13,8 @@ pub(in crate::explore) fn next_move(at: &Session, rng: &mut Rng) -> Vec<Step> {
     let (down, mut up): (Vec<Member>, Vec<Member>) = at.members().iter().partition(|node| at.is_down(**node));
     rng.shuffle(&mut up);
     let up = up.into_iter().filter_map(|node| Node::of(at, node)).collect();
-    let mut mover = Mover {
-        rng,
-        has_pre_vote: at.judge().has_pre_vote(),
-        up,
-        steps: down.into_iter().map(|node| Step::Start { node: Who::Node(node) }).collect(),
-    };
+    let steps = down.into_iter().map(start).collect();
+    let mut mover = Mover { rng, has_pre_vote: at.judge().has_pre_vote(), up, steps };
     mover.choose();
     mover.steps
 }
@@ -66,15 +63,11 @@ impl<'a> Mover<'a> {
             (0..3, _) => self.steps.push(
                 VoterStep::Snapshot(leader.filter(|_| self.rng.bool()).map_or(any, |node| node.name)).into(),
             ),
-            (3..6, _) => {
-                self.steps.extend([Step::Kill { node: Who::Node(any) }, Step::Start { node: Who::Node(any) }])
-            }
+            (3..6, _) => self.steps.extend(restart(any)),
             (6, _) => self.steps.push(Step::Wipe { node: Who::Node(any) }),
             (7..13, _) | (_, None) => self.elect()?,
             (13..21, Some(leader)) => self.change(leader, any),
-            (21..24, Some(leader)) => {
-                self.steps.push(Step::Append { node: leader.name, value: "x".to_owned(), refused: false })
-            }
+            (21..24, Some(leader)) => self.steps.push(append(leader.name)),
             (24..27, Some(leader)) => self.fetch_once(leader, self.others(leader).first()?.name),
             (27..29, Some(leader)) => self.leave_behind(leader)?,
             (_, Some(leader)) => {
@@ -98,7 +91,7 @@ impl<'a> Mover<'a> {
         let needed = candidate.own.voters().len() / 2 + usize::from(!candidate.own.is_voter());
         let count = needed.saturating_sub(usize::from(self.rng.u8(..8) == 0)).min(others.len());
         self.steps.push(Step::Heal { node: None });
-        self.steps.extend(others[count..].iter().map(|other| Step::Isolate { node: Who::Node(other.name) }));
+        self.steps.extend(others[count..].iter().map(|other| isolate(other.name)));
         // A voter rejects pre-votes until its own timer has fired.
         let is_loyal = |voter: &&Node<'_>| self.has_pre_vote && voter.state.leader.is_some();
         self.steps
@@ -112,8 +105,7 @@ impl<'a> Mover<'a> {
     fn leave_behind(&mut self, old: Node<'_>) -> Option<()> {
         let others = self.others(old);
         let new = others.iter().filter(|node| node.own.may_lead()).max_by_key(|node| node.state.tail())?.name;
-        let append = |node| Step::Append { node, value: "x".to_owned(), refused: false };
-        self.steps.push(Step::Isolate { node: Who::Node(old.name) });
+        self.steps.push(isolate(old.name));
         self.steps.extend((0..self.rng.u8(..4)).map(|_| append(old.name)));
         let loyal = others.iter().filter(|node| self.has_pre_vote && node.name != new);
         self.steps.extend(loyal.map(|node| Step::Expire { node: node.name }));

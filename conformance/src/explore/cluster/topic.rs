@@ -7,7 +7,7 @@ use crate::play::cluster::{Observed, Said, View};
 use crate::scenario::{Member, Post, Scenario};
 use crate::targets::cluster::{PartitionView, Topic};
 
-pub(super) struct Picture<'a> {
+pub(super) struct TopicState<'a> {
     pub(super) head: &'a Scenario,
     pub(super) topic: &'a Topic,
     pub(super) view: &'a View,
@@ -20,7 +20,7 @@ pub(super) struct Picture<'a> {
     said: &'a BTreeMap<Member, Said>,
 }
 
-impl<'a> Picture<'a> {
+impl<'a> TopicState<'a> {
     /// `min_isr` is set once a step has changed it.
     pub(super) fn of(head: &'a Scenario, observed: &Observed<'a>, min_isr: Option<usize>) -> Option<Self> {
         let (topic, view) = (head.topics.first()?, observed.view);
