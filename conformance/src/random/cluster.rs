@@ -12,17 +12,16 @@ use std::collections::{BTreeSet, VecDeque};
 use proptest::collection::vec;
 use proptest::prelude::{Just, Strategy, any, prop_oneof};
 
+use super::draw::{Pick, one, other_than};
+use crate::explore::cluster::steps::{TOPIC, cut, elect};
 use crate::play::Situation;
+use crate::scenario::shorthand::{isolate, resume, start};
 use crate::scenario::{Expectation, Fate, Member, OfTopic, Produce, Scenario, Sight, Step, Who};
 use crate::targets::Capability;
 use crate::targets::cluster::{Acks, Election, Topic};
 
 /// Maximum number of draws in a schedule.
 pub const LENGTH_MAX: usize = 20;
-
-const TOPIC: &str = "t";
-
-type Pick = u8;
 
 /// A randomly drawn action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,12 +81,8 @@ pub fn draws(can: &BTreeSet<Capability>) -> impl Strategy<Value = Vec<Draw>> + u
 /// Fills in a schedule's head.
 pub(super) fn head(scenario: &mut Scenario) {
     scenario.cluster = (1..=3).map(Member).collect();
-    scenario.topics = vec![Topic {
-        name: TOPIC.to_owned(),
-        replicas: scenario.cluster.clone(),
-        min_isr: 2,
-        unclean: Some(false),
-    }];
+    let (name, replicas) = (TOPIC.to_owned(), scenario.cluster.clone());
+    scenario.topics = vec![Topic { name, replicas, min_isr: 2, unclean: Some(false) }];
     scenario.within_seconds = Some(60);
 }
 
@@ -123,17 +118,13 @@ impl Resolver {
     fn step(&mut self, draw: Draw, at: &Situation) -> Option<Step> {
         let up = at.up();
         let node = |pick: Pick| one(&up, pick).map(Who::Node);
-        let among = |nodes: &BTreeSet<Member>, pick: Pick| {
-            let nodes: Vec<Member> = nodes.iter().copied().collect();
-            one(&nodes, pick).map(Who::Node)
-        };
         Some(match draw {
             Draw::Heal(_) if at.cut.is_empty() => return None,
             Draw::Heal(node) => {
                 Step::Heal { node: node.and_then(|pick| one(&at.members, pick)).map(Who::Node) }
             }
-            Draw::Start(pick) => Step::Start { node: among(&at.down, pick)? },
-            Draw::Resume(pick) => Step::Resume { node: among(&at.paused, pick)? },
+            Draw::Start(pick) => start(one(&at.down, pick)?),
+            Draw::Resume(pick) => resume(one(&at.paused, pick)?),
             Draw::Produce(count, acks) => {
                 let values = (0..count).map(|_| {
                     self.records += 1;
@@ -146,9 +137,7 @@ impl Resolver {
                 self.mend(at);
                 return self.more.pop_front();
             }
-            Draw::Elect => {
-                Step::Elect { topic: TOPIC.to_owned(), election: Election::Preferred, refused: None }
-            }
+            Draw::Elect => elect(Election::Preferred),
             Draw::Kill(pick) => Step::Kill { node: node(pick)? },
             // Without an active controller, the step would wait a long time for nothing.
             Draw::KillController if up.len() < 2 || !at.cut.is_empty() => return None,
@@ -162,10 +151,9 @@ impl Resolver {
             Draw::Pause(pick) => Step::Pause { node: node(pick)? },
             Draw::Cut(from, to) => {
                 let from = one(&at.members, from)?;
-                let others: Vec<Member> = at.members.iter().copied().filter(|other| *other != from).collect();
-                Step::Cut { from: Who::Node(from), to: Who::Node(one(&others, to)?) }
+                cut(from, other_than(from, &at.members, to)?)
             }
-            Draw::Isolate(pick) => Step::Isolate { node: Who::Node(one(&at.members, pick)?) },
+            Draw::Isolate(pick) => isolate(one(&at.members, pick)?),
         })
     }
 
@@ -174,15 +162,11 @@ impl Resolver {
         if !at.cut.is_empty() {
             self.more.push_back(Step::Heal { node: None });
         }
-        self.more.extend(at.paused.iter().map(|node| Step::Resume { node: Who::Node(*node) }));
-        self.more.extend(at.down.iter().map(|node| Step::Start { node: Who::Node(*node) }));
+        self.more.extend(at.paused.iter().copied().map(resume));
+        self.more.extend(at.down.iter().copied().map(start));
         let sight = Sight::Isr(at.members.clone());
         let of = OfTopic { topic: TOPIC.to_owned(), sight, at: None, for_seconds: None };
         self.more.push_back(Step::Expect(Expectation::Topic(of)));
         self.crashed = false;
     }
-}
-
-fn one<T: Copy>(of: &[T], pick: Pick) -> Option<T> {
-    of.get(usize::from(pick).checked_rem(of.len())?).copied()
 }

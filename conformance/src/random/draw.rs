@@ -9,15 +9,21 @@ use std::collections::{BTreeSet, VecDeque};
 use proptest::collection::vec;
 use proptest::prelude::{Just, Strategy, any, prop_oneof};
 
+use crate::explore::cluster::steps::cut;
 use crate::play::Situation;
+use crate::scenario::shorthand::{fail, isolate, start};
 use crate::scenario::{Kind, Member, Post, Step, Who};
 use crate::targets::Capability;
 
 /// Maximum number of draws in a schedule.
 pub const LENGTH_MAX: usize = 48;
 
+/// The kinds of message that a draw can hold.
+const HELD: [Kind; 6] =
+    [Kind::Vote, Kind::VoteAnswer, Kind::Announcement, Kind::Records, Kind::Position, Kind::Flush];
+
 /// An index, taken modulo the number of available choices.
-type Pick = u8;
+pub(super) type Pick = u8;
 
 /// A randomly drawn action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -169,19 +175,15 @@ impl Resolver {
 
     fn step(&mut self, draw: Draw, at: &Situation) -> Option<Step> {
         let (up, leaders) = (at.up(), at.leaders());
-        let down: Vec<Member> = at.down.iter().copied().collect();
         let node = |pick: Pick| one(&up, pick);
-        let of = |node: Member| Who::Node(node);
         // Flushes complete on their own unless they are held.
         let posts = &at.under_way;
-        let other_than = |leader: Member, pick: Pick| {
-            let others: Vec<Member> = up.iter().copied().filter(|other| *other != leader).collect();
-            one(&others, pick)
-        };
         Some(match draw {
             Draw::Heal(_) if at.cut.is_empty() => return None,
-            Draw::Heal(node) => Step::Heal { node: node.and_then(|pick| one(&at.members, pick)).map(of) },
-            Draw::Start(pick) => Step::Start { node: of(one(&down, pick)?) },
+            Draw::Heal(node) => {
+                Step::Heal { node: node.and_then(|pick| one(&at.members, pick)).map(Who::Node) }
+            }
+            Draw::Start(pick) => start(one(&at.down, pick)?),
             Draw::Deliver(pick) => Step::Deliver(one(posts, pick)?),
             Draw::Drop(pick) => Step::Drop(one(posts, pick)?),
             Draw::Copy(pick) => Step::Copy(one(posts, pick)?),
@@ -192,18 +194,18 @@ impl Resolver {
             // The same usually goes for a missing majority.
             Draw::Kill(pick) | Draw::Crash(pick)
                 if 2 * (up.len().saturating_sub(1)) <= at.members.len()
-                    && !down.is_empty()
+                    && !at.down.is_empty()
                     && pick % 8 > 0 =>
             {
-                Step::Start { node: of(one(&down, pick)?) }
+                start(one(&at.down, pick)?)
             }
             Draw::Exchange(leader, other) => {
                 let leader = one(&leaders, leader).or_else(|| node(leader))?;
-                Step::Exchange { one: leader, other: other_than(leader, other)? }
+                Step::Exchange { one: leader, other: other_than(leader, &up, other)? }
             }
             Draw::Talk(leader, other, count) => {
                 let leader = one(&leaders, leader)?;
-                self.talk = Some((leader, other_than(leader, other)?, count));
+                self.talk = Some((leader, other_than(leader, &up, other)?, count));
                 return self.next(at);
             }
             Draw::Append(pick) => {
@@ -216,7 +218,7 @@ impl Resolver {
                     let last = view.log.get(..committed.unwrap_or(0)).and_then(<[_]>::last);
                     last.is_none_or(|last| last.epoch < view.epoch)
                 });
-                match other_than(node, pick / 2) {
+                match other_than(node, &up, pick / 2) {
                     Some(other) if is_new && pick % 2 == 0 => {
                         self.more.push_back(append);
                         Step::Exchange { one: node, other }
@@ -227,54 +229,47 @@ impl Resolver {
             Draw::Campaign(pick) => Step::Campaign { node: node(pick)?, loses: true },
             Draw::Topple(pick, ends) => {
                 let leader = one(&leaders, pick)?;
-                let others: Vec<Member> =
-                    at.members.iter().copied().filter(|other| *other != leader).collect();
                 if !at.cut.is_empty() {
                     self.more.push_back(Step::Heal { node: None });
                 }
-                self.more.extend(down.iter().map(|node| Step::Start { node: of(*node) }));
-                let falls =
-                    if ends { Step::Kill { node: of(leader) } } else { Step::Isolate { node: of(leader) } };
-                self.more.push_back(falls);
-                self.more.push_back(Step::Campaign { node: one(&others, pick / 4)?, loses: true });
+                self.more.extend(at.down.iter().copied().map(start));
+                self.more.push_back(if ends { fail(leader, false) } else { isolate(leader) });
+                let node = other_than(leader, &at.members, pick / 4)?;
+                self.more.push_back(Step::Campaign { node, loses: true });
                 return self.more.pop_front();
             }
             Draw::Settle => Step::Settle,
             Draw::Beat(pick) => Step::Beat { node: node(pick)? },
             Draw::Expire(pick) => Step::Expire { node: node(pick)? },
-            Draw::Kill(pick) => Step::Kill { node: of(node(pick)?) },
+            Draw::Kill(pick) => fail(node(pick)?, false),
             Draw::Restart(pick) => {
-                let node = node(pick)?;
-                self.more.push_back(Step::Start { node: of(node) });
-                Step::Kill { node: of(node) }
+                self.more.push_back(start(node(pick)?));
+                fail(node(pick)?, false)
             }
-            Draw::Crash(pick) => Step::Crash { node: of(node(pick)?) },
+            Draw::Crash(pick) => fail(node(pick)?, true),
             Draw::Cut(from, to) => {
                 let from = one(&at.members, from)?;
-                let others: Vec<Member> = at.members.iter().copied().filter(|other| *other != from).collect();
-                Step::Cut { from: of(from), to: of(one(&others, to)?) }
+                cut(from, other_than(from, &at.members, to)?)
             }
-            Draw::Isolate(pick) => Step::Isolate { node: of(one(&at.members, pick)?) },
+            Draw::Isolate(pick) => isolate(one(&at.members, pick)?),
             Draw::Hold(kind, from, to) => {
-                let kinds = [
-                    Kind::Vote,
-                    Kind::VoteAnswer,
-                    Kind::Announcement,
-                    Kind::Records,
-                    Kind::Position,
-                    Kind::Flush,
-                ];
-                let (kind, from) = (one(&kinds, kind)?, one(&at.members, from)?);
-                let others: Vec<Member> = at.members.iter().copied().filter(|other| *other != from).collect();
-                let to = if kind == Kind::Flush { from } else { one(&others, to)? };
+                let (kind, from) = (one(&HELD, kind)?, one(&at.members, from)?);
+                let to = if kind == Kind::Flush { from } else { other_than(from, &at.members, to)? };
                 Step::Hold(Post { kind, from, to })
             }
             Draw::Resign(pick) => Step::Resign { node: one(&leaders, pick)? },
-            Draw::Wipe(pick) => Step::Wipe { node: of(node(pick)?) },
+            Draw::Wipe(pick) => Step::Wipe { node: node(pick)?.into() },
         })
     }
 }
 
-fn one<T: Copy>(of: &[T], pick: Pick) -> Option<T> {
-    of.get(usize::from(pick).checked_rem(of.len())?).copied()
+/// Picks one of the choices, if there are any.
+pub(super) fn one<'a, T: Copy + 'a>(of: impl IntoIterator<Item = &'a T>, pick: Pick) -> Option<T> {
+    let of: Vec<&T> = of.into_iter().collect();
+    Some(*of[usize::from(pick).checked_rem(of.len())?])
+}
+
+/// Picks one of the nodes other than `node`.
+pub(super) fn other_than(node: Member, of: &[Member], pick: Pick) -> Option<Member> {
+    one(of.iter().filter(|other| **other != node), pick)
 }

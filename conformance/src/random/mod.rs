@@ -32,15 +32,14 @@ pub use report::{report, report_except, unfinished};
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
-use crate::play::{Act, Improvised, Played, Situation, Verdict, improvise, panic_message, play};
-use crate::scenario::{self, Judge, Line, Member, Role, Scenario, Step};
+use crate::play::{Act, Improvised, Played, Situation, Verdict, caught_outside_steps, improvise, play};
+use crate::scenario::{self, Judge, Member, Role, Scenario, Step};
 use crate::suite::{Hits, Known, Target};
 use crate::targets::{Builder, Capability, Extension};
 
@@ -85,13 +84,10 @@ pub struct Counts {
     pub stops: u64,
 }
 
+/// The totals of schedules on quorums.
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { schedules, steps, passed_over, leaders, records, stops } = self;
-        write!(
-            f,
-            "{schedules} schedules, {steps} steps, {passed_over} more that were not possible; {leaders} leaders, {records} records committed, {stops} nodes stopped"
-        )
+        f.write_str(&self.describe(Of::Quorums))
     }
 }
 
@@ -154,16 +150,8 @@ pub fn run_except(
     if let Some(missing) = needed.iter().find(|one| !can.contains(one)) {
         return Err(format!("{} has no {missing}, which random schedules need", target.name));
     }
-    let shared = Shared {
-        target,
-        plan,
-        known,
-        can,
-        next: AtomicU32::new(1),
-        least: AtomicU32::new(u32::MAX),
-        goes_on,
-    };
-    let results = Results::default();
+    let (next, least) = (AtomicU32::new(1), AtomicU32::new(u32::MAX));
+    let (shared, results) = (Shared { target, plan, known, can, next, least, goes_on }, Results::default());
     let threads = plan.threads.min(target.at_once).max(1);
     std::thread::scope(|scope| {
         for _ in 1..threads {
@@ -176,12 +164,9 @@ pub fn run_except(
     if !goes_on() {
         incomplete.get_or_insert_with(|| "interrupted".to_owned());
     }
-    let found = match failed {
-        Some((number, failed)) => Some(shared.shrunk(number, failed)?),
-        None => None,
-    };
+    let found = failed.map(|failed| shared.shrunk(failed)).transpose()?;
     if found.is_none() && (counts.leaders == 0 || counts.records == 0) {
-        incomplete.get_or_insert_with(|| format!("nothing happened in them: {counts}"));
+        incomplete.get_or_insert_with(|| format!("nothing happened in them: {}", counts.describe(plan.of)));
     }
     Ok((Outcome { counts, found, incomplete }, hits))
 }
@@ -208,6 +193,7 @@ fn head(plan: &Plan, can: &BTreeSet<Capability>, number: u32) -> Scenario {
 
 /// A failing schedule.
 struct Failed {
+    number: u32,
     head: Scenario,
     improvised: Improvised,
 }
@@ -241,12 +227,8 @@ fn improvised(
     seed: u64,
     next: &mut dyn FnMut(&Situation) -> Option<Step>,
 ) -> Improvised {
-    let played = catch_unwind(AssertUnwindSafe(|| improvise(head, builder, seed, next)));
-    played.unwrap_or_else(|panic| {
-        let because = format!("a panic outside of any step: {}", panic_message(panic.as_ref()));
-        let verdict = Verdict::Inconclusive { because };
-        Improvised { played: Played { verdict, scenes: Vec::new(), events: Vec::new() }, taken: Vec::new() }
-    })
+    caught_outside_steps(|| improvise(head, builder, seed, next))
+        .unwrap_or_else(|because| Improvised::unplayed(Verdict::Inconclusive { because }))
 }
 
 struct Shared<'a> {
@@ -265,7 +247,7 @@ struct Shared<'a> {
 struct Tally {
     counts: Counts,
     /// The lowest-numbered failure.
-    failed: Option<(u32, Failed)>,
+    failed: Option<Failed>,
     hits: Hits,
     incomplete: Option<String>,
 }
@@ -275,11 +257,9 @@ type Results = Mutex<Tally>;
 impl Shared<'_> {
     /// Plays schedules until none are left, or a lower-numbered one has failed.
     fn work(&self, first: Option<Box<dyn Builder>>, results: &Results) {
-        let mut first = first;
-        let Some(mut builder) = first.take().or_else(|| self.target.builder().ok()) else {
-            self.keep(results, |results| {
-                results.incomplete = Some("the target is no longer reachable".to_owned())
-            });
+        let tally = || results.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(mut builder) = first.or_else(|| self.target.builder().ok()) else {
+            tally().incomplete = Some("the target is no longer reachable".to_owned());
             return;
         };
         while (self.goes_on)() {
@@ -295,30 +275,22 @@ impl Shared<'_> {
                 head.quorum.truncate(3);
                 improvised = tree.current().play(&head, builder.as_mut(), self.plan.seed);
             }
-            self.keep(results, |Tally { counts, failed, hits, incomplete }| {
-                counts.add(&improvised);
-                match &improvised.played.verdict {
-                    Verdict::Pass => {}
-                    Verdict::Fail(failure) => {
-                        if let Some(pattern) = self.known.matching(failure) {
-                            *hits.entry(pattern.to_owned()).or_default() += 1;
-                            return;
-                        }
-                        self.least.fetch_min(number, Ordering::Relaxed);
-                        if failed.as_ref().is_none_or(|(other, _)| number < *other) {
-                            *failed = Some((number, Failed { head, improvised }));
-                        }
+            let Tally { counts, failed, hits, incomplete } = &mut *tally();
+            counts.add(&improvised);
+            match &improvised.played.verdict {
+                Verdict::Pass => {}
+                Verdict::Fail(failure) => match self.known.matching(failure) {
+                    Some(pattern) => *hits.entry(pattern.to_owned()).or_default() += 1,
+                    None if number < self.least.fetch_min(number, Ordering::Relaxed) => {
+                        *failed = Some(Failed { number, head, improvised })
                     }
-                    Verdict::Skip { because } | Verdict::Inconclusive { because } => {
-                        incomplete.get_or_insert_with(|| format!("schedule {number}: {because}"));
-                    }
+                    None => {}
+                },
+                Verdict::Skip { because } | Verdict::Inconclusive { because } => {
+                    incomplete.get_or_insert_with(|| format!("schedule {number}: {because}"));
                 }
-            });
+            }
         }
-    }
-
-    fn keep(&self, results: &Results, change: impl FnOnce(&mut Tally)) {
-        change(&mut results.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
     /// Returns a schedule's draws, which depend only on the seed and its number.
@@ -336,38 +308,31 @@ impl Shared<'_> {
     }
 
     /// Shrinks a failing schedule and replays it as written.
-    fn shrunk(&self, number: u32, failed: Failed) -> Result<Found, String> {
-        let Failed { head, improvised } = failed;
+    fn shrunk(&self, Failed { number, head, improvised }: Failed) -> Result<Found, String> {
         let steps = improvised.taken.len();
-        let clause = match &improvised.played.verdict {
-            Verdict::Fail(failure) => failure.invariant.clone(),
-            _ => None,
-        };
-        let mut shrinker = shrink::Shrinker {
-            target: self.target,
-            builder: self.target.builder()?,
-            seed: self.plan.seed,
-            left: self.plan.shrink_max,
-            known: self.known,
-            goes_on: self.goes_on,
-        };
-        let (head, taken) = shrinker.shrink(head, self.draw(number), improvised)?;
-        let plays = self.plan.shrink_max - shrinker.left;
-        let lines = taken.into_iter().map(|step| Line { line: 0, step });
-        let mut scenario = Scenario { steps: lines.collect(), ..head };
-        if let Some(clause) = clause {
-            scenario.clauses.push(clause);
-        }
+        let clause = improvised.played.verdict.failure().and_then(|failure| failure.invariant.clone());
+        let (builder, left) = (self.target.builder()?, self.plan.shrink_max);
+        let mut shrinker = shrink::Shrinker { run: self, builder, left, clause };
+        let (head, taken) = shrinker.shrink(head, self.draw(number), improvised.taken)?;
+        let plays = left - shrinker.left;
+        let mut scenario = crate::explore::domain::scenario(&head, &taken);
+        scenario.clauses.extend(shrinker.clause);
         // Round-trip through text, to replay exactly what a reader will get.
         let scenario = scenario::parse(&scenario.to_string())
             .map_err(|error| format!("the schedule cannot be written: {error}"))?;
-        let mut builder = self.target.builder()?;
-        let played = play(&scenario, builder.as_mut(), self.plan.seed);
+        let played = play(&scenario, self.target.builder()?.as_mut(), self.plan.seed);
         Ok(Found { number, steps, plays, scenario, played })
     }
 }
 
 impl Counts {
+    fn describe(&self, of: Of) -> String {
+        let Self { schedules, steps, passed_over, leaders, records, stops } = self;
+        let counted = if of == Of::Clusters { "records sent" } else { "leaders" };
+        format!(
+            "{schedules} schedules, {steps} steps, {passed_over} more that were not possible; {leaders} {counted}, {records} records committed, {stops} nodes stopped"
+        )
+    }
     fn add(&mut self, improvised: &Improvised) {
         let mut leaders: BTreeSet<u64> = BTreeSet::new();
         let mut records: BTreeSet<&str> = BTreeSet::new();
@@ -385,7 +350,7 @@ impl Counts {
                 match act {
                     Act::PassedOver(_) => self.passed_over += 1,
                     Act::Produced(produced) => {
-                        leaders.insert(leaders.len() as u64);
+                        self.leaders += 1;
                         if matches!(produced.outcome, crate::play::cluster::Outcome::Acknowledged { .. }) {
                             records.insert(&produced.value);
                         }

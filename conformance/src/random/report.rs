@@ -2,7 +2,7 @@
 
 use super::{Found, Of, Outcome, Plan};
 use crate::play;
-use crate::report::{CaseReport, Report, Verdict, quoted, story};
+use crate::report::{CaseReport, Report, Verdict, story};
 use crate::scenario::Scenario;
 use crate::suite::{Hits, Known, Target};
 
@@ -21,7 +21,7 @@ pub fn report_except(
     seconds: f64,
 ) -> Report {
     let mut case = CaseReport { seconds, ..unfinished(target, plan, known, "") };
-    case.title = format!("{}, of {}", outcome.counts, case.title);
+    case.title = format!("{}, of {}", outcome.counts.describe(plan.of), case.title);
     match (&outcome.found, &outcome.incomplete) {
         (Some(found), _) => failed(&mut case, target, found),
         (None, Some(because)) => case.because = Some(because.clone()),
@@ -65,9 +65,6 @@ fn failed(case: &mut CaseReport, target: &Target, found: &Found) {
 
 /// Returns the command that draws and plays the same schedules again.
 fn repeat(target: &Target, plan: &Plan) -> String {
-    let Target { name, flaw, .. } = target;
-    let flaw = flaw.as_ref().map_or_else(String::new, |flaw| format!(" --flaw {}", quoted(flaw)));
     let of = if plan.of == Of::Clusters { " --of clusters" } else { "" };
-    let Plan { schedules, seed, .. } = plan;
-    format!("highwater conformance random {schedules}{of} --target {}{flaw} --seed {seed}", quoted(name))
+    format!("highwater conformance random {}{of} {}", plan.schedules, target.flags(plan.seed))
 }

@@ -2,33 +2,26 @@
 
 use proptest::strategy::ValueTree;
 
-use super::{Drawn, Improvised, Scenario, Target, improvised};
+use super::{Drawn, Improvised, Scenario, Shared, improvised};
 use crate::play::Verdict;
 use crate::scenario::{Member, Step};
-use crate::suite::Known;
 use crate::targets::Builder;
 
 /// Plays progressively shorter schedules.
 pub(super) struct Shrinker<'a> {
-    pub(super) target: &'a Target,
+    pub(super) run: &'a Shared<'a>,
     pub(super) builder: Box<dyn Builder>,
-    pub(super) seed: u64,
     /// The number of runs left.
     pub(super) left: u32,
-    pub(super) known: &'a Known,
-    pub(super) goes_on: &'a (dyn Fn() -> bool + Sync),
+    /// The invariant that the schedule violates, if any. It identifies the failure.
+    pub(super) clause: Option<String>,
 }
 
 impl Shrinker<'_> {
-    /// Identifies a failure by its invariant, or by having none. A new failure must not shrink into a known
-    /// one.
-    fn cause(&self, played: &Verdict) -> Option<Option<String>> {
-        match played {
-            Verdict::Fail(failure) if self.known.matching(failure).is_none() => {
-                Some(failure.invariant.clone())
-            }
-            _ => None,
-        }
+    /// Whether a run has the same failure. A new failure must not shrink into a known one.
+    fn fails_alike(&self, improvised: &Improvised) -> bool {
+        let failure = self.run.known.new_failure(&improvised.played.verdict);
+        failure.is_some_and(|failure| failure.invariant == self.clause)
     }
 
     /// Returns the shrunk head and steps.
@@ -36,10 +29,8 @@ impl Shrinker<'_> {
         &mut self,
         head: Scenario,
         mut tree: Box<dyn ValueTree<Value = Drawn>>,
-        first: Improvised,
+        mut best: Vec<Step>,
     ) -> Result<(Scenario, Vec<Step>), String> {
-        let wanted = self.cause(&first.played.verdict);
-        let mut best = first.taken;
         // Shrink the draws first, using at most half the runs, since it is the steps that get printed.
         let reserve = self.left / 2;
         let mut may_go_on = tree.simplify();
@@ -47,7 +38,7 @@ impl Shrinker<'_> {
             let drawn = tree.current();
             let improvised = self.play(|builder, seed| drawn.play(&head, builder, seed))?;
             may_go_on = match improvised {
-                Some(improvised) if self.cause(&improvised.played.verdict) == wanted => {
+                Some(improvised) if self.fails_alike(&improvised) => {
                     best = improvised.taken;
                     tree.simplify()
                 }
@@ -55,17 +46,12 @@ impl Shrinker<'_> {
                 None => false,
             };
         }
-        self.shorten(head, best, &wanted)
+        self.shorten(head, best)
     }
 
     /// Removes steps from a plain scenario, first in large chunks and then one by one, until none can be
     /// removed.
-    fn shorten(
-        &mut self,
-        mut head: Scenario,
-        mut best: Vec<Step>,
-        wanted: &Option<Option<String>>,
-    ) -> Result<(Scenario, Vec<Step>), String> {
+    fn shorten(&mut self, mut head: Scenario, mut best: Vec<Step>) -> Result<(Scenario, Vec<Step>), String> {
         let mut size = best.len().div_ceil(2).max(1);
         loop {
             let mut shorter = false;
@@ -73,13 +59,12 @@ impl Shrinker<'_> {
             while at < best.len() {
                 let mut fewer = best.clone();
                 fewer.drain(at..(at + size).min(best.len()));
-                match self.fails(&head, &fewer, wanted)? {
+                match self.fails(&head, &fewer)? {
                     Some(taken) if taken.len() < best.len() => {
                         best = taken;
                         shorter = true;
                     }
-                    Some(_) => at += size,
-                    None => at += size,
+                    _ => at += size,
                 }
             }
             if size > 1 {
@@ -93,7 +78,7 @@ impl Shrinker<'_> {
         if head.quorum.len() > 3 && !head.quorum[3..].iter().any(|node| uses(*node)) {
             let mut fewer = head.clone();
             fewer.quorum.truncate(3);
-            if let Some(taken) = self.fails(&fewer, &best, wanted)? {
+            if let Some(taken) = self.fails(&fewer, &best)? {
                 (head, best) = (fewer, taken);
             }
         }
@@ -101,17 +86,10 @@ impl Shrinker<'_> {
     }
 
     /// Returns the steps as taken, if they still fail for the same cause.
-    fn fails(
-        &mut self,
-        head: &Scenario,
-        steps: &[Step],
-        wanted: &Option<Option<String>>,
-    ) -> Result<Option<Vec<Step>>, String> {
+    fn fails(&mut self, head: &Scenario, steps: &[Step]) -> Result<Option<Vec<Step>>, String> {
         let mut steps = steps.iter().cloned();
         let improvised = self.play(|builder, seed| improvised(head, builder, seed, &mut |_| steps.next()))?;
-        Ok(improvised
-            .filter(|improvised| self.cause(&improvised.played.verdict) == *wanted)
-            .map(|improvised| improvised.taken))
+        Ok(improvised.filter(|improvised| self.fails_alike(improvised)).map(|improvised| improvised.taken))
     }
 
     /// Plays one run, if any are left.
@@ -119,14 +97,14 @@ impl Shrinker<'_> {
         &mut self,
         how: impl FnOnce(&mut dyn Builder, u64) -> Improvised,
     ) -> Result<Option<Improvised>, String> {
-        if self.left == 0 || !(self.goes_on)() {
+        if self.left == 0 || !(self.run.goes_on)() {
             return Ok(None);
         }
         self.left -= 1;
-        let improvised = how(self.builder.as_mut(), self.seed);
+        let improvised = how(self.builder.as_mut(), self.run.plan.seed);
         if matches!(improvised.played.verdict, Verdict::Inconclusive { .. }) {
             // Do not reuse a builder that broke.
-            self.builder = self.target.builder()?;
+            self.builder = self.run.target.builder()?;
         }
         Ok(Some(improvised))
     }

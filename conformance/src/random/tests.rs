@@ -103,6 +103,16 @@ fn run_that_is_stopped_or_in_which_nothing_happens_is_no_pass() {
 }
 
 #[test]
+fn report_of_clusters_counts_records_sent_and_not_leaders() {
+    let counts = Counts { leaders: 7, records: 5, ..Counts::default() };
+    let outcome = Outcome { counts, found: None, incomplete: None };
+    let target = Registry::default().open("reference", None).expect("the reference");
+    let title = |of| report(&target, &plan(of, 1), &outcome, 0.0).cases.remove(0).title;
+    assert!(title(Of::Clusters).contains("; 7 records sent, 5 records committed"));
+    assert!(title(Of::Quorums).contains("; 7 leaders, 5 records committed"));
+}
+
+#[test]
 fn step_that_cannot_be_taken_is_passed_over_where_only_invariants_judge() {
     let text = "title: t\nquorum: n1 n2 n3\njudge: invariants\n\ndeliver vote n1 -> n2\ncampaign n1\n";
     let scenario = parse(text).expect("a scenario");
