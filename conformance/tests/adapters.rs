@@ -39,7 +39,7 @@ fn toy() -> String {
 /// Plays every case twice. It must pass or be skipped for a missing capability, and both runs must be
 /// identical.
 fn passes_every_case(command: &str, name: &str) {
-    let mut adapter = Adapter::start(command, Limits::default()).unwrap_or_else(|error| panic!("{error}"));
+    let mut adapter = start(command);
     assert_eq!(adapter.name(), name);
     let mut passed = Vec::new();
     for case in cases().expect("cases that can be read") {
@@ -65,6 +65,10 @@ fn passes_every_case(command: &str, name: &str) {
     for id in ["DT-04", "DT-06", "KE-02", "KE-05", "KH-01"] {
         assert!(passed.contains(&id), "{name} was not asked {id}; {passed:?}");
     }
+}
+
+fn start(command: &str) -> Adapter {
+    Adapter::start(command, Limits::default()).unwrap_or_else(|error| panic!("{error}"))
 }
 
 fn makes_sense(command: &str) {
@@ -99,6 +103,14 @@ fn holds(command: &str, words: &str, passes: usize) {
     );
 }
 
+/// Asserts that a case fails, and that its clause satisfies `is_expected`.
+#[track_caller]
+fn breaks(command: &str, case: &str, is_expected: impl Fn(&str) -> bool) {
+    let report = run(command, case);
+    let broken = report.cases[0].failure.as_ref().and_then(|failure| failure.invariant.as_deref());
+    assert!(broken.is_some_and(is_expected), "{}", terminal::render(&report));
+}
+
 #[test]
 #[ignore = "needs Python: .ci/adapters"]
 fn sound_designs_raise_no_alarm() {
@@ -121,27 +133,21 @@ fn production_settings_raise_no_alarm() {
 #[test]
 #[ignore = "needs the adapters, which have to be built: .ci/adapters"]
 fn lease_reads_of_etcd_are_stale_during_a_transfer() {
-    let report = run(&format!("{} lease-reads", etcd()), "LV-25");
-    let broken = report.cases[0].failure.as_ref().and_then(|failure| failure.invariant.as_deref());
-    assert_eq!(broken, Some("live/read/1"), "{}", terminal::render(&report));
+    breaks(&format!("{} lease-reads", etcd()), "LV-25", |clause| clause == "live/read/1");
 }
 
 #[test]
 #[ignore = "needs the adapters, which have to be built: .ci/adapters"]
 fn membership_change_that_is_ignored_fails() {
     let ignores = r#"sed -u -E 's/"do":"reconfigure"/"do":"pass","ms":0/'"#;
-    let report = run(&format!("{ignores} | {}", etcd()), "LV-16");
-    let broken = report.cases[0].failure.as_ref().and_then(|failure| failure.invariant.as_deref());
-    assert_eq!(broken, Some("live/members/2"), "{}", terminal::render(&report));
+    breaks(&format!("{ignores} | {}", etcd()), "LV-16", |clause| clause == "live/members/2");
 }
 
 #[test]
 #[ignore = "needs the adapters, which have to be built: .ci/adapters"]
 fn reads_that_never_succeed_fail_an_adapter_with_both_levels() {
-    let report =
-        run(&format!(r#"sed -u '/"do":"read"/s/"within-ms":[0-9]*/"within-ms":0/' | {}"#, etcd()), "LV-01");
-    let broken = report.cases[0].failure.as_ref().and_then(|failure| failure.invariant.as_deref());
-    assert_eq!(broken, Some("live/read/2"), "{}", terminal::render(&report));
+    let hurries = r#"sed -u '/"do":"read"/s/"within-ms":[0-9]*/"within-ms":0/'"#;
+    breaks(&format!("{hurries} | {}", etcd()), "LV-01", |clause| clause == "live/read/2");
 }
 
 #[test]
@@ -156,8 +162,7 @@ fn steady_group_is_held_to_its_options_and_timers() {
         (format!("{misdirects} | {}", etcd()), "live/transfer/1"),
         (format!(r#"{} | sed -u 's/{{"check-quorum[^}}]*}}/null/'"#, etcd()), "live/members/1"),
     ] {
-        let mut adapter =
-            Adapter::start(&command, Limits::default()).unwrap_or_else(|error| panic!("{error}"));
+        let mut adapter = start(&command);
         let scenario =
             highwater_conformance::scenario::parse("title: t\nneeds: live\nquorum: n1 n2 n3\nsettle\n");
         let scenario = scenario.expect("a scenario");
@@ -225,9 +230,7 @@ fn bugs_are_found_whatever_the_design() {
         ("live stale-read", "LV-03", "live/read/1"),
         ("live never-backs-up", "LV-07", "live/progress/1"),
     ] {
-        let report = run(&variant(switches), case);
-        let broken = report.cases[0].failure.as_ref().and_then(|failure| failure.invariant.as_deref());
-        assert!(broken.is_some_and(|one| one.starts_with(clause)), "{}", terminal::render(&report));
+        breaks(&variant(switches), case, |broken| broken.starts_with(clause));
     }
 }
 
@@ -351,8 +354,7 @@ fn recovery_lets_a_deposed_leader_without_a_timer_send_heartbeats() {
         deliver vote n3 -> n1; deliver vote-answer n1 -> n3; deliver vote n3 -> n1; crash n1\n";
     let scenario = highwater_conformance::scenario::parse(text).expect("a scenario");
     for command in [tikv(), etcd()] {
-        let mut adapter =
-            Adapter::start(&command, Limits::default()).unwrap_or_else(|error| panic!("{error}"));
+        let mut adapter = start(&command);
         assert_eq!(play(&scenario, &mut adapter, 1).verdict, Verdict::Pass, "{command}");
     }
 }

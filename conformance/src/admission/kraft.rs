@@ -9,7 +9,7 @@ use highwater_model::kraft::{Action, Bounds, Kraft, Rules, State};
 use rustc_hash::FxHashSet;
 use stateright::Model;
 
-use super::{Admission, Glimpse, Seen, Trace};
+use super::{Admission, Event, Glimpse, Seen, Trace};
 use crate::scenario::{Member, Role, Value};
 use crate::targets::Entry;
 
@@ -44,44 +44,34 @@ pub(super) fn admit(trace: &Trace, rules: Rules) -> Admission {
     if let Err((at, because)) = complete(trace) {
         return incomplete(at, because);
     }
-    let mut last = None;
+    let mut verdict = incomplete(0, "nothing was tried".to_owned());
     for (messages, duplicates) in LENIENCE {
-        match walk(trace, rules, messages, duplicates) {
-            // Higher limits would only add states.
-            judged @ (Admission::Incomplete { .. } | Admission::Admitted { .. }) => return judged,
-            refused @ Admission::Refused { .. } => last = Some(refused),
+        verdict = walk(trace, rules, messages, duplicates);
+        // Higher limits would only add states.
+        if !matches!(verdict, Admission::Refused { .. }) {
+            break;
         }
     }
-    last.unwrap_or_else(|| incomplete(0, "nothing was tried".to_owned()))
+    verdict
 }
 
 /// Checks that no events are missing and that all come from voters.
 fn complete(trace: &Trace) -> Result<(), (usize, String)> {
     let mut numbers = vec![0; trace.quorum.len()];
     for (at, event) in trace.events.iter().enumerate() {
-        let Some(node) = trace.quorum.iter().position(|member| *member == event.node) else {
-            return Err((at, format!("event {} is from {}, which is not a voter", at + 1, event.node)));
+        let (Event { node, number, .. }, place) = (event, at + 1);
+        let Some(index) = trace.quorum.iter().position(|member| member == node) else {
+            return Err((at, format!("event {place} is from {node}, which is not a voter")));
         };
-        numbers[node] += 1;
-        if numbers[node] != event.number {
-            let (found, expected) = (event.number, numbers[node]);
-            return Err((
-                at,
-                format!(
-                    "event {} is number {found} of {}, expected {expected}: one is missing",
-                    at + 1,
-                    event.node
-                ),
-            ));
+        numbers[index] += 1;
+        let expected = numbers[index];
+        if *number != expected {
+            let because =
+                format!("event {place} is number {number} of {node}, expected {expected}: one is missing");
+            return Err((at, because));
         }
         // The model does cover a node that has just restarted on a blank disk, but that node does nothing.
-        let follows = |glimpse: &Glimpse| {
-            glimpse.role == Some(Role::Observer) && glimpse.epoch.is_some_and(|epoch| epoch > 0)
-        };
-        if let Seen::Up(glimpse) = &event.seen
-            && follows(glimpse)
-        {
-            let node = event.node;
+        if let Seen::Up(Glimpse { role: Some(Role::Observer), epoch: Some(1..), .. }) = event.seen {
             return Err((at, format!("the model has no observers, and {node} follows as one")));
         }
     }
@@ -93,21 +83,14 @@ fn walk(trace: &Trace, rules: Rules, messages: u8, duplicates: u8) -> Admission 
     for (at, event) in trace.events.iter().enumerate() {
         let node = trace.quorum.iter().position(|member| *member == event.node).unwrap_or_default();
         match follower.follow(node, &event.seen) {
-            Followed::On => {}
-            Followed::Nowhere => {
-                let possible = follower.possible(node);
-                return Admission::Refused { at, event: event.clone(), possible };
+            Ok(true) => {}
+            Ok(false) => {
+                return Admission::Refused { at, event: event.clone(), possible: follower.possible(node) };
             }
-            Followed::Beyond(because) => return Admission::Incomplete { admitted: at, because },
+            Err(because) => return Admission::Incomplete { admitted: at, because },
         }
     }
     Admission::Admitted { states: follower.states.len() }
-}
-
-enum Followed {
-    On,
-    Nowhere,
-    Beyond(String),
 }
 
 /// A bitmask of node indices.
@@ -172,28 +155,27 @@ impl Follower {
         }
     }
 
-    fn follow(&mut self, node: usize, seen: &Seen) -> Followed {
-        if let Seen::Started(glimpse) | Seen::Up(glimpse) = seen
-            && let Err(because) = self.take_note(glimpse)
-        {
-            return Followed::Beyond(because);
+    /// Takes an event of a node. Returns whether any state fits it, or why the model cannot tell.
+    fn follow(&mut self, node: usize, seen: &Seen) -> Result<bool, String> {
+        let too_many = || format!("more than {STATES_MAX} states fit what was seen so far");
+        if let Seen::Started(glimpse) | Seen::Up(glimpse) = seen {
+            self.take_note(glimpse)?;
         }
         if *seen == Seen::Down {
             self.down |= 1 << node;
-            return Followed::On;
+            return Ok(true);
         }
-        let Some(reachable) = self.silence() else {
-            return Followed::Beyond(format!("more than {STATES_MAX} states fit what was seen so far"));
-        };
+        let reachable = self.silence().ok_or_else(too_many)?;
         // Take the restart or wipe first, if the event has one, then collect the states that fit after each
         // number of steps.
         let mut ends = States::default();
         let mut frontier = match seen {
             Seen::Started(_) => self.after(
                 &reachable,
+                0,
                 |action| matches!(action, Action::Restart { node: who, .. } if usize::from(who) == node),
             ),
-            Seen::Wiped => self.after(&reachable, |action| action == Action::Wipe { node: node as u8 }),
+            Seen::Wiped => self.after(&reachable, 0, |action| action == Action::Wipe { node: node as u8 }),
             Seen::Up(_) | Seen::Down => reachable,
         };
         if let Seen::Started(_) = seen {
@@ -215,15 +197,15 @@ impl Follower {
                 frontier = self.steps_of(&frontier, node);
             }
             if frontier.len() > STATES_MAX {
-                return Followed::Beyond(format!("more than {STATES_MAX} states fit what was seen so far"));
+                return Err(too_many());
             }
         }
         if ends.all.is_empty() {
-            return Followed::Nowhere;
+            return Ok(false);
         }
         self.down &= !(1 << node);
         self.states = ends;
-        Followed::On
+        Ok(true)
     }
 
     /// Assigns numbers to the values in a log.
@@ -270,51 +252,29 @@ impl Follower {
 
     /// Returns the nodes that a step visibly changed.
     fn shown(&self, before: &State, after: &State) -> Nodes {
-        let mut shown = 0;
-        for node in 0..self.members.len() {
-            if !looks_same(&before.nodes[node], &after.nodes[node]) {
-                shown |= 1 << node;
-            }
-        }
-        shown & !self.unseen
+        let differs = |node: &usize| !looks_same(&before.nodes[*node], &after.nodes[*node]);
+        (0..self.members.len()).filter(differs).map(|node| 1 << node).sum::<Nodes>() & !self.unseen
     }
 
-    fn after(&self, states: &States, takes: impl Fn(Action) -> bool) -> States {
-        let mut found = States::default();
-        let mut actions = Vec::new();
+    /// Returns the states after one action that `takes` accepts and that is not visible at the `quiet` nodes.
+    fn after(&self, states: &States, quiet: Nodes, takes: impl Fn(Action) -> bool) -> States {
+        let (mut found, mut actions) = (States::default(), Vec::new());
         for state in states.iter() {
-            actions.clear();
             self.kraft.actions(state, &mut actions);
-            found.extend(
-                actions
-                    .iter()
-                    .filter(|action| takes(**action))
-                    .filter_map(|action| self.kraft.next_state(state, *action).map(uncounted)),
-            );
+            let taken = actions.drain(..).filter(|action| takes(*action));
+            let next = taken.filter_map(|action| self.kraft.next_state(state, action));
+            found.extend(next.filter(|next| self.shown(state, next) & quiet == 0).map(uncounted));
         }
         found
     }
 
     /// Returns the states after one more step that is visible only at `node`.
     fn steps_of(&self, states: &States, node: usize) -> States {
-        let mut found = States::default();
-        let mut actions = Vec::new();
         let others = !(1 << node);
-        for state in states.iter() {
-            actions.clear();
-            self.kraft.actions(state, &mut actions);
-            for &action in &actions {
-                let begins_anew = matches!(action, Action::Restart { .. } | Action::Wipe { .. });
-                if begins_anew || actor(action) & self.down & others != 0 {
-                    continue;
-                }
-                let Some(next) = self.kraft.next_state(state, action) else { continue };
-                if self.shown(state, &next) & others == 0 {
-                    found.insert(uncounted(next));
-                }
-            }
-        }
-        found
+        self.after(states, others, |action| {
+            let begins_anew = matches!(action, Action::Restart { .. } | Action::Wipe { .. });
+            !begins_anew && actor(action) & self.down & others == 0
+        })
     }
 
     fn fits(&self, state: &State, node: usize, seen: &Seen) -> bool {

@@ -6,10 +6,11 @@
 
 use std::collections::BTreeMap;
 
+use highwater_model::family::Family;
 use highwater_model::zab::state::{Mode, Plan as Sync, SERVERS_MAX, State, Zxid, phase};
 use highwater_model::zab::{Action, Bounds, Zab};
 
-use super::search;
+use super::search::{Goal, Stages};
 use crate::scenario::{
     Change, Changes, Client, Deed, Expectation, Fate, Kind, OfEnsemble, Post, Prospect, Role, Scenario, Step,
     Value, Who,
@@ -17,22 +18,12 @@ use crate::scenario::{
 
 /// The maximum number of transactions in the model.
 const TRANSACTIONS_MAX: usize = 5;
-
-/// A case translated to the model.
-pub(super) struct Plan {
-    pub(super) bounds: Bounds,
-    pub(super) stages: Vec<Stage>,
-}
+const NO_SESSIONS: &str = "candidates and sessions are not in the model";
 
 /// A moment to reach, and what is allowed on the way.
-#[derive(Debug, Clone)]
 pub(super) struct Stage {
-    step: String,
-    line: usize,
     leave: Leave,
     moment: Moment,
-    /// Whether it comes from a step of the case, as opposed to the initial setup.
-    pub(super) told: bool,
 }
 
 /// The actions that the case's steps so far allow. Sets of servers are bit masks.
@@ -142,17 +133,9 @@ impl Way {
     }
 }
 
-impl search::Stage<Zab> for Stage {
+impl Goal<Zab> for Stage {
     /// The zxid of each transaction.
     type Memory = [Zxid; TRANSACTIONS_MAX];
-
-    fn place(&self) -> (&str, usize) {
-        (&self.step, self.line)
-    }
-
-    fn is_told(&self) -> bool {
-        self.told
-    }
 
     fn holds(&self, state: &State, memory: Self::Memory) -> bool {
         self.moment.holds(state, self.leave, memory)
@@ -284,7 +267,7 @@ impl Moment {
 ///
 /// # Errors
 /// What the model cannot express.
-pub(super) fn plan(scenario: &Scenario) -> Result<Plan, String> {
+pub(super) fn plan(scenario: &Scenario) -> Result<(Zab, Stages<Stage>), String> {
     let servers = scenario.ensemble.len();
     if servers > SERVERS_MAX {
         return Err(format!("{servers} servers: the model has room for {SERVERS_MAX}"));
@@ -299,12 +282,13 @@ pub(super) fn plan(scenario: &Scenario) -> Result<Plan, String> {
         nodes: BTreeMap::new(),
         transactions: 0,
         crashes: 0,
-        stages: Vec::new(),
+        stages: Stages::new(),
         leaderless: false,
     };
     planner.begin();
     for line in &scenario.steps {
-        planner.step(&line.step, line.line)?;
+        planner.stages.begin(line);
+        planner.step(&line.step).map_err(|why| planner.stages.refusal(&why))?;
     }
     let bounds = Bounds {
         servers: u8::try_from(servers).unwrap_or(u8::MAX),
@@ -317,7 +301,7 @@ pub(super) fn plan(scenario: &Scenario) -> Result<Plan, String> {
         stabilise: 0,
         full_election: 0,
     };
-    Ok(Plan { bounds, stages: planner.stages })
+    Ok((Zab::new(bounds, Default::default()), planner.stages))
 }
 
 struct Planner<'a> {
@@ -329,7 +313,7 @@ struct Planner<'a> {
     nodes: BTreeMap<String, Vec<(usize, Option<Value>)>>,
     transactions: u8,
     crashes: u8,
-    stages: Vec<Stage>,
+    stages: Stages<Stage>,
     /// Whether the case's last expectation was that nobody leads. Writes made then are lost.
     leaderless: bool,
 }
@@ -345,8 +329,8 @@ impl Planner<'_> {
         self.index(who).ok_or_else(|| format!("the case does not say which server {who} is"))
     }
 
-    fn push(&mut self, step: &Step, line: usize, leave: Leave, moment: Moment) {
-        self.stages.push(Stage { step: step.to_string(), line, leave, moment, told: true });
+    fn push(&mut self, leave: Leave, moment: Moment) {
+        self.stages.push(Stage { leave, moment }, true);
     }
 
     /// Adds the initial moments: all servers are up, and the last one leads.
@@ -354,29 +338,25 @@ impl Planner<'_> {
         let last = self.scenario.ensemble.len() as u8 - 1;
         let followers = (0..last).map(Moment::Serves);
         for moment in std::iter::once(Moment::Leads { server: Some(last), not: false }).chain(followers) {
-            let step = "the beginning".to_owned();
-            self.stages.push(Stage { step, line: 0, leave: self.leave, moment, told: false });
+            self.stages.push(Stage { leave: self.leave, moment }, false);
         }
     }
 
-    fn step(&mut self, step: &Step, line: usize) -> Result<(), String> {
-        let explain = |why: String| format!("line {line}: {step}: {why}");
+    fn step(&mut self, step: &Step) -> Result<(), String> {
         match step {
-            Step::Kill { node } | Step::Stop { node } => {
-                self.ends(step, line, *node, false).map_err(explain)?
-            }
-            Step::Crash { node } => self.ends(step, line, *node, true).map_err(explain)?,
+            Step::Kill { node } | Step::Stop { node } => self.ends(*node, false)?,
+            Step::Crash { node } => self.ends(*node, true)?,
             Step::Start { node } => {
-                let server = self.server(*node).map_err(explain)?;
+                let server = self.server(*node)?;
                 self.leave.down &= !(1 << server);
                 self.leave.apart &= !(1 << server);
             }
-            Step::Wipe { .. } => return Err(explain("the model's disks are not lost".to_owned())),
+            Step::Wipe { .. } => return Err("the model's disks are not lost".to_owned()),
             Step::Pause { node } | Step::Isolate { node } => {
-                self.leave.apart |= 1 << self.server(*node).map_err(explain)?;
+                self.leave.apart |= 1 << self.server(*node)?;
             }
             Step::Resume { node } | Step::Heal { node: Some(node) } => {
-                self.leave.apart &= !(1 << self.server(*node).map_err(explain)?);
+                self.leave.apart &= !(1 << self.server(*node)?);
             }
             Step::Heal { node: None } => self.leave.apart = 0,
             Step::Hold(post) => {
@@ -392,47 +372,38 @@ impl Planner<'_> {
                 if matches!(step, Step::Drop(_)) && self.leave.down >> learner & 1 == 0 {
                     // The connection is lost with the packet.
                     let leave = Leave { breaks: Some(learner), ..self.leave };
-                    self.push(step, line, leave, Moment::Looking(learner));
+                    self.push(leave, Moment::Looking(learner));
                 }
             }
-            Step::Rumour(_) => return Err(explain("the model's servers do not forge messages".to_owned())),
-            Step::Client(deed) => self.deed(deed, step, line).map_err(explain)?,
+            Step::Rumour(_) => return Err("the model's servers do not forge messages".to_owned()),
+            Step::Client(Deed::Connect { client, to: Some(to) }) => {
+                _ = self.at.insert(*client, self.server(*to)?)
+            }
+            Step::Client(Deed::Connect { client, to: None }) => _ = self.at.remove(client),
+            Step::Client(Deed::Change(changes)) => self.change(changes)?,
+            Step::Client(_) => return Err(NO_SESSIONS.to_owned()),
             Step::Expect(expectation) => {
-                if let Some(moment) = self.expectation(expectation).map_err(explain)? {
+                if let Some(moment) = self.expectation(expectation)? {
                     self.leaderless = matches!(moment, Moment::NobodyLeads);
-                    self.push(step, line, self.leave, moment);
+                    self.push(self.leave, moment);
                 }
             }
-            _ => return Err(explain("the model has no such step".to_owned())),
+            _ => return Err("the model has no such step".to_owned()),
         }
         Ok(())
     }
 
-    fn ends(&mut self, step: &Step, line: usize, node: Who, loses: bool) -> Result<(), String> {
+    fn ends(&mut self, node: Who, loses: bool) -> Result<(), String> {
         let server = self.server(node)?;
         let leave = Leave { ends: Some(server), loses, ..self.leave };
         self.crashes += u8::from(loses);
-        self.push(step, line, leave, Moment::Looking(server));
+        self.push(leave, Moment::Looking(server));
         self.leave.down |= 1 << server;
         self.leave.apart &= !(1 << server);
         Ok(())
     }
 
-    fn deed(&mut self, deed: &Deed, step: &Step, line: usize) -> Result<(), String> {
-        match deed {
-            Deed::Connect { client, to } => {
-                match to {
-                    Some(to) => self.at.insert(*client, self.server(*to)?),
-                    None => self.at.remove(client),
-                };
-                Ok(())
-            }
-            Deed::Change(changes) => self.change(changes, step, line),
-            _ => Err("candidates and sessions are not in the model".to_owned()),
-        }
-    }
-
-    fn change(&mut self, changes: &Changes, step: &Step, line: usize) -> Result<(), String> {
+    fn change(&mut self, changes: &Changes) -> Result<(), String> {
         let is_written = match changes.fate {
             Fate::Acknowledged => true,
             Fate::Fails => !self.leaderless,
@@ -449,23 +420,19 @@ impl Planner<'_> {
         self.transactions += 1;
         for change in &changes.changes {
             let value = match change {
-                Change::Create { ephemeral: true, .. } => {
-                    return Err("candidates and sessions are not in the model".to_owned());
-                }
+                Change::Create { ephemeral: true, .. } => return Err(NO_SESSIONS.to_owned()),
                 Change::Create { value, .. } | Change::Set { value, .. } => Some(value.clone()),
                 Change::Delete { .. } => None,
                 Change::Check { .. } => continue,
             };
             self.nodes.entry(change.path().to_owned()).or_default().push((transaction, value));
         }
-        let leave = Leave { proposes: Some(self.at.get(&changes.client).copied()), ..self.leave };
-        self.push(step, line, leave, Moment::Proposed(self.transactions));
-        if changes.fate == Fate::Acknowledged {
-            if let Some(way) = self.stages.last_mut() {
-                way.told = false;
-            }
-            let at = self.at.get(&changes.client).copied();
-            self.push(step, line, self.leave, Moment::Delivered(at, transaction, true));
+        let (at, is_acknowledged) =
+            (self.at.get(&changes.client).copied(), changes.fate == Fate::Acknowledged);
+        let leave = Leave { proposes: Some(at), ..self.leave };
+        self.stages.push(Stage { leave, moment: Moment::Proposed(self.transactions) }, !is_acknowledged);
+        if is_acknowledged {
+            self.push(self.leave, Moment::Delivered(at, transaction, true));
         }
         Ok(())
     }
@@ -517,7 +484,7 @@ impl Planner<'_> {
             Prospect::Current(current) => Moment::Current(at, epoch(*current)?),
             Prospect::Elected(who) => Moment::Elected(at, self.server(*who)?),
             Prospect::Looking => Moment::Looking(at.ok_or("the case does not say which server is looking")?),
-            _ => return Err("candidates and sessions are not in the model".to_owned()),
+            _ => return Err(NO_SESSIONS.to_owned()),
         })
     }
 }

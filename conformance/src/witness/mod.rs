@@ -130,19 +130,16 @@ pub fn of(scenario: &Scenario) -> Result<Witness, String> {
         return Err(format!("{key}: the models have no client settings"));
     }
     if scenario.is_of_cluster() {
-        let plan = partition::plan(scenario)?;
-        return found(Isr::new(plan.bounds, plan.rules), &plan.stages, Way::Partition);
+        return found(partition::plan(scenario)?, Way::Partition);
     }
-    let plan = ensemble::plan(scenario)?;
-    found(Zab::new(plan.bounds, Default::default()), &plan.stages, Way::Ensemble)
+    found(ensemble::plan(scenario)?, Way::Ensemble)
 }
 
-fn found<M, S>(model: M, stages: &[S], way: fn(M, Walk<M>) -> Way) -> Result<Witness, String>
+fn found<M, S>((model, stages): (M, search::Stages<S>), way: fn(M, Walk<M>) -> Way) -> Result<Witness, String>
 where
     M: Model<State: Copy + Eq + Hash, Action: Copy>,
-    S: search::Stage<M>,
+    S: search::Goal<M>,
 {
-    let found = search::search(&model, stages)?;
-    let moments = stages.iter().filter(|stage| stage.is_told()).count();
-    Ok(Witness { way: way(model, found.walk), moments, states: found.states })
+    let found = search::search(&model, &stages)?;
+    Ok(Witness { way: way(model, found.walk), moments: stages.moments, states: found.states })
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_model::family::Family;
 use highwater_model::isr::state::{ALTER, FETCH, NOBODY, NODES_MAX, RECORDS_MAX};
 use highwater_model::isr::{Action, Bounds, Election, Isr, Rules, State};
 
@@ -10,51 +11,37 @@ use crate::scenario::{
 };
 use crate::targets::cluster::{self, Acks};
 
-use super::search;
+use super::search::{Goal, Stages};
 
 /// The setting that allows unclean elections.
 const UNCLEAN: &str = "unclean.leader.election.enable";
 
-/// A case translated to the model.
-pub(super) struct Plan {
-    pub(super) bounds: Bounds,
-    pub(super) rules: Rules,
-    pub(super) stages: Vec<Stage>,
-}
-
-/// A moment to reach, and what is allowed on the way.
-#[derive(Debug, Clone)]
+/// A moment to reach, and the non-spontaneous actions that are allowed on the way.
 pub(super) struct Stage {
-    /// The step as written in the case.
-    pub(super) step: String,
-    pub(super) line: usize,
-    /// The non-spontaneous actions that are allowed on the way.
-    pub(super) leave: Leave,
-    pub(super) moment: Moment,
-    /// Whether it comes from a step of the case, as opposed to an intermediate stage.
-    pub(super) told: bool,
+    leave: Leave,
+    moment: Moment,
 }
 
 /// The actions that the case's steps allow.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Leave {
+struct Leave {
     /// This replica may stop without losing data.
-    pub(super) stops: Option<u8>,
+    stops: Option<u8>,
     /// This replica may crash and lose the tail of its log.
-    pub(super) crashes: Option<u8>,
+    crashes: Option<u8>,
     /// This replica may start.
-    pub(super) starts: Option<u8>,
+    starts: Option<u8>,
     /// A record may be produced, at this replica or at any leader.
-    pub(super) produces: Option<Option<u8>>,
+    produces: Option<Option<u8>>,
     /// A leader may be elected even though there already is one.
-    pub(super) elects: bool,
+    elects: bool,
     /// A mask of the replicas with disturbed links. They may be fenced or lag even while they are up.
-    pub(super) troubled: u8,
+    troubled: u8,
 }
 
 /// A condition that must hold.
 #[derive(Debug, Clone)]
-pub(super) enum Moment {
+enum Moment {
     /// Whether the replica is running.
     Up(u8, bool),
     /// This many records have been produced, and the last is in a log.
@@ -84,22 +71,14 @@ pub(super) enum Moment {
 
 /// What a consumer reads, with each value given by its number.
 #[derive(Debug, Clone)]
-pub(super) enum Reading {
+enum Reading {
     Is(Vec<u8>),
     Has(u8),
     Lacks(u8),
 }
 
-impl search::Stage<Isr> for Stage {
+impl Goal<Isr> for Stage {
     type Memory = ();
-
-    fn place(&self) -> (&str, usize) {
-        (&self.step, self.line)
-    }
-
-    fn is_told(&self) -> bool {
-        self.told
-    }
 
     fn holds(&self, state: &State, (): ()) -> bool {
         self.moment.holds(state)
@@ -108,8 +87,6 @@ impl search::Stage<Isr> for Stage {
     fn may(&self, state: &State, action: &Action) -> bool {
         self.leave.covers(state, action)
     }
-
-    fn remember(&self, _: &State, (): ()) {}
 }
 
 impl Leave {
@@ -146,7 +123,7 @@ impl Leave {
 
 impl Moment {
     /// Whether the condition holds.
-    pub(super) fn holds(&self, state: &State) -> bool {
+    fn holds(&self, state: &State) -> bool {
         let controller = &state.controller;
         let place = |at: Option<u8>| {
             let node = at.unwrap_or(controller.leader);
@@ -195,7 +172,7 @@ impl Moment {
 ///
 /// # Errors
 /// What the model cannot express.
-pub(super) fn plan(scenario: &Scenario) -> Result<Plan, String> {
+pub(super) fn plan(scenario: &Scenario) -> Result<(Isr, Stages<Stage>), String> {
     let topic = scenario.topics.first().ok_or("there is no topic at its beginning")?;
     if topic.replicas.len() > NODES_MAX {
         return Err(format!("{} replicas: the model has room for {NODES_MAX}", topic.replicas.len()));
@@ -205,17 +182,17 @@ pub(super) fn plan(scenario: &Scenario) -> Result<Plan, String> {
         values: BTreeMap::new(),
         lost: BTreeSet::new(),
         troubled: 0,
-        down: BTreeSet::new(),
-        stages: Vec::new(),
+        stages: Stages::new(),
         messages: false,
         stops: 0,
         unclean: false,
         leaderless: false,
     };
     for line in &scenario.steps {
-        planner.step(&line.step, line.line)?;
+        planner.stages.begin(line);
+        planner.step(&line.step).map_err(|why| planner.stages.refusal(&why))?;
     }
-    if !planner.stages.iter().any(|stage| stage.told) {
+    if planner.stages.moments == 0 {
         return Err(format!("none of its steps concerns {}", topic.name));
     }
     let records = planner.values.len();
@@ -239,7 +216,7 @@ pub(super) fn plan(scenario: &Scenario) -> Result<Plan, String> {
         atomic_fetch: u8::from(!planner.messages),
         stabilise: 0,
     };
-    Ok(Plan { bounds, rules, stages: planner.stages })
+    Ok((Isr::new(bounds, rules), planner.stages))
 }
 
 struct Planner<'a> {
@@ -249,8 +226,7 @@ struct Planner<'a> {
     /// The values that were refused and are in no log.
     lost: BTreeSet<Value>,
     troubled: u8,
-    down: BTreeSet<u8>,
-    stages: Vec<Stage>,
+    stages: Stages<Stage>,
     /// Whether individual messages matter.
     messages: bool,
     stops: u8,
@@ -282,29 +258,22 @@ impl Planner<'_> {
         })
     }
 
-    fn push(&mut self, step: &Step, line: usize, leave: Leave, moment: Moment) {
-        let leave = Leave { troubled: self.troubled, ..leave };
-        self.stages.push(Stage { step: step.to_string(), line, leave, moment, told: true });
+    fn push(&mut self, leave: Leave, moment: Moment) {
+        self.stages.push(Stage { leave: Leave { troubled: self.troubled, ..leave }, moment }, true);
     }
 
-    fn step(&mut self, step: &Step, line: usize) -> Result<(), String> {
+    fn step(&mut self, step: &Step) -> Result<(), String> {
         match step {
-            Step::Kill { node } | Step::Stop { node } => self.ends(step, line, *node, false),
-            Step::Crash { node } => self.ends(step, line, *node, true),
+            Step::Kill { node } | Step::Stop { node } => self.ends(*node, false),
+            Step::Crash { node } => self.ends(*node, true),
             Step::Start { node } => {
                 if let Some(node) = self.who(*node) {
                     self.leaderless = false;
-                    self.down.remove(&node);
-                    self.push(
-                        step,
-                        line,
-                        Leave { starts: Some(node), ..Leave::default() },
-                        Moment::Up(node, true),
-                    );
+                    self.push(Leave { starts: Some(node), ..Leave::default() }, Moment::Up(node, true));
                 }
             }
             Step::Wipe { node } if self.who(*node).is_none() => {}
-            Step::Wipe { .. } => return Err(format!("line {line}: {step}: the model's disks are not lost")),
+            Step::Wipe { .. } => return Err("the model's disks are not lost".into()),
             Step::Pause { node } | Step::Isolate { node } => {
                 // The controller is not known, so it could be any replica.
                 self.troubled |=
@@ -317,9 +286,7 @@ impl Planner<'_> {
             }
             // Delayed messages may still be late.
             Step::Resume { .. } | Step::Heal { .. } => {}
-            Step::Produce(produce) if produce.topic == self.topic.name => {
-                self.produce(produce, step, line)?
-            }
+            Step::Produce(produce) if produce.topic == self.topic.name => self.produce(produce)?,
             Step::Elect { topic, election, refused: None } if *topic == self.topic.name => {
                 let moment = match election {
                     cluster::Election::Preferred => Moment::Leads { node: 0, not: false },
@@ -329,31 +296,31 @@ impl Planner<'_> {
                     }
                 };
                 self.leaderless = false;
-                self.push(step, line, Leave { elects: true, ..Leave::default() }, moment);
+                self.push(Leave { elects: true, ..Leave::default() }, moment);
             }
             Step::Configure { .. } if step.voter_step().is_some() => {
-                return Err(format!("line {line}: {step}: the model has no voters"));
+                return Err("the model has no voters".into());
             }
             Step::Configure { .. } if step.usage().is_some() => {
-                return Err(format!("line {line}: {step}: the model has no retries, groups or lookups"));
+                return Err("the model has no retries, groups or lookups".into());
             }
             Step::Configure { topic, refused: None, .. } if *topic == self.topic.name => {
-                return Err(format!("line {line}: {step}: the model's topic stays as it is"));
+                return Err("the model's topic stays as it is".into());
             }
             Step::Delete { topic } if *topic == self.topic.name => {
-                return Err(format!("line {line}: {step}: the model's topic stays"));
+                return Err("the model's topic stays".into());
             }
             Step::Hold(post) | Step::Copy(post) if matches!(post.kind, Kind::Fetch | Kind::FetchAnswer) => {
                 self.messages = true;
             }
             Step::Expect(Expectation::Topic(sight)) if sight.topic == self.topic.name => {
-                let moment = self.sight(sight).map_err(|why| format!("line {line}: {step}: {why}"))?;
+                let moment = self.sight(sight)?;
                 match sight.sight {
                     Sight::NoLeader => self.leaderless = true,
                     Sight::Leader(_) | Sight::LeaderNot(_) | Sight::Led => self.leaderless = false,
                     _ => {}
                 }
-                self.push(step, line, Leave::default(), moment);
+                self.push(Leave::default(), moment);
             }
             Step::Expect(Expectation::Held(post)) => {
                 let kind = match post.kind {
@@ -362,7 +329,7 @@ impl Planner<'_> {
                     _ => return Ok(()),
                 };
                 if let Some(from) = self.replica(post.from) {
-                    self.push(step, line, Leave::default(), Moment::UnderWay { kind, from });
+                    self.push(Leave::default(), Moment::UnderWay { kind, from });
                 }
             }
             _ => {}
@@ -370,23 +337,22 @@ impl Planner<'_> {
         Ok(())
     }
 
-    fn ends(&mut self, step: &Step, line: usize, node: Who, crashes: bool) {
+    fn ends(&mut self, node: Who, crashes: bool) {
         if node.member().is_none() {
             // The controller could be any replica.
             self.troubled = u8::MAX;
         }
         let Some(node) = self.who(node) else { return };
         self.stops = self.stops.saturating_add(1);
-        self.down.insert(node);
         self.troubled |= 1 << node;
         let leave = match crashes {
             true => Leave { crashes: Some(node), ..Leave::default() },
             false => Leave { stops: Some(node), ..Leave::default() },
         };
-        self.push(step, line, leave, Moment::Up(node, false));
+        self.push(leave, Moment::Up(node, false));
     }
 
-    fn produce(&mut self, produce: &Produce, step: &Step, line: usize) -> Result<(), String> {
+    fn produce(&mut self, produce: &Produce) -> Result<(), String> {
         let to = produce.to.and_then(|who| self.who(who));
         for value in &produce.values {
             if matches!(produce.fate, Fate::Refused(_)) || produce.fate == Fate::Fails && self.leaderless {
@@ -395,19 +361,18 @@ impl Planner<'_> {
             }
             let number = u8::try_from(self.values.len()).unwrap_or(u8::MAX);
             if self.values.insert(value.clone(), number).is_some() {
-                return Err(format!("line {line}: {step}: {value} is produced twice"));
+                return Err(format!("{value} is produced twice"));
             }
-            let leave = Leave { produces: Some(to), ..Leave::default() };
-            self.push(step, line, leave, Moment::Produced(number + 1));
-            let moment = match (&produce.fate, produce.acks) {
-                (Fate::Acknowledged, Acks::All) => Moment::Acknowledged(number + 1, true),
-                (Fate::Fails, Acks::All) => Moment::Acknowledged(number + 1, false),
-                _ => continue,
-            };
-            if let Some(way) = self.stages.last_mut() {
-                way.told = false;
+            let awaits_ack =
+                produce.acks == Acks::All && matches!(produce.fate, Fate::Acknowledged | Fate::Fails);
+            let leave = Leave { produces: Some(to), troubled: self.troubled, ..Leave::default() };
+            self.stages.push(Stage { leave, moment: Moment::Produced(number + 1) }, !awaits_ack);
+            if awaits_ack {
+                self.push(
+                    Leave::default(),
+                    Moment::Acknowledged(number + 1, produce.fate == Fate::Acknowledged),
+                );
             }
-            self.push(step, line, Leave::default(), moment);
         }
         Ok(())
     }

@@ -10,21 +10,48 @@ use highwater_model::check::{Walk, fingerprint};
 use rustc_hash::FxHashSet;
 use stateright::Model;
 
+use crate::scenario::Line;
+
 /// How many states to keep in which a moment holds.
 const KEPT: usize = 400;
 /// How many states to explore on the way to a moment before giving up.
 const LOOKED_AT_MAX: usize = 300_000;
 
+/// A case translated to a model: the goals to reach, in order.
+pub(super) struct Stages<G> {
+    /// Each goal, after the line and the step that it comes from.
+    all: Vec<(String, G)>,
+    /// The line and the step that are being translated.
+    place: String,
+    /// The number of goals that are moments of the case, as opposed to intermediate stages.
+    pub(super) moments: usize,
+}
+
+impl<G> Stages<G> {
+    pub(super) fn new() -> Self {
+        Self { all: Vec::new(), place: "line 0: the beginning".to_owned(), moments: 0 }
+    }
+
+    /// Begins the goals of a step.
+    pub(super) fn begin(&mut self, Line { line, step }: &Line) {
+        self.place = format!("line {line}: {step}");
+    }
+
+    /// Says of the current step why it cannot be translated.
+    pub(super) fn refusal(&self, why: &str) -> String {
+        format!("{}: {why}", self.place)
+    }
+
+    pub(super) fn push(&mut self, goal: G, is_moment: bool) {
+        self.all.push((self.place.clone(), goal));
+        self.moments += usize::from(is_moment);
+    }
+}
+
 /// A moment to reach, and what is allowed on the way.
-pub(super) trait Stage<M: Model> {
+pub(super) trait Goal<M: Model> {
     /// Facts about the path that the state itself does not record.
     type Memory: Copy + Default;
-
-    /// The case's step for this stage, and its line.
-    fn place(&self) -> (&str, usize);
-
-    /// Whether it comes from a step of the case, as opposed to an intermediate stage.
-    fn is_told(&self) -> bool;
 
     /// Whether the moment holds.
     fn holds(&self, state: &M::State, memory: Self::Memory) -> bool;
@@ -33,7 +60,9 @@ pub(super) trait Stage<M: Model> {
     fn may(&self, state: &M::State, action: &M::Action) -> bool;
 
     /// Updates the memory once the moment holds.
-    fn remember(&self, state: &M::State, memory: Self::Memory) -> Self::Memory;
+    fn remember(&self, _state: &M::State, memory: Self::Memory) -> Self::Memory {
+        memory
+    }
 }
 
 /// The result of a search.
@@ -54,21 +83,18 @@ struct Reached<M: Model, S> {
 ///
 /// # Errors
 /// The first moment that it cannot reach.
-pub(super) fn search<M, S>(model: &M, stages: &[S]) -> Result<Found<M>, String>
+pub(super) fn search<M, S>(model: &M, stages: &Stages<S>) -> Result<Found<M>, String>
 where
     M: Model<State: Copy + Hash, Action: Copy>,
-    S: Stage<M>,
+    S: Goal<M>,
 {
     let first = |state| Reached { state, from: None, memory: S::Memory::default() };
     let mut reached: Vec<Reached<M, S::Memory>> = model.init_states().into_iter().map(first).collect();
     let mut begin: Vec<usize> = (0..reached.len()).collect();
-    for stage in stages {
+    for (place, stage) in &stages.all {
         let ends = way(model, stage, &mut reached, &begin);
         if ends.is_empty() {
-            let (step, line) = stage.place();
-            return Err(format!(
-                "line {line}: {step}: the model cannot reach this step from the earlier ones"
-            ));
+            return Err(format!("{place}: the model cannot reach this step from the earlier ones"));
         }
         for &end in &ends {
             reached[end].memory = stage.remember(&reached[end].state, reached[end].memory);
@@ -90,17 +116,13 @@ where
 fn way<M, S>(model: &M, stage: &S, reached: &mut Vec<Reached<M, S::Memory>>, begin: &[usize]) -> Vec<usize>
 where
     M: Model<State: Copy + Hash, Action: Copy>,
-    S: Stage<M>,
+    S: Goal<M>,
 {
     // States are identified by fingerprint, as in any model search.
     let mut known: FxHashSet<u64> = FxHashSet::default();
     let mut ends = Vec::new();
-    let mut level = Vec::new();
-    for &at in begin {
-        if known.insert(fingerprint(&reached[at].state)) {
-            level.push(at);
-        }
-    }
+    let mut level = begin.to_vec();
+    level.retain(|at| known.insert(fingerprint(&reached[*at].state)));
     let mut actions = Vec::new();
     while !level.is_empty() && ends.len() < KEPT && known.len() < LOOKED_AT_MAX {
         let mut next = Vec::new();
