@@ -7,6 +7,7 @@ use highwater_model::kraft::Kraft;
 use crate::case::{Case, cases};
 use crate::targets::model::{ElectionModel, KraftModel, Models};
 use crate::targets::reference::Reference;
+#[cfg(feature = "flaws")]
 use crate::targets::textbook::Textbook;
 
 /// All cases except those that need clients on a socket, consumer groups or a cluster with voter changes.
