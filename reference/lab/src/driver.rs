@@ -24,11 +24,13 @@ pub trait Driver: Sized {
     /// Handles an event.
     fn receive(&mut self, event: Self::Event);
 
-    /// When the next timer of a running process fires.
-    fn deadline(&self, id: Self::Id) -> Option<Instant>;
+    /// When the next timer of a running process fires, on the process's [clock](Lab::clock). By default there are no timers.
+    fn deadline(&self, _id: Self::Id) -> Option<Instant> {
+        None
+    }
 
     /// Fires the timers of a process that are due.
-    fn wake(&mut self, id: Self::Id);
+    fn wake(&mut self, _id: Self::Id) {}
 
     /// Whether the event at `index` in the queue can happen now. One that cannot is overtaken by later ones.
     fn is_ready(&self, _index: usize) -> bool {
@@ -116,9 +118,13 @@ fn step_until(driver: &mut impl Driver, end: Instant) -> bool {
 fn fires_at(driver: &mut impl Driver, process: usize) -> u64 {
     let lab = driver.lab();
     let (now, process) = (lab.now.0, lab.processes[process]);
-    let Some(runs_from) = process.runs_from else { return u64::MAX };
+    let (Some(runs_from), false) = (process.runs_from, process.is_suspended) else { return u64::MAX };
     let Some(deadline) = driver.deadline(process.id) else { return u64::MAX };
-    deadline.0.max(runs_from.0).max(now)
+    let earliest = runs_from.0.max(now);
+    match process.clock {
+        Some(clock) => clock.when(deadline, Instant(earliest)).0,
+        None => deadline.0.max(earliest),
+    }
 }
 
 fn first_ready(driver: &mut impl Driver) -> Option<usize> {

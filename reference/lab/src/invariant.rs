@@ -17,6 +17,11 @@ pub fn commits_agree<R: Clone + PartialEq>(committed: &mut Vec<R>, seen: &[R]) -
     agrees
 }
 
+/// State machine safety, on digests: all replicas have the same state at a position. Records the digest if it is the first there.
+pub fn states_agree<P: Ord, D: Copy + Eq>(states: &mut BTreeMap<P, D>, position: P, digest: D) -> bool {
+    *states.entry(position).or_insert(digest) == digest
+}
+
 /// Durability: more than half of the voters' flushed logs start with everything that was committed.
 pub fn on_majority<R: PartialEq>(committed: &[R], flushed: &[&[R]]) -> bool {
     flushed.iter().filter(|log| log.starts_with(committed)).count() * 2 > flushed.len()

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use highwater_core::{Dice, Instant};
 
-use crate::Queue;
+use crate::{Clock, Queue};
 
 /// A world whose processes are named by `Id`, with events `E` and violations `V`.
 #[derive(Debug, Clone)]
@@ -26,9 +26,13 @@ pub struct Lab<Id, E, V = String> {
     pub cuts: BTreeSet<(Id, Id)>,
     /// The trace of the run, if it is being recorded.
     pub story: Story,
-    /// Every process that ever ran, ordered by id.
+    /// Every process that the lab has heard of, ordered by id.
     pub(crate) processes: Vec<Process<Id>>,
     pub(crate) violation: Option<V>,
+    /// One entry for each [`Lab::cut`] of a link that was already cut.
+    overlapping_cuts: Vec<(Id, Id)>,
+    /// The events that wait for suspended processes, oldest first.
+    waiting: Vec<(Id, E)>,
     last_token: u64,
 }
 
@@ -37,6 +41,11 @@ pub(crate) struct Process<Id> {
     pub(crate) id: Id,
     /// When it can next take a step: never while it is down, and not before the end of a pause.
     pub(crate) runs_from: Option<Instant>,
+    pub(crate) is_suspended: bool,
+    /// `None` if it reads the lab's time.
+    pub(crate) clock: Option<Clock>,
+    /// How many times it has started.
+    incarnation: u32,
 }
 
 impl<Id: Copy + Ord, E, V> Lab<Id, E, V> {
@@ -53,6 +62,8 @@ impl<Id: Copy + Ord, E, V> Lab<Id, E, V> {
             story: Story::default(),
             processes: Vec::new(),
             violation: None,
+            overlapping_cuts: Vec::new(),
+            waiting: Vec::new(),
             last_token: 0,
         }
     }
@@ -87,32 +98,86 @@ impl<Id: Copy + Ord, E, V> Lab<Id, E, V> {
         !self.isolated.contains(&from) && !self.isolated.contains(&to) && !self.cuts.contains(&(from, to))
     }
 
+    /// Cuts a link in one direction. Cuts may overlap: the link opens once each has been healed.
+    pub fn cut(&mut self, from: Id, to: Id) {
+        if !self.cuts.insert((from, to)) {
+            self.overlapping_cuts.push((from, to));
+        }
+    }
+
+    /// Undoes one [`Lab::cut`] of a link.
+    pub fn heal(&mut self, from: Id, to: Id) {
+        if let Some(index) = self.overlapping_cuts.iter().position(|link| *link == (from, to)) {
+            self.overlapping_cuts.swap_remove(index);
+        } else {
+            self.cuts.remove(&(from, to));
+        }
+    }
+
+    /// Opens all links.
+    pub fn heal_all(&mut self) {
+        self.isolated.clear();
+        self.cuts.clear();
+        self.overlapping_cuts.clear();
+    }
+
     /// Schedules an event.
     pub fn schedule(&mut self, at: Instant, event: E) {
-        self.queue.insert(at, None, event);
+        self.queue.insert(at, None, None, event);
+    }
+
+    /// Schedules an event `micros` microseconds from now.
+    pub fn schedule_in(&mut self, micros: u64, event: E) {
+        self.schedule(self.after(micros), event);
+    }
+
+    /// Schedules an event for now, with a new [token](Lab::token) as its id. Unlike an index, the id stays valid; see [`Queue::position`].
+    pub fn post(&mut self, event: E) -> u64 {
+        let id = self.token();
+        self.queue.insert(self.now, None, Some(id), event);
+        id
     }
 
     /// Schedules an event for the running incarnation of a process. It is dropped if the process is down or crashes first.
     pub fn schedule_for(&mut self, id: Id, at: Instant, event: E) {
-        if let Some(runs_from) = *self.runs_from(id) {
-            self.queue.insert(at.max(runs_from), Some(id), event);
+        if let Some(runs_from) = self.find(id).and_then(|process| process.runs_from) {
+            self.queue.insert(at.max(runs_from), Some(id), None, event);
         }
     }
 
-    /// Marks a process as running, so that its timers fire.
+    /// Marks a process as running in a new incarnation, so that its timers fire.
     pub fn start(&mut self, id: Id) {
-        *self.runs_from(id) = Some(self.now);
+        let now = self.now;
+        let process = self.process(id);
+        process.runs_from = Some(now);
+        process.incarnation += 1;
     }
 
     /// Marks a process as down, and drops its events.
     pub fn crash(&mut self, id: Id) {
-        *self.runs_from(id) = None;
+        self.resume(id);
+        self.process(id).runs_from = None;
         self.queue.entries.retain(|entry| entry.owner != Some(id));
+    }
+
+    /// How many times a process has started.
+    pub fn incarnation(&self, id: Id) -> u32 {
+        self.find(id).map_or(0, |process| process.incarnation)
+    }
+
+    /// Whether a process is running or paused.
+    pub fn is_up(&self, id: Id) -> bool {
+        self.find(id).is_some_and(|process| process.runs_from.is_some())
+    }
+
+    /// Whether this incarnation of a process is still up.
+    pub fn lives(&self, id: Id, incarnation: u32) -> bool {
+        self.find(id).is_some_and(|process| process.runs_from.is_some() && process.incarnation == incarnation)
     }
 
     /// Delays the timers and events of a running process until `until`.
     pub fn pause(&mut self, id: Id, until: Instant) {
-        let Some(runs_from) = self.runs_from(id) else { return };
+        let Some(runs_from) = &mut self.process(id).runs_from else { return };
         *runs_from = until.max(*runs_from);
         let entries = self.queue.entries.make_contiguous();
         for entry in entries.iter_mut().filter(|entry| entry.owner == Some(id)) {
@@ -121,12 +186,97 @@ impl<Id: Copy + Ord, E, V> Lab<Id, E, V> {
         entries.sort_by_key(|entry| entry.at);
     }
 
-    fn runs_from(&mut self, id: Id) -> &mut Option<Instant> {
+    /// Pauses a process until it is resumed or crashes. Its timers do not fire, and [`Lab::admit`] keeps its events.
+    pub fn suspend(&mut self, id: Id) {
+        self.process(id).is_suspended = true;
+    }
+
+    /// Ends a pause or suspension, and returns the events kept during the suspension. Events that a pause has delayed stay delayed.
+    pub fn resume(&mut self, id: Id) -> Vec<E> {
+        let now = self.now;
+        let process = self.process(id);
+        process.is_suspended = false;
+        process.runs_from = process.runs_from.map(|from| from.min(now));
+        self.waiting.extract_if(.., |(owner, _)| *owner == id).map(|(_, event)| event).collect()
+    }
+
+    /// Whether a process is paused or suspended.
+    pub fn is_paused(&self, id: Id) -> bool {
+        self.find(id).is_some_and(|process| process.is_suspended || process.runs_from > Some(self.now))
+    }
+
+    /// Takes an event that has reached a process, and returns it unless it has to wait for the end of a pause or suspension.
+    pub fn admit(&mut self, id: Id, event: E) -> Option<E> {
+        match self.find(id) {
+            Some(Process { is_suspended: true, .. }) => self.waiting.push((id, event)),
+            Some(&Process { runs_from: Some(until), .. }) if until.0 > self.now.0 => {
+                self.schedule(until, event)
+            }
+            _ => return Some(event),
+        }
+        None
+    }
+
+    /// A process's own clock, which outlives its crashes. [`Driver::deadline`](crate::Driver::deadline) is a time on this clock.
+    ///
+    /// ```
+    /// use highwater_lab::{Clock, Driver, Instant, Lab};
+    ///
+    /// struct Alarm(Lab<u8, ()>);
+    ///
+    /// impl Driver for Alarm {
+    ///     type Id = u8;
+    ///     type Event = ();
+    ///     type Violation = String;
+    ///
+    ///     fn lab(&mut self) -> &mut Lab<u8, ()> {
+    ///         &mut self.0
+    ///     }
+    ///
+    ///     fn receive(&mut self, (): ()) {}
+    ///
+    ///     fn deadline(&self, _id: u8) -> Option<Instant> {
+    ///         Some(Instant(1_600))
+    ///     }
+    /// }
+    ///
+    /// let mut alarm = Alarm(Lab::new(0));
+    /// *alarm.0.clock(1) = Clock::new(100, 500_000);
+    /// alarm.0.start(1);
+    /// alarm.step();
+    /// assert_eq!((alarm.0.now, alarm.0.time_of(1)), (Instant(1_000), Instant(1_600)));
+    /// ```
+    pub fn clock(&mut self, id: Id) -> &mut Clock {
+        self.process(id).clock.get_or_insert_default()
+    }
+
+    /// The time on a process's clock.
+    pub fn time_of(&self, id: Id) -> Instant {
+        match self.find(id) {
+            Some(Process { clock: Some(clock), .. }) => clock.at(self.now),
+            _ => self.now,
+        }
+    }
+
+    fn find(&self, id: Id) -> Option<&Process<Id>> {
+        // A plain loop: the suite runs this unoptimised.
+        let mut rest = self.processes.as_slice();
+        while let [process, others @ ..] = rest {
+            if process.id == id {
+                return Some(process);
+            }
+            rest = others;
+        }
+        None
+    }
+
+    fn process(&mut self, id: Id) -> &mut Process<Id> {
         let index = self.processes.partition_point(|process| process.id < id);
         if self.processes.get(index).is_none_or(|process| process.id != id) {
-            self.processes.insert(index, Process { id, runs_from: None });
+            let process = Process { id, runs_from: None, is_suspended: false, clock: None, incarnation: 0 };
+            self.processes.insert(index, process);
         }
-        &mut self.processes[index].runs_from
+        &mut self.processes[index]
     }
 
     /// Records the result of a step. The first violation stops the event loop until [`Lab::check`] returns it.

@@ -16,13 +16,25 @@ pub(crate) struct Entry<Id, E> {
     pub(crate) at: Instant,
     /// The process whose crash drops the event, and whose pause delays it.
     pub(crate) owner: Option<Id>,
+    /// Its stable id, if it was posted.
+    id: Option<u64>,
     event: E,
 }
 
 impl<Id, E> Queue<Id, E> {
-    pub(crate) fn insert(&mut self, at: Instant, owner: Option<Id>, event: E) {
+    pub(crate) fn insert(&mut self, at: Instant, owner: Option<Id>, id: Option<u64>, event: E) {
         let index = self.entries.partition_point(|entry| entry.at.0 <= at.0);
-        self.entries.insert(index, Entry { at, owner, event });
+        self.entries.insert(index, Entry { at, owner, id, event });
+    }
+
+    /// The [posted](crate::Lab::post) events with their ids, in order.
+    pub fn posted(&self) -> impl Iterator<Item = (u64, &E)> {
+        self.entries.iter().filter_map(|entry| Some((entry.id?, &entry.event)))
+    }
+
+    /// The index of the posted event with this id, if it is still pending.
+    pub fn position(&self, id: u64) -> Option<usize> {
+        self.entries.iter().position(|entry| entry.id == Some(id))
     }
 
     /// The time of the earliest event.
