@@ -17,11 +17,12 @@ use highwater_core::partition::PartitionError;
 use highwater_core::{Epoch, NO_EPOCH, Offset};
 use rustc_hash::FxHashMap;
 
+use crate::Invariant;
 use crate::ledger::LogIndex;
-use crate::{Invariant, Violation};
+use crate::violation::Check;
 
 /// A batch that a client sent.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Sent {
     pub(crate) log: LogIndex,
     /// 0, 1, or -1 for all.
@@ -37,9 +38,10 @@ pub(crate) struct Sent {
 }
 
 /// What a client knows of a batch that it sent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Outcome {
     /// No response, or an ambiguous one.
+    #[default]
     Open,
     /// The leader acknowledged it at this offset.
     Acknowledged {
@@ -68,16 +70,7 @@ pub(crate) struct History {
 impl History {
     /// Records a batch that is being sent, and returns its number.
     pub(crate) fn send(&mut self, log: LogIndex, acks: i8, records: u32) -> u64 {
-        let outcome = Outcome::Open;
-        self.sent.push(Sent {
-            log,
-            acks,
-            records,
-            outcome,
-            epoch: NO_EPOCH,
-            read_at: None,
-            in_order_of: None,
-        });
+        self.sent.push(Sent { log, acks, records, epoch: NO_EPOCH, ..Sent::default() });
         self.sent.len() as u64 - 1
     }
 
@@ -92,13 +85,7 @@ impl History {
     }
 
     /// Records that a batch was acknowledged to its client.
-    pub(crate) fn acknowledge(
-        &mut self,
-        client: u32,
-        number: u64,
-        at: Offset,
-        tainted: bool,
-    ) -> Result<(), Violation> {
+    pub(crate) fn acknowledge(&mut self, client: u32, number: u64, at: Offset, tainted: bool) -> Check {
         let sent = &mut self.sent[number as usize];
         sent.outcome = Outcome::Acknowledged { at };
         let (log, acks, records) = (sent.log, sent.acks, sent.records);
@@ -108,11 +95,10 @@ impl History {
         }
         let last = self.last.insert((client, log), at);
         match last {
-            Some(last) if last >= at && !tainted => Err(Violation::new(
-                Invariant::History,
+            Some(last) if last >= at && !tainted => Invariant::History.fails(
                 format!("client {client} has batch {number} acknowledged at offset {at}"),
                 format!("an offset above {last}, where its previous batch was acknowledged"),
-            )),
+            ),
             _ => Ok(()),
         }
     }
@@ -140,40 +126,38 @@ impl History {
         number: u64,
         index: u32,
         tainted: bool,
-    ) -> Result<(), Violation> {
+    ) -> Check {
         self.records_read += 1;
-        let wrong =
-            |found: String, expected: String| Err(Violation::new(Invariant::History, found, expected));
         let Some(sent) =
             self.sent.get_mut(number as usize).filter(|sent| sent.log == log && index < sent.records)
         else {
-            return wrong(
+            return Invariant::History.fails(
                 format!("a consumer reads record {index} of batch {number} at offset {offset}"),
-                "a record that a producer sent there".to_owned(),
+                "a record that a producer sent there",
             );
         };
         if tainted {
             return Ok(());
         }
         if sent.outcome == Outcome::Refused {
-            return wrong(
+            return Invariant::History.fails(
                 format!("a consumer reads batch {number} at offset {offset}, which was rejected"),
-                "no rejected batch".to_owned(),
+                "no rejected batch",
             );
         }
         let base = offset - Offset::from(index);
         let first = *sent.read_at.get_or_insert(base);
         if first != base {
-            return wrong(
+            return Invariant::History.fails(
                 format!("a consumer reads batch {number} at offset {base}, and earlier at {first}"),
-                "each batch once, however often it was sent".to_owned(),
+                "each batch once, however often it was sent",
             );
         }
         if let Outcome::Acknowledged { at } = sent.outcome
             && at != base
             && sent.acks == -1
         {
-            return wrong(
+            return Invariant::History.fails(
                 format!("a consumer reads batch {number} at offset {base}"),
                 format!("offset {at}, where it was acknowledged"),
             );
@@ -184,16 +168,16 @@ impl History {
             let before = order.range(..base).next_back().filter(|(_, other)| **other > number);
             let behind = order.range(base + 1..).next().filter(|(_, other)| **other < number);
             if let Some((at, other)) = before.or(behind) {
-                return wrong(
+                return Invariant::History.fails(
                     format!(
                         "a consumer reads batch {number} of client {client} at offset {base}, and {other} at {at}"
                     ),
-                    "batches of an idempotent producer in the order in which they were sent".to_owned(),
+                    "batches of an idempotent producer in the order in which they were sent",
                 );
             }
         }
         match self.read.insert((log, offset), (number, index)) {
-            Some(other) if other != (number, index) => wrong(
+            Some(other) if other != (number, index) => Invariant::History.fails(
                 format!("a consumer reads record {index} of batch {number} at offset {offset}"),
                 format!("record {} of batch {}, which was read there before", other.1, other.0),
             ),
@@ -208,7 +192,7 @@ impl History {
         log: LogIndex,
         present: impl Fn(u64) -> bool,
         gone: impl Fn(Epoch) -> bool,
-    ) -> Result<(), Violation> {
+    ) -> Check {
         for (number, sent) in self.sent.iter().enumerate().filter(|(_, sent)| sent.log == log) {
             let Outcome::Acknowledged { at } = sent.outcome else { continue };
             let must = match sent.acks {
@@ -217,11 +201,10 @@ impl History {
                 _ => false,
             };
             if must && !present(number as u64) {
-                return Err(Violation::new(
-                    Invariant::History,
+                return Invariant::History.fails(
                     format!("batch {number}, acknowledged at offset {at} with acks={}, is lost", sent.acks),
                     "every acknowledged batch to survive",
-                ));
+                );
             }
         }
         Ok(())

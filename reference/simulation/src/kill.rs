@@ -120,7 +120,7 @@ fn still_falls(target: Target, text: &str) -> Result<Option<Row>, UnknownFlaw> {
         return Ok(None);
     };
     let row = fall(target, last, 1, 1)?;
-    Ok(Some(row).filter(|row| told(row).trim_end() == line))
+    Ok(Some(row).filter(|row| line_of(row).trim_end() == line))
 }
 
 /// Runs up to `count` seeds starting at `from`, until the flaw is caught.
@@ -149,22 +149,16 @@ pub fn table(rows: &[Row]) -> String {
         "| flaw | worlds | budget of seeds | seeds needed | invariant | steps | steps shrunk | faults and operations left | messages left |\n\
          |---|---|---|---|---|---|---|---|---|\n",
     );
-    text.extend(rows.iter().map(told));
+    text.extend(rows.iter().map(line_of));
     text
 }
 
-fn told(row: &Row) -> String {
+fn line_of(row: &Row) -> String {
     let (id, name, target) = (row.target.id, row.name, row.target);
     let (worlds, budget) = (target.profile.name(), target.seeds);
     match &row.killed {
-        Some(killed) => format!(
-            "| {id} {name} | {worlds} | {budget} | {} | {} | {} | {} | {} | {} |\n",
-            killed.seeds,
-            killed.invariant,
-            killed.steps,
-            killed.steps_shrunk,
-            killed.happenings,
-            killed.mischief,
+        Some(Killed { invariant, seeds, steps, steps_shrunk, happenings, mischief }) => format!(
+            "| {id} {name} | {worlds} | {budget} | {seeds} | {invariant} | {steps} | {steps_shrunk} | {happenings} | {mischief} |\n"
         ),
         None => format!("| {id} {name} | {worlds} | {budget} | SURVIVED | - | - | - | - | - |\n"),
     }
@@ -178,7 +172,7 @@ mod tests {
     fn row_holds_as_long_as_its_last_seed_kills_as_it_says() {
         let target = TARGETS[3];
         let row = kill(target, 1).expect("there is such a flaw");
-        let line = told(&row);
+        let line = line_of(&row);
         assert_eq!(still_falls(target, &format!("before\n{line}after\n")), Ok(Some(row.clone())));
         let seeds = row.killed.expect("it falls").seeds;
         let other = line.replace(&format!("| {seeds} |"), &format!("| {} |", seeds + 40));

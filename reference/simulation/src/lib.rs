@@ -1,7 +1,7 @@
 //! Deterministic simulation: whole clusters in one process, under faults, with every invariant checked at each step.
 //!
-//! A world has 3 to 5 nodes ([`highwater_node`]) on simulated disks, a network and clients. It runs on the event loop of [`highwater_lab`],
-//! in virtual time. The seed decides the order of events, every delay and every fault, so the same seed
+//! A world has 3 to 5 nodes ([`highwater_node`]) on simulated disks, a network and clients. Its event loop, network, clocks and pauses are those of
+//! [`highwater_lab`]. The seed decides the order of events, every delay and every fault, so the same seed
 //! repeats the same run as long as the code is unchanged.
 //!
 //! - [`run`] runs one [`Scenario`]; [`Scenario::from_seed`] draws one.
@@ -9,7 +9,7 @@
 //! - [`shrink`] minimises a failing scenario while the same invariant stays violated.
 //! - [`pace`] injects one fault at a time, and measures what clients notice.
 //! - [`stage::Stage`] is a cluster without random faults, driven step by step.
-//! - [`Invariant`] lists what is checked; each has a file in `invariant/`.
+//! - [`Invariant`] lists what is checked; the checks are in `invariant/`.
 //!
 //! # What is checked when
 //! After every step of a node, its changes are recorded in the `ledger` and the invariants are checked on those changes
@@ -26,12 +26,11 @@
 //! A disk that loses only part of its flushed data; a network that corrupts messages.
 
 mod chance;
-mod clock;
 mod history;
 mod invariant;
 pub mod kill;
 mod ledger;
-mod network;
+mod named;
 mod numbered;
 pub mod pace;
 pub mod report;

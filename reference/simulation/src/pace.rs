@@ -13,8 +13,8 @@ use highwater_node::Rules;
 use crate::Violation;
 use crate::numbered::numbered;
 use crate::scenario::{
-    Disk, Fault, Happening, Limits, Mischief, MischiefKind, Network, NodeSetup, Operation, Rates,
-    SCENARIO_VERSION, Scenario, Script, Shape, Tail, Timing, Topics, What,
+    Fault, Happening, Limits, Mischief, MischiefKind, Operation, Rates, SCENARIO_VERSION, Scenario, Script,
+    Shape, Tail, Timing, Topics, What,
 };
 use crate::world::{Seen, Standing, World};
 
@@ -53,15 +53,19 @@ const fn trouble(name: &'static str, faults: fn(&Standing) -> Vec<Fault>) -> Tro
     Trouble { name, faults, mischief: None, controllers: 3, timing: |_| {} }
 }
 
+const fn without_pre_votes(faults: fn(&Standing) -> Vec<Fault>) -> Trouble {
+    Trouble {
+        timing: |timing| timing.quorum_pre_vote = false,
+        ..trouble("the same, without pre-votes", faults)
+    }
+}
+
 /// The failure scenarios, in table order.
 pub const TROUBLES: &[Trouble] = &[
     trouble("nothing", |_| Vec::new()),
     Trouble { controllers: 1, ..trouble("nothing, with a single controller", |_| Vec::new()) },
     trouble("the active controller is killed", |it| vec![killed(it.controller, 10)]),
-    Trouble {
-        timing: |timing| timing.quorum_pre_vote = false,
-        ..trouble("the same, without pre-votes", |it| vec![killed(it.controller, 10)])
-    },
+    without_pre_votes(|it| vec![killed(it.controller, 10)]),
     trouble("the active controller shuts down cleanly", |it| vec![stopped(it.controller, 10)]),
     Trouble {
         controllers: 5,
@@ -78,18 +82,12 @@ pub const TROUBLES: &[Trouble] = &[
         vec![Fault::Cut { from, to, both_ways: false, for_us: 10 * SECOND_US }]
     }),
     trouble("a controller is cut off for 15 s, and misses that a follower is killed", cut_off),
-    Trouble {
-        timing: |timing| timing.quorum_pre_vote = false,
-        ..trouble("the same, without pre-votes", cut_off)
-    },
+    without_pre_votes(cut_off),
     trouble("only one of three controllers runs for 10 s", |it| {
         vec![killed(it.controller, 10), killed(it.voters[0], 10)]
     }),
     trouble("all controllers are killed, and restart after 1 s", all_controllers_killed),
-    Trouble {
-        timing: |timing| timing.quorum_pre_vote = false,
-        ..trouble("the same, without pre-votes", all_controllers_killed)
-    },
+    without_pre_votes(all_controllers_killed),
     Trouble {
         mischief: Some((MischiefKind::Lost, Among::Controllers)),
         ..trouble("1% of the messages between controllers are lost", |_| Vec::new())
@@ -197,60 +195,14 @@ fn operations() -> impl Iterator<Item = Happening> {
     })
 }
 
-/// Controllers, three brokers, and a partition on all three, with Kafka's defaults. Clients have shorter
-/// timeouts than Kafka's.
+/// Controllers, three brokers, and a partition on all three.
 fn shape(controllers: i32) -> Shape {
-    let node = |id: i32| NodeSetup {
-        id,
-        broker: id > controllers,
-        controller: id <= controllers,
-        clock_offset_us: 0,
-        clock_drift_ppm: 0,
-    };
-    Shape {
-        profile: "pace".to_owned(),
-        nodes: (1..=controllers + 3).map(node).collect(),
-        timing: Timing {
-            quorum_election_timeout: 1_000,
-            quorum_fetch_timeout: 2_000,
-            quorum_election_backoff_max: 1_000,
-            quorum_request_timeout: 2_000,
-            quorum_retry_backoff: 20,
-            quorum_fetch_wait_max: 500,
-            quorum_pre_vote: true,
-            broker_session_timeout: 9_000,
-            broker_heartbeat_interval: 2_000,
-            controller_request_timeout: 30_000,
-            controlled_shutdown_timeout: 300_000,
-            replica_lag_time_max: 30_000,
-            replica_fetch_wait_max: 500,
-            replica_fetch_backoff: 1_000,
-            replica_socket_timeout: 30_000,
-            high_watermark_checkpoint_interval: 5_000,
-            client_timeout: 1_000,
-            metadata_snapshot_bytes: 20 << 20,
-            quorum_fetch_max_bytes: 8 << 20,
-        },
-        topics: Topics {
-            count: 1,
-            partitions: 1,
-            replication_factor: 3,
-            min_insync_replicas: 2,
-            unclean: false,
-            eligible_leader_replicas: true,
-            flush_every: None,
-        },
-        network: Network { delay_us_min: 100, delay_us_max: 2_000 },
-        disk: Disk { flush_us_min: 100, flush_us_max: 2_000 },
-        limits: Limits {
-            steps: u64::MAX,
-            time_us: Some(WATCHED_MS * 1_000),
-            settle_us: 120 * SECOND_US,
-            answer_us: None,
-        },
-        loss_is_legal: false,
-        rates: Rates { clients: 2, idempotent_clients: 1, ..Rates::default() },
-    }
+    let nodes = (1..=controllers + 3).map(|id| (id, id > controllers, id <= controllers));
+    let mut shape = Shape::plain("pace", nodes);
+    shape.topics = Topics { count: 1, replication_factor: 3, min_insync_replicas: 2, ..shape.topics };
+    shape.limits = Limits { time_us: Some(WATCHED_MS * 1_000), settle_us: 120 * SECOND_US, ..shape.limits };
+    shape.rates = Rates { clients: 2, idempotent_clients: 1, ..shape.rates };
+    shape
 }
 
 /// The table in Markdown, as it appears in `specs/simulation.md`. Times are the median and maximum over all

@@ -1,6 +1,5 @@
 //! Single runs and sweeps over many seeds.
 
-use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -18,16 +17,17 @@ use crate::{Invariant, Violation};
 pub fn run(scenario: &Scenario, trace: bool) -> Result<Outcome, UnknownFlaw> {
     let rules = rules(scenario.flaw.as_deref())?;
     let mut world = World::new(scenario.clone(), rules, trace);
-    let result = catch_unwind(AssertUnwindSafe(|| world.run())).unwrap_or_else(|panic| {
-        Err(Violation::new(Invariant::Panic, format!("a panic: {}", message(&*panic)), "no panic"))
-    });
+    let result = without_panic(|| world.run());
     Ok(world.outcome(result))
 }
 
-/// A panic's message.
-pub(crate) fn message(panic: &(dyn Any + Send)) -> String {
-    let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "(no message)".to_owned())
+/// Turns a panic into a violation.
+pub(crate) fn without_panic<T>(act: impl FnOnce() -> Result<T, Violation>) -> Result<T, Violation> {
+    catch_unwind(AssertUnwindSafe(act)).unwrap_or_else(|panic| {
+        let text =
+            panic.downcast_ref::<&str>().copied().or(panic.downcast_ref::<String>().map(String::as_str));
+        Invariant::Panic.fails(format!("a panic: {}", text.unwrap_or("(no message)")), "no panic")
+    })
 }
 
 /// The result of a sweep.
@@ -74,25 +74,20 @@ pub fn sweep(
         if failed {
             first_failed.fetch_min(index, Ordering::Relaxed);
         }
-        Some(Done { counts: outcome.counts.clone(), failed: failed.then_some(outcome) })
+        Some((outcome.counts.clone(), failed.then_some(outcome)))
     });
     let mut sweep = Sweep { stopped: stopped.into_inner(), ..Sweep::default() };
-    for (expected, (index, entry)) in (0..).zip(done) {
+    for (expected, (index, (counts, failed))) in (0..).zip(done) {
         if index != expected {
             break;
         }
         sweep.seeds += 1;
-        sweep.counts.add(&entry.counts);
-        if let Some(outcome) = entry.failed {
+        sweep.counts.add(&counts);
+        if let Some(outcome) = failed {
             sweep.failed = Some((from.wrapping_add(index), outcome));
             sweep.stopped = false;
             break;
         }
     }
     Ok(sweep)
-}
-
-struct Done {
-    counts: Counts,
-    failed: Option<Outcome>,
 }

@@ -5,10 +5,12 @@
 //! scenario if that still violates the same invariant. The remaining events are then moved closer together in
 //! time. Each attempt is a full run, and the number of attempts is limited.
 
+use std::collections::BTreeSet;
+
 use crate::Invariant;
 use crate::report::Outcome;
 use crate::run::run;
-use crate::scenario::{Happening, Mischief, Scenario, Script, What};
+use crate::scenario::{Scenario, Script, What};
 
 /// The smallest failure found.
 #[derive(Debug, Clone)]
@@ -22,7 +24,7 @@ pub struct Shrunk {
 impl Shrunk {
     /// The scenario, with every event in its script.
     pub fn written(&self) -> Scenario {
-        Scenario { script: Some(self.outcome.script.clone()), ..self.outcome.scenario.clone() }
+        self.outcome.scenario.with_script(self.outcome.script.clone())
     }
 }
 
@@ -37,16 +39,15 @@ struct Shrinking {
 pub fn shrink(outcome: &Outcome, tries_max: u32) -> Option<Shrunk> {
     let invariant = outcome.violation.as_ref()?.invariant;
     let mut shrinking = Shrinking { best: outcome.clone(), invariant, tries: 0, tries_max };
-    let written = Scenario { script: Some(outcome.script.clone()), ..outcome.scenario.clone() };
-    if !shrinking.attempt(written) {
+    if !shrinking.attempt(|_| {}) {
         // The failure does not reproduce. That is a bug in the simulator, so report the original.
         return Some(Shrunk { outcome: outcome.clone(), tries: shrinking.tries });
     }
     loop {
         let before = shrinking.size();
         shrinking.kinds();
-        shrinking.mischief();
-        shrinking.happenings();
+        shrinking.divide(|script| &mut script.mischief);
+        shrinking.divide(|script| &mut script.happenings);
         shrinking.closer();
         if shrinking.size() >= before || shrinking.tries >= tries_max {
             break;
@@ -56,21 +57,19 @@ pub fn shrink(outcome: &Outcome, tries_max: u32) -> Option<Shrunk> {
 }
 
 impl Shrinking {
-    fn script(&self) -> &Script {
-        self.best.scenario.script.as_ref().unwrap_or(&self.best.script)
-    }
-
     fn size(&self) -> (usize, u64) {
-        (self.script().happenings.len() + self.script().mischief.len(), self.best.place.step)
+        (self.best.script.happenings.len() + self.best.script.mischief.len(), self.best.place.step)
     }
 
-    /// Runs a scenario, and keeps it if it violates the same invariant.
-    fn attempt(&mut self, scenario: Scenario) -> bool {
+    /// Runs the best scenario with a change to its script, and keeps it if it violates the same invariant.
+    fn attempt(&mut self, change: impl FnOnce(&mut Script)) -> bool {
         if self.tries >= self.tries_max {
             return false;
         }
         self.tries += 1;
-        let Ok(outcome) = run(&scenario, false) else { return false };
+        let mut script = self.best.script.clone();
+        change(&mut script);
+        let Ok(outcome) = run(&self.best.scenario.with_script(script), false) else { return false };
         let same = outcome.violation.as_ref().is_some_and(|found| found.invariant == self.invariant);
         if same {
             self.best = outcome;
@@ -78,59 +77,24 @@ impl Shrinking {
         same
     }
 
-    fn with(&self, happenings: Vec<Happening>, mischief: Vec<Mischief>) -> Scenario {
-        let mut scenario = self.best.scenario.clone();
-        scenario.script = Some(Script { happenings, mischief });
-        scenario
-    }
-
-    /// Removes whole kinds of event, and everything after the violation.
+    /// Removes whole kinds of event.
     fn kinds(&mut self) {
-        let script = self.script().clone();
-        let kinds: Vec<String> = script.happenings.iter().map(|happening| kind(&happening.what)).collect();
-        let mut distinct = kinds;
-        distinct.sort();
-        distinct.dedup();
-        self.attempt(self.with(script.happenings, Vec::new()));
-        for left_out in distinct {
-            let script = self.script().clone();
-            let rest: Vec<Happening> =
-                script.happenings.into_iter().filter(|happening| kind(&happening.what) != left_out).collect();
-            self.attempt(self.with(rest, script.mischief));
+        let kinds: BTreeSet<String> = self.best.script.happenings.iter().map(|it| kind(&it.what)).collect();
+        self.attempt(|script| script.mischief.clear());
+        for left_out in kinds {
+            self.attempt(|script| script.happenings.retain(|it| kind(&it.what) != left_out));
         }
     }
 
-    fn mischief(&mut self) {
-        self.divide(
-            |script| script.mischief.len(),
-            |script, from, to| {
-                script.mischief.drain(from..to);
-            },
-        );
-    }
-
-    fn happenings(&mut self) {
-        self.divide(
-            |script| script.happenings.len(),
-            |script, from, to| {
-                script.happenings.drain(from..to);
-            },
-        );
-    }
-
-    /// Removes ever shorter ranges from a list.
-    fn divide(&mut self, length: impl Fn(&Script) -> usize, leave_out: impl Fn(&mut Script, usize, usize)) {
-        let mut run = length(self.script());
+    /// Removes ever shorter ranges from one of the script's lists.
+    fn divide<T>(&mut self, list: fn(&mut Script) -> &mut Vec<T>) {
+        let mut run = list(&mut self.best.script).len();
         while run > 0 && self.tries < self.tries_max {
-            let mut from = length(self.script());
-            while from > 0 && self.tries < self.tries_max {
-                let to = from.min(length(self.script()));
-                from = to.saturating_sub(run);
-                if from < to {
-                    let mut script = self.script().clone();
-                    leave_out(&mut script, from, to);
-                    self.attempt(self.with(script.happenings, script.mischief));
-                }
+            let mut to = list(&mut self.best.script).len();
+            while to > 0 && self.tries < self.tries_max {
+                let from = to.saturating_sub(run);
+                self.attempt(|script| drop(list(script).drain(from..to)));
+                to = from;
             }
             run /= 2;
         }
@@ -139,24 +103,20 @@ impl Shrinking {
     /// Moves the events closer together in time.
     fn closer(&mut self) {
         for (numerator, denominator) in [(1, 2), (3, 4), (9, 10)] {
-            let mut script = self.script().clone();
-            for happening in &mut script.happenings {
-                happening.at_us = happening.at_us * numerator / denominator;
-            }
             let before = self.best.clone();
-            if self.attempt(self.with(script.happenings, script.mischief))
+            if self.retime(|at_us| at_us * numerator / denominator)
                 && self.best.place.step > before.place.step
             {
                 self.best = before;
             }
         }
-        if let Some(first) = self.script().happenings.first().map(|happening| happening.at_us) {
-            let mut script = self.script().clone();
-            for happening in &mut script.happenings {
-                happening.at_us -= first;
-            }
-            self.attempt(self.with(script.happenings, script.mischief));
+        if let Some(first) = self.best.script.happenings.first().map(|happening| happening.at_us) {
+            self.retime(|at_us| at_us - first);
         }
+    }
+
+    fn retime(&mut self, time: impl Fn(u64) -> u64) -> bool {
+        self.attempt(|script| script.happenings.iter_mut().for_each(|it| it.at_us = time(it.at_us)))
     }
 }
 

@@ -10,23 +10,24 @@
 
 mod post;
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use highwater_core::{NodeId, Uuid};
-use highwater_log::disk::SimulatedDisk;
+use highwater_log::disk::{Loss, SimulatedDisk};
 use highwater_node::Node;
 use highwater_node::message::{ClientRequest, ClientResponse, PeerRequest, PeerResponse, TopicPartition};
 
+use crate::Violation;
 use crate::rules::{UnknownFlaw, rules};
-use crate::run::message;
-use crate::scenario::{
-    Disk, Limits, Network, NodeSetup, Rates, SCENARIO_VERSION, Scenario, Script, Shape, Tail, Timing, Topics,
-};
+use crate::run::without_panic;
+use crate::scenario::{Fault, SCENARIO_VERSION, Scenario, Script, Shape, Tail, Timing};
+use crate::violation::Check;
 use crate::world::World;
 pub use crate::world::{Delivery, Letter, Moment, Monitor, Snapshot};
-use crate::{Invariant, Violation};
+
+/// The downtime of a node that must not restart by itself.
+const NEVER_US: u64 = 1 << 60;
 
 /// The initial setup of a stage.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,7 +69,6 @@ pub enum Reply {
 /// A simulated cluster under the caller's control.
 pub struct Stage {
     world: World,
-    ids: Vec<i32>,
     violation: Option<Violation>,
 }
 
@@ -79,9 +79,13 @@ impl Stage {
     /// See [`NoStage`].
     pub fn new(cast: &Cast) -> Result<Self, NoStage> {
         let rules = rules(cast.flaw.as_deref()).map_err(NoStage::Flaw)?;
-        let world = World::new(scenario(cast), rules, false);
-        let mut stage = Self { world, ids: cast.nodes.clone(), violation: None };
-        stage.act(World::form_stage).map_err(NoStage::Violated)?;
+        let mut world = World::new(scenario(cast), rules, false);
+        for running in &mut world.nodes {
+            // Leaders move only on request.
+            running.config.leader_rebalance_interval = None;
+        }
+        let mut stage = Self { world, violation: None };
+        stage.act(World::form).map_err(NoStage::Violated)?;
         Ok(stage)
     }
 
@@ -92,7 +96,7 @@ impl Stage {
 
     /// Virtual time since the first start.
     pub fn now(&self) -> Duration {
-        Duration::from_micros(self.world.now_us())
+        Duration::from_micros(self.world.lab.now.0)
     }
 
     /// Advances virtual time.
@@ -100,18 +104,17 @@ impl Stage {
     /// # Errors
     /// The violated invariant. The methods below fail in the same way.
     pub fn pass(&mut self, time: Duration) -> Result<(), Violation> {
-        let until = self.world.now_us() + micros(time);
-        self.act(|world| world.go_on_until(until, |_| false))
+        self.act(|world| world.wait(micros(time), |_| false))
     }
 
     /// Whether a node is running or paused.
     pub fn is_up(&self, node: i32) -> bool {
-        self.index(node).is_some_and(|node| self.world.is_up(node))
+        self.world.up(node).is_some()
     }
 
     /// A running node, for inspection.
     pub fn node(&self, node: i32) -> Option<&Node<SimulatedDisk>> {
-        self.world.node(self.index(node)?)
+        self.world.nodes[self.world.index(node)?].node.as_ref()
     }
 
     /// Kills a node, keeping or losing its unflushed writes.
@@ -120,7 +123,10 @@ impl Stage {
     /// See [`Stage::pass`].
     pub fn end(&mut self, node: i32, tail: Tail) -> Result<(), Violation> {
         self.act_on(node, |world, node| {
-            world.end(node, tail);
+            if tail == Tail::Lost {
+                world.note_losses(node);
+            }
+            world.stop(node, if tail == Tail::Lost { Loss::Everything } else { Loss::Nothing }, false);
             Ok(())
         })
     }
@@ -130,7 +136,12 @@ impl Stage {
     /// # Errors
     /// See [`Stage::pass`].
     pub fn stop(&mut self, node: i32) -> Result<(), Violation> {
-        self.act_on(node, World::stop_in_order)
+        self.act_on(node, |world, index| {
+            // A paused node would never see the request. A node that does not stop is eventually killed.
+            world.resume(index);
+            world.fault(Fault::ShutDown { node, down_us: NEVER_US })?;
+            world.wait(NEVER_US / 2, |world| !world.nodes[index].is_up())
+        })
     }
 
     /// Starts a node that is down.
@@ -138,7 +149,7 @@ impl Stage {
     /// # Errors
     /// See [`Stage::pass`].
     pub fn start(&mut self, node: i32) -> Result<(), Violation> {
-        self.act_on(node, World::start_again)
+        self.act_on(node, World::start)
     }
 
     /// Wipes a node's disk, and restarts the node on a blank one.
@@ -146,7 +157,10 @@ impl Stage {
     /// # Errors
     /// See [`Stage::pass`].
     pub fn wipe(&mut self, node: i32) -> Result<(), Violation> {
-        self.act_on(node, World::wipe)
+        self.act_on(node, |world, node| {
+            world.wipe(node);
+            world.start(node)
+        })
     }
 
     /// Pauses a node. Messages to it are queued.
@@ -155,7 +169,7 @@ impl Stage {
     /// See [`Stage::pass`].
     pub fn pause(&mut self, node: i32) -> Result<(), Violation> {
         self.act_on(node, |world, node| {
-            world.pause(node);
+            world.lab.suspend(node);
             Ok(())
         })
     }
@@ -176,9 +190,9 @@ impl Stage {
     /// # Errors
     /// See [`Stage::pass`].
     pub fn link(&mut self, from: i32, to: i32, cut: bool) -> Result<(), Violation> {
-        let Some(to) = self.index(to) else { return Ok(()) };
+        let Some(to) = self.world.index(to) else { return Ok(()) };
         self.act_on(from, |world, from| {
-            world.link(from, to, cut);
+            world.cut(&[from], &[to], false, cut);
             Ok(())
         })
     }
@@ -189,10 +203,7 @@ impl Stage {
     /// # Errors
     /// See [`Stage::pass`].
     pub fn ask(&mut self, node: i32, request: ClientRequest, within: Duration) -> Result<Reply, Violation> {
-        if !self.is_up(node) {
-            return Ok(Reply::NobodyListens);
-        }
-        let Some(node) = self.index(node) else { return Ok(Reply::NobodyListens) };
+        let Some(node) = self.world.up(node) else { return Ok(Reply::NobodyListens) };
         let answer = self.act(|world| world.ask_as_guest(node, request, micros(within)))?;
         Ok(answer.map_or(Reply::Silence, |response| Reply::Answer(Box::new(response))))
     }
@@ -210,55 +221,42 @@ impl Stage {
         request: PeerRequest,
         within: Duration,
     ) -> Result<Option<PeerResponse>, Violation> {
-        let Some(node) = self.index(node).filter(|node| self.world.is_up(*node)) else { return Ok(None) };
+        let Some(node) = self.world.up(node) else { return Ok(None) };
         self.act(|world| world.ask_as_peer(node, NodeId(from), request, micros(within)))
     }
 
     /// The directory id by which the quorum identifies a node's disk (KIP-853).
     pub fn directory(&self, node: i32) -> Option<Uuid> {
-        self.index(node).map(|node| self.world.directory(node))
+        self.world.index(node).map(|node| self.world.nodes[node].config.directory_id)
     }
 
     /// Allows unclean elections from here on, whether by topic configuration or on request. After an unclean
     /// election, log matching is the only property checked for that partition.
     pub fn allow_unclean(&mut self) {
-        self.world.allow_unclean();
+        self.world.unclean_allowed = true;
     }
 
     /// Records that this partition overrides `min.insync.replicas`.
     pub fn needs_in_sync(&mut self, partition: TopicPartition, count: usize) {
-        self.world.needs_in_sync(partition, count);
+        let log = self.world.ledger.partition(partition);
+        self.world.ledger.logs[log].min_isr = Some(count);
     }
 
     /// Why the protocol allows this partition to have lost records, if it does.
     pub fn lost_by_right(&mut self, partition: TopicPartition) -> Option<&'static str> {
-        self.world.lost_by_right(partition)
+        let log = self.world.ledger.partition(partition);
+        self.world.ledger.logs[log].tainted
     }
 
-    fn index(&self, node: i32) -> Option<usize> {
-        self.ids.iter().position(|&id| id == node)
-    }
-
-    fn act_on(
-        &mut self,
-        node: i32,
-        act: impl FnOnce(&mut World, usize) -> Result<(), Violation>,
-    ) -> Result<(), Violation> {
-        match self.index(node) {
-            Some(node) => self.act(|world| act(world, node)),
-            None => Ok(()),
-        }
+    fn act_on(&mut self, node: i32, act: impl FnOnce(&mut World, usize) -> Check) -> Check {
+        self.world.index(node).map_or(Ok(()), |node| self.act(|world| act(world, node)))
     }
 
     fn act<T>(&mut self, act: impl FnOnce(&mut World) -> Result<T, Violation>) -> Result<T, Violation> {
         if let Some(violation) = &self.violation {
             return Err(violation.clone());
         }
-        let world = &mut self.world;
-        let result = catch_unwind(AssertUnwindSafe(|| act(world))).unwrap_or_else(|panic| {
-            let found = format!("a panic: {}", message(&*panic));
-            Err(Violation::new(Invariant::Panic, found, "no panic"))
-        });
+        let result = without_panic(|| act(&mut self.world));
         result.inspect_err(|violation| self.violation = Some(violation.clone()))
     }
 }
@@ -270,52 +268,24 @@ fn micros(time: Duration) -> u64 {
 /// A world without random events. Session and lag timeouts match those used to test real clusters, and no
 /// request timeout exceeds a session.
 fn scenario(cast: &Cast) -> Scenario {
-    let nodes = cast.nodes.iter().map(|&id| NodeSetup {
-        id,
-        broker: true,
-        controller: cast.controllers.contains(&id),
-        clock_offset_us: 0,
-        clock_drift_ppm: 0,
-    });
-    let shape = Shape {
-        profile: "stage".to_owned(),
-        nodes: nodes.collect(),
-        timing: Timing {
-            quorum_election_timeout: 1_000,
-            quorum_fetch_timeout: 2_000,
-            quorum_election_backoff_max: 500,
-            quorum_request_timeout: 1_000,
-            quorum_retry_backoff: 20,
-            quorum_fetch_wait_max: 500,
-            quorum_pre_vote: true,
-            broker_session_timeout: 3_000,
-            broker_heartbeat_interval: 500,
-            controller_request_timeout: 1_500,
-            controlled_shutdown_timeout: 10_000,
-            replica_lag_time_max: 3_000,
-            replica_fetch_wait_max: 250,
-            replica_fetch_backoff: 100,
-            replica_socket_timeout: 1_000,
-            high_watermark_checkpoint_interval: 5_000,
-            client_timeout: 3_000,
-            metadata_snapshot_bytes: 20 << 20,
-            quorum_fetch_max_bytes: 8 << 20,
-        },
-        topics: Topics {
-            count: 0,
-            partitions: 1,
-            replication_factor: 1,
-            min_insync_replicas: cast.min_insync_replicas,
-            unclean: cast.unclean,
-            eligible_leader_replicas: true,
-            flush_every: None,
-        },
-        network: Network { delay_us_min: 100, delay_us_max: 2_000 },
-        disk: Disk { flush_us_min: 100, flush_us_max: 2_000 },
-        limits: Limits { steps: u64::MAX, time_us: None, settle_us: 0, answer_us: None },
-        loss_is_legal: false,
-        rates: Rates::default(),
+    let mut shape =
+        Shape::plain("stage", cast.nodes.iter().map(|id| (*id, true, cast.controllers.contains(id))));
+    shape.timing = Timing {
+        quorum_election_backoff_max: 500,
+        quorum_request_timeout: 1_000,
+        broker_session_timeout: 3_000,
+        broker_heartbeat_interval: 500,
+        controller_request_timeout: 1_500,
+        controlled_shutdown_timeout: 10_000,
+        replica_lag_time_max: 3_000,
+        replica_fetch_wait_max: 250,
+        replica_fetch_backoff: 100,
+        replica_socket_timeout: 1_000,
+        client_timeout: 3_000,
+        ..shape.timing
     };
+    shape.topics.min_insync_replicas = cast.min_insync_replicas;
+    shape.topics.unclean = cast.unclean;
     let script = Some(Script::default());
     Scenario { version: SCENARIO_VERSION, seed: cast.seed, flaw: cast.flaw.clone(), shape, script }
 }
@@ -337,16 +307,10 @@ mod tests {
 
     use super::*;
 
-    fn stage() -> Stage {
-        let nodes = vec![1, 2, 3];
-        let cast = Cast {
-            controllers: nodes.clone(),
-            nodes,
-            seed: 1,
-            flaw: None,
-            min_insync_replicas: 1,
-            unclean: false,
-        };
+    /// Three brokers, of which these are controllers too.
+    pub(super) fn stage(controllers: &[i32]) -> Stage {
+        let (nodes, controllers) = (vec![1, 2, 3], controllers.to_vec());
+        let cast = Cast { nodes, controllers, seed: 1, flaw: None, min_insync_replicas: 1, unclean: false };
         Stage::new(&cast).expect("a cluster")
     }
 
@@ -355,7 +319,7 @@ mod tests {
     }
 
     /// Waits up to 30 s for a condition.
-    fn wait(stage: &mut Stage, what: &str, is_so: impl Fn(&Stage) -> bool) {
+    pub(super) fn wait(stage: &mut Stage, what: &str, is_so: impl Fn(&Stage) -> bool) {
         for _ in 0..300 {
             if is_so(stage) {
                 return;
@@ -368,7 +332,7 @@ mod tests {
     #[test]
     fn quorum_elects_another_when_its_leader_ends_stands_still_or_is_cut_off() {
         for how in ["end", "stop", "pause", "cut"] {
-            let mut stage = stage();
+            let mut stage = stage(&[1, 2, 3]);
             let first = leader(&stage, 1).expect("a leader");
             let others: Vec<i32> = [1, 2, 3].into_iter().filter(|&id| id != first.0).collect();
             let change = |stage: &mut Stage, break_it: bool| match (how, break_it) {
@@ -395,7 +359,7 @@ mod tests {
 
     #[test]
     fn request_is_answered_by_who_runs_and_by_nobody_else() {
-        let mut stage = stage();
+        let mut stage = stage(&[1, 2, 3]);
         let topic = NewTopic {
             name: "t".to_owned(),
             partitions: 1,
@@ -425,7 +389,7 @@ mod tests {
     fn request_in_another_s_name_is_answered_by_who_runs_whatever_is_cut() {
         use highwater_core::quorum::{QuorumError, ReplicaKey, Request, Response, VoteRequest};
 
-        let mut stage = stage();
+        let mut stage = stage(&[1, 2, 3]);
         let key = |stage: &Stage, id: i32| ReplicaKey {
             id: NodeId(id),
             directory: stage.directory(id).expect("a node"),
@@ -450,7 +414,7 @@ mod tests {
 
     #[test]
     fn wiped_node_comes_back_on_a_blank_disk() {
-        let mut stage = stage();
+        let mut stage = stage(&[1, 2, 3]);
         let first = leader(&stage, 1).expect("a leader");
         let other = if first.0 == 1 { 2 } else { 1 };
         stage.wipe(other).expect("nothing is wrong");

@@ -79,7 +79,19 @@ impl Invariant {
             Invariant::Liveness => "LIVE",
         }
     }
+
+    /// Reports a violation of it.
+    pub(crate) fn fails<T>(
+        self,
+        found: impl Into<String>,
+        expected: impl Into<String>,
+    ) -> Result<T, Violation> {
+        Err(Violation::new(self, found, expected))
+    }
 }
+
+/// The result of a check.
+pub(crate) type Check = Result<(), Violation>;
 
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,19 +2,19 @@
 #![cfg(feature = "flaws")]
 
 use highwater_simulation::kill::{TARGETS, kill};
-use highwater_simulation::{Profile, Scenario, Wishes, run, shrink, sweep};
+use highwater_simulation::report::Outcome;
+use highwater_simulation::{Profile, Scenario, Sweep, Wishes, run, shrink, sweep};
 
 /// A forgotten vote, which leads to two leaders in one epoch within a few seeds.
-fn planted() -> highwater_simulation::report::Outcome {
+fn planted(threads: usize) -> Sweep {
     let wishes =
         Wishes { flaw: Some("A06".to_owned()), profile: Some(Profile::Elections), ..Wishes::default() };
-    let sweep = sweep(0, 200, 2, &wishes, &|| true).expect("a flaw");
-    sweep.failed.expect("some seed fails").1
+    sweep(0, 200, threads, &wishes, &|| true).expect("a flaw")
 }
 
 #[test]
 fn planted_violation_shrinks_and_replays() {
-    let outcome = planted();
+    let outcome = planted(2).failed.expect("some seed fails").1;
     let shrunk = shrink(&outcome, 400).expect("it failed");
     let (before, after) = (&outcome.script, &shrunk.outcome.script);
     assert!(
@@ -22,9 +22,7 @@ fn planted_violation_shrinks_and_replays() {
             < (before.happenings.len() + before.mischief.len()).max(1),
         "nothing was left out"
     );
-    let of = |outcome: &highwater_simulation::report::Outcome| {
-        outcome.violation.as_ref().map(|violation| violation.invariant)
-    };
+    let of = |outcome: &Outcome| outcome.violation.as_ref().map(|violation| violation.invariant);
     assert_eq!(of(&shrunk.outcome), of(&outcome));
     let read = Scenario::from_json(&shrunk.written().to_json()).expect("a scenario");
     let again = run(&read, false).expect("runs");
@@ -34,10 +32,8 @@ fn planted_violation_shrinks_and_replays() {
 
 #[test]
 fn first_failing_seed_does_not_depend_on_threads() {
-    let wishes =
-        Wishes { flaw: Some("A06".to_owned()), profile: Some(Profile::Elections), ..Wishes::default() };
     let failed = |threads: usize| {
-        let sweep = sweep(0, 200, threads, &wishes, &|| true).expect("a flaw");
+        let sweep = planted(threads);
         (sweep.seeds, sweep.counts.clone(), sweep.failed.map(|(seed, outcome)| (seed, outcome.violation)))
     };
     assert_eq!(failed(1), failed(3));

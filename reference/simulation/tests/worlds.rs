@@ -1,26 +1,31 @@
 //! Seeded worlds satisfy the invariants, are deterministic, and find planted flaws.
 
-use highwater_simulation::scenario::{Fault, Operation, What};
+use highwater_simulation::report::Counts;
+use highwater_simulation::scenario::What;
 use highwater_simulation::{Profile, Scenario, UnknownFlaw, Wishes, run, sweep};
 
 fn wishes() -> Wishes {
     Wishes::default()
 }
 
+/// Runs `count` seeds, which must all pass.
+fn counts(profile: Option<Profile>, from: u64, count: u64) -> Counts {
+    let sweep = sweep(from, count, 2, &Wishes { profile, ..wishes() }, &|| true).expect("no flaw");
+    let failed = sweep.failed.map(|(seed, outcome)| (seed, outcome.place, outcome.violation));
+    assert_eq!((failed, sweep.seeds), (None, count), "{profile:?}");
+    sweep.counts
+}
+
 #[test]
 fn seeds_of_every_profile_hold_and_settle() {
     for profile in Profile::ALL {
-        let wishes = Wishes { profile: Some(profile), ..wishes() };
-        let sweep = sweep(0, 12, 2, &wishes, &|| true).expect("no flaw");
-        let failed = sweep.failed.map(|(seed, outcome)| (seed, outcome.place, outcome.violation));
-        assert_eq!(failed, None, "{}", profile.name());
-        assert_eq!((sweep.seeds, sweep.counts.settled), (12, 12), "{}", profile.name());
+        assert_eq!(counts(Some(profile), 0, 12).settled, 12, "{}", profile.name());
     }
 }
 
 #[test]
 fn worlds_are_not_vacuous() {
-    let counts = sweep(100, 40, 2, &wishes(), &|| true).expect("no flaw").counts;
+    let counts = counts(None, 100, 40);
     assert!(counts.steps >= 40 * 2_000, "{counts:?}");
     for (what, count, least) in [
         ("elections of the quorum", counts.quorum_elections, 80),
@@ -41,8 +46,7 @@ fn worlds_are_not_vacuous() {
 
 #[test]
 fn idempotent_producers_send_again_what_is_not_acknowledged() {
-    let wishes = Wishes { profile: Some(Profile::Retries), ..wishes() };
-    let counts = sweep(100, 40, 2, &wishes, &|| true).expect("no flaw").counts;
+    let counts = counts(Some(Profile::Retries), 100, 40);
     assert!(counts.repeated >= 40, "{counts:?}");
     assert!(counts.truncations >= 20 && counts.restarts >= 80, "{counts:?}");
 }
@@ -51,11 +55,7 @@ fn idempotent_producers_send_again_what_is_not_acknowledged() {
 /// wait.
 #[test]
 fn where_nothing_breaks_nobody_is_given_up() {
-    let wishes = Wishes { profile: Some(Profile::Calm), ..wishes() };
-    let sweep = sweep(0, 100, 2, &wishes, &|| true).expect("no flaw");
-    let failed = sweep.failed.map(|(seed, outcome)| (seed, outcome.place, outcome.violation));
-    assert_eq!(failed, None);
-    let counts = sweep.counts;
+    let counts = counts(Some(Profile::Calm), 0, 100);
     assert!(
         counts.acknowledged >= 1_000 && counts.read >= 1_000 && counts.time_us > 100_000_000,
         "{counts:?}"
@@ -127,8 +127,7 @@ fn last_member_of_the_isr_that_lost_its_tail_lost_it_by_right() {
 /// The last leader is elected when no replica is eligible. If no disk lost data, no record may be lost.
 #[test]
 fn crashes_without_loss_taint_nothing() {
-    let wishes = Wishes { profile: Some(Profile::Leaders), ..wishes() };
-    let counts = sweep(100, 60, 2, &wishes, &|| true).expect("no flaw").counts;
+    let counts = counts(Some(Profile::Leaders), 100, 60);
     assert!(counts.faults["crash"] > 0 && !counts.faults.contains_key("power loss"), "{counts:?}");
     assert!(counts.forsaken > 0 && counts.tainted.is_empty(), "{counts:?}");
 }
@@ -139,42 +138,17 @@ fn happenings_have_every_kind_of_fault() {
     for seed in 0..60 {
         let outcome = run(&Scenario::from_seed(seed, &wishes()), false).expect("runs");
         for happening in outcome.script.happenings {
-            match happening.what {
-                What::Fault(fault) => seen.insert(fault_name(&fault)),
-                What::Operation { wants, .. } => seen.insert(operation_name(&wants)),
+            let text = match happening.what {
+                What::Fault(fault) => format!("{fault:?}"),
+                What::Operation { wants, .. } => format!("{wants:?}"),
             };
+            seen.extend(text.split(' ').next().map(str::to_owned));
         }
     }
     for expected in
-        ["cut", "crash", "shut down", "pause", "produce", "consume", "elect", "create", "configure"]
+        ["Cut", "Crash", "ShutDown", "Pause", "Produce", "Consume", "Elect", "CreateTopic", "Configure"]
     {
         assert!(seen.contains(expected), "{expected} never happened: {seen:?}");
-    }
-}
-
-fn fault_name(fault: &Fault) -> &'static str {
-    match fault {
-        Fault::Cut { .. } => "cut",
-        Fault::Crash { .. } => "crash",
-        Fault::ShutDown { .. } => "shut down",
-        Fault::Pause { .. } => "pause",
-        Fault::Jump { .. } => "jump",
-        Fault::DiskFull { .. } => "full",
-        Fault::FlushFails { .. } => "flush",
-        Fault::ReadFails { .. } => "read",
-        Fault::Wipe { .. } => "wipe",
-    }
-}
-
-fn operation_name(operation: &Operation) -> &'static str {
-    match operation {
-        Operation::Produce { .. } => "produce",
-        Operation::Consume { .. } => "consume",
-        Operation::CreateTopic { .. } => "create",
-        Operation::DeleteTopic { .. } => "delete",
-        Operation::GrowTopic { .. } => "grow",
-        Operation::Elect { .. } => "elect",
-        Operation::Configure { .. } => "configure",
     }
 }
 

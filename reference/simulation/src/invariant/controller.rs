@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use highwater_core::controller::{Change, MetadataRecord};
 use highwater_core::partition::PartitionState;
 use highwater_core::{NodeId, Uuid, batch};
-use highwater_node::message::{LogId, TopicPartition};
+use highwater_node::message::TopicPartition;
 
-use super::{Check, election};
+use super::election;
 use crate::ledger::{Crashed, Ledger, LogIndex, Loss};
+use crate::violation::Check;
 use crate::{Invariant, Violation};
 
 /// Applies a committed metadata batch to the ledger and checks its changes. Returns the partitions that need
@@ -58,7 +59,7 @@ fn partition_changed(
     before: Option<PartitionState>,
     unclean_allowed: bool,
 ) -> Check {
-    let log = ledger.log(LogId::Partition(TopicPartition { topic, partition }));
+    let log = ledger.partition(TopicPartition { topic, partition });
     let (Some(before), Some(after)) = (before, ledger.image.partition(topic, partition).cloned()) else {
         return Ok(());
     };
@@ -114,11 +115,7 @@ fn note(change: &Change, brokers: &mut BTreeSet<NodeId>) {
         Change::Broker(broker) => {
             brokers.insert(*broker);
         }
-        Change::Several(changes) => {
-            for change in changes {
-                note(change, brokers);
-            }
-        }
+        Change::Several(changes) => changes.iter().for_each(|change| note(change, brokers)),
         _ => {}
     }
 }
@@ -132,11 +129,8 @@ fn broker_epoch(ledger: &Ledger, record: &MetadataRecord) -> Check {
     if record.broker_epoch > known || again && record.broker_epoch == known {
         return Ok(());
     }
-    Err(Violation::new(
-        Invariant::Controller,
-        format!("{} registers with broker epoch {}", record.broker, record.broker_epoch),
-        format!("an epoch above its previous one, {known}"),
-    ))
+    let found = format!("{} registers with broker epoch {}", record.broker, record.broker_epoch);
+    Invariant::Controller.fails(found, format!("an epoch above its previous one, {known}"))
 }
 
 /// Records the changed partitions in the ledger, and checks their state after the batch.
@@ -147,7 +141,7 @@ fn settle(
 ) -> Result<Vec<LogIndex>, Violation> {
     let mut changed = Vec::new();
     for (topic, partition) in partitions {
-        let log = ledger.log(LogId::Partition(TopicPartition { topic, partition }));
+        let log = ledger.partition(TopicPartition { topic, partition });
         let state = ledger.image.partition(topic, partition).cloned();
         let (isr, elr) = state.as_ref().map_or((0, 0), |s| (ledger.set(&s.isr), ledger.set(&s.elr)));
         let is_new = ledger.logs[log].state.is_none();
@@ -158,17 +152,12 @@ fn settle(
             ledger.placed(log);
         }
     }
-    for &broker in brokers {
-        if let Some(node) = ledger.node(broker) {
-            let concerned = |log: &LogIndex| {
-                let book = &ledger.logs[*log];
-                book.state.is_some()
-                    && ((book.isr | book.elr) >> node & 1 == 1
-                        || book.crashed.iter().any(|one| one.node == node))
-            };
-            let logs: Vec<LogIndex> = (1..ledger.logs.len()).filter(concerned).collect();
-            changed.extend(logs);
-        }
+    for node in brokers.iter().filter_map(|&broker| ledger.node(broker)) {
+        changed.extend(ledger.partitions().filter(|&log| {
+            let book = &ledger.logs[log];
+            let is_eligible = (book.isr | book.elr) >> node & 1 == 1;
+            book.state.is_some() && (is_eligible || book.crashed.iter().any(|one| one.node == node))
+        }));
     }
     changed.sort_unstable();
     changed.dedup();
@@ -187,20 +176,11 @@ fn epochs(ledger: &Ledger, log: LogIndex, before: &PartitionState, after: &Parti
     if right {
         return Ok(());
     }
-    Err(Violation::new(
-        Invariant::Controller,
-        format!(
-            "{} goes to leader {:?}, leader epoch {}, partition epoch {}",
-            ledger.name(log),
-            after.leader,
-            after.leader_epoch,
-            after.partition_epoch
-        ),
-        format!(
-            "epochs that increase from leader {:?}, leader epoch {}, partition epoch {}",
-            before.leader, before.leader_epoch, before.partition_epoch
-        ),
-    ))
+    let text = |PartitionState { leader, leader_epoch, partition_epoch, .. }: &PartitionState| {
+        format!("leader {leader:?}, leader epoch {leader_epoch}, partition epoch {partition_epoch}")
+    };
+    let found = format!("{} goes to {}", ledger.name(log), text(after));
+    Invariant::Controller.fails(found, format!("epochs that increase from {}", text(before)))
 }
 
 /// A crashed replica counts as healthy again once it has left the ISR and rejoined. Without eligible leader

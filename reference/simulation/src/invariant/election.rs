@@ -3,9 +3,9 @@
 
 use highwater_core::partition::{LeaderRecovery, PartitionState};
 
-use super::Check;
+use crate::Invariant;
 use crate::ledger::{Ledger, LogIndex, members};
-use crate::{Invariant, Violation};
+use crate::violation::Check;
 
 /// Whether a partition change elects a leader that may lack records.
 pub(super) fn is_unclean(before: &PartitionState, after: &PartitionState) -> bool {
@@ -25,37 +25,26 @@ pub(super) fn elected(
     if ledger.logs[log].tainted.is_some() {
         return Ok(());
     }
-    Err(Violation::new(
-        Invariant::Election,
-        format!(
-            "{:?} is elected leader of {} in epoch {}",
-            after.leader,
-            ledger.name(log),
-            after.leader_epoch
-        ),
-        format!("a member of the ISR {:?} or the ELR {:?}", before.isr, before.elr),
-    ))
+    let (leader, name, epoch) = (after.leader, ledger.name(log), after.leader_epoch);
+    let expected = format!("a member of the ISR {:?} or the ELR {:?}", before.isr, before.elr);
+    Invariant::Election.fails(format!("{leader:?} is elected leader of {name} in epoch {epoch}"), expected)
 }
 
 /// Checks a partition's state after a metadata batch.
 pub(super) fn changed(ledger: &Ledger, log: LogIndex) -> Check {
     let Some(after) = &ledger.logs[log].state else { return Ok(()) };
-    let wrong = |found: String, expected: String| Err(Violation::new(Invariant::Election, found, expected));
     let fenced = |node: usize| ledger.image.broker(ledger.ids[node]).is_none_or(|broker| broker.fenced);
     if let Some(leader) = after.leader
         && (ledger.node(leader).is_none_or(fenced) || !after.isr.contains(&leader))
     {
-        return wrong(
-            format!("{leader} leads {} with ISR {:?}", ledger.name(log), after.isr),
-            "an unfenced leader that is in the ISR".to_owned(),
-        );
+        let found = format!("{leader} leads {} with ISR {:?}", ledger.name(log), after.isr);
+        return Invariant::Election.fails(found, "an unfenced leader that is in the ISR");
     }
     // Without eligible leader replicas, the last member stays even if it is fenced.
-    let outside = members(ledger.logs[log].isr).find(|&node| fenced(node));
-    match outside {
-        Some(node) if ledger.elr || after.isr.len() > 1 => wrong(
+    match members(ledger.logs[log].isr).find(|&node| fenced(node)) {
+        Some(node) if ledger.elr || after.isr.len() > 1 => Invariant::Election.fails(
             format!("{} is fenced and in the ISR {:?} of {}", ledger.ids[node], after.isr, ledger.name(log)),
-            "no fenced broker in an ISR".to_owned(),
+            "no fenced broker in an ISR",
         ),
         _ => Ok(()),
     }

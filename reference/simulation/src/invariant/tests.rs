@@ -3,17 +3,18 @@
 use highwater_core::controller::{PartitionRecord, RegisterBrokerRecord, TopicRecord};
 use highwater_core::partition::{LeaderRecovery, PartitionState};
 use highwater_core::{Epoch, NodeId, Offset, Uuid};
-use highwater_node::message::{LogId, TopicPartition};
+use highwater_node::message::TopicPartition;
 
 use super::*;
-use crate::Invariant;
-use crate::ledger::{Batch, Crashed, Loss};
+use crate::ledger::{Batch, Crashed, Ledger, LogIndex, Loss, METADATA};
+use crate::violation::Check;
+use crate::{Invariant, Violation};
 
 /// Three voters that hold one partition, all of them in its ISR.
 fn ledger() -> (Ledger, LogIndex) {
     let ids = vec![NodeId(1), NodeId(2), NodeId(3)];
     let mut ledger = Ledger::new(ids.clone(), 0b111, 2, true);
-    let log = ledger.log(LogId::Partition(TopicPartition { topic: Uuid(7), partition: 0 }));
+    let log = ledger.partition(TopicPartition { topic: Uuid(7), partition: 0 });
     for node in 0..3 {
         ledger.nodes[node].up = true;
         ledger.replica_mut(node, METADATA);
@@ -66,20 +67,22 @@ fn lead(ledger: &mut Ledger, node: usize, log: LogIndex, epoch: Epoch) -> Check 
     leads(ledger, node, log)
 }
 
-fn commit(
-    ledger: &mut Ledger,
-    node: usize,
-    log: LogIndex,
-    high_watermark: Offset,
-) -> Result<bool, Violation> {
+fn commit(ledger: &mut Ledger, node: usize, log: LogIndex, end: Offset) -> Result<bool, Violation> {
     let before = ledger.replica_mut(node, log).high_watermark;
-    ledger.replica_mut(node, log).high_watermark = high_watermark;
+    ledger.replica_mut(node, log).high_watermark = end;
     high_watermark_moved(ledger, node, log, before)
 }
 
 fn flush(ledger: &mut Ledger, node: usize, log: LogIndex) {
     let replica = ledger.replica_mut(node, log);
     replica.flushed = replica.shadow.end();
+}
+
+/// A [`ledger`] in which n1 has appended a record to the partition.
+fn with_record() -> (Ledger, LogIndex) {
+    let (mut ledger, log) = ledger();
+    append(&mut ledger, 0, log, 0, 1, 5).expect("a record");
+    (ledger, log)
 }
 
 fn broken(check: Result<impl std::fmt::Debug, Violation>) -> Invariant {
@@ -98,16 +101,14 @@ fn two_leaders_in_an_epoch_break_election_safety() {
 
 #[test]
 fn other_record_at_an_offset_and_epoch_breaks_uniqueness() {
-    let (mut ledger, log) = ledger();
-    append(&mut ledger, 0, log, 0, 1, 5).expect("the first");
+    let (mut ledger, log) = with_record();
     append(&mut ledger, 1, log, 0, 1, 5).expect("its copy");
     assert_eq!(broken(append(&mut ledger, 2, log, 0, 1, 6)), Invariant::Uniqueness);
 }
 
 #[test]
 fn same_record_after_other_records_breaks_log_matching() {
-    let (mut ledger, log) = ledger();
-    append(&mut ledger, 0, log, 0, 1, 5).expect("first");
+    let (mut ledger, log) = with_record();
     append(&mut ledger, 0, log, 1, 2, 6).expect("second");
     append(&mut ledger, 1, log, 0, 0, 5).expect("another first");
     assert_eq!(broken(append(&mut ledger, 1, log, 1, 2, 6)), Invariant::LogMatching);
@@ -115,8 +116,7 @@ fn same_record_after_other_records_breaks_log_matching() {
 
 #[test]
 fn leader_that_cuts_its_log_breaks_append_only() {
-    let (mut ledger, log) = ledger();
-    append(&mut ledger, 0, log, 0, 1, 5).expect("a record");
+    let (mut ledger, log) = with_record();
     lead(&mut ledger, 0, log, 1).expect("leads");
     assert_eq!(broken(truncating(&ledger, 0, log, 0, true)), Invariant::AppendOnly);
     truncating(&ledger, 0, log, 0, false).expect("who leads no more may cut");
@@ -148,8 +148,7 @@ fn commit_without_a_majority_on_disk_breaks_the_certificate() {
 
 #[test]
 fn high_watermark_over_another_record_breaks_state_machine_safety() {
-    let (mut ledger, log) = ledger();
-    append(&mut ledger, 0, log, 0, 1, 5).expect("a record");
+    let (mut ledger, log) = with_record();
     append(&mut ledger, 1, log, 0, 2, 6).expect("another");
     commit(&mut ledger, 0, log, 1).expect("the first to say so");
     assert_eq!(broken(commit(&mut ledger, 1, log, 1)), Invariant::StateMachineSafety);
@@ -157,8 +156,7 @@ fn high_watermark_over_another_record_breaks_state_machine_safety() {
 
 #[test]
 fn cut_below_the_own_high_watermark_breaks_state_machine_safety() {
-    let (mut ledger, log) = ledger();
-    append(&mut ledger, 0, log, 0, 1, 5).expect("a record");
+    let (mut ledger, log) = with_record();
     append(&mut ledger, 0, log, 1, 1, 6).expect("a record");
     commit(&mut ledger, 0, log, 1).expect("committed");
     truncating(&ledger, 0, log, 1, false).expect("above");
@@ -202,8 +200,7 @@ fn isr_beyond_what_its_leader_counts_breaks_the_superset() {
 
 #[test]
 fn acknowledgement_above_the_high_watermark_breaks_durability() {
-    let (mut ledger, log) = ledger();
-    append(&mut ledger, 0, log, 0, 1, 5).expect("a record");
+    let (mut ledger, log) = with_record();
     assert_eq!(broken(acknowledged(&mut ledger, 0, log, 0)), Invariant::Durability);
     commit(&mut ledger, 0, log, 1).expect("committed");
     acknowledged(&mut ledger, 0, log, 0).expect("below it");
@@ -212,8 +209,7 @@ fn acknowledgement_above_the_high_watermark_breaks_durability() {
 
 #[test]
 fn new_leader_without_an_acknowledged_record_breaks_durability() {
-    let (mut ledger, log) = ledger();
-    append(&mut ledger, 0, log, 0, 1, 5).expect("a record");
+    let (mut ledger, log) = with_record();
     commit(&mut ledger, 0, log, 1).expect("committed");
     acknowledged(&mut ledger, 0, log, 0).expect("acknowledged");
     ledger.nodes[0].up = false;
@@ -226,8 +222,7 @@ fn new_leader_without_an_acknowledged_record_breaks_durability() {
 
 #[test]
 fn acknowledged_record_that_no_candidate_has_breaks_durability() {
-    let (mut ledger, log) = ledger();
-    append(&mut ledger, 0, log, 0, 1, 5).expect("a record");
+    let (mut ledger, log) = with_record();
     commit(&mut ledger, 0, log, 1).expect("committed");
     acknowledged(&mut ledger, 0, log, 0).expect("acknowledged");
     (ledger.nodes[1].up, ledger.logs[log].isr) = (false, 0b010);
@@ -241,8 +236,7 @@ fn acknowledged_record_that_no_candidate_has_breaks_durability() {
 
 #[test]
 fn read_of_what_is_not_committed_breaks_read_stability() {
-    let (mut ledger, log) = ledger();
-    append(&mut ledger, 0, log, 0, 1, 5).expect("a record");
+    let (mut ledger, log) = with_record();
     let batch = |digest: u64| Batch { base: 0, end: 1, epoch: 1, digest };
     assert_eq!(broken(read(&mut ledger, 0, log, batch(5))), Invariant::ReadStability);
     commit(&mut ledger, 0, log, 1).expect("committed");
@@ -295,9 +289,8 @@ fn replica_placed_on_a_disk_lost_since_counts_as_lost() {
 
 #[test]
 fn last_leader_taints_only_if_it_lost_what_was_committed() {
-    let (mut ledger, log) = ledger();
+    let (mut ledger, log) = with_record();
     let was = ledger.logs[log].state.clone().expect("a partition");
-    append(&mut ledger, 0, log, 0, 1, 5).expect("a record");
     commit(&mut ledger, 0, log, 1).expect("committed");
     assert!(!ledger.is_forsaken(log, &was));
     for node in 0..3 {

@@ -5,13 +5,16 @@
 
 mod shadow;
 
-pub(crate) use shadow::{Batch, Held, Shadow, told};
+pub(crate) use shadow::{Batch, Held, Shadow};
+
+use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bytes::Bytes;
 use highwater_core::controller::Image;
 use highwater_core::partition::PartitionState;
 use highwater_core::{Epoch, NodeId, Offset, Uuid};
-use highwater_node::message::LogId;
+use highwater_node::message::{LogId, TopicPartition};
 use rustc_hash::FxHashMap;
 
 /// A set of nodes, one bit per index.
@@ -24,12 +27,12 @@ pub(crate) type LogIndex = usize;
 pub(crate) const METADATA: LogIndex = 0;
 
 /// The global state of a world.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Ledger {
     pub(crate) ids: Vec<NodeId>,
     pub(crate) nodes: Vec<Member>,
     pub(crate) logs: Vec<LogBook>,
-    index: FxHashMap<LogId, LogIndex>,
+    index: FxHashMap<TopicPartition, LogIndex>,
     /// The committed metadata.
     pub(crate) image: Image,
     /// The voters of the metadata quorum.
@@ -71,9 +74,10 @@ pub(crate) struct Replica {
 }
 
 /// The state of a log across all its replicas.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct LogBook {
-    pub(crate) id: LogId,
+    /// `None` for the metadata log.
+    pub(crate) partition: Option<TopicPartition>,
     /// Every batch that any node ever held, by base offset and epoch.
     pub(crate) seen: FxHashMap<(Offset, Epoch), Held>,
     /// The bytes of the metadata log's uncommitted batches.
@@ -83,7 +87,7 @@ pub(crate) struct LogBook {
     /// Each committed end offset and the epoch of the leader that committed it, in commit order.
     pub(crate) commits: Vec<(Offset, Epoch)>,
     /// The leader of each epoch.
-    pub(crate) leaders: FxHashMap<Epoch, usize>,
+    pub(crate) leaders: BTreeMap<Epoch, usize>,
     /// The committed partition state. `None` for the metadata log and for deleted partitions.
     pub(crate) state: Option<PartitionState>,
     /// The topic's own `min.insync.replicas`, if set.
@@ -130,30 +134,28 @@ pub(crate) enum Loss {
 impl Ledger {
     pub(crate) fn new(ids: Vec<NodeId>, voters: NodeSet, min_isr: usize, elr: bool) -> Self {
         let nodes = ids.iter().map(|_| Member::default()).collect();
-        let mut ledger = Self {
-            ids,
-            nodes,
-            logs: Vec::new(),
-            index: FxHashMap::default(),
-            image: Image::default(),
-            voters,
-            wiped: 0,
-            min_isr,
-            elr,
-            forsaken: 0,
-        };
-        ledger.log(LogId::Metadata);
-        ledger
+        Self { ids, nodes, logs: vec![LogBook::default()], voters, min_isr, elr, ..Self::default() }
     }
 
     /// The index of a log, assigning one if needed.
     pub(crate) fn log(&mut self, id: LogId) -> LogIndex {
-        let next = self.logs.len();
-        let index = *self.index.entry(id).or_insert(next);
-        if index == next {
-            self.logs.push(LogBook::new(id));
+        match id {
+            LogId::Metadata => METADATA,
+            LogId::Partition(partition) => self.partition(partition),
         }
-        index
+    }
+
+    /// The index of a partition's log, assigning one if needed.
+    pub(crate) fn partition(&mut self, partition: TopicPartition) -> LogIndex {
+        *self.index.entry(partition).or_insert_with(|| {
+            self.logs.push(LogBook { partition: Some(partition), ..LogBook::default() });
+            self.logs.len() - 1
+        })
+    }
+
+    /// The logs of all partitions.
+    pub(crate) fn partitions(&self) -> Range<LogIndex> {
+        METADATA + 1..self.logs.len()
     }
 
     /// `min.insync.replicas` of a partition.
@@ -172,21 +174,19 @@ impl Ledger {
     }
 
     /// Formats a set of nodes for messages.
-    pub(crate) fn told(&self, set: NodeSet) -> String {
+    pub(crate) fn names(&self, set: NodeSet) -> String {
         let names: Vec<String> = members(set).map(|node| self.ids[node].to_string()).collect();
         format!("{{{}}}", names.join(","))
     }
 
     /// Formats a log's name for messages.
     pub(crate) fn name(&self, log: LogIndex) -> String {
-        match self.logs[log].id {
-            LogId::Metadata => "the metadata log".to_owned(),
-            LogId::Partition(partition) => {
-                let topic = self.image.topic(partition.topic);
-                let topic = topic
-                    .map_or_else(|| format!("topic {:032x}", partition.topic.0), |topic| topic.name.clone());
-                format!("{topic}-{}", partition.partition)
-            }
+        let Some(TopicPartition { topic, partition }) = self.logs[log].partition else {
+            return "the metadata log".to_owned();
+        };
+        match self.image.topic(topic) {
+            Some(topic) => format!("{}-{partition}", topic.name),
+            None => format!("topic {:032x}-{partition}", topic.0),
         }
     }
 
@@ -221,7 +221,7 @@ impl Ledger {
     /// committed after the loss, in which case the replica never existed. It still counts as lost, because
     /// the new disk may not lead (KIP-858).
     pub(crate) fn is_on_lost_disk(&self, node: usize, log: LogIndex) -> bool {
-        let LogId::Partition(partition) = self.logs[log].id else { return false };
+        let Some(partition) = self.logs[log].partition else { return false };
         let Some(placed) = self.image.registration(partition.topic, partition.partition) else {
             return false;
         };
@@ -256,6 +256,15 @@ impl Ledger {
         {
             let loss = if self.is_on_lost_disk(node, log) { Loss::Records } else { Loss::Nothing };
             self.crashed(node, log, loss);
+        }
+    }
+
+    /// Records a loss in every partition that a node is assigned to.
+    pub(crate) fn crashed_everywhere(&mut self, node: usize, loss: Loss) {
+        for log in self.partitions() {
+            if self.is_assigned(node, log) {
+                self.crashed(node, log, loss);
+            }
         }
     }
 
@@ -297,6 +306,11 @@ impl Ledger {
 }
 
 impl LogBook {
+    /// Whether it is a partition that exists and has had no allowed loss, so that all invariants apply.
+    pub(crate) fn is_intact_partition(&self) -> bool {
+        self.state.is_some() && self.tainted.is_none()
+    }
+
     /// How many replicas lost records in a crash, or may have, and are not back in the ISR.
     pub(crate) fn lossy(&self) -> usize {
         self.crashed.iter().filter(|crashed| crashed.loss > Loss::Nothing).count()
@@ -307,26 +321,6 @@ impl LogBook {
     /// (KIP-966).
     pub(crate) fn is_beyond(&self, min_isr: usize) -> bool {
         self.crashed.len() >= min_isr
-    }
-
-    fn new(id: LogId) -> Self {
-        Self {
-            id,
-            seen: FxHashMap::default(),
-            bytes: FxHashMap::default(),
-            committed: Shadow::default(),
-            commits: Vec::new(),
-            leaders: FxHashMap::default(),
-            state: None,
-            min_isr: None,
-            isr: 0,
-            elr: 0,
-            tainted: None,
-            trimmed: false,
-            crashed: Vec::new(),
-            acknowledged: 0,
-            read: 0,
-        }
     }
 }
 

@@ -1,5 +1,8 @@
 //! A log's batches without their bytes, so that two prefixes can be compared in constant time.
 
+use std::fmt;
+
+use highwater_core::batch::BatchHeader;
 use highwater_core::{Epoch, Offset};
 
 /// A batch of a log.
@@ -33,15 +36,10 @@ pub(crate) struct Shadow {
     held: Vec<Held>,
 }
 
-impl Held {
-    /// Chains this batch onto the digest `before`.
-    pub(crate) fn after(before: u64, batch: Batch) -> Self {
-        let mut chain = before;
-        for part in [batch.base as u64, u64::from(batch.epoch.unsigned_abs()), batch.digest] {
-            chain = (chain.rotate_left(23) ^ part).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-            chain ^= chain >> 29;
-        }
-        Self { batch, chain }
+impl Batch {
+    pub(crate) fn of(header: &BatchHeader) -> Self {
+        let digest = u64::from(header.checksum) | (header.size as u64) << 32;
+        Self { base: header.base_offset, end: header.end_offset(), epoch: header.leader_epoch, digest }
     }
 }
 
@@ -69,9 +67,13 @@ impl Shadow {
 
     /// Appends a batch.
     pub(crate) fn push(&mut self, batch: Batch) -> Held {
-        let held = Held::after(self.held.last().map_or(self.base, |held| held.chain), batch);
-        self.held.push(held);
-        held
+        let mut chain = self.held.last().map_or(self.base, |held| held.chain);
+        for part in [batch.base as u64, u64::from(batch.epoch.unsigned_abs()), batch.digest] {
+            chain = (chain.rotate_left(23) ^ part).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+            chain ^= chain >> 29;
+        }
+        self.held.push(Held { batch, chain });
+        Held { batch, chain }
     }
 
     /// Removes whole batches at and after `end`.
@@ -134,22 +136,20 @@ impl Shadow {
         let from = self.start.max(other.start);
         let mut mine = self.held.iter().filter(|held| held.batch.base >= from).map(|held| held.batch);
         let mut its = other.held.iter().filter(|held| held.batch.base >= from).map(|held| held.batch);
+        let text = |batch: Option<Batch>| batch.map_or("nothing more".to_owned(), |batch| batch.to_string());
         loop {
             match (mine.next(), its.next()) {
                 (Some(mine), Some(its)) if mine == its && mine.end < offset => {}
-                (mine, its) => return format!("{} against {}", told(mine), told(its)),
+                (mine, its) => return format!("{} against {}", text(mine), text(its)),
             }
         }
     }
 }
 
-/// Formats a batch for messages.
-pub(crate) fn told(batch: Option<Batch>) -> String {
-    match batch {
-        None => "nothing more".to_owned(),
-        Some(Batch { base, end, epoch, digest }) => {
-            format!("offsets {base} to {} of epoch {epoch} (content {:08x})", end - 1, digest as u32)
-        }
+impl fmt::Display for Batch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Batch { base, end, epoch, digest } = *self;
+        write!(f, "offsets {base} to {} of epoch {epoch} (content {:08x})", end - 1, digest as u32)
     }
 }
 

@@ -7,69 +7,42 @@ use highwater_core::Dice;
 use serde::{Deserialize, Serialize};
 
 use super::Wishes;
-use super::happening::{Fault, Happening, MischiefKind, Operation, Tail, What};
+use super::happening::{Fault, Happening, Operation, Tail, What};
 use super::rates::rates;
-use super::shape::{Disk, Limits, Network, NodeSetup, Rates, Shape, Timing, Topics, plenty};
-use crate::chance::{Draw, Purpose, dice, keyed};
+use super::shape::{Disk, Limits, Network, NodeSetup, Rates, Shape, Timing, Topics, bound_us, plenty};
+use crate::chance::{Draw, Purpose, keyed};
+use crate::named::named;
 
-/// The kind of a world.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Profile {
-    /// A whole cluster under all kinds of faults.
-    Mixed,
-    /// The metadata quorum under short cuts, loss and restarts around its elections.
-    Elections,
-    /// Partitions whose leaders move, stop, stall and restart.
-    Replicas,
-    /// One partition whose leader changes constantly, under short sessions and late messages.
-    Leaders,
-    /// Like `Leaders`, but any live replica may lead: data loss is allowed, but logs must still match.
-    Unclean,
-    /// A partition of few replicas whose brokers crash one at a time and lose their log tails.
-    Tails,
-    /// One partition whose follower fetches and ISR proposals are delayed past elections, or past a broker's whole
-    /// session and its next registration.
-    Stale,
-    /// One or two partitions whose leaders change, under idempotent producers that resend unacknowledged batches.
-    Retries,
-    /// Anything may fail, including disks; data loss is allowed.
-    Lossy,
-    /// No faults: no node is declared dead, and every request is answered promptly.
-    Calm,
+named! {
+    /// The kind of a world.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+    #[serde(rename_all = "kebab-case")]
+    pub enum Profile {
+        /// A whole cluster under all kinds of faults.
+        Mixed = "mixed",
+        /// The metadata quorum under short cuts, loss and restarts around its elections.
+        Elections = "elections",
+        /// Partitions whose leaders move, stop, stall and restart.
+        Replicas = "replicas",
+        /// One partition whose leader changes constantly, under short sessions and late messages.
+        Leaders = "leaders",
+        /// Like `Leaders`, but any live replica may lead: data loss is allowed, but logs must still match.
+        Unclean = "unclean",
+        /// A partition of few replicas whose brokers crash one at a time and lose their log tails.
+        Tails = "tails",
+        /// One partition whose follower fetches and ISR proposals are delayed past elections, or past a broker's whole
+        /// session and its next registration.
+        Stale = "stale",
+        /// One or two partitions whose leaders change, under idempotent producers that resend unacknowledged batches.
+        Retries = "retries",
+        /// Anything may fail, including disks; data loss is allowed.
+        Lossy = "lossy",
+        /// No faults: no node is declared dead, and every request is answered promptly.
+        Calm = "calm",
+    }
 }
 
 impl Profile {
-    /// All of them.
-    pub const ALL: [Profile; 10] = [
-        Profile::Mixed,
-        Profile::Elections,
-        Profile::Replicas,
-        Profile::Leaders,
-        Profile::Unclean,
-        Profile::Tails,
-        Profile::Stale,
-        Profile::Retries,
-        Profile::Lossy,
-        Profile::Calm,
-    ];
-
-    /// Its name in reports.
-    pub fn name(self) -> &'static str {
-        match self {
-            Profile::Mixed => "mixed",
-            Profile::Elections => "elections",
-            Profile::Replicas => "replicas",
-            Profile::Leaders => "leaders",
-            Profile::Unclean => "unclean",
-            Profile::Tails => "tails",
-            Profile::Stale => "stale",
-            Profile::Retries => "retries",
-            Profile::Lossy => "lossy",
-            Profile::Calm => "calm",
-        }
-    }
-
     /// Looks up a profile by name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|profile| profile.name() == name)
@@ -106,7 +79,7 @@ const ANSWER_US: u64 = 40_000;
 
 /// Draws the world for a seed.
 pub(super) fn shape(seed: u64, wishes: &Wishes) -> Shape {
-    let mut dice = dice(seed, Purpose::Shape);
+    let mut dice = keyed(seed, Purpose::Shape, 0, 0);
     let drawn = match dice.below(100) {
         0..35 => Profile::Mixed,
         35 => Profile::Calm,
@@ -178,9 +151,8 @@ fn nodes(dice: &mut Dice, profile: Profile, count: Option<u8>) -> Vec<NodeSetup>
 
 fn topics(dice: &mut Dice, profile: Profile, brokers: u64) -> Topics {
     let replicas = brokers.min(match profile {
-        Profile::Tails => dice.between(2, 3),
+        Profile::Tails | Profile::Unclean => dice.between(2, 3),
         Profile::Replicas | Profile::Leaders | Profile::Stale | Profile::Retries => 3,
-        Profile::Unclean => dice.between(2, 3),
         _ => dice.between(1, 3),
     });
     let min_isr = match replicas {
@@ -271,52 +243,6 @@ fn patient(dice: &mut Dice, drawn: Timing) -> Timing {
     }
 }
 
-/// The kind of a message, as far as it affects which faults apply.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Subject {
-    /// A follower's fetch from its leader.
-    Fetch,
-    /// A leader's request to the controller for an ISR change.
-    Alter,
-    /// Anything else.
-    Other,
-}
-
-/// Draws a message's fault, if any: a general one, or one specific to its subject.
-pub(crate) fn draw_mischief(dice: &mut Dice, rates: &Rates, subject: Subject) -> Option<MischiefKind> {
-    draw_any(dice, rates).or_else(|| {
-        let (permille, ms_max) = match subject {
-            Subject::Fetch => (rates.late_fetch_permille, rates.late_fetch_ms_max),
-            Subject::Alter => (rates.late_alter_permille, rates.late_alter_ms_max),
-            Subject::Other => return None,
-        };
-        dice.permille(permille).then(|| MischiefKind::Late { by_us: dice.below(ms_max.max(1) * 1000) })
-    })
-}
-
-fn draw_any(dice: &mut Dice, rates: &Rates) -> Option<MischiefKind> {
-    let total = rates.lost_permille + rates.broken_permille + rates.twice_permille + rates.late_permille;
-    let mut at = dice.below(1000) as u32;
-    if at >= total {
-        return None;
-    }
-    let mut within = |rate: u32| {
-        let hit = at < rate;
-        at = at.saturating_sub(rate);
-        hit
-    };
-    let late = rates.late_ms_max.max(1) * 1000;
-    Some(if within(rates.lost_permille) {
-        MischiefKind::Lost
-    } else if within(rates.broken_permille) {
-        MischiefKind::Broken
-    } else if within(rates.twice_permille) {
-        MischiefKind::Twice { later_us: dice.below(late) }
-    } else {
-        MischiefKind::Late { by_us: dice.below(late) }
-    })
-}
-
 /// An endless stream of faults and operations in time order, at the shape's rates. Each kind has its own RNG.
 #[derive(Debug)]
 pub(crate) struct Drawing {
@@ -397,72 +323,56 @@ impl Drawing {
                 stream
             })
             .collect();
-        let nodes: Vec<i32> = shape.nodes.iter().map(|node| node.id).collect();
-        Self { streams, nodes, brokers: shape.brokers().collect(), rates }
+        let nodes = shape.nodes.iter().map(|node| node.id).collect();
+        let brokers = shape.nodes.iter().filter(|node| node.broker).map(|node| node.id).collect();
+        Self { streams, nodes, brokers, rates }
     }
 
     fn what(&self, kind: Kind, dice: &mut Dice) -> What {
         let rates = &self.rates;
         let node = *dice.one_of(&self.nodes);
         let broker = if self.brokers.is_empty() { node } else { *dice.one_of(&self.brokers) };
-        let down_us = dice.below(rates.down_ms_max.max(1) * 1000);
+        let down_us = dice.below(bound_us(rates.down_ms_max));
         let name = |dice: &mut Dice| dice.below(NAMES) as u32;
-        let operation = |client: u32, wants: Operation| What::Operation { client, wants };
-        What::Fault(match kind {
+        // The client for admin operations is numbered after all the others.
+        let admin = |wants: Operation| What::Operation { client: rates.clients, wants };
+        match kind {
             Kind::Cut | Kind::OneWayCut => {
                 let (from, to) = self.sides(dice);
-                let for_us = dice.below(rates.cut_ms_max.max(1) * 1000);
-                Fault::Cut { from, to, both_ways: kind == Kind::Cut, for_us }
+                let for_us = dice.below(bound_us(rates.cut_ms_max));
+                What::Fault(Fault::Cut { from, to, both_ways: kind == Kind::Cut, for_us })
             }
-            Kind::Crash => Fault::Crash { node, tail: Tail::Kept, down_us },
-            Kind::PowerLoss => Fault::Crash { node, tail: Tail::Lost, down_us },
-            Kind::ShutDown => Fault::ShutDown { node, down_us },
-            Kind::Pause => Fault::Pause { node, for_us: dice.below(rates.pause_ms_max.max(1) * 1000) },
-            Kind::Jump => Fault::Jump { node, by_us: dice.below(rates.jump_ms_max.max(1) * 1000) },
-            Kind::DiskFull => Fault::DiskFull { node: broker, for_us: down_us },
-            Kind::FlushFails => Fault::FlushFails { node, down_us },
-            Kind::ReadFails => Fault::ReadFails { node, down_us },
-            Kind::Wipe => Fault::Wipe { node, down_us },
+            Kind::Crash => What::Fault(Fault::Crash { node, tail: Tail::Kept, down_us }),
+            Kind::PowerLoss => What::Fault(Fault::Crash { node, tail: Tail::Lost, down_us }),
+            Kind::ShutDown => What::Fault(Fault::ShutDown { node, down_us }),
+            Kind::Pause => {
+                What::Fault(Fault::Pause { node, for_us: dice.below(bound_us(rates.pause_ms_max)) })
+            }
+            Kind::Jump => What::Fault(Fault::Jump { node, by_us: dice.below(bound_us(rates.jump_ms_max)) }),
+            Kind::DiskFull => What::Fault(Fault::DiskFull { node: broker, for_us: down_us }),
+            Kind::FlushFails => What::Fault(Fault::FlushFails { node, down_us }),
+            Kind::ReadFails => What::Fault(Fault::ReadFails { node, down_us }),
+            Kind::Wipe => What::Fault(Fault::Wipe { node, down_us }),
             Kind::Produce(client) => {
-                let weak = dice.permille(rates.weak_acks_permille);
-                let acks = if !weak { -1 } else { *dice.one_of(&[1, 1, 0]) };
-                let partition = name(dice);
-                return operation(
-                    client,
-                    Operation::Produce { partition, acks, records: dice.between(1, 4) as u32 },
-                );
+                let acks =
+                    if dice.permille(rates.weak_acks_permille) { *dice.one_of(&[1, 1, 0]) } else { -1 };
+                let (partition, records) = (name(dice), dice.between(1, 4) as u32);
+                What::Operation { client, wants: Operation::Produce { partition, acks, records } }
             }
             Kind::Consume(client) => {
-                let partition = name(dice);
-                return operation(client, Operation::Consume { partition, from_start: dice.permille(100) });
+                let wants = Operation::Consume { partition: name(dice), from_start: dice.permille(100) };
+                What::Operation { client, wants }
             }
-            Kind::CreateTopic => {
-                return operation(
-                    self.administrator(),
-                    Operation::CreateTopic { partitions: dice.between(1, 2) as u32 },
-                );
-            }
-            Kind::DeleteTopic => {
-                return operation(self.administrator(), Operation::DeleteTopic { topic: name(dice) });
-            }
-            Kind::GrowTopic => {
-                return operation(self.administrator(), Operation::GrowTopic { topic: name(dice) });
-            }
-            Kind::Elect | Kind::Unclean => {
-                let wants = Operation::Elect { partition: name(dice), unclean: kind == Kind::Unclean };
-                return operation(self.administrator(), wants);
-            }
-            Kind::Configure => {
-                let topic = name(dice);
-                let wants = Operation::Configure { topic, retention_ms: dice.between(1, 1 << 40) << 20 };
-                return operation(self.administrator(), wants);
-            }
-        })
-    }
-
-    /// The client for admin operations, numbered after all the others.
-    fn administrator(&self) -> u32 {
-        self.rates.clients
+            Kind::CreateTopic => admin(Operation::CreateTopic { partitions: dice.between(1, 2) as u32 }),
+            Kind::DeleteTopic => admin(Operation::DeleteTopic { topic: name(dice) }),
+            Kind::GrowTopic => admin(Operation::GrowTopic { topic: name(dice) }),
+            Kind::Elect => admin(Operation::Elect { partition: name(dice), unclean: false }),
+            Kind::Unclean => admin(Operation::Elect { partition: name(dice), unclean: true }),
+            Kind::Configure => admin(Operation::Configure {
+                topic: name(dice),
+                retention_ms: dice.between(1, 1 << 40) << 20,
+            }),
+        }
     }
 
     /// Picks the two sides of a cut: usually one node against the rest, otherwise any split.
@@ -472,13 +382,9 @@ impl Drawing {
         let pair = dice.permille(400);
         let other = *dice.one_of(&self.nodes);
         let mask = dice.roll();
-        let inside = |index: usize, node: i32| {
-            if alone || pair { node == chosen } else { node == chosen || mask >> index & 1 == 1 }
-        };
-        let mut from = Vec::new();
-        let mut to = Vec::new();
+        let (mut from, mut to) = (Vec::new(), Vec::new());
         for (index, &node) in self.nodes.iter().enumerate() {
-            if inside(index, node) {
+            if node == chosen || !alone && !pair && mask >> index & 1 == 1 {
                 from.push(node);
             } else if alone || !pair || node == other {
                 to.push(node);

@@ -1,6 +1,9 @@
 //! External events in a world: faults, client operations and message faults.
 
+use highwater_lab::network;
 use serde::{Deserialize, Serialize};
+
+use crate::named::named;
 
 /// A fault or operation, and when it happens.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -217,92 +220,62 @@ impl Fault {
     }
 }
 
-/// The kinds of fault, including message faults.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[repr(usize)]
-pub enum FaultKind {
-    /// A symmetric cut.
-    Cut,
-    /// A one-way cut.
-    OneWayCut,
-    /// A process crash.
-    Crash,
-    /// A machine crash, which loses unflushed writes.
-    PowerLoss,
-    /// A clean shutdown.
-    ShutDown,
-    /// A pause.
-    Pause,
-    /// A clock jump.
-    Jump,
-    /// A full disk.
-    DiskFull,
-    /// A failed flush.
-    FlushFails,
-    /// A failed read.
-    ReadFails,
-    /// A lost disk.
-    Wipe,
-    /// A lost message.
-    Lost,
-    /// A broken connection.
-    Broken,
-    /// A duplicated message.
-    Twice,
-    /// A delayed message.
-    Late,
-}
-
-impl FaultKind {
-    /// All kinds, in order.
-    pub const ALL: [FaultKind; 15] = [
-        FaultKind::Cut,
-        FaultKind::OneWayCut,
-        FaultKind::Crash,
-        FaultKind::PowerLoss,
-        FaultKind::ShutDown,
-        FaultKind::Pause,
-        FaultKind::Jump,
-        FaultKind::DiskFull,
-        FaultKind::FlushFails,
-        FaultKind::ReadFails,
-        FaultKind::Wipe,
-        FaultKind::Lost,
-        FaultKind::Broken,
-        FaultKind::Twice,
-        FaultKind::Late,
-    ];
-
-    /// Its name in reports.
-    pub fn name(self) -> &'static str {
-        match self {
-            FaultKind::Cut => "cut",
-            FaultKind::OneWayCut => "one-way cut",
-            FaultKind::Crash => "crash",
-            FaultKind::PowerLoss => "power loss",
-            FaultKind::ShutDown => "shutdown",
-            FaultKind::Pause => "pause",
-            FaultKind::Jump => "clock jump",
-            FaultKind::DiskFull => "disk full",
-            FaultKind::FlushFails => "failed flush",
-            FaultKind::ReadFails => "failed read",
-            FaultKind::Wipe => "lost disk",
-            FaultKind::Lost => "lost message",
-            FaultKind::Broken => "broken connection",
-            FaultKind::Twice => "doubled message",
-            FaultKind::Late => "late message",
-        }
+named! {
+    /// The kinds of fault, including message faults.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    #[repr(usize)]
+    pub enum FaultKind {
+        /// A symmetric cut.
+        Cut = "cut",
+        /// A one-way cut.
+        OneWayCut = "one-way cut",
+        /// A process crash.
+        Crash = "crash",
+        /// A machine crash, which loses unflushed writes.
+        PowerLoss = "power loss",
+        /// A clean shutdown.
+        ShutDown = "shutdown",
+        /// A pause.
+        Pause = "pause",
+        /// A clock jump.
+        Jump = "clock jump",
+        /// A full disk.
+        DiskFull = "disk full",
+        /// A failed flush.
+        FlushFails = "failed flush",
+        /// A failed read.
+        ReadFails = "failed read",
+        /// A lost disk.
+        Wipe = "lost disk",
+        /// A lost message.
+        Lost = "lost message",
+        /// A broken connection.
+        Broken = "broken connection",
+        /// A duplicated message.
+        Twice = "doubled message",
+        /// A delayed message.
+        Late = "late message",
     }
 }
 
 impl MischiefKind {
-    /// Its kind, for coverage.
-    pub(crate) fn kind(self) -> FaultKind {
+    /// A fault of the lab's network, as a scenario stores it.
+    pub(crate) fn of(fault: network::Fault) -> Self {
+        match fault {
+            network::Fault::Lost => Self::Lost,
+            network::Fault::Broken => Self::Broken,
+            network::Fault::Twice(later_us) => Self::Twice { later_us },
+            network::Fault::Late(by_us) => Self::Late { by_us },
+        }
+    }
+
+    /// The fault for the lab's network, and its kind for coverage.
+    pub(crate) fn fault(self) -> (network::Fault, FaultKind) {
         match self {
-            MischiefKind::Lost => FaultKind::Lost,
-            MischiefKind::Broken => FaultKind::Broken,
-            MischiefKind::Twice { .. } => FaultKind::Twice,
-            MischiefKind::Late { .. } => FaultKind::Late,
+            Self::Lost => (network::Fault::Lost, FaultKind::Lost),
+            Self::Broken => (network::Fault::Broken, FaultKind::Broken),
+            Self::Twice { later_us } => (network::Fault::Twice(later_us), FaultKind::Twice),
+            Self::Late { by_us } => (network::Fault::Late(by_us), FaultKind::Late),
         }
     }
 }

@@ -9,9 +9,10 @@ mod happening;
 mod rates;
 mod shape;
 
+pub(crate) use draw::Drawing;
 pub use draw::Profile;
-pub(crate) use draw::{Drawing, Subject, draw_mischief};
 pub use happening::{Fault, FaultKind, Happening, Mischief, MischiefKind, Operation, Tail, What};
+pub(crate) use shape::bound_us;
 pub use shape::{Disk, Limits, Network, NodeSetup, Rates, Shape, Timing, Topics};
 
 use serde::{Deserialize, Serialize};
@@ -67,6 +68,11 @@ impl Scenario {
     pub fn from_seed(seed: u64, wishes: &Wishes) -> Self {
         let shape = draw::shape(seed, wishes);
         Self { version: SCENARIO_VERSION, seed, flaw: wishes.flaw.clone(), shape, script: None }
+    }
+
+    /// The same world with these events.
+    pub(crate) fn with_script(&self, script: Script) -> Self {
+        Self { script: Some(script), shape: self.shape.clone(), flaw: self.flaw.clone(), ..*self }
     }
 
     /// Parses the output of [`Scenario::to_json`].

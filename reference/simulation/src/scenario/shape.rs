@@ -186,7 +186,63 @@ pub struct Rates {
     pub configure_every_ms: u64,
 }
 
+/// The bound for drawing a duration of up to `ms_max` milliseconds, in microseconds.
+pub(crate) fn bound_us(ms_max: u64) -> u64 {
+    ms_max.max(1) * 1000
+}
+
 impl Shape {
+    /// An endless world without topics, clients or faults. Each node is given as (id, broker, controller). The timeouts are Kafka's defaults,
+    /// but shorter for clients.
+    pub(crate) fn plain(profile: &str, nodes: impl Iterator<Item = (i32, bool, bool)>) -> Self {
+        let node = |(id, broker, controller)| NodeSetup {
+            id,
+            broker,
+            controller,
+            clock_offset_us: 0,
+            clock_drift_ppm: 0,
+        };
+        Self {
+            profile: profile.to_owned(),
+            nodes: nodes.map(node).collect(),
+            timing: Timing {
+                quorum_election_timeout: 1_000,
+                quorum_fetch_timeout: 2_000,
+                quorum_election_backoff_max: 1_000,
+                quorum_request_timeout: 2_000,
+                quorum_retry_backoff: 20,
+                quorum_fetch_wait_max: 500,
+                quorum_pre_vote: true,
+                broker_session_timeout: 9_000,
+                broker_heartbeat_interval: 2_000,
+                controller_request_timeout: 30_000,
+                controlled_shutdown_timeout: 300_000,
+                replica_lag_time_max: 30_000,
+                replica_fetch_wait_max: 500,
+                replica_fetch_backoff: 1_000,
+                replica_socket_timeout: 30_000,
+                high_watermark_checkpoint_interval: 5_000,
+                client_timeout: 1_000,
+                metadata_snapshot_bytes: 20 << 20,
+                quorum_fetch_max_bytes: plenty(),
+            },
+            topics: Topics {
+                count: 0,
+                partitions: 1,
+                replication_factor: 1,
+                min_insync_replicas: 1,
+                unclean: false,
+                eligible_leader_replicas: true,
+                flush_every: None,
+            },
+            network: Network { delay_us_min: 100, delay_us_max: 2_000 },
+            disk: Disk { flush_us_min: 100, flush_us_max: 2_000 },
+            limits: Limits { steps: u64::MAX, time_us: None, settle_us: 0, answer_us: None },
+            loss_is_legal: false,
+            rates: Rates::default(),
+        }
+    }
+
     /// Rejects an impossible world.
     pub(crate) fn admit(&self) -> Result<(), String> {
         let mut ids: Vec<i32> = self.nodes.iter().map(|node| node.id).collect();
@@ -211,10 +267,5 @@ impl Shape {
             return Err("disk: flush_us_min is above flush_us_max".to_owned());
         }
         Ok(())
-    }
-
-    /// The brokers' ids.
-    pub(crate) fn brokers(&self) -> impl Iterator<Item = i32> + '_ {
-        self.nodes.iter().filter(|node| node.broker).map(|node| node.id)
     }
 }

@@ -8,25 +8,25 @@ impl Stage {
     /// Holds the next message of this kind from one node to another, until it is delivered or dropped.
     pub fn hold(&mut self, letter: Letter, from: i32, to: i32) {
         if let Some(way) = self.way(letter, from, to) {
-            self.world.hold(way);
+            self.world.holds.hold_next(way);
         }
     }
 
     /// Holds a copy of the next message of this kind that arrives from one node at another.
     pub fn copy(&mut self, letter: Letter, from: i32, to: i32) {
         if let Some(way) = self.way(letter, from, to) {
-            self.world.copy(way);
+            self.world.holds.copy_next(way);
         }
     }
 
     /// The number of such messages that are held.
     pub fn kept(&self, letter: Letter, from: i32, to: i32) -> usize {
-        self.way(letter, from, to).map_or(0, |way| self.world.kept(way))
+        self.way(letter, from, to).map_or(0, |way| self.world.holds.count(&way))
     }
 
     /// Drops the oldest such held message. Returns whether there was one.
     pub fn lose(&mut self, letter: Letter, from: i32, to: i32) -> bool {
-        self.way(letter, from, to).is_some_and(|way| self.world.lose(way))
+        self.way(letter, from, to).and_then(|way| self.world.holds.release(&way)).is_some()
     }
 
     /// Delivers the oldest such held message, regardless of the state of its sender and the link.
@@ -35,11 +35,11 @@ impl Stage {
     /// See [`Stage::pass`].
     pub fn deliver(&mut self, letter: Letter, from: i32, to: i32) -> Result<Delivery, Violation> {
         let Some(way) = self.way(letter, from, to) else { return Ok(Delivery::NoneKept) };
-        self.act(|world| world.deliver(way))
+        self.act(|world| world.deliver_held(way))
     }
 
     fn way(&self, letter: Letter, from: i32, to: i32) -> Option<Way> {
-        Some(Way { letter, from: self.index(from)?, to: self.index(to)? })
+        Some((letter, self.world.index(from)?, self.world.index(to)?))
     }
 }
 
@@ -49,34 +49,15 @@ mod tests {
 
     use super::*;
     use crate::scenario::Tail;
-    use crate::stage::Cast;
-
-    /// n3 is the controller.
-    fn stage() -> Stage {
-        let cast = Cast {
-            nodes: vec![1, 2, 3],
-            controllers: vec![3],
-            seed: 1,
-            flaw: None,
-            min_insync_replicas: 1,
-            unclean: false,
-        };
-        Stage::new(&cast).expect("a cluster")
-    }
+    use crate::stage::tests::{stage, wait};
 
     fn wait_for(stage: &mut Stage, letter: Letter, from: i32, to: i32) {
-        for _ in 0..100 {
-            if stage.kept(letter, from, to) > 0 {
-                return;
-            }
-            stage.pass(Duration::from_millis(100)).expect("nothing is wrong");
-        }
-        panic!("no {letter:?} of n{from} to n{to} comes");
+        wait(stage, &format!("{letter:?} of n{from} to n{to}"), |stage| stage.kept(letter, from, to) > 0);
     }
 
     #[test]
     fn message_that_is_held_arrives_when_it_is_delivered_and_not_before() {
-        let mut stage = stage();
+        let mut stage = stage(&[3]);
         stage.hold(Letter::Heartbeat, 1, 3);
         wait_for(&mut stage, Letter::Heartbeat, 1, 3);
         // Long enough for the heartbeat to time out and another to be sent.
@@ -93,7 +74,7 @@ mod tests {
 
     #[test]
     fn request_outlives_its_sender_and_answer_does_not_outlive_who_asked() {
-        let mut stage = stage();
+        let mut stage = stage(&[3]);
         stage.hold(Letter::Heartbeat, 1, 3);
         stage.hold(Letter::HeartbeatAnswer, 3, 2);
         wait_for(&mut stage, Letter::Heartbeat, 1, 3);
@@ -109,7 +90,7 @@ mod tests {
 
     #[test]
     fn copy_is_kept_of_what_arrives_and_what_is_lost_is_gone() {
-        let mut stage = stage();
+        let mut stage = stage(&[3]);
         stage.copy(Letter::Heartbeat, 1, 3);
         wait_for(&mut stage, Letter::Heartbeat, 1, 3);
         stage.hold(Letter::Heartbeat, 1, 3);

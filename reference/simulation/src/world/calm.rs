@@ -9,8 +9,9 @@ use highwater_node::message::ClientResponse;
 
 use super::client::Wants;
 use super::{Part, World};
+use crate::Invariant;
 use crate::ledger::METADATA;
-use crate::{Invariant, Violation};
+use crate::violation::Check;
 
 /// For this long after the cluster forms, a follower may still be backing off because its first fetch came before its leader knew that it leads.
 const RESTS_US: u64 = 200_000;
@@ -28,23 +29,18 @@ impl World {
     pub(super) fn expect_prompt(
         &self,
         client: u32,
-        since_us: u64,
+        mut since_us: u64,
         wants: &Wants,
         response: &ClientResponse,
-    ) -> Result<(), Violation> {
+    ) -> Check {
         let Some(patience_us) = self.patience_us() else { return Ok(()) };
         if since_us < self.faults_from_us + RESTS_US {
             return Ok(());
         }
-        let mut since_us = since_us;
         match (wants, response) {
             (Wants::Records { log, from }, ClientResponse::Fetch(answers)) => {
                 if let Some(error) = answers.iter().find_map(|answer| answer.answer.error) {
-                    return Err(self.refused(
-                        client,
-                        &format!("records of {}", self.ledger.name(*log)),
-                        &error,
-                    ));
+                    return refused(client, &format!("records of {}", self.ledger.name(*log)), &error);
                 }
                 let headers = answers.iter().flat_map(|answer| batch::batches(&answer.records).flatten());
                 let mut new =
@@ -56,45 +52,22 @@ impl World {
             (Wants::Append { log, .. }, ClientResponse::Produce(answers)) => {
                 if let Some(refusal) = answers.iter().find_map(|(_, result)| result.as_ref().err()) {
                     let wanted = format!("to append to {}", self.ledger.name(*log));
-                    return Err(self.refused(client, &wanted, &refusal.error));
+                    return refused(client, &wanted, &refusal.error);
                 }
             }
             (_, ClientResponse::Controller(None)) => {
-                return Err(self.refused(
-                    client,
-                    "a response from the controller",
-                    &"no controller could be reached",
-                ));
+                return refused(client, "a response from the controller", &"no controller could be reached");
             }
             _ => {}
         }
         let took_us = self.lab.now.0 - since_us;
-        if took_us > patience_us {
-            return Err(self.late(client, took_us, patience_us));
-        }
-        Ok(())
+        if took_us > patience_us { late(client, took_us, patience_us) } else { Ok(()) }
     }
 
     /// A client's request timed out.
-    pub(super) fn expect_patience(&self, client: u32) -> Result<(), Violation> {
+    pub(super) fn expect_patience(&self, client: u32) -> Check {
         let waited_us = self.scenario.shape.timing.client_timeout * 1_000;
-        self.patience_us().map_or(Ok(()), |patience_us| Err(self.late(client, waited_us, patience_us)))
-    }
-
-    fn late(&self, client: u32, took_us: u64, patience_us: u64) -> Violation {
-        Violation::new(
-            Invariant::Calm,
-            format!("client {client} without a response for {} ms, with no fault active", took_us / 1_000),
-            format!("one within {} ms", patience_us / 1_000),
-        )
-    }
-
-    fn refused(&self, client: u32, wanted: &str, error: &dyn std::fmt::Debug) -> Violation {
-        Violation::new(
-            Invariant::Calm,
-            format!("client {client}, which wants {wanted}, is rejected with no fault active: {error:?}"),
-            "success",
-        )
+        self.patience_us().map_or(Ok(()), |patience_us| late(client, waited_us, patience_us))
     }
 
     /// The current epochs of all logs.
@@ -108,26 +81,26 @@ impl World {
     }
 
     /// Runs at the end of the fault phase.
-    pub(super) fn expect_calm(&self) -> Result<(), Violation> {
+    pub(super) fn expect_calm(&self) -> Check {
         if self.patience_us().is_none() {
             return Ok(());
         }
-        let now = self.epochs();
-        match self.formed_with.iter().zip(&now).position(|(then, now)| then != now) {
-            None => Ok(()),
-            Some(log) => Err(Violation::new(
-                Invariant::Calm,
-                format!(
-                    "{} in leader epoch {} and partition epoch {}, with no fault active",
-                    self.ledger.name(log),
-                    now[log].0,
-                    now[log].1
-                ),
-                format!(
-                    "leader epoch {} and partition epoch {}",
-                    self.formed_with[log].0, self.formed_with[log].1
-                ),
-            )),
-        }
+        let mut epochs = self.formed_with.iter().zip(self.epochs()).enumerate();
+        let Some((log, (&then, now))) = epochs.find(|(_, (then, now))| *then != now) else { return Ok(()) };
+        let text =
+            |(leader, partition): Epochs| format!("leader epoch {leader} and partition epoch {partition}");
+        let found = format!("{} in {}, with no fault active", self.ledger.name(log), text(now));
+        Invariant::Calm.fails(found, text(then))
     }
+}
+
+fn late(client: u32, took_us: u64, patience_us: u64) -> Check {
+    let found =
+        format!("client {client} without a response for {} ms, with no fault active", took_us / 1_000);
+    Invariant::Calm.fails(found, format!("one within {} ms", patience_us / 1_000))
+}
+
+fn refused(client: u32, wanted: &str, error: &dyn std::fmt::Debug) -> Check {
+    let found = format!("client {client}, which wants {wanted}, is rejected with no fault active: {error:?}");
+    Invariant::Calm.fails(found, "success")
 }

@@ -4,25 +4,27 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use highwater_core::batch::{self, BatchBuilder, BatchHeader};
+use highwater_core::batch::{self, BatchBuilder};
 use highwater_core::controller::{
     ConfigChange, ConfigOperation, ConfigResource, ControllerRequest, ElectionKind, MorePartitions, NewTopic,
     TopicReference,
 };
-use highwater_core::partition::{Acks, PartitionFetch, PartitionFetched};
-use highwater_core::{Epoch, Instant, NO_EPOCH, NodeId, Offset};
+use highwater_core::partition::{Acks, PartitionFetch};
+use highwater_core::{Dice, Epoch, NO_EPOCH, NodeId, Offset};
 use highwater_node::message::{
-    ClientRequest, ClientResponse, ClusterView, Fetch, FetchPartition, FetchReader, Produce, TopicPartition,
+    ClientRequest, ClientResponse, ClusterView, Fetch, FetchPartition, FetchReader, FetchedPartition,
+    Produce, TopicPartition,
 };
 use rustc_hash::FxHashMap;
 
 use super::event::Event;
+use super::guest::GUEST;
 use super::idempotent::Producer;
-use super::stage::GUEST;
 use super::{Part, World};
 use crate::chance::{Draw, Purpose, keyed};
 use crate::ledger::{Batch, LogIndex};
 use crate::scenario::Operation;
+use crate::violation::Check;
 use crate::{Invariant, Violation, invariant};
 
 /// How many operations a busy client queues.
@@ -31,17 +33,19 @@ const WAITING_MAX: usize = 4;
 const FETCH_BYTES: u32 = 4096;
 
 /// A client.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Client {
-    id: u32,
-    view: Option<ClusterView>,
+    /// Also its index.
+    pub(super) id: u32,
+    /// Its metadata, or `None` if it must fetch them.
+    pub(super) view: Option<ClusterView>,
     waiting: VecDeque<Operation>,
     /// The request in flight.
     asking: Option<Asking>,
     /// Counts requests.
-    number: u64,
+    pub(super) number: u64,
     /// Its read positions.
-    positions: FxHashMap<LogIndex, Offset>,
+    pub(super) positions: FxHashMap<LogIndex, Offset>,
     /// Its idempotent producer state, if it has any.
     pub(super) producer: Option<Producer>,
 }
@@ -69,20 +73,7 @@ pub(super) enum Wants {
 
 impl Client {
     pub(super) fn new(id: u32, is_idempotent: bool) -> Self {
-        Self {
-            id,
-            view: None,
-            waiting: VecDeque::new(),
-            asking: None,
-            number: 0,
-            positions: FxHashMap::default(),
-            producer: is_idempotent.then(|| Producer::new(id)),
-        }
-    }
-
-    /// Its id, and how many requests it has sent.
-    pub(super) fn name(&self) -> (u32, u64) {
-        (self.id, self.number)
+        Self { id, producer: is_idempotent.then(|| Producer::new(id)), ..Self::default() }
     }
 
     /// Drops its request in flight and its queued operations.
@@ -94,16 +85,6 @@ impl Client {
 
     pub(super) fn is_idle(&self) -> bool {
         self.asking.is_none() && self.waiting.is_empty()
-    }
-
-    /// Makes it fetch metadata again.
-    pub(super) fn forget_view(&mut self) {
-        self.view = None;
-    }
-
-    /// Resets its read positions to the start.
-    pub(super) fn forget_positions(&mut self) {
-        self.positions.clear();
     }
 
     /// All partitions that it knows, with their leaders and epochs.
@@ -121,16 +102,32 @@ impl Client {
 
 impl World {
     /// Queues an operation for a client.
-    pub(super) fn operate(&mut self, client: u32, wants: Operation) -> Result<(), Violation> {
-        let Some(index) = self.clients.iter().position(|known| known.id == client) else { return Ok(()) };
-        if self.clients[index].waiting.len() < WAITING_MAX {
-            self.clients[index].waiting.push_back(wants);
+    pub(super) fn operate(&mut self, client: u32, wants: Operation) {
+        let Some(known) = self.clients.get_mut(client as usize) else { return };
+        if known.waiting.len() < WAITING_MAX {
+            known.waiting.push_back(wants);
         }
-        if let Some(producer) = &mut self.clients[index].producer {
+        if let Some(producer) = &mut known.producer {
             producer.wake();
         }
-        self.go_on(index);
-        Ok(())
+        self.go_on(client as usize);
+    }
+
+    /// An RNG for one of the decisions that a client makes between two requests.
+    pub(super) fn dice_of(&self, index: usize, decision: u64) -> Dice {
+        let Client { id, number, .. } = self.clients[index];
+        keyed(self.scenario.seed, Purpose::Clients, decision << 32 | u64::from(id), number)
+    }
+
+    /// A request to append these records.
+    pub(super) fn produce_request(
+        &self,
+        acks: Acks,
+        partition: TopicPartition,
+        records: Bytes,
+    ) -> ClientRequest {
+        let timeout_ms = u32::try_from(self.scenario.shape.timing.client_timeout / 2).unwrap_or(u32::MAX);
+        ClientRequest::Produce(Produce { acks, timeout_ms, partitions: vec![(partition, records)] })
     }
 
     /// Starts the next queued operation, if the client is idle.
@@ -159,13 +156,7 @@ impl World {
     fn any_broker(&mut self, index: usize) -> Option<usize> {
         let brokers: Vec<usize> =
             (0..self.nodes.len()).filter(|&node| self.scenario.shape.nodes[node].broker).collect();
-        if brokers.is_empty() {
-            return None;
-        }
-        let client = &self.clients[index];
-        let mut dice =
-            keyed(self.scenario.seed, Purpose::Clients, 1 << 32 | u64::from(client.id), client.number);
-        Some(*dice.one_of(&brokers))
+        (!brokers.is_empty()).then(|| *self.dice_of(index, 1).one_of(&brokers))
     }
 
     pub(super) fn ask(&mut self, index: usize, node: usize, request: ClientRequest, wants: Wants) {
@@ -174,12 +165,10 @@ impl World {
         let (id, number) = (client.id, client.number);
         let waits = !matches!(wants, Wants::Append { acks: 0, .. });
         client.asking = waits.then_some(Asking { number, since_us: self.lab.now.0, wants });
-        let at = self.lab.now.0 + self.network.client_delay(u64::from(id), number * 2);
-        self.lab
-            .schedule(Instant(at), Event::Asked { to: node, client: id, number, request: Box::new(request) });
+        self.send_client(id, number, Event::Asked { to: node, client: id, number, request: request.into() });
         if waits {
             let patience = self.scenario.shape.timing.client_timeout * 1_000;
-            self.lab.schedule(self.lab.after(patience), Event::GivesUp { client: id, number });
+            self.lab.schedule_in(patience, Event::GivesUp { client: id, number });
         }
     }
 
@@ -216,15 +205,12 @@ impl World {
         index: usize,
         partition: u32,
     ) -> Option<(TopicPartition, LogIndex, usize, Epoch)> {
-        let partitions = self.clients[index].partitions();
-        let count = u32::try_from(partitions.len()).ok().filter(|&count| count > 0)?;
-        let (partition, leader, epoch) = partitions[(partition % count) as usize];
+        let (partition, leader, epoch) = *pick(&self.clients[index].partitions(), partition)?;
         let Some(leader) = leader.and_then(|leader| self.ledger.node(leader)) else {
             self.clients[index].view = None;
             return None;
         };
-        let log = self.ledger.log(highwater_node::message::LogId::Partition(partition));
-        Some((partition, log, leader, epoch))
+        Some((partition, self.ledger.partition(partition), leader, epoch))
     }
 
     fn produce(&mut self, index: usize, partition: u32, acks: i8, records: u32) {
@@ -241,10 +227,8 @@ impl World {
             1 => Acks::Leader,
             _ => Acks::All,
         };
-        let timeout_ms = u32::try_from(self.scenario.shape.timing.client_timeout / 2).unwrap_or(u32::MAX);
-        let records = encode(batch, records, self.lab.now.0, None);
-        let partitions = vec![(partition, records)];
-        let request = ClientRequest::Produce(Produce { acks: acks_asked, timeout_ms, partitions });
+        let request =
+            self.produce_request(acks_asked, partition, encode(batch, records, self.lab.now.0, None));
         self.ask(index, leader, request, Wants::Append { batch, log, acks });
     }
 
@@ -269,39 +253,25 @@ impl World {
     fn administrate(&mut self, index: usize, wants: Operation) -> Option<ControllerRequest> {
         let client = &self.clients[index];
         let topics = client.view.as_ref().map_or(&[][..], |view| &view.topics);
-        let topic = |number: u32| {
-            let count = u32::try_from(topics.len()).ok().filter(|&count| count > 0)?;
-            topics.get((number % count) as usize)
-        };
-        let name = |number: u32| topic(number).map(|(name, _, _)| name.clone());
+        let name = |number: u32| pick(topics, number).map(|(name, _, _)| name.clone());
         Some(match wants {
             Operation::CreateTopic { partitions } => {
-                let shape = &self.scenario.shape.topics;
-                let name = format!("topic-{}", client.number);
-                ControllerRequest::CreateTopics {
-                    topics: vec![NewTopic {
-                        name,
-                        partitions: partitions as i32,
-                        replication_factor: shape.replication_factor,
-                        assignments: Vec::new(),
-                        configs: Vec::new(),
-                    }],
-                    validate_only: false,
-                }
-            }
-            Operation::DeleteTopic { topic: number } => {
-                if topics.len() < 2 {
-                    return None;
-                }
-                ControllerRequest::DeleteTopics(vec![TopicReference::Name(name(number)?)])
-            }
-            Operation::GrowTopic { topic: number } => {
-                let (name, _, partitions) = topic(number)?;
-                let more = MorePartitions {
-                    name: name.clone(),
-                    count: partitions.len() as i32 + 1,
+                let topic = NewTopic {
+                    name: format!("topic-{}", client.number),
+                    partitions: partitions as i32,
+                    replication_factor: self.scenario.shape.topics.replication_factor,
                     assignments: Vec::new(),
+                    configs: Vec::new(),
                 };
+                ControllerRequest::CreateTopics { topics: vec![topic], validate_only: false }
+            }
+            Operation::DeleteTopic { .. } if topics.len() < 2 => return None,
+            Operation::DeleteTopic { topic } => {
+                ControllerRequest::DeleteTopics(vec![TopicReference::Name(name(topic)?)])
+            }
+            Operation::GrowTopic { topic } => {
+                let count = pick(topics, topic)?.2.len() as i32 + 1;
+                let more = MorePartitions { name: name(topic)?, count, assignments: Vec::new() };
                 ControllerRequest::CreatePartitions { topics: vec![more], validate_only: false }
             }
             Operation::Elect { partition, unclean } => {
@@ -311,20 +281,17 @@ impl World {
                         (0..partitions.len() as i32).map(move |partition| (name.clone(), partition))
                     })
                     .collect();
-                let count = u32::try_from(all.len()).ok().filter(|&count| count > 0)?;
-                let chosen = all[(partition % count) as usize].clone();
                 let kind = if unclean { ElectionKind::Unclean } else { ElectionKind::Preferred };
-                ControllerRequest::ElectLeaders { kind, partitions: Some(vec![chosen]) }
-            }
-            Operation::Configure { topic: number, retention_ms } => {
-                let change = ConfigChange {
-                    key: "retention.ms".to_owned(),
-                    operation: ConfigOperation::Set(retention_ms.to_string()),
-                };
-                ControllerRequest::AlterConfigs {
-                    changes: vec![(ConfigResource::Topic(name(number)?), vec![change])],
-                    validate_only: false,
+                ControllerRequest::ElectLeaders {
+                    kind,
+                    partitions: Some(vec![pick(&all, partition)?.clone()]),
                 }
+            }
+            Operation::Configure { topic, retention_ms } => {
+                let operation = ConfigOperation::Set(retention_ms.to_string());
+                let change = ConfigChange { key: "retention.ms".to_owned(), operation };
+                let changes = vec![(ConfigResource::Topic(name(topic)?), vec![change])];
+                ControllerRequest::AlterConfigs { changes, validate_only: false }
             }
             Operation::Produce { .. } | Operation::Consume { .. } => return None,
         })
@@ -337,70 +304,47 @@ impl World {
         client: u32,
         number: u64,
         response: &ClientResponse,
-    ) -> Result<(), Violation> {
+    ) -> Check {
         if client == GUEST {
             return self.answering_guest(node, number, response);
         }
-        let Some(asking) =
-            self.clients.iter().find(|known| known.id == client).and_then(|known| known.asking.as_ref())
-        else {
-            return Ok(());
-        };
-        if asking.number != number {
-            return Ok(());
-        }
-        match (&asking.wants, response) {
-            (Wants::Append { batch, log, acks }, ClientResponse::Produce(answers)) => {
-                let (batch, log, acks) = (*batch, *log, *acks);
+        let asking = self.clients[client as usize].asking.as_ref().filter(|asking| asking.number == number);
+        match (asking.map(|asking| &asking.wants), response) {
+            (Some(&Wants::Append { batch, log, acks }), ClientResponse::Produce(answers)) => {
                 let [(_, Ok(produced))] = answers.as_slice() else { return Ok(()) };
                 let epoch = self.ledger.replica(node, log).map_or(-1, |replica| replica.epoch);
                 self.history.answered_by(batch, epoch);
-                if acks == -1 { self.acknowledges(node, log, produced.base) } else { Ok(()) }
+                if acks != -1 {
+                    return Ok(());
+                }
+                invariant::acknowledged(&mut self.ledger, node, log, produced.base)
             }
-            (Wants::Records { log, .. }, ClientResponse::Fetch(answers)) => {
-                let log = *log;
-                answers.iter().try_for_each(|answer| self.gives(node, log, &answer.records))
+            (Some(&Wants::Records { log, .. }), ClientResponse::Fetch(answers)) => {
+                self.gives(node, log, answers)
             }
             _ => Ok(()),
         }
     }
 
-    /// Checks records that a node acknowledges to a producer with `acks=all`.
-    pub(super) fn acknowledges(&mut self, node: usize, log: LogIndex, base: Offset) -> Result<(), Violation> {
-        if self.ledger.logs[log].tainted.is_none() && self.ledger.logs[log].state.is_some() {
-            invariant::acknowledged(&mut self.ledger, node, log, base)?;
-        }
-        Ok(())
-    }
-
     /// Checks records that a node returns to a consumer.
-    pub(super) fn gives(&mut self, node: usize, log: LogIndex, records: &[u8]) -> Result<(), Violation> {
-        for batch in batch::batches(records) {
+    pub(super) fn gives(&mut self, node: usize, log: LogIndex, parts: &[FetchedPartition]) -> Check {
+        for batch in parts.iter().flat_map(|part| batch::batches(&part.records)) {
             let batch = batch.map_err(|error| {
-                Violation::new(
-                    Invariant::ReadStability,
-                    format!("{} sends a consumer invalid data: {error}", self.ledger.ids[node]),
-                    "valid batches",
-                )
+                let found = format!("{} sends a consumer invalid data: {error}", self.ledger.ids[node]);
+                Violation::new(Invariant::ReadStability, found, "valid batches")
             })?;
-            let batch = shadow_of(batch.header());
-            invariant::read(&mut self.ledger, node, log, batch)?;
+            invariant::read(&mut self.ledger, node, log, Batch::of(batch.header()))?;
         }
         Ok(())
     }
 
     /// Handles a response that arrives at a client.
-    pub(super) fn answered(
-        &mut self,
-        client: u32,
-        number: u64,
-        response: ClientResponse,
-    ) -> Result<(), Violation> {
+    pub(super) fn answered(&mut self, client: u32, number: u64, response: ClientResponse) -> Check {
         if client == GUEST {
-            self.guest_is_answered(number, response);
+            self.guest.answers.insert(number, response);
             return Ok(());
         }
-        let Some(index) = self.clients.iter().position(|known| known.id == client) else { return Ok(()) };
+        let index = client as usize;
         let Some(asking) = self.clients[index].asking.take_if(|asking| asking.number == number) else {
             return Ok(());
         };
@@ -419,10 +363,9 @@ impl World {
                         Ok(produced) => {
                             let tainted = self.ledger.logs[log].tainted.is_some();
                             self.open_acknowledged(index, batch);
-                            self.watch
-                                .as_mut()
-                                .into_iter()
-                                .for_each(|watch| watch.acknowledged(now_us, since_us));
+                            if let Some(watch) = &mut self.watch {
+                                watch.acknowledged(now_us, since_us);
+                            }
                             self.history.acknowledge(client, batch, produced.base, tainted)?;
                             self.settling.acknowledged(log);
                         }
@@ -437,7 +380,7 @@ impl World {
             }
             (Wants::Records { log, from }, ClientResponse::Fetch(answers)) => {
                 for answer in answers {
-                    self.consumed(index, log, from, &answer.answer, &answer.records)?;
+                    self.consumed(index, log, from, &answer)?;
                 }
             }
             (Wants::Change, _) => self.clients[index].view = None,
@@ -448,16 +391,9 @@ impl World {
     }
 
     /// Handles records that arrive at a consumer.
-    fn consumed(
-        &mut self,
-        index: usize,
-        log: LogIndex,
-        from: Offset,
-        fetched: &PartitionFetched,
-        bytes: &Bytes,
-    ) -> Result<(), Violation> {
+    fn consumed(&mut self, index: usize, log: LogIndex, from: Offset, part: &FetchedPartition) -> Check {
         let (now_us, tainted) = (self.lab.now.0, self.ledger.logs[log].tainted.is_some());
-        if fetched.error.is_some() {
+        if part.answer.error.is_some() {
             self.clients[index].view = None;
             if tainted {
                 self.clients[index].positions.insert(log, 0);
@@ -465,7 +401,7 @@ impl World {
             return Ok(());
         }
         let mut position = from;
-        for batch in batch::batches(bytes).flatten() {
+        for batch in batch::batches(&part.records).flatten() {
             position = batch.header().end_offset();
             let Ok(records) = batch.records() else { continue };
             for record in records.flatten().filter(|record| record.offset >= from) {
@@ -481,8 +417,8 @@ impl World {
     }
 
     /// A client's request times out.
-    pub(super) fn gives_up(&mut self, client: u32, number: u64) -> Result<(), Violation> {
-        let Some(index) = self.clients.iter().position(|known| known.id == client) else { return Ok(()) };
+    pub(super) fn gives_up(&mut self, client: u32, number: u64) -> Check {
+        let index = client as usize;
         let waiting = self.clients[index].asking.take_if(|asking| asking.number == number);
         if waiting.is_some() {
             self.expect_patience(client)?;
@@ -496,14 +432,9 @@ impl World {
     }
 }
 
-/// The ledger's representation of a batch.
-fn shadow_of(header: &BatchHeader) -> Batch {
-    Batch {
-        base: header.base_offset,
-        end: header.end_offset(),
-        epoch: header.leader_epoch,
-        digest: u64::from(header.checksum) | (header.size as u64) << 32,
-    }
+/// The item with this index, modulo the number that exist.
+fn pick<T>(items: &[T], index: u32) -> Option<&T> {
+    items.get((index as usize).checked_rem(items.len())?)
 }
 
 /// Encodes a batch. Each record holds its batch number and position.

@@ -13,10 +13,8 @@ use crate::scenario::Happening;
 pub(crate) enum Event {
     /// A node starts.
     Start { node: usize },
-    /// A request arrives.
-    Request { to: usize, from: usize, life: u32, correlation: u64, request: Box<PeerRequest> },
-    /// A response arrives.
-    Response { to: usize, from: usize, life: u32, correlation: u64, response: Box<PeerResponse> },
+    /// A message from another node arrives.
+    Message(Message),
     /// A request's connection turns out to be broken.
     Failed { to: usize, life: u32, correlation: u64 },
     /// A client request arrives.
@@ -41,12 +39,42 @@ pub(crate) enum Event {
     Look,
 }
 
+/// A request or response between nodes.
+#[derive(Debug, Clone)]
+pub(crate) struct Message {
+    pub(super) from: usize,
+    pub(super) to: usize,
+    /// The incarnation of the node that sent the request.
+    pub(super) life: u32,
+    pub(super) correlation: u64,
+    pub(super) body: Body,
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Body {
+    Request(Box<PeerRequest>),
+    Response(Box<PeerResponse>),
+}
+
+impl Message {
+    /// Tells the sender of the request that its connection broke, in whichever direction.
+    pub(super) fn failure(&self) -> Event {
+        let to = if matches!(self.body, Body::Request(_)) { self.from } else { self.to };
+        Event::Failed { to, life: self.life, correlation: self.correlation }
+    }
+}
+
+impl From<Message> for Event {
+    fn from(message: Message) -> Self {
+        Event::Message(message)
+    }
+}
+
 impl Event {
     /// The node whose pause delays the event.
     pub(super) fn node(&self) -> Option<usize> {
         match self {
-            Event::Request { to, .. }
-            | Event::Response { to, .. }
+            Event::Message(Message { to, .. })
             | Event::Failed { to, .. }
             | Event::Asked { to, .. }
             | Event::Probed { to, .. } => Some(*to),
@@ -54,25 +82,21 @@ impl Event {
             _ => None,
         }
     }
-
-    /// Whether the trace has a line for it.
-    pub(super) fn is_told(&self) -> bool {
-        !matches!(self, Event::Look | Event::GivesUp { .. } | Event::Timer { .. } | Event::Heals { .. })
-    }
 }
 
 impl World {
-    /// The event as a line of the trace.
-    pub(super) fn told(&self, event: &Event) -> String {
+    /// Adds a line for an event to the trace, if its kind has one.
+    pub(super) fn trace(&mut self, prefix: &str, event: &Event) {
+        if !self.lab.story.is_recording() {
+            return;
+        }
         let name = |node: &usize| self.ledger.ids[*node];
-        match event {
+        let line = match event {
             Event::Start { node } => format!("{} starts", name(node)),
-            Event::Request { to, from, request, .. } => {
-                format!("{} -> {} {}", name(from), name(to), brief(request))
-            }
-            Event::Response { to, from, response, .. } => {
-                format!("{} -> {} {}", name(from), name(to), brief(response))
-            }
+            Event::Message(Message { from, to, body, .. }) => match body {
+                Body::Request(request) => format!("{} -> {} {}", name(from), name(to), brief(request)),
+                Body::Response(response) => format!("{} -> {} {}", name(from), name(to), brief(response)),
+            },
             Event::Failed { to, correlation, .. } => {
                 format!("{} learns that request {correlation} failed", name(to))
             }
@@ -86,8 +110,9 @@ impl World {
             Event::Flushed { node, log, .. } => format!("{} flushes {log:?}", name(node)),
             Event::Killed { node, .. } => format!("{} is killed if it has not stopped", name(node)),
             Event::Happens(happening) => format!("* {:?}", happening.what),
-            other => format!("{other:?}"),
-        }
+            Event::Look | Event::GivesUp { .. } | Event::Timer { .. } | Event::Heals { .. } => return,
+        };
+        self.note(|| format!("{prefix}{line}"));
     }
 }
 

@@ -5,105 +5,83 @@ use highwater_node::message::Input;
 
 use super::World;
 use super::event::Event;
-use crate::Violation;
-use crate::ledger::{self, METADATA, members};
+use crate::ledger::{self, members};
 use crate::scenario::{Fault, FaultKind, Tail};
+use crate::violation::Check;
 
 /// The room left on a full disk, in bytes.
 const LEFT_ON_A_FULL_DISK: u64 = 300;
 
 impl World {
     /// Injects a fault. Unless data loss is allowed, one that exceeds the protocol's assumptions is weakened.
-    pub(super) fn fault(&mut self, fault: Fault) -> Result<(), Violation> {
-        let kind = fault.kind();
+    pub(crate) fn fault(&mut self, fault: Fault) -> Check {
+        let (mut kind, now) = (fault.kind(), self.lab.now);
         match fault {
             Fault::Cut { from, to, both_ways, for_us } => {
                 let (from, to) = (self.indices(&from), self.indices(&to));
                 if from.is_empty() || to.is_empty() {
                     return Ok(());
                 }
-                self.network.cut(&from, &to, true);
-                if both_ways {
-                    self.network.cut(&to, &from, true);
-                }
-                self.counts.fault(kind);
-                self.lab.schedule(self.lab.after(for_us), Event::Heals { from, to, both_ways });
-                Ok(())
+                self.cut(&from, &to, both_ways, true);
+                self.lab.schedule_in(for_us, Event::Heals { from, to, both_ways });
             }
             Fault::Crash { node, tail, down_us } => {
                 let Some(node) = self.up(node) else { return Ok(()) };
                 let lossy = tail == Tail::Lost && self.may_lose_tail(node);
-                self.counts.fault(if lossy { FaultKind::PowerLoss } else { FaultKind::Crash });
                 if lossy {
-                    self.note_losses(node, |flushed, end| flushed < end);
+                    self.note_losses(node);
+                } else {
+                    kind = FaultKind::Crash;
                 }
                 self.stop(node, if lossy { Loss::Any } else { Loss::Nothing }, false);
                 self.restart_in(node, down_us);
-                Ok(())
             }
             Fault::ShutDown { node, down_us } => {
-                let Some(node) = self.up(node) else { return Ok(()) };
-                if self.nodes[node].leaving.is_some() || self.nodes[node].paused_until > self.lab.now.0 {
-                    return Ok(());
-                }
+                let is_free = |&node: &usize| self.nodes[node].leaving.is_none() && !self.lab.is_paused(node);
+                let Some(node) = self.up(node).filter(is_free) else { return Ok(()) };
                 self.counts.fault(kind);
                 self.nodes[node].leaving = Some(down_us);
                 let patience = (self.scenario.shape.timing.controlled_shutdown_timeout + 1_000) * 1_000;
-                let life = self.nodes[node].life;
-                self.lab.schedule(self.lab.after(patience), Event::Killed { node, life, down_us });
-                self.drive(node, Input::ShutDown)
+                self.lab
+                    .schedule_in(patience, Event::Killed { node, life: self.lab.incarnation(node), down_us });
+                return self.drive(node, Input::ShutDown);
             }
             Fault::Pause { node, for_us } => {
                 let Some(node) = self.up(node) else { return Ok(()) };
-                self.counts.fault(kind);
-                let until = self.lab.now.0 + for_us;
-                self.nodes[node].paused_until = self.nodes[node].paused_until.max(until);
-                Ok(())
+                self.lab.pause(node, self.lab.after(for_us));
             }
             Fault::Jump { node, by_us } => {
                 let Some(node) = self.up(node) else { return Ok(()) };
-                self.counts.fault(kind);
-                self.nodes[node].clock.jump(self.lab.now.0, by_us);
+                self.lab.clock(node).jump(now, by_us);
                 self.set_timer(node);
-                Ok(())
             }
             Fault::DiskFull { node, for_us } => {
                 let Some(node) = self.up(node) else { return Ok(()) };
-                self.counts.fault(kind);
                 let disk = &self.nodes[node].disk;
                 disk.set_capacity(disk.used() + LEFT_ON_A_FULL_DISK);
                 self.disk_fails(node, for_us);
-                Ok(())
             }
             Fault::FlushFails { node, down_us } => {
                 let Some(node) = self.up(node) else { return Ok(()) };
-                self.counts.fault(kind);
                 let operation = Operation::Sync;
                 self.nodes[node].disk.fail(Failure { operation, path: String::new(), after: 0, times: 1 });
                 self.disk_fails(node, down_us);
-                Ok(())
             }
             Fault::ReadFails { node, down_us } => {
                 let Some(node) = self.up(node) else { return Ok(()) };
-                self.counts.fault(kind);
                 self.nodes[node].fail_reads();
                 self.disk_fails(node, down_us);
-                Ok(())
             }
             Fault::Wipe { node, down_us } => {
-                let Some(node) = self.up(node) else { return Ok(()) };
-                if !self.may_lose_disk(node) {
+                let Some(node) = self.up(node).filter(|&node| self.may_lose_disk(node)) else {
                     return Ok(());
-                }
-                self.counts.fault(kind);
-                self.note_loss_of_disk(node);
-                self.stop(node, Loss::Nothing, false);
-                self.nodes[node].wipe(self.scenario.seed, node);
-                self.ledger.nodes[node].directory = self.nodes[node].directory();
+                };
+                self.wipe(node);
                 self.restart_in(node, down_us);
-                Ok(())
             }
         }
+        self.counts.fault(kind);
+        Ok(())
     }
 
     /// The indexes of these nodes, skipping unknown ids.
@@ -111,12 +89,8 @@ impl World {
         nodes.iter().filter_map(|&id| self.index(id)).collect()
     }
 
-    fn index(&self, id: i32) -> Option<usize> {
-        self.ledger.node(highwater_core::NodeId(id))
-    }
-
     /// The index of a node, if it is running.
-    fn up(&self, id: i32) -> Option<usize> {
+    pub(crate) fn up(&self, id: i32) -> Option<usize> {
         self.index(id).filter(|&node| self.nodes[node].is_up())
     }
 
@@ -124,38 +98,27 @@ impl World {
     fn disk_fails(&mut self, node: usize, for_us: u64) {
         self.nodes[node].disk_fails = true;
         self.nodes[node].leaving.get_or_insert(for_us);
-        let life = self.nodes[node].life;
-        self.lab.schedule(self.lab.after(for_us.max(1)), Event::Killed { node, life, down_us: 1 });
+        let life = self.lab.incarnation(node);
+        self.lab.schedule_in(for_us.max(1), Event::Killed { node, life, down_us: 1 });
     }
 
     /// Whether replication tolerates the loss of this node's unflushed writes. No partition may then have `min.insync.replicas`
     /// replicas that lost their tails and are not back in the ISR.
     fn may_lose_tail(&self, node: usize) -> bool {
         self.scenario.shape.loss_is_legal
-            || (METADATA + 1..self.ledger.logs.len()).all(|log| {
-                let safe = |flushed: i64, end: i64| flushed >= end;
-                let replica = self.ledger.replica(node, log);
-                replica.is_none_or(|replica| safe(replica.flushed, replica.shadow.end()))
-                    || self.may_lose_log(node, log)
-            })
+            || self.ledger.partitions().all(|log| !self.has_tail(node, log) || self.may_lose_log(node, log))
+    }
+
+    /// Whether a replica has unflushed records.
+    fn has_tail(&self, node: usize, log: usize) -> bool {
+        self.ledger.replica(node, log).is_some_and(|replica| replica.flushed < replica.shadow.end())
     }
 
     /// Notes for each partition that the node may have lost its tail. Its restart shows whether it did.
-    pub(super) fn note_losses(&mut self, node: usize, loses: impl Fn(i64, i64) -> bool) {
-        for log in METADATA + 1..self.ledger.logs.len() {
-            let replica = self.ledger.replica(node, log);
-            if replica.is_some_and(|replica| loses(replica.flushed, replica.shadow.end())) {
+    pub(crate) fn note_losses(&mut self, node: usize) {
+        for log in self.ledger.partitions() {
+            if self.has_tail(node, log) {
                 self.ledger.crashed(node, log, ledger::Loss::Perhaps);
-            }
-        }
-    }
-
-    /// A lost disk loses every replica, empty or not: its directory is gone.
-    pub(super) fn note_loss_of_disk(&mut self, node: usize) {
-        self.ledger.wiped |= 1 << node;
-        for log in METADATA + 1..self.ledger.logs.len() {
-            if self.ledger.is_assigned(node, log) {
-                self.ledger.crashed(node, log, ledger::Loss::Records);
             }
         }
     }
@@ -179,7 +142,9 @@ impl World {
         let is_voter = voters >> node & 1 == 1;
         let quorum_stands = !is_voter || (wiped + 1) * 2 < voters.count_ones() as usize;
         let partitions_stand = self.scenario.shape.loss_is_legal
-            || (METADATA + 1..self.ledger.logs.len())
+            || self
+                .ledger
+                .partitions()
                 .all(|log| !self.ledger.is_assigned(node, log) || self.may_lose_log(node, log));
         quorum_stands && partitions_stand
     }

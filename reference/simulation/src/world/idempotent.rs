@@ -8,17 +8,16 @@
 //! That batch may or may not be in the log, but never after one that was sent later.
 
 use bytes::Bytes;
-use highwater_core::Dice;
-use highwater_core::Instant;
 use highwater_core::partition::{Acks, PartitionError};
-use highwater_node::message::{ClientRequest, Produce, TopicPartition};
+use highwater_node::message::TopicPartition;
 use rustc_hash::FxHashMap;
 
-use super::client::{Wants, encode};
+use super::client::{Client, Wants, encode};
 use super::event::Event;
 use super::{Part, World};
-use crate::chance::{Draw, Purpose, keyed};
+use crate::chance::Draw;
 use crate::ledger::LogIndex;
+use crate::scenario::bound_us;
 use crate::{Invariant, Violation};
 
 /// How often a failed attempt makes the client abandon its batch.
@@ -78,16 +77,15 @@ impl Producer {
 }
 
 impl World {
-    fn dice_of(&self, index: usize, purpose: u64) -> Dice {
-        let (id, number) = self.clients[index].name();
-        keyed(self.scenario.seed, Purpose::Clients, purpose << 32 | u64::from(id), number)
+    /// A client's batch in flight.
+    fn open_batch(&mut self, index: usize) -> Option<&mut Unacknowledged> {
+        self.clients[index].producer.as_mut()?.open.as_mut()
     }
 
     /// Sends an idempotent producer's next batch to the partition's leader.
     pub(super) fn produce_idempotently(&mut self, index: usize, partition: u32, records: u32) {
         let Some((partition, log, leader, _)) = self.choose(index, partition) else { return };
-        let (client, _) = self.clients[index].name();
-        let now_us = self.lab.now.0;
+        let (client, now_us) = (self.clients[index].id, self.lab.now.0);
         let Some(producer) = &mut self.clients[index].producer else { return };
         let batch = self.history.send(log, -1, records);
         self.history.in_order_of(batch, client);
@@ -101,11 +99,7 @@ impl World {
 
     /// Resends the batch in flight, if the leader is known.
     pub(super) fn send_again(&mut self, index: usize) {
-        let Some(open) = self.clients[index].producer.as_mut().and_then(|producer| producer.open.as_mut())
-        else {
-            return;
-        };
-        let partition = open.partition;
+        let Some(partition) = self.open_batch(index).map(|open| open.partition) else { return };
         match self.leader_of(index, partition) {
             Some(leader) => self.send_open(index, leader),
             None => self.rest(index),
@@ -113,25 +107,16 @@ impl World {
     }
 
     fn send_open(&mut self, index: usize, leader: usize) {
-        let timeout_ms = u32::try_from(self.scenario.shape.timing.client_timeout / 2).unwrap_or(u32::MAX);
-        let Some(open) = self.clients[index].producer.as_mut().and_then(|producer| producer.open.as_mut())
-        else {
-            return;
-        };
+        let Some(open) = self.open_batch(index) else { return };
         open.attempts += 1;
-        let (batch, log) = (open.batch, open.log);
-        let partitions = vec![(open.partition, open.records.clone())];
-        let request = ClientRequest::Produce(Produce { acks: Acks::All, timeout_ms, partitions });
-        let copy = request.clone();
-        self.ask(index, leader, request, Wants::Append { batch, log, acks: -1 });
-        let rates = &self.scenario.shape.rates;
-        let (permille, late_us) = (rates.copies_permille, rates.copies_ms_max.max(1) * 1_000);
-        let mut dice = self.dice_of(index, 2);
-        if dice.permille(permille) {
-            let at = self.lab.now.0 + dice.below(late_us);
-            let (client, number) = self.clients[index].name();
-            self.lab
-                .schedule(Instant(at), Event::Asked { to: leader, client, number, request: Box::new(copy) });
+        let (batch, log, partition, records) = (open.batch, open.log, open.partition, open.records.clone());
+        let request = self.produce_request(Acks::All, partition, records);
+        self.ask(index, leader, request.clone(), Wants::Append { batch, log, acks: -1 });
+        let (rates, mut dice) = (&self.scenario.shape.rates, self.dice_of(index, 2));
+        if dice.permille(rates.copies_permille) {
+            let Client { id: client, number, .. } = self.clients[index];
+            let copy = Event::Asked { to: leader, client, number, request: request.into() };
+            self.lab.schedule_in(dice.below(bound_us(rates.copies_ms_max)), copy);
         }
     }
 
@@ -159,11 +144,10 @@ impl World {
             PartitionError::InvalidProducerEpoch
             | PartitionError::InvalidRecord
             | PartitionError::InvalidTxnState => {
-                return Err(Violation::new(
-                    Invariant::History,
+                return Invariant::History.fails(
                     format!("producer {} is rejected with {error:?}", producer.id),
                     "success, or an error about leadership or something missing",
-                ));
+                );
             }
             // The preceding batch was lost in a way that the protocol allows.
             PartitionError::OutOfOrderSequenceNumber if self.ledger.logs[open.log].tainted.is_some() => {

@@ -10,32 +10,38 @@ mod calm;
 mod client;
 mod event;
 mod faults;
+mod guest;
 mod idempotent;
 mod monitor;
+mod network;
 mod node;
 mod observe;
 mod pace;
-mod post;
 mod settle;
-mod stage;
+
+use std::iter::Peekable;
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::time::Duration;
 
 use highwater_core::{Epoch, Instant, NodeId, Offset};
-use highwater_lab::{Driver, Lab};
+use highwater_lab::network::Network;
+use highwater_lab::{Clock, Driver, Holds, Lab};
 use highwater_node::Rules;
 
+use crate::history::History;
 use crate::ledger::Ledger;
-use crate::network::Network;
 use crate::report::{Counts, Outcome, Place};
-use crate::scenario::{Drawing, Happening, Scenario, Script, What};
+use crate::scenario::{Drawing, Happening, Scenario, Script};
+use crate::violation::Check;
 use crate::{Invariant, Violation};
 
 use client::Client;
-use event::Event;
+use event::{Event, Message};
 pub use monitor::{Moment, Monitor, Snapshot};
+pub(crate) use network::Way;
+pub use network::{Delivery, Letter};
 use node::Running;
 pub(crate) use pace::{Seen, Standing};
-pub(crate) use post::Way;
-pub use post::{Delivery, Letter};
 
 /// How long a cluster may take to form, in microseconds.
 const FORMING_US: u64 = 60_000_000;
@@ -46,18 +52,18 @@ const LOOK_US: u64 = 20_000;
 pub(crate) struct World {
     scenario: Scenario,
     rules: Rules,
-    lab: Lab<usize, Event, Violation>,
+    pub(crate) lab: Lab<usize, Event, Violation>,
     /// When the fault phase began.
     faults_from_us: u64,
     /// The epochs of all logs at that time.
     formed_with: Vec<(Epoch, i32)>,
     part: Part,
     network: Network,
-    nodes: Vec<Running>,
+    pub(crate) nodes: Vec<Running>,
     clients: Vec<Client>,
-    ledger: Ledger,
-    history: crate::history::History,
-    source: Source,
+    pub(crate) ledger: Ledger,
+    history: History,
+    source: Peekable<Source>,
     /// The faults and operations so far, for the script.
     done: Vec<Happening>,
     /// The ledger has applied the committed metadata below this offset.
@@ -65,13 +71,11 @@ pub(crate) struct World {
     settling: settle::Settling,
     counts: Counts,
     /// Whether unclean elections are allowed.
-    unclean_allowed: bool,
+    pub(crate) unclean_allowed: bool,
     /// The client of a stage.
-    guest: stage::Guest,
-    /// Events for nodes that are paused until they are resumed.
-    held: Vec<Event>,
+    guest: guest::Guest,
     /// Held messages between nodes.
-    post: post::Post,
+    pub(crate) holds: Holds<Way, Message>,
     /// Latency measurements, if requested.
     watch: Option<pace::Watch>,
     monitored: Option<monitor::Monitored>,
@@ -85,31 +89,10 @@ enum Part {
     Over,
 }
 
-/// Where faults and operations come from.
-enum Source {
-    Drawn(Box<std::iter::Peekable<Drawing>>),
-    Written(std::iter::Peekable<std::vec::IntoIter<Happening>>),
-    Dry,
-}
+/// The faults and operations to come, in time order.
+type Source = Box<dyn Iterator<Item = Happening> + Send + Sync + UnwindSafe + RefUnwindSafe>;
 
-impl Source {
-    fn next_at(&mut self) -> Option<u64> {
-        match self {
-            Source::Drawn(drawing) => drawing.peek().map(|happening| happening.at_us),
-            Source::Written(written) => written.peek().map(|happening| happening.at_us),
-            Source::Dry => None,
-        }
-    }
-
-    fn take(&mut self) -> Option<Happening> {
-        match self {
-            Source::Drawn(drawing) => drawing.next(),
-            Source::Written(written) => written.next(),
-            Source::Dry => None,
-        }
-    }
-}
-
+/// Timers are events here (`set_timer`), so that they keep their order among the other events of an instant.
 impl Driver for World {
     type Id = usize;
     type Event = Event;
@@ -120,89 +103,93 @@ impl Driver for World {
     }
 
     fn receive(&mut self, event: Event) {
-        let result = self.handle(event);
+        self.trace("", &event);
+        let event = match event {
+            Event::Message(message) => self.intercept(message).map(Event::Message),
+            event => Some(event),
+        };
+        let result = event.map_or(Ok(()), |event| self.dispatch(event));
         self.lab.report(result);
     }
-
-    /// Timers are events here (`set_timer`), because each node has its own clock.
-    fn deadline(&self, _node: usize) -> Option<Instant> {
-        None
-    }
-
-    fn wake(&mut self, _node: usize) {}
 }
 
 impl World {
     /// Creates a world that has not taken a step yet.
     pub(crate) fn new(scenario: Scenario, rules: Rules, trace: bool) -> Self {
-        let shape = &scenario.shape;
+        let (seed, shape) = (scenario.seed, &scenario.shape);
         let ids: Vec<NodeId> = shape.nodes.iter().map(|node| NodeId(node.id)).collect();
         let voters = shape.nodes.iter().enumerate().filter(|(_, node)| node.controller);
         let voters = voters.fold(0, |set, (index, _)| set | 1 << index);
-        let ledger =
+        let mut ledger =
             Ledger::new(ids, voters, shape.topics.min_insync_replicas, shape.topics.eligible_leader_replicas);
-        let network =
-            Network::new(scenario.seed, shape, scenario.script.as_ref().map(|script| &script.mischief[..]));
-        let source = match &scenario.script {
-            None => Source::Drawn(Box::new(Drawing::new(scenario.seed, shape).peekable())),
-            Some(script) => Source::Written(script.happenings.clone().into_iter().peekable()),
+        let nodes: Vec<Running> =
+            (0..shape.nodes.len()).map(|index| Running::new(&scenario, index)).collect();
+        let mut lab = Lab::new(seed);
+        for (index, setup) in shape.nodes.iter().enumerate() {
+            *lab.clock(index) = Clock::new(setup.clock_offset_us, setup.clock_drift_ppm);
+            ledger.nodes[index].directory = nodes[index].config.directory_id;
+        }
+        if trace {
+            lab.story.record();
+        }
+        let source: Source = match &scenario.script {
+            None => Box::new(Drawing::new(seed, shape)),
+            Some(script) => Box::new(script.happenings.clone().into_iter()),
         };
-        let clients = (0..=shape.rates.clients)
-            .map(|id| Client::new(id, id < shape.rates.idempotent_clients))
-            .collect();
-        let unclean_allowed = shape.topics.unclean || shape.loss_is_legal;
-        let mut world = Self {
+        let client = |id| Client::new(id, id < shape.rates.idempotent_clients);
+        Self {
             rules,
-            lab: Lab::new(scenario.seed),
+            lab,
             faults_from_us: 0,
             formed_with: Vec::new(),
             part: Part::Forming,
-            network,
-            nodes: Vec::new(),
-            clients,
+            network: Network::new(seed, nodes.len(), shape.network.delay_us_min..=shape.network.delay_us_max),
+            nodes,
+            clients: (0..=shape.rates.clients).map(client).collect(),
             ledger,
-            history: crate::history::History::default(),
-            source,
+            history: History::default(),
+            source: source.peekable(),
             done: Vec::new(),
             applied: 0,
             settling: settle::Settling::default(),
-            counts: Counts::default(),
-            unclean_allowed,
-            guest: stage::Guest::default(),
-            held: Vec::new(),
-            post: post::Post::default(),
+            counts: Counts { worlds: 1, ..Counts::default() },
+            unclean_allowed: shape.topics.unclean || shape.loss_is_legal,
+            guest: guest::Guest::default(),
+            holds: Holds::default(),
             watch: None,
             monitored: None,
             scenario,
-        };
-        if trace {
-            world.lab.story.record();
         }
-        world.nodes =
-            (0..world.scenario.shape.nodes.len()).map(|index| Running::new(&world.scenario, index)).collect();
-        for (member, running) in world.ledger.nodes.iter_mut().zip(&world.nodes) {
-            member.directory = running.directory();
-        }
-        world
     }
 
     /// Runs the world to its end, or to the first violation.
-    pub(crate) fn run(&mut self) -> Result<(), Violation> {
-        self.open();
+    pub(crate) fn run(&mut self) -> Check {
+        self.form()?;
         self.run_until(|world| world.part == Part::Over)
     }
 
-    /// Schedules the start of the nodes.
-    fn open(&mut self) {
-        self.counts.worlds = 1;
+    /// Starts the nodes, and runs until the cluster has formed.
+    pub(crate) fn form(&mut self) -> Check {
         for node in 0..self.nodes.len() {
             self.lab.schedule(Instant(node as u64 * 700), Event::Start { node });
         }
         self.lab.schedule(Instant(LOOK_US), Event::Look);
+        self.run_until(|world| world.part != Part::Forming)
+    }
+
+    /// Handles queued events for `micros` microseconds, or until `done` holds.
+    pub(crate) fn wait(&mut self, micros: u64, done: impl Fn(&World) -> bool) -> Check {
+        self.pass_until(Duration::from_micros(micros), done);
+        self.lab.check()
+    }
+
+    /// The index of the node with this `node.id`.
+    pub(crate) fn index(&self, id: i32) -> Option<usize> {
+        self.ledger.node(NodeId(id))
     }
 
     /// Takes steps until `done` holds.
-    fn run_until(&mut self, done: impl Fn(&World) -> bool) -> Result<(), Violation> {
+    fn run_until(&mut self, done: impl Fn(&World) -> bool) -> Check {
         while !done(self) {
             self.part_ends()?;
             if let Some((at_us, happening)) = self.next_happening() {
@@ -221,28 +208,23 @@ impl World {
         if self.part != Part::Faults {
             return None;
         }
-        let at_us = self.faults_from_us + self.source.next_at()?;
+        let at_us = self.faults_from_us + self.source.peek()?.at_us;
         if self.lab.queue.next_at().is_some_and(|queued| queued.0 < at_us) {
             return None;
         }
-        Some((at_us, self.source.take()?))
+        Some((at_us, self.source.next()?))
     }
 
-    fn part_ends(&mut self) -> Result<(), Violation> {
+    fn part_ends(&mut self) -> Check {
+        let limits = &self.scenario.shape.limits;
+        let has_passed = |time_us| self.lab.now.0 >= self.faults_from_us + time_us;
         match self.part {
-            Part::Forming if self.lab.now.0 > FORMING_US => Err(Violation::new(
-                Invariant::Liveness,
+            Part::Forming if self.lab.now.0 > FORMING_US => Invariant::Liveness.fails(
                 "a cluster that did not form, although no fault occurred",
                 format!("a leader, all brokers and all topics within {} s", FORMING_US / 1_000_000),
-            )),
-            Part::Faults => {
-                let limits = &self.scenario.shape.limits;
-                let late =
-                    limits.time_us.is_some_and(|time_us| self.lab.now.0 >= self.faults_from_us + time_us);
-                if self.counts.steps >= limits.steps || late {
-                    self.settle()?;
-                }
-                Ok(())
+            ),
+            Part::Faults if self.counts.steps >= limits.steps || limits.time_us.is_some_and(has_passed) => {
+                self.settle()
             }
             _ => Ok(()),
         }
@@ -253,27 +235,8 @@ impl World {
         self.part = Part::Faults;
         self.faults_from_us = self.lab.now.0;
         self.formed_with = self.epochs();
-        self.network.unleash();
+        self.begin_message_faults();
         self.note(|| "the cluster has formed; faults begin".to_owned());
-    }
-
-    fn handle(&mut self, event: Event) -> Result<(), Violation> {
-        if self.lab.story.is_recording() && event.is_told() {
-            let told = self.told(&event);
-            self.note(|| told);
-        }
-        match event {
-            Event::Look => self.look(),
-            Event::Happens(happening) => {
-                self.count();
-                self.done.push((*happening).clone());
-                match happening.what {
-                    What::Fault(fault) => self.fault(fault),
-                    What::Operation { client, wants } => self.operate(client, wants),
-                }
-            }
-            event => self.happen(event),
-        }
     }
 
     /// Counts an event.
@@ -290,17 +253,11 @@ impl World {
         self.lab.story.tell(|| format!("{step:>7} {:>6}.{:03} ms  {}", now_us / 1000, now_us % 1000, line()));
     }
 
-    /// The current step and time.
-    pub(crate) fn place(&self) -> Place {
-        Place { step: self.counts.events, time_us: self.lab.now.0 }
-    }
-
     /// The outcome of the run.
-    pub(crate) fn outcome(&mut self, result: Result<(), Violation>) -> Outcome {
-        let mischief = self.network.drawn().to_vec();
+    pub(crate) fn outcome(&mut self, result: Check) -> Outcome {
         let script = match &self.scenario.script {
             Some(script) => script.clone(),
-            None => Script { happenings: self.done.clone(), mischief },
+            None => Script { happenings: self.done.clone(), mischief: self.drawn_mischief() },
         };
         self.counts.acknowledged = self.history.acknowledged;
         self.counts.read = self.history.records_read;
@@ -312,7 +269,7 @@ impl World {
         self.counts.profiles.insert(self.scenario.shape.profile.clone(), 1);
         Outcome {
             scenario: self.scenario.clone(),
-            place: self.place(),
+            place: Place { step: self.counts.events, time_us: self.lab.now.0 },
             violation: result.err(),
             script,
             counts: self.counts.clone(),

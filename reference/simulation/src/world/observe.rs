@@ -7,6 +7,7 @@ use highwater_node::{Node, ReplicaView, Role};
 
 use super::World;
 use crate::ledger::{Batch, LogIndex, Loss, METADATA, NodeSet, Replica, Shadow};
+use crate::violation::Check;
 use crate::{Invariant, Violation, invariant};
 
 /// How many bytes to read from a log at once.
@@ -49,7 +50,7 @@ impl World {
     }
 
     /// Checks what a node changed in its step.
-    pub(super) fn observe(&mut self, index: usize) -> Result<(), Violation> {
+    pub(super) fn observe(&mut self, index: usize) -> Check {
         let running = &self.nodes[index];
         if running.disk_fails && running.node.as_ref().is_some_and(Node::stopped) {
             // A node that has stopped may have a wrong view of a log that it failed to write.
@@ -65,7 +66,7 @@ impl World {
         result
     }
 
-    fn look_at(&mut self, index: usize) -> Result<(), Violation> {
+    fn look_at(&mut self, index: usize) -> Check {
         let Some(node) = &self.nodes[index].node else { return Ok(()) };
         let broker_epoch = node.broker_epoch();
         let seen = self.all_seen(index);
@@ -79,7 +80,7 @@ impl World {
         self.show_replicas(index);
         if broker_epoch != self.ledger.nodes[index].broker_epoch {
             self.ledger.nodes[index].broker_epoch = broker_epoch;
-            for log in METADATA + 1..self.ledger.logs.len() {
+            for log in self.ledger.partitions() {
                 invariant::partition_changed(&self.ledger, log)?;
             }
         }
@@ -99,7 +100,7 @@ impl World {
         })
     }
 
-    fn changed(&mut self, index: usize, log: LogIndex, seen: &Seen) -> Result<(), Violation> {
+    fn changed(&mut self, index: usize, log: LogIndex, seen: &Seen) -> Check {
         // The monitor checks deletions and their consequences.
         if log != METADATA && seen.start > 0 && self.monitored.is_some() {
             let book = &mut self.ledger.logs[log];
@@ -130,10 +131,9 @@ impl World {
             } else {
                 self.counts.partition_elections += 1;
             }
-            let (name, epoch) = (self.ledger.ids[index], seen.epoch);
             if self.lab.story.is_recording() {
-                let of = self.ledger.name(log);
-                self.note(|| format!("{name} leads epoch {epoch} of {of}"));
+                let (name, of) = (self.ledger.ids[index], self.ledger.name(log));
+                self.note(|| format!("{name} leads epoch {} of {of}", seen.epoch));
             }
             invariant::leads(&self.ledger, index, log)?;
         }
@@ -149,20 +149,17 @@ impl World {
     }
 
     /// Detects a log that was dropped, truncated, or rewritten at its end.
-    fn cut_down(&mut self, index: usize, log: LogIndex, seen: &Seen) -> Result<(), Violation> {
-        let Some(known) = self.ledger.replica(index, log) else {
+    fn cut_down(&mut self, index: usize, log: LogIndex, seen: &Seen) -> Check {
+        // The whole log is new, or was dropped. It continues at a snapshot, or at the start of the leader's log.
+        let is_dropped = |Replica { shadow, .. }: &Replica| {
+            self.ledger.logs[log].trimmed && seen.start < shadow.start()
+                || seen.start > shadow.start() && shadow.epoch_before(seen.start) != Some(seen.base_epoch)
+        };
+        let Some(known) = self.ledger.replica(index, log).filter(|known| !is_dropped(known)) else {
             let base = self.ledger.logs[log].committed.mark(seen.start).unwrap_or(0);
             self.ledger.replica_mut(index, log).shadow = Shadow::empty_from(seen.start, base);
             return Ok(());
         };
-        let own_epoch = known.shadow.epoch_before(seen.start);
-        let starts_earlier = self.ledger.logs[log].trimmed && seen.start < known.shadow.start();
-        if starts_earlier || seen.start > known.shadow.start() && own_epoch != Some(seen.base_epoch) {
-            // The whole log was dropped. It continues at a snapshot, or at the start of the leader's log.
-            let base = self.ledger.logs[log].committed.mark(seen.start).unwrap_or(0);
-            self.ledger.replica_mut(index, log).shadow = Shadow::empty_from(seen.start, base);
-            return Ok(());
-        }
         let mut end = known.shadow.end();
         if seen.end < end {
             end = seen.end;
@@ -182,9 +179,9 @@ impl World {
     fn common_end(&self, index: usize, log: LogIndex) -> Offset {
         let Some(known) = self.ledger.replica(index, log) else { return 0 };
         let Some(node) = &self.nodes[index].node else { return known.shadow.end() };
-        let view = match self.ledger.logs[log].id {
-            LogId::Metadata => Some(node.metadata()),
-            LogId::Partition(partition) => node.replica(partition),
+        let view = match self.ledger.logs[log].partition {
+            None => Some(node.metadata()),
+            Some(partition) => node.replica(partition),
         };
         let Some(view) = view else { return known.shadow.end() };
         let epochs = view.log.epochs();
@@ -195,7 +192,7 @@ impl World {
     }
 
     /// Records and checks newly appended batches.
-    fn grown(&mut self, index: usize, log: LogIndex, seen: &Seen) -> Result<(), Violation> {
+    fn grown(&mut self, index: usize, log: LogIndex, seen: &Seen) -> Check {
         loop {
             let end = self.ledger.replica(index, log).map_or(0, |known| known.shadow.end());
             if end >= seen.end {
@@ -204,12 +201,9 @@ impl World {
             let Some(node) = &self.nodes[index].node else { return Ok(()) };
             let unreadable = |found: String| Violation::new(Invariant::Disk, found, "a readable log");
             let name = self.ledger.ids[index];
-            let read = match node.read(seen.id, end, READ_BYTES) {
-                Ok(read) => read,
-                Err(error) => {
-                    return Err(unreadable(format!("{name}, offset {end} of {:?}: {error}", seen.id)));
-                }
-            };
+            let read = node.read(seen.id, end, READ_BYTES);
+            let read =
+                read.map_err(|error| unreadable(format!("{name}, offset {end} of {:?}: {error}", seen.id)))?;
             if read.is_empty() {
                 return Err(unreadable(format!("nothing at offset {end} of {:?} on {name}", seen.id)));
             }
@@ -219,12 +213,7 @@ impl World {
                 if base < end {
                     continue;
                 }
-                let batch = Batch {
-                    base,
-                    end: header.end_offset(),
-                    epoch,
-                    digest: u64::from(header.checksum) | (header.size as u64) << 32,
-                };
+                let batch = Batch { base, epoch, ..Batch::of(&header) };
                 let held = self.ledger.replica_mut(index, log).shadow.push(batch);
                 if log == METADATA {
                     self.ledger.logs[log].bytes.entry((base, epoch)).or_insert(bytes);
@@ -235,7 +224,7 @@ impl World {
     }
 
     /// Applies newly committed metadata to the ledger.
-    fn metadata_committed(&mut self) -> Result<(), Violation> {
+    fn metadata_committed(&mut self) -> Check {
         let book = &self.ledger.logs[METADATA];
         let from = book.committed.held().partition_point(|held| held.batch.base < self.applied);
         let batches: Vec<Batch> = book.committed.held()[from..].iter().map(|held| held.batch).collect();
@@ -259,16 +248,13 @@ impl World {
         }
         let name = self.ledger.name(log);
         let book = &self.ledger.logs[log];
-        let (isr, elr) = (self.ledger.told(book.isr), self.ledger.told(book.elr));
-        let line = book.state.as_ref().map_or_else(
-            || format!("{name} is gone"),
-            |state| {
-                let leader = state.leader.map_or_else(|| "nobody".to_owned(), |leader| leader.to_string());
-                let (epoch, partition_epoch) = (state.leader_epoch, state.partition_epoch);
-                format!("{name} is led by {leader} in epoch {epoch}, ISR {isr}, ELR {elr}, version {partition_epoch}")
-            },
-        );
-        self.note(|| line);
+        let (isr, elr) = (self.ledger.names(book.isr), self.ledger.names(book.elr));
+        let Some(state) = &book.state else { return self.note(|| format!("{name} is gone")) };
+        let leader = state.leader.map_or_else(|| "nobody".to_owned(), |leader| leader.to_string());
+        let (epoch, version) = (state.leader_epoch, state.partition_epoch);
+        self.note(|| {
+            format!("{name} is led by {leader} in epoch {epoch}, ISR {isr}, ELR {elr}, version {version}")
+        });
     }
 
     /// Forgets the replicas that the node no longer holds.
@@ -286,7 +272,7 @@ impl World {
     }
 
     /// Rereads the logs of a node that has started, and compares them with what it held.
-    pub(super) fn reopened(&mut self, index: usize, fresh: bool) -> Result<(), Violation> {
+    pub(super) fn reopened(&mut self, index: usize, fresh: bool) -> Check {
         let before = std::mem::take(&mut self.ledger.nodes[index].replicas);
         self.ledger.nodes[index].up = true;
         self.ledger.nodes[index].broker_epoch = None;
@@ -304,28 +290,19 @@ impl World {
     }
 
     /// Compares a log after a restart with the log before.
-    fn compare(&mut self, index: usize, log: LogIndex, old: &Replica, fresh: bool) -> Result<(), Violation> {
+    fn compare(&mut self, index: usize, log: LogIndex, old: &Replica, fresh: bool) -> Check {
         let is_dropped = log != METADATA && self.ledger.logs[log].state.is_none();
         let empty = Shadow::default();
         let new = self.ledger.replica(index, log).map_or(&empty, |replica| &replica.shadow);
         let flushed = old.flushed.min(old.shadow.end());
         if !fresh && !is_dropped && !new.agrees(&old.shadow, flushed) {
-            return Err(Violation::new(
-                Invariant::Disk,
-                format!(
-                    "{} starts with {} that ends at {}: {}",
-                    self.ledger.ids[index],
-                    self.ledger.name(log),
-                    new.end(),
-                    new.difference(&old.shadow, flushed)
-                ),
-                format!("every record below {flushed}, which was flushed"),
-            ));
+            let (node, name) = (self.ledger.ids[index], self.ledger.name(log));
+            let (end, difference) = (new.end(), new.difference(&old.shadow, flushed));
+            let found = format!("{node} starts with {name} that ends at {end}: {difference}");
+            return Invariant::Disk.fails(found, format!("every record below {flushed}, which was flushed"));
         }
         let lost = !new.agrees(&old.shadow, old.shadow.end());
-        if lost {
-            self.counts.lossy_restarts += 1;
-        }
+        self.counts.lossy_restarts += u64::from(lost);
         if log == METADATA {
             return Ok(());
         }

@@ -78,9 +78,9 @@ impl World {
         wrong_us: u64,
         happens: impl FnOnce(&Standing) -> Vec<Happening>,
     ) -> Result<Seen, Violation> {
-        self.open();
-        self.run_until(|world| world.part != Part::Forming)?;
-        self.source = Source::Written(happens(&self.standing()).into_iter().peekable());
+        self.form()?;
+        let source: Source = Box::new(happens(&self.standing()).into_iter());
+        self.source = source.peekable();
         let (wrong_from_us, before) = (self.lab.now.0 + wrong_us, self.counts.clone());
         self.watch = Some(Watch {
             wrong_from_us,

@@ -1,14 +1,15 @@
 //! Liveness: a cluster forms, and after all faults are healed it converges and serves.
 
-use rustc_hash::FxHashSet;
-
 use highwater_core::Offset;
+use highwater_lab::network::Faults;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::event::Event;
-use super::{LOOK_US, Part, Source, World};
+use super::{LOOK_US, Part, World};
+use crate::Invariant;
 use crate::ledger::{LogIndex, METADATA, members};
 use crate::scenario::Operation;
-use crate::{Invariant, Violation};
+use crate::violation::Check;
 
 /// The progress of a healed cluster.
 #[derive(Debug, Default)]
@@ -18,7 +19,7 @@ pub(super) struct Settling {
     /// The logs whose probe was acknowledged.
     acknowledged: FxHashSet<LogIndex>,
     /// How far the final read of each log got.
-    read: rustc_hash::FxHashMap<LogIndex, Offset>,
+    read: FxHashMap<LogIndex, Offset>,
     /// The batches found by the final read.
     present: FxHashSet<u64>,
     next_probe: u32,
@@ -57,53 +58,41 @@ impl Settling {
 
 impl World {
     /// Checks whether the cluster has formed or settled.
-    pub(super) fn look(&mut self) -> Result<(), Violation> {
+    pub(super) fn look(&mut self) -> Check {
         match self.part {
-            Part::Forming => {
-                self.form();
-                if self.part == Part::Forming {
-                    self.lab.schedule(self.lab.after(LOOK_US), Event::Look);
-                }
-                Ok(())
-            }
-            Part::Settling => self.look_settling(),
-            Part::Faults | Part::Over => Ok(()),
+            Part::Forming => self.look_forming(),
+            Part::Settling => self.look_settling()?,
+            Part::Faults | Part::Over => {}
         }
+        if matches!(self.part, Part::Forming | Part::Settling) {
+            self.lab.schedule_in(LOOK_US, Event::Look);
+        }
+        Ok(())
     }
 
-    fn form(&mut self) {
-        let ready = self.brokers_missing().is_none();
-        let topics = self.ledger.image.topics().len();
-        let wanted = self.scenario.shape.topics.count as usize;
-        if ready && topics >= wanted {
-            if (METADATA + 1..self.ledger.logs.len()).all(|log| self.partition_missing(log).is_none())
-                && self.ledger.logs.len() > wanted
-                || wanted == 0
-            {
-                self.formed();
-            }
-        } else if ready {
-            let administrator = self.scenario.shape.rates.clients;
-            let partitions = self.scenario.shape.topics.partitions;
+    fn look_forming(&mut self) {
+        if self.brokers_missing().is_some() {
+            return;
+        }
+        let shape = &self.scenario.shape;
+        let (wanted, administrator) = (shape.topics.count as usize, shape.rates.clients);
+        if self.ledger.image.topics().len() < wanted {
             if self.clients[administrator as usize].is_idle() {
-                self.operate_on(administrator, Operation::CreateTopic { partitions });
+                self.operate(administrator, Operation::CreateTopic { partitions: shape.topics.partitions });
             }
+        } else if wanted == 0 || self.ledger.logs.len() > wanted && self.partitions_missing().is_none() {
+            self.formed();
         }
-    }
-
-    fn operate_on(&mut self, client: u32, wants: Operation) {
-        // Sending a request checks no invariant.
-        let _ = self.operate(client, wants);
     }
 
     /// Ends the fault phase: heals everything, and starts all nodes.
-    pub(super) fn settle(&mut self) -> Result<(), Violation> {
+    pub(super) fn settle(&mut self) -> Check {
         self.expect_calm()?;
         self.part = Part::Settling;
-        self.source = Source::Dry;
-        self.network.heal();
-        for running in &mut self.nodes {
-            running.paused_until = 0;
+        self.network.faults = Faults::None;
+        self.lab.heal_all();
+        for (index, running) in self.nodes.iter_mut().enumerate() {
+            self.lab.resume(index);
             running.disk.set_capacity(u64::MAX);
             running.disk.heal();
             running.reads_fail = false;
@@ -112,12 +101,12 @@ impl World {
             client.rest();
         }
         self.settling.until_us = self.lab.now.0 + self.scenario.shape.limits.settle_us;
-        self.lab.schedule(self.lab.after(LOOK_US), Event::Look);
+        self.lab.schedule_in(LOOK_US, Event::Look);
         self.note(|| "all faults are healed; the cluster must now converge".to_owned());
         Ok(())
     }
 
-    fn look_settling(&mut self) -> Result<(), Violation> {
+    fn look_settling(&mut self) -> Check {
         let missing = self.missing();
         if self.lab.now.0 > self.settling.until_us {
             let missing = missing.unwrap_or_else(|| match self.settling.stage {
@@ -126,12 +115,11 @@ impl World {
                 Stage::Reading => "a consumer that has not read everything".to_owned(),
             });
             let seconds = self.scenario.shape.limits.settle_us as f64 / 1e6;
-            return Err(Violation::new(
-                Invariant::Liveness,
+            return Invariant::Liveness.fails(
                 format!("after {seconds} s without any fault there is {missing}"),
                 "one leader, equal replicas, full ISRs, and every partition accepting writes and serving \
                  reads",
-            ));
+            );
         }
         if missing.is_none() {
             match self.settling.stage {
@@ -139,7 +127,7 @@ impl World {
                 Stage::Probing if self.unprobed().next().is_none() => {
                     self.settling.stage = Stage::Reading;
                     for client in &mut self.clients {
-                        client.forget_positions();
+                        client.positions.clear();
                     }
                 }
                 Stage::Probing => self.probe(true),
@@ -147,13 +135,13 @@ impl World {
                 Stage::Reading => self.probe(false),
             }
         }
-        self.lab.schedule(self.lab.after(LOOK_US), Event::Look);
         Ok(())
     }
 
     /// The partitions that exist and have a leader.
     fn usable(&self) -> impl Iterator<Item = LogIndex> + '_ {
-        (METADATA + 1..self.ledger.logs.len())
+        self.ledger
+            .partitions()
             .filter(|&log| self.ledger.logs[log].state.as_ref().is_some_and(|state| state.leader.is_some()))
     }
 
@@ -174,7 +162,7 @@ impl World {
             return;
         }
         // Topics may have been created since it last fetched metadata.
-        self.clients[0].forget_view();
+        self.clients[0].view = None;
         let partition = self.settling.next_probe;
         self.settling.next_probe += 1;
         let wants = if produce {
@@ -182,10 +170,10 @@ impl World {
         } else {
             Operation::Consume { partition, from_start: false }
         };
-        self.operate_on(0, wants);
+        self.operate(0, wants);
     }
 
-    fn over(&mut self) -> Result<(), Violation> {
+    fn over(&mut self) -> Check {
         for log in self.usable().collect::<Vec<_>>() {
             let book = &self.ledger.logs[log];
             if book.tainted.is_some() {
@@ -208,9 +196,11 @@ impl World {
         if let Some(leaving) = (0..self.nodes.len()).find(|&node| self.nodes[node].leaving.is_some()) {
             return Some(format!("{}, which is about to stop", self.ledger.ids[leaving]));
         }
-        self.quorum_missing()
-            .or_else(|| self.brokers_missing())
-            .or_else(|| (METADATA + 1..self.ledger.logs.len()).find_map(|log| self.partition_missing(log)))
+        self.quorum_missing().or_else(|| self.brokers_missing()).or_else(|| self.partitions_missing())
+    }
+
+    fn partitions_missing(&self) -> Option<String> {
+        self.ledger.partitions().find_map(|log| self.partition_missing(log))
     }
 
     fn quorum_missing(&self) -> Option<String> {
@@ -223,26 +213,21 @@ impl World {
             return Some(format!("more than one quorum leader, {one} and {other}"));
         }
         let end = leading.shadow.end();
-        let name = |node: usize| self.ledger.ids[node];
-        for node in 0..self.nodes.len() {
+        let (leader, epoch) = (self.ledger.ids[leader], leading.epoch);
+        for (node, name) in self.ledger.ids.iter().enumerate() {
             let Some(replica) = self.ledger.replica(node, METADATA) else {
-                return Some(format!("{}, which has no metadata log", name(node)));
+                return Some(format!("{name}, which has no metadata log"));
             };
-            if replica.epoch != leading.epoch {
+            if replica.epoch != epoch {
                 return Some(format!(
-                    "{} in epoch {}, while {} leads epoch {}",
-                    name(node),
-                    replica.epoch,
-                    name(leader),
-                    leading.epoch
+                    "{name} in epoch {}, while {leader} leads epoch {epoch}",
+                    replica.epoch
                 ));
             }
-            if replica.shadow.end() != end || replica.high_watermark != end {
+            let (at, committed) = (replica.shadow.end(), replica.high_watermark);
+            if at != end || committed != end {
                 return Some(format!(
-                    "{} with a metadata log that ends at {}, committed to {}, while the leader's ends at {end}",
-                    name(node),
-                    replica.shadow.end(),
-                    replica.high_watermark
+                    "{name} with a metadata log that ends at {at}, committed to {committed}, while the leader's ends at {end}"
                 ));
             }
         }
@@ -282,11 +267,8 @@ impl World {
         };
         let replicas = self.ledger.set(&state.replicas);
         if book.isr != replicas {
-            return Some(format!(
-                "{name} with ISR {} of replicas {}",
-                self.ledger.told(book.isr),
-                self.ledger.told(replicas)
-            ));
+            let (isr, replicas) = (self.ledger.names(book.isr), self.ledger.names(replicas));
+            return Some(format!("{name} with ISR {isr} of replicas {replicas}"));
         }
         let end = leading.shadow.end();
         members(replicas).find_map(|node| {

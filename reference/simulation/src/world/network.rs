@@ -1,0 +1,183 @@
+//! Messages between nodes: their faults, cuts, and holding individual ones.
+//!
+//! A message is held at the point of arrival, so it survives any later fault of its sender, receiver or link. A response
+//! belongs to the connection of its request, which ends with the process that sent the request.
+
+use highwater_core::Dice;
+use highwater_core::controller::{ControllerRequest, ControllerResponse};
+use highwater_core::quorum::{Request, Response};
+use highwater_lab::network::{self, Faults};
+use highwater_node::message::{PeerRequest, PeerResponse};
+
+use super::World;
+use super::event::{Body, Event, Message};
+use crate::Violation;
+use crate::chance::{Draw, Purpose, keyed};
+use crate::scenario::{Mischief, MischiefKind, Rates, bound_us};
+
+/// The kind of a message between nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Letter {
+    /// A follower's partition fetch.
+    Fetch,
+    /// The response to a partition fetch.
+    FetchAnswer,
+    /// A leader's request to change the ISR.
+    AlterPartition,
+    /// The response to an ISR change.
+    AlterPartitionAnswer,
+    /// A broker's heartbeat.
+    Heartbeat,
+    /// The response to a heartbeat.
+    HeartbeatAnswer,
+    /// A broker's registration.
+    Registration,
+    /// The response to a registration.
+    RegistrationAnswer,
+    /// A fetch of the metadata log.
+    Metadata,
+    /// The response to a metadata fetch.
+    MetadataAnswer,
+}
+
+/// The result of delivering a held message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Delivery {
+    /// The message arrived.
+    Arrived,
+    /// No such message is held.
+    NoneKept,
+    /// The receiver is not running.
+    NobodyListens,
+    /// The message is a response, and the process that sent the request has exited.
+    NobodyAsks,
+}
+
+/// A kind of message, with the indices of its sender and receiver.
+pub(crate) type Way = (Letter, usize, usize);
+
+impl World {
+    /// Enables message faults, and restarts message numbering.
+    pub(super) fn begin_message_faults(&mut self) {
+        let entry =
+            |it: &Mischief| Some(((self.index(it.from)?, self.index(it.to)?, it.number), it.kind.fault().0));
+        self.network.faults = match &self.scenario.script {
+            None => Faults::Drawn,
+            Some(script) => Faults::Scripted(script.mischief.iter().filter_map(entry).collect()),
+        };
+        self.network.renumber();
+    }
+
+    /// The message faults drawn so far.
+    pub(super) fn drawn_mischief(&self) -> Vec<Mischief> {
+        let id = |node: usize| self.ledger.ids[node].0;
+        let mischief = |&((from, to, number), fault)| Mischief {
+            from: id(from),
+            to: id(to),
+            number,
+            kind: MischiefKind::of(fault),
+        };
+        self.network.drawn.iter().map(mischief).collect()
+    }
+
+    /// Sends a message on the network.
+    pub(super) fn send(&mut self, message: Message) {
+        let rates = &self.scenario.shape.rates;
+        let fate =
+            self.network.fate(message.from, message.to, |dice| draw_fault(dice, rates, message.kind()));
+        if let Some(fault) = fate.fault {
+            self.counts.fault(MischiefKind::of(fault).fault().1);
+        }
+        if self.lab.reaches(message.from, message.to) {
+            self.lab.transmit(message, fate, Message::failure);
+        }
+    }
+
+    /// Sends a client's message, or one to a client. These are only lost if the node goes down.
+    pub(super) fn send_client(&mut self, client: u32, number: u64, event: Event) {
+        let number = number * 2 + u64::from(matches!(event, Event::Answered { .. }));
+        let mut dice = keyed(self.scenario.seed, Purpose::Clients, client.into(), number);
+        self.lab.schedule_in(self.network.delay(&mut dice), event);
+    }
+
+    /// Adds or removes one cut on each link from these nodes to those, and optionally back.
+    pub(crate) fn cut(&mut self, from: &[usize], to: &[usize], both_ways: bool, cut: bool) {
+        for &from in from {
+            for &to in to.iter().filter(|&&to| to != from) {
+                if cut { self.lab.cut(from, to) } else { self.lab.heal(from, to) }
+            }
+        }
+        if both_ways {
+            self.cut(to, from, false, cut);
+        }
+    }
+
+    /// Returns a message that arrives, unless it is to be held.
+    pub(super) fn intercept(&mut self, message: Message) -> Option<Message> {
+        match message.kind() {
+            Some(kind) => self.holds.intercept((kind, message.from, message.to), message),
+            None => Some(message),
+        }
+    }
+
+    /// Delivers the oldest such held message.
+    pub(crate) fn deliver_held(&mut self, way: Way) -> Result<Delivery, Violation> {
+        let Some(message) = self.holds.release(&way) else { return Ok(Delivery::NoneKept) };
+        if matches!(message.body, Body::Response(_)) && !self.lab.lives(message.to, message.life) {
+            return Ok(Delivery::NobodyAsks);
+        }
+        if !self.nodes[message.to].is_up() {
+            return Ok(Delivery::NobodyListens);
+        }
+        self.holds.delivered(way, &message);
+        let event = Event::Message(message);
+        self.trace("late: ", &event);
+        self.dispatch(event).map(|()| Delivery::Arrived)
+    }
+}
+
+/// Draws a message's fault, if any: a general one, or one specific to its kind.
+fn draw_fault(dice: &mut Dice, rates: &Rates, kind: Option<Letter>) -> Option<network::Fault> {
+    let general = network::Rates {
+        lost: rates.lost_permille,
+        broken: rates.broken_permille,
+        twice: rates.twice_permille,
+        late: rates.late_permille,
+        late_us: bound_us(rates.late_ms_max),
+    };
+    general.draw(dice).or_else(|| {
+        let (permille, ms_max) = match kind? {
+            Letter::Fetch => (rates.late_fetch_permille, rates.late_fetch_ms_max),
+            Letter::AlterPartition => (rates.late_alter_permille, rates.late_alter_ms_max),
+            _ => return None,
+        };
+        dice.permille(permille).then(|| network::Fault::Late(dice.below(bound_us(ms_max))))
+    })
+}
+
+impl Message {
+    /// Its kind, if it has one by which it can be held.
+    fn kind(&self) -> Option<Letter> {
+        Some(match &self.body {
+            Body::Request(request) => match **request {
+                PeerRequest::Fetch(_) => Letter::Fetch,
+                PeerRequest::Quorum(Request::Fetch(_)) => Letter::Metadata,
+                PeerRequest::Controller(ControllerRequest::AlterPartitions(_)) => Letter::AlterPartition,
+                PeerRequest::Controller(ControllerRequest::Heartbeat(_)) => Letter::Heartbeat,
+                PeerRequest::Controller(ControllerRequest::RegisterBroker(_)) => Letter::Registration,
+                PeerRequest::Quorum(_) | PeerRequest::Controller(_) => return None,
+            },
+            Body::Response(response) => match &**response {
+                PeerResponse::Fetch(_) => Letter::FetchAnswer,
+                PeerResponse::Quorum(Response::Fetch(_), _) => Letter::MetadataAnswer,
+                PeerResponse::Controller(response) => match response {
+                    ControllerResponse::AlterPartitions(_) => Letter::AlterPartitionAnswer,
+                    ControllerResponse::Heartbeat(_) => Letter::HeartbeatAnswer,
+                    ControllerResponse::RegisterBroker(_) => Letter::RegistrationAnswer,
+                    _ => return None,
+                },
+                PeerResponse::Quorum(..) => return None,
+            },
+        })
+    }
+}
