@@ -1,5 +1,5 @@
 //! A quorum of the reference: the shipped replicas ([`highwater_quorum::Replica`]), with their logs and files
-//! on simulated disks.
+//! on simulated disks. The lab's time stands still, and the player picks every message and timer.
 //!
 //! - Each node has its own clock, which advances only when the node beats or its timer fires. Clocks only
 //!   decide timeouts, so they need not agree.
@@ -19,13 +19,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_core::batch::batches;
 use highwater_core::quorum::{self, Timer, reconfig};
+use highwater_lab::invariant::states_agree;
+use highwater_lab::{Driver, Lab};
 use highwater_log::disk::{Loss, SimulatedDisk};
 use highwater_quorum::{
     Config, Epoch, Input, Instant, NodeId, Offset, Output, Replica, ReplicaKey, Request, Response, RoleName,
     StateMachine, Uuid,
 };
 
-use names::{kind_of, kind_of_answer, told};
+use names::{describe, kind_of, kind_of_response};
 
 use super::Check;
 use super::probes::{forged_answer, quorum_answer, quorum_request};
@@ -45,6 +47,7 @@ const PATIENCE: Duration = Duration::from_secs(10 * 3_600);
 const SNAPSHOTS: &str = "metadata.log.max.record.bytes.between.snapshots";
 
 type Rules = (quorum::Rules, reconfig::Rules);
+type Running = Replica<SimulatedDisk, Digest>;
 
 /// Builds quorums of the reference.
 #[derive(Debug, Clone, Copy, Default)]
@@ -135,21 +138,16 @@ impl World {
             config,
             seed: setup.seed,
             nodes: BTreeMap::new(),
-            mail: BTreeMap::new(),
+            lab: Lab::new(setup.seed),
             callers: BTreeMap::new(),
-            gone: BTreeSet::new(),
-            probe: None,
             probed: None,
-            last: 0,
             trials: Trials::default(),
             touched: Vec::new(),
             digests: BTreeMap::new(),
         };
         for member in &setup.quorum {
             let disk = SimulatedDisk::new(setup.seed ^ u64::from(member.0));
-            let node =
-                Node { disk, replica: None, now: Instant(0), directories: Vec::new(), starts: 0, view: None };
-            world.nodes.insert(*member, node);
+            world.nodes.insert(*member, Node { disk, replica: None, directories: Vec::new(), view: None });
             let directory = world.format(*member)?;
             world.config.voters.push(ReplicaKey { id: id_of(*member), directory });
         }
@@ -185,39 +183,47 @@ impl StateMachine for Digest {
 
 struct Node {
     disk: SimulatedDisk,
-    replica: Option<Replica<SimulatedDisk, Digest>>,
-    now: Instant,
+    replica: Option<Running>,
     /// The ids of all the disks it has had.
     directories: Vec<Uuid>,
-    /// The number of times it has started.
-    starts: u64,
     /// Its cached view, cleared whenever the node is touched.
     view: Option<NodeView>,
 }
 
+/// A message, with its sender and receiver.
+type Message = (Member, Member, Body);
+
 #[derive(Debug, Clone)]
-enum Mail {
+enum Body {
     Request { correlation: u64, request: Request },
     Response { correlation: u64, request: Kind, response: Response, bytes: Bytes },
     Flush,
 }
 
+/// Who waits for the response to a request.
+enum Caller {
+    Node {
+        member: Member,
+        correlation: u64,
+        request: Kind,
+    },
+    /// A node that has since stopped.
+    Gone,
+    Probe,
+}
+
 struct World {
+    #[cfg_attr(not(feature = "flaws"), expect(dead_code, reason = "without flaws the rules are constants"))]
     rules: Rules,
     is_dynamic: bool,
     config: Config,
     seed: u64,
     nodes: BTreeMap<Member, Node>,
-    /// The messages in flight by id, each with its sender and receiver.
-    mail: BTreeMap<u64, (Member, Member, Mail)>,
+    lab: Lab<Member, Message, Fault>,
     /// The sender of each pending request, by token.
-    callers: BTreeMap<u64, (Member, u64, Kind)>,
-    /// The tokens of requests whose sender has since stopped. Their responses are dropped.
-    gone: BTreeSet<u64>,
-    /// The token of the current probe, and its response.
-    probe: Option<u64>,
+    callers: BTreeMap<u64, Caller>,
+    /// The response to the current probe.
     probed: Option<(Response, Bytes)>,
-    last: u64,
     trials: Trials,
     /// The nodes that have taken a step since the last self-check.
     touched: Vec<Member>,
@@ -240,25 +246,20 @@ fn broken(error: impl std::fmt::Display) -> Fault {
 impl World {
     fn check_touched(&mut self) -> Check {
         while let Some(member) = self.touched.pop() {
-            let Some(Node { replica: Some(replica), now, .. }) = self.nodes.get(&member) else { continue };
+            let Some(Node { replica: Some(replica), .. }) = self.nodes.get(&member) else { continue };
             let (applied, digest) = (replica.status().applied, replica.machine().0);
             demand!(
-                *self.digests.entry(applied).or_insert(digest) == digest,
+                states_agree(&mut self.digests, applied, digest),
                 "kraft/safety/6",
                 "the state that was seen there before",
                 "{member} with a different state after applying up to offset {applied}"
             );
             // The trials treat every node outside the voter set as an intruder.
             if !self.is_dynamic {
-                self.trials.quorum(replica.quorum(), *now)?;
+                self.trials.quorum(replica.quorum(), self.lab.time_of(member))?;
             }
         }
         Ok(())
-    }
-
-    fn next(&mut self) -> u64 {
-        self.last += 1;
-        self.last
     }
 
     fn node(&mut self, member: Member) -> Result<&mut Node, Fault> {
@@ -274,8 +275,7 @@ impl World {
 
     fn format(&mut self, member: Member) -> Result<Uuid, Fault> {
         let config = self.config_of(member);
-        let format =
-            if self.is_dynamic { Replica::<_, Digest>::format_joining } else { Replica::<_, Digest>::format };
+        let format = if self.is_dynamic { Running::format_joining } else { Running::format };
         let node = self.node(member)?;
         let directory = format(&config, &node.disk).map_err(broken)?;
         node.directories.push(directory);
@@ -283,98 +283,93 @@ impl World {
     }
 
     fn open(&mut self, member: Member) -> Result<(), Fault> {
-        let (config, rules) = (self.config_of(member), self.rules);
-        let seed = self.seed;
-        let node = self.node(member)?;
-        node.starts += 1;
-        let dice = seed ^ u64::from(member.0) << 8 ^ node.starts << 16;
-        node.replica = Some(open(rules, config, node.disk.clone(), dice, node.now).map_err(broken)?);
+        let (config, disk) = (self.config_of(member), self.node(member)?.disk.clone());
+        self.lab.start(member);
+        let seed = self.seed ^ u64::from(member.0) << 8 ^ u64::from(self.lab.incarnation(member)) << 16;
+        #[cfg(feature = "flaws")]
+        let opened =
+            Replica::open_with_rules(self.rules, config, disk, Digest(0), seed, self.lab.time_of(member));
+        #[cfg(not(feature = "flaws"))]
+        let opened = Replica::open(config, disk, Digest(0), seed, self.lab.time_of(member));
+        self.node(member)?.replica = Some(opened.map_err(broken)?);
         self.carry_out(member)
     }
 
-    fn replica(&mut self, member: Member) -> Result<(&mut Replica<SimulatedDisk, Digest>, Instant), Fault> {
-        let node = self.node(member)?;
-        let now = node.now;
-        node.replica.as_mut().map(|replica| (replica, now)).ok_or_else(|| broken(format!("{member} is down")))
+    /// A node's replica for inspection, unless it is down.
+    fn running(&self, member: Member) -> Option<&Running> {
+        self.nodes.get(&member)?.replica.as_ref()
+    }
+
+    fn replica(&mut self, member: Member) -> Result<&mut Running, Fault> {
+        self.node(member)?.replica.as_mut().ok_or_else(|| broken(format!("{member} is down")))
+    }
+
+    /// Calls a replica with the time on its clock, and handles its outputs.
+    fn act<T>(&mut self, member: Member, act: impl FnOnce(&mut Running, Instant) -> T) -> Result<T, Fault> {
+        let now = self.lab.time_of(member);
+        let result = act(self.replica(member)?, now);
+        self.carry_out(member).map(|()| result)
     }
 
     fn handle(&mut self, member: Member, input: Input) -> Result<(), Fault> {
-        let (replica, now) = self.replica(member)?;
-        replica.handle(now, input);
-        self.carry_out(member)
+        self.act(member, |replica, now| replica.handle(now, input))
     }
 
-    fn carry_out(&mut self, member: Member) -> Result<(), Fault> {
-        if !self.touched.contains(&member) {
-            self.touched.push(member);
+    /// Advances a node's clock to `due`, and fires its timers.
+    fn elapse(&mut self, member: Member, due: Instant) -> Result<(), Fault> {
+        let (now, by_us) = (self.lab.now, due.0.saturating_sub(self.lab.time_of(member).0));
+        self.lab.clock(member).jump(now, by_us);
+        self.act(member, Replica::elapse)
+    }
+
+    fn carry_out(&mut self, from: Member) -> Result<(), Fault> {
+        if !self.touched.contains(&from) {
+            self.touched.push(from);
         }
-        loop {
-            let (replica, _) = self.replica(member)?;
-            let Some(output) = replica.poll() else { return Ok(()) };
-            match output {
+        while let Some(output) = self.replica(from)?.poll() {
+            let is_flush = |(of, _, body): &Message| *of == from && matches!(body, Body::Flush);
+            let (to, body) = match output {
                 Output::Send { to, correlation, request } => {
-                    let id = self.next();
-                    self.mail.insert(id, (member, member_of(to)?, Mail::Request { correlation, request }));
+                    (member_of(to)?, Body::Request { correlation, request })
                 }
-                Output::Reply { token, response, bytes } => {
-                    if self.gone.remove(&token) {
-                        continue;
+                Output::Reply { token, response, bytes } => match self.callers.remove(&token) {
+                    Some(Caller::Node { member, correlation, request }) => {
+                        (member, Body::Response { correlation, request, response, bytes })
                     }
-                    if self.probe == Some(token) {
+                    Some(Caller::Probe) => {
                         self.probed = Some((response, bytes));
                         continue;
                     }
-                    let caller = self.callers.remove(&token);
-                    let (to, correlation, request) =
-                        caller.ok_or_else(|| broken("a response without a request"))?;
-                    let id = self.next();
-                    let mail = Mail::Response { correlation, request, response, bytes };
-                    self.mail.insert(id, (member, to, mail));
+                    Some(Caller::Gone) => continue,
+                    None => return Err(broken("a response without a request")),
+                },
+                Output::Flush if !self.lab.queue.iter().any(is_flush) => (from, Body::Flush),
+                Output::Flush | Output::Proposed { .. } | Output::Readable { .. } | Output::Report(_) => {
+                    continue;
                 }
-                Output::Flush => {
-                    let is_flush = |(from, _, mail): &(Member, Member, Mail)| {
-                        *from == member && matches!(mail, Mail::Flush)
-                    };
-                    if !self.mail.values().any(is_flush) {
-                        let id = self.next();
-                        self.mail.insert(id, (member, member, Mail::Flush));
-                    }
-                }
-                Output::Proposed { .. } | Output::Readable { .. } | Output::Report(_) => {}
-                Output::Stopped(why) => {
-                    return Err(Fault::Violated(format!("{member} stopped itself: {why}")));
-                }
-            }
+                Output::Stopped(why) => return Err(Fault::Violated(format!("{from} stopped itself: {why}"))),
+            };
+            self.lab.post((from, to, body));
         }
+        Ok(())
     }
 
-    fn arrive(&mut self, from: Member, to: Member, mail: Mail) -> Result<(), Fault> {
-        match mail {
-            Mail::Request { correlation, request } => {
-                let token = self.next();
-                self.callers.insert(token, (from, correlation, kind_of(&request)));
-                self.handle(to, Input::Request { token, request })
-            }
-            Mail::Response { correlation, response, bytes, .. } => {
-                self.handle(to, Input::Response { correlation, response, bytes })
-            }
-            Mail::Flush => {
-                let (replica, now) = self.replica(to)?;
-                replica.flush(now);
-                self.carry_out(to)
-            }
-        }
+    fn request(&mut self, to: Member, caller: Caller, request: Request) -> Result<(), Fault> {
+        let token = self.lab.token();
+        self.callers.insert(token, caller);
+        self.handle(to, Input::Request { token, request })
+    }
+
+    /// The index of a message in the lab's queue.
+    fn position(&self, id: u64) -> Result<usize, Fault> {
+        self.lab.queue.position(id).ok_or_else(|| broken(format!("there is no message {id}")))
     }
 
     fn end(&mut self, member: Member, loss: Loss) -> Result<(), Fault> {
-        let gone = &mut self.gone;
-        self.callers.retain(|token, (caller, ..)| {
-            let stays = *caller != member;
-            if !stays {
-                gone.insert(*token);
-            }
-            stays
-        });
+        let is_its =
+            |caller: &&mut Caller| matches!(caller, Caller::Node { member: of, .. } if *of == member);
+        self.callers.values_mut().filter(is_its).for_each(|caller| *caller = Caller::Gone);
+        self.lab.crash(member);
         let node = self.node(member)?;
         node.replica = None;
         node.disk.crash(loss);
@@ -382,28 +377,27 @@ impl World {
     }
 }
 
-/// Opens a replica under these rules.
-#[cfg(feature = "flaws")]
-fn open(
-    rules: Rules,
-    config: Config,
-    disk: SimulatedDisk,
-    seed: u64,
-    now: Instant,
-) -> Result<Replica<SimulatedDisk, Digest>, highwater_quorum::OpenError> {
-    Replica::open_with_rules(rules, config, disk, Digest(0), seed, now)
-}
+impl Driver for World {
+    type Id = Member;
+    type Event = Message;
+    type Violation = Fault;
 
-/// Opens a replica. Without flaws, there are only the protocol's rules.
-#[cfg(not(feature = "flaws"))]
-fn open(
-    _rules: Rules,
-    config: Config,
-    disk: SimulatedDisk,
-    seed: u64,
-    now: Instant,
-) -> Result<Replica<SimulatedDisk, Digest>, highwater_quorum::OpenError> {
-    Replica::open(config, disk, Digest(0), seed, now)
+    fn lab(&mut self) -> &mut Lab<Member, Message, Fault> {
+        &mut self.lab
+    }
+
+    fn receive(&mut self, (member, to, body): Message) {
+        let result = match body {
+            Body::Request { correlation, request } => {
+                self.request(to, Caller::Node { member, correlation, request: kind_of(&request) }, request)
+            }
+            Body::Response { correlation, response, bytes, .. } => {
+                self.handle(to, Input::Response { correlation, response, bytes })
+            }
+            Body::Flush => self.act(to, Replica::flush),
+        };
+        self.lab.report(result);
+    }
 }
 
 impl System for World {
@@ -463,66 +457,58 @@ impl Lifecycle for World {
     }
 }
 
+/// When a replica's next timeout is due. An observer with no known leader has none.
+fn timeout(replica: &Running) -> Option<Instant> {
+    let timers = [Timer::Election, Timer::Fetch, Timer::CheckQuorum];
+    timers.into_iter().find_map(|timer| replica.quorum().deadline_of(timer))
+}
+
 impl Timers for World {
     fn expire(&mut self, node: Member) -> Result<(), Fault> {
-        let at = self.node(node)?;
-        let replica = at.replica.as_mut().ok_or_else(|| broken(format!("{node} is down")))?;
-        let timers = [Timer::Election, Timer::Fetch, Timer::CheckQuorum];
-        let due = timers.into_iter().find_map(|timer| replica.quorum().deadline_of(timer));
-        // An observer with no known leader has no timeout.
-        let Some(due) = due else { return Ok(()) };
-        at.now = due.max(at.now);
-        replica.elapse(at.now);
-        self.carry_out(node)
+        timeout(self.replica(node)?).map_or(Ok(()), |due| self.elapse(node, due))
     }
 
     fn beat(&mut self, node: Member) -> Result<(), Fault> {
-        let at = self.node(node)?;
-        let replica = at.replica.as_mut().ok_or_else(|| broken(format!("{node} is down")))?;
-        let elections = [Timer::Election, Timer::Fetch, Timer::CheckQuorum];
-        let election = elections.into_iter().find_map(|timer| replica.quorum().deadline_of(timer));
+        let replica = self.replica(node)?;
         // A leader announces itself to silent voters, and other nodes do whatever is due next, unless an
         // election is due first.
         let due = replica.quorum().deadline_of(Timer::Beat).or_else(|| replica.deadline());
-        let due = due.filter(|due| election.is_none_or(|election| *due < election));
-        if let Some(due) = due {
-            at.now = due.max(at.now);
-            replica.elapse(at.now);
+        match due.filter(|due| timeout(replica).is_none_or(|election| *due < election)) {
+            Some(due) => self.elapse(node, due),
+            None => self.carry_out(node),
         }
-        self.carry_out(node)
     }
 }
 
 impl Messages for World {
     fn pending(&mut self) -> Result<Vec<Envelope>, Fault> {
-        let envelope = |(id, (from, to, mail)): (&u64, &(Member, Member, Mail))| {
-            let (kind, text) = match mail {
-                Mail::Request { request, .. } => (kind_of(request), told(request)),
-                Mail::Response { request, response, .. } => {
+        let envelope = |(id, (from, to, body)): (u64, &Message)| {
+            let (kind, text) = match body {
+                Body::Request { request, .. } => (kind_of(request), describe(request)),
+                Body::Response { request, response, .. } => {
                     let (epoch, _) = response.epoch_and_leader();
-                    (kind_of_answer(*request), format!("epoch {epoch}"))
+                    (kind_of_response(*request), format!("epoch {epoch}"))
                 }
-                Mail::Flush => (Kind::Flush, String::new()),
+                Body::Flush => (Kind::Flush, String::new()),
             };
-            Envelope { id: *id, kind, from: *from, to: *to, text }
+            Envelope { id, kind, from: *from, to: *to, text }
         };
-        Ok(self.mail.iter().map(envelope).collect())
+        Ok(self.lab.queue.posted().map(envelope).collect())
     }
 
     fn deliver(&mut self, id: u64) -> Result<(), Fault> {
-        let (from, to, mail) =
-            self.mail.remove(&id).ok_or_else(|| broken(format!("there is no message {id}")))?;
-        self.arrive(from, to, mail)
+        let index = self.position(id)?;
+        Driver::deliver(self, index);
+        self.lab.check()
     }
 
     fn lose(&mut self, id: u64) -> Result<(), Fault> {
-        self.mail.remove(&id).map(drop).ok_or_else(|| broken(format!("there is no message {id}")))
+        self.position(id).map(|index| drop(self.lab.queue.remove(index)))
     }
 
     fn duplicate(&mut self, id: u64) -> Result<(), Fault> {
-        let (from, to, mail) =
-            self.mail.get(&id).cloned().ok_or_else(|| broken(format!("there is no message {id}")))?;
-        self.arrive(from, to, mail)
+        self.receive(self.lab.queue[self.position(id)?].clone());
+        self.lab.check()
     }
 }
 
@@ -530,13 +516,9 @@ impl Probes for World {
     fn ask(&mut self, node: Member, question: &Question) -> Result<Answer, Fault> {
         let request = quorum_request(node, question, |member| self.key_of(member))?
             .ok_or_else(|| Fault::Unsupported(format!("{question}: a quorum has no topics")))?;
-        let token = self.next();
-        self.probe = Some(token);
-        self.handle(node, Input::Request { token, request })?;
-        self.probe = None;
-        let answer = self.probed.take();
+        self.request(node, Caller::Probe, request)?;
         let (response, bytes) =
-            answer.ok_or_else(|| broken(format!("{node} does not respond immediately")))?;
+            self.probed.take().ok_or_else(|| broken(format!("{node} does not respond immediately")))?;
         quorum_answer(&response, &bytes)
     }
 
@@ -568,9 +550,8 @@ impl Probes for World {
 
 impl Forgeries for World {
     fn forge(&mut self, fetch: u64, records: &[(Value, u64)]) -> Result<(), Fault> {
-        let (follower, leader, mail) =
-            self.mail.remove(&fetch).ok_or_else(|| broken(format!("there is no message {fetch}")))?;
-        let Mail::Request { correlation, request: Request::Fetch(asked) } = mail else {
+        let (follower, leader, body) = self.lab.queue.remove(self.position(fetch)?);
+        let Body::Request { correlation, request: Request::Fetch(asked) } = body else {
             return Err(broken(format!("message {fetch} is not a fetch")));
         };
         let (response, bytes) = forged_answer(&asked, id_of(leader), records)?;
@@ -580,8 +561,7 @@ impl Forgeries for World {
 
 impl Quorum for World {
     fn append(&mut self, node: Member, value: &Value) -> Result<(), Fault> {
-        let (replica, _) = self.replica(node)?;
-        let status = replica.status();
+        let status = self.replica(node)?.status();
         if !status.serves {
             let why = match status.role {
                 RoleName::Leader => {
@@ -591,7 +571,7 @@ impl Quorum for World {
             };
             return Err(Fault::Refused(why));
         }
-        let token = self.next();
+        let token = self.lab.token();
         self.handle(node, Input::Propose { token, record: Bytes::from(value.clone()) })
     }
 
@@ -600,9 +580,7 @@ impl Quorum for World {
     }
 
     fn snapshot(&mut self, node: Member) -> Result<(), Fault> {
-        let (replica, now) = self.replica(node)?;
-        replica.snapshot(now);
-        self.carry_out(node)
+        self.act(node, Replica::snapshot)
     }
 
     fn view(&mut self, node: Member) -> Result<Option<NodeView>, Fault> {
@@ -644,9 +622,7 @@ impl Quorum for World {
     }
 
     fn progress(&mut self, node: Member) -> Result<Option<Progress>, Fault> {
-        let Some(replica) = self.nodes.get(&node).and_then(|node| node.replica.as_ref()) else {
-            return Ok(None);
-        };
+        let Some(replica) = self.running(node) else { return Ok(None) };
         let status = replica.status();
         Ok(Some(Progress {
             snapshot: number(replica.quorum().snapshot().map_or(0, |snapshot| snapshot.end))?,

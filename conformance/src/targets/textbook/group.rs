@@ -17,16 +17,13 @@ use crate::targets::{Fault, Lifecycle, System};
 pub(super) struct Group {
     lab: Lab<Member, Message>,
     nodes: BTreeMap<Member, Node>,
-    down: Set,
-    /// The messages queued for each paused node.
-    paused: BTreeMap<Member, Vec<Message>>,
 }
 
 impl Group {
     pub(super) fn new(members: &[Member], rules: Rules, seed: u64) -> Self {
         let all: Set = members.iter().copied().collect();
         let nodes = all.iter().map(|id| (*id, Node::new(*id, all.clone(), rules))).collect();
-        let mut group = Self { lab: Lab::new(seed), nodes, down: Set::new(), paused: BTreeMap::new() };
+        let mut group = Self { lab: Lab::new(seed), nodes };
         group.lab.delay = 1_000..4_000;
         for id in all {
             group.lab.start(id);
@@ -46,7 +43,7 @@ impl Group {
     }
 
     fn up(&self, id: Member) -> Option<&Node> {
-        self.nodes.get(&id).filter(|_| !self.down.contains(&id))
+        self.nodes.get(&id).filter(|_| self.lab.is_up(id))
     }
 
     fn at_leader<T>(&mut self, id: Member, step: impl FnOnce(&mut Node) -> T) -> Result<T, Fault> {
@@ -77,17 +74,16 @@ impl Driver for Group {
     }
 
     fn receive(&mut self, message: Message) {
-        if !self.lab.reaches(message.from, message.to) || self.down.contains(&message.to) {
-            return;
-        }
-        match self.paused.get_mut(&message.to) {
-            Some(waiting) => waiting.push(message),
-            None => self.run(message.to, |node| node.receive(message)),
+        if self.lab.reaches(message.from, message.to)
+            && self.lab.is_up(message.to)
+            && let Some(message) = self.lab.admit(message.to, message)
+        {
+            self.run(message.to, |node| node.receive(message));
         }
     }
 
     fn deadline(&self, id: Member) -> Option<Instant> {
-        (!self.paused.contains_key(&id)).then(|| self.nodes[&id].deadline)
+        Some(self.nodes[&id].deadline)
     }
 
     fn wake(&mut self, id: Member) {
@@ -162,8 +158,6 @@ impl Live for Group {
 impl Lifecycle for Group {
     fn kill(&mut self, node: Member) -> Result<(), Fault> {
         self.lab.crash(node);
-        self.paused.remove(&node);
-        self.down.insert(node);
         Ok(())
     }
 
@@ -172,7 +166,6 @@ impl Lifecycle for Group {
     }
 
     fn start(&mut self, node: Member) -> Result<(), Fault> {
-        self.down.remove(&node);
         self.lab.start(node);
         self.run(node, Node::start);
         Ok(())
@@ -204,12 +197,12 @@ impl Links for Group {
 
 impl Pauses for Group {
     fn pause(&mut self, node: Member) -> Result<(), Fault> {
-        self.paused.entry(node).or_default();
+        self.lab.suspend(node);
         Ok(())
     }
 
     fn resume(&mut self, node: Member) -> Result<(), Fault> {
-        for message in self.paused.remove(&node).unwrap_or_default() {
+        for message in self.lab.resume(node) {
             self.run(node, |node| node.receive(message));
         }
         Ok(())

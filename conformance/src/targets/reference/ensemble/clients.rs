@@ -284,7 +284,7 @@ impl Stage {
             password,
             read_only: Some(false),
         };
-        let Some(life) = self.find(server).map(|server| server.life) else { return };
+        let life = self.lab.incarnation(server);
         self.clients
             .connections
             .insert(connection, Connection { client: name, server, life, is_open: false });

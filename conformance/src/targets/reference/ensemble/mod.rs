@@ -210,7 +210,7 @@ impl Clock for Ensemble {
 
 impl Links for Ensemble {
     fn cut(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        self.stage.network.cut.insert((from, to));
+        self.stage.lab.cuts.insert((from, to));
         Ok(())
     }
 

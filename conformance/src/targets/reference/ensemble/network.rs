@@ -18,6 +18,9 @@ use crate::scenario::{Kind, Member, Post};
 /// The size of the signature that follows a snapshot on a stream: a string of ten letters.
 const SIGNATURE: usize = 14;
 
+/// The links that are cut, as (from, to).
+type Cuts = BTreeSet<(Member, Member)>;
+
 /// A one-way channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Way {
@@ -65,7 +68,6 @@ pub(super) struct End {
 pub(super) struct Network {
     lines: BTreeMap<Way, Line>,
     connections: BTreeMap<u64, [End; 2]>,
-    pub(super) cut: BTreeSet<(Member, Member)>,
     /// The next message that matches each of these is held back.
     holding: Vec<Post>,
     /// The latest notification from each server to each server that is down.
@@ -82,15 +84,9 @@ impl Network {
     /// Connects two servers, each given with its incarnation. The first is the one that dialled.
     pub(super) fn connect(&mut self, ends: [(Member, u32); 2]) -> [LinkId; 2] {
         let links = [LinkId(self.number()), LinkId(self.number())];
-        let end = |place: usize| End {
-            node: ends[place].0,
-            life: ends[place].1,
-            link: links[place],
-            is_open: true,
-            cutter: Cutter::default(),
-        };
+        let end = |(node, life), link| End { node, life, link, is_open: true, cutter: Cutter::default() };
         let connection = self.number();
-        self.connections.insert(connection, [end(0), end(1)]);
+        self.connections.insert(connection, [end(ends[0], links[0]), end(ends[1], links[1])]);
         links
     }
 
@@ -154,12 +150,11 @@ impl Network {
 
     /// Handles a server's start by sending the notifications kept for it.
     pub(super) fn begins(&mut self, node: Member) -> Vec<(Way, Piece)> {
-        let kept = std::mem::take(&mut self.kept);
-        let (own, others) = kept.into_iter().partition(|((_, to), _)| *to == node);
-        self.kept = others;
-        let own: BTreeMap<(Member, Member), Bytes> = own;
-        let piece = |bytes| Piece { kind: Kind::Notification, load: Load::Bytes(bytes) };
-        own.into_iter().map(|((from, to), frame)| (Way::Election { from, to }, piece(frame))).collect()
+        let piece = |frame: &Bytes| Piece { kind: Kind::Notification, load: Load::Bytes(frame.clone()) };
+        let own = self.kept.iter().filter(|((_, to), _)| *to == node);
+        let own = own.map(|(&(from, to), frame)| (Way::Election { from, to }, piece(frame))).collect();
+        self.kept.retain(|(_, to), _| *to != node);
+        own
     }
 
     /// Handles a server's exit. Messages in flight to it are lost. Those it sent still arrive, and then its
@@ -181,9 +176,9 @@ impl Network {
     // ---- receiving ----
 
     /// Handles an item that has reached the end of its channel. Returns it unless something blocks it.
-    pub(super) fn admit(&mut self, way: Way, piece: Piece) -> Option<Piece> {
+    pub(super) fn admit(&mut self, way: Way, piece: Piece, cuts: &Cuts) -> Option<Piece> {
         let (from, to) = self.ends_of(way)?;
-        let is_cut = self.cut.contains(&(from, to));
+        let is_cut = cuts.contains(&(from, to));
         if !is_cut
             && !self.lines.contains_key(&way)
             && !self.holding.contains(&Post { kind: piece.kind, from, to })
@@ -195,14 +190,14 @@ impl Network {
             line.waiting.clear();
         }
         line.waiting.push_back(piece);
-        if line.waiting.len() > 1 { None } else { self.next(way) }
+        if line.waiting.len() > 1 { None } else { self.next(way, cuts) }
     }
 
     /// Takes the next item from a channel, unless it is blocked.
-    pub(super) fn next(&mut self, way: Way) -> Option<Piece> {
+    pub(super) fn next(&mut self, way: Way, cuts: &Cuts) -> Option<Piece> {
         let (from, to) = self.ends_of(way)?;
         let line = self.lines.get_mut(&way)?;
-        if line.is_held || self.cut.contains(&(from, to)) {
+        if line.is_held || cuts.contains(&(from, to)) {
             return None;
         }
         let kind = line.waiting.front()?.kind;
@@ -248,9 +243,9 @@ impl Network {
         self.lines.iter().filter_map(is_it).collect()
     }
 
-    /// Whether no link is cut and nothing is held back.
+    /// Whether nothing is held back.
     pub(super) fn is_clear(&self) -> bool {
-        self.cut.is_empty() && self.lines.values().all(|line| !line.is_held)
+        self.lines.values().all(|line| !line.is_held)
     }
 
     pub(super) fn held(&self, post: &Post) -> usize {
@@ -289,17 +284,18 @@ impl Cutter {
         let mut begin = 0;
         let mut rest = &bytes[..];
         while !rest.is_empty() {
-            if let Some((come, read, loader)) = &mut self.tree {
-                come.extend_from_slice(std::mem::take(&mut rest));
-                let progress = loader.read(&come[*read..]).map_err(|error| error.to_string())?;
+            if let Some((received, read, loader)) = &mut self.tree {
+                received.extend_from_slice(std::mem::take(&mut rest));
+                let progress = loader.read(&received[*read..]).map_err(|error| error.to_string())?;
                 *read += progress.used;
                 let end = *read + SIGNATURE;
-                if progress.is_complete && end <= come.len() {
+                if progress.is_complete && end <= received.len() {
                     // The same write also holds what follows the snapshot.
-                    let behind = bytes.len() - (come.len() - end);
+                    let behind = bytes.len() - (received.len() - end);
                     rest = &bytes[behind..];
-                    come.truncate(end);
-                    pieces.push(Piece { kind: Kind::Snap, load: Load::Bytes(std::mem::take(come).into()) });
+                    received.truncate(end);
+                    pieces
+                        .push(Piece { kind: Kind::Snap, load: Load::Bytes(std::mem::take(received).into()) });
                     self.tree = None;
                 }
                 continue;

@@ -1,12 +1,9 @@
 //! The lab's driver for the suite's ensembles: servers, disks, a network and clients. Nothing is random; every message takes the same time.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_ensemble::{
-    Config, Flusher, Input, Instant, LinkId, Mode, OpenError, Output, Replica, ServerId,
-};
+use highwater_ensemble::{Config, Flusher, Input, Instant, Mode, OpenError, Output, Replica, ServerId};
 use highwater_lab::{Driver, Lab};
 use highwater_log::disk::{Loss, SimulatedDisk};
 
@@ -31,8 +28,6 @@ const MOMENT_MAX: u32 = 100_000;
 
 /// This many connections in a row without a fault count as a livelock, which would take minutes to wait out.
 const DIALS_MAX: u32 = 1_000;
-/// The time of an alarm that is not set.
-const NEVER: u64 = u64::MAX;
 
 /// The rules of both cores.
 #[cfg(feature = "flaws")]
@@ -49,8 +44,7 @@ pub(super) struct Rules;
 
 /// The servers and everything between them.
 pub(super) struct Stage {
-    /// Its processes are indexes into `servers`.
-    pub(super) lab: Lab<usize, Event, Fault>,
+    pub(super) lab: Lab<Member, Event, Fault>,
     pub(super) servers: Vec<Server>,
     pub(super) network: Network,
     pub(super) clients: Clients,
@@ -67,41 +61,28 @@ pub(super) struct Server {
     config: Config,
     disk: SimulatedDisk,
     pub(super) node: Option<Box<Node>>,
-    /// Its incarnation. Events for an earlier one are dropped.
-    pub(super) life: u32,
-    /// Its next deadline; `NEVER` while it is down or paused.
-    alarm: u64,
-    /// Inputs queued while it is paused.
-    still: Option<VecDeque<Given>>,
+    /// Its next deadline, as of its last step.
+    alarm: Option<Instant>,
 }
 
-/// An input, or a completed flush.
-enum Given {
-    Input(Input),
-    Flush(Flusher<SimulatedDisk>, u64),
-}
-
+/// A `life` is an incarnation of a server. Events for an earlier one are dropped.
 pub(super) enum Event {
     /// A message or flush arrives.
     Arrives { way: Way, piece: Piece },
-    /// A connection attempt times out or is refused.
-    Undialled { from: Member, life: u32, to: Member },
+    /// A server gets an input.
+    Input { node: Member, life: u32, input: Input },
+    /// A server's flush completes. The number is the log end at the time it began.
+    Flushed { node: Member, life: u32, flusher: Flusher<SimulatedDisk>, covers: u64 },
     /// A connection is made.
     Dial { from: Member, life: u32, to: Member },
     /// A notification cannot be delivered.
     Unreachable { from: Member, life: u32, to: Member },
-    /// Everything queued on a link has been written.
-    Drained { server: Member, life: u32, link: LinkId },
     /// A client's frame arrives, or its connection closes.
     FromClient { connection: u64, frame: Option<Bytes> },
     /// A server's bytes arrive at a client, or its connection closes.
     ToClient { connection: u64, bytes: Option<Bytes> },
     /// Clients check their timers.
     Tick,
-}
-
-fn alarm(node: &Node) -> u64 {
-    node.deadline().map_or(NEVER, |at| at.0)
 }
 
 pub(super) fn id(member: Member) -> ServerId {
@@ -113,11 +94,11 @@ pub(super) fn member(id: ServerId) -> Member {
 }
 
 impl Driver for Stage {
-    type Id = usize;
+    type Id = Member;
     type Event = Event;
     type Violation = Fault;
 
-    fn lab(&mut self) -> &mut Lab<usize, Event, Fault> {
+    fn lab(&mut self) -> &mut Lab<Member, Event, Fault> {
         &mut self.lab
     }
 
@@ -126,14 +107,14 @@ impl Driver for Stage {
         self.lab.report(result);
     }
 
-    fn deadline(&self, index: usize) -> Option<Instant> {
-        let alarm = self.servers[index].alarm;
-        Some(Instant(if alarm > self.lab.now.0 { alarm } else { self.lab.now.0 + 1 }))
+    fn deadline(&self, node: Member) -> Option<Instant> {
+        let alarm = self.find(node)?.alarm?;
+        Some(if alarm.0 > self.lab.now.0 { alarm } else { self.lab.after(1) })
     }
 
-    fn wake(&mut self, index: usize) {
+    fn wake(&mut self, node: Member) {
         let now = self.lab.now;
-        let result = self.call(self.servers[index].name, |node| node.elapse(now));
+        let result = self.call(node, |node| node.elapse(now));
         self.lab.report(result);
     }
 }
@@ -143,7 +124,7 @@ impl Stage {
     pub(super) fn new(configs: Vec<Config>, rules: Rules, seed: u64) -> Result<Self, Fault> {
         let servers = configs.into_iter().map(|config| {
             let disk = SimulatedDisk::new(seed.wrapping_add(config.id.0.into()));
-            Server { name: member(config.id), config, disk, node: None, life: 0, alarm: NEVER, still: None }
+            Server { name: member(config.id), config, disk, node: None, alarm: None }
         });
         let mut stage = Self {
             lab: Lab::new(seed),
@@ -158,14 +139,13 @@ impl Stage {
         stage.push(0, Event::Tick);
         stage.servers.sort_by_key(|server| server.name);
         for index in 0..stage.servers.len() {
-            stage.lab.start(index);
             stage.start(stage.servers[index].name)?;
         }
         Ok(stage)
     }
 
     pub(super) fn push(&mut self, micros: u64, event: Event) {
-        self.lab.schedule(self.lab.after(micros), event);
+        self.lab.schedule_in(micros, event);
     }
 
     pub(super) fn run_for(&mut self, time: Duration) -> Result<(), Fault> {
@@ -191,19 +171,27 @@ impl Stage {
     }
 
     fn happen(&mut self, event: Event) -> Result<(), Fault> {
+        let now = self.lab.now;
         match event {
             Event::Arrives { way, piece } => self.arrive(way, piece)?,
-            Event::Undialled { from, life, to } => {
-                self.give(from, life, Given::Input(Input::DialFailed { to: id(to) }))?;
+            Event::Input { node, life, .. } | Event::Flushed { node, life, .. }
+                if !self.lab.lives(node, life) => {}
+            Event::Input { node, .. } | Event::Flushed { node, .. } if self.lab.is_paused(node) => {
+                self.lab.admit(node, event);
+            }
+            Event::Input { node, input, .. } => {
+                self.monitor.input(node, &input, now.0);
+                self.call(node, |node| node.handle(now, input))?;
+            }
+            Event::Flushed { node, flusher, covers, .. } => {
+                let flushed = self.monitor.flush(node, flusher, covers);
+                self.call(node, |node| node.flushed(now, flushed))?;
             }
             Event::Dial { from, life, to } => self.dial(from, life, to)?,
             // A server that has started since has received the notification that was kept for it.
             Event::Unreachable { to, .. } if self.is_up(to) => {}
             Event::Unreachable { from, life, to } => {
-                self.give(from, life, Given::Input(Input::Unreachable { server: id(to) }))?;
-            }
-            Event::Drained { server, life, link } => {
-                self.give(server, life, Given::Input(Input::LinkDrained { link }))?;
+                self.give_input(from, life, Input::Unreachable { server: id(to) })?
             }
             Event::FromClient { connection, frame } => self.take_from_client(connection, frame)?,
             Event::ToClient { connection, bytes } => self.take_to_client(connection, bytes)?,
@@ -214,16 +202,16 @@ impl Stage {
 
     // ---- servers ----
 
-    pub(super) fn find(&self, node: Member) -> Option<&Server> {
+    fn find(&self, node: Member) -> Option<&Server> {
         self.servers.iter().find(|server| server.name.0 == node.0)
     }
 
     pub(super) fn node(&self, node: Member) -> Option<&Node> {
-        self.find(node).filter(|server| server.still.is_none())?.node.as_deref()
+        self.find(node)?.node.as_deref().filter(|_| !self.lab.is_paused(node))
     }
 
     pub(super) fn is_up(&self, node: Member) -> bool {
-        self.find(node).is_some_and(|server| server.node.is_some())
+        self.lab.is_up(node)
     }
 
     /// The leader, if all servers are up and serving.
@@ -247,16 +235,15 @@ impl Stage {
     }
 
     pub(super) fn start(&mut self, node: Member) -> Result<(), Fault> {
-        let (now, rules, seed) = (self.lab.now, self.rules, self.seed.wrapping_mul(31));
-        let server = self.server(node)?;
-        if server.node.is_some() {
+        if self.is_up(node) {
             return Ok(());
         }
-        server.life += 1;
-        let seed = seed.wrapping_add(u64::from(server.life) << 8 | u64::from(node.0));
-        let (config, disk) = (server.config.clone(), server.disk.clone());
+        let (config, disk) = self.server(node).map(|server| (server.config.clone(), server.disk.clone()))?;
+        self.lab.start(node);
+        let life = u64::from(self.lab.incarnation(node));
+        let seed = self.seed.wrapping_mul(31).wrapping_add(life << 8 | u64::from(node.0));
         self.monitor.begin(&config, &disk);
-        let opened = open(rules, config, disk, seed, now);
+        let opened = open(self.rules, config, disk, seed, self.lab.now);
         // A server must be able to open what it wrote itself.
         let refused = |error| Fault::Violated(format!("{node} cannot restart from its own files: {error}"));
         self.server(node)?.node = Some(Box::new(opened.map_err(refused)?));
@@ -269,9 +256,8 @@ impl Stage {
     pub(super) fn end(&mut self, node: Member, loss: Loss) -> Result<(), Fault> {
         let server = self.server(node)?;
         server.node = None;
-        server.still = None;
-        server.alarm = NEVER;
         server.disk.crash(loss);
+        self.lab.crash(node);
         self.monitor.end(node);
         self.dials = 0;
         let last = self.network.ends(node);
@@ -289,55 +275,26 @@ impl Stage {
     }
 
     pub(super) fn pause(&mut self, node: Member) -> Result<(), Fault> {
-        let server = self.server(node)?;
-        server.still.get_or_insert_default();
-        server.alarm = NEVER;
+        self.server(node)?;
+        self.lab.suspend(node);
         Ok(())
     }
 
     pub(super) fn resume(&mut self, node: Member) -> Result<(), Fault> {
         self.monitor.resume(node, self.lab.now.0);
-        let server = self.server(node)?;
-        let life = server.life;
-        server.alarm = server.node.as_deref().map_or(NEVER, alarm);
-        for given in server.still.take().into_iter().flatten() {
-            self.give(node, life, given)?;
-        }
-        Ok(())
+        self.server(node)?;
+        self.lab.resume(node).into_iter().try_for_each(|event| self.happen(event))
     }
 
     /// Passes an input to a server, or queues it while the server is paused.
-    fn give(&mut self, node: Member, life: u32, given: Given) -> Result<(), Fault> {
-        let now = self.lab.now;
-        let server = self.server(node)?;
-        if server.life != life || server.node.is_none() {
-            return Ok(());
-        }
-        if let Some(still) = &mut server.still {
-            still.push_back(given);
-            return Ok(());
-        }
-        match given {
-            Given::Input(input) => {
-                self.monitor.input(node, &input, self.lab.now.0);
-                self.call(node, |node| node.handle(now, input))
-            }
-            Given::Flush(flusher, covers) => {
-                let flushed = self.monitor.flush(node, flusher, covers);
-                self.call(node, |node| node.flushed(now, flushed))
-            }
-        }
-    }
-
     pub(super) fn give_input(&mut self, node: Member, life: u32, input: Input) -> Result<(), Fault> {
-        self.give(node, life, Given::Input(input))
+        self.happen(Event::Input { node, life, input })
     }
 
     /// Calls a server, handles its outputs, and runs the monitor.
     fn call(&mut self, node: Member, act: impl FnOnce(&mut Node)) -> Result<(), Fault> {
-        let server = self.server(node)?;
-        let life = server.life;
-        let Some(mut replica) = server.node.take() else { return Ok(()) };
+        let life = self.lab.incarnation(node);
+        let Some(mut replica) = self.server(node)?.node.take() else { return Ok(()) };
         act(&mut replica);
         while let Some(output) = replica.poll() {
             match output {
@@ -353,7 +310,7 @@ impl Stage {
         }
         let judged = self.monitor.judge(node, &replica, self.lab.now.0);
         let server = self.server(node)?;
-        server.alarm = alarm(&replica);
+        server.alarm = replica.deadline();
         server.node = Some(replica);
         judged.map_err(Fault::Violated)
     }
@@ -381,7 +338,7 @@ impl Stage {
                 }
                 if report {
                     self.monitor.sent.push(Sent::Backlog(link));
-                    self.push(WAY, Event::Drained { server: node, life, link });
+                    self.push(WAY, Event::Input { node, life, input: Input::LinkDrained { link } });
                 }
             }
             Output::CloseLink { link } => {
@@ -424,39 +381,37 @@ impl Stage {
             frame.extend_from_slice(&number.to_be_bytes());
         }
         frame.extend_from_slice(&1_i32.to_be_bytes());
-        let life = self.server(notice.to)?.life;
+        self.server(notice.to)?;
+        let life = self.lab.incarnation(notice.to);
         self.give_input(notice.to, life, Input::Notification { from: id(notice.from), frame: frame.into() })
     }
 
     fn dial(&mut self, from: Member, life: u32, to: Member) -> Result<(), Fault> {
-        if !self.find(from).is_some_and(|server| server.life == life && server.node.is_some()) {
+        if !self.lab.lives(from, life) {
             return Ok(());
         }
-        let is_cut = [(from, to), (to, from)].iter().any(|link| self.network.cut.contains(link));
+        let is_cut = !self.lab.reaches(from, to) || !self.lab.reaches(to, from);
         if is_cut || !self.is_up(to) {
             let micros = if is_cut { SILENCE } else { WAY };
-            self.push(micros, Event::Undialled { from, life, to });
+            self.push(micros, Event::Input { node: from, life, input: Input::DialFailed { to: id(to) } });
             return Ok(());
         }
-        let is_whole =
-            self.network.is_clear() && self.servers.iter().all(|server| self.node(server.name).is_some());
+        let all_run = self.servers.iter().all(|server| self.node(server.name).is_some());
+        let is_whole = all_run && self.lab.cuts.is_empty() && self.network.is_clear();
         self.dials = if is_whole { self.dials + 1 } else { 0 };
         if self.dials > DIALS_MAX {
             return Err(Fault::Violated(format!(
                 "{from} keeps reconnecting to {to}, although nothing fails (zab/liveness/1)"
             )));
         }
-        let other = self.server(to)?.life;
+        let other = self.lab.incarnation(to);
         let [own, theirs] = self.network.connect([(from, life), (to, other)]);
         self.give_input(to, other, Input::LinkOpened { link: theirs, dialled: None })?;
         self.give_input(from, life, Input::LinkOpened { link: own, dialled: Some(id(to)) })
     }
 
     fn arrive(&mut self, way: Way, piece: Piece) -> Result<(), Fault> {
-        match self.network.admit(way, piece) {
-            Some(piece) => self.hand_over(way, piece),
-            None => Ok(()),
-        }
+        self.network.admit(way, piece, &self.lab.cuts).map_or(Ok(()), |piece| self.hand_over(way, piece))
     }
 
     fn hand_over(&mut self, way: Way, piece: Piece) -> Result<(), Fault> {
@@ -467,10 +422,10 @@ impl Stage {
         }
         match (way, piece.load) {
             (Way::Disk { node, life }, Load::Flush(flusher, covers)) => {
-                self.give(node, life, Given::Flush(flusher, covers))
+                self.happen(Event::Flushed { node, life, flusher, covers })
             }
             (Way::Election { from, to }, Load::Bytes(frame)) => {
-                let life = self.server(to)?.life;
+                let life = self.lab.incarnation(to);
                 self.give_input(to, life, Input::Notification { from: id(from), frame })
             }
             (way, load) => {
@@ -487,14 +442,14 @@ impl Stage {
 
     /// Delivers the messages that were queued behind a held one.
     fn go_on(&mut self, way: Way) -> Result<(), Fault> {
-        while let Some(piece) = self.network.next(way) {
+        while let Some(piece) = self.network.next(way, &self.lab.cuts) {
             self.hand_over(way, piece)?;
         }
         Ok(())
     }
 
     pub(super) fn heal(&mut self, from: Member, to: Member) -> Result<(), Fault> {
-        self.network.cut.remove(&(from, to));
+        self.lab.heal(from, to);
         self.network.ways().into_iter().try_for_each(|way| self.go_on(way))
     }
 

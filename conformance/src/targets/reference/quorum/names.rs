@@ -14,7 +14,7 @@ pub(super) fn kind_of(request: &Request) -> Kind {
     }
 }
 
-pub(super) fn kind_of_answer(request: Kind) -> Kind {
+pub(super) fn kind_of_response(request: Kind) -> Kind {
     match request {
         Kind::Vote => Kind::VoteAnswer,
         Kind::Announcement => Kind::AnnouncementAnswer,
@@ -25,7 +25,7 @@ pub(super) fn kind_of_answer(request: Kind) -> Kind {
 }
 
 /// A short description of a request.
-pub(super) fn told(request: &Request) -> String {
+pub(super) fn describe(request: &Request) -> String {
     match request {
         Request::Vote(vote) => {
             let name = if vote.pre_vote { "pre-vote, epoch" } else { "epoch" };

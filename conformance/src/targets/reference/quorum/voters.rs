@@ -47,10 +47,8 @@ impl World {
     }
 
     fn change(&mut self, at: Member, change: &VoterChange) -> Result<(), Fault> {
-        let token = self.next();
-        let (replica, now) = self.replica(at)?;
-        let changed = replica.change_voters(now, token, change);
-        self.carry_out(at)?;
+        let token = self.lab.token();
+        let changed = self.act(at, |replica, now| replica.change_voters(now, token, change))?;
         changed.map_err(|refusal| Fault::Refused(refusal.to_string()))
     }
 }
@@ -62,7 +60,7 @@ impl Voters for World {
     }
 
     fn remove(&mut self, at: Member, voter: Member) -> Result<(), Fault> {
-        let listed = self.replica(at)?.0.quorum().voters().key(id_of(voter));
+        let listed = self.replica(at)?.quorum().voters().key(id_of(voter));
         let key =
             listed.or(self.key_of(voter)).ok_or_else(|| Fault::Refused(format!("there is no {voter}")))?;
         self.change(at, &VoterChange::Remove(key))
@@ -70,9 +68,7 @@ impl Voters for World {
 
     /// The records are read from the disk, so that they do not depend on what the core remembers.
     fn voters(&mut self, node: Member) -> Result<Option<VoterView>, Fault> {
-        let Some(replica) = self.nodes.get(&node).and_then(|node| node.replica.as_ref()) else {
-            return Ok(None);
-        };
+        let Some(replica) = self.running(node) else { return Ok(None) };
         let status = replica.status();
         let bytes = replica.log().read(status.log_start, status.log_end, usize::MAX).map_err(broken)?;
         let mut records = Vec::new();
