@@ -19,7 +19,7 @@ struct Server {
     /// Each client's unread frames.
     sent: BTreeMap<ClientId, Vec<Vec<u8>>>,
     closed: Vec<ClientId>,
-    told: Vec<String>,
+    reports: Vec<String>,
     stopped: Option<String>,
     flushes: bool,
 }
@@ -39,7 +39,7 @@ impl Server {
             now,
             sent: BTreeMap::new(),
             closed: Vec::new(),
-            told: Vec::new(),
+            reports: Vec::new(),
             stopped: None,
             flushes: true,
         };
@@ -64,11 +64,16 @@ impl Server {
                     }
                 }
                 Output::CloseClient { client } => self.closed.push(client),
-                Output::Report(what) => self.told.push(what),
+                Output::Report(what) => self.reports.push(what),
                 Output::Stopped(why) => self.stopped = Some(why),
                 _ => {}
             }
         }
+    }
+
+    fn flush(&mut self) {
+        self.replica.flush(self.now);
+        self.settle();
     }
 
     fn handle(&mut self, input: Input) {
@@ -132,6 +137,12 @@ impl Server {
     }
 }
 
+/// A request to connect to an existing session.
+fn resuming(session: &ConnectResponse) -> ConnectRequest {
+    let (session_id, password) = (session.session_id, session.password.clone());
+    ConnectRequest { timeout: 10_000, session_id, password, ..ConnectRequest::default() }
+}
+
 fn create(path: &str, mode: CreateMode) -> Request {
     let data = Some(b"data".to_vec());
     Request::Create(CreateRequest { path: path.to_owned(), data, acl: Acl::open(), flags: mode.flags() })
@@ -164,8 +175,7 @@ fn nothing_is_acknowledged_before_it_is_flushed() {
     server.send(client, 2, &create("/a", CreateMode::Persistent));
     server.send(client, 3, &get("/a", false));
     assert_eq!(server.answers(client), [], "and what was asked later waits behind it");
-    server.replica.flush(server.now);
-    server.settle();
+    server.flush();
     let answers = server.answers(client);
     assert_eq!(answers.iter().map(|(xid, error, _)| (*xid, *error)).collect::<Vec<_>>(), [(2, 0), (3, 0)]);
 }
@@ -183,13 +193,7 @@ fn acknowledged_nodes_and_sessions_survive_the_loss_of_power() {
         server.replica.database().ephemerals().collect::<Vec<_>>(),
         [(session.session_id, "/mine".to_owned())]
     );
-    let again = ConnectRequest {
-        timeout: 10_000,
-        session_id: session.session_id,
-        password: session.password,
-        ..ConnectRequest::default()
-    };
-    assert_eq!(server.connect_with(2, &again).unwrap().session_id, session.session_id);
+    assert_eq!(server.connect_with(2, &resuming(&session)).unwrap().session_id, session.session_id);
 }
 
 #[test]
@@ -221,13 +225,11 @@ fn others_are_served_while_thousands_of_sessions_end() {
     server.flushes = false;
     server.pass(Duration::from_secs(4));
     server.send(other, 2, &create("/a", CreateMode::Persistent));
-    server.replica.flush(server.now);
-    server.settle();
+    server.flush();
     assert_eq!(server.answers(other).len(), 1);
     assert_eq!(server.replica.status().sessions, 1501, "the first thousand are gone");
     server.flushes = true;
-    server.replica.flush(server.now);
-    server.settle();
+    server.flush();
     server.pass(Duration::from_secs(1));
     assert_eq!(server.replica.status().sessions, 1);
 }
@@ -236,12 +238,7 @@ fn others_are_served_while_thousands_of_sessions_end() {
 fn wrong_password_gets_no_session() {
     let mut server = Server::new();
     let (_, session) = server.connect(1);
-    let stolen = ConnectRequest {
-        timeout: 10_000,
-        session_id: session.session_id,
-        password: vec![1; 16],
-        ..ConnectRequest::default()
-    };
+    let stolen = ConnectRequest { password: vec![1; 16], ..resuming(&session) };
     assert_eq!(server.connect_with(2, &stolen).unwrap().session_id, 0);
     assert_eq!(server.closed, [ClientId(2)], "and whose it is keeps it");
 }
@@ -253,11 +250,7 @@ fn session_that_is_over_is_not_taken_up() {
     server.send(client, 2, &Request::CloseSession(()));
     assert_eq!(server.answers(client).len(), 1);
     assert_eq!(server.closed, [client]);
-    let late = ConnectRequest {
-        session_id: session.session_id,
-        password: session.password,
-        ..ConnectRequest::default()
-    };
+    let late = ConnectRequest { timeout: 0, ..resuming(&session) };
     assert_eq!(server.connect_with(2, &late).unwrap().session_id, 0);
 }
 
@@ -274,13 +267,7 @@ fn client_that_has_seen_more_is_sent_elsewhere() {
 fn session_has_one_connection() {
     let mut server = Server::new();
     let (first, session) = server.connect(1);
-    let again = ConnectRequest {
-        timeout: 10_000,
-        session_id: session.session_id,
-        password: session.password,
-        ..ConnectRequest::default()
-    };
-    assert!(server.connect_with(2, &again).is_some());
+    assert!(server.connect_with(2, &resuming(&session)).is_some());
     assert_eq!(server.closed, [first]);
     assert!(server.ask(ClientId(2), &create("/a", CreateMode::Persistent)).is_ok());
 }
@@ -295,8 +282,8 @@ fn event_comes_before_the_answer_that_shows_the_change() {
     server.send(reader, 4, &get("/a", false));
     let answers = server.answers(reader);
     assert_eq!(answers.iter().map(|(xid, ..)| *xid).collect::<Vec<_>>(), [xid::NOTIFICATION, 4]);
-    let told = WatcherEvent::read(&mut &answers[0].2[..]).unwrap();
-    assert_eq!((told.kind, &*told.path), (event::NODE_DATA_CHANGED, "/a"));
+    let found = WatcherEvent::read(&mut &answers[0].2[..]).unwrap();
+    assert_eq!((found.kind, &*found.path), (event::NODE_DATA_CHANGED, "/a"));
 }
 
 #[test]
@@ -313,11 +300,12 @@ fn what_is_no_request_is_refused_and_others_are_served_on() {
     );
     assert_eq!(server.answers(clients[2])[0].1, ErrorCode::MarshallingError.number());
     assert_eq!(server.closed, clients[..2]);
-    for (told, what) in server.told.iter().zip(["a frame of 2 bytes", "operation 4711", "a malformed Create"])
+    for (found, what) in
+        server.reports.iter().zip(["a frame of 2 bytes", "operation 4711", "a malformed Create"])
     {
-        assert!(told.starts_with("a client at 127.0.0.1 ") && told.contains(what), "{told}");
+        assert!(found.starts_with("a client at 127.0.0.1 ") && found.contains(what), "{found}");
     }
-    assert_eq!(server.told.len(), 3, "{:?}", server.told);
+    assert_eq!(server.reports.len(), 3, "{:?}", server.reports);
     assert!(server.ask(clients[3], &create("/a", CreateMode::Persistent)).is_ok());
 }
 
@@ -344,9 +332,8 @@ fn server_with_too_much_to_do_says_so() {
     for number in 1..=3 {
         server.send(client, number, &create(&format!("/{number}"), CreateMode::Persistent));
     }
-    server.replica.flush(server.now);
     server.flushes = true;
-    server.settle();
+    server.flush();
     let errors: Vec<i32> = server.answers(client).iter().map(|(_, error, _)| *error).collect();
     assert_eq!(errors, [0, 0, ErrorCode::ThrottledOp.number()]);
 }
@@ -359,8 +346,7 @@ fn sync_is_answered_after_all_that_was_asked_before() {
     server.send(writer, 2, &create("/a", CreateMode::Persistent));
     server.send(client, 3, &Request::Sync(PathRequest { path: "/".into() }));
     assert_eq!(server.answers(client), []);
-    server.replica.flush(server.now);
-    server.settle();
+    server.flush();
     assert_eq!(server.answers(client).len(), 1);
 }
 
@@ -433,8 +419,7 @@ fn reads_queued_behind_a_write_count_against_the_clients_room() {
         server.send(busy, xid, &request);
     }
     assert!(!server.replica.has_room_for(busy, 0) && server.replica.has_room_for(idle, 0));
-    server.replica.flush(server.now);
-    server.settle();
+    server.flush();
     assert_eq!(server.answers(busy).len(), 3);
     assert!(server.replica.has_room_for(busy, 0) && !server.replica.has_room_for(busy, 2 << 20));
 }

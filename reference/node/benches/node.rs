@@ -19,11 +19,10 @@ use std::time::{Duration, Instant as Clock};
 use bytes::Bytes;
 use highwater_core::NO_EPOCH;
 use highwater_core::batch::BatchBuilder;
-use highwater_core::partition::{Acks, PartitionFetch};
-use highwater_node::message::{
-    ClientRequest, ClientResponse, Fetch, FetchPartition, FetchReader, Produce, TopicPartition,
-};
+use highwater_core::partition::Acks;
+use highwater_node::message::TopicPartition;
 
+use cluster::requests::{batch_request, fetch_request, fetched, produced};
 use cluster::{Cluster, files, memory};
 
 fn main() {
@@ -64,12 +63,8 @@ fn produce_and_fetch() {
     let batches = 20_000;
     let began = Clock::now();
     for _ in 0..batches {
-        let partitions = vec![(partition, records.clone())];
-        let request = Produce { acks: Acks::Leader, timeout_ms: 1_000, partitions };
-        let ClientResponse::Produce(answers) = cluster.ask(0, ClientRequest::Produce(request)) else {
-            panic!()
-        };
-        assert!(answers[0].1.is_ok(), "{answers:?}");
+        let request = batch_request(partition, Acks::Leader, 1_000, records.clone());
+        produced(cluster.ask(0, request)).expect("appended");
     }
     let took = began.elapsed();
     rate("produce, acks=1", batches * count, batches * bytes as u64, took);
@@ -78,10 +73,10 @@ fn produce_and_fetch() {
     let (mut offset, mut read, mut times) = (0, 0, Vec::new());
     while offset < (batches * count) as i64 {
         let at = Clock::now();
-        let ClientResponse::Fetch(answers) = cluster.ask(0, fetch(partition, offset)) else { panic!() };
+        let (answer, bytes) = fetched(cluster.ask(0, fetch_request(partition, offset, 0)));
         times.push(at.elapsed());
-        offset = answers[0].answer.records.last().expect("records").end;
-        read += answers[0].records.len() as u64;
+        offset = answer.records.last().expect("records").end;
+        read += bytes.len() as u64;
     }
     let took = began.elapsed();
     rate("consumer fetch of 1 MiB", batches * count, read, took);
@@ -89,17 +84,14 @@ fn produce_and_fetch() {
     println!("  a fetch takes {:?} (median), {:?} (longest)", times[times.len() / 2], times[times.len() - 1]);
 }
 
-fn fetch(partition: TopicPartition, offset: i64) -> ClientRequest {
-    let fetch = PartitionFetch { leader_epoch: NO_EPOCH, offset, last_epoch: NO_EPOCH };
-    let partitions = vec![FetchPartition { partition, fetch, max_bytes: 1 << 20 }];
-    let reader = FetchReader::Consumer;
-    ClientRequest::Fetch(Fetch { reader, max_wait_ms: 0, min_bytes: 1, max_bytes: 1 << 20, partitions })
-}
-
 fn rate(what: &str, records: u64, bytes: u64, took: Duration) {
     let seconds = took.as_secs_f64();
     let (records, mebibytes) = (records as f64 / seconds, bytes as f64 / seconds / f64::from(1 << 20));
     println!("{what}: {records:.0} records/s, {mebibytes:.0} MiB/s ({took:.2?})");
+}
+
+fn usage() -> String {
+    format!("{} MiB in all, {} open files", memory() >> 20, files())
 }
 
 fn partitions(count: i32) {
@@ -124,27 +116,15 @@ fn partitions(count: i32) {
     let (records, _) = batch();
     let began = Clock::now();
     for partition in created {
-        let partitions = vec![(partition, records.clone())];
-        let request = Produce { acks: Acks::Leader, timeout_ms: 1_000, partitions };
-        cluster.ask(0, ClientRequest::Produce(request));
+        cluster.ask(0, batch_request(partition, Acks::Leader, 1_000, records.clone()));
     }
-    println!(
-        "  a batch to each: {:.2?}, {} MiB in all, {} open files",
-        began.elapsed(),
-        memory() >> 20,
-        files()
-    );
+    println!("  a batch to each: {:.2?}, {}", began.elapsed(), usage());
     let began = Clock::now();
     cluster.stop(0);
     println!("  stopped in {:.2?}", began.elapsed());
     let began = Clock::now();
     cluster.open(0);
-    println!(
-        "  opened after a clean stop in {:.2?}, {} MiB in all, {} open files",
-        began.elapsed(),
-        memory() >> 20,
-        files()
-    );
+    println!("  opened after a clean stop in {:.2?}, {}", began.elapsed(), usage());
     cluster.settle();
     cluster.remove(0);
     let began = Clock::now();
@@ -175,12 +155,8 @@ fn acknowledged_by_all(cluster: &mut Cluster, partition: TopicPartition) -> Dura
     let began = Clock::now();
     let leader = cluster.leader(partition).expect("a leader");
     for _ in 0..batches {
-        let partitions = vec![(partition, records.clone())];
-        let request = Produce { acks: Acks::All, timeout_ms: 30_000, partitions };
-        let ClientResponse::Produce(answers) = cluster.ask(leader, ClientRequest::Produce(request)) else {
-            panic!()
-        };
-        assert!(answers[0].1.is_ok(), "{answers:?}");
+        let request = batch_request(partition, Acks::All, 30_000, records.clone());
+        produced(cluster.ask(leader, request)).expect("acknowledged");
     }
     began.elapsed() / batches
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use highwater_core::zab::RoleName;
 use highwater_ensemble::{Replica, ServerId, Zxid};
+use highwater_lab::invariant::{rival_leader, states_agree};
 use highwater_log::disk::SimulatedDisk;
 
 /// The checker's state for the whole ensemble.
@@ -22,10 +23,10 @@ pub(crate) struct Checks {
 impl std::fmt::Debug for Checks {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { trees, leaders, acknowledged, applied } = self;
+        let trees = trees.len();
         write!(
             f,
-            "{} trees up to {applied}, writes acknowledged up to {acknowledged}, leaders {leaders:?}",
-            trees.len()
+            "{trees} trees up to {applied}, writes acknowledged up to {acknowledged}, leaders {leaders:?}"
         )
     }
 }
@@ -44,7 +45,7 @@ pub(crate) struct Seen {
 impl Seen {
     /// The state for a server that starts when the ensemble is at `applied`.
     pub(crate) fn from(applied: Zxid) -> Self {
-        Self { zxid: Zxid::ZERO, exact_from: applied, ..Self::default() }
+        Self { exact_from: applied, ..Self::default() }
     }
 }
 
@@ -62,8 +63,7 @@ impl Checks {
         if established != seen.epoch {
             seen.epoch = established;
             if let Some(epoch) = established.filter(|_| zab.role() == RoleName::Leading) {
-                let first = *self.leaders.entry(epoch).or_insert(me);
-                if first != me {
+                if let Some(first) = rival_leader(&mut self.leaders, epoch, me) {
                     return Err(format!("{first} and {me} both lead epoch {epoch}"));
                 }
                 let last = zab.history().last();
@@ -96,9 +96,7 @@ impl Checks {
         if zxid < seen.exact_from || !zxid.counter.is_multiple_of(4) {
             return Ok(());
         }
-        let digest = database.digest();
-        let first = *self.trees.entry(zxid).or_insert(digest);
-        if first != digest {
+        if !states_agree(&mut self.trees, zxid, database.digest()) {
             return Err(format!("{me} has another tree as of {zxid} than another server had"));
         }
         for (session, path) in database.ephemerals() {

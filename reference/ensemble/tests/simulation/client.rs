@@ -17,7 +17,7 @@ use crate::checks::Checks;
 /// The maximum number of requests in flight.
 const PIPELINE: usize = 6;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Client {
     number: usize,
     /// Its current connection, numbered by the world.
@@ -27,7 +27,7 @@ pub(crate) struct Client {
     session: Option<(i64, Vec<u8>)>,
     timeout_ms: i32,
     is_connected: bool,
-    came: Vec<u8>,
+    received: Vec<u8>,
     last_seen: i64,
     next_xid: i32,
     under_way: VecDeque<(i32, Asked)>,
@@ -51,28 +51,14 @@ fn path(number: usize) -> String {
 
 impl Client {
     pub(crate) fn new(number: usize) -> Self {
-        Self {
-            number,
-            connection: None,
-            patience: 0,
-            session: None,
-            timeout_ms: 0,
-            is_connected: false,
-            came: Vec::new(),
-            last_seen: 0,
-            next_xid: 1,
-            under_way: VecDeque::new(),
-            sent: 0,
-            acknowledged: 0,
-            answers: 0,
-        }
+        Self { number, next_xid: 1, ..Self::default() }
     }
 
     /// Returns its first frame on a new connection.
     pub(crate) fn connect(&mut self, connection: u64, wanted_ms: i32) -> Vec<u8> {
         self.connection = Some(connection);
         self.is_connected = false;
-        self.came.clear();
+        self.received.clear();
         self.under_way.clear();
         let (session_id, password) = self.session.clone().unwrap_or((0, vec![0; 16]));
         encode(&ConnectRequest {
@@ -142,14 +128,14 @@ impl Client {
 
     /// Handles received bytes. Returns whether the session has expired.
     pub(crate) fn take(&mut self, bytes: &[u8], checks: &mut Checks) -> Result<bool, String> {
-        self.came.extend_from_slice(bytes);
+        self.received.extend_from_slice(bytes);
         while let Some(length) =
-            self.came.first_chunk::<4>().map(|length| u32::from_be_bytes(*length) as usize)
+            self.received.first_chunk::<4>().map(|length| u32::from_be_bytes(*length) as usize)
         {
-            if self.came.len() < 4 + length {
+            if self.received.len() < 4 + length {
                 break;
             }
-            let frame: Vec<u8> = self.came.drain(..4 + length).skip(4).collect();
+            let frame: Vec<u8> = self.received.drain(..4 + length).skip(4).collect();
             if self.is_connected {
                 self.take_answer(&frame, checks).map_err(|what| format!("client {}: {what}", self.number))?;
                 continue;
@@ -189,16 +175,8 @@ impl Client {
         self.last_seen = header.zxid;
         let error = ErrorCode::from_number(header.err);
         // A valid request may fail because of what others did, but never because of how it was forwarded.
-        if !matches!(
-            error,
-            None | Some(
-                ErrorCode::NoNode
-                    | ErrorCode::NodeExists
-                    | ErrorCode::BadVersion
-                    | ErrorCode::SessionExpired
-                    | ErrorCode::SessionMoved
-            )
-        ) {
+        use ErrorCode::{BadVersion, NoNode, NodeExists, SessionExpired, SessionMoved};
+        if !matches!(error, None | Some(NoNode | NodeExists | BadVersion | SessionExpired | SessionMoved)) {
             return Err(format!("its request {number} is refused: {error:?}"));
         }
         self.answers += u64::from(matches!(asked, Asked::Write(_)) && error.is_none());
@@ -218,7 +196,7 @@ impl Client {
                     return Err(format!("it reads {value}; it was told of {least}, and has sent {most}"));
                 }
             }
-            (Asked::ReadOwn, Some(ErrorCode::NoNode)) if self.acknowledged > 0 => {
+            (Asked::ReadOwn, Some(NoNode)) if self.acknowledged > 0 => {
                 return Err("its node is gone".to_owned());
             }
             (Asked::Other | Asked::ReadOwn | Asked::Write(_), _) => {}

@@ -83,10 +83,7 @@ fn learner_behind_its_leaders_snapshot_gets_the_log_if_that_is_less() {
         let last = world.node(0).expect("it runs").status().logged;
         world.end(0, Loss::Nothing);
         world.run_for(3_000_000)?;
-        for server in [1, 2] {
-            if !starts_anew {
-                continue;
-            }
+        for server in [1, 2].into_iter().filter(|_| starts_anew) {
             world.end(server, Loss::Nothing);
             world.start(server)?;
             let snapshot = world.node(server).expect("it runs").database().last_zxid();

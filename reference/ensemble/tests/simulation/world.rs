@@ -21,6 +21,8 @@ use self::faults::FAULTS_END;
 
 /// The deadline for the ensemble to recover, in microseconds.
 const END: u64 = 60_000_000;
+/// The session timeout that clients ask for.
+const SESSION_TIMEOUT_MS: i32 = 1000;
 
 type Node = Replica<SimulatedDisk>;
 
@@ -36,8 +38,7 @@ pub(crate) struct World {
     kept: BTreeMap<(usize, usize), Bytes>,
     checks: Checks,
     steps: u64,
-    is_told: bool,
-    wanted_ms: i32,
+    is_traced: bool,
 }
 
 struct Server {
@@ -79,6 +80,14 @@ pub(crate) enum Event {
     /// Bytes arrive on a client's connection, or it closes.
     ToClient(u64, Option<Bytes>),
     Fault,
+}
+
+fn id_of(server: usize) -> ServerId {
+    ServerId(server as u8 + 1)
+}
+
+fn index_of(id: ServerId) -> usize {
+    usize::from(id.0) - 1
 }
 
 impl Driver for World {
@@ -144,7 +153,7 @@ impl World {
         let configs: Vec<Config> = servers.collect();
         let clients = 2 + dice.below(4) as usize;
         let mut world = Self::calm(dice, configs, clients);
-        world.schedule_in(600_000, Event::Fault);
+        world.lab.schedule_in(600_000, Event::Fault);
         world
     }
 
@@ -168,15 +177,14 @@ impl World {
             kept: BTreeMap::new(),
             checks: Checks::default(),
             steps: 0,
-            is_told: std::env::var_os("HIGHWATER_TRACE").is_some(),
-            wanted_ms: 1000,
+            is_traced: std::env::var_os("HIGHWATER_TRACE").is_some(),
         };
         for server in 0..size {
             let at = world.lab.dice.below(50_000);
-            world.schedule_in(at, Event::Start(server));
+            world.lab.schedule_in(at, Event::Start(server));
         }
         for client in 0..clients {
-            world.schedule_in(100_000, Event::Act(client));
+            world.lab.schedule_in(100_000, Event::Act(client));
         }
         world
     }
@@ -209,10 +217,6 @@ impl World {
         self.lab.check()
     }
 
-    fn schedule_in(&mut self, micros: u64, event: Event) {
-        self.lab.schedule(self.lab.after(micros), event);
-    }
-
     /// Schedules an input for the running incarnation of a server, at a time in microseconds.
     fn give(&mut self, server: usize, at: u64, input: Input) {
         self.lab.schedule_for(server, Instant(at), Event::Input(server, input));
@@ -225,7 +229,7 @@ impl World {
 
     #[expect(clippy::print_stderr, reason = "what a test prints is shown if it fails")]
     fn tell(&self, what: impl FnOnce() -> String) {
-        if self.is_told {
+        if self.is_traced {
             eprintln!("{:>9.3} ms  {}", self.lab.now.0 as f64 / 1000.0, what());
         }
     }
@@ -264,7 +268,7 @@ impl World {
             Ok(node) => known.node = Some(node),
             Err(error) if known.is_full => {
                 self.tell(|| format!("s{} does not start: {error}", server + 1));
-                self.schedule_in(300_000, Event::Start(server));
+                self.lab.schedule_in(300_000, Event::Start(server));
                 return Ok(());
             }
             Err(error) => return Err(format!("server {} does not start: {error}", server + 1)),
@@ -304,14 +308,10 @@ impl World {
         match output {
             Output::ClientSend { client, bytes, .. } => self.server_says(client.0, Some(bytes)),
             Output::CloseClient { client } => self.server_says(client.0, None),
-            Output::Notify { to, frame } => self.notify(server, usize::from(to.0) - 1, frame),
+            Output::Notify { to, frame } => self.notify(server, index_of(to), frame),
             Output::Dial { to } => {
                 let micros = self.latency();
-                self.lab.schedule_for(
-                    server,
-                    self.lab.after(micros),
-                    Event::Dial(server, usize::from(to.0) - 1),
-                );
+                self.lab.schedule_for(server, self.lab.after(micros), Event::Dial(server, index_of(to)));
             }
             Output::LinkSend { link, bytes, report } => self.send(server, link, Some(bytes), report),
             Output::CloseLink { link } => self.send(server, link, None, false),
@@ -326,12 +326,12 @@ impl World {
     fn notify(&mut self, server: usize, to: usize, frame: Bytes) {
         let micros = self.latency();
         if self.can_connect(server, to) {
-            let from = ServerId(server as u8 + 1);
+            let from = id_of(server);
             return self.give(to, self.lab.now.0 + micros, Input::Notification { from, frame });
         }
         self.kept.insert((server, to), frame);
         if self.lab.dice.below(2) == 0 {
-            let input = Input::Unreachable { server: ServerId(to as u8 + 1) };
+            let input = Input::Unreachable { server: id_of(to) };
             self.give(server, self.lab.now.0 + micros, input);
         }
     }
@@ -347,7 +347,7 @@ impl World {
     }
 
     fn dial(&mut self, from: usize, to: usize) {
-        let dialled = ServerId(to as u8 + 1);
+        let dialled = id_of(to);
         if !self.can_connect(from, to) {
             let micros = if self.lab.dice.below(2) == 0 { 300 } else { 400_000 };
             return self.give(from, self.lab.now.0 + micros, Input::DialFailed { to: dialled });
@@ -386,17 +386,14 @@ impl World {
             return;
         }
         let Some(mut bytes) = bytes else {
-            let input = Input::LinkClosed { link: to_link };
             self.connections[at].open[1 - from] = false;
-            return self.give(to, arrives, input);
+            return self.give(to, arrives, Input::LinkClosed { link: to_link });
         };
         for _ in 1..pieces {
             let piece = bytes.split_to(self.lab.dice.below(bytes.len() as u64 + 1) as usize);
-            let input = Input::LinkBytes { link: to_link, bytes: piece };
-            self.give(to, arrives, input);
+            self.give(to, arrives, Input::LinkBytes { link: to_link, bytes: piece });
         }
-        let input = Input::LinkBytes { link: to_link, bytes };
-        self.give(to, arrives, input);
+        self.give(to, arrives, Input::LinkBytes { link: to_link, bytes });
     }
 
     /// Each end finds out after its own delay.
@@ -427,7 +424,7 @@ impl World {
 
     fn act(&mut self, client: usize) {
         let pause = 500 + self.lab.dice.below(30_000);
-        self.schedule_in(pause, Event::Act(client));
+        self.lab.schedule_in(pause, Event::Act(client));
         let (servers, clients) = (self.servers.len() as u64, self.clients.len());
         let known = &mut self.clients[client];
         if let Some(connection) = known.connection {
@@ -448,7 +445,7 @@ impl World {
         let input = Input::ClientOpened { client: ClientId(connection), address };
         self.give(server, self.lab.now.0 + 1, input);
         self.clients[client].patience = self.lab.now.0 + 700_000;
-        let frame = self.clients[client].connect(connection, self.wanted_ms);
+        let frame = self.clients[client].connect(connection, SESSION_TIMEOUT_MS);
         self.client_says(connection, frame);
     }
 
@@ -463,15 +460,10 @@ impl World {
     }
 
     fn end_client(&mut self, connection: u64) {
-        if let Some(ClientConnection { server: Some(server), last, .. }) =
-            self.client_connections.remove(&connection)
-        {
-            self.give(
-                server,
-                last[0].max(self.lab.now.0 + 100),
-                Input::ClientClosed { client: ClientId(connection) },
-            );
-        }
+        let removed = self.client_connections.remove(&connection);
+        let Some(ClientConnection { server: Some(server), last, .. }) = removed else { return };
+        let input = Input::ClientClosed { client: ClientId(connection) };
+        self.give(server, last[0].max(self.lab.now.0 + 100), input);
     }
 
     /// Sends bytes to a client, or closes its connection.

@@ -3,11 +3,13 @@
 #[allow(dead_code, reason = "the tests use the rest")]
 #[path = "../../tests/node/cluster/driver.rs"]
 mod driver;
+#[allow(dead_code, reason = "the tests use the rest")]
+#[path = "../../tests/node/cluster/requests.rs"]
+pub(crate) mod requests;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use highwater_core::controller::{ControllerRequest, ControllerResponse, NewTopic};
 use highwater_core::quorum::ReplicaKey;
 use highwater_core::{NodeId, Uuid};
 use highwater_log::disk::RealDisk;
@@ -66,25 +68,11 @@ impl Cluster {
         self.remove(id);
     }
 
-    pub(crate) fn create_topic(
-        &mut self,
-        name: &str,
-        partitions: i32,
-        replication_factor: i16,
-    ) -> Vec<TopicPartition> {
-        let assignments = Vec::new();
-        let name = name.to_owned();
-        let topic = NewTopic { name, partitions, replication_factor, assignments, configs: Vec::new() };
-        let request = ControllerRequest::CreateTopics { topics: vec![topic], validate_only: false };
-        let Some(ControllerResponse::CreateTopics(Ok(created))) = self.controller_request(0, request) else {
-            panic!("no answer");
-        };
-        let topic = *created[0].as_ref().expect("created");
-        let made: Vec<_> = (0..partitions).map(|partition| TopicPartition { topic, partition }).collect();
+    pub(crate) fn create_topic(&mut self, name: &str, count: i32, replicas: i16) -> Vec<TopicPartition> {
+        let made = self.create(0, requests::new_topic(name, count, replicas), count);
         let last = made[made.len() - 1];
-        let replicas = replication_factor as usize;
         self.run_until("all replicas", Duration::from_secs(60), |cluster| {
-            cluster.nodes.values().filter(|node| node.replica(last).is_some()).count() == replicas
+            cluster.nodes.values().filter(|node| node.replica(last).is_some()).count() == replicas as usize
         });
         made
     }

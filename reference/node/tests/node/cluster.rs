@@ -1,24 +1,24 @@
 //! A cluster on simulated disks, and the client calls and checks that the tests share.
 
 mod driver;
+mod requests;
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_core::batch::{BatchBuilder, batches};
 use highwater_core::controller::{
     ConfigChange, ConfigOperation, ConfigResource, ControllerRequest, ControllerResponse, NewTopic,
+    TopicReference,
 };
-use highwater_core::partition::{Acks, PartitionError, PartitionFetch, PartitionFetched};
+use highwater_core::partition::{Acks, PartitionError, PartitionFetched};
 use highwater_core::quorum::ReplicaKey;
-use highwater_core::{NO_EPOCH, NodeId, Offset, Uuid};
+use highwater_core::{NodeId, Offset, Uuid};
 use highwater_lab::Driver;
 use highwater_log::disk::{Loss, SimulatedDisk};
-use highwater_node::message::{
-    ClientRequest, ClientResponse, Fetch, FetchPartition, FetchReader, Input, ListOffsets, ListedOffset,
-    LogId, OffsetAt, OffsetQuery, OffsetReader, PeerResponse, Produce, TopicPartition,
-};
-use highwater_node::{Node, NodeConfig, Roles};
+use highwater_node::message::{ClientRequest, ClientResponse, Input, LogId, PeerResponse, TopicPartition};
+use highwater_node::{Node, NodeConfig, ReplicaView, Roles};
+
+pub(crate) use requests::*;
 
 pub(crate) type Cluster = driver::Cluster<SimulatedDisk>;
 
@@ -37,6 +37,18 @@ pub(crate) fn settled_with(adapt: impl Fn(&mut NodeConfig)) -> Cluster {
     let mut cluster = combined(adapt);
     cluster.settle();
     cluster
+}
+
+/// A [`settled`] cluster with a topic "orders", whose only partition has these replicas.
+pub(crate) fn orders(replicas: &[i32]) -> (Cluster, TopicPartition) {
+    orders_with(replicas, |_| {})
+}
+
+/// The same, and `adapt` changes the nodes' configuration.
+pub(crate) fn orders_with(replicas: &[i32], adapt: impl Fn(&mut NodeConfig)) -> (Cluster, TopicPartition) {
+    let mut cluster = settled_with(adapt);
+    let partition = cluster.create_topic(1, "orders", replicas);
+    (cluster, partition)
 }
 
 /// Snapshots the metadata log every kilobyte, and sends snapshots in small chunks.
@@ -125,9 +137,29 @@ impl Cluster {
         self.receive((NodeId(id), input));
     }
 
-    /// Begins a controlled shutdown.
-    pub(crate) fn deliver_shut_down(&mut self, id: i32) {
-        self.tell(id, Input::ShutDown);
+    /// Drops all responses to follower fetches that match `is_meant`, which is passed the sender and the receiver.
+    pub(crate) fn lose_fetched(&mut self, is_meant: impl Fn(i32, i32) -> bool + 'static) {
+        self.tamper = Some(Box::new(move |from, to, response| {
+            !(matches!(response, PeerResponse::Fetch(_)) && is_meant(from.0, to.0))
+        }));
+    }
+
+    /// A node's replica of a partition.
+    pub(crate) fn replica(&self, id: i32, partition: TopicPartition) -> ReplicaView<'_> {
+        self.node(id).replica(partition).expect("a replica")
+    }
+
+    /// Waits until a broker other than `old` leads the partition, and returns it.
+    pub(crate) fn leader_after(&mut self, old: i32, partition: TopicPartition) -> i32 {
+        let has_moved = |cluster: &Self| cluster.leader(partition).is_some_and(|id| id != old);
+        self.run_until("another leader", Duration::from_secs(30), has_moved);
+        self.leader(partition).expect("a leader")
+    }
+
+    /// Deletes a topic through node 2.
+    pub(crate) fn delete_topic(&mut self, name: &str) {
+        let request = ControllerRequest::DeleteTopics(vec![TopicReference::Name(name.to_owned())]);
+        self.controller_request(2, request).expect("an answer");
     }
 
     /// Creates a topic with one partition through node `id`, and waits for its leader.
@@ -144,20 +176,10 @@ impl Cluster {
         configs: &[(&str, &str)],
     ) -> Vec<TopicPartition> {
         let ids = |replicas: &&[i32]| replicas.iter().map(|id| NodeId(*id)).collect();
-        let topic = NewTopic {
-            name: name.to_owned(),
-            partitions: -1,
-            replication_factor: -1,
-            assignments: replicas.iter().map(ids).collect(),
-            configs: configs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
-        };
-        let request = ControllerRequest::CreateTopics { topics: vec![topic], validate_only: false };
-        let Some(ControllerResponse::CreateTopics(Ok(created))) = self.controller_request(id, request) else {
-            panic!("no answer to CreateTopics");
-        };
-        let topic = *created[0].as_ref().expect("the topic is created");
-        let partitions: Vec<_> =
-            (0..replicas.len() as i32).map(|partition| TopicPartition { topic, partition }).collect();
+        let assignments = replicas.iter().map(ids).collect();
+        let configs = configs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+        let topic = NewTopic { assignments, configs, ..new_topic(name, -1, -1) };
+        let partitions = self.create(id, topic, replicas.len() as i32);
         self.run_until("leaders", Duration::from_secs(10), |cluster| {
             partitions.iter().all(|partition| cluster.leader(*partition).is_some())
         });
@@ -185,6 +207,11 @@ impl Cluster {
     ) -> Result<Offset, PartitionError> {
         let request = produce_request(partition, acks, &[value]);
         produced(self.ask(id, request))
+    }
+
+    /// Produces a value with `acks=all`, which must succeed.
+    pub(crate) fn commit(&mut self, id: i32, partition: TopicPartition, value: &str) {
+        self.produce(id, partition, Acks::All, value).expect("acknowledged");
     }
 
     /// Consumes from offset 0. Returns the values and the high watermark.
@@ -222,10 +249,9 @@ impl Cluster {
         let expected: Vec<NodeId> = isr.iter().map(|id| NodeId(*id)).collect();
         self.run_until(&format!("ISR {isr:?}"), Duration::from_secs(120), |cluster| {
             let leader = cluster.leader(partition).and_then(|id| cluster.node(id).replica(partition));
-            leader.is_some_and(|replica| {
-                let mut found = replica.isr.clone();
-                found.sort_unstable();
-                found == expected
+            leader.is_some_and(|mut replica| {
+                replica.isr.sort_unstable();
+                replica.isr == expected
             })
         });
     }
@@ -241,86 +267,9 @@ impl Cluster {
         let node = self.node(id);
         let start = match log {
             LogId::Metadata => node.metadata().log.start(),
-            LogId::Partition(partition) => node.replica(partition).expect("a replica").log.start(),
+            LogId::Partition(partition) => self.replica(id, partition).log.start(),
         };
         let batches = node.read(log, start, usize::MAX).expect("a log that can be read");
         batches.into_iter().flat_map(|(_, _, bytes)| bytes).collect()
     }
-}
-
-/// A batch of these values, as a producer sends it.
-pub(crate) fn records(values: &[&str]) -> Bytes {
-    let mut batch = BatchBuilder::new(0, NO_EPOCH);
-    for value in values {
-        batch.record(0, Some(b""), Some(value.as_bytes()));
-    }
-    batch.build().into()
-}
-
-pub(crate) fn produce_request(partition: TopicPartition, acks: Acks, values: &[&str]) -> ClientRequest {
-    ClientRequest::Produce(Produce {
-        acks,
-        timeout_ms: 30_000,
-        partitions: vec![(partition, records(values))],
-    })
-}
-
-pub(crate) fn fetch_request(partition: TopicPartition, offset: Offset, max_wait_ms: u32) -> ClientRequest {
-    let fetch = PartitionFetch { leader_epoch: NO_EPOCH, offset, last_epoch: NO_EPOCH };
-    let partitions = vec![FetchPartition { partition, fetch, max_bytes: 1 << 20 }];
-    let reader = FetchReader::Consumer;
-    ClientRequest::Fetch(Fetch { reader, max_wait_ms, min_bytes: 1, max_bytes: 1 << 20, partitions })
-}
-
-/// The result of a produce request for one partition.
-pub(crate) fn produced(response: ClientResponse) -> Result<Offset, PartitionError> {
-    match response {
-        ClientResponse::Produce(answers) if answers.len() == 1 => answers
-            .into_iter()
-            .map(|(_, result)| result)
-            .next()
-            .map_or(Err(PartitionError::InvalidRequest), |result| {
-                result.map(|produced| produced.base).map_err(|refusal| refusal.error)
-            }),
-        other => panic!("{other:?}"),
-    }
-}
-
-/// The result of a fetch for one partition.
-pub(crate) fn fetched(response: ClientResponse) -> (PartitionFetched, Bytes) {
-    match response {
-        ClientResponse::Fetch(mut answers) if answers.len() == 1 => {
-            let part = answers.remove(0);
-            (part.answer, part.records)
-        }
-        other => panic!("{other:?}"),
-    }
-}
-
-/// A ListOffsets request for one partition.
-pub(crate) fn offset_request(partition: TopicPartition, at: OffsetAt) -> ClientRequest {
-    let partitions = vec![OffsetQuery { partition, leader_epoch: NO_EPOCH, at }];
-    ClientRequest::ListOffsets(ListOffsets { reader: OffsetReader::Client, partitions })
-}
-
-/// The result of a ListOffsets request for one partition.
-pub(crate) fn listed(response: ClientResponse) -> Result<Option<ListedOffset>, PartitionError> {
-    match response {
-        ClientResponse::ListOffsets(answers) if answers.len() == 1 => answers[0].1,
-        other => panic!("{other:?}"),
-    }
-}
-
-/// The values of the data records of these batches.
-pub(crate) fn values_of(bytes: &[u8]) -> Vec<String> {
-    let mut values = Vec::new();
-    for batch in batches(bytes).map(|batch| batch.expect("a sound batch")) {
-        if !batch.header().is_control() {
-            for record in batch.records().expect("not compressed") {
-                let value = record.expect("a sound record").value.unwrap_or_default().to_vec();
-                values.push(String::from_utf8(value).expect("text"));
-            }
-        }
-    }
-    values
 }

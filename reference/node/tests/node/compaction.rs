@@ -7,9 +7,9 @@ use highwater_core::batch::{BatchBuilder, Codec, Records, batches};
 use highwater_core::controller::ConfigResource;
 use highwater_core::partition::{Acks, PartitionError};
 use highwater_core::{NodeId, Offset};
-use highwater_node::message::{ClientRequest, OffsetAt, Produce, TopicPartition};
+use highwater_node::message::{OffsetAt, TopicPartition};
 
-use crate::cluster::{Cluster, listed, offset_request, produced, settled_with};
+use crate::cluster::{Cluster, batch_request, listed, offset_request, produced, settled_with};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -37,10 +37,8 @@ fn batch(mut builder: BatchBuilder, time: i64, keys: &str) -> Vec<u8> {
 }
 
 fn send(cluster: &mut Cluster, partition: TopicPartition, batch: Vec<u8>) -> Result<Offset, PartitionError> {
-    let produce =
-        Produce { acks: Acks::All, timeout_ms: 30_000, partitions: vec![(partition, batch.into())] };
     let leader = cluster.leader(partition).expect("a leader");
-    produced(cluster.ask(leader, ClientRequest::Produce(produce)))
+    produced(cluster.ask(leader, batch_request(partition, Acks::All, 30_000, batch.into())))
 }
 
 fn write(cluster: &mut Cluster, partition: TopicPartition, batches: &[&str]) {

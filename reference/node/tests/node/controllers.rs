@@ -5,11 +5,10 @@ use std::time::Duration;
 use highwater_core::NodeId;
 use highwater_core::controller::{ControllerRequest, ControllerResponse, RegisterBroker};
 use highwater_core::partition::Acks;
-use highwater_lab::Driver;
 use highwater_node::message::{ClientRequest, ClientResponse, PeerRequest, PeerResponse};
 use highwater_node::{Role, Roles};
 
-use crate::cluster::{Cluster, settled};
+use crate::cluster::{Cluster, orders, settled};
 
 const SOON: Duration = Duration::from_secs(60);
 
@@ -50,8 +49,7 @@ fn topic_created_by_way_of_any_node_is_known_to_all() {
 
 #[test]
 fn standby_controller_takes_over_with_all_that_was_committed() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     let active = cluster.active().expect("a controller");
     cluster.crash(active);
     cluster.run_until("another controller", SOON, |cluster| cluster.active().is_some_and(|id| id != active));
@@ -82,11 +80,11 @@ fn broker_told_to_stop_leads_nothing_before_it_does() {
     let (_, leaving) = cluster.active_and_another();
     let others: Vec<i32> = (1..=3).filter(|&id| id != leaving).collect();
     let partition = cluster.create_topic(1, "orders", &[leaving, others[0], others[1]]);
-    cluster.produce(leaving, partition, Acks::All, "a").expect("acknowledged");
+    cluster.commit(leaving, partition, "a");
     let now = cluster.lab.now;
     cluster.shut_down(leaving, SOON);
     assert_eq!(cluster.stopped[&NodeId(leaving)], None);
-    assert_ne!(cluster.node(leaving).replica(partition).expect("a replica").role, Role::Leader);
+    assert_ne!(cluster.replica(leaving, partition).role, Role::Leader);
     // The others carry on at once, without waiting for a session to expire.
     let leader = cluster.leader(partition).expect("another leader");
     assert_eq!(cluster.produce(leader, partition, Acks::All, "b"), Ok(1));
@@ -95,9 +93,8 @@ fn broker_told_to_stop_leads_nothing_before_it_does() {
 
 #[test]
 fn cluster_told_to_stop_and_started_again_goes_on() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
-    cluster.produce(1, partition, Acks::All, "a").expect("acknowledged");
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
+    cluster.commit(1, partition, "a");
     for id in [3, 2, 1] {
         cluster.shut_down(id, Duration::from_secs(400));
         assert_eq!(cluster.stopped[&NodeId(id)], None);
@@ -109,7 +106,7 @@ fn cluster_told_to_stop_and_started_again_goes_on() {
     cluster.settle();
     cluster.run_until_isr(partition, &[1, 2, 3]);
     let leader = cluster.leader(partition).expect("a leader");
-    cluster.produce(leader, partition, Acks::All, "b").expect("acknowledged");
+    cluster.commit(leader, partition, "b");
     assert_eq!(cluster.consume(leader, partition).0, ["a", "b"]);
 }
 
@@ -118,7 +115,7 @@ fn same_inputs_give_the_same_outputs() {
     let run = || {
         let mut cluster = settled();
         let partition = cluster.create_topic(1, "orders", &[2, 1, 3]);
-        cluster.produce(2, partition, Acks::All, "a").expect("acknowledged");
+        cluster.commit(2, partition, "a");
         cluster.crash(2);
         cluster.run_until_isr(partition, &[1, 3]);
         cluster.restart(2).expect("the disk is sound");
@@ -134,8 +131,7 @@ fn same_inputs_give_the_same_outputs() {
 
 #[test]
 fn broker_that_was_forgotten_registers_again() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     let (active, forgotten) = cluster.active_and_another();
     let before = cluster.node(forgotten).broker_epoch().expect("a broker epoch");
     let request = ControllerRequest::UnregisterBroker(NodeId(forgotten));
@@ -145,7 +141,7 @@ fn broker_that_was_forgotten_registers_again() {
     });
     cluster.settle();
     cluster.run_until_isr(partition, &[1, 2, 3]);
-    let replica = cluster.node(forgotten).replica(partition).expect("a replica");
+    let replica = cluster.replica(forgotten, partition);
     assert_eq!(Some(replica.broker_epoch), cluster.node(forgotten).broker_epoch());
 }
 
@@ -157,8 +153,8 @@ fn broker_that_stopped_cleanly_says_so_when_it_registers() {
     cluster.shut_down(leaving, SOON);
     cluster.kill(leaving);
     cluster.restart(leaving).expect("the disk is sound");
-    let said = registration_of(&mut cluster, leaving, active);
-    assert_eq!(said.previous_broker_epoch, epoch);
+    let request = registration_of(&mut cluster, leaving, active);
+    assert_eq!(request.previous_broker_epoch, epoch);
 }
 
 #[test]
@@ -174,20 +170,16 @@ fn broker_told_to_stop_while_it_registers_knows_its_newest_epoch_at_the_next_sta
             && to == NodeId(leaving)
     });
     let registered = |cluster: &Cluster| {
-        cluster
-            .node(active)
-            .image()
-            .broker(NodeId(leaving))
-            .map(|broker| broker.epoch)
-            .filter(|&epoch| epoch > before)
+        let broker = cluster.node(active).image().broker(NodeId(leaving));
+        broker.map(|broker| broker.epoch).filter(|&epoch| epoch > before)
     };
     cluster.run_until("it is registered", SOON, |cluster| registered(cluster).is_some());
     assert_eq!(cluster.node(leaving).broker_epoch(), None);
     cluster.shut_down(leaving, SOON);
     cluster.kill(leaving);
     cluster.restart(leaving).expect("the disk is sound");
-    let said = registration_of(&mut cluster, leaving, active);
-    assert_eq!(Some(said.previous_broker_epoch), registered(&cluster));
+    let request = registration_of(&mut cluster, leaving, active);
+    assert_eq!(Some(request.previous_broker_epoch), registered(&cluster));
 }
 
 #[test]
@@ -196,22 +188,20 @@ fn broker_that_crashed_does_not_say_that_it_stopped_cleanly() {
     let (active, crashing) = cluster.active_and_another();
     cluster.crash(crashing);
     cluster.restart(crashing).expect("the disk is sound");
-    let said = registration_of(&mut cluster, crashing, active);
-    assert_eq!(said.previous_broker_epoch, -1);
+    let request = registration_of(&mut cluster, crashing, active);
+    assert_eq!(request.previous_broker_epoch, -1);
 }
 
 /// The registration request that a newly started node sends to the active controller.
 fn registration_of(cluster: &mut Cluster, id: i32, active: i32) -> RegisterBroker {
-    for _ in 0..10_000 {
-        if let Some(said) = cluster.requests.iter().find_map(|(from, to, request)| match request {
-            PeerRequest::Controller(ControllerRequest::RegisterBroker(said)) => {
-                (*from == NodeId(id) && *to == NodeId(active) && said.id == NodeId(id)).then(|| said.clone())
+    let sent = |cluster: &Cluster| {
+        cluster.requests.iter().find_map(|(from, to, request)| match request {
+            PeerRequest::Controller(ControllerRequest::RegisterBroker(request)) => {
+                ((from.0, to.0, request.id.0) == (id, active, id)).then(|| request.clone())
             }
             _ => None,
-        }) {
-            return said;
-        }
-        cluster.step();
-    }
-    panic!("node {id} has not registered");
+        })
+    };
+    cluster.run_until("a registration", SOON, |cluster| sent(cluster).is_some());
+    sent(cluster).expect("a registration")
 }

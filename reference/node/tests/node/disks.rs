@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use highwater_core::controller::{ControllerRequest, ControllerResponse, NewTopic};
+use highwater_core::controller::ControllerResponse;
 use highwater_core::partition::Acks;
 use highwater_core::quorum::{ReplicaKey, Response};
 use highwater_core::{Instant, NodeId, Uuid};
@@ -12,10 +12,10 @@ use highwater_lab::Driver;
 use highwater_log::METADATA;
 use highwater_log::disk::{Disk, File, Loss, SimulatedDisk};
 use highwater_log::files::quorum_state;
-use highwater_node::message::{ClientRequest, ClientResponse, Input, Output, PeerResponse};
+use highwater_node::message::{ClientResponse, Input, Output, PeerResponse};
 use highwater_node::{Node, NodeConfig, Role, Roles, Rules};
 
-use crate::cluster::{Cluster, combined, produce_request, settled};
+use crate::cluster::{Cluster, combined, create_request, new_topic, orders, produce_request};
 
 fn config() -> NodeConfig {
     let voter = ReplicaKey { id: NodeId(1), directory: Uuid(1) };
@@ -89,14 +89,13 @@ fn node_whose_role_contradicts_the_voters_is_refused() {
 
 #[test]
 fn full_disk_stops_the_node_and_nothing_else_is_said() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     let now = cluster.lab.now;
-    let node = cluster.nodes.get_mut(&NodeId(1)).expect("a node");
-    let request = produce_request(partition, Acks::Leader, &["a"]);
+    let disk = cluster.disks[&NodeId(1)].clone();
+    let (node, request) = (cluster.node_mut(1), produce_request(partition, Acks::Leader, &["a"]));
     // The response is queued but not yet polled.
     node.handle(now, Input::Client { token: 1, request: request.clone() });
-    cluster.disks[&NodeId(1)].set_capacity(0);
+    disk.set_capacity(0);
     node.handle(now, Input::Client { token: 2, request });
     let outputs: Vec<Output> = std::iter::from_fn(|| node.poll()).collect();
     assert!(matches!(&outputs[..], [Output::Stopped(Some(_))]), "{outputs:?}");
@@ -108,17 +107,13 @@ fn full_disk_stops_the_node_and_nothing_else_is_said() {
 
 #[test]
 fn cluster_goes_on_when_a_full_disk_stops_the_leader() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
-    cluster.produce(1, partition, Acks::All, "a").expect("acknowledged");
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
+    cluster.commit(1, partition, "a");
     cluster.disks[&NodeId(1)].set_capacity(0);
     cluster.send(1, produce_request(partition, Acks::All, &["b"]));
-    cluster.run_until("another leader", Duration::from_secs(60), |cluster| {
-        cluster.leader(partition).is_some_and(|id| id != 1)
-    });
-    let leader = cluster.leader(partition).expect("a leader");
+    let leader = cluster.leader_after(1, partition);
     cluster.run_until_isr(partition, &[2, 3]);
-    cluster.produce(leader, partition, Acks::All, "c").expect("acknowledged");
+    cluster.commit(leader, partition, "c");
     assert_eq!(cluster.consume(leader, partition).0, ["a", "c"]);
 }
 
@@ -145,15 +140,7 @@ fn create_topics(cluster: &mut Cluster) -> Vec<String> {
     }
     for index in 0..8 {
         let name = format!("topic-{index}");
-        let topic = NewTopic {
-            name: name.clone(),
-            partitions: 1,
-            replication_factor: 1,
-            assignments: Vec::new(),
-            configs: Vec::new(),
-        };
-        let request = ControllerRequest::CreateTopics { topics: vec![topic], validate_only: false };
-        match cluster.ask_while_running(1, ClientRequest::Controller(request)) {
+        match cluster.ask_while_running(1, create_request(new_topic(&name, 1, 1))) {
             Some(ClientResponse::Controller(Some(ControllerResponse::CreateTopics(Ok(_))))) => {
                 created.push(name)
             }
@@ -303,7 +290,7 @@ fn broker_whose_log_was_set_aside_does_not_lead_with_an_empty_one() {
     let mut cluster = Cluster::start([(1, Roles::BROKER), (2, Roles::BROKER), (3, Roles::COMBINED)], |_| {});
     cluster.settle();
     let partition = cluster.create_topic_with(1, "t", &[&[1, 2]], &[("min.insync.replicas", "2")])[0];
-    cluster.produce(1, partition, Acks::All, "a").expect("acknowledged");
+    cluster.commit(1, partition, "a");
     for id in [2, 1] {
         cluster.shut_down(id, Duration::from_secs(60));
     }
@@ -314,6 +301,6 @@ fn broker_whose_log_was_set_aside_does_not_lead_with_an_empty_one() {
     }
     cluster.run_until_isr(partition, &[1, 2]);
     let leader = cluster.leader(partition).expect("a leader");
-    cluster.produce(leader, partition, Acks::All, "b").expect("acknowledged");
+    cluster.commit(leader, partition, "b");
     assert_eq!(cluster.consume(leader, partition).0, ["a", "b"]);
 }

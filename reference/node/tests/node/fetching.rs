@@ -5,10 +5,11 @@ use std::time::Duration;
 use highwater_core::NO_EPOCH;
 use highwater_core::partition::{Acks, PartitionError, PartitionFetch};
 use highwater_node::message::{
-    ClientRequest, ClientResponse, Fetch, FetchPartition, FetchReader, FetchedPartition, TopicPartition,
+    ClientRequest, ClientResponse, Fetch, FetchPartition, FetchReader, FetchedPartition, Input,
+    TopicPartition,
 };
 
-use crate::cluster::{Cluster, produce_request, records, settled};
+use crate::cluster::{Cluster, orders, produce_request, records, settled};
 
 /// A fetch from the start of these partitions.
 fn fetch(partitions: &[TopicPartition], max_wait_ms: u32, min_bytes: u32, max_bytes: u32) -> ClientRequest {
@@ -40,7 +41,7 @@ fn parts(response: ClientResponse) -> Vec<FetchedPartition> {
 fn each_partition_of_a_fetch_is_answered_with_its_own() {
     let mut cluster = settled();
     let partitions = cluster.create_topic_with(1, "orders", &[&[1, 2, 3], &[1, 3, 2], &[2, 1, 3]], &[]);
-    cluster.produce(1, partitions[1], Acks::All, "a").expect("acknowledged");
+    cluster.commit(1, partitions[1], "a");
     let answers = parts(cluster.ask(1, fetch(&partitions, 0, 1, 1 << 20)));
     let seen: Vec<_> = answers
         .iter()
@@ -57,13 +58,13 @@ fn fetch_waits_until_there_are_as_many_bytes_as_it_wants() {
     let mut cluster = settled();
     let partitions = cluster.create_topic_with(1, "orders", &[&[1, 2, 3], &[1, 3, 2]], &[]);
     let size = records(&["a"]).len() as u32;
-    cluster.produce(1, partitions[0], Acks::All, "a").expect("acknowledged");
+    cluster.commit(1, partitions[0], "a");
     let token = cluster.send(1, fetch(&partitions, 30_000, 3 * size, 1 << 20));
     cluster.run_for(Duration::from_secs(1));
-    cluster.produce(1, partitions[1], Acks::All, "b").expect("acknowledged");
+    cluster.commit(1, partitions[1], "b");
     cluster.run_for(Duration::from_secs(1));
     assert!(cluster.answer(token).is_none(), "answered with two of three batches");
-    cluster.produce(1, partitions[1], Acks::All, "c").expect("acknowledged");
+    cluster.commit(1, partitions[1], "c");
     cluster.run_for(Duration::from_millis(10));
     let answers = parts(cluster.answer(token).expect("an answer once there are three"));
     let sizes: Vec<_> = answers.iter().map(|part| part.records.len() as u32).collect();
@@ -72,10 +73,9 @@ fn fetch_waits_until_there_are_as_many_bytes_as_it_wants() {
 
 #[test]
 fn fetch_that_waits_for_more_is_answered_at_its_deadline_with_what_there_is() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     let token = cluster.send(1, fetch(&[partition], 2_000, 1_000, 1 << 20));
-    cluster.produce(1, partition, Acks::All, "a").expect("acknowledged");
+    cluster.commit(1, partition, "a");
     cluster.run_for(Duration::from_millis(1_900));
     assert!(cluster.answer(token).is_none());
     cluster.run_for(Duration::from_millis(200));
@@ -87,10 +87,10 @@ fn fetch_that_waits_for_more_is_answered_at_its_deadline_with_what_there_is() {
 fn fetch_that_waits_for_more_is_answered_when_a_partition_is_led_elsewhere() {
     let mut cluster = settled();
     let partitions = cluster.create_topic_with(1, "orders", &[&[1, 2, 3], &[1, 3, 2]], &[]);
-    cluster.produce(1, partitions[0], Acks::All, "a").expect("acknowledged");
+    cluster.commit(1, partitions[0], "a");
     let token = cluster.send(1, fetch(&partitions, 300_000, 1_000_000, 1 << 20));
     cluster.run_for(Duration::from_secs(1));
-    cluster.deliver_shut_down(1);
+    cluster.tell(1, Input::ShutDown);
     cluster.run_for(Duration::from_secs(5));
     let answers = parts(cluster.answer(token).expect("an answer"));
     let errors: Vec<_> = answers.iter().filter_map(|part| part.answer.error).collect();
@@ -99,8 +99,7 @@ fn fetch_that_waits_for_more_is_answered_when_a_partition_is_led_elsewhere() {
 
 #[test]
 fn fetch_without_a_minimum_is_answered_at_once() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     let token = cluster.send(1, fetch(&[partition], 30_000, 0, 1 << 20));
     assert!(cluster.answer(token).is_some());
 }
@@ -130,8 +129,8 @@ fn limit_of_a_partition_holds_for_it_alone() {
     let mut cluster = settled();
     let partitions = cluster.create_topic_with(1, "orders", &[&[1, 2, 3], &[1, 3, 2]], &[]);
     for partition in &partitions {
-        cluster.produce(1, *partition, Acks::All, "a").expect("acknowledged");
-        cluster.produce(1, *partition, Acks::All, "b").expect("acknowledged");
+        cluster.commit(1, *partition, "a");
+        cluster.commit(1, *partition, "b");
     }
     let size = records(&["a"]).len();
     let ClientRequest::Fetch(mut request) = fetch(&partitions, 0, 1, 1 << 20) else { panic!() };
@@ -143,9 +142,8 @@ fn limit_of_a_partition_holds_for_it_alone() {
 
 #[test]
 fn consumer_of_leaders_is_refused_by_a_follower_and_any_other_is_served() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
-    cluster.produce(1, partition, Acks::All, "a").expect("acknowledged");
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
+    cluster.commit(1, partition, "a");
     cluster.run_for(Duration::from_secs(1));
     let of_leader = parts(cluster.ask(2, fetch(&[partition], 0, 1, 1 << 20)));
     assert_eq!(of_leader[0].answer.error, Some(PartitionError::NotLeaderOrFollower));
@@ -155,12 +153,9 @@ fn consumer_of_leaders_is_refused_by_a_follower_and_any_other_is_served() {
 
 #[test]
 fn debugging_reader_sees_what_is_not_committed_of_any_replica() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     // Nothing is committed: follower fetches get no response, and 2 and 3 stay in the ISR for a while.
-    cluster.tamper = Some(Box::new(|from, _, response| {
-        from.0 != 1 || !matches!(response, highwater_node::message::PeerResponse::Fetch(_))
-    }));
+    cluster.lose_fetched(|from, _| from == 1);
     cluster.send(1, produce_request(partition, Acks::Leader, &["a"]));
     let consumer = parts(cluster.ask(1, fetch(&[partition], 0, 1, 1 << 20)));
     assert!(consumer[0].records.is_empty(), "a consumer reads what is not committed");

@@ -95,7 +95,7 @@ fn restart_does_not_apply_the_default_retention_to_topics_that_keep_their_record
     ];
     let partitions = topics.map(|(name, configs)| cluster.create_topic_with(1, name, &[&[1]], configs)[0]);
     for partition in partitions.repeat(2) {
-        cluster.produce(1, partition, Acks::All, "a").expect("acknowledged");
+        cluster.commit(1, partition, "a");
     }
     cluster.run_for(Duration::from_secs(2));
     cluster.shut_down(1, MINUTE);

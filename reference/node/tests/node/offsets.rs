@@ -8,12 +8,13 @@ use highwater_core::batch::BatchBuilder;
 use highwater_core::controller::ConfigResource;
 use highwater_core::partition::{Acks, PartitionError};
 use highwater_core::{EpochEnd, NO_EPOCH, NodeId, Offset};
+use highwater_node::NodeConfig;
 use highwater_node::message::{
     ClientRequest, ClientResponse, DeleteRecords, EpochQuery, ListOffsets, ListedOffset, OffsetAt,
-    OffsetQuery, OffsetReader, PeerRequest, Produce, TopicPartition,
+    OffsetQuery, OffsetReader, PeerRequest, TopicPartition,
 };
 
-use crate::cluster::{Cluster, listed, offset_request, produce_request, settled, settled_with};
+use crate::cluster::{Cluster, batch_request, listed, offset_request, orders, orders_with, produce_request};
 
 /// A batch of records with these timestamps.
 fn timed(timestamps: &[i64]) -> Bytes {
@@ -38,11 +39,9 @@ fn list(
 
 #[test]
 fn offsets_are_found_by_time() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     for timestamps in [&[100, 300, 200][..], &[400], &[250]] {
-        let partitions = vec![(partition, timed(timestamps))];
-        cluster.ask(1, ClientRequest::Produce(Produce { acks: Acks::All, timeout_ms: 1_000, partitions }));
+        cluster.ask(1, batch_request(partition, Acks::All, 1_000, timed(timestamps)));
     }
     let mut at = |at| list(&mut cluster, 1, partition, OffsetReader::Client, at, NO_EPOCH);
     let found = |timestamp, offset| Ok(Some(ListedOffset { timestamp, offset, leader_epoch: 0 }));
@@ -57,17 +56,15 @@ fn offsets_are_found_by_time() {
 
 #[test]
 fn empty_log_has_no_record_of_the_largest_timestamp() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     let answer = listed(cluster.ask(1, offset_request(partition, OffsetAt::MaxTimestamp)));
     assert_eq!(answer, Ok(None));
 }
 
 #[test]
 fn end_is_the_high_watermark_for_clients_and_the_logs_end_for_replicas_and_debuggers() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
-    cluster.produce(1, partition, Acks::All, "a").expect("acknowledged");
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
+    cluster.commit(1, partition, "a");
     cluster.run_for(Duration::from_secs(1));
     // From here on the followers get no responses.
     cluster.tamper = Some(Box::new(|from, _, _| from != NodeId(1)));
@@ -86,11 +83,9 @@ fn end_is_the_high_watermark_for_clients_and_the_logs_end_for_replicas_and_debug
 
 #[test]
 fn record_that_is_not_committed_is_not_found_by_clients() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     cluster.tamper = Some(Box::new(|from, _, _| from != NodeId(1)));
-    let partitions = vec![(partition, timed(&[100]))];
-    cluster.send(1, ClientRequest::Produce(Produce { acks: Acks::Leader, timeout_ms: 1_000, partitions }));
+    cluster.send(1, batch_request(partition, Acks::Leader, 1_000, timed(&[100])));
     let mut at = |reader, at| list(&mut cluster, 1, partition, reader, at, NO_EPOCH);
     assert_eq!(at(OffsetReader::Client, OffsetAt::Timestamp(0)), Ok(None));
     assert_eq!(at(OffsetReader::Client, OffsetAt::MaxTimestamp), Ok(None));
@@ -99,14 +94,10 @@ fn record_that_is_not_committed_is_not_found_by_clients() {
 
 #[test]
 fn who_believes_in_another_leader_epoch_is_told_so() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
-    let epoch = cluster.node(1).replica(partition).expect("a replica").epoch;
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
+    let epoch = cluster.replica(1, partition).epoch;
     cluster.crash(1);
-    cluster.run_until("another leader", Duration::from_secs(60), |cluster| {
-        cluster.leader(partition).is_some_and(|leader| leader != 1)
-    });
-    let leader = cluster.leader(partition).expect("a leader");
+    let leader = cluster.leader_after(1, partition);
     let mut at = |leader_epoch| {
         let answer =
             list(&mut cluster, leader, partition, OffsetReader::Client, OffsetAt::Latest, leader_epoch);
@@ -119,51 +110,36 @@ fn who_believes_in_another_leader_epoch_is_told_so() {
 
 #[test]
 fn leader_that_does_not_know_yet_what_is_committed_says_no_end() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     // The followers have a record, but neither knows that it is committed.
     cluster.send(1, produce_request(partition, Acks::Leader, &["a"]));
     cluster.run_until("a copy", Duration::from_secs(5), |cluster| {
-        [2, 3].iter().all(|id| cluster.node(*id).replica(partition).expect("a replica").log.end() == 1)
-            && cluster.node(2).replica(partition).expect("a replica").high_watermark == Some(0)
-            && cluster.node(3).replica(partition).expect("a replica").high_watermark == Some(0)
+        let mut replicas = [2, 3].into_iter().map(|id| cluster.replica(id, partition));
+        replicas.all(|replica| replica.log.end() == 1 && replica.high_watermark == Some(0))
     });
     cluster.crash(1);
     // The new leader hears nothing from the other follower.
-    cluster.tamper = Some(Box::new(|from, _, response| {
-        from == NodeId(1) || !matches!(response, highwater_node::message::PeerResponse::Fetch(_))
-    }));
-    cluster.run_until("another leader", Duration::from_secs(60), |cluster| {
-        cluster.leader(partition) != Some(1) && cluster.leader(partition).is_some()
-    });
-    let leader = cluster.leader(partition).expect("a leader");
-    let replica = cluster.node(leader).replica(partition).expect("a replica");
-    if replica.high_watermark == Some(0) {
-        for at in [OffsetAt::Latest, OffsetAt::MaxTimestamp, OffsetAt::Timestamp(0)] {
-            let answer = list(&mut cluster, leader, partition, OffsetReader::Client, at, NO_EPOCH);
-            assert_eq!(answer, Err(PartitionError::OffsetNotAvailable), "{at:?}");
-        }
-        let answer =
-            list(&mut cluster, leader, partition, OffsetReader::Client, OffsetAt::Earliest, NO_EPOCH);
-        assert!(matches!(answer, Ok(Some(ListedOffset { offset: 0, .. }))), "{answer:?}");
-    } else {
-        panic!("the new leader knows already: {replica:?}");
+    cluster.lose_fetched(|from, _| from != 1);
+    let leader = cluster.leader_after(1, partition);
+    let replica = cluster.replica(leader, partition);
+    assert_eq!(replica.high_watermark, Some(0), "the new leader knows already: {replica:?}");
+    for at in [OffsetAt::Latest, OffsetAt::MaxTimestamp, OffsetAt::Timestamp(0)] {
+        let answer = list(&mut cluster, leader, partition, OffsetReader::Client, at, NO_EPOCH);
+        assert_eq!(answer, Err(PartitionError::OffsetNotAvailable), "{at:?}");
     }
+    let answer = list(&mut cluster, leader, partition, OffsetReader::Client, OffsetAt::Earliest, NO_EPOCH);
+    assert!(matches!(answer, Ok(Some(ListedOffset { offset: 0, .. }))), "{answer:?}");
 }
 
 #[test]
 fn epochs_end_where_the_next_begins() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
-    cluster.produce(1, partition, Acks::All, "a").expect("acknowledged");
-    let first = cluster.node(1).replica(partition).expect("a replica").epoch;
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
+    cluster.commit(1, partition, "a");
+    let first = cluster.replica(1, partition).epoch;
     cluster.crash(1);
-    cluster.run_until("another leader", Duration::from_secs(60), |cluster| {
-        cluster.leader(partition).is_some_and(|leader| leader != 1)
-    });
-    let leader = cluster.leader(partition).expect("a leader");
+    let leader = cluster.leader_after(1, partition);
     cluster.produce(leader, partition, Acks::Leader, "b").expect("acknowledged");
-    let second = cluster.node(leader).replica(partition).expect("a replica").epoch;
+    let second = cluster.replica(leader, partition).epoch;
     let mut end = |id: i32, epoch, current_leader_epoch| {
         let query = EpochQuery { partition, current_leader_epoch, epoch };
         match cluster.ask(id, ClientRequest::OffsetsForLeaderEpoch(vec![query])) {
@@ -198,24 +174,22 @@ pub(crate) fn deleted(response: ClientResponse) -> Result<Offset, PartitionError
     }
 }
 
-fn with_records(cluster: &mut Cluster, count: usize) -> TopicPartition {
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+fn with_records(count: usize, adapt: impl Fn(&mut NodeConfig)) -> (Cluster, TopicPartition) {
+    let (mut cluster, partition) = orders_with(&[1, 2, 3], adapt);
     for _ in 0..count {
-        cluster.produce(1, partition, Acks::All, "a").expect("acknowledged");
+        cluster.commit(1, partition, "a");
     }
-    partition
+    (cluster, partition)
 }
 
 pub(crate) fn start(cluster: &Cluster, id: i32, partition: TopicPartition) -> Offset {
-    cluster.node(id).replica(partition).expect("a replica").log.start()
+    cluster.replica(id, partition).log.start()
 }
 
 #[test]
 fn deletion_is_answered_once_all_replicas_start_there() {
-    let mut cluster = settled_with(|config| {
-        config.replica_fetch_wait_max = Duration::from_secs(20);
-    });
-    let partition = with_records(&mut cluster, 5);
+    let (mut cluster, partition) =
+        with_records(5, |config| config.replica_fetch_wait_max = Duration::from_secs(20));
     cluster.run_for(Duration::from_secs(1));
     let asked = cluster.lab.now;
     let answer = deleted(cluster.ask(1, delete_request(partition, Some(3), 30_000)));
@@ -231,16 +205,14 @@ fn deletion_is_answered_once_all_replicas_start_there() {
 
 #[test]
 fn deletion_without_an_offset_goes_to_the_high_watermark() {
-    let mut cluster = settled();
-    let partition = with_records(&mut cluster, 4);
+    let (mut cluster, partition) = with_records(4, |_| {});
     assert_eq!(deleted(cluster.ask(1, delete_request(partition, None, 30_000))), Ok(4));
     assert_eq!(start(&cluster, 1, partition), 4);
 }
 
 #[test]
 fn deletion_beyond_the_high_watermark_or_elsewhere_is_refused() {
-    let mut cluster = settled();
-    let partition = with_records(&mut cluster, 2);
+    let (mut cluster, partition) = with_records(2, |_| {});
     let mut delete = |id, before| deleted(cluster.ask(id, delete_request(partition, Some(before), 1_000)));
     assert_eq!(delete(1, 3), Err(PartitionError::OffsetOutOfRange));
     assert_eq!(delete(1, -2), Err(PartitionError::OffsetOutOfRange));
@@ -250,8 +222,7 @@ fn deletion_beyond_the_high_watermark_or_elsewhere_is_refused() {
 
 #[test]
 fn deletion_of_a_topic_that_is_compacted_only_is_refused() {
-    let mut cluster = settled();
-    let partition = with_records(&mut cluster, 2);
+    let (mut cluster, partition) = with_records(2, |_| {});
     cluster.configure(ConfigResource::Topic("orders".to_owned()), "cleanup.policy", "compact");
     let answer = deleted(cluster.ask(1, delete_request(partition, Some(1), 1_000)));
     assert_eq!(answer, Err(PartitionError::PolicyViolation));
@@ -259,12 +230,9 @@ fn deletion_of_a_topic_that_is_compacted_only_is_refused() {
 
 #[test]
 fn deletion_that_a_live_follower_does_not_follow_times_out() {
-    let mut cluster = settled();
-    let partition = with_records(&mut cluster, 3);
+    let (mut cluster, partition) = with_records(3, |_| {});
     // Node 3 gets no fetch responses, but its broker stays alive.
-    cluster.tamper = Some(Box::new(|_, to, response| {
-        to != NodeId(3) || !matches!(response, highwater_node::message::PeerResponse::Fetch(_))
-    }));
+    cluster.lose_fetched(|_, to| to == 3);
     cluster.run_for(Duration::from_secs(1));
     let answer = deleted(cluster.ask(1, delete_request(partition, Some(2), 2_000)));
     assert_eq!(answer, Err(PartitionError::RequestTimedOut));
@@ -273,8 +241,7 @@ fn deletion_that_a_live_follower_does_not_follow_times_out() {
 
 #[test]
 fn deletion_does_not_wait_for_a_follower_that_is_fenced() {
-    let mut cluster = settled();
-    let partition = with_records(&mut cluster, 3);
+    let (mut cluster, partition) = with_records(3, |_| {});
     cluster.crash(3);
     let token = cluster.send(1, delete_request(partition, Some(2), 60_000));
     cluster.run_for(Duration::from_secs(1));
@@ -285,8 +252,7 @@ fn deletion_does_not_wait_for_a_follower_that_is_fenced() {
 
 #[test]
 fn followers_say_where_their_logs_start() {
-    let mut cluster = settled();
-    let partition = with_records(&mut cluster, 3);
+    let (mut cluster, partition) = with_records(3, |_| {});
     cluster.requests.clear();
     assert_eq!(deleted(cluster.ask(1, delete_request(partition, Some(2), 30_000))), Ok(2));
     cluster.run_for(Duration::from_secs(2));

@@ -5,11 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_core::batch::{self, BatchBuilder};
 use highwater_core::partition::{Acks, PartitionError};
-use highwater_core::{NO_EPOCH, NodeId, Offset};
+use highwater_core::{NO_EPOCH, Offset};
 use highwater_node::Roles;
-use highwater_node::message::{ClientRequest, Input, LogId, PeerResponse, Produce, TopicPartition};
+use highwater_node::message::{ClientRequest, TopicPartition};
 
-use crate::cluster::{Cluster, produced, settled};
+use crate::cluster::{Cluster, batch_request, orders, produced};
 
 const SOON: Duration = Duration::from_secs(30);
 
@@ -21,7 +21,7 @@ fn sent(epoch: i16, sequence: i32, value: &str) -> Bytes {
 }
 
 fn request(partition: TopicPartition, acks: Acks, records: Bytes) -> ClientRequest {
-    ClientRequest::Produce(Produce { acks, timeout_ms: 120_000, partitions: vec![(partition, records)] })
+    batch_request(partition, acks, 120_000, records)
 }
 
 fn produce(
@@ -33,16 +33,9 @@ fn produce(
     produced(cluster.ask(id, request(partition, Acks::All, records)))
 }
 
-/// Three brokers, and a partition that node 2 leads.
-fn cluster() -> (Cluster, TopicPartition) {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[2, 1, 3]);
-    (cluster, partition)
-}
-
 /// Waits for the leader that takes over from node 2.
 fn next_leader(cluster: &mut Cluster, partition: TopicPartition) -> i32 {
-    cluster.run_until("another leader", SOON, |cluster| cluster.leader(partition).is_some_and(|id| id != 2));
+    cluster.leader_after(2, partition);
     cluster.run_until_isr(partition, &[1, 3]);
     cluster.leader(partition).expect("a leader")
 }
@@ -53,7 +46,7 @@ fn last_sequence(cluster: &Cluster, id: i32, partition: TopicPartition) -> Optio
 
 #[test]
 fn duplicate_is_answered_with_the_offset_of_the_original() {
-    let (mut cluster, partition) = cluster();
+    let (mut cluster, partition) = orders(&[2, 1, 3]);
     assert_eq!(produce(&mut cluster, 2, partition, sent(0, 0, "a")), Ok(0));
     assert_eq!(produce(&mut cluster, 2, partition, sent(0, 1, "b")), Ok(1));
     assert_eq!(produce(&mut cluster, 2, partition, sent(0, 0, "a")), Ok(0));
@@ -63,7 +56,7 @@ fn duplicate_is_answered_with_the_offset_of_the_original() {
 
 #[test]
 fn duplicate_is_recognised_by_the_next_leader() {
-    let (mut cluster, partition) = cluster();
+    let (mut cluster, partition) = orders(&[2, 1, 3]);
     produce(&mut cluster, 2, partition, sent(0, 0, "a")).expect("acknowledged");
     produce(&mut cluster, 2, partition, sent(0, 1, "b")).expect("acknowledged");
     cluster.crash(2);
@@ -73,16 +66,11 @@ fn duplicate_is_recognised_by_the_next_leader() {
     assert_eq!(cluster.consume(leader, partition).0, ["a", "b", "c"]);
 }
 
-/// Cuts off the followers, so that produced records reach only the leader's log.
-fn cut_followers(cluster: &mut Cluster) {
-    cluster.tamper = Some(Box::new(|_, _, response| !matches!(response, PeerResponse::Fetch(_))));
-}
-
 #[test]
 fn duplicate_waits_until_the_original_is_committed() {
-    let (mut cluster, partition) = cluster();
+    let (mut cluster, partition) = orders(&[2, 1, 3]);
     produce(&mut cluster, 2, partition, sent(0, 0, "a")).expect("acknowledged");
-    cut_followers(&mut cluster);
+    cluster.lose_fetched(|_, _| true);
     let first = cluster.send(2, request(partition, Acks::All, sent(0, 1, "b")));
     cluster.run_for(Duration::from_millis(200));
     let again = cluster.send(2, request(partition, Acks::All, sent(0, 1, "b")));
@@ -102,9 +90,9 @@ fn duplicate_waits_until_the_original_is_committed() {
 
 #[test]
 fn duplicate_of_what_was_lost_is_appended() {
-    let (mut cluster, partition) = cluster();
+    let (mut cluster, partition) = orders(&[2, 1, 3]);
     produce(&mut cluster, 2, partition, sent(0, 0, "a")).expect("acknowledged");
-    cut_followers(&mut cluster);
+    cluster.lose_fetched(|_, _| true);
     cluster.send(2, request(partition, Acks::All, sent(0, 1, "b")));
     cluster.run_for(Duration::from_millis(10));
     assert_eq!(last_sequence(&cluster, 2, partition), Some(1));
@@ -120,13 +108,12 @@ fn duplicate_of_what_was_lost_is_appended() {
     cluster.run_until_isr(partition, &[1, 2, 3]);
     assert_eq!(last_sequence(&cluster, 2, partition), Some(1));
     assert_eq!(cluster.consume(leader, partition).0, ["a", "b"]);
-    let log = LogId::Partition(partition);
-    assert_eq!(cluster.bytes_of(2, log), cluster.bytes_of(leader, log));
+    cluster.assert_same_log(partition, 2, leader);
 }
 
 #[test]
 fn batch_behind_one_that_is_missing_is_refused() {
-    let (mut cluster, partition) = cluster();
+    let (mut cluster, partition) = orders(&[2, 1, 3]);
     produce(&mut cluster, 2, partition, sent(0, 0, "a")).expect("acknowledged");
     let refused = produce(&mut cluster, 2, partition, sent(0, 2, "c"));
     assert_eq!(refused, Err(PartitionError::OutOfOrderSequenceNumber));
@@ -135,7 +122,7 @@ fn batch_behind_one_that_is_missing_is_refused() {
 
 #[test]
 fn batch_of_an_older_epoch_is_refused() {
-    let (mut cluster, partition) = cluster();
+    let (mut cluster, partition) = orders(&[2, 1, 3]);
     produce(&mut cluster, 2, partition, sent(4, 0, "a")).expect("acknowledged");
     produce(&mut cluster, 2, partition, sent(5, 0, "b")).expect("acknowledged");
     let refused = produce(&mut cluster, 2, partition, sent(4, 1, "c"));
@@ -144,14 +131,14 @@ fn batch_of_an_older_epoch_is_refused() {
 
 #[test]
 fn several_batches_of_a_producer_in_one_request_are_refused() {
-    let (mut cluster, partition) = cluster();
+    let (mut cluster, partition) = orders(&[2, 1, 3]);
     let both: Bytes = [sent(0, 0, "a"), sent(0, 1, "b")].concat().into();
     assert_eq!(produce(&mut cluster, 2, partition, both), Err(PartitionError::InvalidRecord));
 }
 
 #[test]
 fn batch_of_a_transaction_is_refused() {
-    let (mut cluster, partition) = cluster();
+    let (mut cluster, partition) = orders(&[2, 1, 3]);
     let mut bytes = sent(0, 0, "a").to_vec();
     bytes[22] |= 0x10;
     batch::seal(&mut bytes);
@@ -161,7 +148,7 @@ fn batch_of_a_transaction_is_refused() {
 
 #[test]
 fn follower_says_that_it_does_not_lead_whatever_the_sequence() {
-    let (mut cluster, partition) = cluster();
+    let (mut cluster, partition) = orders(&[2, 1, 3]);
     produce(&mut cluster, 2, partition, sent(0, 0, "a")).expect("acknowledged");
     for sequence in [0, 9] {
         let refused = produce(&mut cluster, 1, partition, sent(0, sequence, "x"));
@@ -204,9 +191,7 @@ fn duplicate_is_recognised_after_a_kill() {
 #[test]
 fn duplicate_is_recognised_after_a_stop_in_good_order() {
     let (mut cluster, partition) = lone();
-    let now = cluster.lab.now;
-    cluster.nodes.get_mut(&NodeId(1)).expect("a node").handle(now, Input::ShutDown);
-    cluster.run_until("a stop", SOON, |cluster| cluster.node(1).stopped());
+    cluster.shut_down(1, SOON);
     cluster.kill(1);
     go_on(&mut cluster, partition);
 }

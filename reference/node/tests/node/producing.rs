@@ -11,7 +11,7 @@ use highwater_node::message::{
     ClientRequest, ClientResponse, LogId, Produce, Produced, Refusal, TopicPartition,
 };
 
-use crate::cluster::{Cluster, records, settled};
+use crate::cluster::{Cluster, orders, records, settled};
 
 fn produce(
     cluster: &mut Cluster,
@@ -52,7 +52,7 @@ fn partitions_of_one_request_are_answered_together_each_with_its_own() {
         .collect();
     let (elsewhere, twice) = (PartitionError::NotLeaderOrFollower, PartitionError::InvalidRequest);
     assert_eq!(bases, [Err(elsewhere), Ok(2), Ok(0), Err(twice)]);
-    assert_eq!(cluster.node(1).replica(here[1]).expect("a replica").log.end(), 3);
+    assert_eq!(cluster.replica(1, here[1]).log.end(), 3);
 }
 
 #[test]
@@ -74,8 +74,7 @@ fn request_of_all_is_answered_when_its_slowest_partition_is_committed() {
 
 #[test]
 fn request_without_acks_is_answered_to_the_driver_with_its_errors() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     let answers = produce(&mut cluster, 1, Acks::None, vec![(partition, records(&["a"]))]);
     assert_eq!(error_of(&answers), None);
     let answers = produce(&mut cluster, 2, Acks::None, vec![(partition, records(&["a"]))]);
@@ -84,8 +83,7 @@ fn request_without_acks_is_answered_to_the_driver_with_its_errors() {
 
 #[test]
 fn topic_that_nobody_knows_is_named_so() {
-    let mut cluster = settled();
-    let known = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, known) = orders(&[1, 2, 3]);
     let beyond = TopicPartition { partition: 7, ..known };
     let unknown = TopicPartition { topic: highwater_core::Uuid(99), partition: 0 };
     for (partition, expected) in
@@ -116,8 +114,7 @@ fn topic_of_log_append_time_has_its_batches_stamped() {
 
 #[test]
 fn topic_of_create_time_keeps_the_timestamps_of_its_producers() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     let answers = produce(&mut cluster, 1, Acks::All, vec![(partition, records(&["a"]))]);
     assert_eq!(answers[0].1.as_ref().expect("appended").log_append_time, -1);
     let bytes = cluster.bytes_of(1, LogId::Partition(partition));
@@ -138,16 +135,14 @@ fn with_attributes(values: &[&str], attributes: i16) -> Bytes {
 
 #[test]
 fn batch_of_a_codec_that_nobody_knows_is_refused() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     let answers = produce(&mut cluster, 1, Acks::All, vec![(partition, with_attributes(&["a"], 5))]);
     assert_eq!(error_of(&answers), Some(PartitionError::UnsupportedCompressionType));
 }
 
 #[test]
 fn batches_that_a_producer_must_not_send_are_refused() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     let two = [records(&["a"]), records(&["b"])].concat();
     let late = {
         let mut bytes = records(&["a"]).to_vec();
@@ -169,7 +164,7 @@ fn batches_that_a_producer_must_not_send_are_refused() {
         let refusal = answers[0].1.as_ref().expect_err("refused");
         assert!(refusal.message.is_some(), "case {index}");
     }
-    assert_eq!(cluster.node(1).replica(partition).expect("a replica").log.end(), 0);
+    assert_eq!(cluster.replica(1, partition).log.end(), 0);
 }
 
 #[test]

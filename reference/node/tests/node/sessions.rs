@@ -30,15 +30,9 @@ fn with_partitions(count: usize, adapt: impl Fn(&mut NodeConfig)) -> (Cluster, V
 
 /// The fetches that a follower sent to node 1, oldest first.
 fn fetches(cluster: &Cluster, from: i32) -> Vec<&ReplicaFetch> {
-    let mut fetches = Vec::new();
-    for (sender, to, request) in &cluster.requests {
-        if let (sender, NodeId(1), PeerRequest::Fetch(fetch)) = (sender, *to, request)
-            && *sender == NodeId(from)
-        {
-            fetches.push(fetch);
-        }
-    }
-    fetches
+    let sent = cluster.requests.iter().filter(|(sender, to, _)| (sender.0, to.0) == (from, 1));
+    sent.filter_map(|(.., request)| if let PeerRequest::Fetch(fetch) = request { Some(fetch) } else { None })
+        .collect()
 }
 
 fn named(fetch: &ReplicaFetch) -> Vec<TopicPartition> {
@@ -55,21 +49,21 @@ fn partition_epoch(cluster: &Cluster, partition: TopicPartition) -> i32 {
 }
 
 /// Node 1's immediate response to a fetch, if any.
-fn said_at_once(cluster: &mut Cluster, from: i32, fetch: &ReplicaFetch) -> Option<PeerResponse> {
+fn immediate_response(cluster: &mut Cluster, from: i32, fetch: &ReplicaFetch) -> Option<PeerResponse> {
     let now = cluster.lab.now;
-    let node = cluster.nodes.get_mut(&NodeId(1)).expect("a node");
+    let node = cluster.node_mut(1);
     let (token, request) = (u64::MAX, PeerRequest::Fetch(fetch.clone()));
     node.handle(now, Input::Request { token, from: NodeId(from), request });
     let outputs: Vec<Output> = std::iter::from_fn(|| node.poll()).collect();
-    let mut said = None;
+    let mut reply = None;
     for output in outputs {
         match output {
-            Output::Reply { token: u64::MAX, response } => said = Some(response),
+            Output::Reply { token: u64::MAX, response } => reply = Some(response),
             // The rejection of a fetch that was waiting in the previous session.
             other => cluster.take(NodeId(1), other),
         }
     }
-    said
+    reply
 }
 
 fn refusal(response: Option<PeerResponse>) -> Option<FetchSessionError> {
@@ -94,7 +88,7 @@ fn fetch_names_only_what_changed() {
     assert!(idle.len() >= 5, "{} fetches in three seconds", idle.len());
     assert!(idle.iter().all(|fetch| !fetch.session.is_full() && fetch.partitions.is_empty()), "{idle:?}");
     cluster.requests.clear();
-    cluster.produce(1, partitions[7], Acks::All, "a").expect("acknowledged");
+    cluster.commit(1, partitions[7], "a");
     cluster.run_for(3 * SECOND);
     let names: Vec<_> = fetches(&cluster, 2).into_iter().flat_map(named).collect();
     assert_eq!(names, [partitions[7]]);
@@ -104,16 +98,16 @@ fn fetch_names_only_what_changed() {
 fn answer_says_only_what_changed() {
     let (mut cluster, partitions) = with_partitions(50, |_| {});
     let busy = partitions[7];
-    let (said, told) = std::sync::mpsc::channel();
+    let (sender, receiver) = std::sync::mpsc::channel();
     cluster.tamper = Some(Box::new(move |from, to, response| {
         if let (NodeId(1), NodeId(2), PeerResponse::Fetch(Ok(fetched))) = (from, to, response) {
-            fetched.answers.iter().for_each(|(id, _, _)| said.send(*id).expect("somebody listens"));
+            fetched.answers.iter().for_each(|(id, _, _)| sender.send(*id).expect("somebody listens"));
         }
         true
     }));
-    cluster.produce(1, busy, Acks::All, "a").expect("acknowledged");
+    cluster.commit(1, busy, "a");
     cluster.run_for(3 * SECOND);
-    let about: Vec<TopicPartition> = told.try_iter().collect();
+    let about: Vec<TopicPartition> = receiver.try_iter().collect();
     assert!(!about.is_empty() && about.iter().all(|id| *id == busy), "{about:?}");
 }
 
@@ -122,13 +116,10 @@ fn records_are_acknowledged_one_after_the_other_without_delay() {
     let (mut cluster, partitions) = with_partitions(20, |_| {});
     for index in 0..30 {
         let began = cluster.lab.now;
-        cluster.produce(1, partitions[index % 3], Acks::All, "a").expect("acknowledged");
+        cluster.commit(1, partitions[index % 3], "a");
         // A message takes a millisecond.
-        assert!(
-            cluster.lab.now.since(began) < Duration::from_millis(20),
-            "{:?}",
-            cluster.lab.now.since(began)
-        );
+        let took = cluster.lab.now.since(began);
+        assert!(took < Duration::from_millis(20), "{took:?}");
     }
 }
 
@@ -136,7 +127,7 @@ fn records_are_acknowledged_one_after_the_other_without_delay() {
 fn high_watermark_comes_to_followers_without_records() {
     let (mut cluster, partitions) = with_partitions(20, |_| {});
     for partition in &partitions {
-        cluster.produce(1, *partition, Acks::All, "a").expect("acknowledged");
+        cluster.commit(1, *partition, "a");
     }
     // A fetch waits for half a second at most.
     cluster.run_for(SECOND);
@@ -163,8 +154,7 @@ fn member_of_an_idle_partition_stays_in_the_isr_when_a_record_comes() {
 #[test]
 fn member_of_an_idle_partition_whose_fetches_ceased_leaves_the_isr_when_a_record_comes() {
     let (mut cluster, partitions) = with_partitions(10, |_| {});
-    cluster.tamper =
-        Some(Box::new(|_, to, response| to != NodeId(2) || !matches!(response, PeerResponse::Fetch(_))));
+    cluster.lose_fetched(|_, to| to == 2);
     cluster.run_for(30 * SECOND);
     cluster.produce(1, partitions[3], Acks::All, "a").expect("acknowledged by the others");
     cluster.run_until_isr(partitions[3], &[1, 3]);
@@ -193,7 +183,7 @@ fn session_that_a_leader_lost_by_a_restart_is_begun_anew() {
     for partition in &partitions {
         cluster.run_until_isr(*partition, &[1, 2, 3]);
         let leader = cluster.leader(*partition).expect("a leader");
-        cluster.produce(leader, *partition, Acks::All, "a").expect("acknowledged");
+        cluster.commit(leader, *partition, "a");
     }
 }
 
@@ -230,12 +220,12 @@ fn fetch_that_is_lost_with_what_it_says_is_followed_by_a_full_one() {
 #[test]
 fn fetch_that_comes_twice_or_late_is_refused_and_nothing_of_it_taken() {
     let (mut cluster, partitions) = with_partitions(2, |_| {});
-    cluster.produce(1, partitions[0], Acks::All, "a").expect("acknowledged");
+    cluster.commit(1, partitions[0], "a");
     cluster.run_for(2 * SECOND);
     let sent: Vec<ReplicaFetch> = fetches(&cluster, 2).into_iter().cloned().collect();
     let naming = sent.iter().find(|fetch| !fetch.partitions.is_empty()).expect("the new end");
     let known = |cluster: &Cluster| {
-        let replica = cluster.node(1).replica(partitions[0]).expect("a replica");
+        let replica = cluster.replica(1, partitions[0]);
         (replica.high_watermark, replica.isr)
     };
     let before = known(&cluster);
@@ -248,11 +238,11 @@ fn fetch_that_comes_twice_or_late_is_refused_and_nothing_of_it_taken() {
             log_start: 0,
             max_bytes: 1,
         }];
-        let said = said_at_once(&mut cluster, 2, &late);
-        assert_eq!(refusal(said), Some(FetchSessionError::InvalidEpoch));
+        let reply = immediate_response(&mut cluster, 2, &late);
+        assert_eq!(refusal(reply), Some(FetchSessionError::InvalidEpoch));
         late.session.id += 1;
-        let said = said_at_once(&mut cluster, 2, &late);
-        assert_eq!(refusal(said), Some(FetchSessionError::NotFound));
+        let reply = immediate_response(&mut cluster, 2, &late);
+        assert_eq!(refusal(reply), Some(FetchSessionError::NotFound));
     }
     cluster.requests.clear();
     cluster.run_for(2 * SECOND);
@@ -279,8 +269,8 @@ fn full_fetch_that_comes_twice_costs_a_session_and_nothing_else() {
         min_bytes: 1,
         max_bytes: 1 << 20,
     };
-    let first = fetched(said_at_once(&mut cluster, 2, &full));
-    let second = fetched(said_at_once(&mut cluster, 2, &full));
+    let first = fetched(immediate_response(&mut cluster, 2, &full));
+    let second = fetched(immediate_response(&mut cluster, 2, &full));
     assert_eq!((first.answers.len(), second.answers.len()), (5, 5));
     assert!(first.session != 0 && second.session != 0 && first.session != second.session);
     let before: Vec<i32> = partitions.iter().map(|id| partition_epoch(&cluster, *id)).collect();
@@ -294,8 +284,8 @@ fn full_fetch_that_comes_twice_costs_a_session_and_nothing_else() {
     assert_eq!(after, before, "the ISR of a partition was changed");
     // Neither an older incarnation nor a non-broker gets a session.
     let older = ReplicaFetch { broker_epoch: broker_epoch - 1, max_wait_ms: 0, ..full };
-    assert_eq!(fetched(said_at_once(&mut cluster, 2, &older)).session, 0);
-    assert_eq!(fetched(said_at_once(&mut cluster, 9, &older)).session, 0);
+    assert_eq!(fetched(immediate_response(&mut cluster, 2, &older)).session, 0);
+    assert_eq!(fetched(immediate_response(&mut cluster, 9, &older)).session, 0);
 }
 
 #[test]
@@ -306,9 +296,7 @@ fn fetch_waits_until_its_partitions_have_bytes_enough_together() {
         config.replica_fetch_wait_max = Duration::from_secs(2);
     });
     cluster.run_for(2 * SECOND + Duration::from_millis(100));
-    let end = |cluster: &Cluster, index: usize| {
-        cluster.node(2).replica(partitions[index]).expect("a replica").log.end()
-    };
+    let end = |cluster: &Cluster, index: usize| cluster.replica(2, partitions[index]).log.end();
     cluster.send(1, produce_request(partitions[0], Acks::Leader, &["a"]));
     cluster.send(1, produce_request(partitions[1], Acks::Leader, &["a"]));
     cluster.run_for(Duration::from_millis(100));

@@ -3,15 +3,15 @@
 
 use std::time::Duration;
 
-use highwater_core::controller::{ConfigResource, ControllerRequest, NewTopic, TOPIC_CONFIG};
+use highwater_core::NodeId;
+use highwater_core::controller::{ConfigResource, TOPIC_CONFIG};
 use highwater_core::partition::Acks;
-use highwater_core::{NodeId, Offset};
 use highwater_lab::Driver;
 use highwater_log::disk::{Failure, Operation};
-use highwater_node::message::{ClientRequest, Input, LogId, TopicPartition};
+use highwater_node::message::{Input, LogId, TopicPartition};
 use highwater_node::{ConfigSource, Roles, TopicConfigEntry};
 
-use crate::cluster::{Cluster, settled, settled_with, small_snapshots};
+use crate::cluster::{Cluster, create_request, new_topic, orders, settled, settled_with, small_snapshots};
 
 fn entry(cluster: &Cluster, topic: &str, key: &str) -> TopicConfigEntry {
     let entries = cluster.node(1).topic_config(topic);
@@ -76,8 +76,8 @@ fn segments_of_a_topic_are_as_large_as_it_says() {
     let small = cluster.create_topic_with(1, "small", &[&[1, 2, 3]], &[("segment.bytes", "200")])[0];
     let other = cluster.create_topic(1, "other", &[1, 2, 3]);
     for _ in 0..10 {
-        cluster.produce(1, small, Acks::All, "a").expect("acknowledged");
-        cluster.produce(1, other, Acks::All, "a").expect("acknowledged");
+        cluster.commit(1, small, "a");
+        cluster.commit(1, other, "a");
     }
     assert!(segments(&cluster, 1, "small-0") > 3);
     assert!(segments(&cluster, 2, "small-0") > 3);
@@ -85,7 +85,7 @@ fn segments_of_a_topic_are_as_large_as_it_says() {
     cluster.configure(ConfigResource::Topic("small".to_owned()), "segment.bytes", "1000000");
     let before = segments(&cluster, 1, "small-0");
     for _ in 0..10 {
-        cluster.produce(1, small, Acks::All, "a").expect("acknowledged");
+        cluster.commit(1, small, "a");
     }
     assert_eq!(segments(&cluster, 1, "small-0"), before);
 }
@@ -105,20 +105,15 @@ fn retention_of_a_topic_is_its_own_and_a_compacted_one_keeps_all() {
     let configs: [&[(&str, &str)]; 3] =
         [&[("retention.ms", "1000")], &[], &[("retention.ms", "1000"), ("cleanup.policy", "compact")]];
     let names = ["short", "long", "compacted"];
-    let mut partitions = Vec::new();
-    for (name, configs) in names.iter().zip(configs) {
-        partitions.push(cluster.create_topic_with(1, name, &[&[1, 2, 3]], configs)[0]);
-    }
+    let partitions =
+        [0, 1, 2].map(|at| cluster.create_topic_with(1, names[at], &[&[1, 2, 3]], configs[at])[0]);
     for partition in &partitions {
         for _ in 0..4 {
-            cluster.produce(1, *partition, Acks::All, "a").expect("acknowledged");
+            cluster.commit(1, *partition, "a");
         }
     }
     cluster.run_for(Duration::from_secs(5));
-    let starts: Vec<Offset> = partitions
-        .iter()
-        .map(|partition| cluster.node(1).replica(*partition).expect("a replica").log.start())
-        .collect();
+    let starts = partitions.map(|partition| cluster.replica(1, partition).log.start());
     assert!(starts[0] > 0, "{starts:?}");
     assert_eq!(starts[1..], [0, 0]);
 }
@@ -127,8 +122,8 @@ fn retention_of_a_topic_is_its_own_and_a_compacted_one_keeps_all() {
 fn records_are_flushed_when_they_have_waited_for_as_long_as_the_topic_says() {
     let mut cluster = settled();
     let partition = cluster.create_topic_with(1, "orders", &[&[1, 2, 3]], &[("flush.ms", "500")])[0];
-    cluster.produce(1, partition, Acks::All, "a").expect("acknowledged");
-    let flushed = |cluster: &Cluster| cluster.node(1).replica(partition).expect("a replica").log.flushed();
+    cluster.commit(1, partition, "a");
+    let flushed = |cluster: &Cluster| cluster.replica(1, partition).log.flushed();
     assert_eq!(flushed(&cluster), 0);
     cluster.run_for(Duration::from_secs(1));
     assert_eq!(flushed(&cluster), 1);
@@ -138,9 +133,8 @@ fn records_are_flushed_when_they_have_waited_for_as_long_as_the_topic_says() {
 
 /// A leader with an unflushed record.
 fn with_unflushed() -> (Cluster, TopicPartition) {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
-    cluster.produce(1, partition, Acks::All, "a").expect("acknowledged");
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
+    cluster.commit(1, partition, "a");
     (cluster, partition)
 }
 
@@ -148,12 +142,11 @@ fn with_unflushed() -> (Cluster, TopicPartition) {
 fn flush_on_another_thread_claims_what_there_was_when_it_began() {
     let (mut cluster, partition) = with_unflushed();
     let log = LogId::Partition(partition);
-    let flusher =
-        cluster.nodes.get_mut(&NodeId(1)).expect("a node").flusher(log).expect("something to flush");
-    cluster.produce(1, partition, Acks::All, "b").expect("acknowledged");
+    let flusher = cluster.node_mut(1).flusher(log).expect("something to flush");
+    cluster.commit(1, partition, "b");
     let flushed = std::thread::spawn(move || flusher.flush()).join().expect("flushed");
     cluster.tell(1, Input::Flushed { log, flushed });
-    let view = cluster.node(1).replica(partition).expect("a replica").log.clone();
+    let view = cluster.replica(1, partition).log.clone();
     assert_eq!((view.flushed(), view.end()), (1, 2));
 }
 
@@ -162,7 +155,7 @@ fn what_is_flushed_already_has_no_flusher() {
     let (mut cluster, partition) = with_unflushed();
     let log = LogId::Partition(partition);
     cluster.tell(1, Input::Flush(log));
-    assert!(cluster.nodes.get_mut(&NodeId(1)).expect("a node").flusher(log).is_none());
+    assert!(cluster.node_mut(1).flusher(log).is_none());
 }
 
 #[test]
@@ -172,22 +165,13 @@ fn log_that_a_snapshot_has_flushed_meanwhile_counts_as_flushed_once_its_flusher_
     // The other two commit without it.
     cluster.unflushed = Some(active);
     for index in 0..10_000 {
-        let name = format!("topic-{index}");
-        let topic = NewTopic {
-            name,
-            partitions: 1,
-            replication_factor: 1,
-            assignments: Vec::new(),
-            configs: Vec::new(),
-        };
-        let request = ControllerRequest::CreateTopics { topics: vec![topic], validate_only: false };
-        cluster.send(active, ClientRequest::Controller(request));
+        cluster.send(active, create_request(new_topic(&format!("topic-{index}"), 1, 1)));
         let before = cluster.node(active).quorum().snapshot();
         cluster.step();
         let core = cluster.node(active).quorum();
         // A snapshot has just flushed everything, but the core only knows about the part in the snapshot.
         if core.snapshot() != before && core.log().flushed() < core.log().end() {
-            let node = cluster.nodes.get_mut(&NodeId(active)).expect("a node");
+            let node = cluster.node_mut(active);
             assert!(node.flusher(LogId::Metadata).is_none(), "something is left to flush");
             let log = node.quorum().log();
             assert_eq!(log.flushed(), log.end());
@@ -201,8 +185,7 @@ fn log_that_a_snapshot_has_flushed_meanwhile_counts_as_flushed_once_its_flusher_
 fn flush_that_fails_on_another_thread_stops_the_node() {
     let (mut cluster, partition) = with_unflushed();
     let log = LogId::Partition(partition);
-    let flusher =
-        cluster.nodes.get_mut(&NodeId(1)).expect("a node").flusher(log).expect("something to flush");
+    let flusher = cluster.node_mut(1).flusher(log).expect("something to flush");
     let path = "orders-0/".to_owned();
     cluster.disks[&NodeId(1)].fail(Failure { operation: Operation::Sync, path, after: 0, times: 1 });
     let flushed = flusher.flush();

@@ -3,9 +3,8 @@
 use highwater_codec::{compressed, readable};
 use highwater_core::batch::{BatchBuilder, Codec, HEADER_SIZE, RecordBatch, seal};
 use highwater_core::partition::{Acks, PartitionError};
-use highwater_node::message::{ClientRequest, Produce};
 
-use crate::cluster::{produced, settled_with};
+use crate::cluster::{batch_request, produced, settled_with};
 
 const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 const NOW: i64 = 1_700_000_000_000;
@@ -15,9 +14,7 @@ fn topic(configs: &[(&str, &str)]) -> impl FnMut(Vec<u8>) -> Result<Vec<u8>, Par
     let mut cluster = settled_with(|config| config.clock_origin_ms = NOW);
     let partition = cluster.create_topic_with(1, "t", &[&[1, 2]], configs)[0];
     move |bytes| {
-        let produce =
-            Produce { acks: Acks::All, timeout_ms: 5_000, partitions: vec![(partition, bytes.into())] };
-        let offset = produced(cluster.ask(1, ClientRequest::Produce(produce)))?;
+        let offset = produced(cluster.ask(1, batch_request(partition, Acks::All, 5_000, bytes.into())))?;
         Ok(cluster.fetch(1, partition, offset, 0).1.to_vec())
     }
 }

@@ -9,7 +9,7 @@ use highwater_core::partition::Acks;
 use highwater_core::quorum::{FetchSnapshotResponse, Response};
 use highwater_node::message::{PeerResponse, ReplicaFetched};
 
-use crate::cluster::{Cluster, settled, settled_with, small_snapshots};
+use crate::cluster::{Cluster, orders, orders_with, settled, settled_with, small_snapshots};
 
 /// Flips a bit in the middle of these bytes.
 fn flip(bytes: &mut Bytes) {
@@ -50,8 +50,7 @@ fn fetched_metadata_with_a_wrong_checksum_is_dropped_and_fetched_again() {
 
 #[test]
 fn answer_of_another_kind_is_dropped() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     cluster.tamper_with(3, |_, response| {
         let meant = matches!(response, PeerResponse::Quorum(..));
         if meant {
@@ -64,13 +63,12 @@ fn answer_of_another_kind_is_dropped() {
     assert!(cluster.nodes.values().all(|node| !node.stopped()));
     assert!(!cluster.reports.is_empty());
     let leader = cluster.leader(partition).expect("a leader");
-    cluster.produce(leader, partition, Acks::All, "a").expect("acknowledged");
+    cluster.commit(leader, partition, "a");
 }
 
 #[test]
 fn answer_about_a_partition_that_was_not_asked_for_is_dropped() {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     cluster.tamper_with(3, |to, response| match response {
         PeerResponse::Fetch(Ok(fetched)) if to == NodeId(2) => {
             fetched.answers.iter_mut().for_each(|(id, _, _)| id.partition += 1);
@@ -84,10 +82,8 @@ fn answer_about_a_partition_that_was_not_asked_for_is_dropped() {
 
 #[test]
 fn fetch_that_nobody_answers_is_given_up_and_sent_again() {
-    let mut cluster = settled_with(|config| {
-        config.replica_socket_timeout = Duration::from_secs(1);
-    });
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) =
+        orders_with(&[1, 2, 3], |config| config.replica_socket_timeout = Duration::from_secs(1));
     cluster.lose_one(|to, response| matches!(response, PeerResponse::Fetch(_)) && to == NodeId(2));
     let asked = cluster.lab.now;
     assert_eq!(cluster.produce(1, partition, Acks::All, "a"), Ok(0));
@@ -137,8 +133,7 @@ fn change_header<const N: usize>(bytes: &mut Bytes, at: usize, to: [u8; N]) {
 
 /// Produces a record that reaches node 2 corrupted at first, and intact in the end.
 fn produce_tampered_with(tamper: impl Fn(&mut Bytes) + 'static) {
-    let mut cluster = settled();
-    let partition = cluster.create_topic(1, "orders", &[1, 2, 3]);
+    let (mut cluster, partition) = orders(&[1, 2, 3]);
     // Not so often that node 2 leaves the ISR, or the record would commit without it.
     cluster.tamper_with(2, move |to, response| {
         let PeerResponse::Fetch(Ok(fetched)) = response else { return false };

@@ -13,7 +13,7 @@ use highwater_quorum::{
     Config, Input, Instant, NodeId, Output, ProposeError, Replica, ReplicaKey, Request, Response, Uuid,
 };
 
-use world::{Journal, World};
+use world::{Journal, World, config};
 
 fn other(id: i32) -> i32 {
     id % 3 + 1
@@ -96,8 +96,7 @@ fn read_of_a_leader_that_is_cut_off_is_refused() {
 
 #[test]
 fn log_that_a_snapshot_has_flushed_meanwhile_counts_as_flushed_once_its_flusher_is_asked_for() {
-    let config = Config { snapshot_bytes: 2_000, ..Config::new("world", 1, [1, 2, 3]) };
-    let mut world = World::configured(21, config);
+    let mut world = World::configured(21, Config { snapshot_bytes: 2_000, ..config() });
     let leader = world.leader();
     // The other two commit without it.
     world.unflushed = Some(leader);
@@ -120,8 +119,7 @@ fn log_that_a_snapshot_has_flushed_meanwhile_counts_as_flushed_once_its_flusher_
 
 #[test]
 fn member_that_was_away_for_longer_than_the_log_loads_a_snapshot() {
-    let config = Config { snapshot_bytes: 2_000, fetch_bytes_max: 700, ..Config::new("world", 1, [1, 2, 3]) };
-    let mut world = World::configured(7, config);
+    let mut world = World::configured(7, Config { snapshot_bytes: 2_000, fetch_bytes_max: 700, ..config() });
     let away = other(world.leader());
     world.crash(away, Loss::Nothing);
     for number in 0..200 {
@@ -137,17 +135,14 @@ fn member_that_was_away_for_longer_than_the_log_loads_a_snapshot() {
 
 #[test]
 fn members_that_all_lose_power_lose_nothing_that_was_answered() {
-    let config = Config { snapshot_bytes: 1_500, ..Config::new("world", 1, [1, 2, 3]) };
-    let mut world = World::configured(8, config);
+    let mut world = World::configured(8, Config { snapshot_bytes: 1_500, ..config() });
     for number in 0..30 {
         world.commit(&format!("record {number}"));
     }
     for id in [1, 2, 3] {
         world.crash(id, Loss::Everything);
     }
-    for id in [1, 2, 3] {
-        world.start(id);
-    }
+    world.start_all();
     world.agree(30);
 }
 
@@ -208,8 +203,7 @@ fn disk_that_fails_stops_the_member_and_tells_who_waits() {
 
 #[test]
 fn record_that_is_too_long_is_refused() {
-    let mut world =
-        World::configured(11, Config { record_bytes_max: 3, ..Config::new("world", 1, [1, 2, 3]) });
+    let mut world = World::configured(11, Config { record_bytes_max: 3, ..config() });
     let leader = world.leader();
     let token = world.propose(leader, "four");
     assert_eq!(world.proposed[&token], Err(ProposeError::TooLong { found: 4, max: 3 }));
@@ -217,7 +211,7 @@ fn record_that_is_too_long_is_refused() {
 
 #[test]
 fn proposals_beyond_the_bound_are_refused() {
-    let mut world = World::configured(12, Config { waiting_max: 2, ..Config::new("world", 1, [1, 2, 3]) });
+    let mut world = World::configured(12, Config { waiting_max: 2, ..config() });
     let leader = world.leader();
     let tokens = [0, 1, 2].map(|number| world.propose(leader, &format!("record {number}")));
     assert_eq!(world.proposed[&tokens[2]], Err(ProposeError::Busy { max: 2 }));
@@ -227,8 +221,7 @@ fn proposals_beyond_the_bound_are_refused() {
 
 #[test]
 fn disk_that_was_not_formatted_is_refused() {
-    let config = Config::new("world", 1, [1, 2, 3]);
-    let opened = Replica::open(config, SimulatedDisk::new(1), Journal::default(), 1, Instant(0));
+    let opened = Replica::open(config(), SimulatedDisk::new(1), Journal::default(), 1, Instant(0));
     let why = opened.expect_err("blank").to_string();
     assert!(why.contains("Format the directory first"), "{why}");
 }
@@ -236,7 +229,7 @@ fn disk_that_was_not_formatted_is_refused() {
 #[test]
 fn disk_of_another_member_is_refused() {
     let disk = SimulatedDisk::new(1);
-    Replica::<_, Journal>::format(&Config::new("world", 1, [1, 2, 3]), &disk).expect("blank");
+    Replica::<_, Journal>::format(&config(), &disk).expect("blank");
     let opened = Replica::open(Config::new("world", 2, [1, 2, 3]), disk, Journal::default(), 1, Instant(0));
     let why = opened.expect_err("another's").to_string();
     assert!(why.contains("node.id=1") && why.contains("node.id=2"), "{why}");
@@ -250,9 +243,7 @@ fn member_that_was_closed_opens_with_what_it_had() {
     for id in [1, 2, 3] {
         world.replicas.remove(&id).expect("it runs").close().expect("a sound disk");
     }
-    for id in [1, 2, 3] {
-        world.start(id);
-    }
+    world.start_all();
     world.commit("two");
     world.agree(2);
 }

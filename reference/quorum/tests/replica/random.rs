@@ -13,7 +13,7 @@ use highwater_lab::invariant::commits_agree;
 use highwater_log::disk::Loss;
 use highwater_quorum::{Config, ProposeError, Token};
 
-use crate::world::World;
+use crate::world::{World, config};
 
 const WORLDS: u64 = 600;
 
@@ -40,7 +40,7 @@ fn random_worlds_keep_what_they_promise() {
 }
 
 fn lived(seed: u64) -> (World, Ledger) {
-    let config = Config { snapshot_bytes: 3_000, fetch_bytes_max: 900, ..Config::new("world", 1, [1, 2, 3]) };
+    let config = Config { snapshot_bytes: 3_000, fetch_bytes_max: 900, ..config() };
     let mut world = World::configured(seed, config);
     let (mut ledger, mut applied) = (Ledger::default(), Vec::new());
     world.lab.loss = world.lab.dice.below(10);
@@ -53,7 +53,7 @@ fn lived(seed: u64) -> (World, Ledger) {
                 world.lab.isolated.insert(id);
             }
             3..6 => world.lab.isolated.clear(),
-            6..9 => restart(&mut world),
+            6..9 => world.start_all(),
             _ => {}
         }
         for id in [1, 2, 3] {
@@ -79,7 +79,7 @@ fn lived(seed: u64) -> (World, Ledger) {
     }
     world.lab.isolated.clear();
     world.lab.loss = 0;
-    restart(&mut world);
+    world.start_all();
     // A leader from before the network healed may not know yet that it is deposed.
     let last = loop {
         if let Ok(last) = world.try_to_commit("last") {
@@ -88,14 +88,6 @@ fn lived(seed: u64) -> (World, Ledger) {
     };
     world.agree(last.answer);
     (world, ledger)
-}
-
-fn restart(world: &mut World) {
-    for id in [1, 2, 3] {
-        if !world.replicas.contains_key(&id) {
-            world.start(id);
-        }
-    }
 }
 
 fn check(seed: u64, world: &World, ledger: &Ledger) {

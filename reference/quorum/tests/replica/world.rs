@@ -57,10 +57,14 @@ pub(crate) struct World {
     callers: BTreeMap<Token, (i32, u64)>,
 }
 
+/// The default configuration of member 1.
+pub(crate) fn config() -> Config {
+    Config::new("world", 1, [1, 2, 3])
+}
+
 impl World {
     pub(crate) fn new(seed: u64) -> Self {
-        let config = Config { snapshot_bytes: 1 << 30, ..Config::new("world", 1, [1, 2, 3]) };
-        Self::configured(seed, config)
+        Self::configured(seed, Config { snapshot_bytes: 1 << 30, ..config() })
     }
 
     pub(crate) fn configured(seed: u64, config: Config) -> Self {
@@ -95,6 +99,15 @@ impl World {
         self.replicas.insert(id, opened.expect("a disk of its own"));
         self.lab.start(id);
         self.pump(id);
+    }
+
+    /// Starts the members that are down.
+    pub(crate) fn start_all(&mut self) {
+        for id in [1, 2, 3] {
+            if !self.replicas.contains_key(&id) {
+                self.start(id);
+            }
+        }
     }
 
     /// Kills a member. `loss` decides what its disk loses.
@@ -201,12 +214,9 @@ impl World {
     /// Runs until all members have applied the same `count` records.
     pub(crate) fn agree(&mut self, count: usize) {
         self.until("agreement", |world| {
-            let ids = [1, 2, 3];
-            ids.iter().all(|id| {
-                world.replicas.contains_key(id)
-                    && world.records(*id).len() == count
-                    && world.records(*id) == world.records(1)
-            })
+            let has_all =
+                |id: &i32| world.records(*id).len() == count && world.records(*id) == world.records(1);
+            world.replicas.len() == 3 && world.replicas.keys().all(has_all)
         });
     }
 }

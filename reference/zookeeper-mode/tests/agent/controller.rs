@@ -20,6 +20,13 @@ fn created(response: Option<ControllerResponse>) -> Uuid {
     }
 }
 
+/// Brokers, and a topic "t" with a partition for each list of replicas.
+fn with_topic(brokers: i32, replicas: &[&[i32]]) -> World {
+    let mut world = World::with_brokers(brokers, Rules::default());
+    created(world.create(1, "t", replicas));
+    world
+}
+
 #[test]
 fn first_broker_is_registered_and_wins_the_first_epoch() {
     let world = World::with_brokers(1, Rules::default());
@@ -52,9 +59,7 @@ fn topic_stands_in_the_tree_as_kafka_has_it_and_every_broker_knows() {
 
 #[test]
 fn leaderships_of_a_broker_that_goes_move_in_one_transaction() {
-    let mut world = World::with_brokers(3, Rules::default());
-    let replicas: Vec<&[i32]> = vec![&[2, 3, 1]; 50];
-    created(world.create(1, "t", &replicas));
+    let mut world = with_topic(3, &[&[2, 3, 1][..]; 50]);
     let before = world.tree.transactions;
     world.kill(2);
     assert_eq!(world.tree.transactions, before + 1);
@@ -68,8 +73,7 @@ fn leaderships_of_a_broker_that_goes_move_in_one_transaction() {
 
 #[test]
 fn broker_that_comes_back_joins_with_a_new_epoch_and_hears_everything() {
-    let mut world = World::with_brokers(3, Rules::default());
-    created(world.create(1, "t", &[&[2, 3, 1]]));
+    let mut world = with_topic(3, &[&[2, 3, 1]]);
     let old = world.broker(2).epoch;
     world.kill(2);
     world.start(2, Rules::default());
@@ -81,8 +85,7 @@ fn broker_that_comes_back_joins_with_a_new_epoch_and_hears_everything() {
 
 #[test]
 fn successor_restores_what_the_controller_left_and_moves_its_leaderships() {
-    let mut world = World::with_brokers(3, Rules::default());
-    created(world.create(1, "t", &[&[1, 2, 3]]));
+    let mut world = with_topic(3, &[&[1, 2, 3]]);
     world.kill(1);
     let controllers = world.controllers();
     assert_eq!(controllers.len(), 1);
@@ -94,8 +97,7 @@ fn successor_restores_what_the_controller_left_and_moves_its_leaderships() {
 
 #[test]
 fn partition_whose_last_replica_goes_waits_for_it() {
-    let mut world = World::with_brokers(2, Rules::default());
-    created(world.create(1, "t", &[&[2]]));
+    let mut world = with_topic(2, &[&[2]]);
     world.kill(2);
     assert_eq!(world.state("t"), (-1, vec![2]));
     world.start(2, Rules::default());
@@ -104,16 +106,15 @@ fn partition_whose_last_replica_goes_waits_for_it() {
 
 #[test]
 fn deposed_controller_changes_nothing_and_obeys_its_successor() {
-    let mut world = World::with_brokers(3, Rules::default());
-    created(world.create(1, "t", &[&[2, 3, 1]]));
+    let mut world = with_topic(3, &[&[2, 3, 1]]);
     world.end_session(1);
-    world.broker(1).is_paused = true;
+    world.lab.suspend(1);
     world.settle();
     assert_eq!(world.controllers().iter().map(|(_, epoch)| *epoch).max(), Some(2));
     // Its ZooKeeper client has a new session that its agent does not know about.
     let before = world.state("t");
     world.broker(1).session = 0x999;
-    world.broker(1).is_paused = false;
+    world.lab.resume(1);
     world.kill(3);
     assert_eq!(world.controllers().len(), 1, "{:?}", world.controllers());
     assert_eq!(world.state("t").0, before.0);
@@ -122,8 +123,7 @@ fn deposed_controller_changes_nothing_and_obeys_its_successor() {
 
 #[test]
 fn lost_answer_makes_the_controller_read_the_tree_and_go_on() {
-    let mut world = World::with_brokers(3, Rules::default());
-    created(world.create(1, "t", &[&[2, 3, 1]]));
+    let mut world = with_topic(3, &[&[2, 3, 1]]);
     world.loses_answer_of = Some(1);
     // The controller cannot tell whether the write succeeded, but it did.
     assert!(world.alter(2, "t", &[2, 3]).is_none_or(|result| result.is_err()));
@@ -134,8 +134,7 @@ fn lost_answer_makes_the_controller_read_the_tree_and_go_on() {
 
 #[test]
 fn broker_that_wants_to_stop_leads_nothing_any_more_when_it_may() {
-    let mut world = World::with_brokers(3, Rules::default());
-    created(world.create(1, "t", &[&[2, 3, 1]]));
+    let mut world = with_topic(3, &[&[2, 3, 1]]);
     let stands = world.heartbeat(2, true);
     let expected = BrokerStanding { caught_up: true, fenced: false, should_shut_down: true };
     assert_eq!(stands, Some(ControllerResponse::Heartbeat(Ok(expected))));
@@ -167,8 +166,7 @@ fn topic_that_a_tool_left_to_the_controller_gets_leaders() {
 
 #[test]
 fn topic_that_a_node_wants_deleted_is_deleted() {
-    let mut world = World::with_brokers(2, Rules::default());
-    created(world.create(1, "t", &[&[1, 2]]));
+    let mut world = with_topic(2, &[&[1, 2]]);
     world.tree.nodes.insert(tree::deletion("t"), highwater_zookeeper_mode::Node::default());
     world.settle();
     assert!(!world.tree.nodes.contains_key(&tree::topic("t")));
@@ -177,8 +175,7 @@ fn topic_that_a_node_wants_deleted_is_deleted() {
 
 #[test]
 fn configuration_reaches_the_tree_and_all_brokers() {
-    let mut world = World::with_brokers(3, Rules::default());
-    created(world.create(1, "t", &[&[2, 3, 1]]));
+    let mut world = with_topic(3, &[&[2, 3, 1]]);
     let change =
         ConfigChange { key: "min.insync.replicas".into(), operation: ConfigOperation::Set("2".into()) };
     let changes = vec![(ConfigResource::Topic("t".into()), vec![change])];
@@ -209,8 +206,7 @@ fn producer_ids_are_never_given_twice_over_controllers() {
 
 #[test]
 fn settings_too_large_for_a_node_are_refused() {
-    let mut world = World::with_brokers(1, Rules::default());
-    created(world.create(1, "t", &[&[1]]));
+    let mut world = with_topic(1, &[&[1]]);
     // JSON needs six bytes for each of these whitespace characters.
     let operation = ConfigOperation::Set("\u{b}".repeat(32_000) + "1");
     let keys = [

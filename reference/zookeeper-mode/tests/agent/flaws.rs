@@ -20,7 +20,7 @@ fn flawed(id: &str) -> Rules {
 fn zombie(rules: Rules) -> World {
     let mut world = World::with_brokers(3, rules);
     world.create(1, "t", &[&[3, 2]]);
-    world.broker(1).is_paused = true;
+    world.lab.suspend(1);
     world.end_session(1);
     world.settle();
     world.broker(1).session = 0x999;
@@ -32,12 +32,11 @@ fn zombie(rules: Rules) -> World {
 /// Whether the zombie wrote to the tree after its successor had won.
 fn zombie_writes(rules: Rules) -> bool {
     let mut world = zombie(rules);
-    let session = world.broker(3).session;
-    world.tree.end(session);
+    world.end_session(3);
     for id in [2, 3] {
-        world.broker(id).is_paused = true;
+        world.lab.suspend(id);
     }
-    world.broker(1).is_paused = false;
+    world.lab.resume(1);
     // The world may never settle.
     world.is_restless(200);
     world.tree.json(&tree::state("t", 0))["leader"] != 3

@@ -32,14 +32,9 @@ impl Tree {
 
     fn below(&self, path: &str) -> impl Iterator<Item = (String, &Node)> {
         let prefix = format!("{path}/");
-        let nodes = self.nodes.range(prefix.clone()..).take_while({
-            let prefix = prefix.clone();
-            move |(path, _)| path.starts_with(&prefix)
-        });
-        nodes.filter_map(move |(path, node)| {
-            let name = &path[prefix.len()..];
-            (!name.contains('/')).then(|| (name.to_owned(), node))
-        })
+        let nodes = self.nodes.range(prefix.clone()..);
+        let nodes = nodes.map_while(move |(path, node)| Some((path.strip_prefix(&prefix)?.to_owned(), node)));
+        nodes.filter(|(name, _)| !name.contains('/'))
     }
 
     /// The state that a watch observes.

@@ -11,7 +11,7 @@ use highwater_lab::{Driver, Lab};
 use highwater_node::message::Told;
 use highwater_node::{NodeConfig, Roles};
 use highwater_wire::ErrorCode;
-use highwater_zookeeper_mode::{Agent, Answer, Config, Effect, Input, Order, Rules, StillLed, Watched, tree};
+use highwater_zookeeper_mode::{Agent, Answer, Config, Effect, Input, Order, Rules, Watched, tree};
 
 use crate::tree::Tree;
 
@@ -33,13 +33,9 @@ pub(crate) struct Broker {
     pub(crate) session: i64,
     pub(crate) known: Known,
     pub(crate) replies: BTreeMap<Token, Option<ControllerResponse>>,
-    pub(crate) reports: Vec<String>,
     /// The broker epoch of its last registration.
     pub(crate) epoch: Option<i64>,
-    /// It receives nothing, from ZooKeeper or from other brokers.
-    pub(crate) is_paused: bool,
     seen: BTreeMap<Watched, Vec<(String, i64)>>,
-    is_gone: bool,
 }
 
 pub(crate) struct World {
@@ -49,7 +45,8 @@ pub(crate) struct World {
     pub(crate) obeyed: Vec<(i32, ErrorCode)>,
     /// The response to this broker's next transaction is lost.
     pub(crate) loses_answer_of: Option<i32>,
-    lab: Lab<i32, (i32, Input)>,
+    /// A suspended broker receives nothing, from ZooKeeper or from other brokers.
+    pub(crate) lab: Lab<i32, (i32, Input)>,
     next_session: i64,
     orders: BTreeMap<Token, i32>,
 }
@@ -88,11 +85,8 @@ impl World {
             session: 0,
             known: Known::default(),
             replies: BTreeMap::new(),
-            reports: Vec::new(),
             epoch: None,
-            is_paused: false,
             seen: BTreeMap::new(),
-            is_gone: false,
         };
         self.brokers.insert(id, broker);
         self.lab.crash(id);
@@ -123,10 +117,8 @@ impl World {
 
     /// Kills a broker's process, and ends its session.
     pub(crate) fn kill(&mut self, id: i32) {
-        let session = self.broker(id).session;
-        self.broker(id).is_gone = true;
         self.lab.crash(id);
-        self.tree.end(session);
+        self.end_session(id);
         self.settle();
     }
 
@@ -229,7 +221,7 @@ impl World {
 
     /// The brokers that act as controller, with their epochs.
     pub(crate) fn controllers(&self) -> Vec<(i32, i32)> {
-        let alive = self.brokers.iter().filter(|(_, broker)| !broker.is_gone);
+        let alive = self.brokers.iter().filter(|(id, _)| self.lab.is_up(**id));
         alive.filter_map(|(id, broker)| Some((*id, broker.agent.controller_epoch()?))).collect()
     }
 
@@ -256,7 +248,10 @@ impl World {
 
     /// Notifies each running broker of the changes that it has not seen.
     fn fire_watches(&mut self) {
-        for (&id, broker) in self.brokers.iter_mut().filter(|(_, broker)| !broker.is_paused) {
+        for (&id, broker) in &mut self.brokers {
+            if self.lab.is_paused(id) {
+                continue;
+            }
             for watched in Watched::ALL {
                 let state = self.tree.seen(watched);
                 if broker.seen.insert(watched, state.clone()).is_some_and(|before| before != state) {
@@ -299,7 +294,6 @@ impl World {
                 // The controller would respond directly to the node. Here the request is handled
                 // synchronously.
                 let inner = self.lab.token();
-                self.orders.insert(inner, id);
                 self.give(to.0, Input::OfOthers { token: inner, request });
                 self.settle();
                 let response = self.broker(to.0).replies.remove(&inner).flatten();
@@ -311,7 +305,10 @@ impl World {
                 let input = Input::ControlledShutdown { token, broker: NodeId(id), broker_epoch };
                 self.give(to.0, input);
             }
-            Effect::Shutdown { token, still_led } => self.still_led(token, still_led),
+            Effect::Shutdown { token, still_led } => {
+                let asker = self.orders.remove(&token).expect("somebody asked");
+                self.give(asker, Input::StillLed(still_led));
+            }
             Effect::Order { to, order, .. } => {
                 let epoch = match &order {
                     Order::LeaderAndIsr(request) => request.controller_epoch,
@@ -326,14 +323,8 @@ impl World {
                 let epoch = self.orders.remove(&token).expect("it was ordered");
                 self.obeyed.push((epoch, error));
             }
-            Effect::Forget(_) | Effect::ForgetAll => {}
-            Effect::Report(report) => self.broker(id).reports.push(report),
+            Effect::Forget(_) | Effect::ForgetAll | Effect::Report(_) => {}
         }
-    }
-
-    fn still_led(&mut self, token: Token, still_led: StillLed) {
-        let asker = self.orders.remove(&token).expect("somebody asked");
-        self.give(asker, Input::StillLed(still_led));
     }
 }
 
@@ -352,8 +343,7 @@ impl Driver for World {
 
     /// Only retry timers fire. They are due within a second.
     fn deadline(&self, id: i32) -> Option<Instant> {
-        let broker = &self.brokers[&id];
-        broker.agent.deadline().filter(|at| !broker.is_paused && *at < self.lab.after(1_000_000))
+        self.brokers[&id].agent.deadline().filter(|at| *at < self.lab.after(1_000_000))
     }
 
     fn wake(&mut self, id: i32) {
@@ -361,7 +351,7 @@ impl Driver for World {
     }
 
     fn is_ready(&self, index: usize) -> bool {
-        !self.brokers[&self.lab.queue[index].0].is_paused
+        !self.lab.is_paused(self.lab.queue[index].0)
     }
 }
 

@@ -13,7 +13,7 @@ impl World {
             return;
         }
         let pause = 50_000 + self.lab.dice.below(1_000_000);
-        self.schedule_in(pause, Event::Fault);
+        self.lab.schedule_in(pause, Event::Fault);
         let size = self.servers.len();
         let server = self.lab.dice.below(size as u64) as usize;
         match self.lab.dice.below(12) {
@@ -60,7 +60,7 @@ impl World {
     pub(super) fn crash(&mut self, server: usize, loss: Loss) {
         if self.end(server, loss) {
             let micros = 1_000 + self.lab.dice.below(2_000_000);
-            self.schedule_in(micros, Event::Start(server));
+            self.lab.schedule_in(micros, Event::Start(server));
         }
     }
 
@@ -79,7 +79,7 @@ impl World {
             clients.filter_map(|(id, known)| known.server.take_if(|known| *known == server).map(|_| *id));
         for connection in clients.collect::<Vec<u64>>() {
             let at = self.latency();
-            self.schedule_in(at, Event::ToClient(connection, None));
+            self.lab.schedule_in(at, Event::ToClient(connection, None));
         }
         true
     }
@@ -103,7 +103,7 @@ impl World {
         let known = &mut self.servers[server];
         known.is_full = true;
         known.disk.set_capacity(known.disk.used() + room);
-        self.schedule_in(micros, Event::Room(server));
+        self.lab.schedule_in(micros, Event::Room(server));
     }
 
     pub(super) fn make_room(&mut self, server: usize) {
@@ -122,8 +122,7 @@ impl World {
     }
 
     fn heal_network(&mut self) {
-        self.lab.isolated.clear();
-        self.lab.cuts.clear();
+        self.lab.heal_all();
         self.notify_again();
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_core::controller::{ControllerRequest, ControllerResponse};
+use highwater_core::controller::{ControllerRequest, ControllerResponse, NewTopic};
 use highwater_core::{Instant, NodeId};
 use highwater_lab::{Driver, Lab};
 use highwater_log::disk::Disk;
@@ -11,6 +11,8 @@ use highwater_node::message::{
     ClientRequest, ClientResponse, Input, LogId, Output, PeerRequest, PeerResponse, TopicPartition,
 };
 use highwater_node::{Node, NodeConfig, OpenError, Role, Rules};
+
+use super::requests::create_request;
 
 /// Selects a request, given its sender.
 type IsMeant = Box<dyn Fn(NodeId, &PeerRequest) -> bool>;
@@ -130,6 +132,10 @@ impl<D: Disk> Cluster<D> {
         &self.nodes[&NodeId(id)]
     }
 
+    pub(crate) fn node_mut(&mut self, id: i32) -> &mut Node<D> {
+        self.nodes.get_mut(&NodeId(id)).expect("a running node")
+    }
+
     /// Runs until `done` holds. Panics after `limit` of virtual time.
     pub(crate) fn run_until(&mut self, what: &str, limit: Duration, done: impl FnMut(&Self) -> bool) {
         assert!(self.pass_until(limit, done), "{what}: not within {limit:?}\n{}", self.describe());
@@ -218,6 +224,16 @@ impl<D: Disk> Cluster<D> {
         }
     }
 
+    /// Creates a topic with `count` partitions through node `id`, and returns them.
+    pub(crate) fn create(&mut self, id: i32, topic: NewTopic, count: i32) -> Vec<TopicPartition> {
+        let response = self.ask(id, create_request(topic));
+        let ClientResponse::Controller(Some(ControllerResponse::CreateTopics(Ok(created)))) = response else {
+            panic!("{response:?}");
+        };
+        let topic = *created[0].as_ref().expect("the topic is created");
+        (0..count).map(|partition| TopicPartition { topic, partition }).collect()
+    }
+
     /// The state of the cluster, for a failure message.
     fn describe(&self) -> String {
         let mut lines = Vec::new();
@@ -257,11 +273,8 @@ impl<D: Disk> Cluster<D> {
     /// Waits until all running brokers are registered and not fenced.
     pub(crate) fn settle(&mut self) {
         self.run_until("all brokers unfenced", Duration::from_secs(60), |cluster| {
-            cluster.active().is_some()
-                && cluster
-                    .nodes
-                    .values()
-                    .all(|node| !cluster.configs[&node.id()].roles.broker || !node.fenced())
+            let is_ready = |node: &Node<D>| !node.config().roles.broker || !node.fenced();
+            cluster.active().is_some() && cluster.nodes.values().all(is_ready)
         });
     }
 }
