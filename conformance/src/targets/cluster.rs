@@ -70,9 +70,6 @@ pub struct PartitionView {
 /// Topics and their partitions.
 pub trait Partitions {
     /// Creates a topic, and returns once the controller has it.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn create(&mut self, topic: &Topic) -> Result<(), Fault>;
 
     /// Checks a step's requirements that are known only at run time, such as request versions or control over
@@ -86,23 +83,14 @@ pub trait Partitions {
 
     /// Deletes a topic, and returns once the controller has done so. A refusal is [`Fault::Refused`] with the
     /// Kafka error name, such as `UNKNOWN_TOPIC_OR_PARTITION`.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn delete(&mut self, topic: &str) -> Result<(), Fault>;
 
     /// Returns a node's view of partition 0 of a topic, or `None` if the node does not respond or does not
     /// know the topic.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn partition(&mut self, node: Member, topic: &str) -> Result<Option<PartitionView>, Fault>;
 
     /// Returns the log end and high watermark of a node's own replica of partition 0, as far as the node
     /// reports them.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn replica(&mut self, node: Member, topic: &str) -> Result<Option<ReplicaView>, Fault>;
 
     /// Returns why a topic may legitimately have lost acknowledged records, if the target can tell: more
@@ -119,21 +107,12 @@ pub trait Partitions {
 
     /// Requests an election. A refusal is [`Fault::Refused`] with the Kafka error name, such as
     /// `ELECTION_NOT_NEEDED`.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn elect(&mut self, topic: &str, election: Election) -> Result<(), Fault>;
 
     /// Changes a topic setting. A refusal is [`Fault::Refused`] with the Kafka error name.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn configure(&mut self, topic: &str, key: &str, value: &str) -> Result<(), Fault>;
 
     /// Returns the active controller according to a node.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn controller(&mut self, node: Member) -> Result<Option<Member>, Fault>;
 }
 
@@ -155,9 +134,6 @@ pub trait Clients {
     /// Returns their offsets, or none for acks=0. Stops at the first record that is not acknowledged in time,
     /// with [`Fault::Refused`] if it was definitely not written and [`Fault::InDoubt`] otherwise. Either
     /// message begins with the Kafka error name, if there was one.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn produce(
         &mut self,
         topic: &str,
@@ -167,9 +143,6 @@ pub trait Clients {
     ) -> Result<Vec<u64>, Fault>;
 
     /// Like `produce`, but sends to the given node, whether or not it leads.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn produce_to(
         &mut self,
         node: Member,
@@ -182,16 +155,10 @@ pub trait Clients {
     /// Consumes partition 0 from its first offset up to the high watermark, and returns each record's offset
     /// and value. If the leader cannot be read in time, the partial result is discarded and the error is
     /// [`Fault::Refused`] or [`Fault::InDoubt`].
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn consume(&mut self, topic: &str, within: Duration) -> Result<Vec<(u64, Value)>, Fault>;
 
     /// Like `consume`, but reads from the given node, whether or not it leads, up to the high watermark it
     /// knows (KIP-392).
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn consume_at(
         &mut self,
         node: Member,
@@ -210,9 +177,6 @@ pub trait Clients {
 /// The cluster's clock.
 pub trait Clock {
     /// Lets `time` pass, in virtual or real time.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn pass(&mut self, time: Duration) -> Result<(), Fault>;
 
     /// The time elapsed in the system since it was built, including during requests, if it does not run on
@@ -225,30 +189,18 @@ pub trait Clock {
 /// The network between nodes. Cuts do not affect clients.
 pub trait Links {
     /// Cuts the link from one node to another.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn cut(&mut self, from: Member, to: Member) -> Result<(), Fault>;
 
     /// Restores the link.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn heal(&mut self, from: Member, to: Member) -> Result<(), Fault>;
 }
 
 /// Pausing and resuming processes: SIGSTOP and SIGCONT.
 pub trait Pauses {
     /// Pauses the node.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn pause(&mut self, node: Member) -> Result<(), Fault>;
 
     /// Resumes the node.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn resume(&mut self, node: Member) -> Result<(), Fault>;
 }
 
@@ -258,33 +210,18 @@ pub trait Pauses {
 /// closes the connection.
 pub trait Letters {
     /// Holds back the next matching message until it is delivered or lost.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn hold(&mut self, post: &Post) -> Result<(), Fault>;
 
     /// Duplicates the next matching message that arrives, and holds back the copy.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn copy(&mut self, post: &Post) -> Result<(), Fault>;
 
     /// Returns the number of matching messages that are held back.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn held(&mut self, post: &Post) -> Result<usize, Fault>;
 
     /// Delivers the oldest matching held message. Fails with [`Fault::Refused`] if its receiver is down or
     /// has restarted since sending the request.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn deliver(&mut self, post: &Post) -> Result<(), Fault>;
 
     /// Drops the oldest matching held message.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn lose(&mut self, post: &Post) -> Result<(), Fault>;
 }

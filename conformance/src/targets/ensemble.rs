@@ -89,25 +89,16 @@ pub struct Znode {
 /// The servers and their data tree.
 pub trait Servers {
     /// Returns the state that a server reports, or `None` if it does not respond.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn server(&mut self, node: Member) -> Result<Option<ServerView>, Fault>;
 
     /// Returns a server's persisted epochs and elected leader, or `None` if it does not respond
     /// ([`Capability::Epochs`](super::Capability::Epochs)).
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn zab(&mut self, node: Member) -> Result<Option<ZabView>, Fault> {
         Err(Fault::Unsupported(format!("the epochs of {node}")))
     }
 
     /// Immediately delivers a forged notification to a server
     /// ([`Capability::Forgeries`](super::Capability::Forgeries)).
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn notify(&mut self, notice: &Notice) -> Result<(), Fault> {
         Err(Fault::Unsupported(format!("notifications in the name of {}", notice.from)))
     }
@@ -124,17 +115,11 @@ pub trait Servers {
 
     /// Returns a server's copy of a znode, or `None` if it has none at that path. Fails with
     /// [`Fault::InDoubt`] if the server does not respond.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn znode(&mut self, node: Member, path: &str) -> Result<Option<Znode>, Fault>;
 
     /// Changes znodes in one client request and returns the zxid. Waits up to `within` for a session. Fails
     /// with [`Fault::Refused`] and the ZooKeeper error name if the request definitely had no effect, and with
     /// [`Fault::InDoubt`] otherwise.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn change(&mut self, client: Client, changes: &[Change], within: Duration) -> Result<u64, Fault>;
 }
 
@@ -142,27 +127,15 @@ pub trait Servers {
 pub trait Sessions {
     /// Opens a new session for a client, with only the server `to` if given. Returns once the session is open
     /// or the time is up.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn connect(&mut self, client: Client, to: Option<Member>, within: Duration) -> Result<(), Fault>;
 
     /// Closes a client's session and stops the client.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn close(&mut self, client: Client) -> Result<(), Fault>;
 
     /// Kills a client. Its session remains until it times out.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn kill(&mut self, client: Client) -> Result<(), Fault>;
 
     /// Makes the service expire a live client's session, and returns once it has.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn expire(&mut self, client: Client) -> Result<(), Fault>;
 }
 
@@ -197,66 +170,36 @@ pub struct Belief {
 /// Clients that elect a leader among themselves, using the recipe in `specs/zk-election.md`.
 pub trait Candidates {
     /// Makes a client a candidate. It offers to lead, and offers again if its session ends.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn offer(&mut self, client: Client) -> Result<(), Fault>;
 
     /// Withdraws a candidate's offer, so that it is no longer a candidate. Returns once that is done or the
     /// time is up.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn resign(&mut self, client: Client, within: Duration) -> Result<(), Fault>;
 
     /// Returns a candidate's current state.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn standing(&mut self, client: Client) -> Result<Standing, Fault>;
 
     /// Returns the intervals during which candidates believed that they led, sorted by start.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn beliefs(&mut self) -> Result<Vec<Belief>, Fault>;
 }
 
 /// The connections between clients and the service.
 pub trait Lines {
     /// Blocks all traffic between a client and the service, without closing any connection.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn isolate(&mut self, client: Client) -> Result<(), Fault>;
 
     /// Unblocks the traffic, including what was in flight.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn heal(&mut self, client: Client) -> Result<(), Fault>;
 
     /// Holds back the next matching message, and everything after it in that direction except pings.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn hold(&mut self, letter: Letter) -> Result<(), Fault>;
 
     /// Whether a matching message is held back.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn is_held(&mut self, letter: Letter) -> Result<bool, Fault>;
 
     /// Delivers the held messages.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn deliver(&mut self, letter: Letter) -> Result<(), Fault>;
 
     /// Drops the held messages and their connection.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn lose(&mut self, letter: Letter) -> Result<(), Fault>;
 }

@@ -18,9 +18,6 @@ pub trait Live {
     fn propose(&mut self, node: Member, value: &Value, within: Duration) -> Result<(), Fault>;
 
     /// Returns a node's state, or `None` if it is down or cannot tell yet.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn status(&mut self, node: Member) -> Result<Option<Status>, Fault>;
 
     /// Returns the list of records, using a linearizable read at this node.
@@ -33,9 +30,6 @@ pub trait Live {
 
     /// Stops the faults and membership changes that the target generates itself. Returns `None` until the
     /// last one is over.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn steady(&mut self) -> Result<Option<Timing>, Fault> {
         Err(Fault::Unsupported("a steady group".to_owned()))
     }
@@ -57,9 +51,6 @@ pub trait Live {
     }
 
     /// Returns a node's effective voters, or `None` if it is down or in a joint configuration.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn members(&mut self, node: Member) -> Result<Option<Vec<Member>>, Fault> {
         Err(Fault::Unsupported(format!("the voters of {node}")))
     }

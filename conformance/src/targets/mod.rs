@@ -320,35 +320,20 @@ macro_rules! accessors {
 /// Stopping and starting nodes.
 pub trait Lifecycle {
     /// Kills the process. Everything it wrote survives.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn kill(&mut self, node: Member) -> Result<(), Fault>;
 
     /// Shuts the node down gracefully, first moving its leaderships away if the system does that.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn stop(&mut self, node: Member) -> Result<(), Fault> {
         Err(Fault::Unsupported(format!("a graceful stop of {node}")))
     }
 
     /// Crashes the machine. Unflushed data is lost.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn crash(&mut self, node: Member) -> Result<(), Fault>;
 
     /// Restarts a down node from its disk.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn start(&mut self, node: Member) -> Result<(), Fault>;
 
     /// Wipes a node's disk. Afterwards the node is running on an empty one.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn wipe(&mut self, node: Member) -> Result<(), Fault>;
 }
 
@@ -356,16 +341,10 @@ pub trait Lifecycle {
 pub trait Timers {
     /// Fires a node's election timeout, so that it starts to campaign. A leader instead checks whether it is
     /// still in contact with a majority.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn expire(&mut self, node: Member) -> Result<(), Fault>;
 
     /// Runs a node's periodic work other than elections: a pulling follower fetches, a pushing leader sends a
     /// heartbeat, and unanswered requests are retried.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn beat(&mut self, node: Member) -> Result<(), Fault>;
 }
 
@@ -389,27 +368,15 @@ pub struct Envelope {
 /// The network.
 pub trait Messages {
     /// Returns the messages in flight, oldest first.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn pending(&mut self) -> Result<Vec<Envelope>, Fault>;
 
     /// Delivers a message.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn deliver(&mut self, id: u64) -> Result<(), Fault>;
 
     /// Drops a message.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn lose(&mut self, id: u64) -> Result<(), Fault>;
 
     /// Delivers a message and leaves a copy in flight.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn duplicate(&mut self, id: u64) -> Result<(), Fault>;
 }
 
@@ -417,35 +384,20 @@ pub trait Messages {
 pub trait Quorum {
     /// Submits a client record to a node, without waiting for it to commit. Fails with [`Fault::Refused`] if
     /// the node does not lead.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn append(&mut self, node: Member, value: &Value) -> Result<(), Fault>;
 
     /// Makes a leader resign gracefully.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn resign(&mut self, node: Member) -> Result<(), Fault>;
 
     /// Returns a node's state and log, or `None` if it is down.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn view(&mut self, node: Member) -> Result<Option<NodeView>, Fault>;
 
     /// The node takes a snapshot of what it has applied, and discards its log before that ([`Extension::Snapshots`]).
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn snapshot(&mut self, _node: Member) -> Result<(), Fault> {
         Err(Fault::Unsupported("snapshots on request".to_owned()))
     }
 
     /// Returns a node's progress through its log, or `None` if it is down or does not report this.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn progress(&mut self, _node: Member) -> Result<Option<Progress>, Fault> {
         Ok(None)
     }
@@ -456,9 +408,6 @@ pub trait Quorum {
 pub trait Events {
     /// Returns the steps of all nodes since the last call, in an order in which they could have happened. A
     /// node records a step once the state it reports is durable.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn events(&mut self) -> Result<Vec<Event>, Fault>;
 }
 

@@ -282,16 +282,10 @@ pub enum Landmark {
 pub trait Probes {
     /// Sends a request to a node once and returns its response. Fails with [`Fault::InDoubt`] if there is
     /// none.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn ask(&mut self, node: Member, question: &Question) -> Result<Answer, Fault>;
 
     /// Looks up a landmark of a topic, or of the quorum's log, on a node. Returns `None` if it does not
     /// exist, or not yet.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn landmark(
         &mut self,
         node: Member,
@@ -305,9 +299,6 @@ pub trait Forgeries {
     /// Answers a quorum follower's in-flight fetch, given by message id, in the name of its receiver, which
     /// never sees it. The response has the fetch's epoch and is delivered. It carries `records` from the
     /// fetch offset on, each in its own batch with the given epoch.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn forge(&mut self, fetch: u64, records: &[(Value, u64)]) -> Result<(), Fault>;
 }
 

@@ -25,9 +25,6 @@ pub trait Voters {
     fn remove(&mut self, at: Member, voter: Member) -> Result<(), Fault>;
 
     /// Returns the voters according to a node, or `None` if it is down or cannot tell.
-    ///
-    /// # Errors
-    /// See [`Fault`].
     fn voters(&mut self, node: Member) -> Result<Option<VoterView>, Fault>;
 }
 
