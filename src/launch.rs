@@ -7,7 +7,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use highwater_conformance::targets::Fault;
-use highwater_conformance_wire::{Launch, Running, RunningNode};
+use highwater_conformance_servers::{Launch, Running, RunningNode};
 use serde_json::json;
 
 use crate::arguments::LaunchArguments;

@@ -51,14 +51,14 @@ pub(crate) fn registry() -> Registry {
 /// kills only its process group.
 pub(crate) fn tethered(command: &str) -> Result<String, String> {
     #[cfg(feature = "full")]
-    let command = highwater_conformance_wire::tethered(command).map_err(|error| error.to_string())?;
+    let command = highwater_conformance_servers::tethered(command).map_err(|error| error.to_string())?;
     Ok(command.to_string())
 }
 
 /// An adapter that leaves producing and consuming to the suite's Kafka client.
 #[cfg(feature = "full")]
 fn over_kafka(adapter: Adapter) -> Result<Box<dyn Builder>, String> {
-    match highwater_conformance_wire::Adapted::new(adapter) {
+    match highwater_conformance_servers::Adapted::new(adapter) {
         Ok(adapted) => Ok(Box::new(adapted)),
         Err(fault) => Err(fault.to_string()),
     }

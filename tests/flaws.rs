@@ -9,7 +9,7 @@ use highwater_conformance::case::cases;
 use highwater_conformance::play::{Verdict, play};
 use highwater_conformance::targets::model::ElectionModel;
 use highwater_conformance::targets::reference::ReferenceQuorum;
-use highwater_conformance_wire::{Product, StartedEnsemble};
+use highwater_conformance_servers::{Product, StartedEnsemble};
 
 /// The timeout for expectations. A session expires after 4 s.
 const WITHIN_SECONDS: u32 = 10;

@@ -4,14 +4,14 @@
 
 #![expect(clippy::print_stdout, reason = "what a test prints is shown if it fails")]
 
-#[path = "../conformance/wire/tests/plays/mod.rs"]
+#[path = "../conformance/servers/tests/plays/mod.rs"]
 mod plays;
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 use highwater_conformance::targets::{Builder, Capability};
-use highwater_conformance_wire::{Product, Reached, Started};
+use highwater_conformance_servers::{Product, Reached, Started};
 
 fn reference() -> Started {
     let program = env!("CARGO_BIN_EXE_highwater").into();

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use highwater_conformance::suite::{Kind, Registry, Target, Wish};
 use highwater_conformance::targets::{Builder, Fault};
-use highwater_conformance_wire::{Launch, Product, Reached, ReachedEnsemble, Started, StartedEnsemble};
+use highwater_conformance_servers::{Launch, Product, Reached, ReachedEnsemble, Started, StartedEnsemble};
 
 use super::{alone, argument};
 use crate::output;

@@ -19,6 +19,8 @@ fn former_names_are_aliases() {
     same::<family::ClaimCard, family::PropertyCard>();
     same::<family::Grain<()>, family::Granularity<()>>();
     same::<target::exec::protocol::Message, targets::exec::protocol::Message>();
+    same::<highwater_codec::CodecError, highwater_compression::CodecError>();
+    same::<highwater_conformance_wire::Place, highwater_conformance_servers::Place>();
     assert_eq!(kraft::rules::GRAINS.len(), kraft::rules::GRANULARITIES.len());
     assert_eq!(isr::state::STAIN_TRUNCATED, isr::state::GHOST_TRUNCATED);
     #[expect(unused_imports, reason = "that these resolve is the test")]

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use highwater_client::admin::QuorumAnswer;
 use highwater_client::{Admin, Cluster, ClusterConfig, Connection, ConnectionConfig};
-use highwater_conformance_wire::Process;
+use highwater_conformance_servers::Process;
 use highwater_ports::Reservations;
 use highwater_wire::messages::MetadataRequest;
 use highwater_wire::messages::create_topics::request::CreatableTopic;

@@ -1,7 +1,7 @@
 //! Stories that need root: disks that are really full or read-only, and links that are really cut one way.
 //!
 //! They run in mount and network namespaces that end with the process (`.ci/crash` creates them), so nothing
-//! is left behind however it exits. See [`network`](highwater_conformance_wire::network) for how links are
+//! is left behind however it exits. See [`network`](highwater_conformance_servers::network) for how links are
 //! cut.
 
 use std::fs;
@@ -10,7 +10,7 @@ use std::process::Command;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use highwater_conformance_wire::network::{Network, address};
+use highwater_conformance_servers::network::{Network, address};
 
 use crate::cluster::{NODES, Nodes, Place, on_loopback};
 use crate::disks::gives_up;

@@ -26,7 +26,7 @@ pub mod admin;
 pub mod assign;
 pub mod cluster;
 /// Record compression.
-pub use highwater_codec as codec;
+pub use highwater_compression as codec;
 pub mod connection;
 pub mod consumer;
 mod error;

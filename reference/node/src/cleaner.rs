@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use highwater_codec::DECOMPRESSED_MAX;
+use highwater_compression::DECOMPRESSED_MAX;
 use highwater_core::batch::Codec;
 use highwater_core::controller::Image;
 use highwater_core::partition::Role;
@@ -159,10 +159,12 @@ struct Codecs;
 
 impl Compression for Codecs {
     fn decompress(&self, codec: Codec, payload: &[u8]) -> Option<Vec<u8>> {
-        highwater_codec::decompress(codec, payload, DECOMPRESSED_MAX).ok().map(Cow::into_owned)
+        highwater_compression::decompress(codec, payload, DECOMPRESSED_MAX).ok().map(Cow::into_owned)
     }
 
     fn compress(&self, codec: Codec, records: &[u8]) -> Result<Vec<u8>, String> {
-        highwater_codec::compress(codec, records).map(Cow::into_owned).map_err(|error| error.to_string())
+        highwater_compression::compress(codec, records)
+            .map(Cow::into_owned)
+            .map_err(|error| error.to_string())
     }
 }

@@ -1,6 +1,6 @@
 //! Offset lookups: log starts and ends, timestamps, and the ends of leader epochs.
 
-use highwater_codec::{DECOMPRESSED_MAX, decompress};
+use highwater_compression::{DECOMPRESSED_MAX, decompress};
 use highwater_core::batch::{Codec, RecordBatch, Records};
 use highwater_core::controller::Image;
 use highwater_core::partition::{Partition, PartitionError, Role};

@@ -247,7 +247,7 @@ impl TopicSettings {
             compaction,
             compression: match text("compression.type").as_str() {
                 "uncompressed" => Some(Codec::None),
-                name => highwater_codec::named(name),
+                name => highwater_compression::named(name),
             },
             gzip_level: u32::try_from(number("compression.gzip.level")).ok(),
             flush_after: bound("flush.ms").map(Duration::from_millis),

@@ -6,7 +6,7 @@
 
 use std::borrow::Cow;
 
-use highwater_codec::{CodecError, DECOMPRESSED_MAX};
+use highwater_compression::{CodecError, DECOMPRESSED_MAX};
 use highwater_core::batch::{
     self, BatchBuilder, BatchError, BatchHeader, Codec, RecordBatch, RecordError, Records, TimestampType,
 };
@@ -37,7 +37,7 @@ impl Default for Budget {
 
 impl Budget {
     fn decompress<'a>(&mut self, batch: &RecordBatch<'a>) -> Result<Cow<'a, [u8]>, Refusal> {
-        match highwater_codec::decompress(batch.header().codec(), batch.payload(), self.0) {
+        match highwater_compression::decompress(batch.header().codec(), batch.payload(), self.0) {
             Ok(payload) => {
                 self.0 = self.0.saturating_sub(payload.len());
                 Ok(payload)
@@ -186,7 +186,7 @@ fn compress(
     settings: &TopicSettings,
 ) -> Result<Vec<u8>, Refusal> {
     let header = batch.first_chunk().ok_or_else(|| unsound(BatchError::Empty))?;
-    let bytes = highwater_codec::assemble(header, records, codec, settings.gzip_level);
+    let bytes = highwater_compression::assemble(header, records, codec, settings.gzip_level);
     let bytes = bytes.map_err(|error| refused(PartitionError::InvalidRecord, error))?;
     check_size(bytes.len(), settings, " in the topic's compression.type")?;
     Ok(bytes)

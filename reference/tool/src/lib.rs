@@ -20,7 +20,7 @@
 //!
 //! # Invariants
 //! - No file contents can make a tool panic, hang or allocate from an unchecked count. Decompression is
-//!   bounded (`highwater-codec`).
+//!   bounded (`highwater-compression`).
 //! - Only `storage format` changes files, and it refuses a directory that belongs to someone else.
 //! - Whatever a script would parse in Kafka's output appears verbatim in ours. Each tool's module
 //!   documentation lists the differences.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_codec::{DECOMPRESSED_MAX, compressed, decompress};
+use highwater_compression::{DECOMPRESSED_MAX, compressed, decompress};
 use highwater_core::batch::{BatchBuilder, Codec, Records, batches};
 use highwater_core::controller::ConfigResource;
 use highwater_core::partition::{Acks, PartitionError};

@@ -1,6 +1,6 @@
 //! Every record of a batch is validated, in every codec, and stored as the topic requires.
 
-use highwater_codec::{compressed, readable};
+use highwater_compression::{compressed, readable};
 use highwater_core::batch::{BatchBuilder, Codec, HEADER_SIZE, RecordBatch, seal};
 use highwater_core::partition::{Acks, PartitionError};
 
@@ -90,7 +90,7 @@ fn oddities_that_kafka_accepts_are_accepted() {
     let stored = store(compressed(misnumbered, Codec::Gzip).expect("compressed")).expect("stored");
     assert_eq!(opened(&stored).1, right[21..]);
 
-    let frame = |part| highwater_codec::compress(Codec::Zstd, part).expect("compressed");
+    let frame = |part| highwater_compression::compress(Codec::Zstd, part).expect("compressed");
     let skippable = [0x50, 0x2a, 0x4d, 0x18, 1, 0, 0, 0, 9];
     let mut frames =
         [&right[..HEADER_SIZE], &frame(&right[HEADER_SIZE..second]), &skippable, &frame(&right[second..])]

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use highwater_codec::DECOMPRESSED_MAX;
+use highwater_compression::DECOMPRESSED_MAX;
 use highwater_core::batch::{Codec, RecordBatch};
 use highwater_core::partition::PartitionError;
 use highwater_log::disk::RealDisk;
@@ -174,7 +174,7 @@ fn first_since(bytes: &[u8], found: ListedOffset, since: i64) -> Option<ListedOf
     if codec == Codec::None {
         return None;
     }
-    let batch = highwater_codec::readable(bytes, codec, true, DECOMPRESSED_MAX).ok()?;
+    let batch = highwater_compression::readable(bytes, codec, true, DECOMPRESSED_MAX).ok()?;
     let records = RecordBatch::parse(&batch).ok()?;
     let record = records
         .records()

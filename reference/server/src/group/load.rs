@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_codec::{DECOMPRESSED_MAX, decompress};
+use highwater_compression::{DECOMPRESSED_MAX, decompress};
 use highwater_core::batch::{RecordBatch, Records, batches};
 use highwater_core::group::{Groups, LoadError, Loaded};
 use highwater_core::partition::{PartitionError, PartitionFetch};

@@ -137,7 +137,7 @@ fn lookup_by_time_skips_the_deleted_part_of_a_compressed_batch() {
         let mut records = BatchBuilder::new(0, -1);
         records.record(now, None, None);
         records.record(now - 5, None, None);
-        let records = highwater_codec::compressed(records.build(), Codec::Gzip).expect("compressed");
+        let records = highwater_compression::compressed(records.build(), Codec::Gzip).expect("compressed");
         let request = produce("t", id, -1, Some(records.into()));
         for base in [0, 2] {
             assert_eq!(produced(&connection.ask(&request, 12).await), (ErrorCode::NONE, base));

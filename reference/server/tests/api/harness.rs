@@ -53,7 +53,7 @@ pub(crate) fn now_ms() -> i64 {
 
 /// The same, compressed.
 pub(crate) fn compressed(values: &[&str], codec: Codec) -> Bytes {
-    highwater_codec::compressed(batch(values).to_vec(), codec).expect("compressed").into()
+    highwater_compression::compressed(batch(values).to_vec(), codec).expect("compressed").into()
 }
 
 /// A request to append to partition 0 of a topic, by its name or id.

@@ -52,7 +52,7 @@ fn offset_by_time_of_a_compressed_batch_is_that_of_the_record() {
             for delta in [0, 10, 30, 20] {
                 builder.record(first + delta, None, Some(b"x"));
             }
-            let records = highwater_codec::compressed(builder.build(), codec).expect("compressed");
+            let records = highwater_compression::compressed(builder.build(), codec).expect("compressed");
             let response = connection.ask(&produce("t", id, -1, Some(records.into())), 13).await;
             assert_eq!(produced(&response).0, ErrorCode::NONE);
             for (since, expected) in [(first, 0), (first + 1, 1), (first + 11, 2), (first + 30, 2)] {

@@ -1,6 +1,6 @@
 //! Group state survives changes of coordinator.
 
-use highwater_codec::compressed;
+use highwater_compression::compressed;
 
 use highwater_core::batch::{BatchBuilder, Codec};
 use highwater_core::group::{GroupRecord, OffsetCommitKey, OffsetCommitValue};

@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use highwater_codec::{CodecError, DECOMPRESSED_MAX};
+use highwater_compression::{CodecError, DECOMPRESSED_MAX};
 use highwater_core::batch::{BatchError, BatchHeader, HEADER_SIZE, RecordBatch};
 
 /// A file of batches.
@@ -29,7 +29,7 @@ pub(crate) struct Batch {
 impl Batch {
     /// The batch, decompressed and with a checksum that lets its records be parsed.
     pub(crate) fn readable(&self) -> Result<Cow<'_, [u8]>, CodecError> {
-        highwater_codec::readable(&self.bytes, self.header.codec(), self.is_sound, DECOMPRESSED_MAX)
+        highwater_compression::readable(&self.bytes, self.header.codec(), self.is_sound, DECOMPRESSED_MAX)
     }
 }
 

@@ -166,7 +166,7 @@ fn write_batch(batch: &Batch, out: &mut dyn Write) -> Result<(), ToolError> {
         time_name(header.timestamp_type()),
         header.max_timestamp,
         header.size,
-        highwater_codec::name(header.codec()),
+        highwater_compression::name(header.codec()),
         header.checksum,
         batch.is_sound,
     )?;

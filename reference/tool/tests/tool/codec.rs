@@ -1,6 +1,6 @@
 //! Decompression returns what clients wrote. Any other input causes at most an error.
 
-use highwater_codec::{CodecError, decompress, readable};
+use highwater_compression::{CodecError, decompress, readable};
 use highwater_core::batch::{Codec, RecordBatch};
 use proptest::prelude::*;
 

@@ -1,0 +1,3 @@
+//! The former name of [`highwater_conformance_servers`].
+
+pub use highwater_conformance_servers::*;

@@ -1,0 +1,3 @@
+//! The former name of [`highwater_compression`].
+
+pub use highwater_compression::*;
