@@ -23,6 +23,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_lab::invariant::rival_leader;
+
 use super::Views;
 use super::steps::entry_at;
 use crate::scenario::{Member, Role};
@@ -71,12 +73,11 @@ impl History {
     pub fn look(&mut self, views: &Views) -> Result<(), Broken> {
         let up = || views.iter().filter_map(|(node, view)| Some((*node, view.as_ref()?)));
         for (node, view) in up() {
-            if view.role == Role::Leader {
-                let first = *self.leaders.entry(view.epoch).or_insert(node);
-                if first != node {
-                    let found = format!("{first} and {node}, both leaders of epoch {}", view.epoch);
-                    return broken("kraft/safety/1", found, "one leader an epoch");
-                }
+            if view.role == Role::Leader
+                && let Some(first) = rival_leader(&mut self.leaders, view.epoch, node)
+            {
+                let found = format!("{first} and {node}, both leaders of epoch {}", view.epoch);
+                return broken("kraft/safety/1", found, "one leader an epoch");
             }
             if view.committed > view.log_end() {
                 let (committed, end) = (view.committed, view.log_end());
