@@ -2,7 +2,10 @@
 
 use std::any::TypeId;
 
-use highwater_conformance::{target, targets};
+use highwater_client::{admin, connection};
+use highwater_conformance::targets::{exec, probe};
+use highwater_conformance::{play, scenario, target, targets};
+use highwater_core::{controller, coordination};
 use highwater_model::kraft::{self, Kraft};
 use highwater_model::{check, family, isr, zab};
 
@@ -25,4 +28,25 @@ fn former_names_are_aliases() {
     assert_eq!(isr::state::STAIN_TRUNCATED, isr::state::GHOST_TRUNCATED);
     #[expect(unused_imports, reason = "that these resolve is the test")]
     use {kraft::rules::grain as _, kraft::state::stain as _, zab::state::stain as _};
+}
+
+#[test]
+fn former_names_of_requests_and_responses_are_aliases() {
+    same::<play::cluster::Said, play::cluster::PartitionReport>();
+    same::<play::Asked, play::ProbeExchange>();
+    same::<scenario::Letter, scenario::ClientMessage>();
+    same::<scenario::Ask, scenario::ProbeStep>();
+    same::<&dyn targets::cluster::Letters, &dyn targets::cluster::HeldMessages>();
+    same::<probe::Question, probe::ProbeRequest>();
+    same::<probe::Answer, probe::ProbeResponse>();
+    same::<exec::protocol::Answer, exec::protocol::Response>();
+    same::<admin::GroupAnswer, admin::PartitionErrorCodes>();
+    same::<admin::QuorumAnswer, admin::QuorumDescription>();
+    same::<connection::Answer<()>, connection::PendingResponse<()>>();
+    same::<controller::ElectionAnswer, controller::ElectionResult>();
+    same::<coordination::Asked, coordination::IncomingRequest>();
+    same::<highwater_server::api::Answer, highwater_server::api::RequestOutcome>();
+    same::<highwater_simulation::stage::Letter, highwater_simulation::stage::MessageKind>();
+    same::<highwater_zookeeper_mode::Ask, highwater_zookeeper_mode::ZkRequest>();
+    same::<highwater_zookeeper_mode::Answer, highwater_zookeeper_mode::ZkResponse>();
 }

@@ -9,7 +9,7 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
-use highwater_client::admin::QuorumAnswer;
+use highwater_client::admin::QuorumDescription;
 use highwater_client::{Admin, Cluster, ClusterConfig, Connection, ConnectionConfig};
 use highwater_conformance_servers::Process;
 use highwater_ports::Reservations;
@@ -412,7 +412,7 @@ impl Nodes {
             let mut config = client_config(&self.node(id).place.address());
             config.api_timeout = Duration::from_secs(2);
             let Ok(cluster) = Cluster::connect(config).await else { continue };
-            let Ok(QuorumAnswer { quorum, .. }) = Admin::new(cluster).describe_quorum().await else {
+            let Ok(QuorumDescription { quorum, .. }) = Admin::new(cluster).describe_quorum().await else {
                 continue;
             };
             if asked.contains(&quorum.leader_id) {

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use highwater_conformance::scenario::{Action, Ask, Base, Expectation, OfTopic, Sight, Step, Term};
+use highwater_conformance::scenario::{Action, Base, Expectation, OfTopic, ProbeStep, Sight, Step, Term};
 use highwater_conformance::targets::Fault;
 use highwater_conformance::targets::cluster::Election;
-use highwater_conformance::targets::probe::{Answer, Question};
+use highwater_conformance::targets::probe::{ProbeRequest, ProbeResponse};
 use highwater_wire::Api;
 
 use crate::client::LOOK;
@@ -92,37 +92,41 @@ impl Wire {
         )
     }
 
-    fn offers_probe(&self, ask: &Ask) -> Result<(), Fault> {
+    fn offers_probe(&self, ask: &ProbeStep) -> Result<(), Fault> {
         self.offers_question(&ask.question)?;
         if ask.question.topic() == Some("__cluster_metadata") {
             let has_kraft = self.has_controller_port() || self.dialect.has_quorum;
             lacks(!has_kraft, "the broker has no KRaft, so __cluster_metadata is an ordinary topic name")?;
         }
         match &ask.answer {
-            Answer::Offset { .. } => self.needs(Api::ListOffsets, 4).and_then(|()| self.offers_epochs()),
-            Answer::Leader { epoch: Term { base, .. }, .. } if *base != Base::Zero => self.offers_epochs(),
+            ProbeResponse::Offset { .. } => {
+                self.needs(Api::ListOffsets, 4).and_then(|()| self.offers_epochs())
+            }
+            ProbeResponse::Leader { epoch: Term { base, .. }, .. } if *base != Base::Zero => {
+                self.offers_epochs()
+            }
             _ => Ok(()),
         }
     }
 
     /// Checks the API version. An older one would silently drop a field of the probe, and so ask something
     /// else.
-    pub(crate) fn offers_question<N>(&self, question: &Question<N>) -> Result<(), Fault> {
+    pub(crate) fn offers_question<N>(&self, question: &ProbeRequest<N>) -> Result<(), Fault> {
         let (api, version, has_epoch) = match question {
-            Question::Fetch { broker_epoch: Some(_), .. } => (Api::Fetch, 15, true),
-            Question::Fetch { last_epoch: Some(_), .. } => (Api::Fetch, 12, true),
-            Question::Fetch { epoch: Some(_), .. } => (Api::Fetch, 9, true),
-            Question::Fetch { .. } => (Api::Fetch, 0, false),
-            Question::EndOffset { .. } => (Api::OffsetForLeaderEpoch, 2, true),
-            Question::ListOffsets { epoch: Some(_), .. } => (Api::ListOffsets, 4, true),
-            Question::ListOffsets { .. } => (Api::ListOffsets, 1, false),
-            Question::Metadata { .. } => (Api::Metadata, 0, false),
-            Question::DeleteRecords { .. } => (Api::DeleteRecords, 0, false),
-            Question::AlterPartition { .. }
-            | Question::Vote { .. }
-            | Question::QuorumFetch { .. }
-            | Question::BeginEpoch { .. }
-            | Question::EndEpoch { .. } => {
+            ProbeRequest::Fetch { broker_epoch: Some(_), .. } => (Api::Fetch, 15, true),
+            ProbeRequest::Fetch { last_epoch: Some(_), .. } => (Api::Fetch, 12, true),
+            ProbeRequest::Fetch { epoch: Some(_), .. } => (Api::Fetch, 9, true),
+            ProbeRequest::Fetch { .. } => (Api::Fetch, 0, false),
+            ProbeRequest::EndOffset { .. } => (Api::OffsetForLeaderEpoch, 2, true),
+            ProbeRequest::ListOffsets { epoch: Some(_), .. } => (Api::ListOffsets, 4, true),
+            ProbeRequest::ListOffsets { .. } => (Api::ListOffsets, 1, false),
+            ProbeRequest::Metadata { .. } => (Api::Metadata, 0, false),
+            ProbeRequest::DeleteRecords { .. } => (Api::DeleteRecords, 0, false),
+            ProbeRequest::AlterPartition { .. }
+            | ProbeRequest::Vote { .. }
+            | ProbeRequest::QuorumFetch { .. }
+            | ProbeRequest::BeginEpoch { .. }
+            | ProbeRequest::EndEpoch { .. } => {
                 return lacks(
                     !self.has_controller_port(),
                     "the cluster has no KRaft controller port that the suite knows",

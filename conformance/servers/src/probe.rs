@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_conformance::scenario::Member;
 use highwater_conformance::targets::Fault;
-use highwater_conformance::targets::probe::{Answer, Edge, Landmark, Question};
+use highwater_conformance::targets::probe::{Edge, Landmark, ProbeRequest, ProbeResponse};
 use highwater_core::batch::{BatchError, batches};
 use highwater_core::controller::{Image, MetadataRecord};
 use highwater_core::{NodeId, Uuid};
@@ -49,8 +49,8 @@ const METADATA_LOG: Str = Str::from_static("__cluster_metadata");
 /// How long a change may take.
 const CHANGE: Duration = Duration::from_secs(5);
 
-fn refused(code: i16) -> Answer {
-    Answer::Refused { error: name(ErrorCode(code)) }
+fn refused(code: i16) -> ProbeResponse {
+    ProbeResponse::Refused { error: name(ErrorCode(code)) }
 }
 
 fn empty<T>(node: Member) -> Result<T, Fault> {
@@ -71,7 +71,11 @@ fn maybe(number: Option<i64>) -> Result<i32, Fault> {
 }
 
 /// Converts a response, given its top-level error code, and the code and content of its only partition.
-fn to_answer(node: Member, top_level: i16, partition: Option<(i16, Answer)>) -> Result<Answer, Fault> {
+fn to_answer(
+    node: Member,
+    top_level: i16,
+    partition: Option<(i16, ProbeResponse)>,
+) -> Result<ProbeResponse, Fault> {
     match (top_level, partition) {
         (0, None) => empty(node),
         (0, Some((0, answer))) => Ok(answer),
@@ -92,22 +96,22 @@ fn records(bytes: &[u8]) -> Result<(Vec<Stored>, Option<i64>), Fault> {
 }
 
 /// Converts the single partition of a fetch response to a probe answer.
-fn fetched(part: &Fetched, from: i64, is_of_clients: bool) -> Result<Answer, Fault> {
+fn fetched(part: &Fetched, from: i64, is_of_clients: bool) -> Result<ProbeResponse, Fault> {
     if part.error_code != 0 {
         return Ok(refused(part.error_code));
     }
     let diverging = &part.diverging_epoch;
     if diverging.end_offset >= 0 {
-        return Ok(Answer::Diverging { epoch: diverging.epoch.into(), end: diverging.end_offset });
+        return Ok(ProbeResponse::Diverging { epoch: diverging.epoch.into(), end: diverging.end_offset });
     }
     if part.snapshot_id.end_offset >= 0 {
-        return Ok(Answer::Snapshot);
+        return Ok(ProbeResponse::Snapshot);
     }
     let bytes: Bytes = part.records.clone().unwrap_or_default();
     // The metadata log has no client records.
     let records = if is_of_clients { records(&bytes)?.0 } else { Vec::new() };
     let values = records.into_iter().filter(|record| record.offset >= from);
-    Ok(Answer::Records { values: values.map(|record| record.value).collect() })
+    Ok(ProbeResponse::Records { values: values.map(|record| record.value).collect() })
 }
 
 impl Wire {
@@ -116,12 +120,12 @@ impl Wire {
         &mut self,
         node: Member,
         topic: &str,
-        question: &Question,
-    ) -> Result<Answer, Fault> {
+        question: &ProbeRequest,
+    ) -> Result<ProbeResponse, Fault> {
         self.connect(node, Listener::Broker).await?;
         self.offers_question(question)?;
         match question {
-            Question::Fetch { reader, epoch, offset, last_epoch, broker_epoch, .. } => {
+            ProbeRequest::Fetch { reader, epoch, offset, last_epoch, broker_epoch, .. } => {
                 let mut part = position(maybe(*epoch)?, *offset, maybe(*last_epoch)?);
                 part.partition_max_bytes = self.settings.fetch_bytes.unwrap_or(FETCH_BYTES);
                 let replica_id = reader.map_or(Ok(CONSUMER), |reader| self.broker_id(reader))?;
@@ -129,7 +133,7 @@ impl Wire {
                 let topic = (topic, self.topic_id(node, topic).await?);
                 fetched(&self.fetch_once(node, Listener::Broker, topic, part, replica).await?, *offset, true)
             }
-            Question::EndOffset { epoch, current, .. } => {
+            ProbeRequest::EndOffset { epoch, current, .. } => {
                 let partitions = vec![OffsetForLeaderPartition {
                     partition: 0,
                     current_leader_epoch: maybe(*current)?,
@@ -139,19 +143,19 @@ impl Wire {
                 let request = OffsetForLeaderEpochRequest { replica_id: CONSUMER, topics };
                 let answer = self.ask(node, &request).await?;
                 let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
-                let epoch_end = |epoch: i32, end| Answer::EpochEnd { epoch: epoch.into(), end };
+                let epoch_end = |epoch: i32, end| ProbeResponse::EpochEnd { epoch: epoch.into(), end };
                 to_answer(node, 0, found.map(|it| (it.error_code, epoch_end(it.leader_epoch, it.end_offset))))
             }
-            Question::ListOffsets { at, epoch, .. } => {
+            ProbeRequest::ListOffsets { at, epoch, .. } => {
                 let at = match at {
                     Edge::Earliest => EARLIEST,
                     Edge::Latest => LATEST,
                 };
                 let found = self.list_offsets(node, topic, CONSUMER, at, maybe(*epoch)?).await?;
-                let offset = |epoch: i32, offset| Answer::Offset { epoch: epoch.into(), offset };
+                let offset = |epoch: i32, offset| ProbeResponse::Offset { epoch: epoch.into(), offset };
                 to_answer(node, 0, found.map(|it| (it.error_code, offset(it.leader_epoch, it.offset))))
             }
-            Question::Metadata { .. } => {
+            ProbeRequest::Metadata { .. } => {
                 let answer = self.probe_metadata(node, topic).await?;
                 if let Some(topic) =
                     answer.topics.iter().find(|topic| topic.error_code != 0 && topic.partitions.is_empty())
@@ -161,18 +165,21 @@ impl Wire {
                 let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
                 let Some(found) = found else { return empty(node) };
                 // A missing listener on the leader is not an error about the leader's epoch.
-                Ok(Answer::Leader { node: self.member(found.leader_id)?, epoch: found.leader_epoch.into() })
+                Ok(ProbeResponse::Leader {
+                    node: self.member(found.leader_id)?,
+                    epoch: found.leader_epoch.into(),
+                })
             }
-            Question::DeleteRecords { before, .. } => {
+            ProbeRequest::DeleteRecords { before, .. } => {
                 let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: *before }];
                 let topics = vec![DeleteRecordsTopic { name: topic.into(), partitions }];
                 let request = DeleteRecordsRequest { topics, timeout_ms: milliseconds(CHANGE) };
                 let answer = self.ask_in(node, &request, i16::MAX, Some(CHANGE)).await?;
                 let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
-                to_answer(node, 0, found.map(|it| (it.error_code, Answer::Done)))
+                to_answer(node, 0, found.map(|it| (it.error_code, ProbeResponse::Done)))
             }
-            Question::AlterPartition { .. } => self.probe_alter(node, topic, question).await,
-            Question::Vote { from, epoch, last_epoch, end, pre } => {
+            ProbeRequest::AlterPartition { .. } => self.probe_alter(node, topic, question).await,
+            ProbeRequest::Vote { from, epoch, last_epoch, end, pre } => {
                 let part = vote::PartitionData {
                     partition_index: 0,
                     replica_epoch: short(*epoch)?,
@@ -186,15 +193,15 @@ impl Wire {
                 let request = VoteRequest { cluster_id: None, voter_id: self.broker_id(node)?, topics };
                 let answer = self.ask_controller(node, &request).await?;
                 let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
-                let vote = |granted| if granted { Answer::Granted } else { Answer::Denied };
+                let vote = |granted| if granted { ProbeResponse::Granted } else { ProbeResponse::Denied };
                 to_answer(node, answer.error_code, found.map(|it| (it.error_code, vote(it.vote_granted))))
             }
-            Question::QuorumFetch { reader, epoch, offset, last_epoch } => {
+            ProbeRequest::QuorumFetch { reader, epoch, offset, last_epoch } => {
                 let part = position(short(*epoch)?, *offset, short(*last_epoch)?);
                 let replica_id = self.broker_id(reader.unwrap_or(node))?;
                 fetched(&self.fetch_metadata(node, part, replica_id).await?, *offset, false)
             }
-            Question::BeginEpoch { from, epoch } => {
+            ProbeRequest::BeginEpoch { from, epoch } => {
                 let part = begin::PartitionData {
                     leader_id: self.id_or_stranger(*from),
                     leader_epoch: short(*epoch)?,
@@ -205,9 +212,9 @@ impl Wire {
                     BeginQuorumEpochRequest { voter_id: self.broker_id(node)?, topics, ..Default::default() };
                 let answer = self.ask_controller(node, &request).await?;
                 let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
-                to_answer(node, answer.error_code, found.map(|it| (it.error_code, Answer::Done)))
+                to_answer(node, answer.error_code, found.map(|it| (it.error_code, ProbeResponse::Done)))
             }
-            Question::EndEpoch { from, epoch } => {
+            ProbeRequest::EndEpoch { from, epoch } => {
                 let part = end_epoch::PartitionData {
                     leader_id: self.id_or_stranger(*from),
                     leader_epoch: short(*epoch)?,
@@ -217,7 +224,7 @@ impl Wire {
                 let request = EndQuorumEpochRequest { topics, ..Default::default() };
                 let answer = self.ask_controller(node, &request).await?;
                 let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
-                to_answer(node, answer.error_code, found.map(|it| (it.error_code, Answer::Done)))
+                to_answer(node, answer.error_code, found.map(|it| (it.error_code, ProbeResponse::Done)))
             }
         }
     }
@@ -289,8 +296,13 @@ impl Wire {
         self.fetch_once(node, Listener::Controller, (&METADATA_LOG, METADATA_TOPIC), part, replica).await
     }
 
-    async fn probe_alter(&mut self, node: Member, topic: &str, question: &Question) -> Result<Answer, Fault> {
-        let Question::AlterPartition { from, leader_epoch, partition_epoch, broker_epoch, isr, .. } =
+    async fn probe_alter(
+        &mut self,
+        node: Member,
+        topic: &str,
+        question: &ProbeRequest,
+    ) -> Result<ProbeResponse, Fault> {
+        let ProbeRequest::AlterPartition { from, leader_epoch, partition_epoch, broker_epoch, isr, .. } =
             question
         else {
             return Err(Fault::Broken(format!("{question} is not an AlterPartition")));
@@ -318,7 +330,7 @@ impl Wire {
         };
         let answer = self.ask_controller(node, &request).await?;
         let found = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
-        to_answer(node, answer.error_code, found.map(|it| (it.error_code, Answer::Done)))
+        to_answer(node, answer.error_code, found.map(|it| (it.error_code, ProbeResponse::Done)))
     }
 
     /// Looks up a landmark of a topic, or of the quorum's log.

@@ -10,7 +10,7 @@ use highwater_conformance::targets::cluster::application::Applications;
 use highwater_conformance::targets::cluster::{
     Acks, Clients, Clock, Election, Links, PartitionView, Partitions, Pauses, ReplicaView, Topic,
 };
-use highwater_conformance::targets::probe::{Answer, Landmark, Probes, Question};
+use highwater_conformance::targets::probe::{Landmark, ProbeRequest, ProbeResponse, Probes};
 use highwater_conformance::targets::voters::Voters;
 use highwater_conformance::targets::{Fault, Lifecycle, System};
 use tokio::runtime::{Builder, Runtime};
@@ -285,7 +285,7 @@ impl Clients for Cluster {
 }
 
 impl Probes for Cluster {
-    fn ask(&mut self, node: Member, question: &Question) -> Result<Answer, Fault> {
+    fn ask(&mut self, node: Member, question: &ProbeRequest) -> Result<ProbeResponse, Fault> {
         let topic = question.topic().map(|topic| self.real(topic)).unwrap_or_default();
         let answer = self.of_node(node, async |wire| wire.probe(node, &topic, question).await.map(Some))?;
         answer.ok_or_else(|| Fault::InDoubt(format!("{node} is not running")))

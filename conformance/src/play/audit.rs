@@ -4,20 +4,20 @@
 use super::invariant::Broken;
 use super::judge::Seen;
 use super::probe::probes;
-use super::{Act, Asked, End, Player};
+use super::{Act, End, Player, ProbeExchange};
 use crate::scenario::{Member, Role};
-use crate::targets::probe::{Answer, Question};
+use crate::targets::probe::{ProbeRequest, ProbeResponse};
 
-/// A request, the clause that governs it, and the expected response. `Answer::Records` matches any records.
-type Check = (Question, &'static str, Answer);
+/// A request, the clause that governs it, and the expected response. `ProbeResponse::Records` matches any records.
+type Check = (ProbeRequest, &'static str, ProbeResponse);
 
-fn refused(error: &str) -> Answer {
-    Answer::Refused { error: error.to_owned() }
+fn refused(error: &str) -> ProbeResponse {
+    ProbeResponse::Refused { error: error.to_owned() }
 }
 
 /// Builds fetches from a non-voter, so that they acknowledge nothing.
 fn fetches(state: &Seen, stranger: Member) -> Vec<Check> {
-    let fetch = |epoch: u64, offset: u64, last_epoch: u64| Question::QuorumFetch {
+    let fetch = |epoch: u64, offset: u64, last_epoch: u64| ProbeRequest::QuorumFetch {
         reader: Some(stranger),
         epoch: epoch as i64,
         offset: offset as i64,
@@ -34,8 +34,9 @@ fn fetches(state: &Seen, stranger: Member) -> Vec<Check> {
     for asked in (first..=state.epoch).rev().take(4) {
         let Some(last) = state.log.iter().rposition(|entry| entry.epoch <= asked) else { continue };
         let (epoch, end) = (state.log[last].epoch, state.log_start + last as u64 + 1);
-        let diverging = Answer::Diverging { epoch: epoch as i64, end: end as i64 };
-        let at_end = if epoch == asked { Answer::Records { values: Vec::new() } } else { diverging.clone() };
+        let diverging = ProbeResponse::Diverging { epoch: epoch as i64, end: end as i64 };
+        let at_end =
+            if epoch == asked { ProbeResponse::Records { values: Vec::new() } } else { diverging.clone() };
         checks.push((fetch(state.epoch, end, asked), "kraft/fetch/3", at_end));
         checks.push((fetch(state.epoch, end + 1, asked), "kraft/fetch/3", diverging));
     }
@@ -47,14 +48,14 @@ fn fetches(state: &Seen, stranger: Member) -> Vec<Check> {
 fn refusals(state: &Seen, rival: Member, taken: bool) -> Vec<Check> {
     let now = state.epoch as i64;
     let vote =
-        |epoch, last_epoch, end, pre| Question::Vote { from: Some(rival), epoch, last_epoch, end, pre };
+        |epoch, last_epoch, end, pre| ProbeRequest::Vote { from: Some(rival), epoch, last_epoch, end, pre };
     let long = state.log_end() as i64 + 1;
     let mut checks = Vec::new();
     if taken {
-        checks.push((vote(now, now - 1, long, false), "kraft/vote/1", Answer::Denied));
+        checks.push((vote(now, now - 1, long, false), "kraft/vote/1", ProbeResponse::Denied));
     }
     if state.role == Role::Leader {
-        checks.push((vote(now, now, long, true), "kraft/prevote/1", Answer::Denied));
+        checks.push((vote(now, now, long, true), "kraft/prevote/1", ProbeResponse::Denied));
     }
     if now > 1 {
         checks.push((vote(now - 1, now - 2, long, false), "kraft/vote/4", refused("FENCED_LEADER_EPOCH")));
@@ -62,9 +63,10 @@ fn refusals(state: &Seen, rival: Member, taken: bool) -> Vec<Check> {
     if let Some((last @ 1.., end)) = state.tail().map(|(last, end)| (last as i64, end as i64)) {
         let worse = [(last - 1, long), (last, end - 1)];
         for (last, end) in worse.into_iter().filter(|(last, end)| *last > 0 && *end > 0) {
-            checks.push((vote(now, last, end, true), "kraft/vote/2", Answer::Denied));
-            checks
-                .extend((last < now).then(|| (vote(now, last, end, false), "kraft/vote/2", Answer::Denied)));
+            checks.push((vote(now, last, end, true), "kraft/vote/2", ProbeResponse::Denied));
+            checks.extend(
+                (last < now).then(|| (vote(now, last, end, false), "kraft/vote/2", ProbeResponse::Denied)),
+            );
         }
     }
     checks
@@ -97,12 +99,12 @@ impl Player {
             for (question, invariant, right) in checks {
                 let answer = probes(self.acting())?.ask(node, &question)?;
                 let expected = match (&right, &answer) {
-                    (Answer::Records { .. }, Answer::Records { .. }) => continue,
+                    (ProbeResponse::Records { .. }, ProbeResponse::Records { .. }) => continue,
                     _ if right.is_met_by(&answer) => continue,
-                    (Answer::Records { .. }, _) => "records".to_owned(),
+                    (ProbeResponse::Records { .. }, _) => "records".to_owned(),
                     _ => right.to_string(),
                 };
-                let asked = Asked { node, question, answer };
+                let asked = ProbeExchange { node, question, answer };
                 let found = asked.finding();
                 self.acts.push(Act::Asked(asked));
                 return Err(Broken { invariant, found, expected }.into());

@@ -49,7 +49,7 @@ use serde::{Deserialize, Serialize};
 use crate::admission::{Cause, Event, Recorder};
 use crate::scenario::{About, Judge, Line, Member, Post, Scenario, Step};
 use crate::targets::design::Design;
-use crate::targets::probe::{Answer, Question};
+use crate::targets::probe::{ProbeRequest, ProbeResponse};
 use crate::targets::{Builder, Capability, Envelope, Extension, Fault, NodeView, Setup, System};
 pub(crate) use calibrate::calibrate;
 pub use improvise::{Improvised, Situation, improvise};
@@ -179,21 +179,25 @@ pub enum Act {
     /// An ensemble client changed znodes.
     Changed(ensemble::Changed),
     /// A probe was answered.
-    Asked(Asked),
+    Asked(ProbeExchange),
     /// In a run checked only by invariants, the step was impossible or went differently, for this reason.
     PassedOver(String),
 }
 
 /// A probe, with its terms resolved to numbers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Asked {
+pub struct ProbeExchange {
     /// The node that was probed.
     pub node: Member,
     /// The request.
-    pub question: Question,
+    pub question: ProbeRequest,
     /// The response.
-    pub answer: Answer,
+    pub answer: ProbeResponse,
 }
+
+// The former name.
+#[doc(hidden)]
+pub use ProbeExchange as Asked;
 
 /// The reason a step ended the run.
 enum End {

@@ -9,7 +9,7 @@ use super::ground::{Grounded, LOOK, met};
 use super::steps::wrong;
 use super::{End, unsupported};
 use crate::scenario::{Post, Step};
-use crate::targets::cluster::Letters;
+use crate::targets::cluster::HeldMessages;
 use crate::targets::{Capability, Fault};
 
 /// A player on a system whose messages can be held.
@@ -65,7 +65,7 @@ pub(super) trait Postal: Grounded {
         }
     }
 
-    fn letters(&mut self) -> Result<&mut dyn Letters, Fault> {
+    fn letters(&mut self) -> Result<&mut dyn HeldMessages, Fault> {
         self.ground().system.letters().ok_or_else(|| unsupported(Capability::LateMessages))
     }
 }

@@ -2,9 +2,9 @@
 
 use super::ground::not_yet;
 use super::steps::{down, wrong};
-use super::{Act, Asked, End, Player, unsupported};
-use crate::scenario::{Ask, Base, Forged, Kind, Member, Post, Sort, Term};
-use crate::targets::probe::{Answer, Probes, Question};
+use super::{Act, End, Player, ProbeExchange, unsupported};
+use crate::scenario::{Base, Forged, Kind, Member, Post, ProbeStep, Sort, Term};
+use crate::targets::probe::{ProbeRequest, ProbeResponse, Probes};
 use crate::targets::{Capability, Fault, System};
 
 /// What is expected of a term that has no value, or none yet.
@@ -19,8 +19,8 @@ pub(super) fn resolve(
     system: &mut dyn System,
     members: &[Member],
     node: Member,
-    ask: &Ask,
-) -> Result<(Question, Answer), End> {
+    ask: &ProbeStep,
+) -> Result<(ProbeRequest, ProbeResponse), End> {
     let other = members.iter().copied().find(|member| *member != node).unwrap_or(node);
     let mut number = |sort: Sort, of: Option<Member>, term: &Term| {
         let base = match term.landmark(sort, of).map_err(|why| not_yet(why, A_NUMBER))? {
@@ -37,7 +37,7 @@ pub(super) fn resolve(
     Ok((question, expected))
 }
 
-impl Asked {
+impl ProbeExchange {
     /// Describes the response as what was found.
     pub(super) fn finding(&self) -> String {
         format!("{}, which answers \"{}\" with: {}", self.node, self.question, self.answer)
@@ -45,7 +45,7 @@ impl Asked {
 }
 
 /// Describes what was found and what was expected.
-pub(super) fn mismatch(asked: &Asked, expected: &Answer, ask: &Ask) -> (String, String) {
+pub(super) fn mismatch(asked: &ProbeExchange, expected: &ProbeResponse, ask: &ProbeStep) -> (String, String) {
     let (expected, written) = (expected.to_string(), ask.answer.to_string());
     let meaning = if expected == written { String::new() } else { format!(", which is {written}") };
     (asked.finding(), format!("{expected}{meaning}"))
@@ -76,7 +76,7 @@ impl Player {
     }
 
     /// A quorum responds immediately, since nothing happens on its own.
-    pub(super) fn ask(&mut self, ask: &Ask) -> Result<(), End> {
+    pub(super) fn ask(&mut self, ask: &ProbeStep) -> Result<(), End> {
         let node = ask.node.member().ok_or_else(super::steps::of_clusters)?;
         if self.down.contains(&node) {
             return Err(down(node));
@@ -88,7 +88,7 @@ impl Player {
             })?;
         self.judge.blind = true;
         let answer = probes(self.acting())?.ask(node, &question)?;
-        let asked = Asked { node, question, answer };
+        let asked = ProbeExchange { node, question, answer };
         self.acts.push(Act::Asked(asked.clone()));
         if expected.is_met_by(&asked.answer) {
             return Ok(());

@@ -62,11 +62,11 @@ pub enum Deed {
     /// The client changes znodes.
     Change(Changes),
     /// The client's next message of a kind is held, along with everything that follows it in that direction.
-    Hold(Letter),
+    Hold(ClientMessage),
     /// The held message is delivered.
-    Deliver(Letter),
+    Deliver(ClientMessage),
     /// The held message is lost, along with the connection.
-    Drop(Letter),
+    Drop(ClientMessage),
 }
 
 /// The changes in one atomic request.
@@ -142,7 +142,8 @@ impl Change {
 /// A message between a client and the service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Letter {
+#[schemars(rename = "Letter")]
+pub struct ClientMessage {
     /// Its kind.
     pub kind: Call,
     /// The client.
@@ -265,7 +266,7 @@ pub enum Prospect {
     /// No candidate leads.
     NobodyLeads,
     /// A client's message is held.
-    Held(Letter),
+    Held(ClientMessage),
     /// Events from the last non-expectation step reached exactly these candidates.
     Woken(Vec<Client>),
     /// A znode has this data.

@@ -78,13 +78,17 @@ use serde::{Deserialize, Serialize};
 
 pub use application::{Action, Usage};
 pub use cluster::{Fate, OfTopic, Produce, Sight, Who};
-pub use ensemble::{Call, Change, Changes, Client, Deed, Letter, OfEnsemble, Prospect, Rumour, State};
+pub use ensemble::{Call, Change, Changes, Client, ClientMessage, Deed, OfEnsemble, Prospect, Rumour, State};
 pub use live::LiveStep;
 pub use member::Member;
 pub use post::{Kind, Post};
-pub use probe::{Ask, Base, Reckon, Sort, Term};
+pub use probe::{Base, ProbeStep, Reckon, Sort, Term};
 pub use text::{HEAD, ParseError, VERBS, parse, verbs};
 pub use voters::{VoterRequest, VoterStep};
+
+// The former names.
+#[doc(hidden)]
+pub use {ClientMessage as Letter, ProbeStep as Ask};
 
 use crate::targets::Extension;
 use crate::targets::cluster::{Election, Topic};
@@ -485,7 +489,7 @@ pub enum Step {
         refused: Option<String>,
     },
     /// Sends a crafted request to a node, which must give the specified response.
-    Ask(Box<Ask>),
+    Ask(Box<ProbeStep>),
     /// Answers a follower's in-flight fetch in its leader's name, with records that follow the end of its
     /// log. The leader never sees the fetch. Quorums only.
     Forge {

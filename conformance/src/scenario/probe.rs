@@ -11,18 +11,19 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Value, Who};
-use crate::targets::probe::{Answer, Landmark, Question};
+use crate::targets::probe::{Landmark, ProbeRequest, ProbeResponse};
 
 /// A request to a node, and the expected response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Ask {
+#[schemars(rename = "Ask")]
+pub struct ProbeStep {
     /// The node to ask.
     pub node: Who,
     /// The request.
-    pub question: Question<Term>,
+    pub question: ProbeRequest<Term>,
     /// The expected response.
-    pub answer: Answer<Term>,
+    pub answer: ProbeResponse<Term>,
 }
 
 /// A number that means the same on every system: a literal, or `current`, `of:VALUE`, `start` or `end`,
@@ -130,7 +131,7 @@ impl FromStr for Term {
     }
 }
 
-impl fmt::Display for Ask {
+impl fmt::Display for ProbeStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {} -> {}", self.node, self.question, self.answer)
     }
@@ -139,7 +140,7 @@ impl fmt::Display for Ask {
 /// Resolves the terms of a probe to numbers.
 pub type Reckon<'a, E> = &'a mut dyn FnMut(Sort, Option<super::Member>, &Term) -> Result<i64, E>;
 
-impl<N> Question<N> {
+impl<N> ProbeRequest<N> {
     /// The topic of the request, or `None` if it concerns the quorum's log.
     pub fn topic(&self) -> Option<&str> {
         match self {
@@ -157,18 +158,18 @@ impl<N> Question<N> {
     }
 }
 
-impl Question<Term> {
+impl ProbeRequest<Term> {
     /// Resolves all terms to numbers. `other` is the sender if the request names none.
     ///
     /// # Errors
     /// Any error from `reckon`.
-    pub fn resolve<E>(&self, other: super::Member, reckon: Reckon<'_, E>) -> Result<Question, E> {
+    pub fn resolve<E>(&self, other: super::Member, reckon: Reckon<'_, E>) -> Result<ProbeRequest, E> {
         use Sort::{BrokerEpoch, Epoch, Offset, PartitionEpoch};
         let mut maybe = |sort: Sort, of: Option<super::Member>, term: &Option<Term>| {
             term.as_ref().map(|term| reckon(sort, of, term)).transpose()
         };
         Ok(match self {
-            Self::Fetch { topic, reader, epoch, offset, last_epoch, broker_epoch } => Question::Fetch {
+            Self::Fetch { topic, reader, epoch, offset, last_epoch, broker_epoch } => ProbeRequest::Fetch {
                 topic: topic.clone(),
                 reader: *reader,
                 epoch: maybe(Epoch, None, epoch)?,
@@ -176,20 +177,20 @@ impl Question<Term> {
                 broker_epoch: maybe(BrokerEpoch, *reader, broker_epoch)?,
                 offset: reckon(Offset, None, offset)?,
             },
-            Self::EndOffset { topic, epoch, current } => Question::EndOffset {
+            Self::EndOffset { topic, epoch, current } => ProbeRequest::EndOffset {
                 topic: topic.clone(),
                 current: maybe(Epoch, None, current)?,
                 epoch: reckon(Epoch, None, epoch)?,
             },
             Self::ListOffsets { topic, at, epoch } => {
-                Question::ListOffsets { topic: topic.clone(), at: *at, epoch: maybe(Epoch, None, epoch)? }
+                ProbeRequest::ListOffsets { topic: topic.clone(), at: *at, epoch: maybe(Epoch, None, epoch)? }
             }
-            Self::Metadata { topic } => Question::Metadata { topic: topic.clone() },
+            Self::Metadata { topic } => ProbeRequest::Metadata { topic: topic.clone() },
             Self::DeleteRecords { topic, before } => {
-                Question::DeleteRecords { topic: topic.clone(), before: reckon(Offset, None, before)? }
+                ProbeRequest::DeleteRecords { topic: topic.clone(), before: reckon(Offset, None, before)? }
             }
             Self::AlterPartition { topic, from, leader_epoch, partition_epoch, broker_epoch, isr } => {
-                Question::AlterPartition {
+                ProbeRequest::AlterPartition {
                     topic: topic.clone(),
                     from: *from,
                     broker_epoch: maybe(BrokerEpoch, Some(*from), broker_epoch)?,
@@ -198,59 +199,61 @@ impl Question<Term> {
                     isr: isr.clone(),
                 }
             }
-            Self::Vote { from, epoch, last_epoch, end, pre } => Question::Vote {
+            Self::Vote { from, epoch, last_epoch, end, pre } => ProbeRequest::Vote {
                 from: from.or(Some(other)),
                 epoch: reckon(Epoch, None, epoch)?,
                 last_epoch: reckon(Epoch, None, last_epoch)?,
                 end: reckon(Offset, None, end)?,
                 pre: *pre,
             },
-            Self::QuorumFetch { reader, epoch, offset, last_epoch } => Question::QuorumFetch {
+            Self::QuorumFetch { reader, epoch, offset, last_epoch } => ProbeRequest::QuorumFetch {
                 reader: reader.or(Some(other)),
                 epoch: reckon(Epoch, None, epoch)?,
                 offset: reckon(Offset, None, offset)?,
                 last_epoch: reckon(Epoch, None, last_epoch)?,
             },
             Self::BeginEpoch { from, epoch } => {
-                Question::BeginEpoch { from: *from, epoch: reckon(Epoch, None, epoch)? }
+                ProbeRequest::BeginEpoch { from: *from, epoch: reckon(Epoch, None, epoch)? }
             }
             Self::EndEpoch { from, epoch } => {
-                Question::EndEpoch { from: *from, epoch: reckon(Epoch, None, epoch)? }
+                ProbeRequest::EndEpoch { from: *from, epoch: reckon(Epoch, None, epoch)? }
             }
         })
     }
 }
 
-impl Answer<Term> {
+impl ProbeResponse<Term> {
     /// Resolves all terms to numbers.
     ///
     /// # Errors
     /// Any error from `reckon`.
-    pub fn resolve<E>(&self, reckon: Reckon<'_, E>) -> Result<Answer, E> {
+    pub fn resolve<E>(&self, reckon: Reckon<'_, E>) -> Result<ProbeResponse, E> {
         use Sort::{Epoch, Offset};
         let mut number = |sort: Sort, term: &Term| reckon(sort, None, term);
         Ok(match self {
-            Self::Refused { error } => Answer::Refused { error: error.clone() },
-            Self::Records { values } => Answer::Records { values: values.clone() },
+            Self::Refused { error } => ProbeResponse::Refused { error: error.clone() },
+            Self::Records { values } => ProbeResponse::Records { values: values.clone() },
             Self::Diverging { epoch, end } => {
-                Answer::Diverging { epoch: number(Epoch, epoch)?, end: number(Offset, end)? }
+                ProbeResponse::Diverging { epoch: number(Epoch, epoch)?, end: number(Offset, end)? }
             }
-            Self::Snapshot => Answer::Snapshot,
+            Self::Snapshot => ProbeResponse::Snapshot,
             Self::EpochEnd { epoch, end } => {
-                Answer::EpochEnd { epoch: number(Epoch, epoch)?, end: number(Offset, end)? }
+                ProbeResponse::EpochEnd { epoch: number(Epoch, epoch)?, end: number(Offset, end)? }
             }
             Self::Offset { epoch, offset } => {
-                Answer::Offset { epoch: number(Epoch, epoch)?, offset: number(Offset, offset)? }
+                ProbeResponse::Offset { epoch: number(Epoch, epoch)?, offset: number(Offset, offset)? }
             }
-            Self::Leader { node, epoch } => Answer::Leader { node: *node, epoch: number(Epoch, epoch)? },
-            Self::Granted => Answer::Granted,
-            Self::Denied => Answer::Denied,
-            Self::Done => Answer::Done,
+            Self::Leader { node, epoch } => {
+                ProbeResponse::Leader { node: *node, epoch: number(Epoch, epoch)? }
+            }
+            Self::Granted => ProbeResponse::Granted,
+            Self::Denied => ProbeResponse::Denied,
+            Self::Done => ProbeResponse::Done,
         })
     }
 }
 
-impl Question<Term> {
+impl ProbeRequest<Term> {
     /// The named nodes that must belong to the cluster. Members of a requested ISR, candidates and claimed
     /// leaders need not.
     pub(super) fn members(&self) -> Vec<super::Member> {
@@ -262,7 +265,7 @@ impl Question<Term> {
     }
 }
 
-impl Ask {
+impl ProbeStep {
     /// Checks that each term is valid for its field.
     pub(super) fn check(&self) -> Result<(), String> {
         let mut sense = |sort: Sort, of: Option<super::Member>, term: &Term| {

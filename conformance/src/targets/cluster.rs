@@ -208,7 +208,7 @@ pub trait Pauses {
 /// whatever happens to its sender or the link, but a response is lost with the process that sent the request.
 /// Ensemble servers use connections, so later messages on the same connection wait too, and losing a message
 /// closes the connection.
-pub trait Letters {
+pub trait HeldMessages {
     /// Holds back the next matching message until it is delivered or lost.
     fn hold(&mut self, post: &Post) -> Result<(), Fault>;
 
@@ -225,3 +225,7 @@ pub trait Letters {
     /// Drops the oldest matching held message.
     fn lose(&mut self, post: &Post) -> Result<(), Fault>;
 }
+
+// The former name.
+#[doc(hidden)]
+pub use HeldMessages as Letters;

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::transition::{Peer, Transition};
 use super::Fault;
-use crate::scenario::{Change, Client, Letter, Member, Role, State, Value};
+use crate::scenario::{Change, Client, ClientMessage, Member, Role, State, Value};
 
 /// The state that a server reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -192,14 +192,14 @@ pub trait Lines {
     fn heal(&mut self, client: Client) -> Result<(), Fault>;
 
     /// Holds back the next matching message, and everything after it in that direction except pings.
-    fn hold(&mut self, letter: Letter) -> Result<(), Fault>;
+    fn hold(&mut self, letter: ClientMessage) -> Result<(), Fault>;
 
     /// Whether a matching message is held back.
-    fn is_held(&mut self, letter: Letter) -> Result<bool, Fault>;
+    fn is_held(&mut self, letter: ClientMessage) -> Result<bool, Fault>;
 
     /// Delivers the held messages.
-    fn deliver(&mut self, letter: Letter) -> Result<(), Fault>;
+    fn deliver(&mut self, letter: ClientMessage) -> Result<(), Fault>;
 
     /// Drops the held messages and their connection.
-    fn lose(&mut self, letter: Letter) -> Result<(), Fault>;
+    fn lose(&mut self, letter: ClientMessage) -> Result<(), Fault>;
 }

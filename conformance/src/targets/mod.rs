@@ -15,7 +15,7 @@
 //! | [`Events`] | the steps that nodes record themselves |
 //! | [`Probes`](probe::Probes) | send a crafted request to a node and get its response |
 //! | [`Servers`](ensemble::Servers), [`Sessions`](ensemble::Sessions), [`Candidates`](ensemble::Candidates), [`Lines`](ensemble::Lines) | for a coordination service |
-//! | [`Partitions`](cluster::Partitions), [`Clients`](cluster::Clients), [`Clock`](cluster::Clock), [`Links`](cluster::Links), [`Pauses`](cluster::Pauses), [`Letters`](cluster::Letters) | for a cluster of brokers |
+//! | [`Partitions`](cluster::Partitions), [`Clients`](cluster::Clients), [`Clock`](cluster::Clock), [`Links`](cluster::Links), [`Pauses`](cluster::Pauses), [`HeldMessages`](cluster::HeldMessages) | for a cluster of brokers |
 //!
 //! # Errors
 //! An error is **definite** ([`Fault::Refused`]) only if it is known that nothing happened. Otherwise it is
@@ -265,8 +265,8 @@ pub trait System {
         None
     }
 
-    /// See [`cluster::Letters`].
-    fn letters(&mut self) -> Option<&mut dyn cluster::Letters> {
+    /// See [`cluster::HeldMessages`].
+    fn letters(&mut self) -> Option<&mut dyn cluster::HeldMessages> {
         None
     }
 

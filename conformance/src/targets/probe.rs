@@ -29,7 +29,7 @@ use crate::scenario::{Member, Value};
     bound(deserialize = "N: Deserialize<'de>")
 )]
 #[schemars(rename = "Question")]
-pub enum Question<N = i64> {
+pub enum ProbeRequest<N = i64> {
     /// Fetch from partition 0, without waiting.
     Fetch {
         /// The topic.
@@ -158,7 +158,7 @@ pub enum Edge {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "is", rename_all = "kebab-case", deny_unknown_fields)]
 #[schemars(rename = "Answer")]
-pub enum Answer<N = i64> {
+pub enum ProbeResponse<N = i64> {
     /// An error.
     Refused {
         /// The Kafka error name.
@@ -211,7 +211,11 @@ pub enum Answer<N = i64> {
     Done,
 }
 
-impl Question {
+// The former names.
+#[doc(hidden)]
+pub use {ProbeRequest as Question, ProbeResponse as Answer};
+
+impl ProbeRequest {
     /// The node in whose name the request is sent, if it names one.
     pub fn sender(&self) -> Option<Member> {
         match self {
@@ -228,7 +232,7 @@ impl Question {
     }
 }
 
-impl Answer {
+impl ProbeResponse {
     /// Whether `found` satisfies this expected response.
     pub fn is_met_by(&self, found: &Self) -> bool {
         match (self, found) {
@@ -282,7 +286,7 @@ pub enum Landmark {
 pub trait Probes {
     /// Sends a request to a node once and returns its response. Fails with [`Fault::InDoubt`] if there is
     /// none.
-    fn ask(&mut self, node: Member, question: &Question) -> Result<Answer, Fault>;
+    fn ask(&mut self, node: Member, question: &ProbeRequest) -> Result<ProbeResponse, Fault>;
 
     /// Looks up a landmark of a topic, or of the quorum's log, on a node. Returns `None` if it does not
     /// exist, or not yet.
@@ -304,7 +308,7 @@ pub trait Forgeries {
 
 // ---- canonical text form ----
 
-impl<N: fmt::Display> fmt::Display for Question<N> {
+impl<N: fmt::Display> fmt::Display for ProbeRequest<N> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Fetch { topic, reader, epoch, offset, last_epoch, broker_epoch } => {
@@ -356,7 +360,7 @@ fn maybe(f: &mut fmt::Formatter<'_>, key: &str, value: Option<&impl fmt::Display
     value.map_or(Ok(()), |value| write!(f, " {key}={value}"))
 }
 
-impl<N: fmt::Display> fmt::Display for Answer<N> {
+impl<N: fmt::Display> fmt::Display for ProbeResponse<N> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Refused { error } => write!(f, "{error}"),
@@ -379,8 +383,8 @@ impl<N: fmt::Display> fmt::Display for Answer<N> {
 mod tests {
     use super::*;
 
-    fn records(values: &[&str]) -> Answer {
-        Answer::Records { values: values.iter().map(|value| (*value).to_owned()).collect() }
+    fn records(values: &[&str]) -> ProbeResponse {
+        ProbeResponse::Records { values: values.iter().map(|value| (*value).to_owned()).collect() }
     }
 
     #[test]
@@ -390,14 +394,14 @@ mod tests {
         assert!(!records(&["a"]).is_met_by(&records(&[])));
         assert!(records(&[]).is_met_by(&records(&[])));
         assert!(!records(&[]).is_met_by(&records(&["a"])), "nothing is nothing");
-        assert!(!records(&[]).is_met_by(&Answer::Diverging { epoch: 0, end: 0 }));
+        assert!(!records(&[]).is_met_by(&ProbeResponse::Diverging { epoch: 0, end: 0 }));
     }
 
     #[test]
     fn only_who_is_not_what_it_is_asked_as_is_asked_again() {
-        let refused = |error: &str| Answer::Refused { error: error.to_owned() };
+        let refused = |error: &str| ProbeResponse::Refused { error: error.to_owned() };
         assert!(refused("NOT_LEADER_OR_FOLLOWER").passes());
         assert!(!refused("FENCED_LEADER_EPOCH").passes());
-        assert!(!Answer::Denied.passes());
+        assert!(!ProbeResponse::Denied.passes());
     }
 }

@@ -141,7 +141,7 @@ impl Shared {
 
 /// The pending response to a request.
 #[derive(Debug)]
-pub struct Answer<R> {
+pub struct PendingResponse<R> {
     api: &'static str,
     version: i16,
     receiver: oneshot::Receiver<Bytes>,
@@ -149,6 +149,10 @@ pub struct Answer<R> {
     line: Arc<Line>,
     request: PhantomData<fn() -> R>,
 }
+
+// The former name.
+#[doc(hidden)]
+pub use PendingResponse as Answer;
 
 impl Connection {
     /// Connects to `place` (`host:port`) and negotiates API versions.
@@ -187,7 +191,7 @@ impl Connection {
         let line = start(place, config, stream);
         let request = api_versions();
         let ask = async |version: i16| {
-            let answer: Answer<ApiVersionsRequest> =
+            let answer: PendingResponse<ApiVersionsRequest> =
                 line.submit(&request, version).await.map_err(|error| error.to_string())?;
             answer.frame().await.map_err(|error| error.to_string())
         };
@@ -267,7 +271,11 @@ impl Connection {
     ///
     /// # Errors
     /// [`ClientError::Unsent`].
-    pub async fn submit<R: Request>(&self, request: &R, version: i16) -> Result<Answer<R>, ClientError> {
+    pub async fn submit<R: Request>(
+        &self,
+        request: &R,
+        version: i16,
+    ) -> Result<PendingResponse<R>, ClientError> {
         self.line.submit(request, version).await
     }
 
@@ -335,11 +343,11 @@ impl Line {
         self: &Arc<Self>,
         request: &R,
         version: i16,
-    ) -> Result<Answer<R>, ClientError> {
+    ) -> Result<PendingResponse<R>, ClientError> {
         let (reply, receiver) = oneshot::channel();
         let state = Arc::new(AtomicU8::new(state::QUEUED));
         self.enqueue(request, version, &state, Some(reply), None).await?;
-        Ok(Answer {
+        Ok(PendingResponse {
             api: R::API.name(),
             version,
             receiver,
@@ -388,7 +396,7 @@ impl Line {
     }
 }
 
-impl<R: Request> Answer<R> {
+impl<R: Request> PendingResponse<R> {
     /// Waits for the response, up to the connection's request timeout.
     ///
     /// # Errors

@@ -11,7 +11,7 @@ mod machine;
 use std::hint::black_box;
 use std::time::Duration;
 
-use highwater_core::coordination::{Asked, Client, Database, Loader, Proposer, Settings};
+use highwater_core::coordination::{Client, Database, IncomingRequest, Loader, Proposer, Settings};
 use highwater_core::{Dice, Instant, ServerId, Zxid};
 use highwater_jute::request::{
     CreateRequest, CreateSessionRequest, DeleteRequest, ReadRequest, SetDataRequest,
@@ -35,7 +35,7 @@ impl Leader {
 
     fn write(&mut self, session: i64, request: Request) {
         self.zxid.counter += 1;
-        let asked = Asked { session, cxid: 0, via: ServerId(1), identities: &[], request };
+        let asked = IncomingRequest { session, cxid: 0, via: ServerId(1), identities: &[], request };
         let transaction = self.proposer.prepare(&self.database, asked, self.zxid, 0, self.now);
         self.database.apply(transaction).expect("a write that is granted");
     }

@@ -24,7 +24,7 @@ use highwater_core::partition::PartitionState;
 use highwater_core::{NO_EPOCH, NodeId};
 use highwater_log::disk::Disk;
 
-use crate::message::{ReplicaFetch, Told, ToldBrokers, ToldTopic};
+use crate::message::{LiveBrokers, MetadataUpdate, ReplicaFetch, TopicUpdate};
 use crate::node::Node;
 use crate::ports::Fatal;
 
@@ -34,7 +34,7 @@ pub const ELECTED: NodeId = NodeId(-1);
 
 impl<D: Disk> Node<D> {
     /// Applies a controller's update.
-    pub(crate) fn take_told(&mut self, told: &Told) -> Result<(), Fatal> {
+    pub(crate) fn take_told(&mut self, told: &MetadataUpdate) -> Result<(), Fatal> {
         if !self.config.zookeeper {
             return Err(Fatal::new(
                 "the driver supplied metadata",
@@ -96,7 +96,7 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    fn learn_topic(&mut self, told: &ToldTopic) -> Result<(), Fatal> {
+    fn learn_topic(&mut self, told: &TopicUpdate) -> Result<(), Fatal> {
         if self.metadata.image.topic(told.id).is_none() {
             // An earlier topic with this name was deleted without this node being told.
             if let Some(topic) = self.metadata.image.topic_id(&told.name) {
@@ -139,7 +139,7 @@ pub(crate) fn of_stranger(fetch: &mut ReplicaFetch) {
 }
 
 /// The records that add, update and remove brokers.
-fn changed_brokers(image: &Image, told: &ToldBrokers, me: NodeId) -> Vec<MetadataRecord> {
+fn changed_brokers(image: &Image, told: &LiveBrokers, me: NodeId) -> Vec<MetadataRecord> {
     let mut records: Vec<MetadataRecord> = Vec::new();
     for (&broker, known) in image.brokers() {
         if !told.alive.contains_key(&broker) {
@@ -171,7 +171,7 @@ fn changed_brokers(image: &Image, told: &ToldBrokers, me: NodeId) -> Vec<Metadat
     records
 }
 
-fn partition(topic: &ToldTopic, partition: i32, state: &PartitionState) -> PartitionRecord {
+fn partition(topic: &TopicUpdate, partition: i32, state: &PartitionState) -> PartitionRecord {
     PartitionRecord {
         partition,
         topic: topic.id,

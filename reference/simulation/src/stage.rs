@@ -24,7 +24,11 @@ use crate::run::without_panic;
 use crate::scenario::{Fault, SCENARIO_VERSION, Scenario, Script, Shape, Tail, Timing};
 use crate::violation::Check;
 use crate::world::World;
-pub use crate::world::{Delivery, Letter, Moment, Monitor, Snapshot};
+pub use crate::world::{Delivery, MessageKind, Moment, Monitor, Snapshot};
+
+// The former name.
+#[doc(hidden)]
+pub use MessageKind as Letter;
 
 /// The downtime of a node that must not restart by itself.
 const NEVER_US: u64 = 1 << 60;

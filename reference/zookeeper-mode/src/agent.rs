@@ -9,12 +9,12 @@ use highwater_core::controller::{
 };
 use highwater_core::{Dice, Instant, NodeId, Token, Uuid};
 use highwater_node::NodeConfig;
-use highwater_node::message::Told;
+use highwater_node::message::MetadataUpdate;
 use highwater_wire::{ErrorCode, Str};
 
 use crate::elected::{Elected, not_controller};
 use crate::member::{self, Look, Seat};
-use crate::message::{Answer, Ask, Effect, Input, Node, Order, StillLed, Watched};
+use crate::message::{Effect, Input, Node, Order, StillLed, Watched, ZkRequest, ZkResponse};
 use crate::rules::Rules;
 use crate::subject::Subject;
 use crate::tree;
@@ -52,7 +52,7 @@ impl Out {
     }
 
     /// Sends a request to ZooKeeper. Returns the number that the response will carry.
-    pub(crate) fn ask(&mut self, ask: Ask) -> u64 {
+    pub(crate) fn ask(&mut self, ask: ZkRequest) -> u64 {
         self.number += 1;
         self.push(Effect::Ask { number: self.number, ask });
         self.number
@@ -197,7 +197,7 @@ impl Agent {
     fn begin(&mut self, session: i64) {
         self.expire();
         self.session = Some(session);
-        self.ask(Ask::Children(tree::CONFIG_CHANGES.to_owned()), Purpose::Notices);
+        self.ask(ZkRequest::Children(tree::CONFIG_CHANGES.to_owned()), Purpose::Notices);
         [ConfigKey::TOPIC, ConfigKey::BROKER].into_iter().for_each(|kind| self.read_all_configs(kind));
     }
 
@@ -224,7 +224,7 @@ impl Agent {
 
     // ---- ZooKeeper ----
 
-    fn ask(&mut self, ask: Ask, purpose: Purpose) -> u64 {
+    fn ask(&mut self, ask: ZkRequest, purpose: Purpose) -> u64 {
         let number = self.out.ask(ask);
         self.asked.insert(number, purpose);
         number
@@ -234,7 +234,7 @@ impl Agent {
         self.config.node.timestamp_ms(self.now)
     }
 
-    fn answered(&mut self, number: u64, answer: Answer) {
+    fn answered(&mut self, number: u64, answer: ZkResponse) {
         let Some(session) = self.session else { return };
         let Some(purpose) = self.asked.remove(&number) else {
             if let Some(elected) = &mut self.elected
@@ -250,11 +250,11 @@ impl Agent {
         match purpose {
             Purpose::Register(token) => {
                 // Whatever the result, what counts is who owns the znode.
-                self.ask(Ask::Get(vec![tree::broker(id)]), Purpose::SeeRegistration(token));
+                self.ask(ZkRequest::Get(vec![tree::broker(id)]), Purpose::SeeRegistration(token));
             }
             Purpose::SeeRegistration(token) => {
                 let registered = match &answer {
-                    Answer::Nodes(nodes) => {
+                    ZkResponse::Nodes(nodes) => {
                         let node = nodes.first().and_then(Option::as_ref);
                         member::registered(self.rules, id, session, node)
                     }
@@ -267,7 +267,7 @@ impl Agent {
             Purpose::SeeController => self.see_controller(session, &answer),
             Purpose::AllConfigs(kind) => {
                 // Retry on failure, because all orders wait for this read.
-                let Answer::Children(nodes) = answer else { return self.read_all_configs(kind) };
+                let ZkResponse::Children(nodes) = answer else { return self.read_all_configs(kind) };
                 let configs = nodes.into_iter().map(|(name, node)| {
                     let name = if kind == ConfigKey::TOPIC { &name } else { tree::configured_broker(&name) };
                     (ConfigKey { kind, name: name.to_owned() }, Some(node))
@@ -276,7 +276,7 @@ impl Agent {
             }
             Purpose::Notices => self.take_notices(answer),
             Purpose::Configs(keys) => match answer {
-                Answer::Nodes(nodes) => self.tell_configs(keys.into_iter().zip(nodes).collect()),
+                ZkResponse::Nodes(nodes) => self.tell_configs(keys.into_iter().zip(nodes).collect()),
                 _ => {
                     let again = self.read_configs(keys);
                     self.unread_configs.extend(blocks_orders.then_some(again));
@@ -292,7 +292,7 @@ impl Agent {
         match watched {
             Watched::Controller => self.look_at_controller(),
             Watched::Configs => {
-                self.ask(Ask::Children(tree::CONFIG_CHANGES.to_owned()), Purpose::Notices);
+                self.ask(ZkRequest::Children(tree::CONFIG_CHANGES.to_owned()), Purpose::Notices);
             }
             _ => {}
         }
@@ -309,7 +309,7 @@ impl Agent {
         }
     }
 
-    fn see_controller(&mut self, session: i64, answer: &Answer) {
+    fn see_controller(&mut self, session: i64, answer: &ZkResponse) {
         let id = self.config.node.node_id;
         match member::looked(self.rules, id, session, self.timestamp_ms(), answer) {
             Ok(Look::Won(win)) => {
@@ -325,7 +325,7 @@ impl Agent {
             }
             Ok(Look::Try(ops)) => {
                 self.resign();
-                self.ask(Ask::Write(vec![ops]), Purpose::Race);
+                self.ask(ZkRequest::Write(vec![ops]), Purpose::Race);
             }
             Err(why) => {
                 self.out.report(format!("looking for the controller: {why}"));
@@ -460,7 +460,7 @@ impl Agent {
     /// Reads all configuration of one kind. Orders wait for the response.
     fn read_all_configs(&mut self, kind: i8) {
         let path = if kind == ConfigKey::TOPIC { tree::TOPIC_CONFIGS } else { tree::BROKER_CONFIGS };
-        let number = self.ask(Ask::Children(path.to_owned()), Purpose::AllConfigs(kind));
+        let number = self.ask(ZkRequest::Children(path.to_owned()), Purpose::AllConfigs(kind));
         self.unread_configs.insert(number);
     }
 
@@ -470,7 +470,7 @@ impl Agent {
             _ => tree::broker_config(&key.name),
         };
         let paths = keys.iter().map(path).collect();
-        self.ask(Ask::Get(paths), Purpose::Configs(keys))
+        self.ask(ZkRequest::Get(paths), Purpose::Configs(keys))
     }
 
     fn tell_configs(&mut self, found: Vec<(ConfigKey, Option<Node>)>) {
@@ -489,13 +489,13 @@ impl Agent {
             configs.push((key, values));
         }
         if !configs.is_empty() {
-            self.out.push(Effect::Tell(Told { configs, ..Told::default() }));
+            self.out.push(Effect::Tell(MetadataUpdate { configs, ..MetadataUpdate::default() }));
         }
     }
 
     /// Reads the configuration that changed since the last notification processed.
-    fn take_notices(&mut self, answer: Answer) {
-        let Answer::Children(mut notices) = answer else { return };
+    fn take_notices(&mut self, answer: ZkResponse) {
+        let ZkResponse::Children(mut notices) = answer else { return };
         notices.sort_by(|one, other| one.0.cmp(&other.0));
         let last = notices.last().map(|(name, _)| name.clone());
         // The initial load covers changes from before this session.

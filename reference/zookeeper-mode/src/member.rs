@@ -14,7 +14,7 @@
 use highwater_core::NodeId;
 use highwater_core::controller::ControllerError;
 
-use crate::message::{Answer, Ask, Mode, Node, Op};
+use crate::message::{Mode, Node, Op, ZkRequest, ZkResponse};
 use crate::rules::{NodeOwner, Reelection, Rules};
 use crate::tree;
 
@@ -52,9 +52,9 @@ pub(crate) enum Look {
 }
 
 /// The transaction that registers a broker.
-pub(crate) fn register(id: NodeId, broker: &tree::Broker, timestamp_ms: i64) -> Ask {
+pub(crate) fn register(id: NodeId, broker: &tree::Broker, timestamp_ms: i64) -> ZkRequest {
     let data = tree::encode_broker(broker, timestamp_ms);
-    Ask::Write(vec![vec![Op::Create { path: tree::broker(id), data, mode: Mode::Ephemeral }]])
+    ZkRequest::Write(vec![vec![Op::Create { path: tree::broker(id), data, mode: Mode::Ephemeral }]])
 }
 
 /// Checks that the broker's znode is its own registration. Returns the broker epoch.
@@ -81,8 +81,8 @@ pub(crate) fn registered(
 }
 
 /// The read that decides the race.
-pub(crate) fn look() -> Ask {
-    Ask::Get(vec![tree::CONTROLLER.to_owned(), tree::CONTROLLER_EPOCH.to_owned()])
+pub(crate) fn look() -> ZkRequest {
+    ZkRequest::Get(vec![tree::CONTROLLER.to_owned(), tree::CONTROLLER_EPOCH.to_owned()])
 }
 
 /// Decides the next step from `/controller` and `/controller_epoch`.
@@ -94,9 +94,9 @@ pub(crate) fn looked(
     me: NodeId,
     session: i64,
     timestamp_ms: i64,
-    answer: &Answer,
+    answer: &ZkResponse,
 ) -> Result<Look, String> {
-    let Answer::Nodes(nodes) = answer else { return Err(format!("an unexpected response: {answer:?}")) };
+    let ZkResponse::Nodes(nodes) = answer else { return Err(format!("an unexpected response: {answer:?}")) };
     let [seat, epoch] = &nodes[..] else { return Err(format!("an unexpected response: {answer:?}")) };
     let found = match epoch {
         Some(node) => {

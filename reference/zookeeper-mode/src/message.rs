@@ -2,7 +2,7 @@
 
 use highwater_core::controller::{ControllerRequest, ControllerResponse};
 use highwater_core::{NodeId, Token};
-use highwater_node::message::Told;
+use highwater_node::message::MetadataUpdate;
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::{LeaderAndIsrRequest, StopReplicaRequest, UpdateMetadataRequest};
 
@@ -57,20 +57,20 @@ pub enum Op {
 
 /// A request to ZooKeeper.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Ask {
-    /// Reads these znodes. The response is [`Answer::Nodes`].
+pub enum ZkRequest {
+    /// Reads these znodes. The response is [`ZkResponse::Nodes`].
     Get(Vec<String>),
-    /// Lists the names of this znode's children. The response is [`Answer::Names`].
+    /// Lists the names of this znode's children. The response is [`ZkResponse::Names`].
     Names(String),
-    /// Reads this znode's children. The response is [`Answer::Children`].
+    /// Reads this znode's children. The response is [`ZkResponse::Children`].
     Children(String),
-    /// Pipelined transactions, each of them atomic. The response is [`Answer::Written`] if all succeed.
+    /// Pipelined transactions, each of them atomic. The response is [`ZkResponse::Written`] if all succeed.
     Write(Vec<Vec<Op>>),
 }
 
-/// ZooKeeper's response to an [`Ask`].
+/// ZooKeeper's response to a [`ZkRequest`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum ZkResponse {
     /// The znodes in request order, with `None` for those that do not exist.
     Nodes(Vec<Option<Node>>),
     /// The names. Empty if the znode does not exist.
@@ -90,6 +90,10 @@ pub enum Answer {
     /// The connection was lost, so the outcome is unknown.
     Lost,
 }
+
+// The former names.
+#[doc(hidden)]
+pub use {ZkRequest as Ask, ZkResponse as Answer};
 
 /// The paths that the driver watches while it has a session. It sends [`Input::Changed`] at the start of the
 /// session and after each change, in both cases after setting the watch for the next change.
@@ -144,7 +148,7 @@ pub enum Input {
         /// The number of the request.
         number: u64,
         /// The response.
-        answer: Answer,
+        answer: ZkResponse,
     },
     /// A watched path may have changed.
     Changed(Watched),
@@ -191,10 +195,10 @@ pub enum Effect {
         /// Returned with the response.
         number: u64,
         /// The request.
-        ask: Ask,
+        ask: ZkRequest,
     },
     /// Pass metadata to this broker's node.
-    Tell(Told),
+    Tell(MetadataUpdate),
     /// Respond to [`Input::OfNode`] or [`Input::OfOthers`].
     Reply {
         /// The request's token.

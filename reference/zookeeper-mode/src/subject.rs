@@ -6,7 +6,7 @@ use highwater_core::collect::CollectTree;
 use highwater_core::controller::Endpoint;
 use highwater_core::partition::{LeaderRecovery, PartitionState};
 use highwater_core::{NodeId, Uuid};
-use highwater_node::message::{Told, ToldBrokers, ToldTopic};
+use highwater_node::message::{LiveBrokers, MetadataUpdate, TopicUpdate};
 use highwater_wire::messages::{
     LeaderAndIsrRequest, StopReplicaRequest, UpdateMetadataRequest, leader_and_isr, update_metadata,
 };
@@ -36,7 +36,7 @@ impl Subject {
         rules: Rules,
         registered: Option<i64>,
         order: &Order,
-    ) -> Result<Told, ErrorCode> {
+    ) -> Result<MetadataUpdate, ErrorCode> {
         let (epoch, broker_epoch) = match order {
             Order::LeaderAndIsr(request) => (request.controller_epoch, request.broker_epoch),
             Order::UpdateMetadata(request) => (request.controller_epoch, request.broker_epoch),
@@ -68,14 +68,14 @@ fn leader(id: i32) -> Option<NodeId> {
 }
 
 /// Topics had no ids before 2.8. A controller assigns one before it sends a topic to brokers (KIP-516).
-fn topic(name: &Str, id: Uuid, partitions: Vec<(i32, PartitionState)>) -> Result<ToldTopic, ErrorCode> {
+fn topic(name: &Str, id: Uuid, partitions: Vec<(i32, PartitionState)>) -> Result<TopicUpdate, ErrorCode> {
     if id == Uuid::ZERO {
         return Err(ErrorCode::INVALID_REQUEST);
     }
-    Ok(ToldTopic { name: name.to_string(), id, partitions })
+    Ok(TopicUpdate { name: name.to_string(), id, partitions })
 }
 
-fn leader_and_isr(request: &LeaderAndIsrRequest) -> Result<Told, ErrorCode> {
+fn leader_and_isr(request: &LeaderAndIsrRequest) -> Result<MetadataUpdate, ErrorCode> {
     if !request.ungrouped_partition_states.is_empty() {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
@@ -100,10 +100,17 @@ fn leader_and_isr(request: &LeaderAndIsrRequest) -> Result<Told, ErrorCode> {
         let partitions = told.partition_states.iter().map(state).collect();
         topics.push(topic(&told.topic_name, told.topic_id, partitions)?);
     }
-    Ok(Told { controller: Some(NodeId(request.controller_id)), topics, ..Told::default() })
+    Ok(MetadataUpdate {
+        controller: Some(NodeId(request.controller_id)),
+        topics,
+        ..MetadataUpdate::default()
+    })
 }
 
-fn update_metadata(request: &UpdateMetadataRequest, registered: Option<i64>) -> Result<Told, ErrorCode> {
+fn update_metadata(
+    request: &UpdateMetadataRequest,
+    registered: Option<i64>,
+) -> Result<MetadataUpdate, ErrorCode> {
     if !request.ungrouped_partition_states.is_empty() {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
@@ -147,9 +154,9 @@ fn update_metadata(request: &UpdateMetadataRequest, registered: Option<i64>) -> 
         -1 => registered.unwrap_or(-1),
         epoch => epoch,
     };
-    Ok(Told {
+    Ok(MetadataUpdate {
         controller: Some(NodeId(request.controller_id)),
-        brokers: Some(ToldBrokers { own_epoch, alive }),
+        brokers: Some(LiveBrokers { own_epoch, alive }),
         topics,
         removed,
         configs: Vec::new(),
@@ -160,6 +167,6 @@ fn update_metadata(request: &UpdateMetadataRequest, registered: Option<i64>) -> 
 /// A replica is deleted because its topic was deleted or it was moved, and UpdateMetadata reports both. A
 /// replica is merely stopped when its broker is about to shut down. So only deleted topics are left to
 /// handle.
-fn stop_replica(request: &StopReplicaRequest) -> Told {
-    Told { controller: Some(NodeId(request.controller_id)), ..Told::default() }
+fn stop_replica(request: &StopReplicaRequest) -> MetadataUpdate {
+    MetadataUpdate { controller: Some(NodeId(request.controller_id)), ..MetadataUpdate::default() }
 }

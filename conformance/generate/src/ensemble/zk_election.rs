@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use highwater_conformance::explore::ensemble::clients::Candidates;
-use highwater_conformance::scenario::{Call, Client, Deed, Letter, Step, Who};
+use highwater_conformance::scenario::{Call, Client, ClientMessage, Deed, Step, Who};
 use highwater_conformance::targets::ensemble::Standing;
 use highwater_model::family::Family;
 use highwater_model::zk_election::{
@@ -74,7 +74,7 @@ impl Election {
     /// Returns the steps that can be applied to a candidate, each with its model actions.
     fn choices(&self, from: &Staged, client: u8) -> Vec<(Step, Vec<Action>)> {
         let (name, phase) = (Client(client + 1), from.model.clients[usize::from(client)].phase);
-        let (node, letter) = (Who::Client(name), |kind| Letter { kind, client: name });
+        let (node, letter) = (Who::Client(name), |kind| ClientMessage { kind, client: name });
         let (may_stall, has_room) =
             (self.stalls && from.stalled.is_none(), usize::from(from.model.created) + 1 < OFFERS_MAX);
         let own_stall = from.stalled.filter(|(stalled, _)| *stalled == client).map(|(_, kind)| kind);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use highwater_conformance::scenario::{Change, Client as Name, Letter, Member};
+use highwater_conformance::scenario::{Change, Client as Name, ClientMessage, Member};
 use highwater_conformance::targets::cluster::{Clock, Links, Pauses};
 use highwater_conformance::targets::ensemble::{
     Belief, Candidates, Lines, ServerView, Servers, Sessions, Standing, Znode,
@@ -284,22 +284,22 @@ impl Lines for Ensemble {
         Ok(())
     }
 
-    fn hold(&mut self, letter: Letter) -> Result<(), Fault> {
+    fn hold(&mut self, letter: ClientMessage) -> Result<(), Fault> {
         self.client(letter.client)?.line.state.send_modify(|state| state.holding.push(letter.kind));
         Ok(())
     }
 
-    fn is_held(&mut self, letter: Letter) -> Result<bool, Fault> {
+    fn is_held(&mut self, letter: ClientMessage) -> Result<bool, Fault> {
         let client = self.clients.get(&letter.client);
         Ok(client.is_some_and(|client| client.line.state.borrow().held.contains(&letter.kind)))
     }
 
-    fn deliver(&mut self, letter: Letter) -> Result<(), Fault> {
+    fn deliver(&mut self, letter: ClientMessage) -> Result<(), Fault> {
         self.client(letter.client)?.line.state.send_modify(|state| state.release(letter.kind, false));
         Ok(())
     }
 
-    fn lose(&mut self, letter: Letter) -> Result<(), Fault> {
+    fn lose(&mut self, letter: ClientMessage) -> Result<(), Fault> {
         self.client(letter.client)?.line.state.send_modify(|state| state.release(letter.kind, true));
         Ok(())
     }

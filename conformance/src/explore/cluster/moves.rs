@@ -7,9 +7,9 @@ use super::class::Role;
 use super::steps::{cut, elect, produce};
 use super::topic::TopicState;
 use crate::scenario::shorthand::{isolate, revive};
-use crate::scenario::{Ask, Base, Kind, Member, Post, Step, Term, Who};
+use crate::scenario::{Base, Kind, Member, Post, ProbeStep, Step, Term, Who};
 use crate::targets::cluster::{Acks, Election, Topic};
-use crate::targets::probe::{Answer, Question};
+use crate::targets::probe::{ProbeRequest, ProbeResponse};
 
 /// The steps that the exhaustive search tries.
 pub(super) fn basic(at: &TopicState<'_>) -> Vec<Step> {
@@ -245,8 +245,8 @@ impl Moves<'_> {
             _ => {
                 let node = if self.rng.u8(..6) == 0 { self.running() } else { self.leader() }?;
                 let before = Term { base: Base::End, plus: -self.rng.i64(0..=1) };
-                let question = Question::DeleteRecords { topic, before };
-                Step::Ask(Box::new(Ask { node: node.into(), question, answer: Answer::Done }))
+                let question = ProbeRequest::DeleteRecords { topic, before };
+                Step::Ask(Box::new(ProbeStep { node: node.into(), question, answer: ProbeResponse::Done }))
             }
         }])
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::class::{Role, Standing};
-use crate::play::cluster::{Observed, Said, View};
+use crate::play::cluster::{Observed, PartitionReport, View};
 use crate::scenario::{Member, Post, Scenario};
 use crate::targets::cluster::{PartitionView, Topic};
 
@@ -17,7 +17,7 @@ pub(super) struct TopicState<'a> {
     /// The newest partition state known to any running node.
     pub(super) newest: PartitionView,
     pub(super) min_isr: usize,
-    said: &'a BTreeMap<Member, Said>,
+    said: &'a BTreeMap<Member, PartitionReport>,
 }
 
 impl<'a> TopicState<'a> {

@@ -9,14 +9,14 @@ use std::collections::BTreeMap;
 
 use fastrand::Rng;
 
-use super::{Player, Said};
+use super::{PartitionReport, Player};
 use crate::play::invariant::Broken;
 use crate::play::probe::probes;
-use crate::play::{Act, Asked, End};
+use crate::play::{Act, End, ProbeExchange};
 use crate::scenario::Member;
 use crate::targets::Fault;
 use crate::targets::cluster::PartitionView;
-use crate::targets::probe::{Answer, Edge, Landmark, Question};
+use crate::targets::probe::{Edge, Landmark, ProbeRequest, ProbeResponse};
 
 /// No schedule gets this many epochs ahead.
 const FAR_AHEAD: i64 = 100_000;
@@ -27,7 +27,7 @@ const PROBES: usize = 3;
 #[derive(Default)]
 pub(super) struct Audit {
     /// What each replica reported when it was last probed.
-    asked: BTreeMap<(String, Member), Said>,
+    asked: BTreeMap<(String, Member), PartitionReport>,
     /// The last ListOffsets(latest) result, by topic and leader epoch.
     latest: BTreeMap<String, BTreeMap<i64, i64>>,
 }
@@ -44,17 +44,23 @@ struct Subject<'a> {
 }
 
 impl Subject<'_> {
-    fn fetch(&self, reader: Option<Member>, epoch: i64, offset: i64, last_epoch: Option<i64>) -> Question {
+    fn fetch(
+        &self,
+        reader: Option<Member>,
+        epoch: i64,
+        offset: i64,
+        last_epoch: Option<i64>,
+    ) -> ProbeRequest {
         let topic = self.topic.to_owned();
-        Question::Fetch { topic, reader, epoch: Some(epoch), offset, last_epoch, broker_epoch: None }
+        ProbeRequest::Fetch { topic, reader, epoch: Some(epoch), offset, last_epoch, broker_epoch: None }
     }
 
-    fn list(&self, at: Edge, epoch: i64) -> Question {
-        Question::ListOffsets { topic: self.topic.to_owned(), at, epoch: Some(epoch) }
+    fn list(&self, at: Edge, epoch: i64) -> ProbeRequest {
+        ProbeRequest::ListOffsets { topic: self.topic.to_owned(), at, epoch: Some(epoch) }
     }
 
-    fn end_of(&self, epoch: i64, current: i64) -> Question {
-        Question::EndOffset { topic: self.topic.to_owned(), epoch, current: Some(current) }
+    fn end_of(&self, epoch: i64, current: i64) -> ProbeRequest {
+        ProbeRequest::EndOffset { topic: self.topic.to_owned(), epoch, current: Some(current) }
     }
 }
 
@@ -128,22 +134,22 @@ impl Player {
     fn probe(
         &mut self,
         node: Member,
-        question: Question,
+        question: ProbeRequest,
         (clause, expected): (&'static str, &str),
-        holds: impl FnOnce(&mut Self, &Answer) -> Result<bool, End>,
-    ) -> Result<Option<Answer>, End> {
+        holds: impl FnOnce(&mut Self, &ProbeResponse) -> Result<bool, End>,
+    ) -> Result<Option<ProbeResponse>, End> {
         let answer = if_answered(probes(self.ground.system.as_mut())?.ask(node, &question))?;
         let Some(answer) = answer else { return Ok(None) };
-        if matches!(answer, Answer::Refused { .. }) || holds(self, &answer)? {
+        if matches!(answer, ProbeResponse::Refused { .. }) || holds(self, &answer)? {
             return Ok(Some(answer));
         }
-        let asked = Asked { node, question, answer };
+        let asked = ProbeExchange { node, question, answer };
         let found = asked.finding();
         self.ground.acts.push(Act::Asked(asked));
         Err(Broken { invariant: clause, found, expected: expected.to_owned() }.into())
     }
 
-    fn must_refuse(&mut self, node: Member, question: Question, clause: &'static str) -> Result<(), End> {
+    fn must_refuse(&mut self, node: Member, question: ProbeRequest, clause: &'static str) -> Result<(), End> {
         self.probe(node, question, (clause, "a refusal"), |_, _| Ok(false)).map(drop)
     }
 
@@ -167,15 +173,15 @@ impl Player {
         let expected = format!("a committed offset of at least {least}, which clients were told before");
         let question = leader.list(Edge::Latest, epoch);
         let answer = self.probe(node, question, ("isr/read/3", &expected), |player, answer| {
-            let Answer::Offset { offset, .. } = *answer else { return Ok(false) };
+            let ProbeResponse::Offset { offset, .. } = *answer else { return Ok(false) };
             let kept = offset >= least || player.partitions()?.lost_by_right(topic).is_some();
             Ok(kept && player.has_committed(leader, offset)?)
         })?;
-        if let Some(Answer::Offset { offset, .. }) = answer {
+        if let Some(ProbeResponse::Offset { offset, .. }) = answer {
             self.audit.latest.entry(topic.to_owned()).or_default().insert(epoch, offset);
             return Ok(true);
         }
-        Ok(matches!(answer, Some(Answer::Refused { error }) if error == "OFFSET_NOT_AVAILABLE"))
+        Ok(matches!(answer, Some(ProbeResponse::Refused { error }) if error == "OFFSET_NOT_AVAILABLE"))
     }
 
     /// Sends a leader-only request for an epoch that the node does not lead.
@@ -200,7 +206,7 @@ impl Player {
             3..=5 => return self.probe_epoch_end(leader, rng),
             6 => {
                 let question =
-                    Question::DeleteRecords { topic: leader.topic.to_owned(), before: end + FAR_AHEAD };
+                    ProbeRequest::DeleteRecords { topic: leader.topic.to_owned(), before: end + FAR_AHEAD };
                 return self.must_refuse(node, question, "isr/truncate/5");
             }
             7 => leader.list(Edge::Earliest, epoch),
@@ -208,11 +214,11 @@ impl Player {
             _ => leader.fetch(None, epoch, offset, Some(rng.i64(-1..=epoch + 1)).filter(|last| *last >= 0)),
         };
         let rule = ("isr/read/1", "nothing beyond the high watermark");
-        let holds = |player: &mut Self, answer: &Answer| match answer {
-            Answer::Records { values } if !values.is_empty() => {
+        let holds = |player: &mut Self, answer: &ProbeResponse| match answer {
+            ProbeResponse::Records { values } if !values.is_empty() => {
                 player.has_committed(leader, offset + values.len() as i64)
             }
-            Answer::Offset { offset, .. } => player.has_committed(leader, *offset),
+            ProbeResponse::Offset { offset, .. } => player.has_committed(leader, *offset),
             _ => Ok(true),
         };
         self.probe(node, question, rule, holds).map(drop)
@@ -223,18 +229,18 @@ impl Player {
         let (asked, current) = (rng.i64(0..=leader.epoch + 1), leader.epoch);
         let rule = ("isr/fetch/5", "an epoch up to the one asked for, and the log end for its own");
         let answer = self.probe(leader.node, leader.end_of(asked, current), rule, |_, answer| {
-            let Answer::EpochEnd { epoch, end } = *answer else { return Ok(false) };
+            let ProbeResponse::EpochEnd { epoch, end } = *answer else { return Ok(false) };
             Ok(epoch <= asked.min(current) && (asked != current || end >= leader.end))
         })?;
-        let Some(Answer::EpochEnd { epoch, end }) = answer else { return Ok(()) };
+        let Some(ProbeResponse::EpochEnd { epoch, end }) = answer else { return Ok(()) };
         if asked >= current || end < 0 {
             return Ok(());
         }
         let offset = if epoch < asked { rng.i64(end.min(1)..=end + 1) } else { end + 1 };
         let question = leader.fetch(leader.peer, current, offset.max(1), Some(asked));
         let expected = format!("a divergence at offset {end}, where it says that epoch {asked} ends");
-        let holds = |_: &mut Self, answer: &Answer| {
-            Ok(matches!(*answer, Answer::Diverging { epoch, end: at } if at == end && epoch <= asked))
+        let holds = |_: &mut Self, answer: &ProbeResponse| {
+            Ok(matches!(*answer, ProbeResponse::Diverging { epoch, end: at } if at == end && epoch <= asked))
         };
         self.probe(leader.node, question, ("isr/truncate/2", &expected), holds).map(drop)
     }
@@ -248,10 +254,13 @@ impl Player {
         let (epoch, stated) =
             if rng.bool() { (None, registered) } else { (Some(leader.epoch), registered - 1) };
         let (topic, reader, broker_epoch) = (leader.topic.to_owned(), Some(member), Some(stated));
-        let question = Question::Fetch { topic, reader, epoch, offset: 0, last_epoch: None, broker_epoch };
+        let question =
+            ProbeRequest::Fetch { topic, reader, epoch, offset: 0, last_epoch: None, broker_epoch };
         let rule = ("isr/truncate/2", "an empty log to match any other");
-        self.probe(leader.node, question, rule, |_, answer| Ok(matches!(answer, Answer::Records { .. })))
-            .map(drop)
+        self.probe(leader.node, question, rule, |_, answer| {
+            Ok(matches!(answer, ProbeResponse::Records { .. }))
+        })
+        .map(drop)
     }
 
     fn landmark(&mut self, node: Member, topic: &str, landmark: &Landmark) -> Result<Option<i64>, End> {
@@ -288,7 +297,7 @@ impl Player {
         }
         let (topic, broker_epoch) = (leader.topic.to_owned(), (from == leader.node).then_some(stated));
         let question =
-            Question::AlterPartition { topic, from, leader_epoch, partition_epoch, broker_epoch, isr };
+            ProbeRequest::AlterPartition { topic, from, leader_epoch, partition_epoch, broker_epoch, isr };
         self.must_refuse(controller, question, if defect < 2 { "isr/isr/2" } else { "isr/isr/8" })
     }
 }

@@ -5,7 +5,7 @@ use crate::play::ground::Grounded;
 use crate::play::improvise::{Improvised, Situation, Went};
 use crate::play::{Act, End, Played, Verdict, caught, verdict};
 use crate::scenario::{Line, Post, Scenario, Step};
-use crate::targets::probe::Question;
+use crate::targets::probe::ProbeRequest;
 use crate::targets::{Builder, Fault, System};
 
 /// Plays the steps of a scenario that is checked only by invariants.
@@ -185,7 +185,7 @@ impl Player {
         }
         let performed = match step {
             // Also only once, since a deletion that timed out has taken effect at the leader.
-            Step::Ask(ask) if matches!(ask.question, Question::DeleteRecords { .. }) => {
+            Step::Ask(ask) if matches!(ask.question, ProbeRequest::DeleteRecords { .. }) => {
                 self.resolve(ask.node).and_then(|node| self.ask_once(node, ask))
             }
             _ => self.perform(step),

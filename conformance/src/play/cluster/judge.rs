@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Said, View};
+use super::{PartitionReport, View};
 use crate::play::invariant::{Broken, broken};
 use crate::scenario::Member;
 
@@ -37,7 +37,12 @@ pub(super) fn step(
     Ok(())
 }
 
-fn of_node(topic: &str, node: Member, was: Option<&Said>, said: &Said) -> Result<(), Broken> {
+fn of_node(
+    topic: &str,
+    node: Member,
+    was: Option<&PartitionReport>,
+    said: &PartitionReport,
+) -> Result<(), Broken> {
     let Some(now) = &said.partition else { return Ok(()) };
     let epoch = now.leader_epoch;
     if let Some(leader) = now.leader.filter(|leader| !now.isr.contains(leader)) {
@@ -48,7 +53,7 @@ fn of_node(topic: &str, node: Member, was: Option<&Said>, said: &Said) -> Result
         let found = format!("{both} in the ISR and the ELR of {topic}, as {node} says");
         return broken("isr/elr/1", found, "an ELR of replicas that have left the ISR");
     }
-    let Some(Said { partition: Some(before), replica }) = was else { return Ok(()) };
+    let Some(PartitionReport { partition: Some(before), replica }) = was else { return Ok(()) };
     if epoch < before.leader_epoch {
         let found = format!("{node} going from epoch {} of {topic} to {epoch}", before.leader_epoch);
         return broken("isr/elect/1", found, "leader epochs that grow");
@@ -72,7 +77,7 @@ fn of_node(topic: &str, node: Member, was: Option<&Said>, said: &Said) -> Result
 
 fn members_hold_committed(
     topic: &str,
-    nodes: &BTreeMap<Member, Said>,
+    nodes: &BTreeMap<Member, PartitionReport>,
     restarted: &BTreeSet<Member>,
 ) -> Result<(), Broken> {
     let Some(agreed) = nodes.values().next().and_then(|said| said.partition.as_ref()) else { return Ok(()) };

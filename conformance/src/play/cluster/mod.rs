@@ -60,13 +60,13 @@ pub struct View {
     /// The active controller according to each running node.
     pub controller: BTreeMap<Member, Option<Member>>,
     /// What each running node reports, by topic.
-    pub topics: BTreeMap<String, BTreeMap<Member, Said>>,
+    pub topics: BTreeMap<String, BTreeMap<Member, PartitionReport>>,
 }
 
 /// What a node reports about a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Said {
+pub struct PartitionReport {
     /// The leader and ISR, if the node knows the partition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partition: Option<PartitionView>,
@@ -74,6 +74,10 @@ pub struct Said {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replica: Option<ReplicaView>,
 }
+
+// The former name.
+#[doc(hidden)]
+pub use PartitionReport as Said;
 
 /// Plays a scenario.
 pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
@@ -216,7 +220,7 @@ impl Player {
                 } else {
                     None
                 };
-                said.insert(node, Said { partition, replica });
+                said.insert(node, PartitionReport { partition, replica });
             }
             view.topics.insert(topic.name, said);
         }

@@ -4,26 +4,27 @@ use super::Player;
 use crate::play::ground::{Grounded, not_yet, retried};
 use crate::play::probe::{A_NUMBER, mismatch, probes, resolve};
 use crate::play::steps::wrong;
-use crate::play::{Act, Asked, End};
-use crate::scenario::{Ask, Member};
+use crate::play::{Act, End, ProbeExchange};
+use crate::scenario::{Member, ProbeStep};
 
 impl Player {
     /// Sends a probe. Retries only while there is no response, the node is not yet in the role being probed,
     /// or a value needed for the request is unavailable.
-    pub(super) fn ask(&mut self, ask: &Ask) -> Result<(), End> {
+    pub(super) fn ask(&mut self, ask: &ProbeStep) -> Result<(), End> {
         let node = self.resolve(ask.node)?;
         self.ground.is_up(node)?;
         self.wait(|player| player.ask_once(node, ask))
     }
 
-    pub(super) fn ask_once(&mut self, node: Member, ask: &Ask) -> Result<(), End> {
+    pub(super) fn ask_once(&mut self, node: Member, ask: &ProbeStep) -> Result<(), End> {
         let (question, expected) = match resolve(self.ground.system.as_mut(), &self.ground.members, node, ask)
         {
             Err(End::Fault(fault)) => retried(Err(fault), "", A_NUMBER)?,
             resolved => resolved?,
         };
         let answer = probes(self.ground.system.as_mut())?.ask(node, &question);
-        let asked = Asked { node, question, answer: retried(answer, "no answer, ", &expected.to_string())? };
+        let asked =
+            ProbeExchange { node, question, answer: retried(answer, "no answer, ", &expected.to_string())? };
         self.ground.note_once(Act::Asked(asked.clone()));
         if expected.is_met_by(&asked.answer) {
             return Ok(());

@@ -1,7 +1,7 @@
 //! Tests which histories are accepted and which are rejected.
 
 use super::history::{Consumed, History, Outcome, Produced};
-use super::{Said, View};
+use super::{PartitionReport, View};
 use crate::scenario::Member;
 use crate::targets::cluster::{Acks, PartitionView, ReplicaView};
 
@@ -119,7 +119,7 @@ fn two_leaders_of_one_epoch_are_seen_whoever_says_so() {
             isr: vec![Member(leader)],
             elr: Vec::new(),
         };
-        let said = Said { partition: Some(partition), replica: None };
+        let said = PartitionReport { partition: Some(partition), replica: None };
         View { topics: [("t".to_owned(), [(Member(node), said)].into())].into(), ..View::default() }
     };
     let mut history = history();
@@ -132,7 +132,7 @@ fn two_leaders_of_one_epoch_are_seen_whoever_says_so() {
 #[test]
 fn high_watermark_beyond_the_log_is_seen() {
     let replica = ReplicaView { log_end: Some(3), high_watermark: Some(4) };
-    let said = Said { partition: None, replica: Some(replica) };
+    let said = PartitionReport { partition: None, replica: Some(replica) };
     let view = View { topics: [("t".to_owned(), [(Member(1), said)].into())].into(), ..View::default() };
     assert_eq!(history().look(&view).expect_err("beyond").invariant, "isr/commit/1");
 }

@@ -11,7 +11,7 @@ use crate::play::ground::Grounded;
 use crate::play::post::Postal;
 use crate::play::{Act, BEGINNING, End, Improvised, Played, Verdict, caught, open, verdict};
 use crate::scenario::{
-    Client, Deed, Expectation, Kind, Letter, Line, Member, Post, Role, Scenario, Step, Who,
+    Client, ClientMessage, Deed, Expectation, Kind, Line, Member, Post, Role, Scenario, Step, Who,
 };
 use crate::targets::ensemble::{Peer, Transition};
 use crate::targets::{Builder, Fault, System};
@@ -30,7 +30,7 @@ pub(crate) struct Schedule {
     records: bool,
     restarted: BTreeSet<Member>,
     pub(super) isolated: BTreeSet<Client>,
-    pub(super) letters: Vec<Letter>,
+    pub(super) letters: Vec<ClientMessage>,
     /// Messages named by `hold` and not yet released. Some may have been lost with their connection.
     pub(crate) posts: Vec<Post>,
     /// The view after the last step.

@@ -6,7 +6,7 @@ use crate::play::ground::{Grounded, LOOK, met};
 use crate::play::post::Postal;
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
-use crate::scenario::{Base, Changes, Client, Deed, Fate, Letter, Rumour, Step, Term, Who};
+use crate::scenario::{Base, Changes, Client, ClientMessage, Deed, Fate, Rumour, Step, Term, Who};
 use crate::targets::Fault;
 use crate::targets::ensemble::{Notice, ZabView};
 
@@ -107,7 +107,7 @@ impl Player {
         }
     }
 
-    pub(super) fn is_held(&mut self, letter: Letter) -> Result<(), End> {
+    pub(super) fn is_held(&mut self, letter: ClientMessage) -> Result<(), End> {
         let expected = format!("{letter}; add a `hold` step before it is sent");
         met(self.lines()?.is_held(letter)?, "nothing of the kind held back", expected)
     }
@@ -129,7 +129,7 @@ impl Player {
     fn holds_any(&mut self, client: Client) -> Result<bool, End> {
         let Some(lines) = self.ground.system.lines() else { return Ok(false) };
         for kind in crate::scenario::Call::ALL {
-            if lines.is_held(Letter { kind, client })? {
+            if lines.is_held(ClientMessage { kind, client })? {
                 return Ok(true);
             }
         }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_model::trace::{Event, LaneView, Mark};
 
 use super::{Draft, bracketed, lane_of, lane_view};
-use crate::play::cluster::{Outcome, Said, View};
+use crate::play::cluster::{Outcome, PartitionReport, View};
 use crate::play::{Act, Played};
 use crate::scenario::{Member, Scenario, Step as Does};
 use crate::wording::{join, names_or, prefixed};
@@ -118,7 +118,7 @@ fn client(members: &[Member], act: &Act) -> Option<Event> {
 
 /// Returns the topics that a node claims to lead, with their epochs.
 fn led(member: Member, view: &View) -> BTreeMap<&str, u64> {
-    let epoch = |said: &BTreeMap<Member, Said>| {
+    let epoch = |said: &BTreeMap<Member, PartitionReport>| {
         let partition = said.get(&member)?.partition.as_ref()?;
         (partition.leader == Some(member)).then_some(partition.leader_epoch)
     };
@@ -166,7 +166,7 @@ fn lane(member: Member, view: &View) -> LaneView {
         field("epoch".to_owned(), epoch.to_string());
     }
     for (topic, said) in &view.topics {
-        let Some(Said { partition, replica }) = said.get(&member) else { continue };
+        let Some(PartitionReport { partition, replica }) = said.get(&member) else { continue };
         if let Some(partition) = partition {
             let leader = names_or(partition.leader, "nobody");
             field(topic.clone(), format!("{leader}@{}", partition.leader_epoch));

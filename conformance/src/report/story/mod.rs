@@ -108,7 +108,7 @@ fn pieces(text: &str) -> Vec<String> {
 }
 
 /// Describes a probe and its response, after the name of the node.
-fn probe(play::Asked { question, answer, .. }: &play::Asked) -> String {
+fn probe(play::ProbeExchange { question, answer, .. }: &play::ProbeExchange) -> String {
     format!("is asked \"{question}\", and answers: {answer}")
 }
 

@@ -5,7 +5,7 @@ use highwater_model::trace::text::{self, TextStyle};
 use highwater_model::trace::{html, svg};
 
 use super::*;
-use crate::play::cluster::{Outcome, Produced, Said, View};
+use crate::play::cluster::{Outcome, PartitionReport, Produced, View};
 use crate::play::{Act, Failure, Scene as Seen, Verdict};
 use crate::scenario::parse;
 use crate::suite::Registry;
@@ -71,7 +71,7 @@ fn cluster_is_told_by_who_leads_and_what_clients_were_told() {
         let partition =
             PartitionView { leader: Some(leader), leader_epoch: epoch, isr: vec![leader], elr: Vec::new() };
         let replica = ReplicaView { log_end: Some(mark), high_watermark: Some(mark) };
-        let said = Said { partition: Some(partition), replica: Some(replica) };
+        let said = PartitionReport { partition: Some(partition), replica: Some(replica) };
         let running = [n1, n2].into_iter().filter(|member| !down.contains(member));
         let topics = [("t".to_owned(), running.map(|member| (member, said.clone())).collect())].into();
         View { down: down.iter().copied().collect(), topics, ..View::default() }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::super::{
-    About, Action, Ask, Base, Deed, Expectation, Forged, Line, Member, OfEnsemble, Post, Prospect, Scenario,
-    Sight, Step, Usage, Who,
+    About, Action, Base, Deed, Expectation, Forged, Line, Member, OfEnsemble, Post, ProbeStep, Prospect,
+    Scenario, Sight, Step, Usage, Who,
 };
 use super::ParseError;
 use crate::targets::cluster::Topic;
@@ -203,7 +203,7 @@ fn cluster(scenario: &Scenario) -> Result<(), Wrong> {
 }
 
 /// Checks that the records a probe refers to have already been written.
-fn of_known(ask: &Ask, is_known: impl Fn(&str) -> bool) -> Result<(), String> {
+fn of_known(ask: &ProbeStep, is_known: impl Fn(&str) -> bool) -> Result<(), String> {
     let unknown = ask.values().into_iter().find(|value| !is_known(value));
     unknown.map_or(Ok(()), |value| {
         Err(format!("found of:{value}, expected a record already written to that log"))

@@ -3,7 +3,8 @@
 use std::fmt;
 
 use super::super::{
-    About, Call, Change, Changes, Deed, Expectation, Kind, Letter, OfEnsemble, Prospect, Rumour, State, Step,
+    About, Call, Change, Changes, ClientMessage, Deed, Expectation, Kind, OfEnsemble, Prospect, Rumour,
+    State, Step,
 };
 use super::cluster;
 use super::words::{FATES, Words};
@@ -115,7 +116,7 @@ fn is_post(words: &Words<'_>) -> bool {
 }
 
 /// `KIND CLIENT`.
-fn letter(words: &mut Words<'_>) -> Result<Letter, String> {
+fn letter(words: &mut Words<'_>) -> Result<ClientMessage, String> {
     let word = words.word("a message kind")?;
     let kind = Call::ALL.into_iter().find(|kind| kind.word() == word).ok_or_else(|| {
         let calls = join(Call::ALL.map(Call::word), ", ");
@@ -123,7 +124,7 @@ fn letter(words: &mut Words<'_>) -> Result<Letter, String> {
             join(Kind::ALL.into_iter().filter(|kind| kind.is_of(About::Ensemble)).map(Kind::word), ", ");
         format!("found {word:?}, expected a client message kind: {calls}, or a server message kind: {posts}")
     })?;
-    Ok(Letter { kind, client: words.client()? })
+    Ok(ClientMessage { kind, client: words.client()? })
 }
 
 /// `NODE ROLE…` as in a quorum, or an ensemble-only expectation with `[at NODE] [for Ns]`.
@@ -192,7 +193,7 @@ impl fmt::Display for Rumour {
     }
 }
 
-impl fmt::Display for Letter {
+impl fmt::Display for ClientMessage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.kind.word(), self.client)
     }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use super::super::{Ask, Member, Sort, Term};
+use super::super::{Member, ProbeStep, Sort, Term};
 use super::words::Words;
-use crate::targets::probe::{Answer, Edge, Question};
+use crate::targets::probe::{Edge, ProbeRequest, ProbeResponse};
 
 /// Each request and its syntax.
 const REQUESTS: [(&str, &str); 11] = [
@@ -30,7 +30,7 @@ const ANSWERS: &str = "a Kafka error name, records VALUE…, nothing, diverging 
     leader=NODE epoch=E, granted, denied or done";
 
 /// `NODE REQUEST … -> ANSWER`.
-pub(super) fn ask(words: &mut Words<'_>) -> Result<Ask, String> {
+pub(super) fn ask(words: &mut Words<'_>) -> Result<ProbeStep, String> {
     let node = words.who()?;
     let request = words.word("a request")?;
     let Some((_, usage)) = REQUESTS.iter().find(|(known, _)| *known == request) else {
@@ -40,7 +40,7 @@ pub(super) fn ask(words: &mut Words<'_>) -> Result<Ask, String> {
     let question = question(request, words).map_err(|because| format!("{because}; write: {usage}"))?;
     words.exactly("->")?;
     let answer = answer(words).map_err(|because| format!("{because}; write: {ANSWERS}"))?;
-    Ok(Ask { node, question, answer })
+    Ok(ProbeStep { node, question, answer })
 }
 
 /// The `KEY=VALUE` fields of a request. Any key left unconsumed is unknown.
@@ -99,12 +99,12 @@ impl Fields {
     }
 }
 
-fn question(request: &str, words: &mut Words<'_>) -> Result<Question<Term>, String> {
+fn question(request: &str, words: &mut Words<'_>) -> Result<ProbeRequest<Term>, String> {
     let of_quorum = matches!(request, "vote" | "pre-vote" | "quorum-fetch" | "begin-epoch" | "end-epoch");
     let topic = if of_quorum { String::new() } else { words.word("a topic name")?.to_owned() };
     let mut fields = Fields::read(&words.values(&["->"]))?;
     let question = match request {
-        "fetch" => Question::Fetch {
+        "fetch" => ProbeRequest::Fetch {
             topic,
             reader: fields.maybe("as")?,
             epoch: fields.maybe_term("epoch", Sort::Epoch)?,
@@ -112,19 +112,21 @@ fn question(request: &str, words: &mut Words<'_>) -> Result<Question<Term>, Stri
             last_epoch: fields.maybe_term("last-epoch", Sort::Epoch)?,
             broker_epoch: fields.maybe_term("broker-epoch", Sort::BrokerEpoch)?,
         },
-        "end-offset" => Question::EndOffset {
+        "end-offset" => ProbeRequest::EndOffset {
             topic,
             epoch: fields.term("epoch", Sort::Epoch)?,
             current: fields.maybe_term("current", Sort::Epoch)?,
         },
-        "list-offsets" => Question::ListOffsets {
+        "list-offsets" => ProbeRequest::ListOffsets {
             topic,
             at: fields.must("at")?,
             epoch: fields.maybe_term("epoch", Sort::Epoch)?,
         },
-        "metadata" => Question::Metadata { topic },
-        "delete-records" => Question::DeleteRecords { topic, before: fields.term("before", Sort::Offset)? },
-        "alter-partition" => Question::AlterPartition {
+        "metadata" => ProbeRequest::Metadata { topic },
+        "delete-records" => {
+            ProbeRequest::DeleteRecords { topic, before: fields.term("before", Sort::Offset)? }
+        }
+        "alter-partition" => ProbeRequest::AlterPartition {
             topic,
             from: fields.must("from")?,
             leader_epoch: fields.term("leader-epoch", Sort::Epoch)?,
@@ -132,19 +134,19 @@ fn question(request: &str, words: &mut Words<'_>) -> Result<Question<Term>, Stri
             broker_epoch: fields.maybe_term("broker-epoch", Sort::BrokerEpoch)?,
             isr: fields.take("isr", nodes)?.ok_or("found no isr=")?,
         },
-        "quorum-fetch" => Question::QuorumFetch {
+        "quorum-fetch" => ProbeRequest::QuorumFetch {
             reader: fields.maybe("as")?,
             epoch: fields.term("epoch", Sort::Epoch)?,
             offset: fields.term("offset", Sort::Offset)?,
             last_epoch: fields.term("last-epoch", Sort::Epoch)?,
         },
         "begin-epoch" => {
-            Question::BeginEpoch { from: fields.must("from")?, epoch: fields.term("epoch", Sort::Epoch)? }
+            ProbeRequest::BeginEpoch { from: fields.must("from")?, epoch: fields.term("epoch", Sort::Epoch)? }
         }
         "end-epoch" => {
-            Question::EndEpoch { from: fields.must("from")?, epoch: fields.term("epoch", Sort::Epoch)? }
+            ProbeRequest::EndEpoch { from: fields.must("from")?, epoch: fields.term("epoch", Sort::Epoch)? }
         }
-        vote => Question::Vote {
+        vote => ProbeRequest::Vote {
             from: fields.maybe("from")?,
             epoch: fields.term("epoch", Sort::Epoch)?,
             last_epoch: fields.term("last-epoch", Sort::Epoch)?,
@@ -173,7 +175,7 @@ impl FromStr for Edge {
     }
 }
 
-fn answer(words: &mut Words<'_>) -> Result<Answer<Term>, String> {
+fn answer(words: &mut Words<'_>) -> Result<ProbeResponse<Term>, String> {
     let all = words.values(&[]);
     let Some((first, rest)) = all.split_first() else {
         return Err("the step ends where a response was expected".to_owned());
@@ -181,17 +183,17 @@ fn answer(words: &mut Words<'_>) -> Result<Answer<Term>, String> {
     if let "records" = first.as_str() {
         return match rest {
             [] => Err("found nothing after records, expected at least one value".to_owned()),
-            values => Ok(Answer::Records { values: values.to_vec() }),
+            values => Ok(ProbeResponse::Records { values: values.to_vec() }),
         };
     }
     let is_name = first.chars().all(|letter| letter.is_ascii_uppercase() || letter == '_');
     let word = match first.as_str() {
-        _ if is_name => Some(Answer::Refused { error: first.clone() }),
-        "nothing" => Some(Answer::Records { values: Vec::new() }),
-        "snapshot" => Some(Answer::Snapshot),
-        "granted" => Some(Answer::Granted),
-        "denied" => Some(Answer::Denied),
-        "done" => Some(Answer::Done),
+        _ if is_name => Some(ProbeResponse::Refused { error: first.clone() }),
+        "nothing" => Some(ProbeResponse::Records { values: Vec::new() }),
+        "snapshot" => Some(ProbeResponse::Snapshot),
+        "granted" => Some(ProbeResponse::Granted),
+        "denied" => Some(ProbeResponse::Denied),
+        "done" => Some(ProbeResponse::Done),
         _ => None,
     };
     if let Some(answer) = word {
@@ -204,13 +206,13 @@ fn answer(words: &mut Words<'_>) -> Result<Answer<Term>, String> {
     let mut fields = Fields::read(if diverging { rest } else { &all })?;
     let epoch = fields.term("epoch", Sort::Epoch)?;
     let answer = if diverging {
-        Answer::Diverging { epoch, end: fields.term("end", Sort::Offset)? }
+        ProbeResponse::Diverging { epoch, end: fields.term("end", Sort::Offset)? }
     } else if let Some(node) = fields.take("leader", leader)? {
-        Answer::Leader { node, epoch }
+        ProbeResponse::Leader { node, epoch }
     } else if let Some(offset) = fields.maybe_term("offset", Sort::Offset)? {
-        Answer::Offset { epoch, offset }
+        ProbeResponse::Offset { epoch, offset }
     } else {
-        Answer::EpochEnd { epoch, end: fields.term("end", Sort::Offset)? }
+        ProbeResponse::EpochEnd { epoch, end: fields.term("end", Sort::Offset)? }
     };
     fields.none_left()?;
     Ok(answer)

@@ -12,7 +12,7 @@ use super::protocol::{Act, json, missing};
 use super::{Adapter, Remote, millis, typed};
 use crate::scenario::{Member, Value};
 use crate::targets::cluster::{Acks, Clients, Election, PartitionView, Partitions, ReplicaView, Topic};
-use crate::targets::probe::{Answer, Landmark, Probes, Question};
+use crate::targets::probe::{Landmark, ProbeRequest, ProbeResponse, Probes};
 use crate::targets::{Capability, Fault, System};
 
 /// Client operations and queries on a cluster of brokers.
@@ -98,7 +98,7 @@ pub enum ClusterAct {
         /// The node.
         node: Member,
         /// The request.
-        question: Question,
+        question: ProbeRequest,
     },
     /// Returns a node's value of a number needed to craft a request, or `null`.
     Landmark {
@@ -274,7 +274,7 @@ impl Clients for Remote {
 
 impl Probes for Remote {
     requests! {
-        fn ask(node: Member, question: &Question) -> Answer =
+        fn ask(node: Member, question: &ProbeRequest) -> ProbeResponse =
             ClusterAct::Ask { node, question: question.clone() };
         fn landmark(node: Member, topic: Option<&str>, landmark: &Landmark) -> Option<i64> =
             ClusterAct::Landmark { node, topic: topic.map(str::to_owned), landmark: landmark.clone() };

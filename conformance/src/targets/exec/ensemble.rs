@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 
 use super::protocol::{Act, json, missing};
 use super::{Remote, millis};
-use crate::scenario::{Change, Client, Letter, Member};
+use crate::scenario::{Change, Client, ClientMessage, Member};
 use crate::targets::ensemble::{
     Belief, Candidates, Lines, Notice, ServerView, Servers, Sessions, Standing, ZabView, Znode,
 };
@@ -104,13 +104,13 @@ pub enum EnsembleAct {
         client: Client,
     },
     /// Holds back the next matching message, and everything after it in that direction.
-    HoldLetter(Letter),
+    HoldLetter(ClientMessage),
     /// Returns whether a matching message is held back: `true` or `false`.
-    LetterHeld(Letter),
+    LetterHeld(ClientMessage),
     /// Delivers the held messages.
-    ReleaseLetter(Letter),
+    ReleaseLetter(ClientMessage),
     /// Drops the held messages and their connection.
-    DiscardLetter(Letter),
+    DiscardLetter(ClientMessage),
 }
 
 /// An interval during which a candidate believed that it led. Times are in microseconds, on a clock shared by
@@ -264,9 +264,9 @@ impl Lines for Remote {
     requests! {
         fn isolate(client: Client) = EnsembleAct::Isolate { client };
         fn heal(client: Client) = EnsembleAct::Rejoin { client };
-        fn hold(letter: Letter) = EnsembleAct::HoldLetter(letter);
-        fn is_held(letter: Letter) -> bool = EnsembleAct::LetterHeld(letter);
-        fn deliver(letter: Letter) = EnsembleAct::ReleaseLetter(letter);
-        fn lose(letter: Letter) = EnsembleAct::DiscardLetter(letter);
+        fn hold(letter: ClientMessage) = EnsembleAct::HoldLetter(letter);
+        fn is_held(letter: ClientMessage) -> bool = EnsembleAct::LetterHeld(letter);
+        fn deliver(letter: ClientMessage) = EnsembleAct::ReleaseLetter(letter);
+        fn lose(letter: ClientMessage) = EnsembleAct::DiscardLetter(letter);
     }
 }

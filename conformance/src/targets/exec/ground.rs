@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 use super::protocol::{Act, json, missing};
 use super::{Remote, millis};
 use crate::scenario::{Member, Post};
-use crate::targets::cluster::{Clock, Letters, Links, Pauses};
+use crate::targets::cluster::{Clock, HeldMessages, Links, Pauses};
 use crate::targets::{Capability, Fault, System};
 
 /// Acts on machines and the network between them.
@@ -157,7 +157,7 @@ impl Pauses for Remote {
     }
 }
 
-impl Letters for Remote {
+impl HeldMessages for Remote {
     requests! {
         fn hold(post: &Post) = GroundAct::Hold(*post);
         fn copy(post: &Post) = GroundAct::Copy(*post);

@@ -70,7 +70,7 @@ use voters::VoterAct;
 
 use crate::admission::Event;
 use crate::scenario::{Member, Value};
-use crate::targets::cluster::{Clients, Clock, Letters, Links, Partitions, Pauses};
+use crate::targets::cluster::{Clients, Clock, HeldMessages, Links, Partitions, Pauses};
 use crate::targets::design::{Design, Quirk};
 use crate::targets::ensemble::{Candidates, Lines, Servers, Sessions};
 use crate::targets::live::Live;
@@ -355,7 +355,7 @@ impl System for Remote {
         clock: Clock where |it| it.is_live() || it.can(&[C::Cluster, C::Ensemble, C::Candidates]);
         links: Links where |it| it.can(&[C::Links]);
         pauses: Pauses where |it| it.can(&[C::Pauses]);
-        letters: Letters where |it| it.can(&[C::LateMessages]);
+        letters: HeldMessages where |it| it.can(&[C::LateMessages]);
         servers: Servers where |it| it.can(&[C::Ensemble]);
         sessions: Sessions where |it| it.can(&[C::Ensemble, C::Candidates]);
         candidates: Candidates where |it| it.can(&[C::Candidates]);

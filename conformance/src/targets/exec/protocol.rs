@@ -26,7 +26,7 @@ pub enum Message {
     /// To the adapter, on its standard input.
     Request(Request),
     /// From the adapter, on its standard output.
-    Answer(Answer),
+    Answer(Response),
 }
 
 /// A line on the adapter's standard input.
@@ -212,12 +212,17 @@ pub(super) fn missing(word: &str) -> Fault {
 /// A line on the adapter's standard output.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
-pub enum Answer {
+#[schemars(rename = "Answer")]
+pub enum Response {
     /// Success.
     Done(Done),
     /// Failure.
     Failed(Failed),
 }
+
+// The former name.
+#[doc(hidden)]
+pub use Response as Answer;
 
 /// The response to an act that succeeded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -265,7 +270,7 @@ pub enum Outcome {
     /// For `beliefs`.
     Beliefs(Vec<Reign>),
     /// For `ask`.
-    Asked(probe::Answer),
+    Asked(probe::ProbeResponse),
     /// For `replica`.
     Replica(ReplicaView),
     /// For `consume`.
@@ -388,7 +393,8 @@ mod tests {
             GroundAct::Pass { ms: 100 }.into(),
             GroundAct::Release(Post { kind: Kind::Fetch, from: node, to: Member(2) }).into(),
             ClusterAct::Consume { node: None, topic: "t".to_owned(), within_ms: 5 }.into(),
-            ClusterAct::Ask { node, question: probe::Question::Metadata { topic: "t".to_owned() } }.into(),
+            ClusterAct::Ask { node, question: probe::ProbeRequest::Metadata { topic: "t".to_owned() } }
+                .into(),
             EnsembleAct::Beliefs.into(),
             EnsembleAct::Connect { client: Client(1), to: Some(node), within_ms: 5 }.into(),
             Act::Bye,

@@ -10,7 +10,7 @@ use std::io::{self, BufRead, Write};
 use serde_json::Value as Json;
 
 use super::extension::{Call, Numbered};
-use super::protocol::{Act, Answer, Done, Error, ErrorKind, Failed, Hello, VERSION, json, missing};
+use super::protocol::{Act, Done, Error, ErrorKind, Failed, Hello, Response, VERSION, json, missing};
 use crate::admission::{Cause, Recorder};
 use crate::scenario::Member;
 use crate::targets::{Builder, Capability, Fault, Setup, System};
@@ -33,8 +33,8 @@ pub fn serve(builder: &mut dyn Builder, input: impl BufRead, mut output: impl Wr
             .map_err(|error| io::Error::other(format!("found {line:?}, expected a request: {error}")))?;
         let is_last = call == Call::Act(Act::Bye);
         let answer = match server.call(call) {
-            Ok(ok) => Answer::Done(Done { id, ok }),
-            Err(fault) => Answer::Failed(Failed { id, error: fault.into() }),
+            Ok(ok) => Response::Done(Done { id, ok }),
+            Err(fault) => Response::Failed(Failed { id, error: fault.into() }),
         };
         serde_json::to_writer(&mut output, &answer)?;
         output.write_all(b"\n")?;

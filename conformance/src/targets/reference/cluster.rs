@@ -36,7 +36,7 @@ use super::oracle::new_topic;
 use super::trial::Trials;
 use crate::scenario::Member;
 use crate::targets::cluster::{
-    Clients, Clock, Election, Letters, Links, PartitionView, Partitions, Pauses, ReplicaView, Topic,
+    Clients, Clock, Election, HeldMessages, Links, PartitionView, Partitions, Pauses, ReplicaView, Topic,
 };
 use crate::targets::probe::Probes;
 use crate::targets::{Builder, Capability, Fault, Lifecycle, Setup, System};
@@ -249,7 +249,7 @@ impl System for Cluster {
         clock: Clock;
         links: Links;
         pauses: Pauses;
-        letters: Letters;
+        letters: HeldMessages;
         probes: Probes;
     }
 }

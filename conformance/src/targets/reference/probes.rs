@@ -12,7 +12,7 @@ use super::cluster::errors;
 use super::oracle::fetch_response;
 use crate::scenario::{Member, Value};
 use crate::targets::Fault;
-use crate::targets::probe::{Answer, Question};
+use crate::targets::probe::{ProbeRequest, ProbeResponse};
 
 /// A client record and its position.
 pub(super) struct Placed {
@@ -52,7 +52,7 @@ pub(super) fn records(bytes: &[u8]) -> Result<Vec<Placed>, Fault> {
 /// An unknown voter gets a made-up one.
 pub(super) fn quorum_request(
     node: Member,
-    question: &Question,
+    question: &ProbeRequest,
     key: impl Fn(Member) -> Option<ReplicaKey>,
 ) -> Result<Option<Request>, Fault> {
     let id = |member: Member| NodeId(member.0.into());
@@ -60,7 +60,7 @@ pub(super) fn quorum_request(
         key(member).unwrap_or(ReplicaKey { id: id(member), directory: Uuid(member.0.into()) })
     };
     Ok(Some(match question {
-        Question::Vote { from, epoch: at, last_epoch, end, pre } => Request::Vote(VoteRequest {
+        ProbeRequest::Vote { from, epoch: at, last_epoch, end, pre } => Request::Vote(VoteRequest {
             epoch: epoch(*at)?,
             candidate: key(from.unwrap_or(node)),
             voter: key(node),
@@ -68,7 +68,7 @@ pub(super) fn quorum_request(
             last_offset: *end,
             pre_vote: *pre,
         }),
-        Question::QuorumFetch { reader, epoch: at, offset, last_epoch } => Request::Fetch(FetchRequest {
+        ProbeRequest::QuorumFetch { reader, epoch: at, offset, last_epoch } => Request::Fetch(FetchRequest {
             replica: key(reader.unwrap_or(node)),
             epoch: epoch(*at)?,
             offset: *offset,
@@ -76,11 +76,11 @@ pub(super) fn quorum_request(
             high_watermark: None,
             max_wait_ms: 0,
         }),
-        Question::BeginEpoch { from, epoch: at } => {
+        ProbeRequest::BeginEpoch { from, epoch: at } => {
             let (epoch, leader, voter) = (epoch(*at)?, id(*from), key(node));
             Request::BeginQuorumEpoch(BeginQuorumEpochRequest { epoch, leader, voter })
         }
-        Question::EndEpoch { from, epoch: at } => {
+        ProbeRequest::EndEpoch { from, epoch: at } => {
             let (epoch, leader, successors) = (epoch(*at)?, id(*from), Vec::new());
             Request::EndQuorumEpoch(EndQuorumEpochRequest { epoch, leader, successors })
         }
@@ -108,25 +108,25 @@ pub(super) fn forged_answer(
 }
 
 /// Converts a quorum response to a probe answer, taking the client records from `bytes`.
-pub(super) fn quorum_answer(response: &Response, bytes: &[u8]) -> Result<Answer, Fault> {
-    let refused = |error: QuorumError| Ok(Answer::Refused { error: errors::name(error as i16) });
+pub(super) fn quorum_answer(response: &Response, bytes: &[u8]) -> Result<ProbeResponse, Fault> {
+    let refused = |error: QuorumError| Ok(ProbeResponse::Refused { error: errors::name(error as i16) });
     match response {
         Response::Vote(vote) => match vote.error {
             Some(error) => refused(error),
-            None if vote.granted => Ok(Answer::Granted),
-            None => Ok(Answer::Denied),
+            None if vote.granted => Ok(ProbeResponse::Granted),
+            None => Ok(ProbeResponse::Denied),
         },
         Response::Fetch(fetch) => match (fetch.error, fetch.diverging, fetch.snapshot) {
             (Some(error), ..) => refused(error),
-            (None, Some(end), _) => Ok(Answer::Diverging { epoch: end.epoch.into(), end: end.end }),
-            (None, None, Some(_)) => Ok(Answer::Snapshot),
+            (None, Some(end), _) => Ok(ProbeResponse::Diverging { epoch: end.epoch.into(), end: end.end }),
+            (None, None, Some(_)) => Ok(ProbeResponse::Snapshot),
             (None, None, None) => {
                 let values = records(bytes)?.into_iter().map(|record| record.value);
-                Ok(Answer::Records { values: values.collect() })
+                Ok(ProbeResponse::Records { values: values.collect() })
             }
         },
         Response::BeginQuorumEpoch(answer) | Response::EndQuorumEpoch(answer) => {
-            answer.error.map_or(Ok(Answer::Done), refused)
+            answer.error.map_or(Ok(ProbeResponse::Done), refused)
         }
         other => Err(Fault::Broken(format!("unexpected response to a probe: {other:?}"))),
     }

@@ -33,7 +33,7 @@ use super::Check;
 use super::probes::{forged_answer, quorum_answer, quorum_request};
 use super::trial::Trials;
 use crate::scenario::{Kind, Member, Role, Value};
-use crate::targets::probe::{Answer, Forgeries, Landmark, Probes, Question};
+use crate::targets::probe::{Forgeries, Landmark, ProbeRequest, ProbeResponse, Probes};
 use crate::targets::voters::Voters;
 use crate::targets::{
     Builder, Capability, Entry, Envelope, Extension, Fault, Lifecycle, Messages, NodeView, Progress, Quorum,
@@ -513,7 +513,7 @@ impl Messages for World {
 }
 
 impl Probes for World {
-    fn ask(&mut self, node: Member, question: &Question) -> Result<Answer, Fault> {
+    fn ask(&mut self, node: Member, question: &ProbeRequest) -> Result<ProbeResponse, Fault> {
         let request = quorum_request(node, question, |member| self.key_of(member))?
             .ok_or_else(|| Fault::Unsupported(format!("{question}: a quorum has no topics")))?;
         self.request(node, Caller::Probe, request)?;

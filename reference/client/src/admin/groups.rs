@@ -38,7 +38,7 @@ pub struct CommittedOffset {
 }
 
 /// The result for each partition.
-pub type GroupAnswer = BTreeMap<TopicPartition, ErrorCode>;
+pub type PartitionErrorCodes = BTreeMap<TopicPartition, ErrorCode>;
 
 /// The newest versions that identify topics by name.
 pub(crate) const OFFSET_COMMIT_BY_NAME: i16 = 9;
@@ -145,11 +145,11 @@ impl Admin {
         &self,
         group: &Str,
         offsets: &BTreeMap<TopicPartition, CommittedOffset>,
-    ) -> Result<GroupAnswer, ClientError> {
+    ) -> Result<PartitionErrorCodes, ClientError> {
         let request =
             OffsetCommitRequest { group_id: group.clone(), topics: committed(offsets), ..Default::default() };
         let answer = self.coordinator(group, &request, OFFSET_COMMIT_BY_NAME, true, commit_code).await?;
-        let mut results = GroupAnswer::new();
+        let mut results = PartitionErrorCodes::new();
         for topic in answer.topics {
             for partition in topic.partitions {
                 let of = TopicPartition::new(topic.name.clone(), partition.partition_index);
@@ -167,7 +167,7 @@ impl Admin {
         &self,
         group: &Str,
         partitions: &[TopicPartition],
-    ) -> Result<GroupAnswer, ClientError> {
+    ) -> Result<PartitionErrorCodes, ClientError> {
         let partition = |partition_index| OffsetDeleteRequestPartition { partition_index };
         let topics = by_topic(partitions).into_iter().map(|(name, partitions)| OffsetDeleteRequestTopic {
             name,
@@ -176,7 +176,7 @@ impl Admin {
         let request = OffsetDeleteRequest { group_id: group.clone(), topics: topics.collect() };
         let answer = self.coordinator(group, &request, i16::MAX, false, |answer| answer.error_code).await?;
         check("OffsetDelete", || format!("group {group}"), answer.error_code, None)?;
-        let mut results = GroupAnswer::new();
+        let mut results = PartitionErrorCodes::new();
         for topic in answer.topics {
             for partition in topic.partitions {
                 let of = TopicPartition::new(topic.name.clone(), partition.partition_index);

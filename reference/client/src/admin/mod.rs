@@ -41,13 +41,17 @@ use highwater_wire::messages::{
 use highwater_wire::{ErrorCode, Request, Str};
 
 pub use configs::{ConfigResource, ResourceKind};
-pub use groups::{CommittedOffset, GroupAnswer};
+pub use groups::{CommittedOffset, PartitionErrorCodes};
 pub(crate) use groups::{
     OFFSET_COMMIT_BY_NAME, OFFSET_FETCH_BY_NAME, committed, fetch_code, offset_fetch, offsets_of,
 };
 pub(crate) use offsets::list_offsets;
 pub use offsets::{ListedOffset, OffsetSpec};
-pub use quorum::QuorumAnswer;
+pub use quorum::QuorumDescription;
+
+// The former names.
+#[doc(hidden)]
+pub use {PartitionErrorCodes as GroupAnswer, QuorumDescription as QuorumAnswer};
 
 use crate::cluster::{Cluster, Lane, TopicPartition};
 use crate::connection::Connection;

@@ -20,7 +20,7 @@ const METADATA_TOPIC: Str = Str::from_static("__cluster_metadata");
 
 /// A description of the quorum.
 #[derive(Debug, Clone, PartialEq)]
-pub struct QuorumAnswer {
+pub struct QuorumDescription {
     /// The leader, epoch, high watermark, voters and observers.
     pub quorum: response::PartitionData,
     /// The voters' listeners.
@@ -38,7 +38,7 @@ impl Admin {
     ///
     /// # Errors
     /// If there is no response, or the response is an error.
-    pub async fn describe_quorum(&self) -> Result<QuorumAnswer, ClientError> {
+    pub async fn describe_quorum(&self) -> Result<QuorumDescription, ClientError> {
         if !self.by_controllers {
             return quorum_of(self.describe(&quorum_request(), |answer| Some(answer.error_code)).await?);
         }
@@ -51,7 +51,7 @@ impl Admin {
     ///
     /// # Errors
     /// If no controller that responds is the leader or knows the leader.
-    pub async fn describe_quorum_by_controllers(cluster: &Cluster) -> Result<QuorumAnswer, ClientError> {
+    pub async fn describe_quorum_by_controllers(cluster: &Cluster) -> Result<QuorumDescription, ClientError> {
         Self::by_controllers(cluster.clone()).describe_quorum().await
     }
 
@@ -178,12 +178,12 @@ fn quorum_request() -> DescribeQuorumRequest {
     DescribeQuorumRequest { topics: vec![TopicData { topic_name: METADATA_TOPIC, partitions }] }
 }
 
-fn quorum_of(answer: DescribeQuorumResponse) -> Result<QuorumAnswer, ClientError> {
+fn quorum_of(answer: DescribeQuorumResponse) -> Result<QuorumDescription, ClientError> {
     let about = || "the metadata quorum".to_owned();
     check("DescribeQuorum", about, answer.error_code, answer.error_message)?;
     let partition = answer.topics.into_iter().flat_map(|topic| topic.partitions).next();
     let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0;
     let partition = partition.ok_or_else(|| ClientError::broker("DescribeQuorum", about(), unknown, None))?;
     check("DescribeQuorum", about, partition.error_code, partition.error_message.clone())?;
-    Ok(QuorumAnswer { quorum: partition, nodes: answer.nodes })
+    Ok(QuorumDescription { quorum: partition, nodes: answer.nodes })
 }

@@ -14,7 +14,7 @@ use tokio::time::sleep_until;
 use super::accumulator::{Closed, Identity};
 use super::{Acks, Shared};
 use crate::cluster::{Backoff, Cluster, Lane, TopicPartition};
-use crate::connection::Answer;
+use crate::connection::PendingResponse;
 use crate::error::{ClientError, check};
 
 /// The newest version that identifies topics by name. Used if a topic's id is unknown.
@@ -162,7 +162,7 @@ async fn dispatch(
     }
 }
 
-type Submitted = Option<(Answer<ProduceRequest>, BTreeMap<Uuid, Str>)>;
+type Submitted = Option<(PendingResponse<ProduceRequest>, BTreeMap<Uuid, Str>)>;
 
 async fn submit(shared: &Shared, broker: i32, batches: &[Closed]) -> Result<Submitted, ClientError> {
     let connection = shared.cluster.broker(broker, Lane::Produce).await?;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use highwater_core::coordination::{
-    Asked, Client, Database, Loader, Proposer, Settings, SnapshotError, authenticate, is_proposed,
+    Client, Database, IncomingRequest, Loader, Proposer, Settings, SnapshotError, authenticate, is_proposed,
 };
 use highwater_core::{Instant, ServerId, Token, Zxid};
 use highwater_jute::connect::WatcherEvent;
@@ -102,7 +102,7 @@ impl World {
         let transaction = match Request::read(request.op(), &mut &bytes[..]) {
             Ok(request) => {
                 let via = waiting.map_or(ServerId(1), |client| self.peers[&client].via);
-                let asked = Asked { session, cxid: 0, via, identities, request };
+                let asked = IncomingRequest { session, cxid: 0, via, identities, request };
                 self.proposer.prepare(&self.database, asked, self.zxid, self.time, self.now)
             }
             Err(_) => Proposer::refuse(session, 0, ErrorCode::MarshallingError, self.zxid, self.time),

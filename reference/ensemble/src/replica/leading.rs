@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_core::coordination::{Asked, Database, Proposer, is_proposed};
+use highwater_core::coordination::{Database, IncomingRequest, Proposer, is_proposed};
 use highwater_core::zab::{Input as ZabInput, Link};
 use highwater_core::{Instant, ServerId, Token, Zxid};
 use highwater_jute::quorum::packet;
@@ -92,7 +92,7 @@ impl<D: Disk> Replica<D> {
     ) {
         let time_ms = self.time_ms();
         let Role::Leading(leading) = &mut self.role else { return };
-        let asked = Asked { session, cxid, via, identities, request };
+        let asked = IncomingRequest { session, cxid, via, identities, request };
         let transaction = leading.proposer.prepare(&self.database, asked, leading.next, time_ms, self.now);
         leading.push(transaction);
     }

@@ -67,7 +67,7 @@ pub enum Input {
         token: Token,
     },
     /// A metadata update from a controller elected through ZooKeeper. Only for nodes in such a cluster.
-    Told(Box<Told>),
+    Told(Box<MetadataUpdate>),
     /// Run the flush requested by [`Output::Flush`] in this step.
     Flush(LogId),
     /// The flush requested by [`Output::Flush`] has run outside the node, using the

@@ -8,14 +8,14 @@ use highwater_core::{NodeId, Uuid};
 
 /// An incremental update from a controller elected through ZooKeeper. Anything that it omits stays unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Told {
+pub struct MetadataUpdate {
     /// The controller that sent it.
     pub controller: Option<NodeId>,
     /// All live brokers, if included. Any others are gone.
-    pub brokers: Option<ToldBrokers>,
+    pub brokers: Option<LiveBrokers>,
     /// Current partition states. One that is older than the node's, by leader epoch and partition epoch, is
     /// ignored.
-    pub topics: Vec<ToldTopic>,
+    pub topics: Vec<TopicUpdate>,
     /// Topics that were deleted, by name.
     pub removed: Vec<String>,
     /// The complete configuration of each of these resources.
@@ -26,7 +26,7 @@ pub struct Told {
 
 /// The live brokers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ToldBrokers {
+pub struct LiveBrokers {
     /// This node's broker epoch, as the controller knows it.
     pub own_epoch: i64,
     /// Each broker's listeners and rack.
@@ -35,7 +35,7 @@ pub struct ToldBrokers {
 
 /// A topic, and some of its partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ToldTopic {
+pub struct TopicUpdate {
     /// Its name.
     pub name: String,
     /// Its id.
@@ -43,3 +43,7 @@ pub struct ToldTopic {
     /// The partitions, by index.
     pub partitions: Vec<(i32, PartitionState)>,
 }
+
+// The former names.
+#[doc(hidden)]
+pub use {LiveBrokers as ToldBrokers, MetadataUpdate as Told, TopicUpdate as ToldTopic};

@@ -10,8 +10,8 @@ use highwater_core::quorum::ReplicaKey;
 use highwater_core::{Instant, NodeId, Uuid};
 use highwater_log::disk::SimulatedDisk;
 use highwater_node::message::{
-    ClientRequest, ClientResponse, Input, Output, PeerRequest, PeerResponse, Told, ToldBrokers, ToldTopic,
-    TopicPartition,
+    ClientRequest, ClientResponse, Input, LiveBrokers, MetadataUpdate, Output, PeerRequest, PeerResponse,
+    TopicPartition, TopicUpdate,
 };
 use highwater_node::{ELECTED, Node, NodeConfig, OpenError, Role, Roles, Rules};
 
@@ -59,7 +59,7 @@ fn answer(node: &mut Node<SimulatedDisk>) -> Vec<Output> {
     others
 }
 
-fn told(leader_epoch: i32) -> Told {
+fn told(leader_epoch: i32) -> MetadataUpdate {
     let endpoint = Endpoint { name: "PLAINTEXT".into(), host: "h".into(), port: 1, security_protocol: 0 };
     let alive = [1, 2].map(|id| (NodeId(id), (vec![endpoint.clone()], None)));
     let state = PartitionState {
@@ -72,15 +72,15 @@ fn told(leader_epoch: i32) -> Told {
         partition_epoch: leader_epoch,
         recovery: LeaderRecovery::Recovered,
     };
-    Told {
+    MetadataUpdate {
         controller: Some(NodeId(2)),
-        brokers: Some(ToldBrokers { own_epoch: BROKER_EPOCH, alive: BTreeMap::from(alive) }),
-        topics: vec![ToldTopic { name: "t".into(), id: PARTITION.topic, partitions: vec![(0, state)] }],
-        ..Told::default()
+        brokers: Some(LiveBrokers { own_epoch: BROKER_EPOCH, alive: BTreeMap::from(alive) }),
+        topics: vec![TopicUpdate { name: "t".into(), id: PARTITION.topic, partitions: vec![(0, state)] }],
+        ..MetadataUpdate::default()
     }
 }
 
-fn tell(node: &mut Node<SimulatedDisk>, told: Told) {
+fn tell(node: &mut Node<SimulatedDisk>, told: MetadataUpdate) {
     node.handle(Instant(2), Input::Told(Box::new(told)));
     answer(node);
 }
@@ -126,10 +126,10 @@ fn replica_of_a_topic_that_nobody_named_is_kept_until_all_were_named() {
     tell(&mut node, told(3));
     drop(node);
     let mut node = registered(&disk);
-    let nothing = Told { topics: Vec::new(), ..told(3) };
+    let nothing = MetadataUpdate { topics: Vec::new(), ..told(3) };
     tell(&mut node, nothing.clone());
     assert!(node.replica(PARTITION).is_some());
-    tell(&mut node, Told { is_complete: true, ..nothing });
+    tell(&mut node, MetadataUpdate { is_complete: true, ..nothing });
     assert!(node.replica(PARTITION).is_none());
 }
 
@@ -138,9 +138,9 @@ fn deleted_topic_goes_with_its_configuration() {
     let disk = SimulatedDisk::new(1);
     let mut node = registered(&disk);
     let values = BTreeMap::from([("retention.ms".to_owned(), "5".to_owned())]);
-    tell(&mut node, Told { configs: vec![(ConfigKey::topic("t"), values)], ..told(3) });
+    tell(&mut node, MetadataUpdate { configs: vec![(ConfigKey::topic("t"), values)], ..told(3) });
     assert_eq!(node.image().topic_config("t", "retention.ms"), Some("5"));
-    tell(&mut node, Told { removed: vec!["t".into()], ..Told::default() });
+    tell(&mut node, MetadataUpdate { removed: vec!["t".into()], ..MetadataUpdate::default() });
     assert!(node.replica(PARTITION).is_none());
     assert_eq!(node.image().topic_config("t", "retention.ms"), None);
 }
@@ -189,7 +189,10 @@ fn topic_that_was_recreated_unnoticed_starts_empty_with_its_own_settings() {
             node = registered(&disk);
         }
         let values = BTreeMap::from([("retention.ms".to_owned(), "-1".to_owned())]);
-        tell(&mut node, Told { configs: vec![(ConfigKey::topic("t"), values)], ..Told::default() });
+        tell(
+            &mut node,
+            MetadataUpdate { configs: vec![(ConfigKey::topic("t"), values)], ..MetadataUpdate::default() },
+        );
         let mut again = told(0);
         again.topics[0].id = Uuid(6);
         tell(&mut node, again);
@@ -206,4 +209,15 @@ fn topic_with_the_name_of_the_metadata_log_gets_no_replica() {
     reserved.topics[0].name = "__cluster_metadata".into();
     tell(&mut node, reserved);
     assert!(!node.stopped() && node.replica(PARTITION).is_none());
+}
+
+#[test]
+fn former_names_are_aliases() {
+    use std::any::TypeId;
+
+    use highwater_node::message::{Told, ToldBrokers, ToldTopic};
+    assert_eq!(
+        TypeId::of::<(Told, ToldBrokers, ToldTopic)>(),
+        TypeId::of::<(MetadataUpdate, LiveBrokers, TopicUpdate)>()
+    );
 }

@@ -159,18 +159,22 @@ fn said<R: Asks>(frame: Bytes) -> Result<R::Response, Untranslatable> {
 
 /// The result of decoding a request.
 #[derive(Debug)]
-pub enum Asked {
+pub enum DecodedRequest {
     /// The decoded request.
     Request(Request),
     /// The whole request is rejected. Send this frame in response.
     Refused(Frame),
 }
 
+// The former name.
+#[doc(hidden)]
+pub use DecodedRequest as Asked;
+
 /// Decodes a request to a member of `cluster`.
 ///
 /// # Errors
 /// If it is malformed, or for an API that members do not serve. The connection is then unusable.
-pub fn asked(header: &RequestHeader, body: Bytes, cluster: &str) -> Result<Asked, Untranslatable> {
+pub fn asked(header: &RequestHeader, body: Bytes, cluster: &str) -> Result<DecodedRequest, Untranslatable> {
     asked_located(header, body, cluster, &mut Vec::new())
 }
 
@@ -183,7 +187,7 @@ pub fn asked_located(
     body: Bytes,
     cluster: &str,
     leader: &mut Vec<VoterEndpoint>,
-) -> Result<Asked, Untranslatable> {
+) -> Result<DecodedRequest, Untranslatable> {
     /// Decodes and translates a request, or rejects it with a top-level error code.
     macro_rules! read {
         ($request:ident, $kind:ident, $translate:path $(, $endpoints:ident)?) => {{
@@ -195,12 +199,12 @@ pub fn asked_located(
             let is_ours = request.cluster_id.as_ref().is_none_or(|found| &**found == cluster);
             let refused = match $translate(request) {
                 _ if !is_ours => ErrorCode::INCONSISTENT_CLUSTER_ID,
-                Ok(asked) => return Ok(Asked::Request(Request::$kind(asked))),
+                Ok(asked) => return Ok(DecodedRequest::Request(Request::$kind(asked))),
                 Err(_) => ErrorCode::INVALID_REQUEST,
             };
             let mut response = <wire::$request as Asks>::Response::default();
             response.error_code = refused.0;
-            respond::<wire::$request>(&response, header).map(Asked::Refused)
+            respond::<wire::$request>(&response, header).map(DecodedRequest::Refused)
         }};
     }
     match header.api {

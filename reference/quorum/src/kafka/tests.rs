@@ -77,8 +77,8 @@ fn requests_and_answers_come_out_as_they_went_in() {
         let frame = encode(&request, &speaker(), 9).expect("it can be said");
         let (header, body) = RequestHeader::decode(content(&frame)).expect("a header");
         match asked(&header, body, "ours").expect("a request") {
-            Asked::Request(found) => assert_eq!(found, request),
-            Asked::Refused(_) => panic!("refused {request:?}"),
+            DecodedRequest::Request(found) => assert_eq!(found, request),
+            DecodedRequest::Refused(_) => panic!("refused {request:?}"),
         }
         let frame = answer(&header, &response, bytes.clone()).expect("it can be said");
         assert_eq!(decode(&request, content(&frame)), Ok((response, bytes)));
@@ -90,7 +90,7 @@ fn request_of_another_cluster_is_refused() {
     for (request, ..) in conversations() {
         let frame = encode(&request, &speaker(), 9).expect("it can be said");
         let (header, body) = RequestHeader::decode(content(&frame)).expect("a header");
-        let Asked::Refused(refusal) = asked(&header, body, "theirs").expect("a request") else {
+        let DecodedRequest::Refused(refusal) = asked(&header, body, "theirs").expect("a request") else {
             panic!("taken, though it is of another cluster: {request:?}")
         };
         let Untranslatable(why) = decode(&request, content(&refusal)).expect_err("no answer");
@@ -114,4 +114,9 @@ fn truncated_request_is_an_error() {
 fn answer_of_an_unknown_error_code_is_an_error() {
     let Untranslatable(why) = election::quorum_error(9999).expect_err("no quorum says that");
     assert!(why.contains("9999"), "{why}");
+}
+
+#[test]
+fn former_name_is_an_alias() {
+    assert_eq!(std::any::TypeId::of::<super::Asked>(), std::any::TypeId::of::<DecodedRequest>());
 }

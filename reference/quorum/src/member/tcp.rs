@@ -27,7 +27,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{Inbox, Transport};
 use crate::config::Config;
-use crate::kafka::{self, Asked, Speaker};
+use crate::kafka::{self, DecodedRequest, Speaker};
 
 /// The maximum size of a quorum request.
 const REQUEST_MAX: usize = 1 << 20;
@@ -280,8 +280,8 @@ async fn serve(stream: &mut TcpStream, inbox: &Inbox, cluster: &str) -> io::Resu
     while let Some(frame) = read_frame(stream, REQUEST_MAX).await? {
         let (header, body) = RequestHeader::decode(frame).map_err(invalid)?;
         let answer = match kafka::asked(&header, body, cluster).map_err(invalid)? {
-            Asked::Refused(frame) => frame,
-            Asked::Request(request) => {
+            DecodedRequest::Refused(frame) => frame,
+            DecodedRequest::Request(request) => {
                 let Ok((response, bytes)) = inbox.serve(request).await else { return Ok(()) };
                 kafka::answer(&header, &response, bytes).map_err(invalid)?
             }

@@ -7,7 +7,7 @@ use highwater_log::disk::RealDisk;
 use highwater_node::Node;
 use highwater_wire::{Api, ErrorCode, Str, Uuid};
 
-use super::{Answer, Context, Handled, budget};
+use super::{Context, Handled, RequestOutcome, budget};
 use crate::group::Reply;
 use crate::runtime::Stopped;
 
@@ -39,8 +39,8 @@ pub(super) async fn ask_each(
 }
 
 /// Closes the connection because the coordinator's response does not match the request.
-pub(super) fn other<T>() -> Result<T, Answer> {
-    Err(Answer::Close("the coordinator returned the wrong type of response".to_owned()))
+pub(super) fn other<T>() -> Result<T, RequestOutcome> {
+    Err(RequestOutcome::Close("the coordinator returned the wrong type of response".to_owned()))
 }
 
 /// The protocol's error code, or 0 for no error.

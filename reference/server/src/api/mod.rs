@@ -180,7 +180,7 @@ pub struct Client {
 }
 
 /// A deferred response.
-pub type Later = Pin<Box<dyn Future<Output = Answer> + Send>>;
+pub type Later = Pin<Box<dyn Future<Output = RequestOutcome> + Send>>;
 
 /// A handler's result. `Err` ends the request early.
 pub(crate) type Handled<T> = Result<T, Begun>;
@@ -220,14 +220,13 @@ impl<'a> Call<'a> {
     /// Responds [later](Begun::Later), with the result of this future.
     pub(crate) fn defer<R: Request>(
         self,
-        response: impl Future<Output = Result<R::Response, Answer>> + Send + 'static,
+        response: impl Future<Output = Result<R::Response, RequestOutcome>> + Send + 'static,
     ) -> Handled<Begun> {
         let (version, correlation) = (self.header.version, self.header.correlation);
         Ok(Begun::Later(Box::pin(async move {
             match response.await {
-                Ok(response) => {
-                    frame::<R>(&response, version, correlation).map_or_else(Answer::Close, Answer::Frame)
-                }
+                Ok(response) => frame::<R>(&response, version, correlation)
+                    .map_or_else(RequestOutcome::Close, RequestOutcome::Frame),
                 Err(ended) => ended,
             }
         })))
@@ -239,7 +238,7 @@ pub(crate) const WRONG_TYPE: &str = "the node returned the wrong type of respons
 
 /// The outcome of a deferred request.
 #[derive(Debug)]
-pub enum Answer {
+pub enum RequestOutcome {
     /// Send this frame.
     Frame(Frame),
     /// Send nothing, for a producer with acks=0.
@@ -250,7 +249,11 @@ pub enum Answer {
     Stopped,
 }
 
-impl From<Stopped> for Answer {
+// The former name.
+#[doc(hidden)]
+pub use RequestOutcome as Answer;
+
+impl From<Stopped> for RequestOutcome {
     fn from(_: Stopped) -> Self {
         Self::Stopped
     }
@@ -450,6 +453,7 @@ pub(crate) fn ready<R: Request>(header: &RequestHeader, response: &R::Response) 
 }
 
 /// Encodes a deferred response.
-pub(crate) fn answered<R: Request>(header: &RequestHeader, response: &R::Response) -> Answer {
-    frame::<R>(response, header.version, header.correlation).map_or_else(Answer::Close, Answer::Frame)
+pub(crate) fn answered<R: Request>(header: &RequestHeader, response: &R::Response) -> RequestOutcome {
+    frame::<R>(response, header.version, header.correlation)
+        .map_or_else(RequestOutcome::Close, RequestOutcome::Frame)
 }

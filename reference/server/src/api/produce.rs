@@ -23,7 +23,7 @@ use highwater_wire::messages::{ProduceRequest, ProduceResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::find_coordinator::NO_TRANSACTIONS;
-use super::{Answer, Begun, Client, Context, Later, answered, decode, ready};
+use super::{Begun, Client, Context, Later, RequestOutcome, answered, decode, ready};
 use super::{WRONG_TYPE, cluster};
 use crate::metrics::Metrics;
 use crate::runtime::Pending;
@@ -197,10 +197,10 @@ fn refused(index: i32, error: ErrorCode, message: Option<&str>) -> PartitionProd
 }
 
 impl Open {
-    async fn answer(self, pending: Pending) -> Answer {
+    async fn answer(self, pending: Pending) -> RequestOutcome {
         let results = match pending.await {
             Ok(ClientResponse::Produce(results)) => results,
-            Ok(_) => return Answer::Close(WRONG_TYPE.to_owned()),
+            Ok(_) => return RequestOutcome::Close(WRONG_TYPE.to_owned()),
             Err(stopped) => return stopped.into(),
         };
         if self.acks == Acks::None {
@@ -245,7 +245,7 @@ impl Open {
     }
 
     /// The outcome for a producer with acks=0.
-    fn silence(&self, results: &[(TopicPartition, Result<Produced, Refusal>)]) -> Answer {
+    fn silence(&self, results: &[(TopicPartition, Result<Produced, Refusal>)]) -> RequestOutcome {
         let refused =
             self.topics.iter().flat_map(|topic| &topic.partitions).find_map(|(_, outcome)| match outcome {
                 Outcome::Refused(error, message) => Some(format!("{error}: {message}")),
@@ -257,8 +257,10 @@ impl Open {
             refusal.message.as_ref().map_or(error.to_string(), |message| format!("{error}: {message}"))
         });
         match refused.or(failed) {
-            Some(reason) => Answer::Close(format!("rejected records from a producer with acks=0: {reason}")),
-            None => Answer::Silent,
+            Some(reason) => {
+                RequestOutcome::Close(format!("rejected records from a producer with acks=0: {reason}"))
+            }
+            None => RequestOutcome::Silent,
         }
     }
 

@@ -19,7 +19,7 @@ use highwater_wire::messages::{
 use highwater_wire::{DecodeError, ErrorCode, Message, Str, extension};
 use tokio::time::Instant;
 
-use super::{Answer, Begun, Context, ListenerKind, controller, forward};
+use super::{Begun, Context, ListenerKind, RequestOutcome, controller, forward};
 use crate::translate::{codes, outcome, rejection};
 use crate::voters;
 
@@ -54,8 +54,8 @@ pub(super) fn begin(
 ) -> Begun {
     Begun::Later(Box::pin(async move {
         match respond(&context, kind, key, version, frame).await {
-            Ok(frame) => Answer::Frame(frame),
-            Err(why) => Answer::Close(format!("API {key} v{version}: {why}")),
+            Ok(frame) => RequestOutcome::Frame(frame),
+            Err(why) => RequestOutcome::Close(format!("API {key} v{version}: {why}")),
         }
     }))
 }

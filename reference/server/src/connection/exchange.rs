@@ -18,7 +18,7 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::{Files, Outgoing};
 use super::{IDLE_QUEUE, PIPELINE_MAX, Stage, UNWRITTEN_MAX, WRITE_TIMEOUT};
-use crate::api::{self, Answer, Begun, Client, Context, Later};
+use crate::api::{self, Begun, Client, Context, Later, RequestOutcome};
 use crate::runtime::Stopped;
 
 /// The maximum number of buffers per vectored write.
@@ -309,11 +309,11 @@ impl Writing<'_> {
                     let Poll::Ready(answer) = later.as_mut().poll(poller) else { break };
                     asked.answered(self.context);
                     match answer {
-                        Answer::Frame(frame) => frame.pieces,
-                        Answer::Silent => Vec::new(),
-                        Answer::Close(reason) => return Err(End::because(reason)),
+                        RequestOutcome::Frame(frame) => frame.pieces,
+                        RequestOutcome::Silent => Vec::new(),
+                        RequestOutcome::Close(reason) => return Err(End::because(reason)),
                         // A server shutdown counts as a normal close.
-                        Answer::Stopped => return Err(End::Closed),
+                        RequestOutcome::Stopped => return Err(End::Closed),
                     }
                 }
             };

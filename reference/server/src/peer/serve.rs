@@ -9,14 +9,14 @@ use highwater_core::NodeId;
 use highwater_core::controller::{ControllerRequest, ControllerResponse};
 use highwater_core::quorum::{BeginQuorumEpochRequest, EndQuorumEpochRequest, Request};
 use highwater_node::message::{PeerRequest, PeerResponse};
-use highwater_quorum::kafka::{self, Asked};
+use highwater_quorum::kafka::{self, DecodedRequest};
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::{
     AllocateProducerIdsRequest, AlterPartitionRequest, BrokerHeartbeatRequest, BrokerRegistrationRequest,
     FetchRequest, FetchResponse,
 };
 
-use crate::api::{Answer, Begun, Call, Handled, WRONG_TYPE, ready};
+use crate::api::{Begun, Call, Handled, RequestOutcome, WRONG_TYPE, ready};
 use crate::translate::{brokers, fetch};
 
 // ---- the quorum ----
@@ -27,8 +27,8 @@ pub(crate) async fn quorum(call: Call<'_>, body: Bytes) -> Handled<Begun> {
     let mut announced = Vec::new();
     let asked = kafka::asked_located(header, body, &context.cluster_id, &mut announced);
     let request = match asked.map_err(|error| Begun::Close(error.to_string()))? {
-        Asked::Request(request) => request,
-        Asked::Refused(frame) => return Ok(Begun::Ready(frame)),
+        DecodedRequest::Request(request) => request,
+        DecodedRequest::Refused(frame) => return Ok(Begun::Ready(frame)),
     };
     let controllers = context.node.controllers.clone();
     if let Request::BeginQuorumEpoch(BeginQuorumEpochRequest { epoch, leader, .. })
@@ -45,11 +45,11 @@ pub(crate) async fn quorum(call: Call<'_>, body: Bytes) -> Handled<Begun> {
                 let leader = response.epoch_and_leader().1.and_then(|leader| controllers.address(leader));
                 let leader = leader.as_ref().map(|(host, port)| (host.as_str(), *port));
                 match kafka::answer_located(&header, &response, bytes, leader) {
-                    Ok(frame) => Answer::Frame(frame),
-                    Err(error) => Answer::Close(error.to_string()),
+                    Ok(frame) => RequestOutcome::Frame(frame),
+                    Err(error) => RequestOutcome::Close(error.to_string()),
                 }
             }
-            Ok(_) => Answer::Close(WRONG_TYPE.to_owned()),
+            Ok(_) => RequestOutcome::Close(WRONG_TYPE.to_owned()),
             Err(stopped) => stopped.into(),
         }
     })))
@@ -81,7 +81,7 @@ pub(crate) async fn fetch_as_leader(call: Call<'_>, request: FetchRequest) -> Ha
     call.defer::<FetchRequest>(async move {
         match pending.await? {
             PeerResponse::Fetch(fetched) => Ok(fetch::replica_answer(fetched)),
-            _ => Err(Answer::Close(WRONG_TYPE.to_owned())),
+            _ => Err(RequestOutcome::Close(WRONG_TYPE.to_owned())),
         }
     })
 }
@@ -98,7 +98,7 @@ async fn ask_controller<R: highwater_wire::Request>(
     call.defer::<R>(async move {
         match pending.await? {
             PeerResponse::Controller(response) => Ok(translate(&response)),
-            _ => Err(Answer::Close(WRONG_TYPE.to_owned())),
+            _ => Err(RequestOutcome::Close(WRONG_TYPE.to_owned())),
         }
     })
 }

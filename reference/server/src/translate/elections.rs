@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_core::controller::{ControllerError, ControllerResponse, ElectionAnswer, ElectionKind};
+use highwater_core::controller::{ControllerError, ControllerResponse, ElectionKind, ElectionResult};
 use highwater_wire::messages::elect_leaders::{request, response};
 use highwater_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
@@ -71,7 +71,7 @@ pub(crate) fn leaders_elected(response: ElectLeadersResponse) -> ControllerRespo
 }
 
 /// Builds the response, with topics ordered by name.
-pub(crate) fn elected(result: Result<Vec<ElectionAnswer>, ControllerError>) -> ElectLeadersResponse {
+pub(crate) fn elected(result: Result<Vec<ElectionResult>, ControllerError>) -> ElectLeadersResponse {
     let answers = match result {
         Ok(answers) => answers,
         Err(error) => {

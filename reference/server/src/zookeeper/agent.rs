@@ -8,7 +8,7 @@ use highwater_node::message::{Input as ToNode, PeerRequest, PeerResponse};
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::ControlledShutdownRequest;
 use highwater_zookeeper_mode::{
-    Agent, Answer, Ask, Config, Effect, Input, Op, Rules, StillLed, Watched, tree,
+    Agent, Config, Effect, Input, Op, Rules, StillLed, Watched, ZkRequest, ZkResponse, tree,
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -246,10 +246,10 @@ impl Driver {
         let _ = self.node.tell(input).await;
     }
 
-    async fn ask(&mut self, number: u64, ask: Ask) {
+    async fn ask(&mut self, number: u64, ask: ZkRequest) {
         let asked = match &self.client {
             Some(client) => client::ask(client, ask).await,
-            None => Box::pin(std::future::ready(Answer::Lost)),
+            None => Box::pin(std::future::ready(ZkResponse::Lost)),
         };
         // The receiver only ends with this task.
         let _ = self.asked.send((number, asked));
@@ -287,7 +287,7 @@ impl Driver {
     /// Deletes this broker's znodes, so that others need not wait for its session to expire.
     async fn leave(&mut self) {
         let Some(client) = self.client.take() else { return };
-        let delete = |path: String| Ask::Write(vec![vec![Op::Delete { path }]]);
+        let delete = |path: String| ZkRequest::Write(vec![vec![Op::Delete { path }]]);
         let mut asks = Vec::new();
         if self.agent.broker_epoch().is_some() {
             asks.push(delete(tree::broker(self.me)));

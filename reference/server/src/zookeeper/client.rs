@@ -2,19 +2,19 @@
 
 use std::pin::Pin;
 
-use highwater_zookeeper_mode::{Answer, Ask, Mode, Node, Op, Stat, Watched, tree};
+use highwater_zookeeper_mode::{Mode, Node, Op, Stat, Watched, ZkRequest, ZkResponse, tree};
 use tokio::sync::mpsc;
 use zookeeper_client::{Acls, Client, CreateMode, Error, MultiWriteError};
 
 use super::Job;
 
 /// A pending response.
-pub(super) type Asked = Pin<Box<dyn Future<Output = Answer> + Send>>;
+pub(super) type Asked = Pin<Box<dyn Future<Output = ZkResponse> + Send>>;
 
 /// Starts a request. It has been sent by the time this returns.
-pub(super) async fn ask(client: &Client, ask: Ask) -> Asked {
+pub(super) async fn ask(client: &Client, ask: ZkRequest) -> Asked {
     let client = client.clone();
-    let mut asked: Asked = Box::pin(async move { perform(&client, ask).await.unwrap_or(Answer::Lost) });
+    let mut asked: Asked = Box::pin(async move { perform(&client, ask).await.unwrap_or(ZkResponse::Lost) });
     // The library sends a request when it is first polled.
     let first = std::future::poll_fn(|context| std::task::Poll::Ready(asked.as_mut().poll(context))).await;
     match first {
@@ -23,18 +23,18 @@ pub(super) async fn ask(client: &Client, ask: Ask) -> Asked {
     }
 }
 
-async fn perform(client: &Client, ask: Ask) -> Result<Answer, Error> {
+async fn perform(client: &Client, ask: ZkRequest) -> Result<ZkResponse, Error> {
     match ask {
-        Ask::Get(paths) => Ok(Answer::Nodes(get(client, &paths).await?)),
-        Ask::Names(path) => Ok(Answer::Names(names(client, &path).await?)),
-        Ask::Children(path) => {
+        ZkRequest::Get(paths) => Ok(ZkResponse::Nodes(get(client, &paths).await?)),
+        ZkRequest::Names(path) => Ok(ZkResponse::Names(names(client, &path).await?)),
+        ZkRequest::Children(path) => {
             let names = names(client, &path).await?;
             let paths: Vec<String> = names.iter().map(|name| format!("{path}/{name}")).collect();
             let nodes = get(client, &paths).await?;
             let there = names.into_iter().zip(nodes).filter_map(|(name, node)| Some((name, node?)));
-            Ok(Answer::Children(there.collect()))
+            Ok(ZkResponse::Children(there.collect()))
         }
-        Ask::Write(transactions) => write(client, &transactions).await,
+        ZkRequest::Write(transactions) => write(client, &transactions).await,
     }
 }
 
@@ -77,7 +77,7 @@ fn path(op: &Op) -> &str {
     }
 }
 
-async fn write(client: &Client, transactions: &[Vec<Op>]) -> Result<Answer, Error> {
+async fn write(client: &Client, transactions: &[Vec<Op>]) -> Result<ZkResponse, Error> {
     let mut asked = Vec::with_capacity(transactions.len());
     for ops in transactions {
         let mut writer = client.new_multi_writer();
@@ -99,26 +99,28 @@ async fn write(client: &Client, transactions: &[Vec<Op>]) -> Result<Answer, Erro
         asked.push(writer.commit());
     }
     // Report the first failure, since later ones may be caused by it. But wait for all to finish.
-    let mut answer = Answer::Written;
+    let mut answer = ZkResponse::Written;
     for (ops, asked) in transactions.iter().zip(asked) {
         let refused = match asked.await {
             Ok(_) => continue,
             Err(MultiWriteError::OperationFailed { index, source }) => match source {
-                Error::BadVersion | Error::NoNode | Error::NodeExists | Error::NotEmpty => Answer::Refused {
-                    path: ops.get(index).map(path).unwrap_or_default().to_owned(),
-                    by_version: source == Error::BadVersion,
-                },
+                Error::BadVersion | Error::NoNode | Error::NodeExists | Error::NotEmpty => {
+                    ZkResponse::Refused {
+                        path: ops.get(index).map(path).unwrap_or_default().to_owned(),
+                        by_version: source == Error::BadVersion,
+                    }
+                }
                 error => {
                     tracing::warn!("ZooKeeper refused a transaction: {error}");
-                    Answer::Lost
+                    ZkResponse::Lost
                 }
             },
             Err(MultiWriteError::RequestFailed { source }) => {
                 tracing::debug!("ZooKeeper did not answer a transaction: {source}");
-                Answer::Lost
+                ZkResponse::Lost
             }
         };
-        if answer == Answer::Written {
+        if answer == ZkResponse::Written {
             answer = refused;
         }
     }

@@ -1,31 +1,31 @@
 //! Holds individual messages between nodes.
 
-use super::{Delivery, Letter, Stage};
+use super::{Delivery, MessageKind, Stage};
 use crate::Violation;
 use crate::world::Way;
 
 impl Stage {
     /// Holds the next message of this kind from one node to another, until it is delivered or dropped.
-    pub fn hold(&mut self, letter: Letter, from: i32, to: i32) {
+    pub fn hold(&mut self, letter: MessageKind, from: i32, to: i32) {
         if let Some(way) = self.way(letter, from, to) {
             self.world.holds.hold_next(way);
         }
     }
 
     /// Holds a copy of the next message of this kind that arrives from one node at another.
-    pub fn copy(&mut self, letter: Letter, from: i32, to: i32) {
+    pub fn copy(&mut self, letter: MessageKind, from: i32, to: i32) {
         if let Some(way) = self.way(letter, from, to) {
             self.world.holds.copy_next(way);
         }
     }
 
     /// The number of such messages that are held.
-    pub fn kept(&self, letter: Letter, from: i32, to: i32) -> usize {
+    pub fn kept(&self, letter: MessageKind, from: i32, to: i32) -> usize {
         self.way(letter, from, to).map_or(0, |way| self.world.holds.count(&way))
     }
 
     /// Drops the oldest such held message. Returns whether there was one.
-    pub fn lose(&mut self, letter: Letter, from: i32, to: i32) -> bool {
+    pub fn lose(&mut self, letter: MessageKind, from: i32, to: i32) -> bool {
         self.way(letter, from, to).and_then(|way| self.world.holds.release(&way)).is_some()
     }
 
@@ -33,12 +33,12 @@ impl Stage {
     ///
     /// # Errors
     /// See [`Stage::pass`].
-    pub fn deliver(&mut self, letter: Letter, from: i32, to: i32) -> Result<Delivery, Violation> {
+    pub fn deliver(&mut self, letter: MessageKind, from: i32, to: i32) -> Result<Delivery, Violation> {
         let Some(way) = self.way(letter, from, to) else { return Ok(Delivery::NoneKept) };
         self.act(|world| world.deliver_held(way))
     }
 
-    fn way(&self, letter: Letter, from: i32, to: i32) -> Option<Way> {
+    fn way(&self, letter: MessageKind, from: i32, to: i32) -> Option<Way> {
         Some((letter, self.world.index(from)?, self.world.index(to)?))
     }
 }
@@ -51,54 +51,54 @@ mod tests {
     use crate::scenario::Tail;
     use crate::stage::tests::{stage, wait};
 
-    fn wait_for(stage: &mut Stage, letter: Letter, from: i32, to: i32) {
+    fn wait_for(stage: &mut Stage, letter: MessageKind, from: i32, to: i32) {
         wait(stage, &format!("{letter:?} of n{from} to n{to}"), |stage| stage.kept(letter, from, to) > 0);
     }
 
     #[test]
     fn message_that_is_held_arrives_when_it_is_delivered_and_not_before() {
         let mut stage = stage(&[3]);
-        stage.hold(Letter::Heartbeat, 1, 3);
-        wait_for(&mut stage, Letter::Heartbeat, 1, 3);
+        stage.hold(MessageKind::Heartbeat, 1, 3);
+        wait_for(&mut stage, MessageKind::Heartbeat, 1, 3);
         // Long enough for the heartbeat to time out and another to be sent.
         stage.pass(Duration::from_secs(3)).expect("nothing is wrong");
-        assert_eq!(stage.kept(Letter::Heartbeat, 1, 3), 1, "only the next one is held");
-        assert_eq!(stage.kept(Letter::Heartbeat, 2, 3), 0, "nor that of another");
-        stage.hold(Letter::HeartbeatAnswer, 3, 1);
-        let came = stage.deliver(Letter::Heartbeat, 1, 3).expect("nothing is wrong");
+        assert_eq!(stage.kept(MessageKind::Heartbeat, 1, 3), 1, "only the next one is held");
+        assert_eq!(stage.kept(MessageKind::Heartbeat, 2, 3), 0, "nor that of another");
+        stage.hold(MessageKind::HeartbeatAnswer, 3, 1);
+        let came = stage.deliver(MessageKind::Heartbeat, 1, 3).expect("nothing is wrong");
         assert_eq!(came, Delivery::Arrived);
-        wait_for(&mut stage, Letter::HeartbeatAnswer, 3, 1);
-        let none = stage.deliver(Letter::Heartbeat, 1, 3).expect("nothing is wrong");
+        wait_for(&mut stage, MessageKind::HeartbeatAnswer, 3, 1);
+        let none = stage.deliver(MessageKind::Heartbeat, 1, 3).expect("nothing is wrong");
         assert_eq!(none, Delivery::NoneKept);
     }
 
     #[test]
     fn request_outlives_its_sender_and_answer_does_not_outlive_who_asked() {
         let mut stage = stage(&[3]);
-        stage.hold(Letter::Heartbeat, 1, 3);
-        stage.hold(Letter::HeartbeatAnswer, 3, 2);
-        wait_for(&mut stage, Letter::Heartbeat, 1, 3);
-        wait_for(&mut stage, Letter::HeartbeatAnswer, 3, 2);
+        stage.hold(MessageKind::Heartbeat, 1, 3);
+        stage.hold(MessageKind::HeartbeatAnswer, 3, 2);
+        wait_for(&mut stage, MessageKind::Heartbeat, 1, 3);
+        wait_for(&mut stage, MessageKind::HeartbeatAnswer, 3, 2);
         for node in [1, 2] {
             stage.end(node, Tail::Lost).expect("nothing is wrong");
             stage.start(node).expect("nothing is wrong");
         }
-        let request = stage.deliver(Letter::Heartbeat, 1, 3).expect("nothing is wrong");
-        let answer = stage.deliver(Letter::HeartbeatAnswer, 3, 2).expect("nothing is wrong");
+        let request = stage.deliver(MessageKind::Heartbeat, 1, 3).expect("nothing is wrong");
+        let answer = stage.deliver(MessageKind::HeartbeatAnswer, 3, 2).expect("nothing is wrong");
         assert_eq!((request, answer), (Delivery::Arrived, Delivery::NobodyAsks));
     }
 
     #[test]
     fn copy_is_kept_of_what_arrives_and_what_is_lost_is_gone() {
         let mut stage = stage(&[3]);
-        stage.copy(Letter::Heartbeat, 1, 3);
-        wait_for(&mut stage, Letter::Heartbeat, 1, 3);
-        stage.hold(Letter::Heartbeat, 1, 3);
-        assert!(stage.lose(Letter::Heartbeat, 1, 3));
-        assert!(!stage.lose(Letter::Heartbeat, 1, 3));
-        wait_for(&mut stage, Letter::Heartbeat, 1, 3);
+        stage.copy(MessageKind::Heartbeat, 1, 3);
+        wait_for(&mut stage, MessageKind::Heartbeat, 1, 3);
+        stage.hold(MessageKind::Heartbeat, 1, 3);
+        assert!(stage.lose(MessageKind::Heartbeat, 1, 3));
+        assert!(!stage.lose(MessageKind::Heartbeat, 1, 3));
+        wait_for(&mut stage, MessageKind::Heartbeat, 1, 3);
         stage.end(3, Tail::Kept).expect("nothing is wrong");
-        let nobody = stage.deliver(Letter::Heartbeat, 1, 3).expect("nothing is wrong");
+        let nobody = stage.deliver(MessageKind::Heartbeat, 1, 3).expect("nothing is wrong");
         assert_eq!(nobody, Delivery::NobodyListens);
     }
 }

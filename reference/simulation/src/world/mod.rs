@@ -39,7 +39,7 @@ use client::Client;
 use event::{Event, Message};
 pub use monitor::{Moment, Monitor, Snapshot};
 pub(crate) use network::Way;
-pub use network::{Delivery, Letter};
+pub use network::{Delivery, MessageKind};
 use node::Running;
 pub(crate) use pace::{Seen, Standing};
 

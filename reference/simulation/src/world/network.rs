@@ -17,7 +17,7 @@ use crate::scenario::{Mischief, MischiefKind, Rates, bound_us};
 
 /// The kind of a message between nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Letter {
+pub enum MessageKind {
     /// A follower's partition fetch.
     Fetch,
     /// The response to a partition fetch.
@@ -54,7 +54,7 @@ pub enum Delivery {
 }
 
 /// A kind of message, with the indices of its sender and receiver.
-pub(crate) type Way = (Letter, usize, usize);
+pub(crate) type Way = (MessageKind, usize, usize);
 
 impl World {
     /// Enables message faults, and restarts message numbering.
@@ -137,7 +137,7 @@ impl World {
 }
 
 /// Draws a message's fault, if any: a general one, or one specific to its kind.
-fn draw_fault(dice: &mut Dice, rates: &Rates, kind: Option<Letter>) -> Option<network::Fault> {
+fn draw_fault(dice: &mut Dice, rates: &Rates, kind: Option<MessageKind>) -> Option<network::Fault> {
     let general = network::Rates {
         lost: rates.lost_permille,
         broken: rates.broken_permille,
@@ -147,8 +147,8 @@ fn draw_fault(dice: &mut Dice, rates: &Rates, kind: Option<Letter>) -> Option<ne
     };
     general.draw(dice).or_else(|| {
         let (permille, ms_max) = match kind? {
-            Letter::Fetch => (rates.late_fetch_permille, rates.late_fetch_ms_max),
-            Letter::AlterPartition => (rates.late_alter_permille, rates.late_alter_ms_max),
+            MessageKind::Fetch => (rates.late_fetch_permille, rates.late_fetch_ms_max),
+            MessageKind::AlterPartition => (rates.late_alter_permille, rates.late_alter_ms_max),
             _ => return None,
         };
         dice.permille(permille).then(|| network::Fault::Late(dice.below(bound_us(ms_max))))
@@ -157,23 +157,23 @@ fn draw_fault(dice: &mut Dice, rates: &Rates, kind: Option<Letter>) -> Option<ne
 
 impl Message {
     /// Its kind, if it has one by which it can be held.
-    fn kind(&self) -> Option<Letter> {
+    fn kind(&self) -> Option<MessageKind> {
         Some(match &self.body {
             Body::Request(request) => match **request {
-                PeerRequest::Fetch(_) => Letter::Fetch,
-                PeerRequest::Quorum(Request::Fetch(_)) => Letter::Metadata,
-                PeerRequest::Controller(ControllerRequest::AlterPartitions(_)) => Letter::AlterPartition,
-                PeerRequest::Controller(ControllerRequest::Heartbeat(_)) => Letter::Heartbeat,
-                PeerRequest::Controller(ControllerRequest::RegisterBroker(_)) => Letter::Registration,
+                PeerRequest::Fetch(_) => MessageKind::Fetch,
+                PeerRequest::Quorum(Request::Fetch(_)) => MessageKind::Metadata,
+                PeerRequest::Controller(ControllerRequest::AlterPartitions(_)) => MessageKind::AlterPartition,
+                PeerRequest::Controller(ControllerRequest::Heartbeat(_)) => MessageKind::Heartbeat,
+                PeerRequest::Controller(ControllerRequest::RegisterBroker(_)) => MessageKind::Registration,
                 PeerRequest::Quorum(_) | PeerRequest::Controller(_) => return None,
             },
             Body::Response(response) => match &**response {
-                PeerResponse::Fetch(_) => Letter::FetchAnswer,
-                PeerResponse::Quorum(Response::Fetch(_), _) => Letter::MetadataAnswer,
+                PeerResponse::Fetch(_) => MessageKind::FetchAnswer,
+                PeerResponse::Quorum(Response::Fetch(_), _) => MessageKind::MetadataAnswer,
                 PeerResponse::Controller(response) => match response {
-                    ControllerResponse::AlterPartitions(_) => Letter::AlterPartitionAnswer,
-                    ControllerResponse::Heartbeat(_) => Letter::HeartbeatAnswer,
-                    ControllerResponse::RegisterBroker(_) => Letter::RegistrationAnswer,
+                    ControllerResponse::AlterPartitions(_) => MessageKind::AlterPartitionAnswer,
+                    ControllerResponse::Heartbeat(_) => MessageKind::HeartbeatAnswer,
+                    ControllerResponse::RegisterBroker(_) => MessageKind::RegistrationAnswer,
                     _ => return None,
                 },
                 PeerResponse::Quorum(..) => return None,

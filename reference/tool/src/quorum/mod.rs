@@ -8,7 +8,7 @@ mod voters;
 use std::io::Write;
 
 use clap::{Args, Subcommand};
-use highwater_client::admin::QuorumAnswer;
+use highwater_client::admin::QuorumDescription;
 use highwater_client::cluster::Lane;
 use highwater_log::files::uuid;
 use highwater_wire::Uuid;
@@ -89,7 +89,7 @@ pub fn run(args: &QuorumArgs, out: &mut dyn Write, err: &mut dyn Write) -> Resul
     Ok(ExitKind::Success)
 }
 
-async fn ask(args: &QuorumArgs, err: &mut dyn Write) -> Result<(String, QuorumAnswer), ToolError> {
+async fn ask(args: &QuorumArgs, err: &mut dyn Write) -> Result<(String, QuorumDescription), ToolError> {
     let admin = args.place.admin(err).await?;
     let answer = admin.describe_quorum().await?;
     if args.place.bootstrap_controller.is_none() {
@@ -110,7 +110,7 @@ async fn ask(args: &QuorumArgs, err: &mut dyn Write) -> Result<(String, QuorumAn
 
 fn status(
     cluster_id: &str,
-    answer: &QuorumAnswer,
+    answer: &QuorumDescription,
     leader: &ReplicaState,
     out: &mut dyn Write,
 ) -> Result<(), ToolError> {
@@ -138,7 +138,7 @@ fn status(
 }
 
 /// `{"id": 1, "directoryId": "…", "endpoints": ["CONTROLLER://127.0.0.1:9093"]}`
-fn described(answer: &QuorumAnswer, replica: &ReplicaState) -> String {
+fn described(answer: &QuorumDescription, replica: &ReplicaState) -> String {
     let directory = match replica.replica_directory_id {
         Uuid::ZERO => "null".to_owned(),
         id => format!("\"{}\"", uuid::format(id)),
@@ -159,7 +159,7 @@ fn described(answer: &QuorumAnswer, replica: &ReplicaState) -> String {
 }
 
 fn replication(
-    answer: &QuorumAnswer,
+    answer: &QuorumDescription,
     leader: &ReplicaState,
     human_readable: bool,
     out: &mut dyn Write,

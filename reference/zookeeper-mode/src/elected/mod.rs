@@ -31,7 +31,7 @@ use highwater_wire::ErrorCode;
 
 use crate::agent::{Config, Out};
 use crate::member::Win;
-use crate::message::{Answer, Ask, Effect, Op, StillLed, Watched};
+use crate::message::{Effect, Op, StillLed, Watched, ZkRequest, ZkResponse};
 use crate::rules::{EpochSource, Rules, StaleVersion, TreeFence};
 use crate::tree;
 use restore::{Restore, Restored};
@@ -200,7 +200,7 @@ impl Elected {
         &mut self,
         now: Instant,
         number: u64,
-        answer: Answer,
+        answer: ZkResponse,
         config: &Config,
         out: &mut Out,
     ) -> Result<(), Deposed> {
@@ -277,30 +277,31 @@ impl Elected {
     fn written(
         &mut self,
         now: Instant,
-        answer: Answer,
+        answer: ZkResponse,
         config: &Config,
         out: &mut Out,
     ) -> Result<(), Deposed> {
         let State::Active(active) = &mut self.state else { return Ok(()) };
         match answer {
-            Answer::Written => active.done(now, config, self.win.epoch, out),
-            Answer::Refused { path, by_version: true } if path == tree::CONTROLLER_EPOCH => {
+            ZkResponse::Written => active.done(now, config, self.win.epoch, out),
+            ZkResponse::Refused { path, by_version: true } if path == tree::CONTROLLER_EPOCH => {
                 match self.rules.epoch_source() {
                     EpochSource::OwnWin => return Err(Deposed),
                     EpochSource::Watched => {
                         self.refuse_all(now, out);
                         self.state = State::Restoring(Box::default());
-                        self.adopting = Some(out.ask(Ask::Get(vec![tree::CONTROLLER_EPOCH.to_owned()])));
+                        self.adopting =
+                            Some(out.ask(ZkRequest::Get(vec![tree::CONTROLLER_EPOCH.to_owned()])));
                     }
                 }
             }
-            Answer::Refused { path, by_version: true }
+            ZkResponse::Refused { path, by_version: true }
                 if self.rules.stale_version() == StaleVersion::IsKept =>
             {
                 out.report(format!("{path} has a different version; the request is rejected"));
                 active.take_back(now, self.win.epoch, out);
             }
-            Answer::Refused { path, by_version } => {
+            ZkResponse::Refused { path, by_version } => {
                 let found = if by_version { "another version" } else { "other nodes" };
                 self.restore_again(now, &format!("{path} has {found} than expected"), out);
             }
@@ -311,9 +312,9 @@ impl Elected {
     }
 
     /// The flaw: continues in whatever epoch is in the tree.
-    fn adopt(&mut self, now: Instant, answer: &Answer, out: &mut Out) {
+    fn adopt(&mut self, now: Instant, answer: &ZkResponse, out: &mut Out) {
         self.adopting = None;
-        if let Answer::Nodes(nodes) = answer
+        if let ZkResponse::Nodes(nodes) = answer
             && let [Some(node)] = &nodes[..]
             && let Ok(epoch) = tree::decode_epoch(&node.data)
         {
@@ -326,11 +327,11 @@ impl Elected {
     pub(crate) fn changed(&mut self, watched: Watched, out: &mut Out) {
         let State::Active(active) = &mut self.state else { return };
         let ask = match watched {
-            Watched::Brokers => Ask::Children(tree::BROKER_IDS.to_owned()),
-            Watched::Topics => Ask::Names(tree::TOPICS.to_owned()),
-            Watched::Deletions => Ask::Names(tree::DELETE_TOPICS.to_owned()),
-            Watched::Directories => Ask::Names(tree::DIRECTORY_EVENTS.to_owned()),
-            Watched::Configs => Ask::Children(tree::CONFIG_CHANGES.to_owned()),
+            Watched::Brokers => ZkRequest::Children(tree::BROKER_IDS.to_owned()),
+            Watched::Topics => ZkRequest::Names(tree::TOPICS.to_owned()),
+            Watched::Deletions => ZkRequest::Names(tree::DELETE_TOPICS.to_owned()),
+            Watched::Directories => ZkRequest::Names(tree::DIRECTORY_EVENTS.to_owned()),
+            Watched::Configs => ZkRequest::Children(tree::CONFIG_CHANGES.to_owned()),
             Watched::Controller => return,
         };
         let number = out.ask(ask);
@@ -425,7 +426,7 @@ impl Elected {
                     let path = tree::CONTROLLER_EPOCH.to_owned();
                     let fence = Op::Check { path, version: self.win.version };
                     let fence = (self.rules.tree_fence() == TreeFence::EpochVersion).then_some(&fence);
-                    let number = out.ask(Ask::Write(transactions(ops, fence)));
+                    let number = out.ask(ZkRequest::Write(transactions(ops, fence)));
                     active.writing = Some(Writing { number, end: active.decided });
                     active.writes += 1;
                 }
@@ -537,24 +538,24 @@ impl Active {
         &mut self,
         now: Instant,
         number: u64,
-        answer: Answer,
+        answer: ZkResponse,
         config: &Config,
         out: &mut Out,
     ) -> Result<(), String> {
         let Some((watched, writes)) = self.reading.remove(&number) else { return Ok(()) };
         match (watched, answer) {
-            (_, Answer::Lost) => return Err("the connection to ZooKeeper was lost".to_owned()),
-            (Watched::Brokers, Answer::Children(nodes)) => {
+            (_, ZkResponse::Lost) => return Err("the connection to ZooKeeper was lost".to_owned()),
+            (Watched::Brokers, ZkResponse::Children(nodes)) => {
                 let live = restore::live(&nodes)?;
                 let came = self.meet(now, live, out);
                 if came && self.waits_for_brokers {
                     return Err("a broker joined that may lead new partitions".to_owned());
                 }
             }
-            (Watched::Topics, Answer::Names(names)) => {
+            (Watched::Topics, ZkResponse::Names(names)) => {
                 if writes != self.writes || !self.is_idle() {
                     // The read came before or during the last write, so it is stale.
-                    let number = out.ask(Ask::Names(tree::TOPICS.to_owned()));
+                    let number = out.ask(ZkRequest::Names(tree::TOPICS.to_owned()));
                     self.reading.insert(number, (watched, self.writes));
                 } else if names.len() != self.image.topic_names().len()
                     || names.iter().any(|name| self.image.topic_id(name).is_none())
@@ -562,19 +563,19 @@ impl Active {
                     return Err("another client changed the topics".to_owned());
                 }
             }
-            (Watched::Deletions, Answer::Names(names)) => {
+            (Watched::Deletions, ZkResponse::Names(names)) => {
                 let new = names.into_iter().filter(|name| !self.notes.deletions.contains(name)).collect();
                 self.delete(now, new);
             }
             // The read may include znodes that are being deleted. Wait for the next change.
             (Watched::Directories | Watched::Configs, _) if writes != self.writes || !self.is_idle() => {}
-            (Watched::Directories, Answer::Names(names)) => {
+            (Watched::Directories, ZkResponse::Names(names)) => {
                 for name in names {
                     out.report(format!("{}/{name}: a broker has lost a disk", tree::DIRECTORY_EVENTS));
                     self.repairs.push(Op::Delete { path: format!("{}/{name}", tree::DIRECTORY_EVENTS) });
                 }
             }
-            (Watched::Configs, Answer::Children(notices)) => {
+            (Watched::Configs, ZkResponse::Children(notices)) => {
                 let now_ms = config.node.timestamp_ms(now);
                 let old = notices.iter().filter(|(_, node)| now_ms - node.stat.ctime_ms > NOTICE_MAX_MS);
                 let path = |name: &str| format!("{}/{name}", tree::CONFIG_CHANGES);

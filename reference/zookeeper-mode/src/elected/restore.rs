@@ -23,7 +23,7 @@ use highwater_core::{Dice, NodeId, Uuid};
 use super::write::Notes;
 use super::{Live, registration};
 use crate::agent::Out;
-use crate::message::{Answer, Ask, Mode, Node, Op};
+use crate::message::{Mode, Node, Op, ZkRequest, ZkResponse};
 use crate::tree::{self, Assignment};
 
 /// The metadata version for decisions: 3.5-IV0. It predates transactions, directories and eligible leader
@@ -38,7 +38,7 @@ type Named = (String, i32);
 #[derive(Debug, Default)]
 pub(crate) struct Restore {
     asked: BTreeSet<u64>,
-    got: Vec<Answer>,
+    got: Vec<ZkResponse>,
     found: Option<Found>,
     missing: Vec<Named>,
 }
@@ -78,12 +78,12 @@ pub(crate) struct Restored {
 impl Restore {
     pub(crate) fn begin(out: &mut Out) -> Self {
         let asks = [
-            Ask::Children(tree::BROKER_IDS.to_owned()),
-            Ask::Children(tree::TOPICS.to_owned()),
-            Ask::Children(tree::TOPIC_CONFIGS.to_owned()),
-            Ask::Children(tree::BROKER_CONFIGS.to_owned()),
-            Ask::Get(vec![tree::PRODUCER_IDS.to_owned()]),
-            Ask::Names(tree::DELETE_TOPICS.to_owned()),
+            ZkRequest::Children(tree::BROKER_IDS.to_owned()),
+            ZkRequest::Children(tree::TOPICS.to_owned()),
+            ZkRequest::Children(tree::TOPIC_CONFIGS.to_owned()),
+            ZkRequest::Children(tree::BROKER_CONFIGS.to_owned()),
+            ZkRequest::Get(vec![tree::PRODUCER_IDS.to_owned()]),
+            ZkRequest::Names(tree::DELETE_TOPICS.to_owned()),
         ];
         let asked = asks.into_iter().map(|ask| out.ask(ask)).collect_tree();
         Self { asked, ..Self::default() }
@@ -96,14 +96,14 @@ impl Restore {
     pub(crate) fn take(
         &mut self,
         number: u64,
-        answer: Answer,
+        answer: ZkResponse,
         dice: &mut Dice,
         out: &mut Out,
     ) -> Result<Option<Restored>, String> {
         if !self.asked.remove(&number) {
             return Ok(None);
         }
-        if answer == Answer::Lost {
+        if answer == ZkResponse::Lost {
             return Err("the connection to ZooKeeper was lost".to_owned());
         }
         self.got.push(answer);
@@ -114,11 +114,11 @@ impl Restore {
         let Some(mut found) = self.found.take() else {
             let found = first_stage(got)?;
             let states = found.partitions().map(|(name, index)| tree::state(&name, index)).collect();
-            self.asked.insert(out.ask(Ask::Get(states)));
+            self.asked.insert(out.ask(ZkRequest::Get(states)));
             self.found = Some(found);
             return Ok(None);
         };
-        let Some(Answer::Nodes(nodes)) = got.into_iter().next() else { return Err(unexpected()) };
+        let Some(ZkResponse::Nodes(nodes)) = got.into_iter().next() else { return Err(unexpected()) };
         if !self.missing.is_empty() {
             let there: Vec<bool> = nodes.iter().map(Option::is_some).collect();
             return restored(found, &self.missing, &there, dice).map(Some);
@@ -128,7 +128,7 @@ impl Restore {
             return restored(found, &[], &[], dice).map(Some);
         }
         let above = |(name, index): &Named| [tree::partitions(name), tree::partition(name, *index)];
-        self.asked.insert(out.ask(Ask::Get(self.missing.iter().flat_map(above).collect())));
+        self.asked.insert(out.ask(ZkRequest::Get(self.missing.iter().flat_map(above).collect())));
         self.found = Some(found);
         Ok(None)
     }
@@ -138,11 +138,11 @@ fn unexpected() -> String {
     "ZooKeeper's response does not match the request".to_owned()
 }
 
-fn first_stage(got: Vec<Answer>) -> Result<Found, String> {
+fn first_stage(got: Vec<ZkResponse>) -> Result<Found, String> {
     let mut got = got.into_iter();
     let (brokers, topics) = (children(got.next())?, children(got.next())?);
     let (topic_configs, broker_configs) = (children(got.next())?, children(got.next())?);
-    let (Some(Answer::Nodes(ids)), Some(Answer::Names(deletions))) = (got.next(), got.next()) else {
+    let (Some(ZkResponse::Nodes(ids)), Some(ZkResponse::Names(deletions))) = (got.next(), got.next()) else {
         return Err(unexpected());
     };
     let mut found = Found { brokers: live(&brokers)?, deletions, ..Found::default() };
@@ -173,9 +173,9 @@ fn first_stage(got: Vec<Answer>) -> Result<Found, String> {
     Ok(found)
 }
 
-fn children(answer: Option<Answer>) -> Result<Vec<(String, Node)>, String> {
+fn children(answer: Option<ZkResponse>) -> Result<Vec<(String, Node)>, String> {
     match answer {
-        Some(Answer::Children(children)) => Ok(children),
+        Some(ZkResponse::Children(children)) => Ok(children),
         _ => Err(unexpected()),
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_zookeeper_mode::{Answer, Ask, Mode, Node, Op, Stat, Watched, tree};
+use highwater_zookeeper_mode::{Mode, Node, Op, Stat, Watched, ZkRequest, ZkResponse, tree};
 
 /// An in-memory tree and its counters.
 #[derive(Debug, Default, Clone)]
@@ -53,20 +53,20 @@ impl Tree {
         self.below(path).map(|(name, node)| (name, node.stat.czxid)).collect()
     }
 
-    pub(crate) fn ask(&mut self, session: i64, ask: Ask) -> Answer {
+    pub(crate) fn ask(&mut self, session: i64, ask: ZkRequest) -> ZkResponse {
         match ask {
-            Ask::Get(paths) => {
-                Answer::Nodes(paths.iter().map(|path| self.nodes.get(path).cloned()).collect())
+            ZkRequest::Get(paths) => {
+                ZkResponse::Nodes(paths.iter().map(|path| self.nodes.get(path).cloned()).collect())
             }
-            Ask::Names(path) => Answer::Names(self.below(&path).map(|(name, _)| name).collect()),
-            Ask::Children(path) => {
-                Answer::Children(self.below(&path).map(|(name, node)| (name, node.clone())).collect())
+            ZkRequest::Names(path) => ZkResponse::Names(self.below(&path).map(|(name, _)| name).collect()),
+            ZkRequest::Children(path) => {
+                ZkResponse::Children(self.below(&path).map(|(name, node)| (name, node.clone())).collect())
             }
-            Ask::Write(transactions) => {
-                let mut answer = Answer::Written;
+            ZkRequest::Write(transactions) => {
+                let mut answer = ZkResponse::Written;
                 for ops in transactions {
                     if let Err(refused) = self.transact(session, &ops)
-                        && answer == Answer::Written
+                        && answer == ZkResponse::Written
                     {
                         answer = refused;
                     }
@@ -76,7 +76,7 @@ impl Tree {
         }
     }
 
-    fn transact(&mut self, session: i64, ops: &[Op]) -> Result<(), Answer> {
+    fn transact(&mut self, session: i64, ops: &[Op]) -> Result<(), ZkResponse> {
         let before = self.clone();
         self.zxid += 1;
         self.transactions += 1;
@@ -89,8 +89,8 @@ impl Tree {
         Ok(())
     }
 
-    fn apply(&mut self, session: i64, op: &Op) -> Result<(), Answer> {
-        let refused = |path: &str, by_version| Err(Answer::Refused { path: path.to_owned(), by_version });
+    fn apply(&mut self, session: i64, op: &Op) -> Result<(), ZkResponse> {
+        let refused = |path: &str, by_version| Err(ZkResponse::Refused { path: path.to_owned(), by_version });
         match op {
             Op::Check { path, version } => match self.nodes.get(path) {
                 Some(node) if node.stat.version == *version => Ok(()),

@@ -8,10 +8,10 @@ use highwater_core::controller::{
 use highwater_core::partition::{AlterPartition, AlterPartitionResult, LeaderRecovery, PartitionState};
 use highwater_core::{Instant, NodeId, Token, Uuid};
 use highwater_lab::{Driver, Lab};
-use highwater_node::message::Told;
+use highwater_node::message::MetadataUpdate;
 use highwater_node::{NodeConfig, Roles};
 use highwater_wire::ErrorCode;
-use highwater_zookeeper_mode::{Agent, Answer, Config, Effect, Input, Order, Rules, Watched, tree};
+use highwater_zookeeper_mode::{Agent, Config, Effect, Input, Order, Rules, Watched, ZkResponse, tree};
 
 use crate::tree::Tree;
 
@@ -277,12 +277,12 @@ impl World {
     fn carry_out(&mut self, id: i32, effect: Effect) {
         match effect {
             Effect::Ask { number, ask } => {
-                let is_write = matches!(ask, highwater_zookeeper_mode::Ask::Write(_));
+                let is_write = matches!(ask, highwater_zookeeper_mode::ZkRequest::Write(_));
                 let session = self.broker(id).session;
                 let mut answer = self.tree.ask(session, ask);
                 if is_write && self.loses_answer_of == Some(id) {
                     self.loses_answer_of = None;
-                    answer = Answer::Lost;
+                    answer = ZkResponse::Lost;
                 }
                 self.give(id, Input::Answer { number, answer });
             }
@@ -357,7 +357,7 @@ impl Driver for World {
 
 impl Known {
     /// Applies metadata as `highwater-node` does.
-    fn take(&mut self, told: Told) {
+    fn take(&mut self, told: MetadataUpdate) {
         for name in told.removed {
             self.partitions.retain(|(topic, _), _| *topic != name);
             self.ids.remove(&name);

@@ -6,11 +6,11 @@ use std::time::Duration;
 use super::{error_name, tried, violation};
 use crate::play::cluster::Player;
 use crate::play::ground::{Grounded, LOOK, not_yet, polled};
-use crate::play::{Asked, End};
+use crate::play::{End, ProbeExchange};
 use crate::scenario::Member;
 use crate::targets::Fault;
 use crate::targets::cluster::application::Position;
-use crate::targets::probe::{Answer, Question};
+use crate::targets::probe::{ProbeRequest, ProbeResponse};
 
 /// Interval between end offset requests. A new leader's high watermark lags only until its followers have
 /// fetched.
@@ -141,18 +141,19 @@ impl Player {
     /// Checks the epoch's end offset for a consumer that has read offset `last`. An earlier end makes the
     /// consumer think that the log was truncated (KIP-320).
     fn epoch_holds(&mut self, node: Member, topic: &str, epoch: i32, last: i64) -> Result<(), End> {
-        let question = Question::EndOffset { topic: topic.to_owned(), epoch: epoch.into(), current: None };
+        let question =
+            ProbeRequest::EndOffset { topic: topic.to_owned(), epoch: epoch.into(), current: None };
         let answer = match self.ground.system.probes().map(|probes| probes.ask(node, &question)) {
             // Consumers also manage without this request.
             None | Some(Err(Fault::Unsupported(_))) => return Ok(()),
-            Some(Ok(Answer::Refused { error })) => Err(Fault::Refused(error)),
+            Some(Ok(ProbeResponse::Refused { error })) => Err(Fault::Refused(error)),
             Some(answer) => answer,
         };
         match tried(node, "OffsetForLeaderEpoch", answer)? {
-            Answer::EpochEnd { end, .. } if end > last => Ok(()),
+            ProbeResponse::EpochEnd { end, .. } if end > last => Ok(()),
             answer => {
                 let expected = format!("an end after offset {last}, which is in that epoch");
-                violation("clients/offsets/3", Asked { node, question, answer }.finding(), expected)
+                violation("clients/offsets/3", ProbeExchange { node, question, answer }.finding(), expected)
             }
         }
     }

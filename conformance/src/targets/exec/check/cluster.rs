@@ -3,7 +3,7 @@
 use super::{ALL, Inspector, ONE, Tried, WITHIN_MS};
 use crate::scenario::{Kind, Member, Post};
 use crate::targets::cluster::{Acks, PartitionView, ReplicaView, Topic};
-use crate::targets::probe::{Answer, Landmark, Question};
+use crate::targets::probe::{Landmark, ProbeRequest, ProbeResponse};
 use crate::targets::{Capability as C, Extension, Setup};
 
 use super::super::cluster::addresses;
@@ -82,10 +82,10 @@ impl Inspector {
         }
         if self.has(C::Probes) {
             self.part = "probes: a crafted request";
-            let question = Question::Metadata { topic: "t".to_owned() };
-            let leads = Answer::Leader { node: Some(leader), epoch: first.leader_epoch.cast_signed() };
+            let question = ProbeRequest::Metadata { topic: "t".to_owned() };
+            let leads = ProbeResponse::Leader { node: Some(leader), epoch: first.leader_epoch.cast_signed() };
             let expected = format!("{leader} to lead, as it does by partition");
-            self.wait(ClusterAct::Ask { node: ONE, question }, &expected, |answer: &Answer| {
+            self.wait(ClusterAct::Ask { node: ONE, question }, &expected, |answer: &ProbeResponse| {
                 *answer == leads
             })?;
             let landmark = Landmark::End;

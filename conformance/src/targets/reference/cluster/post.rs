@@ -1,25 +1,25 @@
 //! Holding back individual messages between the nodes of a simulated cluster.
 
-use highwater_simulation::stage::{Delivery, Letter};
+use highwater_simulation::stage::{Delivery, MessageKind};
 
 use super::{Cluster, violated};
 use crate::scenario::{Kind, Post};
 use crate::targets::Fault;
-use crate::targets::cluster::Letters;
+use crate::targets::cluster::HeldMessages;
 
 /// Converts a message's kind, sender and receiver to the stage's types.
-fn way(post: &Post) -> Result<(Letter, i32, i32), Fault> {
+fn way(post: &Post) -> Result<(MessageKind, i32, i32), Fault> {
     let letter = match post.kind {
-        Kind::Fetch => Letter::Fetch,
-        Kind::FetchAnswer => Letter::FetchAnswer,
-        Kind::AlterPartition => Letter::AlterPartition,
-        Kind::AlterPartitionAnswer => Letter::AlterPartitionAnswer,
-        Kind::Heartbeat => Letter::Heartbeat,
-        Kind::HeartbeatAnswer => Letter::HeartbeatAnswer,
-        Kind::Registration => Letter::Registration,
-        Kind::RegistrationAnswer => Letter::RegistrationAnswer,
-        Kind::Metadata => Letter::Metadata,
-        Kind::MetadataAnswer => Letter::MetadataAnswer,
+        Kind::Fetch => MessageKind::Fetch,
+        Kind::FetchAnswer => MessageKind::FetchAnswer,
+        Kind::AlterPartition => MessageKind::AlterPartition,
+        Kind::AlterPartitionAnswer => MessageKind::AlterPartitionAnswer,
+        Kind::Heartbeat => MessageKind::Heartbeat,
+        Kind::HeartbeatAnswer => MessageKind::HeartbeatAnswer,
+        Kind::Registration => MessageKind::Registration,
+        Kind::RegistrationAnswer => MessageKind::RegistrationAnswer,
+        Kind::Metadata => MessageKind::Metadata,
+        Kind::MetadataAnswer => MessageKind::MetadataAnswer,
         _ => {
             return Err(Fault::Unsupported(format!("cluster messages of the kind {}", post.kind.word())));
         }
@@ -31,7 +31,7 @@ fn none(post: &Post) -> Fault {
     Fault::Broken(format!("no {post} is being held"))
 }
 
-impl Letters for Cluster {
+impl HeldMessages for Cluster {
     fn hold(&mut self, post: &Post) -> Result<(), Fault> {
         let (letter, from, to) = way(post)?;
         self.stage.hold(letter, from, to);

@@ -17,7 +17,7 @@ use super::{Cluster, errors, member_of, only, unexpected, violated};
 use crate::scenario::Member;
 use crate::targets::Fault;
 use crate::targets::cluster::application::Position;
-use crate::targets::probe::{Answer, Edge, Landmark, Probes, Question};
+use crate::targets::probe::{Edge, Landmark, ProbeRequest, ProbeResponse, Probes};
 use crate::targets::reference::probes::{epoch, quorum_answer, quorum_request, records};
 
 /// The timeout for a node's response.
@@ -26,9 +26,9 @@ const PATIENCE: Duration = Duration::from_secs(3);
 const FETCH_BYTES: u32 = 1 << 20;
 
 impl Probes for Cluster {
-    fn ask(&mut self, node: Member, question: &Question) -> Result<Answer, Fault> {
+    fn ask(&mut self, node: Member, question: &ProbeRequest) -> Result<ProbeResponse, Fault> {
         match question {
-            Question::Fetch { topic, reader, epoch: leader_epoch, offset, last_epoch, broker_epoch } => {
+            ProbeRequest::Fetch { topic, reader, epoch: leader_epoch, offset, last_epoch, broker_epoch } => {
                 let fetch = PartitionFetch {
                     leader_epoch: epoch(leader_epoch.unwrap_or(NO_EPOCH.into()))?,
                     offset: *offset,
@@ -41,7 +41,7 @@ impl Probes for Cluster {
                 };
                 self.fetch_as(*reader, node, partition, fetch, broker_epoch.unwrap_or(-1))
             }
-            Question::EndOffset { topic, epoch: asked, current } => {
+            ProbeRequest::EndOffset { topic, epoch: asked, current } => {
                 let query = EpochQuery {
                     partition: self.known(node, topic)?,
                     current_leader_epoch: epoch(current.unwrap_or(NO_EPOCH.into()))?,
@@ -49,14 +49,14 @@ impl Probes for Cluster {
                 };
                 match self.client(node, ClientRequest::OffsetsForLeaderEpoch(vec![query]))? {
                     ClientResponse::OffsetsForLeaderEpoch(results) => Ok(match only(node, results)?.1 {
-                        Ok(Some(end)) => Answer::EpochEnd { epoch: end.epoch.into(), end: end.end },
-                        Ok(None) => Answer::EpochEnd { epoch: -1, end: -1 },
+                        Ok(Some(end)) => ProbeResponse::EpochEnd { epoch: end.epoch.into(), end: end.end },
+                        Ok(None) => ProbeResponse::EpochEnd { epoch: -1, end: -1 },
                         Err(error) => refused(error),
                     }),
                     other => unexpected(node, &other),
                 }
             }
-            Question::ListOffsets { topic, at, epoch: leader_epoch } => {
+            ProbeRequest::ListOffsets { topic, at, epoch: leader_epoch } => {
                 let query = OffsetQuery {
                     partition: self.known(node, topic)?,
                     leader_epoch: epoch(leader_epoch.unwrap_or(NO_EPOCH.into()))?,
@@ -66,22 +66,27 @@ impl Probes for Cluster {
                     },
                 };
                 let found = self.list_offset(node, query)?;
-                Ok(found
-                    .map_or_else(refused, |it| Answer::Offset { epoch: it.epoch.into(), offset: it.offset }))
+                Ok(found.map_or_else(refused, |it| ProbeResponse::Offset {
+                    epoch: it.epoch.into(),
+                    offset: it.offset,
+                }))
             }
-            Question::Metadata { topic } => {
+            ProbeRequest::Metadata { topic } => {
                 let TopicPartition { topic, .. } = self.known(node, topic)?;
                 match self.client(node, ClientRequest::Metadata)? {
                     ClientResponse::Metadata(view) => {
                         let found = view.topics.into_iter().find(|(_, id, _)| *id == topic);
                         let first = found.and_then(|(_, _, partitions)| partitions.first().copied());
                         let (leader, epoch) = only(node, Vec::from_iter(first))?;
-                        Ok(Answer::Leader { node: leader.map(member_of).transpose()?, epoch: epoch.into() })
+                        Ok(ProbeResponse::Leader {
+                            node: leader.map(member_of).transpose()?,
+                            epoch: epoch.into(),
+                        })
                     }
                     other => unexpected(node, &other),
                 }
             }
-            Question::DeleteRecords { topic, before } => {
+            ProbeRequest::DeleteRecords { topic, before } => {
                 let timeout_ms = u32::try_from(PATIENCE.as_millis()).unwrap_or(u32::MAX);
                 let partitions = vec![(self.known(node, topic)?, Some(*before))];
                 let asked = DeleteRecords { timeout_ms, partitions };
@@ -90,7 +95,14 @@ impl Probes for Cluster {
                     other => unexpected(node, &other),
                 }
             }
-            Question::AlterPartition { topic, from, leader_epoch, partition_epoch, broker_epoch, isr } => {
+            ProbeRequest::AlterPartition {
+                topic,
+                from,
+                leader_epoch,
+                partition_epoch,
+                broker_epoch,
+                isr,
+            } => {
                 let partition = self.known(node, topic)?;
                 let own = |member: &Member| self.broker_epoch(node, *member).unwrap_or(-1);
                 let proposal = partition::AlterPartition {
@@ -105,16 +117,16 @@ impl Probes for Cluster {
                 let request = PeerRequest::Controller(ControllerRequest::AlterPartitions(proposals));
                 match self.peer(*from, node, request)? {
                     PeerResponse::Controller(ControllerResponse::AlterPartitions(answer)) => match answer {
-                        Err(error) => Ok(Answer::Refused { error: errors::name(error.code) }),
+                        Err(error) => Ok(ProbeResponse::Refused { error: errors::name(error.code) }),
                         Ok(results) => Ok(done(only(node, results)?.2)),
                     },
                     other => unexpected(node, &other),
                 }
             }
-            Question::Vote { .. }
-            | Question::QuorumFetch { .. }
-            | Question::BeginEpoch { .. }
-            | Question::EndEpoch { .. } => {
+            ProbeRequest::Vote { .. }
+            | ProbeRequest::QuorumFetch { .. }
+            | ProbeRequest::BeginEpoch { .. }
+            | ProbeRequest::EndEpoch { .. } => {
                 let request = quorum_request(node, question, |member| self.key(member))?;
                 let request =
                     request.ok_or_else(|| Fault::Broken(format!("{question} is not a quorum request")))?;
@@ -175,24 +187,28 @@ fn id_of(member: Member) -> NodeId {
     NodeId(member.0.into())
 }
 
-fn refused(error: PartitionError) -> Answer {
-    Answer::Refused { error: errors::name(error as i16) }
+fn refused(error: PartitionError) -> ProbeResponse {
+    ProbeResponse::Refused { error: errors::name(error as i16) }
 }
 
-fn done<T>(result: Result<T, PartitionError>) -> Answer {
-    result.map_or_else(refused, |_| Answer::Done)
+fn done<T>(result: Result<T, PartitionError>) -> ProbeResponse {
+    result.map_or_else(refused, |_| ProbeResponse::Done)
 }
 
 /// Converts a partition's fetch response to a probe answer.
-fn fetch_answer(answer: &partition::PartitionFetched, bytes: &[u8], from: Offset) -> Result<Answer, Fault> {
+fn fetch_answer(
+    answer: &partition::PartitionFetched,
+    bytes: &[u8],
+    from: Offset,
+) -> Result<ProbeResponse, Fault> {
     if let Some(error) = answer.error {
         return Ok(refused(error));
     }
     if let Some(end) = answer.diverging {
-        return Ok(Answer::Diverging { epoch: end.epoch.into(), end: end.end });
+        return Ok(ProbeResponse::Diverging { epoch: end.epoch.into(), end: end.end });
     }
     let values = records(bytes)?.into_iter().filter(|record| record.offset >= from);
-    Ok(Answer::Records { values: values.map(|record| record.value).collect() })
+    Ok(ProbeResponse::Records { values: values.map(|record| record.value).collect() })
 }
 
 impl Cluster {
@@ -260,7 +276,7 @@ impl Cluster {
         partition: TopicPartition,
         fetch: PartitionFetch,
         broker_epoch: i64,
-    ) -> Result<Answer, Fault> {
+    ) -> Result<ProbeResponse, Fault> {
         let part = ReplicaFetchPartition { partition, fetch, log_start: 0, max_bytes: FETCH_BYTES };
         let asked = ReplicaFetch {
             broker_epoch,
@@ -272,7 +288,9 @@ impl Cluster {
             max_bytes: FETCH_BYTES,
         };
         match self.peer(reader, node, PeerRequest::Fetch(asked))? {
-            PeerResponse::Fetch(Err(error)) => Ok(Answer::Refused { error: errors::name(error as i16) }),
+            PeerResponse::Fetch(Err(error)) => {
+                Ok(ProbeResponse::Refused { error: errors::name(error as i16) })
+            }
             PeerResponse::Fetch(Ok(fetched)) => {
                 let (_, answer, bytes) = only(node, fetched.answers)?;
                 fetch_answer(&answer, &bytes, fetch.offset)

@@ -30,7 +30,7 @@ use highwater_log::disk::Loss;
 use self::stage::{Rules, Stage};
 use super::trial::Trials;
 use crate::scenario::{Change, Client, Member, Post, Role};
-use crate::targets::cluster::{Clock, Letters, Links, Pauses};
+use crate::targets::cluster::{Clock, HeldMessages, Links, Pauses};
 use crate::targets::ensemble::{Notice, ServerView, Servers, Sessions, Transition, ZabView, Znode};
 use crate::targets::{Builder, Capability, Fault, Lifecycle, Setup, System};
 
@@ -169,7 +169,7 @@ impl System for Ensemble {
         clock: Clock;
         links: Links;
         pauses: Pauses;
-        letters: Letters;
+        letters: HeldMessages;
         servers: Servers;
         sessions: Sessions;
     }
@@ -229,7 +229,7 @@ impl Pauses for Ensemble {
     }
 }
 
-impl Letters for Ensemble {
+impl HeldMessages for Ensemble {
     fn hold(&mut self, post: &Post) -> Result<(), Fault> {
         self.stage.network.hold(post);
         Ok(())

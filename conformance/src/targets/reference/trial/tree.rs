@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use highwater_core::coordination::{Asked, Client, Database, Loader, Proposer, Settings};
+use highwater_core::coordination::{Client, Database, IncomingRequest, Loader, Proposer, Settings};
 use highwater_core::{Dice, Instant, ServerId, Token, Zxid};
 use highwater_jute::connect::event::{NODE_CHILDREN_CHANGED, NODE_CREATED, NODE_DATA_CHANGED, NODE_DELETED};
 use highwater_jute::data::perms;
@@ -44,7 +44,8 @@ impl Twin {
     /// Returns whether the request succeeds.
     fn commit(&mut self, request: Request) -> bool {
         let last = self.database.last_zxid();
-        let asked = Asked { session: CLIENT.session, cxid: 1, via: ServerId(1), identities: &[], request };
+        let asked =
+            IncomingRequest { session: CLIENT.session, cxid: 1, via: ServerId(1), identities: &[], request };
         let zxid = Zxid { counter: last.counter + 1, ..last };
         let transaction = self.proposer.prepare(&self.database, asked, zxid, 0, Instant(0));
         self.log.push(transaction.clone());

@@ -84,7 +84,7 @@ pub enum ControllerResponse {
     /// One result per topic, in request order.
     CreatePartitions(Result<Vec<Result<(), ControllerError>>, ControllerError>),
     /// The results, by topic name and index.
-    ElectLeaders(Result<Vec<ElectionAnswer>, ControllerError>),
+    ElectLeaders(Result<Vec<ElectionResult>, ControllerError>),
     /// One result per resource, in request order.
     AlterConfigs(Result<Vec<Result<(), ControllerError>>, ControllerError>),
     /// The block's first id and its size.
@@ -94,7 +94,11 @@ pub enum ControllerResponse {
 }
 
 /// One partition's topic name, index and election result.
-pub type ElectionAnswer = (String, i32, Result<(), ControllerError>);
+pub type ElectionResult = (String, i32, Result<(), ControllerError>);
+
+// The former name.
+#[doc(hidden)]
+pub use ElectionResult as ElectionAnswer;
 
 /// `BrokerRegistration`, version 4.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -59,13 +59,17 @@ pub use database::{Counts, Database, Settings};
 pub use flaws::FLAWS;
 pub use identity::authenticate;
 pub use path::is_valid_path;
-pub use proposer::{Asked, Proposer};
+pub use proposer::{IncomingRequest, Proposer};
 pub use read::Client;
 pub use rules::{ClosingSession, Rules, SynchronisedSession};
 pub use session::{SessionIds, negotiate, password};
 pub use snapshot::{Loader, Progress, Snapshot, SnapshotError};
 pub use tree::Owner;
 pub use watch::Notice;
+
+// The former name.
+#[doc(hidden)]
+pub use IncomingRequest as Asked;
 
 use highwater_jute::Request;
 

@@ -38,7 +38,7 @@ const CLOSED_BYTES_MAX: usize = 16 << 20;
 
 /// A request as the leader receives it.
 #[derive(Debug, Clone)]
-pub struct Asked<'a> {
+pub struct IncomingRequest<'a> {
     /// The client's session.
     pub session: i64,
     /// The client's request number.
@@ -146,13 +146,13 @@ impl Proposer {
     pub fn prepare(
         &mut self,
         database: &Database,
-        asked: Asked<'_>,
+        asked: IncomingRequest<'_>,
         zxid: Zxid,
         time_ms: i64,
         now: Instant,
     ) -> Transaction {
         self.settle(database);
-        let Asked { session, cxid, via, identities, request } = asked;
+        let IncomingRequest { session, cxid, via, identities, request } = asked;
         let op = request.op().number();
         let mut header = TxnHeader { session_id: session, cxid, zxid: zxid.into(), time: time_ms, op };
         let turn = Turn { database, header: &header, identities, via };

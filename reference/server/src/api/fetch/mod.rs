@@ -29,7 +29,7 @@ use session::{Key, NO_SESSION, Scope, Wanted};
 
 pub(crate) use session::Sessions;
 
-use super::{Answer, Begun, Call, Context, Handled, Later, WRONG_TYPE, answered, cluster, ready};
+use super::{Begun, Call, Context, Handled, Later, RequestOutcome, WRONG_TYPE, answered, cluster, ready};
 use crate::connection::{Files, placeholder};
 use crate::runtime::{Pending, Stopped};
 
@@ -133,10 +133,14 @@ fn asked(key: &Key, wanted: &Wanted, topic: Uuid) -> FetchPartition {
 }
 
 impl Open {
-    async fn answer(self, pending: Pending<(ClientResponse, FetchRanges)>, files: Option<Files>) -> Answer {
+    async fn answer(
+        self,
+        pending: Pending<(ClientResponse, FetchRanges)>,
+        files: Option<Files>,
+    ) -> RequestOutcome {
         let (mut fetched, ranges) = match pending.await {
             Ok((ClientResponse::Fetch(fetched), ranges)) => (fetched, ranges),
-            Ok(_) => return Answer::Close(WRONG_TYPE.to_owned()),
+            Ok(_) => return RequestOutcome::Close(WRONG_TYPE.to_owned()),
             Err(stopped) => return stopped.into(),
         };
         for (index, range) in &ranges {
@@ -147,7 +151,7 @@ impl Open {
             Err(stopped) => return stopped.into(),
         };
         let answer = answered::<FetchRequest>(&header, &response);
-        if let (Some(files), Answer::Frame(_)) = (files, &answer) {
+        if let (Some(files), RequestOutcome::Frame(_)) = (files, &answer) {
             files.extend(ranges);
         }
         answer

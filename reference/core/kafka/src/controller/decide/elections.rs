@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::Decision;
 use super::partition_change::ElectionRule;
 use crate::Uuid;
-use crate::controller::message::{ControllerError, ElectionAnswer, ElectionKind};
+use crate::controller::message::{ControllerError, ElectionKind, ElectionResult};
 
 /// The maximum number of leaderships moved to preferred replicas at a time.
 const REBALANCED_AT_ONCE_MAX: usize = 1000;
@@ -19,7 +19,7 @@ impl Decision<'_> {
         &mut self,
         kind: ElectionKind,
         partitions: Option<&[(String, i32)]>,
-    ) -> Vec<ElectionAnswer> {
+    ) -> Vec<ElectionResult> {
         let Some(partitions) = partitions else { return self.elect_all(kind) };
         let elected = partitions.iter().map(|(name, index)| {
             let result = self.elect_by_name(kind, name, *index);
@@ -28,7 +28,7 @@ impl Decision<'_> {
         elected.collect()
     }
 
-    fn elect_all(&mut self, kind: ElectionKind) -> Vec<ElectionAnswer> {
+    fn elect_all(&mut self, kind: ElectionKind) -> Vec<ElectionResult> {
         let mut answers = Vec::new();
         for (topic, index) in self.all_partitions() {
             let result = self.elect(kind, topic, index);
