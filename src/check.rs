@@ -108,7 +108,7 @@ fn spill(saving: &Saving) -> Result<Option<&Path>, Failure> {
 fn request(arguments: &CheckArguments) -> Result<Request, Failure> {
     Ok(Request {
         scale: if arguments.deep { RunScale::Deep } else { RunScale::Default },
-        claim: arguments.claim.clone(),
+        claim: arguments.property.clone(),
         searches: match arguments.search {
             SearchChoice::Both => Searches::Both,
             SearchChoice::Safety => Searches::Safety,

@@ -46,7 +46,8 @@ fn list(cards: &[Card]) -> String {
         "violates (steps)",
     ]);
     for flaw in cards.iter().flat_map(|card| &card.flaws) {
-        let breaks = flaw.breaks.iter().map(|(claim, steps)| format!("{claim} {steps}")).collect::<Vec<_>>();
+        let breaks =
+            flaw.breaks.iter().map(|(property, steps)| format!("{property} {steps}")).collect::<Vec<_>>();
         let legal = if flaw.legal { " [legal loss]" } else { "" };
         table.add_row([
             flaw.id.to_owned(),
@@ -66,8 +67,11 @@ fn list_json(cards: &[Card]) -> Value {
         .iter()
         .flat_map(|card| &card.flaws)
         .map(|flaw| {
-            let breaks: Vec<_> =
-                flaw.breaks.iter().map(|(claim, steps)| json!({"claim": claim, "steps": steps})).collect();
+            let breaks: Vec<_> = flaw
+                .breaks
+                .iter()
+                .map(|(property, steps)| json!({"claim": property, "steps": steps}))
+                .collect();
             json!({
                 "id": flaw.id, "model": flaw.model, "name": flaw.name, "summary": flaw.summary,
                 "rule": flaw.rule, "breaks": breaks, "keeps": flaw.keeps, "legal": flaw.legal,
@@ -113,14 +117,15 @@ fn gaps(card: &Card) -> Vec<String> {
         .iter()
         .filter(|rule| !card.flaws.iter().any(|flaw| flaw.rule == rule.name))
         .map(|rule| format!("{}: no flaw breaks the rule {}", card.name, rule.name));
-    let broken =
-        |claim: &str| card.flaws.iter().any(|flaw| flaw.breaks.iter().any(|(broken, _)| *broken == claim));
-    let claims = card
+    let broken = |property: &str| {
+        card.flaws.iter().any(|flaw| flaw.breaks.iter().any(|(broken, _)| *broken == property))
+    };
+    let properties = card
         .claims
         .iter()
-        .filter(|claim| claim.kind != "sometimes" && !broken(claim.name))
-        .map(|claim| format!("{}: no flaw breaks the property {}", card.name, claim.name));
-    rules.chain(claims).collect()
+        .filter(|property| property.kind != "sometimes" && !broken(property.name))
+        .map(|property| format!("{}: no flaw breaks the property {}", card.name, property.name));
+    rules.chain(properties).collect()
 }
 
 #[derive(Default)]

@@ -48,8 +48,11 @@ fn card(card: &Card) -> String {
     section(
         &mut text,
         "properties (--property)",
-        card.claims.iter().map(|claim| {
-            (claim.name.to_owned(), format!("{} {} [{}]", claim.kind, claim.summary, claim.clause))
+        card.claims.iter().map(|property| {
+            (
+                property.name.to_owned(),
+                format!("{} {} [{}]", property.kind, property.summary, property.clause),
+            )
         }),
     );
     section(

@@ -92,7 +92,7 @@ pub(crate) fn request(shape: &Shape) -> Result<Request, Failure> {
     };
     Ok(Request {
         bounds: shape.bounds.given.clone(),
-        grain: shape.grain.clone(),
+        grain: shape.granularity.clone(),
         switch,
         from: shape.from.as_deref().map(read_state).transpose()?,
         ..Request::default()

@@ -176,8 +176,8 @@ fn clauses_used_in_models_are_defined_in_specs() {
     let defined = defined();
     for card in cards() {
         let rules = card.rules.iter().map(|rule| (rule.name, rule.clause));
-        let claims = card.claims.iter().map(|claim| (claim.name, claim.clause));
-        for (name, clause) in rules.chain(claims) {
+        let properties = card.claims.iter().map(|property| (property.name, property.clause));
+        for (name, clause) in rules.chain(properties) {
             assert!(
                 defined.contains_key(clause),
                 "{}: {name} names the clause {clause}, which no page of specs/ defines; write **{clause}** there",
@@ -210,11 +210,11 @@ fn clauses_named_in_code_are_defined_in_specs() {
 }
 
 #[test]
-fn clauses_defined_in_specs_are_used_by_a_rule_or_claim() {
+fn clauses_defined_in_specs_are_used_by_a_rule_or_property() {
     let cards = cards();
     let of_rules = cards.iter().flat_map(|card| &card.rules).map(|rule| rule.clause);
-    let of_claims = cards.iter().flat_map(|card| &card.claims).map(|claim| claim.clause);
-    let used: BTreeSet<&str> = of_rules.chain(of_claims).collect();
+    let of_properties = cards.iter().flat_map(|card| &card.claims).map(|property| property.clause);
+    let used: BTreeSet<&str> = of_rules.chain(of_properties).collect();
     let models: BTreeSet<&str> = catalogue().iter().map(|entry| entry.name()).collect();
     for (clause, line) in defined() {
         let of_a_model = clause.split('/').next().is_some_and(|family| models.contains(family));
@@ -227,7 +227,7 @@ fn clauses_defined_in_specs_are_used_by_a_rule_or_claim() {
 }
 
 #[test]
-fn flaws_have_pages_that_name_rule_claims_steps_and_command() {
+fn flaws_have_pages_that_name_rule_properties_steps_and_command() {
     for card in cards() {
         for flaw in &card.flaws {
             let path = root().join("specs/flaws").join(format!("{}.md", flaw.id));
@@ -243,13 +243,13 @@ fn flaws_have_pages_that_name_rule_claims_steps_and_command() {
             expect(flaw.name);
             expect(flaw.rule);
             expect(&format!("highwater check {} --flaw {}", card.name, flaw.id));
-            for (claim, steps) in &flaw.breaks {
-                expect(claim);
+            for (property, steps) in &flaw.breaks {
+                expect(property);
                 let said =
                     page.split(|c: char| !c.is_ascii_digit()).any(|number| *number == steps.to_string());
                 assert!(
                     said,
-                    "{}: {claim} breaks after {steps} steps, a number it does not name",
+                    "{}: {property} breaks after {steps} steps, a number it does not name",
                     path.display()
                 );
             }
@@ -330,7 +330,7 @@ fn rules_of_cores_name_their_clause_and_are_broken_by_a_flaw() {
 }
 
 #[test]
-fn every_rule_and_every_claim_has_a_flaw_that_breaks_it() {
+fn every_rule_and_every_property_has_a_flaw_that_breaks_it() {
     for card in cards() {
         for rule in &card.rules {
             let broken = card.flaws.iter().any(|flaw| flaw.rule == rule.name);
@@ -340,10 +340,10 @@ fn every_rule_and_every_claim_has_a_flaw_that_breaks_it() {
             let known = card.rules.iter().any(|rule| rule.name == flaw.rule);
             assert!(known, "{}: flaw {} breaks the rule {}, which is none", card.name, flaw.id, flaw.rule);
         }
-        for claim in card.claims.iter().filter(|claim| claim.kind != "sometimes") {
+        for property in card.claims.iter().filter(|property| property.kind != "sometimes") {
             let broken =
-                card.flaws.iter().any(|flaw| flaw.breaks.iter().any(|(name, _)| *name == claim.name));
-            assert!(broken, "{}: no flaw breaks the claim {}", card.name, claim.name);
+                card.flaws.iter().any(|flaw| flaw.breaks.iter().any(|(name, _)| *name == property.name));
+            assert!(broken, "{}: no flaw breaks the claim {}", card.name, property.name);
         }
     }
 }
@@ -356,7 +356,7 @@ fn names_within_a_model_are_unique() {
             assert_eq!(unique.len(), names.len(), "{}: two {what} have one name: {names:?}", card.name);
         };
         names(card.rules.iter().map(|rule| rule.name).collect(), "rules");
-        names(card.claims.iter().map(|claim| claim.name).collect(), "claims");
+        names(card.claims.iter().map(|property| property.name).collect(), "claims");
         names(card.flaws.iter().map(|flaw| flaw.id).collect(), "flaws");
         names(card.bounds.iter().map(|bound| bound.name).collect(), "bounds");
     }

@@ -119,29 +119,29 @@ pub fn rules_of(switch: &Switch) -> Result<Rules, String> {
 pub fn seek(request: &Request, options: &Options<'_>) -> Result<Scenario, String> {
     let rules = rules_of(&request.switch)?;
     let entry = find(Kraft::NAME).map_err(|error| error.0)?;
-    let claims: Vec<Option<String>> = match (&request.claim, &request.switch) {
+    let properties: Vec<Option<String>> = match (&request.claim, &request.switch) {
         (None, Switch::Flaw(id)) => {
             let flaw = Kraft::flaws().iter().find(|flaw| flaw.id.eq_ignore_ascii_case(id));
             let breaks = flaw.into_iter().flat_map(|flaw| flaw.breaks);
             let card = entry.card();
             let is_judged = |name: &str| {
-                card.claims.iter().any(|claim| claim.name == name && JUDGED.contains(&claim.clause))
+                card.claims.iter().any(|property| property.name == name && JUDGED.contains(&property.clause))
             };
             breaks
                 .filter(|broken| is_judged(broken.claim))
                 .map(|broken| Some(broken.claim.to_owned()))
                 .collect()
         }
-        (claim, _) => vec![claim.clone()],
+        (property, _) => vec![property.clone()],
     };
-    let grains: Vec<Option<String>> = match &request.grain {
-        Some(grain) => vec![Some(grain.clone())],
+    let granularities: Vec<Option<String>> = match &request.grain {
+        Some(granularity) => vec![Some(granularity.clone())],
         None => vec![None, Some(GRAIN.to_owned())],
     };
     let mut first = None;
-    for grain in &grains {
-        for claim in &claims {
-            let request = Request { claim: claim.clone(), grain: grain.clone(), ..request.clone() };
+    for granularity in &granularities {
+        for property in &properties {
+            let request = Request { claim: property.clone(), grain: granularity.clone(), ..request.clone() };
             let planned = entry.plan(&request).map_err(|error| error.0)?;
             for search in planned.iter().filter(|search| search.search() == "safety") {
                 match of_kraft(&search.run(options), rules) {

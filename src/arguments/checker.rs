@@ -32,7 +32,7 @@ pub(crate) struct CheckArguments {
     pub(crate) shape: Shape,
     /// Check only this property, and show its counterexample or witness
     #[arg(long = "property", visible_alias = "claim", value_name = "NAME", requires = "model")]
-    pub(crate) claim: Option<String>,
+    pub(crate) property: Option<String>,
     /// Check safety, liveness, or both. Bounds apply to safety unless you choose `liveness`
     #[arg(long, value_enum, default_value_t = SearchChoice::Both)]
     pub(crate) search: SearchChoice,
@@ -76,7 +76,7 @@ pub(crate) struct Shape {
     pub(crate) bounds: BoundArguments,
     /// Use a coarser model of the same protocol (`highwater models MODEL` lists them)
     #[arg(long = "granularity", visible_alias = "grain", value_name = "NAME", requires = "model")]
-    pub(crate) grain: Option<String>,
+    pub(crate) granularity: Option<String>,
     /// Switch a historic bug on
     #[arg(long, value_name = "ID", requires = "model", conflicts_with_all = ["without", "control"])]
     pub(crate) flaw: Option<String>,

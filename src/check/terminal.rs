@@ -15,10 +15,11 @@ use crate::output;
 pub(super) fn told(run: &RunReport, represented: Option<u64>) -> String {
     let mut text = String::new();
     let switched = run.switched.as_deref().map_or(String::new(), |switched| format!("  ({switched})"));
-    let grain = if run.grain == "fine" { String::new() } else { format!("  granularity {}", run.grain) };
+    let granularity =
+        if run.grain == "fine" { String::new() } else { format!("  granularity {}", run.grain) };
     let _ = writeln!(
         text,
-        "{:<14} {:<9} {}{switched}{grain}",
+        "{:<14} {:<9} {}{switched}{granularity}",
         run.model,
         run.search,
         match run.verdict {
@@ -93,8 +94,8 @@ fn witnesses_left_out(run: &RunReport) -> Vec<&'static str> {
     else {
         return Vec::new();
     };
-    let witnesses = entry.card().claims.into_iter().filter(|claim| claim.kind == "sometimes");
-    witnesses.map(|claim| claim.name).filter(|name| !reports(name)).collect()
+    let witnesses = entry.card().claims.into_iter().filter(|property| property.kind == "sometimes");
+    witnesses.map(|property| property.name).filter(|name| !reports(name)).collect()
 }
 
 pub(super) fn cut_reason(cut: Cut) -> &'static str {

@@ -36,7 +36,7 @@ fn flaw_of_another_model_is_refused_with_its_model() {
 }
 
 #[test]
-fn unknown_rule_and_claim_and_grain_are_refused_with_nearest() {
+fn unknown_rule_and_property_and_granularity_are_refused_with_nearest() {
     prints(2, "check kraft --without comit-gate", &["comit-gate", "nearest is commit-gate"]);
     prints(2, "check kraft --claim leader-completness", &["nearest is leader-completeness"]);
     prints(2, "check kraft --grain finest", &["nearest is fine"]);

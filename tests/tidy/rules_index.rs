@@ -45,7 +45,7 @@ fn model_links(links: &mut BTreeSet<Link>) {
         let directory = format!("model/protocols/src/{}", card.name.replace('-', "_"));
         let sources = sources(&directory);
         let rules = card.rules.iter().map(|rule| ("rules", rule.name, rule.clause));
-        let properties = card.claims.iter().map(|claim| ("properties", claim.name, claim.clause));
+        let properties = card.claims.iter().map(|property| ("properties", property.name, property.clause));
         for (list, name, clause) in rules.chain(properties) {
             let quotes = |text: &str| [name, clause].iter().all(|word| text.contains(&format!("\"{word}\"")));
             let file = sources.iter().find(|(_, text)| quotes(text)).map_or(&directory, |(path, _)| path);

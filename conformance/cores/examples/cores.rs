@@ -117,26 +117,26 @@ fn report<M: Storyboard + Spec>(
         outcome.collision_probability
     );
     println!("  {met}");
-    for claim in &outcome.claims {
-        let verdict = match (claim.verdict, claim.kind) {
+    for property in &outcome.claims {
+        let verdict = match (property.verdict, property.kind) {
             (PropertyVerdict::Holds, "sometimes") => "seen",
             (PropertyVerdict::Holds, _) => "holds",
             (PropertyVerdict::Violated, _) => "VIOLATED",
             (PropertyVerdict::Unknown, _) => "unknown",
         };
-        println!("  {verdict:<8} {:<34} {}", claim.name, claim.clause);
+        println!("  {verdict:<8} {:<34} {}", property.name, property.clause);
     }
     let never: Vec<_> =
         outcome.actions.iter().filter(|fired| fired.fired == 0).map(|fired| &*fired.name).collect();
     println!("  never at these bounds: {}", never.join(", "));
-    for claim in &outcome.claims {
-        let Some(walk) = &claim.walk else { continue };
+    for property in &outcome.claims {
+        let Some(walk) = &property.walk else { continue };
         let heading = Heading {
             model: name.to_owned(),
             switched: None,
-            claim: claim.name.to_owned(),
-            kind: claim.kind.to_owned(),
-            clause: claim.clause.to_owned(),
+            claim: property.name.to_owned(),
+            kind: property.kind.to_owned(),
+            clause: property.clause.to_owned(),
             summary: String::new(),
             command: String::new(),
         };

@@ -14,21 +14,21 @@ pub(super) struct Held<M: Spec> {
 
 /// Returns the model's safety properties. Each takes one of the `bits` available bits.
 pub(super) fn of_model<M: Spec>(model: &M, bits: usize) -> Vec<Held<M>> {
-    let safety = |claim: SpecProperty<M>| match claim.kind {
+    let safety = |property: SpecProperty<M>| match property.kind {
         PropertyKind::Always(holds) => {
-            Some(Held { name: claim.name, clause: claim.clause, summary: claim.summary, holds })
+            Some(Held { name: property.name, clause: property.clause, summary: property.summary, holds })
         }
         PropertyKind::Sometimes(_) | PropertyKind::LeadsTo { .. } => None,
     };
-    let claims: Vec<_> = model.claims().into_iter().filter_map(safety).collect();
-    assert!(claims.len() <= bits, "a bit each, and the others are taken");
-    claims
+    let properties: Vec<_> = model.claims().into_iter().filter_map(safety).collect();
+    assert!(properties.len() <= bits, "a bit each, and the others are taken");
+    properties
 }
 
 /// Returns a bitmask of the model's properties that `picture` violates.
-pub(super) fn broken<M: Spec>(model: &M, claims: &[Held<M>], picture: &M::State) -> u16 {
-    let broken = |(bit, claim): (usize, &Held<M>)| u16::from(!(claim.holds)(model, picture)) << bit;
-    claims.iter().enumerate().map(broken).sum()
+pub(super) fn broken<M: Spec>(model: &M, properties: &[Held<M>], picture: &M::State) -> u16 {
+    let broken = |(bit, property): (usize, &Held<M>)| u16::from(!(property.holds)(model, picture)) << bit;
+    properties.iter().enumerate().map(broken).sum()
 }
 
 /// A state that records which properties it violates.
@@ -61,11 +61,11 @@ const fn holds_by_bit<C: Model<State: Marked>>() -> [Predicate<C>; 12] {
 }
 
 /// Converts the model's properties into properties of the cores.
-pub(super) fn of_cores<C: Model<State: Marked>, M: Spec>(claims: &[Held<M>]) -> Vec<SpecProperty<C>> {
-    let claim = |(held, holds): (&Held<M>, Predicate<C>)| {
+pub(super) fn of_cores<C: Model<State: Marked>, M: Spec>(properties: &[Held<M>]) -> Vec<SpecProperty<C>> {
+    let convert = |(held, holds): (&Held<M>, Predicate<C>)| {
         SpecProperty::always(held.name, held.clause, held.summary, holds)
     };
-    let of_cores: Vec<_> = claims.iter().zip(holds_by_bit()).map(claim).collect();
-    assert_eq!(of_cores.len(), claims.len(), "there is a function for each claim");
+    let of_cores: Vec<_> = properties.iter().zip(holds_by_bit()).map(convert).collect();
+    assert_eq!(of_cores.len(), properties.len(), "there is a function for each claim");
     of_cores
 }

@@ -6,8 +6,8 @@ use highwater_model::check::{Outcome, PropertyVerdict, Spec, Verdict};
 
 /// Asserts that a search completed without violations, with this state count and depth.
 pub(super) fn assert_holds<M: Spec>(outcome: &Outcome<M>, bounds: impl Debug, unique: u64, depth: u32) {
-    let failed = outcome.claims.iter().filter(|claim| claim.verdict != PropertyVerdict::Holds);
-    let failed: Vec<_> = failed.map(|claim| claim.name).collect();
+    let failed = outcome.claims.iter().filter(|property| property.verdict != PropertyVerdict::Holds);
+    let failed: Vec<_> = failed.map(|property| property.name).collect();
     assert_eq!((outcome.verdict, failed), (Verdict::Holds, vec![]), "{bounds:?}");
     assert_eq!((outcome.unique, outcome.depth), (unique, depth), "{bounds:?}");
 }
@@ -31,14 +31,14 @@ pub(super) mod flaws {
     }
 
     /// Returns the number of steps it takes to violate each of these properties.
-    pub(crate) fn breaks<M: Spec, const CLAIMS: usize>(
+    pub(crate) fn breaks<M: Spec, const PROPERTIES: usize>(
         model: &M,
-        claims: [&'static str; CLAIMS],
-    ) -> [Option<usize>; CLAIMS] {
-        let options = Options { threads: 2, stop: Stop::Decided(&claims), ..Options::default() };
+        properties: [&'static str; PROPERTIES],
+    ) -> [Option<usize>; PROPERTIES] {
+        let options = Options { threads: 2, stop: Stop::Decided(&properties), ..Options::default() };
         let outcome = search(model, &options);
-        claims.map(|claim| {
-            let found = outcome.claims.iter().find(|found| found.name == claim).expect("a claim");
+        properties.map(|property| {
+            let found = outcome.claims.iter().find(|found| found.name == property).expect("a claim");
             found.walk.as_ref().map(|walk| walk.steps.len())
         })
     }

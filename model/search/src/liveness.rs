@@ -18,9 +18,9 @@ pub fn liveness<M: Spec>(model: &M, options: &Options<'_>) -> Outcome<M> {
     let limits = Limits::start(options);
     let (graph, mut cut) = Graph::build(model, limits);
     let mut memory_bytes_peak = graph.memory_bytes_peak;
-    let mut claims = Vec::new();
-    for claim in model.claims() {
-        let PropertyKind::LeadsTo { from, to } = claim.kind else { continue };
+    let mut properties = Vec::new();
+    for property in model.claims() {
+        let PropertyKind::LeadsTo { from, to } = property.kind else { continue };
         if cut.is_none() {
             let bytes = graph.memory_bytes() + graph.states.len() as u64 * lasso::BYTES_PER_STATE;
             cut = limits.out_of_time().or_else(|| limits.out_of_memory(bytes));
@@ -37,16 +37,16 @@ pub fn liveness<M: Spec>(model: &M, options: &Options<'_>) -> Outcome<M> {
                 Some(lasso) => (PropertyVerdict::Violated, Some(walk(model, &graph, &lasso))),
             }
         };
-        claims.push(PropertyOutcome {
-            name: claim.name,
-            clause: claim.clause,
-            kind: claim.kind.name(),
+        properties.push(PropertyOutcome {
+            name: property.name,
+            clause: property.clause,
+            kind: property.kind.name(),
             verdict,
             walk,
         });
     }
     Outcome {
-        verdict: sum(&claims, cut),
+        verdict: sum(&properties, cut),
         cut,
         checkpoint: None,
         generated: graph.generated,
@@ -56,7 +56,7 @@ pub fn liveness<M: Spec>(model: &M, options: &Options<'_>) -> Outcome<M> {
         elapsed: limits.elapsed(),
         memory_bytes_peak,
         collision_probability: 0.0,
-        claims,
+        claims: properties,
         actions: Fired::list(model, &graph.fired),
     }
 }

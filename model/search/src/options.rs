@@ -60,7 +60,7 @@ impl Stop<'_> {
     pub(crate) fn satisfied(self, violated: bool, found: impl Fn(&str) -> bool) -> bool {
         match self {
             Self::FirstViolation => violated,
-            Self::Decided(claims) => claims.iter().all(|claim| found(claim)),
+            Self::Decided(properties) => properties.iter().all(|property| found(property)),
             Self::Exhausted => false,
         }
     }

@@ -131,10 +131,11 @@ impl Fired {
 
 /// Combines the properties' verdicts. One violation is enough to fail. A search that was cut short, or
 /// stopped once the requested properties were decided, proves nothing about the rest.
-pub(crate) fn sum<M: Model>(claims: &[PropertyOutcome<M>], cut: Option<Cut>) -> Verdict {
-    if claims.iter().any(|claim| claim.verdict == PropertyVerdict::Violated) {
+pub(crate) fn sum<M: Model>(properties: &[PropertyOutcome<M>], cut: Option<Cut>) -> Verdict {
+    if properties.iter().any(|property| property.verdict == PropertyVerdict::Violated) {
         Verdict::Violated
-    } else if cut.is_some() || claims.iter().any(|claim| claim.verdict == PropertyVerdict::Unknown) {
+    } else if cut.is_some() || properties.iter().any(|property| property.verdict == PropertyVerdict::Unknown)
+    {
         Verdict::Incomplete
     } else {
         Verdict::Holds

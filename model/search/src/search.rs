@@ -65,16 +65,16 @@ fn run<M: Spec>(
 ) -> Result<Outcome<M>, String> {
     let limits = Limits::start(options);
     let (mut properties, mut tests) = (Vec::new(), Vec::new());
-    for claim in model.claims() {
-        let (predicate, wanted) = match claim.kind {
+    for property in model.claims() {
+        let (predicate, wanted) = match property.kind {
             PropertyKind::Always(predicate) => (predicate, false),
             PropertyKind::Sometimes(predicate) => (predicate, true),
             PropertyKind::LeadsTo { .. } => continue,
         };
         properties.push(Property {
-            name: claim.name,
-            clause: claim.clause,
-            kind: claim.kind.name(),
+            name: property.name,
+            clause: property.clause,
+            kind: property.kind.name(),
             is_witness: wanted,
         });
         tests.push(Test { predicate, wanted });
@@ -92,10 +92,10 @@ fn run<M: Spec>(
         let walk = chain.and_then(|chain| rebuild(model, options.symmetry, &chain));
         PropertyOutcome { name, clause, kind, verdict, walk }
     };
-    let claims: Vec<_> = result.properties.into_iter().map(outcome).collect();
+    let outcomes: Vec<_> = result.properties.into_iter().map(outcome).collect();
     let unique = result.totals.unique;
     Ok(Outcome {
-        verdict: sum(&claims, result.cut),
+        verdict: sum(&outcomes, result.cut),
         cut: result.cut,
         checkpoint: result.checkpoint,
         generated: result.totals.generated,
@@ -105,7 +105,7 @@ fn run<M: Spec>(
         elapsed: limits.elapsed(),
         memory_bytes_peak: result.totals.memory_bytes_peak,
         collision_probability: unique as f64 * unique.saturating_sub(1) as f64 / 2f64.powi(65),
-        claims,
+        claims: outcomes,
         actions: Fired::list(model, &result.totals.fired),
     })
 }

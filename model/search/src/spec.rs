@@ -150,14 +150,14 @@ impl<M: Model> SpecProperty<M> {
 ///
 /// Liveness is left out on purpose: Stateright's `eventually` is wrong on cycles and joined paths.
 pub fn stateright_properties<M: Spec>(model: &M) -> Vec<Property<M>> {
-    let property = |claim: SpecProperty<M>| match claim.kind {
+    let convert = |property: SpecProperty<M>| match property.kind {
         PropertyKind::Always(condition) => {
-            Some(Property { expectation: Expectation::Always, name: claim.name, condition })
+            Some(Property { expectation: Expectation::Always, name: property.name, condition })
         }
         PropertyKind::Sometimes(condition) => {
-            Some(Property { expectation: Expectation::Sometimes, name: claim.name, condition })
+            Some(Property { expectation: Expectation::Sometimes, name: property.name, condition })
         }
         PropertyKind::LeadsTo { .. } => None,
     };
-    model.claims().into_iter().filter_map(property).collect()
+    model.claims().into_iter().filter_map(convert).collect()
 }

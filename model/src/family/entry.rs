@@ -161,7 +161,7 @@ impl<F: Compiled> Entry for Of<F> {
             planned.push(Box::new(Run {
                 model,
                 kind,
-                grain: resolved.grain,
+                granularity: resolved.granularity,
                 switched: resolved.switched.clone(),
                 goal,
                 owes_witnesses: !resolved.has_own_bounds
@@ -228,19 +228,19 @@ fn card<F: Family>() -> Card {
             .collect(),
         flaws: F::flaws().iter().map(flaw).collect(),
         controls: F::controls().iter().map(|control| (control.name, control.summary)).collect(),
-        grains: F::grains().iter().map(|grain| (grain.name, grain.summary)).collect(),
+        grains: F::grains().iter().map(|granularity| (granularity.name, granularity.summary)).collect(),
     }
 }
 
 /// The properties of the safety model, plus those that only the liveness model or another granularity has.
 pub(super) fn all_properties<F: Family>() -> Vec<SpecProperty<F>> {
-    let of_grains = F::grains().iter().map(|grain| {
-        let mut bounds = (grain.bounds)();
-        (grain.apply)(&mut bounds);
+    let of_granularities = F::grains().iter().map(|granularity| {
+        let mut bounds = (granularity.bounds)();
+        (granularity.apply)(&mut bounds);
         bounds
     });
     let mut properties: Vec<SpecProperty<F>> = Vec::new();
-    for bounds in [Scale::Default, Scale::Liveness].map(F::bounds_at).into_iter().chain(of_grains) {
+    for bounds in [Scale::Default, Scale::Liveness].map(F::bounds_at).into_iter().chain(of_granularities) {
         for property in F::new(bounds, F::Rules::default()).claims() {
             if !properties.iter().any(|known| known.name == property.name) {
                 properties.push(property);
@@ -285,9 +285,10 @@ fn goal<F: Family>(request: &Request, resolved: &Resolved<F>) -> Result<Option<G
     let search = if found.kind.is_live() { SearchKind::Liveness } else { SearchKind::Safety };
     let bounds = if found.kind.is_live() { resolved.liveness } else { resolved.safety };
     if !F::new(bounds, resolved.rules).claims().iter().any(|property| property.name == found.name) {
-        let grains = F::grains().iter().map(|grain| grain.name).collect::<Vec<_>>().join(", ");
+        let granularities =
+            F::grains().iter().map(|granularity| granularity.name).collect::<Vec<_>>().join(", ");
         return Err(Usage(format!(
-            "--property {named}: {} does not check it at these bounds; use larger bounds, or another --granularity ({grains})",
+            "--property {named}: {} does not check it at these bounds; use larger bounds, or another --granularity ({granularities})",
             F::NAME
         )));
     }
@@ -347,8 +348,8 @@ fn command_line<F: Family>(request: &Request) -> String {
     if let Some(property) = &request.claim {
         words.push(format!("--property {property}"));
     }
-    if let Some(grain) = &request.grain {
-        words.push(format!("--granularity {grain}"));
+    if let Some(granularity) = &request.grain {
+        words.push(format!("--granularity {granularity}"));
     }
     words.extend(request.bounds.iter().map(|(name, value)| format!("--{name} {value}")));
     if request.from.is_some() {
@@ -361,7 +362,7 @@ fn command_line<F: Family>(request: &Request) -> String {
 struct Run<F> {
     model: F,
     kind: SearchKind,
-    grain: &'static str,
+    granularity: &'static str,
     switched: Option<String>,
     goal: Option<Goal>,
     /// Whether every witness must be reached. Preset bounds guarantee that, but other bounds, a custom start
@@ -390,7 +391,7 @@ impl<F: Compiled> Planned for Run<F> {
         charter.add("the version", env!("CARGO_PKG_VERSION"));
         charter.add("the model", F::NAME);
         charter.add("the search", self.kind.name());
-        charter.add("the grain", self.grain);
+        charter.add("the grain", self.granularity);
         for (name, value) in bounds_by_name(&self.model) {
             charter.add(&format!("--{name}"), value);
         }
@@ -476,7 +477,7 @@ impl<F: Family> Run<F> {
         RunReport {
             model: F::NAME.to_owned(),
             search: self.kind.name().to_owned(),
-            grain: self.grain.to_owned(),
+            grain: self.granularity.to_owned(),
             bounds: bounds_by_name(&self.model),
             switched: self.switched.clone(),
             symmetry: options.symmetry && self.kind == SearchKind::Safety,

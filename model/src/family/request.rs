@@ -76,7 +76,7 @@ pub(super) struct Resolved<F: Family> {
     pub(super) flaw: Option<&'static Flaw<F::Bounds, F::Rules>>,
     pub(super) switched: Option<String>,
     pub(super) rules: F::Rules,
-    pub(super) grain: &'static str,
+    pub(super) granularity: &'static str,
     /// Bounds of the safety search.
     pub(super) safety: F::Bounds,
     /// Bounds of the liveness search.
@@ -120,8 +120,8 @@ pub(super) fn resolve<F: Family>(request: &Request) -> Result<Resolved<F>, Usage
             control = Some(found);
         }
     }
-    let grain_name = request.grain.as_deref().or(flaw.and_then(|flaw| flaw.grain));
-    let grain = grain_name.map(find_grain::<F>).transpose()?.flatten();
+    let granularity_name = request.grain.as_deref().or(flaw.and_then(|flaw| flaw.grain));
+    let granularity = granularity_name.map(find_granularity::<F>).transpose()?.flatten();
     let base = match (request.scale, &request.switch) {
         (RunScale::Test, _) => Scale::Test,
         (RunScale::Deep, _) => Scale::Deep,
@@ -129,12 +129,12 @@ pub(super) fn resolve<F: Family>(request: &Request) -> Result<Resolved<F>, Usage
         (RunScale::Default, _) => Scale::Default,
     };
     let at = |scale: Scale| {
-        let mut bounds = match grain {
-            Some(grain) if matches!(scale, Scale::Default | Scale::Deep) => (grain.bounds)(),
+        let mut bounds = match granularity {
+            Some(granularity) if matches!(scale, Scale::Default | Scale::Deep) => (granularity.bounds)(),
             _ => F::bounds_at(scale),
         };
-        if let Some(grain) = grain {
-            (grain.apply)(&mut bounds);
+        if let Some(granularity) = granularity {
+            (granularity.apply)(&mut bounds);
         }
         if let Some(flaw) = flaw {
             (flaw.bounds)(&mut bounds);
@@ -153,7 +153,7 @@ pub(super) fn resolve<F: Family>(request: &Request) -> Result<Resolved<F>, Usage
         flaw,
         switched,
         rules,
-        grain: grain.map_or(FINE, |grain| grain.name),
+        granularity: granularity.map_or(FINE, |granularity| granularity.name),
         has_own_bounds: safety != at(base),
         safety,
         liveness,
@@ -204,13 +204,14 @@ fn find_flaw<F: Family>(id: &str) -> Result<&'static Flaw<F::Bounds, F::Rules>, 
     })
 }
 
-fn find_grain<F: Family>(name: &str) -> Result<Option<&'static Granularity<F::Bounds>>, Usage> {
+fn find_granularity<F: Family>(name: &str) -> Result<Option<&'static Granularity<F::Bounds>>, Usage> {
     if name == FINE {
         return Ok(None);
     }
-    let grains = F::grains();
-    grains.iter().find(|grain| grain.name == name).map(Some).ok_or_else(|| {
-        let names: Vec<_> = std::iter::once(FINE).chain(grains.iter().map(|grain| grain.name)).collect();
+    let granularities = F::grains();
+    granularities.iter().find(|granularity| granularity.name == name).map(Some).ok_or_else(|| {
+        let names: Vec<_> =
+            std::iter::once(FINE).chain(granularities.iter().map(|granularity| granularity.name)).collect();
         Usage(unknown(&format!("--granularity {name}: {} has no such granularity", F::NAME), name, &names))
     })
 }

@@ -258,7 +258,7 @@ fn explain<M: Checkable>(
         Some(Ok(Err((walk, lost)))) => (walk, Some(lost)),
         Some(Err(panic)) => (None, Some(format!("the model panicked: {panic}"))),
     };
-    let (claim, mut message) = match failure {
+    let (property, mut message) = match failure {
         Failure::Unsound { .. } => ("determinism", message.clone()),
         Failure::Panic { .. } => {
             let whole = walk.as_ref().filter(|_| lost.is_none());
@@ -270,19 +270,25 @@ fn explain<M: Checkable>(
     if let Some(lost) = lost {
         message = format!("{message}. The path to it could not be replayed to its end, because {lost}");
     }
-    let story = walk.map(|walk| tell_error(task, walk, claim, &message));
+    let story = walk.map(|walk| tell_error(task, walk, property, &message));
     (message, story)
 }
 
-fn tell_error<M: Checkable>(task: &Task<'_, M>, walk: Walk<M>, claim: &str, message: &str) -> Story {
-    tell(task, walk, claim, "always", format!("a model that can be checked, but {message}"))
+fn tell_error<M: Checkable>(task: &Task<'_, M>, walk: Walk<M>, property: &str, message: &str) -> Story {
+    tell(task, walk, property, "always", format!("a model that can be checked, but {message}"))
 }
 
-fn tell<M: Checkable>(task: &Task<'_, M>, walk: Walk<M>, claim: &str, kind: &str, summary: String) -> Story {
+fn tell<M: Checkable>(
+    task: &Task<'_, M>,
+    walk: Walk<M>,
+    property: &str,
+    kind: &str,
+    summary: String,
+) -> Story {
     let heading = Heading {
         model: task.settings.name.clone(),
         switched: None,
-        claim: claim.to_owned(),
+        claim: property.to_owned(),
         kind: kind.to_owned(),
         clause: String::new(),
         summary,

@@ -42,9 +42,9 @@ impl Model for Proposal {
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always("election-safety", |model: &Self, state| model.claim("election-safety", state)),
+            Property::always("election-safety", |model: &Self, state| model.holds("election-safety", state)),
             Property::always("leader-completeness", |model: &Self, state| {
-                model.claim("leader-completeness", state)
+                model.holds("leader-completeness", state)
             }),
             // A rule that stopped all elections would be safe too.
             Property::<Self>::sometimes("a second leader commits", |_, state| {
@@ -59,8 +59,9 @@ impl Model for Proposal {
 
 impl Proposal {
     /// One of the safety properties that `highwater models kraft` lists.
-    fn claim(&self, name: &str, state: &State) -> bool {
-        match self.kraft.claims().iter().find(|claim| claim.name == name).map(|claim| claim.kind) {
+    fn holds(&self, name: &str, state: &State) -> bool {
+        match self.kraft.claims().iter().find(|property| property.name == name).map(|property| property.kind)
+        {
             Some(PropertyKind::Always(holds)) => holds(&self.kraft, state),
             _ => panic!("kraft has no safety property {name}"),
         }

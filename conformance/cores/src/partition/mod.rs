@@ -106,7 +106,7 @@ pub struct PartitionCores {
     group: Group,
     office: Office,
     isr: Isr,
-    model_claims: Vec<Held<Isr>>,
+    model_properties: Vec<Held<Isr>>,
     replicas: Interner<Replica>,
     registers: Interner<Register>,
     messages: Interner<Message>,
@@ -129,7 +129,7 @@ impl PartitionCores {
             group: Group { min_isr: bounds.min_isr, thrift: bounds.is_thrifty(), rules },
             follows_at_once: bounds.is_thrifty() && rules == Rules::default(),
             office: Office { replicas: bounds.replicas, min_isr: bounds.min_isr, rules: controller_rules },
-            model_claims: properties::of_model(&isr),
+            model_properties: properties::of_model(&isr),
             isr,
             replicas: Interner::new(),
             registers: Interner::new(),
@@ -207,7 +207,7 @@ impl Spec for PartitionCores {
     }
 
     fn claims(&self) -> Vec<SpecProperty<Self>> {
-        properties::claims(&self.model_claims, &self.bounds)
+        properties::properties(&self.model_properties, &self.bounds)
     }
 
     fn may_end(&self, state: &State) -> bool {

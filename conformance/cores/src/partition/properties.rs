@@ -39,37 +39,37 @@ pub(super) fn of_model(isr: &Isr) -> Vec<Held<Isr>> {
 }
 
 /// Returns a bitmask of the model's properties that `picture` violates, combined with `wrongs`.
-pub(super) fn broken(isr: &Isr, claims: &[Held<Isr>], picture: &isr::State, wrongs: Wrongs) -> u16 {
-    properties::broken(isr, claims, picture)
+pub(super) fn broken(isr: &Isr, properties: &[Held<Isr>], picture: &isr::State, wrongs: Wrongs) -> u16 {
+    properties::broken(isr, properties, picture)
         | u16::from(wrongs.strays) << STRAYS
         | u16::from(wrongs.high_watermark_back) << HIGH_WATERMARK_BACK
         | u16::from(wrongs.acknowledged_too_soon) << PROMISED_TOO_SOON
 }
 
 /// Returns all properties.
-pub(super) fn claims(model: &[Held<Isr>], bounds: &Bounds) -> Vec<SpecProperty<PartitionCores>> {
-    let mut claims = properties::of_cores(model);
-    claims.push(SpecProperty::always(
+pub(super) fn properties(model: &[Held<Isr>], bounds: &Bounds) -> Vec<SpecProperty<PartitionCores>> {
+    let mut properties = properties::of_cores(model);
+    properties.push(SpecProperty::always(
         "refines-isr",
         "isr/refinement/1",
         "each step of the cores and the controller maps to one model step, a short fixed sequence of them, \
          or none",
         holds::<_, STRAYS>,
     ));
-    claims.push(SpecProperty::always(
+    properties.push(SpecProperty::always(
         "leader-high-watermark-monotone",
         "isr/commit/1",
         "a leader's high watermark never decreases while it leads",
         holds::<_, HIGH_WATERMARK_BACK>,
     ));
-    claims.push(SpecProperty::always(
+    properties.push(SpecProperty::always(
         "acknowledged-is-committed",
         "isr/produce/1",
         "a record with acks=all is acknowledged only once it is committed on enough replicas",
         holds::<_, PROMISED_TOO_SOON>,
     ));
-    claims.extend(witnesses(bounds));
-    claims
+    properties.extend(witnesses(bounds));
+    properties
 }
 
 /// Returns the witnesses that show the properties do not hold vacuously, limited to those reachable within

@@ -288,7 +288,7 @@ impl PartitionCores {
         let picture = self.picture(&state);
         let refines = self.refines(before, action, &course, &state, &picture);
         let wrongs = Wrongs { strays: refines.is_err(), ..wrongs };
-        state.broken = properties::broken(&self.isr, &self.model_claims, &picture, wrongs);
+        state.broken = properties::broken(&self.isr, &self.model_properties, &picture, wrongs);
         (state != *before).then_some(state)
     }
 

@@ -75,23 +75,29 @@ mod flaws {
     /// The smallest useful bounds.
     const LEAST: Bounds = Bounds { records: 1, messages: 1, crashes: 0, losses: 0, ..Bounds::DEFAULT };
 
-    /// Asserts how many steps it takes to break refinement, and to violate the model's property `claim`.
-    fn assert_broken(cores: &PartitionCores, id: &str, refines: usize, claim: &'static str, steps: usize) {
-        assert_eq!(breaks(cores, ["refines-isr", claim]), [Some(refines), Some(steps)], "{id} {claim}");
+    /// Asserts how many steps it takes to break refinement, and to violate the model's property `property`.
+    fn assert_broken(cores: &PartitionCores, id: &str, refines: usize, property: &'static str, steps: usize) {
+        assert_eq!(breaks(cores, ["refines-isr", property]), [Some(refines), Some(steps)], "{id} {property}");
     }
 
     /// Asserts that a partition core flaw causes the expected violations.
-    fn assert_breaks(id: &str, bounds: Bounds, refines: usize, claim: &'static str, steps: usize) {
+    fn assert_breaks(id: &str, bounds: Bounds, refines: usize, property: &'static str, steps: usize) {
         let rules = changed(partition::FLAWS, id);
         let model = PartitionCores::new(bounds, rules, ControllerRules::default());
-        assert_broken(&model, id, refines, claim, steps);
+        assert_broken(&model, id, refines, property, steps);
     }
 
     /// Asserts that a controller flaw causes the expected violations.
-    fn assert_controller_breaks(id: &str, bounds: Bounds, refines: usize, claim: &'static str, steps: usize) {
+    fn assert_controller_breaks(
+        id: &str,
+        bounds: Bounds,
+        refines: usize,
+        property: &'static str,
+        steps: usize,
+    ) {
         let rules = changed(controller::FLAWS, id);
         let model = PartitionCores::new(bounds, Rules::default(), rules);
-        assert_broken(&model, id, refines, claim, steps);
+        assert_broken(&model, id, refines, property, steps);
     }
 
     #[test]

@@ -96,7 +96,7 @@ pub struct QuorumCores {
     bounds: Bounds,
     group: Group,
     kraft: Kraft,
-    model_claims: Vec<Held<Kraft>>,
+    model_properties: Vec<Held<Kraft>>,
     voters: Interner<Kept>,
     messages: Interner<Message>,
     sets: Interner<Vec<u64>>,
@@ -134,7 +134,7 @@ impl QuorumCores {
                 flushes_at_once: false,
                 rules,
             },
-            model_claims: properties::of_model(&kraft),
+            model_properties: properties::of_model(&kraft),
             kraft,
             voters: Interner::new(),
             messages: Interner::new(),
@@ -206,7 +206,7 @@ impl Spec for QuorumCores {
     }
 
     fn claims(&self) -> Vec<SpecProperty<Self>> {
-        properties::claims(&self.model_claims, &self.bounds)
+        properties::properties(&self.model_properties, &self.bounds)
     }
 
     fn canonical(&self, state: &State) -> State {

@@ -26,21 +26,26 @@ pub(super) fn of_model(kraft: &Kraft) -> Vec<Held<Kraft>> {
 
 /// Returns a bitmask of the model's properties that `picture` violates, plus a bit if the last step failed
 /// refinement.
-pub(super) fn broken(kraft: &Kraft, claims: &[Held<Kraft>], picture: &kraft::State, refines: bool) -> u16 {
-    properties::broken(kraft, claims, picture) | u16::from(!refines) << REFINES
+pub(super) fn broken(
+    kraft: &Kraft,
+    properties: &[Held<Kraft>],
+    picture: &kraft::State,
+    refines: bool,
+) -> u16 {
+    properties::broken(kraft, properties, picture) | u16::from(!refines) << REFINES
 }
 
 /// Returns all properties.
-pub(super) fn claims(model: &[Held<Kraft>], bounds: &Bounds) -> Vec<SpecProperty<QuorumCores>> {
-    let mut claims = properties::of_cores(model);
-    claims.push(SpecProperty::always(
+pub(super) fn properties(model: &[Held<Kraft>], bounds: &Bounds) -> Vec<SpecProperty<QuorumCores>> {
+    let mut properties = properties::of_cores(model);
+    properties.push(SpecProperty::always(
         "refines-kraft",
         "kraft/refinement/1",
         "each step of the cores maps to one model step, a short fixed sequence of them, or none",
         holds::<_, REFINES>,
     ));
-    claims.extend(witnesses(bounds));
-    claims
+    properties.extend(witnesses(bounds));
+    properties
 }
 
 /// Returns the witnesses that show the properties do not hold vacuously, limited to those reachable within

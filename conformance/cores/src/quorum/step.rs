@@ -294,7 +294,7 @@ impl QuorumCores {
         self.note(before, action, &mut state);
         let picture = self.picture(&state);
         let refines = self.refines(before, action, reaction, &picture);
-        state.broken = properties::broken(&self.kraft, &self.model_claims, &picture, refines.is_ok());
+        state.broken = properties::broken(&self.kraft, &self.model_properties, &picture, refines.is_ok());
         (state != *before).then_some(state)
     }
 

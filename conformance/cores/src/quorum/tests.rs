@@ -134,20 +134,24 @@ mod flaws {
     /// The smallest useful bounds.
     const LEAST: Bounds = Bounds { epochs: 2, records: 0, restarts: 0, faults: 1, ..Bounds::DEFAULT };
 
-    /// Asserts how many steps a flaw takes to break refinement, and to violate the model's property `claim`.
-    fn assert_breaks(id: &str, bounds: Bounds, refines: usize, claim: &'static str, steps: usize) {
+    /// Asserts how many steps a flaw takes to break refinement, and to violate the model's property `property`.
+    fn assert_breaks(id: &str, bounds: Bounds, refines: usize, property: &'static str, steps: usize) {
         let model = QuorumCores::new(bounds, changed(FLAWS, id));
-        assert_eq!(breaks(&model, ["refines-kraft", claim]), [Some(refines), Some(steps)], "{id} {claim}");
+        assert_eq!(
+            breaks(&model, ["refines-kraft", property]),
+            [Some(refines), Some(steps)],
+            "{id} {property}"
+        );
     }
 
     #[test]
     fn story_of_a_step_that_is_none_of_the_models_says_why() {
         let rules = Rules { vote_memory: VoteMemory::UntilFollowing, ..Rules::default() };
         let model = QuorumCores::new(Bounds { epochs: 1, ..LEAST }, rules);
-        let claims = ["refines-kraft"];
-        let options = Options { stop: Stop::Decided(&claims), ..Options::default() };
+        let properties = ["refines-kraft"];
+        let options = Options { stop: Stop::Decided(&properties), ..Options::default() };
         let outcome = search(&model, &options);
-        let walk = outcome.claims.iter().find_map(|claim| claim.walk.as_ref()).expect("it is violated");
+        let walk = outcome.claims.iter().find_map(|property| property.walk.as_ref()).expect("it is violated");
         let (action, after) = walk.steps.last().expect("it takes steps");
         let before = walk.steps[walk.steps.len() - 2].1;
         let told = model.narrate(&before, action, after);

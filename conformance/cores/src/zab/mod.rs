@@ -63,7 +63,7 @@ pub struct ZabCores {
     bounds: Bounds,
     ensemble: Ensemble,
     zab: Zab,
-    model_claims: Vec<Held<Zab>>,
+    model_properties: Vec<Held<Zab>>,
     servers: Interner<Kept>,
     messages: Interner<Message>,
     lines: Interner<Line>,
@@ -107,7 +107,7 @@ impl ZabCores {
         Self {
             bounds,
             ensemble: Ensemble { servers, counter, rules, flushes_at_once: false, sends_snapshot: false },
-            model_claims: of_model(&zab, u16::BITS as usize),
+            model_properties: of_model(&zab, u16::BITS as usize),
             zab,
             servers: Interner::new(),
             messages: Interner::new(),
@@ -195,7 +195,7 @@ impl Spec for ZabCores {
     }
 
     fn claims(&self) -> Vec<SpecProperty<Self>> {
-        properties::claims(&self.model_claims, &self.bounds)
+        properties::properties(&self.model_properties, &self.bounds)
     }
 
     /// Servers are not symmetric, because the higher id wins a tied election.

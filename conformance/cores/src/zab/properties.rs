@@ -32,10 +32,10 @@ pub(super) fn model(bounds: &Bounds) -> Zab {
 }
 
 /// Returns all properties.
-pub(super) fn claims(model: &[Held<Zab>], bounds: &Bounds) -> Vec<SpecProperty<ZabCores>> {
-    let mut claims = properties::of_cores(model);
-    claims.extend(witnesses(bounds));
-    claims
+pub(super) fn properties(model: &[Held<Zab>], bounds: &Bounds) -> Vec<SpecProperty<ZabCores>> {
+    let mut properties = properties::of_cores(model);
+    properties.extend(witnesses(bounds));
+    properties
 }
 
 /// Whether any server satisfies `is_so`.

@@ -184,7 +184,7 @@ impl ZabCores {
         }
         self.tidy(&mut state);
         self.note(before, action, &mut state);
-        state.broken = properties::broken(&self.zab, &self.model_claims, &self.picture(&state));
+        state.broken = properties::broken(&self.zab, &self.model_properties, &self.picture(&state));
         (state != *before).then_some(state)
     }
 

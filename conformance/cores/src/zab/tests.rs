@@ -54,10 +54,10 @@ mod flaws {
     use super::*;
     use crate::testing::flaws::{breaks, changed};
 
-    /// Asserts that a flaw violates `claim` in exactly `steps` steps.
-    fn assert_breaks(id: &str, bounds: Bounds, claim: &'static str, steps: usize) {
+    /// Asserts that a flaw violates `property` in exactly `steps` steps.
+    fn assert_breaks(id: &str, bounds: Bounds, property: &'static str, steps: usize) {
         let model = ZabCores::new(bounds, changed(FLAWS, id));
-        assert_eq!(breaks(&model, [claim]), [Some(steps)], "{id} {claim}");
+        assert_eq!(breaks(&model, [property]), [Some(steps)], "{id} {property}");
     }
 
     #[test]

@@ -113,15 +113,15 @@ impl Driven {
             *self.events.entry(client).or_default() += 1;
         }
         self.believe();
-        let broken = self.model.claims().into_iter().find(|claim| match claim.kind {
+        let broken = self.model.claims().into_iter().find(|property| match property.kind {
             PropertyKind::Always(holds) => !holds(&self.model, &self.state),
             _ => false,
         });
         match broken {
             None => Ok(()),
-            Some(claim) => Err(Fault::Violated(format!(
+            Some(property) => Err(Fault::Violated(format!(
                 "{} ({}): it does not hold that {}",
-                claim.name, claim.clause, claim.summary
+                property.name, property.clause, property.summary
             ))),
         }
     }

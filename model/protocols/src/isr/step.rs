@@ -314,15 +314,15 @@ impl Isr {
         let node = &mut state.nodes[index as usize];
         let own = end_of_epoch(&node.log, node.leo(), response.high()).1;
         let end = response.low().min(own);
-        let mut stain = if end < node.leo() { GHOST_TRUNCATED } else { 0 };
+        let mut ghost_flags = if end < node.leo() { GHOST_TRUNCATED } else { 0 };
         if end < node.high_watermark {
-            stain |= GHOST_TRUNCATED_BELOW_HIGH_WATERMARK;
+            ghost_flags |= GHOST_TRUNCATED_BELOW_HIGH_WATERMARK;
         }
         if node.leads() && end < node.leo() {
-            stain |= GHOST_LEADER_TRUNCATED;
+            ghost_flags |= GHOST_LEADER_TRUNCATED;
         }
         node.truncate(end);
-        state.ghost.stain |= stain;
+        state.ghost.stain |= ghost_flags;
     }
 
     // ---- the ISR ----

@@ -15,10 +15,10 @@ fn exhaust(model: Kip320) -> Outcome<Kip320> {
 
 /// The violated `always` properties, each with the length of its shortest counterexample.
 fn fallen(bounds: Bounds, rules: Rules) -> Vec<(&'static str, usize)> {
-    let claims = exhaust(Kip320::with_rules(bounds, rules)).claims.into_iter();
-    claims
-        .filter(|claim| claim.verdict == PropertyVerdict::Violated)
-        .filter_map(|claim| Some((claim.name, claim.walk?.steps.len())))
+    let properties = exhaust(Kip320::with_rules(bounds, rules)).claims.into_iter();
+    properties
+        .filter(|property| property.verdict == PropertyVerdict::Violated)
+        .filter_map(|property| Some((property.name, property.walk?.steps.len())))
         .collect()
 }
 

@@ -43,7 +43,7 @@
 //!   requests and winners of epochs that all voters have left, a follower's vote (it grants none, and
 //!   restarts as a follower), and flush points once nothing more can be lost.
 //! - **Ghost variables** record the history that properties need: who won each epoch, what was ever
-//!   committed, and flags for violations that no single state shows ([`state::stain`]).
+//!   committed, and flags for violations that no single state shows ([`state::ghost`]).
 //! - **Time.** Timers may expire at any time. For liveness only, there is a step after which faults stop and
 //!   timers are well-behaved ([`Bounds::stable_after`]).
 //!

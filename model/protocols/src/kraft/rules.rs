@@ -270,7 +270,7 @@ pub struct Bounds {
     /// The last epoch with faults, after which the network is stable. 0 means that faults never stop
     /// (safety).
     pub stable_after: u8,
-    /// Which exchanges are one atomic step: bits of [`grain`].
+    /// Which exchanges are one atomic step: bits of [`granularity`].
     pub grain: u8,
 }
 

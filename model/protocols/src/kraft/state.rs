@@ -34,7 +34,7 @@ pub struct State {
     pub leaders: Leaders,
     /// History: the largest epoch whose leader made `committed` grow.
     pub committed_in: u8,
-    /// History: flags for violations in earlier steps. See [`stain`].
+    /// History: flags for violations in earlier steps. See [`ghost`].
     pub stain: u8,
     /// Client records produced so far.
     pub produced: u8,

@@ -138,13 +138,13 @@ fn atomic_fetch_hides_figure_8() {
 }
 
 #[test]
-fn every_grain_holds() {
-    for grain in Kraft::grains() {
+fn every_granularity_holds() {
+    for granularity in Kraft::grains() {
         let mut bounds = Bounds { epochs: 2, records: 1, restarts: 1, ..Kraft::bounds_at(Scale::Flaw) };
-        (grain.apply)(&mut bounds);
+        (granularity.apply)(&mut bounds);
         let outcome = search(&correct(bounds), &options(true));
-        assert_eq!(outcome.verdict, Verdict::Holds, "{}: {:?}", grain.name, violated(&outcome));
-        assert!(Kraft::admit(&(grain.bounds)(), &Rules::default()).is_ok());
+        assert_eq!(outcome.verdict, Verdict::Holds, "{}: {:?}", granularity.name, violated(&outcome));
+        assert!(Kraft::admit(&(granularity.bounds)(), &Rules::default()).is_ok());
     }
 }
 

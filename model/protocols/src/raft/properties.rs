@@ -13,7 +13,7 @@ pub(crate) fn all() -> Vec<SpecProperty<Raft>> {
         property("election-safety", "raft/safety/1")
             .summary("no term is won twice, and no two servers lead the same term")
             .always(|model, state: &State| {
-                state.stain & ghost::TERM_WON_TWICE == 0
+                state.ghost_flags & ghost::TERM_WON_TWICE == 0
                     && leaders(model, state).all(|one| {
                         leaders(model, state)
                             .all(|other| one == other || state.term(one) != state.term(other))
@@ -21,7 +21,7 @@ pub(crate) fn all() -> Vec<SpecProperty<Raft>> {
             }),
         property("leader-append-only", "raft/safety/2")
             .summary("a leader never overwrites or deletes entries of its own log")
-            .always(|_, state: &State| state.stain & ghost::LEADER_REWROTE == 0),
+            .always(|_, state: &State| state.ghost_flags & ghost::LEADER_REWROTE == 0),
         property("log-matching", "raft/safety/3")
             .summary("logs that agree on the term at an index are identical up to that index")
             .always(|model, state: &State| {
@@ -50,7 +50,7 @@ pub(crate) fn all() -> Vec<SpecProperty<Raft>> {
             }),
         property("commit-monotone", "raft/safety/7")
             .summary("a running server's commitIndex never decreases")
-            .always(|_, state: &State| state.stain & ghost::COMMIT_WENT_BACK == 0),
+            .always(|_, state: &State| state.ghost_flags & ghost::COMMIT_WENT_BACK == 0),
         property("last-term-led", "raft/leader/1")
             .summary("a leader is elected in the last term that the bounds allow")
             .sometimes(|model, state: &State| {

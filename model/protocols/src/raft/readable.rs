@@ -142,7 +142,7 @@ pub enum ReadableKind {
     AppendReply,
 }
 
-/// The names of the bits of `State::stain`.
+/// The names of the bits of `State::ghost_flags`.
 const GHOST_FLAGS: [GhostFlag; 3] = [
     (ghost::TERM_WON_TWICE, "term-won-twice"),
     (ghost::LEADER_REWROTE, "leader-rewrote"),
@@ -177,7 +177,7 @@ pub(super) fn read(model: &Raft, state: &State) -> ReadableState {
         committed: (1..=state.committed.len()).map(committed).collect(),
         won: (0..8).filter(|term| state.won >> term & 1 != 0).collect(),
         produced: state.produced,
-        broken: ghost_flags::names(&GHOST_FLAGS, state.stain),
+        broken: ghost_flags::names(&GHOST_FLAGS, state.ghost_flags),
         stable: state.is_stable(),
         fired: members(u32::from(state.calm & 0x1f)),
     }
@@ -221,7 +221,7 @@ pub(super) fn write(model: &Raft, readable: &ReadableState) -> Result<State, Str
     state.produced = readable.produced;
     for broken in &readable.broken {
         let bit = ghost_flags::bit(&GHOST_FLAGS, broken);
-        state.stain |= bit.ok_or_else(|| format!("broken: unknown ghost flag {broken}"))?;
+        state.ghost_flags |= bit.ok_or_else(|| format!("broken: unknown ghost flag {broken}"))?;
     }
     state.calm = model.set_of(&readable.fired)? as u8 | if readable.stable { STABILISED } else { 0 };
     Ok(state)

@@ -43,8 +43,8 @@ pub struct State {
     pub(crate) life: [u8; SERVERS_MAX],
     /// Ghost: the terms whose election was won, one bit each.
     pub(crate) won: u8,
-    /// Ghost: rules that some step broke; see [`stain`].
-    pub(crate) stain: u8,
+    /// Ghost: rules that some step broke; see [`ghost`].
+    pub(crate) ghost_flags: u8,
     /// Client records appended so far, by any leader.
     pub(crate) produced: u8,
     /// Bit 7: stabilised; bits 0–4: the servers whose timer fired in this round.
@@ -52,7 +52,7 @@ pub struct State {
     pub(crate) padding: u8,
 }
 
-/// Bits of [`State::stain`].
+/// Bits of [`State::ghost_flags`].
 pub(crate) mod ghost {
     /// A term was won twice.
     pub(crate) const TERM_WON_TWICE: u8 = 1;

@@ -370,7 +370,7 @@ impl Raft {
         let flushed = state.flushed(me);
         let merged = self.merge(log, request);
         if state.role(me) == Role::Leader && merged.prefix(log.len()) != log {
-            state.stain |= ghost::LEADER_REWROTE;
+            state.ghost_flags |= ghost::LEADER_REWROTE;
         }
         state.logs[me] = merged;
         // Entries that were truncated and rewritten are no longer on disk.
@@ -411,7 +411,7 @@ impl Raft {
             self.set_commit(state, server, index);
         } else if index < old && !self.rules.commit_grows {
             state.set_commit(server, index);
-            state.stain |= ghost::COMMIT_WENT_BACK;
+            state.ghost_flags |= ghost::COMMIT_WENT_BACK;
         }
     }
 
@@ -446,7 +446,7 @@ impl Raft {
         }
         let term = state.term(candidate);
         if state.won >> term & 1 != 0 {
-            state.stain |= ghost::TERM_WON_TWICE;
+            state.ghost_flags |= ghost::TERM_WON_TWICE;
         }
         state.won |= 1 << term;
         state.set_role(candidate, Role::Leader);

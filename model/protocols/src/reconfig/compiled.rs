@@ -41,7 +41,7 @@ fn search_in(
 }
 
 fn recast<P: Protocol>(outcome: Outcome<Searched>) -> Outcome<Reconfig<P>> {
-    let claim = |PropertyOutcome { name, clause, kind, verdict, walk }: PropertyOutcome<Searched>| {
+    let convert = |PropertyOutcome { name, clause, kind, verdict, walk }: PropertyOutcome<Searched>| {
         let walk = walk.map(|walk| Walk { start: walk.start, steps: walk.steps, loop_to: walk.loop_to });
         PropertyOutcome { name, clause, kind, verdict, walk }
     };
@@ -56,7 +56,7 @@ fn recast<P: Protocol>(outcome: Outcome<Searched>) -> Outcome<Reconfig<P>> {
         elapsed: outcome.elapsed,
         memory_bytes_peak: outcome.memory_bytes_peak,
         collision_probability: outcome.collision_probability,
-        claims: outcome.claims.into_iter().map(claim).collect(),
+        claims: outcome.claims.into_iter().map(convert).collect(),
         actions: outcome.actions,
     }
 }

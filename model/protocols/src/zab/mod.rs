@@ -51,7 +51,7 @@
 //!   might not reach back far enough.
 //! - **Ghost variables** record the history that properties need: the longest sequence ever delivered, the
 //!   epochs that were acknowledged and established, and flags for violations that no single state shows
-//!   ([`state::stain`]).
+//!   ([`state::ghost`]).
 //! - **Time.** For liveness only, there is a step after which faults stop and servers no longer time out
 //!   early.
 //!

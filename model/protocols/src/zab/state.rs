@@ -29,7 +29,7 @@ pub struct State {
     pub established: u8,
     /// Ghost: a bit for each epoch that a quorum has acknowledged to a leader.
     pub acknowledged: u8,
-    /// Ghost: flags for violations in earlier steps. See [`stain`].
+    /// Ghost: flags for violations in earlier steps. See [`ghost`].
     pub stain: u8,
     /// Transactions proposed so far.
     pub transactions: u8,

@@ -13,8 +13,8 @@ use crate::family::{Flaw, Scale};
 /// The bounds at which a flaw is shown.
 fn bounds_of(flaw: &Flaw<Bounds, Rules>, scale: Scale) -> Bounds {
     let mut bounds = Zab::bounds_at(scale);
-    for grain in Zab::grains().iter().filter(|grain| flaw.grain == Some(grain.name)) {
-        (grain.apply)(&mut bounds);
+    for granularity in Zab::grains().iter().filter(|granularity| flaw.grain == Some(granularity.name)) {
+        (granularity.apply)(&mut bounds);
     }
     (flaw.bounds)(&mut bounds);
     bounds
@@ -56,7 +56,7 @@ fn full_election_holds() {
 }
 
 #[test]
-fn leader_is_established_in_both_grains() {
+fn leader_is_established_in_both_granularities() {
     let fine = Bounds { epochs: 3, ..Zab::bounds_at(Scale::Liveness) };
     for bounds in [fine, full_election(Scale::Liveness)] {
         let outcome = liveness(&Zab::new(bounds, Rules::default()), &exhausted(false));

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::models::{Commit, Counters, Drawing, Puzzle};
 use super::shared::Interrupter;
-use super::{FULL, claim, transcript, verdict};
+use super::{FULL, property, transcript, verdict};
 use crate::{Cut, Observer, Options, Progress, PropertyVerdict, Stop, Verdict, liveness, search};
 
 /// More states than any test has time for.
@@ -47,7 +47,7 @@ fn violation_found_before_the_cut_is_reported_as_such() {
     let options = Options { memory_bytes_max: Some(4_000_000), ..FULL };
     let outcome = search(&model, &options);
     assert_eq!((outcome.verdict, outcome.cut), (Verdict::Violated, Some(Cut::Memory)));
-    assert_eq!(claim(&outcome, "sum").walk.as_ref().unwrap().steps.len(), 3);
+    assert_eq!(property(&outcome, "sum").walk.as_ref().unwrap().steps.len(), 3);
 }
 
 #[test]
@@ -56,14 +56,14 @@ fn walk_beyond_the_memory_limit_is_missing_and_the_violation_is_not() {
     let model = Counters { counters: 5, top: 8, forbidden_sum: Some(25) };
     let options = Options { symmetry: false, ..Options::default() };
     let free = search(&model, &options);
-    let walked = claim(&free, "sum").walk.is_some();
+    let walked = property(&free, "sum").walk.is_some();
     let bound = Options { memory_bytes_max: Some(free.memory_bytes_peak * 9 / 10), ..options };
     let outcome = search(&model, &bound);
     assert!(walked);
     assert_eq!((outcome.verdict, outcome.cut), (Verdict::Violated, None));
     assert_eq!(outcome.unique, free.unique);
     assert_eq!(verdict(&outcome, "sum"), PropertyVerdict::Violated);
-    assert!(claim(&outcome, "sum").walk.is_none());
+    assert!(property(&outcome, "sum").walk.is_none());
 }
 
 #[test]

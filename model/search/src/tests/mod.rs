@@ -40,9 +40,10 @@ fn transcript<M: Spec>(outcome: &Outcome<M>) -> String {
         outcome.terminal,
         outcome.actions
     );
-    for claim in &outcome.claims {
-        writeln!(text, "{} {} {} {:?}", claim.name, claim.clause, claim.kind, claim.verdict).unwrap();
-        if let Some(walk) = &claim.walk {
+    for property in &outcome.claims {
+        writeln!(text, "{} {} {} {:?}", property.name, property.clause, property.kind, property.verdict)
+            .unwrap();
+        if let Some(walk) = &property.walk {
             writeln!(text, "  {:?} {:?} {:?}", walk.start, walk.steps, walk.loop_to).unwrap();
         }
     }
@@ -51,16 +52,16 @@ fn transcript<M: Spec>(outcome: &Outcome<M>) -> String {
 
 /// The verdict on the named property.
 fn verdict<M: Spec>(outcome: &Outcome<M>, name: &str) -> PropertyVerdict {
-    claim(outcome, name).verdict
+    property(outcome, name).verdict
 }
 
-fn claim<'a, M: Spec>(outcome: &'a Outcome<M>, name: &str) -> &'a super::PropertyOutcome<M> {
-    outcome.claims.iter().find(|claim| claim.name == name).expect("a claim of that name")
+fn property<'a, M: Spec>(outcome: &'a Outcome<M>, name: &str) -> &'a super::PropertyOutcome<M> {
+    outcome.claims.iter().find(|property| property.name == name).expect("a claim of that name")
 }
 
 /// A property's path, checked step by step against the model.
 fn walk_of<'a, M: Spec>(model: &M, outcome: &'a Outcome<M>, name: &str) -> &'a Walk<M> {
-    let walk = claim(outcome, name).walk.as_ref().expect("a walk");
+    let walk = property(outcome, name).walk.as_ref().expect("a walk");
     assert!(model.init_states().contains(&walk.start));
     let mut states = vec![walk.start];
     for (action, next) in &walk.steps {
@@ -89,15 +90,15 @@ fn assert_agrees_with_stateright<M: Spec>(make: impl Fn() -> M) -> Outcome<M> {
     assert_eq!(ours.unique, breadth_first.unique_state_count() as u64);
     assert_eq!(ours.unique, depth_first.unique_state_count() as u64);
     assert_eq!(ours.generated, breadth_first.state_count() as u64);
-    for claim in ours.claims.iter().filter(|claim| claim.kind != "deadlock") {
-        let found = breadth_first.discovery(claim.name).is_some();
-        assert_eq!(found, depth_first.discovery(claim.name).is_some(), "{}", claim.name);
-        let expected = if found == (claim.kind == "always") {
+    for property in ours.claims.iter().filter(|property| property.kind != "deadlock") {
+        let found = breadth_first.discovery(property.name).is_some();
+        assert_eq!(found, depth_first.discovery(property.name).is_some(), "{}", property.name);
+        let expected = if found == (property.kind == "always") {
             PropertyVerdict::Violated
         } else {
             PropertyVerdict::Holds
         };
-        assert_eq!(claim.verdict, expected, "{}", claim.name);
+        assert_eq!(property.verdict, expected, "{}", property.name);
     }
     ours
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::models::Drawing;
-use super::{claim, verdict, walk_of};
+use super::{property, verdict, walk_of};
 use crate::{Options, PropertyVerdict, Stop, Verdict, liveness, search};
 
 /// A deterministic RNG (SplitMix64).
@@ -165,7 +165,7 @@ fn search_agrees_with_relaxation() {
         assert_eq!(outcome.unique, distances.len() as u64, "{round}");
         assert_eq!(outcome.depth as usize, distances.values().max().map_or(0, |depth| depth + 1), "{round}");
         let steps = |name: &str| {
-            let walk = claim(&outcome, name).walk.as_ref();
+            let walk = property(&outcome, name).walk.as_ref();
             walk.map(|walk| walk.steps.len()).inspect(|_| _ = walk_of(&drawing, &outcome, name))
         };
         assert_eq!(steps("good"), nearest(&drawing.bad), "{round} {drawing:?}");

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use stateright::{Checker, Model};
 
 use super::models::{Commit, Counters, Drawing, Puzzle};
-use super::{FULL, assert_agrees_with_stateright, claim, transcript, verdict, walk_of};
+use super::{FULL, assert_agrees_with_stateright, property, transcript, verdict, walk_of};
 use crate::{Options, PropertyVerdict, Spec, Stop, Verdict, search};
 
 #[test]
@@ -55,13 +55,13 @@ fn outcome_is_the_same_at_any_number_of_threads() {
 }
 
 #[test]
-fn each_violated_claim_has_its_own_shortest_walk() {
+fn each_violated_property_has_its_own_shortest_walk() {
     let outcome = search(&Puzzle, &Options { threads: 2, ..FULL });
     assert_eq!(walk_of(&Puzzle, &outcome, "not-farthest").steps.len(), 31);
     // Compare with Stateright on one thread, where it is truly breadth-first.
     let theirs = Puzzle.checker().spawn_bfs().join();
     let path = theirs.discovery("not-reversed").map(|path| path.into_states().len() - 1);
-    let ours = claim(&outcome, "not-reversed").walk.as_ref().map(|walk| walk.steps.len());
+    let ours = property(&outcome, "not-reversed").walk.as_ref().map(|walk| walk.steps.len());
     assert!(ours.is_some());
     assert_eq!(ours, path);
 }
@@ -107,7 +107,7 @@ fn search_that_has_what_it_was_asked_for_proves_nothing_else() {
 }
 
 #[test]
-fn claims_asked_for_are_searched_for_beyond_the_first_violation() {
+fn properties_asked_for_are_searched_for_beyond_the_first_violation() {
     let model = Counters { counters: 2, top: 9, forbidden_sum: Some(3) };
     let options = Options { stop: Stop::Decided(&["half", "deadlock"]), ..FULL };
     let outcome = search(&model, &options);
@@ -127,13 +127,13 @@ fn witness_never_met_violates_when_all_was_searched() {
     assert_eq!(outcome.verdict, Verdict::Violated);
     assert_eq!(verdict(&outcome, "half"), PropertyVerdict::Holds);
     assert_eq!(verdict(&outcome, "over"), PropertyVerdict::Violated);
-    assert!(claim(&outcome, "over").walk.is_none());
+    assert!(property(&outcome, "over").walk.is_none());
 }
 
 #[test]
 fn witness_is_walked_to_where_asked_for() {
     let model = Counters { counters: 4, top: 3, forbidden_sum: None };
-    assert!(claim(&search(&model, &FULL), "half").walk.is_none());
+    assert!(property(&search(&model, &FULL), "half").walk.is_none());
     let outcome = search(&model, &Options { witness: Some("half"), ..FULL });
     assert_eq!(walk_of(&model, &outcome, "half").steps.len(), 6);
 }
@@ -157,7 +157,7 @@ fn state_without_successors_is_a_deadlock_unless_it_may_end() {
     };
     let outcome = search(&drawing, &FULL);
     assert_eq!((outcome.verdict, outcome.terminal), (Verdict::Holds, 2));
-    assert_eq!(claim(&outcome, "deadlock").clause, "check/deadlock/1");
+    assert_eq!(property(&outcome, "deadlock").clause, "check/deadlock/1");
     drawing.ends = vec![1];
     let outcome = search(&drawing, &Options { stop: Stop::FirstViolation, ..FULL });
     assert_eq!(verdict(&outcome, "deadlock"), PropertyVerdict::Violated);
@@ -203,14 +203,15 @@ fn more_initial_states_than_the_table_holds_at_first() {
 }
 
 #[test]
-fn symmetry_visits_one_state_an_orbit_and_agrees_on_every_claim() {
+fn symmetry_visits_one_state_an_orbit_and_agrees_on_every_property() {
     fn assert_agrees<M: Spec>(model: &M, names: u64) -> u64 {
         let full = search(model, &FULL);
         let reduced = search(model, &Options { symmetry: true, ..FULL });
         assert!(reduced.unique * (1..=names).product::<u64>() >= full.unique);
         for (full, reduced) in full.claims.iter().zip(&reduced.claims) {
             assert_eq!((full.name, full.verdict), (reduced.name, reduced.verdict));
-            let steps = |claim: &crate::PropertyOutcome<M>| claim.walk.as_ref().map(|walk| walk.steps.len());
+            let steps =
+                |property: &crate::PropertyOutcome<M>| property.walk.as_ref().map(|walk| walk.steps.len());
             assert_eq!(steps(full), steps(reduced));
         }
         // Count the orbits of the full space directly.

@@ -60,7 +60,9 @@ const MEMORY: u64 = 1 << 20;
 #[test]
 fn counts_and_paths_are_those_of_a_search_in_memory() {
     let whole = search(&Puzzle, &FULL);
-    assert!(whole.memory_bytes_peak > 2 * MEMORY && whole.claims.iter().any(|claim| claim.walk.is_some()));
+    assert!(
+        whole.memory_bytes_peak > 2 * MEMORY && whole.claims.iter().any(|property| property.walk.is_some())
+    );
     for (threads, processes) in [(1, 1), (3, 1), (2, 2)] {
         let disk = Disk::new();
         for outcome in shared(&Puzzle, processes, &disk.options(MEMORY, Options { threads, ..FULL }), None) {

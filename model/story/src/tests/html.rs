@@ -33,7 +33,7 @@ fn every_state_has_its_section_and_its_link() {
 /// story/html/3: the title names the model, flaw and property. The verdict gives the property, clause and
 /// summary.
 #[test]
-fn page_names_model_flaw_claim_clause_and_command() {
+fn page_names_model_flaw_property_clause_and_command() {
     let page = render(&samples::figure_8());
     assert!(page.contains("<title>kraft · A01 commit-old-epoch · leader-completeness</title>"));
     let end = &page[page.find("class=\"verdict\"").expect("a verdict")..];

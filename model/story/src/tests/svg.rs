@@ -88,7 +88,7 @@ fn arrows_run_downwards_one_for_each_end() {
 
 /// story/svg/5: the last step is red, with the property below it, unless the story shows a witness.
 #[test]
-fn violation_is_drawn_at_the_end_with_the_claims_name() {
+fn violation_is_drawn_at_the_end_with_the_property_name() {
     let drawn = |story: &Story| layout(story, &Frame::default());
     let figure = drawn(&samples::figure_8());
     assert_eq!(figure.bands.last().unwrap().kind, BandKind::Violation);

@@ -15,14 +15,14 @@ const TRANSCRIPTS: &[(&str, &str, &str)] = &[
 
 #[test]
 fn every_flaw_breaks_a_claim_in_its_transcript() {
-    for (id, name, claim) in TRANSCRIPTS {
+    for (id, name, property) in TRANSCRIPTS {
         let flaw = FLAWS.iter().find(|flaw| flaw.id == *id).expect("a flaw");
         let mut rules = Rules::default();
         (flaw.change)(&mut rules);
         let text =
             std::fs::read_to_string(format!("tests/scripts/coordination/{name}")).expect("a transcript");
         let broken = play(&mut Session::new(rules), &text).expect("a transcript");
-        assert!(broken.contains(*claim), "{id} breaks {broken:?} in {name}");
+        assert!(broken.contains(*property), "{id} breaks {broken:?} in {name}");
     }
 }
 

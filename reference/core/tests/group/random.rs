@@ -463,7 +463,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 1500, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_claim_holds(choices in proptest::collection::vec(any::<u32>(), 1..250)) {
+    fn every_property_holds(choices in proptest::collection::vec(any::<u32>(), 1..250)) {
         let mut run = run(&choices)?;
         run.check_loaded();
         prop_assert!(run.broken.is_empty(), "{:?}\n{}", run.broken, story(&choices));

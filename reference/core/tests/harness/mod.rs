@@ -28,12 +28,12 @@ impl<R: Default> Flaws<R> {
     }
 
     /// Asserts that each flaw violates one of its properties with some seed. `run` takes a flaw, its rules and a seed, and returns the step and the violation.
-    pub(crate) fn break_claims(&self, run: impl Fn(&str, R, u64) -> Option<(u32, String)>) {
-        for (id, claims) in self.found_at_random {
+    pub(crate) fn break_properties(&self, run: impl Fn(&str, R, u64) -> Option<(u32, String)>) {
+        for (id, properties) in self.found_at_random {
             let found = (0..3000).find_map(|seed| run(id, self.rules(id), seed));
             let Some((step, violation)) = found else { panic!("{id}: nothing found") };
             assert!(
-                claims.iter().any(|claim| violation.starts_with(claim)),
+                properties.iter().any(|property| violation.starts_with(property)),
                 "{id}: step {step}: {violation}"
             );
         }

@@ -39,10 +39,10 @@ fn broken_by(id: &str) -> Rules {
 
 #[test]
 fn every_flaw_breaks_a_claim_in_its_transcript() {
-    for (id, name, claim) in TRANSCRIPTS {
+    for (id, name, property) in TRANSCRIPTS {
         let text = std::fs::read_to_string(format!("tests/scripts/partition/{name}")).expect("a transcript");
         let broken = play(&mut Session::new(broken_by(id)), &text).expect("a transcript");
-        assert!(broken.contains(*claim), "{id} breaks {broken:?} in {name}");
+        assert!(broken.contains(*property), "{id} breaks {broken:?} in {name}");
     }
 }
 

@@ -354,22 +354,22 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn clean_elections_of_three_replicas_keep_every_claim(choices in choices()) {
+    fn clean_elections_of_three_replicas_keep_every_property(choices in choices()) {
         holds(&Limits::new(3, 2, Rules::default()), &choices)?;
     }
 
     #[test]
-    fn clean_elections_with_a_minimum_of_one_keep_every_claim(choices in choices()) {
+    fn clean_elections_with_a_minimum_of_one_keep_every_property(choices in choices()) {
         holds(&Limits::new(3, 1, Rules::default()), &choices)?;
     }
 
     #[test]
-    fn clean_elections_of_two_replicas_keep_every_claim(choices in choices()) {
+    fn clean_elections_of_two_replicas_keep_every_property(choices in choices()) {
         holds(&Limits::new(2, 2, Rules::default()), &choices)?;
     }
 
     #[test]
-    fn time_and_the_wait_for_joining_keep_every_claim(choices in choices()) {
+    fn time_and_the_wait_for_joining_keep_every_property(choices in choices()) {
         let mut limits = Limits::new(3, 2, Rules::default());
         limits.timed = true;
         limits.settings.wait_for_joining = true;
@@ -389,7 +389,7 @@ proptest! {
     }
 
     #[test]
-    fn retention_keeps_every_claim(choices in choices()) {
+    fn retention_keeps_every_property(choices in choices()) {
         let limits = Limits { retention: true, records: 8, ..Limits::new(3, 2, Rules::default()) };
         holds(&limits, &choices)?;
     }

@@ -51,14 +51,14 @@ fn every_flaw_is_tried() {
 
 #[test]
 fn flaws_found_by_random_schedules() {
-    FOUND.break_claims(|id, rules, seed| {
+    FOUND.break_properties(|id, rules, seed| {
         let observers = i32::from(id == "A43");
         random::wander(rules, seed, 3, observers, 3000, true).err()
     });
 }
 
 #[test]
-fn controls_break_no_claim() {
+fn controls_break_no_property() {
     let controls: [fn(&mut Rules); 3] = [
         |rules| rules.fetch_request_fence = false,
         |rules| rules.fetch_correlation = FetchCorrelation::Position,

@@ -151,7 +151,7 @@ fn act(world: &mut World, budget: &mut Budget, action: Action) {
 }
 
 #[test]
-fn no_schedule_within_bounds_breaks_a_claim() {
+fn no_schedule_within_bounds_breaks_a_property() {
     let begins = Budget { transactions: 1, stops: 0, breaks: 0, slow: 3, blank: true };
     let serves = Budget { transactions: 1, stops: 1, breaks: 0, slow: 0, blank: false };
     for (budget, epochs) in [(begins, 1), (serves, 2)] {

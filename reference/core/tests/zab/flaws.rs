@@ -51,7 +51,7 @@ fn every_flaw_is_tried() {
 
 #[test]
 fn flaws_found_by_random_schedules() {
-    FOUND.break_claims(|_, rules, seed| random::wander(rules, seed, 3, 0, 3000).err());
+    FOUND.break_properties(|_, rules, seed| random::wander(rules, seed, 3, 0, 3000).err());
 }
 
 /// C01: two votes with the same zxid each beat the other. Records the vote changes of a server that receives

@@ -15,7 +15,7 @@ mod world;
 use highwater_core::zab::Rules;
 
 #[test]
-fn random_schedules_break_no_claim() {
+fn random_schedules_break_no_property() {
     let mut committed = 0;
     for seed in 0..300 {
         let (participants, observers) = [(3, 0), (3, 1), (1, 1), (5, 0), (2, 0)][seed as usize % 5];
