@@ -221,7 +221,7 @@ fn clauses_defined_in_specs_are_used_by_a_rule_or_property() {
         let excused = line.contains("(not modelled)");
         assert!(
             !of_a_model || excused || used.contains(clause.as_str()),
-            "specs: {clause} is used by no rule and no claim; use it, drop it, or mark its line (not modelled)"
+            "specs: {clause} is used by no rule and no property; use it, drop it, or mark its line (not modelled)"
         );
     }
 }
@@ -343,7 +343,7 @@ fn every_rule_and_every_property_has_a_flaw_that_breaks_it() {
         for property in card.claims.iter().filter(|property| property.kind != "sometimes") {
             let broken =
                 card.flaws.iter().any(|flaw| flaw.breaks.iter().any(|(name, _)| *name == property.name));
-            assert!(broken, "{}: no flaw breaks the claim {}", card.name, property.name);
+            assert!(broken, "{}: no flaw breaks the property {}", card.name, property.name);
         }
     }
 }
@@ -356,7 +356,7 @@ fn names_within_a_model_are_unique() {
             assert_eq!(unique.len(), names.len(), "{}: two {what} have one name: {names:?}", card.name);
         };
         names(card.rules.iter().map(|rule| rule.name).collect(), "rules");
-        names(card.claims.iter().map(|property| property.name).collect(), "claims");
+        names(card.claims.iter().map(|property| property.name).collect(), "properties");
         names(card.flaws.iter().map(|flaw| flaw.id).collect(), "flaws");
         names(card.bounds.iter().map(|bound| bound.name).collect(), "bounds");
     }

@@ -166,7 +166,7 @@ impl Running {
                 ..Default::default()
             };
             let created = Admin::new(self.client().await).create_topics(vec![topic], false).await;
-            assert_eq!(created.expect("an answer").first().map(|topic| topic.error_code), Some(0));
+            assert_eq!(created.expect("a response").first().map(|topic| topic.error_code), Some(0));
         });
         until("the topic is known", || self.partition())
     }

@@ -66,6 +66,6 @@ pub(super) fn of_cores<C: Model<State: Marked>, M: Spec>(properties: &[Held<M>])
         SpecProperty::always(held.name, held.clause, held.summary, holds)
     };
     let of_cores: Vec<_> = properties.iter().zip(holds_by_bit()).map(convert).collect();
-    assert_eq!(of_cores.len(), properties.len(), "there is a function for each claim");
+    assert_eq!(of_cores.len(), properties.len(), "there is a function for each property");
     of_cores
 }

@@ -38,7 +38,7 @@ pub(super) mod flaws {
         let options = Options { threads: 2, stop: Stop::Decided(&properties), ..Options::default() };
         let outcome = search(model, &options);
         properties.map(|property| {
-            let found = outcome.claims.iter().find(|found| found.name == property).expect("a claim");
+            let found = outcome.claims.iter().find(|found| found.name == property).expect("a property");
             found.walk.as_ref().map(|walk| walk.steps.len())
         })
     }

@@ -79,7 +79,7 @@ impl Refusal {
         match code {
             ErrorCode::REQUEST_TIMED_OUT | ErrorCode::UNKNOWN_SERVER_ERROR => Fault::InDoubt(text),
             ErrorCode::UNSUPPORTED_VERSION | ErrorCode::TOPIC_DELETION_DISABLED => {
-                Fault::Unsupported(format!("the broker answers {text}"))
+                Fault::Unsupported(format!("the broker responds with {text}"))
             }
             _ => Fault::Refused(text),
         }

@@ -50,7 +50,7 @@ fn check(code: i16) -> Result<(), Fault> {
         code @ (ErrorCode::UNSUPPORTED_VERSION
         | ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT
         | ErrorCode::INVALID_SESSION_TIMEOUT) => {
-            Err(Fault::Unsupported(format!("the broker answers {}", name(code))))
+            Err(Fault::Unsupported(format!("the broker responds with {}", name(code))))
         }
         code => Err(Fault::Refused(name(code))),
     }

@@ -62,7 +62,7 @@ impl Wire {
         let name = api.name();
         Err(Fault::Unsupported(match self.dialect.given_up(api) {
             _ if self.dialect.has(api, version) => return Ok(()),
-            Some(why) => format!("the broker advertises {name} but does not answer it: {why}"),
+            Some(why) => format!("the broker advertises {name} but does not respond to it: {why}"),
             None if self.dialect.has(api, 0) => format!("the broker has no {name} v{version} or later"),
             None => format!("the broker has no {name}"),
         }))
@@ -167,7 +167,7 @@ impl Wire {
             }
             tokio::time::sleep(LOOK).await;
         }
-        lacks(true, &format!("the broker's followers do not answer for \"{of}\""))
+        lacks(true, &format!("the broker's followers do not respond for \"{of}\""))
     }
 }
 

@@ -36,7 +36,7 @@ pub(crate) async fn unready(
             Ok(answer) => answer.brokers,
             Err(Silence::Fault(fault)) => return Err(fault),
             Err(silence) => {
-                return Ok(Some((node, format!("it does not answer Kafka's Metadata: {silence}"))));
+                return Ok(Some((node, format!("it does not respond to Kafka's Metadata: {silence}"))));
             }
         };
         let listed: Vec<String> = brokers.iter().map(|one| format!("{}:{}", one.host, one.port)).collect();

@@ -73,7 +73,7 @@ impl Player {
             _ => return,
         };
         self.design.lacks_capability |= !is_shown;
-        self.design.advice.push(format!("{seen}: {cure} the capabilities in the answer to hello"));
+        self.design.advice.push(format!("{seen}: {cure} the capabilities in the response to hello"));
     }
 
     fn count(&mut self, kind: Kind) -> Result<usize, End> {

@@ -351,7 +351,7 @@ fn verdict_in(step: &str, end: End) -> Verdict {
         | End::Fault(Fault::Misbehaved { found, expected }) => (found, expected, None),
         End::Broken(broken) => (broken.found, broken.expected, Some(broken.invariant.to_owned())),
         End::Fault(Fault::Refused(why)) => (format!("a refusal, {why}"), done(), None),
-        End::Fault(Fault::InDoubt(why)) => (format!("no answer, {why}"), done(), None),
+        End::Fault(Fault::InDoubt(why)) => (format!("no response, {why}"), done(), None),
         End::Fault(Fault::Violated(what)) => violated(&what),
         End::Fault(Fault::Unsupported(because)) => return Verdict::Skip { because },
         End::Fault(Fault::Broken(because)) => return Verdict::Inconclusive { because },

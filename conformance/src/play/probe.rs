@@ -40,7 +40,7 @@ pub(super) fn resolve(
 impl ProbeExchange {
     /// Describes the response as what was found.
     pub(super) fn finding(&self) -> String {
-        format!("{}, which answers \"{}\" with: {}", self.node, self.question, self.answer)
+        format!("{}, which responds to \"{}\" with: {}", self.node, self.question, self.answer)
     }
 }
 

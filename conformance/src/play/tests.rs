@@ -107,7 +107,7 @@ fn case_fails_with_each_flaw_that_it_names() {
 /// Flaws of the election recipe that no case can detect on the model, each with the reason.
 const UNSEEN_IN_ELECTIONS: [(&str, &str); 4] = [
     ("D01", "a candidate would have to stand still while it leads"),
-    ("D07", "an answer would have to be lost: ZE-11 does that to candidates of real services"),
+    ("D07", "a response would have to be lost: ZE-11 does that to candidates of real services"),
     ("D10", "an offer would have to go between two steps of a candidate: ZE-06 does that there"),
     ("D17", "a connection would have to be lost: ZE-14 does that there"),
 ];

@@ -84,7 +84,7 @@ impl Design {
         };
         Err(Fault::Misbehaved {
             found: declared.symmetric_difference(&self.quirks).map(describe).collect::<Vec<_>>().join("; "),
-            expected: "the design that the answer to hello declares: fix the library, or the declaration"
+            expected: "the design that the response to hello declares: fix the library, or the declaration"
                 .to_owned(),
         })
     }

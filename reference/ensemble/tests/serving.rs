@@ -106,7 +106,7 @@ impl Server {
 
     fn connect(&mut self, number: u64) -> (ClientId, ConnectResponse) {
         let request = ConnectRequest { timeout: 10_000, password: vec![0; 16], ..ConnectRequest::default() };
-        (ClientId(number), self.connect_with(number, &request).expect("an answer"))
+        (ClientId(number), self.connect_with(number, &request).expect("a response"))
     }
 
     fn send(&mut self, client: ClientId, xid: i32, request: &Request) {
@@ -128,7 +128,7 @@ impl Server {
 
     fn ask(&mut self, client: ClientId, request: &Request) -> Result<Response, ErrorCode> {
         self.send(client, 7, request);
-        let (number, error, body) = self.answers(client).pop().expect("an answer");
+        let (number, error, body) = self.answers(client).pop().expect("a response");
         assert_eq!(number, 7);
         match ErrorCode::from_number(error) {
             Some(error) => Err(error),

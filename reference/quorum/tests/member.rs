@@ -100,7 +100,7 @@ async fn nonsense_ends_its_own_connection_only() {
         let mut answer = Vec::new();
         // The server may close the connection with data still unread.
         let read = stream.read_to_end(&mut answer).await;
-        assert!(read.is_err() || answer.is_empty(), "{bytes:?} was answered: {answer:?}");
+        assert!(read.is_err() || answer.is_empty(), "{bytes:?} got a response: {answer:?}");
     }
     assert_eq!(commit(&member).await, 1);
 }

@@ -155,12 +155,15 @@ impl Office {
             Some(ControllerResponse::RegisterBroker(result)) => (result.is_ok(), None),
             Some(ControllerResponse::AlterPartitions(results)) => {
                 let (_, _, result) =
-                    results.expect("it is active").pop().expect("what was asked is answered");
+                    results.expect("it is active").pop().expect("each request has a response");
                 let result = result.map(sorted);
                 (result.is_ok(), Some(result))
             }
             Some(_) | None => {
-                assert!(matches!(request, Request::Expire(_) | Request::Prefer), "what is asked is answered");
+                assert!(
+                    matches!(request, Request::Expire(_) | Request::Prefer),
+                    "each request has a response"
+                );
                 (true, None)
             }
         };

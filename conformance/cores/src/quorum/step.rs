@@ -476,7 +476,7 @@ impl QuorumCores {
             Output::Response { token, response, records } => {
                 let asked = self.messages.value(token);
                 let Body::Request(request) = asked.body.clone() else {
-                    unreachable!("only requests are answered");
+                    unreachable!("only requests have responses");
                 };
                 Message { from, to: asked.from, body: Body::Response { request, response, records } }
             }

@@ -18,11 +18,11 @@ const SMALL_REQUESTS: usize = 1000;
 pub(super) async fn read(edition: Edition, servers: &str, count: u16) -> Result<(), Fault> {
     let found = match tokio::time::timeout(PATIENCE, answered(edition, servers, count)).await {
         Ok(Ok(answered)) if answered == count => return Ok(()),
-        Ok(Ok(answered)) => format!("{answered} answers"),
+        Ok(Ok(answered)) => format!("{answered} responses"),
         Ok(Err(cause)) => cause.to_string(),
         Err(_) => format!("no completion within {} s", PATIENCE.as_secs()),
     };
-    Err(Fault::Misbehaved { found, expected: format!("answers to {count} reads of {NODE_BYTES} bytes") })
+    Err(Fault::Misbehaved { found, expected: format!("responses to {count} reads of {NODE_BYTES} bytes") })
 }
 
 async fn answered(edition: Edition, servers: &str, count: u16) -> Result<u16, Cause> {

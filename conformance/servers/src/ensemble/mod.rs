@@ -169,8 +169,8 @@ impl ReachedEnsemble {
                 Some(view) if view.role == Role::Leader => leader = Some(address.to_owned()),
                 Some(_) => others.push(address.to_owned()),
                 None => {
-                    let cure = "is a server running there, and does it answer srvr?";
-                    return Err(Fault::Broken(format!("{address}: found no answer; {cure}")));
+                    let cure = "is a server running there, and does it respond to srvr?";
+                    return Err(Fault::Broken(format!("{address}: found no response; {cure}")));
                 }
             }
         }
@@ -265,12 +265,12 @@ pub(crate) fn wait_for_leader(runtime: &Runtime, nodes: &mut Nodes) -> Result<i3
         }
         let (id, why) = match (leaders.as_slice(), missing.first()) {
             ([leader], None) => return Ok(*leader),
-            (_, Some(id)) => (*id, "its answer to srvr shows neither `Mode: leader` nor `Mode: follower`"),
+            (_, Some(id)) => (*id, "its response to srvr shows neither `Mode: leader` nor `Mode: follower`"),
             ([.., id], None) => {
                 (*id, "it leads, and so does another server. Give each the list of all servers")
             }
             ([], None) => {
-                (nodes.places().into_keys().next().unwrap_or(1), "no answer to srvr shows `Mode: leader`")
+                (nodes.places().into_keys().next().unwrap_or(1), "no response to srvr shows `Mode: leader`")
             }
         };
         if Instant::now() >= deadline {

@@ -91,7 +91,7 @@ impl Play {
     /// The two nodes that are not the active controller.
     fn brokers_beside_the_controller(&mut self) -> Vec<Member> {
         let controller = self.until("n1 knows the active controller", |play| {
-            play.partitions().controller(N1).expect("an answer")
+            play.partitions().controller(N1).expect("a response")
         });
         ALL.into_iter().filter(|node| *node != controller).collect()
     }
@@ -126,7 +126,7 @@ pub(crate) fn records_that_are_written_are_read(builder: &mut dyn Builder) {
     assert_eq!(play.produce(Acks::All, &["a", "b"]), Ok(vec![0, 1]));
     assert_eq!(play.produce(Acks::None, &["c"]), Ok(vec![]));
     play.reads(&["a", "b", "c"]);
-    let known = ALL.map(|node| play.partitions().controller(node).expect("an answer"));
+    let known = ALL.map(|node| play.partitions().controller(node).expect("a response"));
     assert!(known[0].is_some() && known.iter().all(|one| *one == known[0]), "{known:?}");
 }
 
@@ -145,7 +145,7 @@ pub(crate) fn leader_that_is_killed_is_followed_and_comes_back(builder: &mut dyn
     play.lifecycle().start(N1).expect("started");
     play.see(N1, "n1 is in sync", |view| view.isr == ALL);
     play.until("n1 has all, and knows that it is committed", |play| {
-        let replica = play.partitions().replica(N1, "t").expect("an answer")?;
+        let replica = play.partitions().replica(N1, "t").expect("a response")?;
         (replica.log_end == Some(3) && replica.high_watermark == Some(3)).then_some(())
     });
 }
@@ -171,7 +171,7 @@ pub(crate) fn too_few_in_sync_replicas_refuse_and_commit_nothing(builder: &mut d
         other => panic!("found {other:?}, expected NOT_ENOUGH_REPLICAS"),
     });
     let offsets = play.produce(Acks::Leader, &["c"]).expect("acks=1 is taken");
-    let replica = play.partitions().replica(N1, "t").expect("an answer").expect("a replica");
+    let replica = play.partitions().replica(N1, "t").expect("a response").expect("a replica");
     assert_eq!(replica.log_end, Some(offsets[0] + 1));
     assert!(replica.high_watermark.is_some_and(|known| known <= offsets[0]), "{replica:?}");
     assert!(!play.consumed().contains(&"c".to_owned()));
@@ -197,12 +197,12 @@ pub(crate) fn leader_that_stands_still_is_replaced_and_follows(builder: &mut dyn
 /// When the active controller dies, the others agree on a new one, which then makes decisions.
 pub(crate) fn controller_that_is_killed_is_followed(builder: &mut dyn Builder) {
     let mut play = Play::new(builder);
-    let first = play.partitions().controller(N1).expect("an answer").expect("a controller");
+    let first = play.partitions().controller(N1).expect("a response").expect("a controller");
     let others: Vec<Member> = ALL.into_iter().filter(|node| *node != first).collect();
     play.lifecycle().kill(first).expect("killed");
     play.until("the others agree on another", |play| {
         let known: Vec<Option<Member>> =
-            others.iter().map(|node| play.partitions().controller(*node).expect("an answer")).collect();
+            others.iter().map(|node| play.partitions().controller(*node).expect("a response")).collect();
         (known[0] == known[1] && known[0].is_some_and(|next| next != first)).then_some(())
     });
     play.until("it has fenced the dead one", |play| {
@@ -221,7 +221,7 @@ pub(crate) fn disk_that_is_lost_is_filled_again(builder: &mut dyn Builder) {
     assert_eq!(play.produce(Acks::All, &["a", "b"]), Ok(vec![0, 1]));
     play.lifecycle().wipe(brokers[1]).expect("wiped");
     play.until("it has all of it again", |play| {
-        let replica = play.partitions().replica(brokers[1], "t").expect("an answer")?;
+        let replica = play.partitions().replica(brokers[1], "t").expect("a response")?;
         (replica.log_end == Some(2)).then_some(())
     });
     play.see(brokers[0], "it is in sync", |view| view.isr == ALL);

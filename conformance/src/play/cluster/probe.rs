@@ -23,8 +23,11 @@ impl Player {
             resolved => resolved?,
         };
         let answer = probes(self.ground.system.as_mut())?.ask(node, &question);
-        let asked =
-            ProbeExchange { node, question, answer: retried(answer, "no answer, ", &expected.to_string())? };
+        let asked = ProbeExchange {
+            node,
+            question,
+            answer: retried(answer, "no response, ", &expected.to_string())?,
+        };
         self.ground.note_once(Act::Asked(asked.clone()));
         if expected.is_met_by(&asked.answer) {
             return Ok(());

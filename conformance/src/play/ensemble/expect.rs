@@ -85,7 +85,7 @@ impl Player {
             Prospect::Accepted(_) | Prospect::Current(_) | Prospect::Elected(_) | Prospect::Looking => {
                 self.ground.one_or_in_touch(at).into_iter().try_for_each(|node| {
                     self.ground.is_up(node)?;
-                    let silent = || not_yet(format!("{node}, which does not answer"), prospect.to_string());
+                    let silent = || not_yet(format!("{node}, which does not respond"), prospect.to_string());
                     is_in(node, self.servers()?.zab(node)?.ok_or_else(silent)?, prospect)
                 })
             }
@@ -144,7 +144,7 @@ impl Player {
     pub(super) fn znode(&mut self, node: Member, path: &str) -> Result<Option<Znode>, End> {
         self.ground.is_up(node)?;
         let context = format!("{node}, which does not tell of {path}: ");
-        retried(self.servers()?.znode(node, path), &context, "its answer")
+        retried(self.servers()?.znode(node, path), &context, "its response")
     }
 
     /// Returns the znodes, if all servers that reach a majority have the same.

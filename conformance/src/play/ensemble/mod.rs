@@ -211,7 +211,7 @@ impl Player {
                 Some(Role::Leader) if leader.replace(node).is_none() => continue,
                 Some(Role::Leader) => format!("{node}, which leads as another does"),
                 Some(role) => format!("{node}, which is {}", role.word()),
-                None => format!("{node}, which does not answer"),
+                None => format!("{node}, which does not respond"),
             };
             return Err(not_yet(found, EXPECTED));
         }

@@ -64,7 +64,7 @@ impl Player {
     fn spread(&mut self, rumour: &Rumour) -> Result<(), End> {
         let to = rumour.to;
         self.ground.is_up(to)?;
-        let silent = || wrong(format!("{to}, which does not answer"), "a server that takes messages");
+        let silent = || wrong(format!("{to}, which does not respond"), "a server that takes messages");
         let own = self.servers()?.zab(to)?.ok_or_else(silent)?;
         Ok(self.servers()?.notify(&notice(rumour, &own))?)
     }

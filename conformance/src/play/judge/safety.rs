@@ -214,7 +214,7 @@ impl StepJudge {
             && !self.leaders.contains_key(&epoch)
         {
             let found = format!("{node} back in epoch {epoch} without its vote for {candidate}");
-            return broken("kraft/vote/3", found, "a vote that was answered to survive a restart");
+            return broken("kraft/vote/3", found, "a vote that was sent in a response to survive a restart");
         }
         Ok(())
     }

@@ -32,7 +32,7 @@ impl Player {
             if let Some((node, Err(fault))) =
                 outcomes.iter().find(|one| matches!(one.1, Err(Fault::InDoubt(_))))
             {
-                found = format!("no answer to a read at {node} ({fault})");
+                found = format!("no response to a read at {node} ({fault})");
                 break;
             }
             if outcomes.iter().any(|(_, outcome)| outcome.is_ok()) {

@@ -45,7 +45,7 @@ impl Player {
         }
         let expected =
             format!("the adapter's membership changes to end within {} s", self.ground.within.as_secs());
-        Err(self.violation("live/members/1", "`steady` still answering null", expected))
+        Err(self.violation("live/members/1", "`steady` still returning null", expected))
     }
 
     /// Must be called after `settle`. The followers are rotated so that each takes every role in some run.

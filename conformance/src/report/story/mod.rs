@@ -109,7 +109,7 @@ fn pieces(text: &str) -> Vec<String> {
 
 /// Describes a probe and its response, after the name of the node.
 fn probe(play::ProbeExchange { question, answer, .. }: &play::ProbeExchange) -> String {
-    format!("is asked \"{question}\", and answers: {answer}")
+    format!("is asked \"{question}\", and responds: {answer}")
 }
 
 fn lane_of(members: &[Member], member: Member) -> usize {

@@ -1,4 +1,4 @@
-//! Parsing of probes: `NODE REQUEST KEY=VALUE… -> ANSWER`.
+//! Parsing of probes: `NODE REQUEST KEY=VALUE… -> RESPONSE`.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -29,7 +29,7 @@ const REQUESTS: [(&str, &str); 11] = [
 const ANSWERS: &str = "a Kafka error name, records VALUE…, nothing, diverging epoch=E end=O, snapshot, epoch=E end=O, epoch=E offset=O, \
     leader=NODE epoch=E, granted, denied or done";
 
-/// `NODE REQUEST … -> ANSWER`.
+/// `NODE REQUEST … -> RESPONSE`.
 pub(super) fn ask(words: &mut Words<'_>) -> Result<ProbeStep, String> {
     let node = words.who()?;
     let request = words.word("a request")?;

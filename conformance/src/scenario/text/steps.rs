@@ -8,7 +8,7 @@ use super::{application, cluster, ensemble, probe, voters};
 /// [`verbs`].
 pub const VERBS: [(&str, &str); 36] = [
     ("append", "append NODE VALUE [refused]"),
-    ("ask", "ask NODE REQUEST KEY=VALUE… -> ANSWER"),
+    ("ask", "ask NODE REQUEST KEY=VALUE… -> RESPONSE"),
     ("beat", "beat NODE"),
     ("bring", "bring KIND NODE -> NODE"),
     ("campaign", "campaign NODE [loses]"),

@@ -269,10 +269,10 @@ impl Builder for Adapter {
         let is_general = act.starts_with("build") || session.earlier == Some((offence, act));
         match offence {
             Offence::Noise => {
-                Some("the adapter writes something other than answers to standard output".to_owned())
+                Some("the adapter writes something other than responses to standard output".to_owned())
             }
-            Offence::Silence => Some(format!("the adapter does not answer `{act}` in time")),
-            Offence::Form => Some(format!("the adapter's answer to `{act}` has the wrong form")),
+            Offence::Silence => Some(format!("the adapter does not respond to `{act}` in time")),
+            Offence::Form => Some(format!("the adapter's response to `{act}` has the wrong form")),
             Offence::Exit => is_general.then(|| format!("the adapter exits at `{act}`")),
         }
     }

@@ -140,11 +140,11 @@ impl Offence {
     fn cure(self) -> &'static str {
         match self {
             Self::Noise => {
-                "; write one answer to each request on standard output, and all logs to standard error"
+                "; write one response to each request on standard output, and all logs to standard error"
             }
             Self::Silence => "; flush standard output after each line, and do not block in the library",
             Self::Exit => {
-                "; keep running until `bye`, and answer a failure of the library with the error kind `broken`"
+                "; keep running until `bye`, and report a failure of the library with the error kind `broken`"
             }
             Self::Form => "",
         }
@@ -254,7 +254,7 @@ impl Process {
             Ok(Heard::Closed(None)) | Err(TryRecvError::Disconnected) => return Err(self.closed(&sent)),
             Ok(heard) => {
                 let came = format!("{} before anything was asked", self.describe(heard));
-                let expected = "an answer to each request, and nothing else";
+                let expected = "a response to each request, and nothing else";
                 return Err(self.offends(Offence::Noise, &sent, came, expected));
             }
         }
@@ -273,10 +273,10 @@ impl Process {
             Ok(Heard::Closed(None)) | Err(RecvTimeoutError::Disconnected) => Err(self.closed(&sent)),
             Ok(heard) => {
                 let came = self.describe(heard);
-                Err(self.offends(Offence::Noise, &sent, came, "an answer, in one line"))
+                Err(self.offends(Offence::Noise, &sent, came, "a response, in one line"))
             }
             Err(RecvTimeoutError::Timeout) => {
-                let expected = format!("an answer within {within:?}");
+                let expected = format!("a response within {within:?}");
                 Err(self.offends(Offence::Silence, &sent, "nothing".to_owned(), &expected))
             }
         }
@@ -287,7 +287,7 @@ impl Process {
         let exchange = self.ask(Act::Bye)?;
         self.requests = None;
         if !self.ends_within(self.limits.bye) {
-            let expected = format!("it to exit within {:?} of its last answer", self.limits.bye);
+            let expected = format!("it to exit within {:?} of its last response", self.limits.bye);
             return Err(self.misbehaves(&exchange.sent, "a process that still runs".to_owned(), &expected));
         }
         let ended =
@@ -325,7 +325,7 @@ impl Process {
             Ok(status) if by_itself => format!("the end of the adapter ({status})"),
             _ => "the end of its standard output, from a process that still ran".to_owned(),
         };
-        self.offends(Offence::Exit, sent, came, "an answer")
+        self.offends(Offence::Exit, sent, came, "a response")
     }
 
     /// Whether the process exits by itself within `time`. It is not reaped, so its pid is not recycled.

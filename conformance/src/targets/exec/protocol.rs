@@ -340,7 +340,7 @@ pub(super) fn read_answer(line: &str, id: u64) -> Result<Result<Json, Error>, St
         Some(found) if found == id => {}
         Some(earlier) if earlier < id => {
             return Err(format!(
-                "the answer to request {id}, not one more, or a late one, to request {earlier}"
+                "the response to request {id}, not one more, or a late one, to request {earlier}"
             ));
         }
         _ => return Err(form()),
@@ -426,7 +426,7 @@ mod tests {
 
     #[test]
     fn answer_that_is_none_says_what_was_expected() {
-        let expected = |line: &str| read_answer(line, 4).expect_err("it is no answer");
+        let expected = |line: &str| read_answer(line, 4).expect_err("it is no response");
         assert!(expected("ready").contains("expected value"), "{}", expected("ready"));
         assert!(expected("[]").starts_with(r#"{"id":4,"ok":…}"#));
         assert!(expected(r#"{"id":3,"ok":null}"#).contains("a late one, to request 3"));

@@ -119,39 +119,39 @@ fn adapter_whose_election_never_ends_fails() {
 #[test]
 fn adapter_that_hangs_fails_within_its_time() {
     let begin = Instant::now();
-    fails("ask; sleep 600", "nothing, to", "an answer within 1s");
+    fails("ask; sleep 600", "nothing, to", "a response within 1s");
     assert!(begin.elapsed() < Duration::from_secs(20));
 }
 
 #[test]
 fn adapter_that_hangs_with_descendants_leaves_none() {
-    fails("(sleep 600 & sleep 600) & ask; sleep 600", "nothing, to", "an answer within 1s");
+    fails("(sleep 600 & sleep 600) & ask; sleep 600", "nothing, to", "a response within 1s");
 }
 
 #[test]
 fn adapter_that_hangs_and_ignores_signals_is_ended() {
-    fails("trap '' TERM INT HUP; ask; while :; do sleep 600; done", "nothing, to", "an answer within 1s");
+    fails("trap '' TERM INT HUP; ask; while :; do sleep 600; done", "nothing, to", "a response within 1s");
 }
 
 #[test]
 fn adapter_that_dies_fails_with_its_status_and_its_last_words() {
     let rest = "ask; echo 'first' >&2; echo 'thread main panicked' >&2; exit 3";
-    fails(rest, "the end of the adapter (exit status: 3), to", "an answer");
-    fails(rest, "its standard error ends in: first | thread main panicked", "an answer");
+    fails(rest, "the end of the adapter (exit status: 3), to", "a response");
+    fails(rest, "its standard error ends in: first | thread main panicked", "a response");
 }
 
 #[test]
 fn adapter_that_is_killed_or_closes_its_output_or_ends_within_a_line_fails() {
-    fails("ask; kill -9 $$", "signal: 9", "an answer");
+    fails("ask; kill -9 $$", "signal: 9", "a response");
     fails(
         "ask; exec >&-; sleep 600",
         "the end of its standard output, from a process that still ran",
-        "an answer",
+        "a response",
     );
     fails(
         r#"ask; printf '{"id":5,"ok"'"#,
         r#"a line without its end, {"id":5,"ok""#,
-        "an answer, in one line",
+        "a response, in one line",
     );
 }
 
@@ -159,12 +159,12 @@ fn adapter_that_is_killed_or_closes_its_output_or_ends_within_a_line_fails() {
 fn adapter_that_prints_garbage_or_floods_its_output_fails() {
     fails("ask; echo Segmentation fault", "Segmentation fault, to", "JSON");
     fails("ask; echo; sleep 1", ", to", "JSON");
-    fails("ask; printf '\\377\\n'; sleep 600", "a line that is not UTF-8", "an answer, in one line");
+    fails("ask; printf '\\377\\n'; sleep 600", "a line that is not UTF-8", "a response, in one line");
     fails("ask; while :; do echo x; done", "x, to", "JSON");
     fails(
         "ask; head -c 5000000 /dev/zero | tr '\\0' x; sleep 600",
         "a line of more than 100000 bytes, xxx",
-        "an answer, in one line",
+        "a response, in one line",
     );
 }
 

@@ -118,7 +118,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
         .breaks(&[after(7, "fresh-reads")])
         .keeps(&["election-safety", "leader-completeness", "state-machine-safety"]),
     flaw("F35", "lease-from-non-voters", "check-quorum-voters-only")
-        .summary("CheckQuorum counts answers from non-voters")
+        .summary("CheckQuorum counts responses from non-voters")
         .source("hashicorp/raft#308")
         .bounds(|bounds| *bounds = Bounds { nodes: 4, timers: 1, ..*bounds })
         .breaks(&[after(8, "fresh-reads")])

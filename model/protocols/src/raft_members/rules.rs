@@ -45,7 +45,7 @@ pub(super) const RULES: &[Rule<Rules>] = &[
         .summary("C-new is appended only after the joint configuration is committed")
         .off(|rules| rules.joint_committed_first = false),
     rule("check-quorum", "raft/lease/1")
-        .summary("a leader without recent answers from a quorum has no lease, and steps down")
+        .summary("a leader without recent responses from a quorum has no lease, and steps down")
         .off(|rules| rules.check_quorum = false),
     rule("check-quorum-voters-only", "raft/lease/1")
         .summary("only voters count in CheckQuorum")
@@ -60,7 +60,7 @@ pub(super) const RULES: &[Rule<Rules>] = &[
         .summary("a restarted server rejects votes for one election timeout")
         .off(|rules| rules.sticky_after_restart = false),
     rule("lease-within-timeout", "raft/lease/3")
-        .summary("the lease that an answer gives ends before the follower's election timeout")
+        .summary("the lease that a response gives ends before the follower's election timeout")
         .off(|rules| rules.lease_within_timeout = false),
     rule("read-after-own-commit", "raft/lease/4")
         .summary("a leader serves reads only after it has committed an entry of its own term")

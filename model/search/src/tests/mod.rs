@@ -56,7 +56,7 @@ fn verdict<M: Spec>(outcome: &Outcome<M>, name: &str) -> PropertyVerdict {
 }
 
 fn property<'a, M: Spec>(outcome: &'a Outcome<M>, name: &str) -> &'a super::PropertyOutcome<M> {
-    outcome.claims.iter().find(|property| property.name == name).expect("a claim of that name")
+    outcome.claims.iter().find(|property| property.name == name).expect("a property of that name")
 }
 
 /// A property's path, checked step by step against the model.

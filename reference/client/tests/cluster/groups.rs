@@ -74,15 +74,15 @@ fn member_that_comes_back_goes_on_where_the_group_was() {
         let mut consumer = member(&cluster, Assignor::Range);
         assert_eq!(read(&mut consumer, 10).await.len(), 10);
         consumer.close().await.expect("committed");
-        let offsets = admin.group_offsets(&"g".into(), None).await.expect("an answer");
+        let offsets = admin.group_offsets(&"g".into(), None).await.expect("a response");
         assert_eq!(offsets[&TopicPartition::new("t", 0)].offset, 10);
         write(&producer, "t", 10..12).await;
         let mut consumer = member(&cluster, Assignor::Range);
         assert_eq!(values(&read(&mut consumer, 2).await), ["10", "11"]);
         consumer.close().await.expect("committed");
-        let groups = admin.list_groups(&[], &[]).await.expect("an answer");
+        let groups = admin.list_groups(&[], &[]).await.expect("a response");
         assert_eq!(&*groups[0].group_id, "g");
-        assert_eq!(&*admin.describe_group(&"g".into()).await.expect("an answer").group_state, "Empty");
+        assert_eq!(&*admin.describe_group(&"g".into()).await.expect("a response").group_state, "Empty");
         admin.delete_group(&"g".into()).await.expect("deleted");
     });
 }

@@ -72,7 +72,7 @@ fn offsets_by_end_and_by_time_are_found_and_sought() {
         for (spec, expected) in
             [(OffsetSpec::Earliest, 0), (OffsetSpec::Latest, 10), (OffsetSpec::Timestamp(1004), 4)]
         {
-            let listed = admin.list_offsets(&BTreeMap::from([(of.clone(), spec)])).await.expect("an answer");
+            let listed = admin.list_offsets(&BTreeMap::from([(of.clone(), spec)])).await.expect("a response");
             assert_eq!(listed[&of].as_ref().map(|listed| listed.offset), Ok(expected), "{spec:?}");
         }
         let mut consumer = from_start(cluster, of.clone());
@@ -86,9 +86,9 @@ fn topic_that_exists_is_refused_definitely() {
     with_topic(1, async |cluster| {
         let admin = Admin::new(cluster);
 
-        let results = admin.create_topics(vec![topic("t", 1, 1)], false).await.expect("an answer");
+        let results = admin.create_topics(vec![topic("t", 1, 1)], false).await.expect("a response");
         assert_eq!(ErrorCode(results[0].error_code), ErrorCode::TOPIC_ALREADY_EXISTS);
-        let configs = admin.describe_configs(&[ConfigResource::topic("t")], false).await.expect("an answer");
+        let configs = admin.describe_configs(&[ConfigResource::topic("t")], false).await.expect("a response");
         assert!(configs[0].configs.iter().any(|config| &*config.name == "retention.ms"));
     });
 }

@@ -92,11 +92,11 @@ pub(crate) fn from_start(cluster: Cluster, partition: TopicPartition) -> Consume
 
 pub(crate) async fn create(admin: &Admin, name: &str, partitions: i32, replicas: i16) {
     let results =
-        admin.create_topics(vec![topic(name, partitions, replicas)], false).await.expect("an answer");
+        admin.create_topics(vec![topic(name, partitions, replicas)], false).await.expect("a response");
     assert_eq!(results[0].error_code, 0, "{:?}", results[0].error_message);
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let topics = admin.topics(Some(&[name.into()])).await.expect("an answer").topics;
+        let topics = admin.topics(Some(&[name.into()])).await.expect("a response").topics;
         let is_led = |topic: &highwater_wire::messages::metadata::response::MetadataResponseTopic| {
             topic.partitions.len() == partitions as usize
                 && topic.partitions.iter().all(|partition| partition.leader_id >= 0)

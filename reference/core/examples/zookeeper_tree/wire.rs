@@ -85,7 +85,7 @@ impl Wire {
                 continue;
             }
             if header.xid != expected {
-                return Err(invalid(format!("an answer to {} instead of {expected}", header.xid)));
+                return Err(invalid(format!("a response to {} instead of {expected}", header.xid)));
             }
             waiting.pop_front();
             let answer = match header.err {
@@ -95,7 +95,7 @@ impl Wire {
                 }
             };
             if !rest.is_empty() {
-                return Err(invalid(format!("{} bytes more than an answer to {op}", rest.len())));
+                return Err(invalid(format!("{} bytes more than a response to {op}", rest.len())));
             }
             told.push(Frame::Answer(answer, header.zxid));
         }

@@ -146,7 +146,7 @@ impl World {
             Event::Answered(_, response) => Some(response),
             _ => None,
         });
-        answers.next().expect("an answer")
+        answers.next().expect("a response")
     }
 
     /// Lets time pass.

@@ -26,7 +26,7 @@ fn read(database: &mut Database, request: &Request) -> Response {
     let client = Client { connection: 0, session: 0, identities: &administrator };
     let mut body = Vec::new();
     database.read(&client, request, &mut body).expect("the administrator reads all");
-    Response::read(request.op(), &mut &body[..]).expect("an answer")
+    Response::read(request.op(), &mut &body[..]).expect("a response")
 }
 
 /// All nodes, sorted by path.

@@ -210,8 +210,8 @@ impl World {
         self.deliver();
         read?;
         let mut rest = &body[..];
-        let response = Response::read(request.op(), &mut rest).expect("an answer that can be read");
-        assert!(rest.is_empty(), "{request:?} is answered with {} bytes more", rest.len());
+        let response = Response::read(request.op(), &mut rest).expect("a response that can be read");
+        assert!(rest.is_empty(), "{request:?} gets a response with {} extra bytes", rest.len());
         Ok(response)
     }
 }

@@ -331,7 +331,7 @@ impl Run {
             }
         }
         if self.world.answered_twice {
-            self.breaks("answered-once", "a request was answered twice".into());
+            self.breaks("answered-once", "a request got two responses".into());
         }
     }
 
@@ -470,7 +470,7 @@ proptest! {
         // Pending requests are answered when the coordinator changes.
         run.world.core.unlead(run.world.now);
         run.world.settle();
-        prop_assert!(run.world.waiting.is_empty(), "no answer: {:?}", run.world.waiting);
+        prop_assert!(run.world.waiting.is_empty(), "no response: {:?}", run.world.waiting);
         prop_assert!(!run.world.answered_twice);
     }
 

@@ -107,7 +107,7 @@ impl Script for Session {
             _ => return Err(format!("unknown command {name}").into()),
         }
         if self.world.answered_twice {
-            return Err("a request was answered twice".into());
+            return Err("a request got two responses".into());
         }
         self.note();
         Ok(self.world.story.take())

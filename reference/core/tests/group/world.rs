@@ -190,7 +190,7 @@ pub(crate) fn look(core: &mut Groups, now: Instant, request: GroupRequest) -> Gr
     core.handle(now, Token::MAX, request);
     match core.poll() {
         Some(Effect::Reply { token: Token::MAX, response }) => response,
-        other => panic!("an answer, not {other:?}"),
+        other => panic!("a response, not {other:?}"),
     }
 }
 

@@ -115,7 +115,7 @@ run 10000
 #[test]
 fn announcement_not_repeated_deposes_leader() {
     let epoch = |rules| {
-        let world = play(rules, ANNOUNCEMENT_LOST).expect("no claim of safety is broken");
+        let world = play(rules, ANNOUNCEMENT_LOST).expect("no safety property is broken");
         world.core(NodeId(1)).expect("it is up").epoch()
     };
     assert_eq!(epoch(Rules::default()), 1);
@@ -140,7 +140,7 @@ run 20000
 #[test]
 fn check_quorum_absent_leads_for_ever() {
     let role = |rules| {
-        let world = play(rules, LEADER_CUT_OFF).expect("no claim of safety is broken");
+        let world = play(rules, LEADER_CUT_OFF).expect("no safety property is broken");
         world.core(NodeId(3)).expect("it is up").role()
     };
     assert_eq!(role(rules("A36")), RoleName::Leader);
@@ -172,7 +172,7 @@ start n2
 #[test]
 fn epoch_not_saved_goes_back_with_restart() {
     let epoch = |rules| {
-        let world = play(rules, EPOCH_HEARD_OF).expect("no claim of safety is broken");
+        let world = play(rules, EPOCH_HEARD_OF).expect("no safety property is broken");
         world.core(NodeId(2)).expect("it is up").epoch()
     };
     assert_eq!(epoch(Rules::default()), 2);
@@ -195,7 +195,7 @@ deliver _ n3 PreVoted
 #[test]
 fn resigned_leader_that_shields_costs_its_successor_a_round() {
     let epoch = |rules| {
-        let world = play(rules, LEADER_OF_FIVE_RESIGNS).expect("no claim of safety is broken");
+        let world = play(rules, LEADER_OF_FIVE_RESIGNS).expect("no safety property is broken");
         world.core(NodeId(3)).expect("it is up").epoch()
     };
     assert_eq!(epoch(Rules::default()), 2, "it has the promises, and campaigns");

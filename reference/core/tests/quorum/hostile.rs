@@ -241,7 +241,7 @@ impl Lone {
         while let Some(effect) = self.quorum.poll() {
             match effect {
                 Effect::Send { to, request } => self.asked.push((to, request)),
-                Effect::Reply { token, .. } => assert!(self.open.remove(&token), "{token} is answered once"),
+                Effect::Reply { token, .. } => assert!(self.open.remove(&token), "{token} gets one response"),
                 Effect::SaveElection(saved) => self.saved = saved,
                 Effect::Flush { through } => self.quorum.handle(self.now, Input::Flushed { through }),
                 Effect::WriteSnapshot { snapshot, complete: true, .. } => {

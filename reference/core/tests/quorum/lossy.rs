@@ -32,7 +32,7 @@ fn losses_seldom_cost_leader_its_office() {
         for seed in 0..40 {
             let mut world = lossy(seed, pre_vote);
             world.pass(Duration::from_secs(60));
-            world.check().expect("no claim is broken");
+            world.check().expect("no property is broken");
             epochs +=
                 (1..=3).filter_map(|id| world.core(NodeId(id))).map(Quorum::epoch).max().expect("all are up");
         }
@@ -51,7 +51,7 @@ fn crash_of_leader_soon_made_up_for() {
             world.crash(leader);
             let crashed = world.lab.now;
             await_leader(&mut world);
-            world.check().expect("no claim is broken");
+            world.check().expect("no property is broken");
             took.push(world.lab.now.since(crashed));
         }
         took.sort();

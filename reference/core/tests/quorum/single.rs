@@ -355,7 +355,7 @@ fn error_of(quorum: &mut Quorum, request: Request) -> Option<QuorumError> {
     match effects(quorum).pop() {
         Some(Effect::Reply { response: Response::Vote(vote), .. }) => vote.error,
         Some(Effect::Reply { response: Response::Fetch(fetch), .. }) => fetch.error,
-        other => panic!("no answer: {other:?}"),
+        other => panic!("no response: {other:?}"),
     }
 }
 

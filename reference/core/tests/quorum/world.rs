@@ -248,7 +248,7 @@ impl Cluster for World {
             }
             Effect::Reply { token, mut response } => {
                 let (to, request) =
-                    self.member(id).requests.remove(&token).expect("a request is answered once");
+                    self.member(id).requests.remove(&token).expect("a request gets one response");
                 let records = self.host(id).read(&mut response, self.batch, SNAPSHOT_PART);
                 self.lab.send(Envelope { from: id, to, body: Body::Response { request, response, records } });
             }

@@ -109,7 +109,7 @@ settle
 #[test]
 fn commit_between_sync_and_ack_is_missed() {
     let committed = |rules| {
-        let world = play(rules, COMMITTED_MEANWHILE).expect("no claim of safety is broken");
+        let world = play(rules, COMMITTED_MEANWHILE).expect("no safety property is broken");
         world.core(ServerId(1)).expect("it is up").committed()
     };
     assert_eq!(committed(Rules::default()), Zxid { epoch: 1, counter: 1 });
@@ -235,7 +235,7 @@ fn leader_leads_before_a_quorum_has_its_history() {
 fn leader_drops_idle_followers_over_and_over() {
     let epoch = |rules| {
         let script = "ensemble\nstart s1 s2 s3\nrun 1000\npropose s3 x\nsettle\ncrash s3\nrun 120000\n---\n";
-        let world = play(rules, script).expect("no claim of safety is broken");
+        let world = play(rules, script).expect("no safety property is broken");
         world.core(ServerId(2)).expect("it is up").epochs().current
     };
     assert_eq!(epoch(Rules::default()), 2);

@@ -163,10 +163,10 @@ impl Client {
             return Ok(());
         }
         let Some((number, asked)) = self.under_way.pop_front() else {
-            return Err(format!("an answer to {}, but it has asked nothing", header.xid));
+            return Err(format!("a response to {}, but it has asked nothing", header.xid));
         };
         if number != header.xid {
-            return Err(format!("an answer to {}, expected one to {number}", header.xid));
+            return Err(format!("a response to {}, expected one to {number}", header.xid));
         }
         if header.zxid < self.last_seen {
             let (seen, now) = (Zxid::from(self.last_seen), Zxid::from(header.zxid));

@@ -159,7 +159,7 @@ impl Cluster {
     /// Deletes a topic through node 2.
     pub(crate) fn delete_topic(&mut self, name: &str) {
         let request = ControllerRequest::DeleteTopics(vec![TopicReference::Name(name.to_owned())]);
-        self.controller_request(2, request).expect("an answer");
+        self.controller_request(2, request).expect("a response");
     }
 
     /// Creates a topic with one partition through node `id`, and waits for its leader.

@@ -135,7 +135,7 @@ fn broker_that_was_forgotten_registers_again() {
     let (active, forgotten) = cluster.active_and_another();
     let before = cluster.node(forgotten).broker_epoch().expect("a broker epoch");
     let request = ControllerRequest::UnregisterBroker(NodeId(forgotten));
-    cluster.controller_request(active, request).expect("an answer");
+    cluster.controller_request(active, request).expect("a response");
     cluster.run_until("another broker epoch", SOON, |cluster| {
         cluster.node(forgotten).broker_epoch().is_some_and(|epoch| epoch > before)
     });

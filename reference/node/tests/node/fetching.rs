@@ -63,10 +63,10 @@ fn fetch_waits_until_there_are_as_many_bytes_as_it_wants() {
     cluster.run_for(Duration::from_secs(1));
     cluster.commit(1, partitions[1], "b");
     cluster.run_for(Duration::from_secs(1));
-    assert!(cluster.answer(token).is_none(), "answered with two of three batches");
+    assert!(cluster.answer(token).is_none(), "a response with two of three batches");
     cluster.commit(1, partitions[1], "c");
     cluster.run_for(Duration::from_millis(10));
-    let answers = parts(cluster.answer(token).expect("an answer once there are three"));
+    let answers = parts(cluster.answer(token).expect("a response once there are three"));
     let sizes: Vec<_> = answers.iter().map(|part| part.records.len() as u32).collect();
     assert_eq!(sizes, [size, 2 * size]);
 }
@@ -79,7 +79,7 @@ fn fetch_that_waits_for_more_is_answered_at_its_deadline_with_what_there_is() {
     cluster.run_for(Duration::from_millis(1_900));
     assert!(cluster.answer(token).is_none());
     cluster.run_for(Duration::from_millis(200));
-    let answers = parts(cluster.answer(token).expect("an answer"));
+    let answers = parts(cluster.answer(token).expect("a response"));
     assert!(!answers[0].records.is_empty());
 }
 
@@ -92,7 +92,7 @@ fn fetch_that_waits_for_more_is_answered_when_a_partition_is_led_elsewhere() {
     cluster.run_for(Duration::from_secs(1));
     cluster.tell(1, Input::ShutDown);
     cluster.run_for(Duration::from_secs(5));
-    let answers = parts(cluster.answer(token).expect("an answer"));
+    let answers = parts(cluster.answer(token).expect("a response"));
     let errors: Vec<_> = answers.iter().filter_map(|part| part.answer.error).collect();
     assert!(errors.contains(&PartitionError::NotLeaderOrFollower), "{errors:?}");
 }
@@ -166,5 +166,5 @@ fn debugging_reader_sees_what_is_not_committed_of_any_replica() {
     assert!(cluster.answer(waiting).is_none());
     cluster.tamper = None;
     cluster.run_for(Duration::from_secs(40));
-    assert!(!parts(cluster.answer(waiting).expect("an answer"))[0].records.is_empty());
+    assert!(!parts(cluster.answer(waiting).expect("a response"))[0].records.is_empty());
 }

@@ -245,9 +245,9 @@ fn deletion_does_not_wait_for_a_follower_that_is_fenced() {
     cluster.crash(3);
     let token = cluster.send(1, delete_request(partition, Some(2), 60_000));
     cluster.run_for(Duration::from_secs(1));
-    assert!(cluster.answer(token).is_none(), "answered while node 3 still counts as alive");
+    assert!(cluster.answer(token).is_none(), "a response while node 3 still counts as alive");
     cluster.run_for(Duration::from_secs(20));
-    assert_eq!(deleted(cluster.answer(token).expect("an answer")), Ok(2));
+    assert_eq!(deleted(cluster.answer(token).expect("a response")), Ok(2));
 }
 
 #[test]

@@ -57,11 +57,11 @@ fn consumer_that_waits_is_answered_when_a_record_is_committed() {
     let asked = cluster.lab.now;
     let waiting = cluster.send(1, fetch_request(partition, 0, 20_000));
     cluster.run_for(Duration::from_secs(2));
-    assert!(cluster.answer(waiting).is_none(), "answered before there was anything to say");
+    assert!(cluster.answer(waiting).is_none(), "a response before there was anything to say");
     cluster.commit(1, partition, "a");
     cluster.run_for(Duration::from_millis(10));
     let Some(answer) = cluster.answer(waiting) else {
-        panic!("no answer {:?} after the fetch", cluster.lab.now.since(asked));
+        panic!("no response {:?} after the fetch", cluster.lab.now.since(asked));
     };
     let (fetched, bytes) = fetched(answer);
     assert_eq!((fetched.error, fetched.high_watermark), (None, 1));
@@ -145,7 +145,7 @@ fn partition_is_not_starved_by_others_of_its_leader() {
     cluster.run_until("the first record of each", SOON, |cluster| ends(cluster).iter().all(|&end| end > 0));
     let found = ends(&cluster);
     assert!(found.iter().all(|&end| end <= 2), "{found:?}");
-    cluster.run_until("all answers", SOON, |cluster| ends(cluster).iter().all(|&end| end == 10));
+    cluster.run_until("all responses", SOON, |cluster| ends(cluster).iter().all(|&end| end == 10));
     assert!(cluster.lab.now.since(began) < Duration::from_secs(1), "{:?}", cluster.lab.now.since(began));
 }
 
@@ -194,9 +194,9 @@ fn producer_and_consumer_that_wait_for_a_topic_that_is_deleted_are_told_so() {
     let fetching = cluster.send(1, fetch_request(partition, 0, 30_000));
     cluster.delete_topic("orders");
     cluster.run_for(Duration::from_secs(1));
-    let answer = cluster.answer(producing).expect("an answer");
+    let answer = cluster.answer(producing).expect("a response");
     assert_eq!(produced(answer), Err(PartitionError::NotLeaderOrFollower));
-    let (answer, _) = fetched(cluster.answer(fetching).expect("an answer"));
+    let (answer, _) = fetched(cluster.answer(fetching).expect("a response"));
     assert_eq!(answer.error, Some(PartitionError::UnknownTopicId));
 }
 

@@ -65,10 +65,10 @@ fn request_of_all_is_answered_when_its_slowest_partition_is_committed() {
     let request = Produce { acks: Acks::All, timeout_ms: 60_000, partitions: asked };
     let token = cluster.send(1, ClientRequest::Produce(request));
     cluster.run_for(Duration::from_millis(100));
-    assert!(cluster.answer(token).is_none(), "answered before all were committed");
+    assert!(cluster.answer(token).is_none(), "a response before all were committed");
     cluster.tamper = None;
     cluster.run_for(Duration::from_secs(40));
-    let Some(ClientResponse::Produce(answers)) = cluster.answer(token) else { panic!("no answer") };
+    let Some(ClientResponse::Produce(answers)) = cluster.answer(token) else { panic!("no response") };
     assert!(answers.iter().all(|(_, result)| result.is_ok()), "{answers:?}");
 }
 

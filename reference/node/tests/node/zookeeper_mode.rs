@@ -92,7 +92,7 @@ fn produce(node: &mut Node<SimulatedDisk>) -> Result<i64, PartitionError> {
         Output::Answer { response, .. } => Some(response),
         _ => None,
     });
-    produced(answers.last().expect("an answer"))
+    produced(answers.last().expect("a response"))
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn requests_for_the_controller_go_to_who_was_elected() {
     let Some(Output::Send { to: ELECTED, correlation, .. }) = node.poll() else { panic!("nobody is asked") };
     node.handle(Instant(4), Input::Failed { correlation });
     let Some(Output::Answer { token: 4, response: ClientResponse::Controller(None) }) = node.poll() else {
-        panic!("the client is not answered")
+        panic!("the client gets no response")
     };
 }
 

@@ -143,7 +143,7 @@ pub fn vote_answer(answer: &VoteResponse) -> vote::VoteResponse {
 /// Parses the wire response.
 pub fn vote_answered(response: vote::VoteResponse) -> Result<VoteResponse, Untranslatable> {
     whole("Vote", response.error_code)?;
-    let partition = only_partition!("the answer to Vote", response.topics, topic_name, partition_index)?;
+    let partition = only_partition!("the response to Vote", response.topics, topic_name, partition_index)?;
     Ok(VoteResponse {
         error: quorum_error(partition.error_code)?,
         epoch: partition.leader_epoch,
@@ -171,7 +171,7 @@ macro_rules! epoch_answers {
         /// Parses the wire response.
         pub fn $answered(response: $module::$Response) -> Result<EpochResponse, Untranslatable> {
             whole($name, response.error_code)?;
-            let what = concat!("the answer to ", $name);
+            let what = concat!("the response to ", $name);
             let partition = only_partition!(what, response.topics, topic_name, partition_index)?;
             Ok(EpochResponse {
                 error: quorum_error(partition.error_code)?,

@@ -135,7 +135,7 @@ pub fn quorum_answered(response: fetch::FetchResponse) -> Result<(FetchResponse,
     whole("Fetch", response.error_code)?;
     let topic = only(response.responses).filter(|topic| topic.topic_id == Uuid::METADATA);
     let partition = topic.and_then(|topic| only(topic.partitions)).filter(|one| one.partition_index == 0);
-    let partition = partition.ok_or_else(|| elsewhere("the answer to Fetch"))?;
+    let partition = partition.ok_or_else(|| elsewhere("the response to Fetch"))?;
     let snapshot = &partition.snapshot_id;
     let answer = FetchResponse {
         error: quorum_error(partition.error_code)?,
@@ -214,10 +214,10 @@ pub fn snapshot_answered(
     response: fetch_snapshot::FetchSnapshotResponse,
 ) -> Result<(FetchSnapshotResponse, Bytes), Untranslatable> {
     whole("FetchSnapshot", response.error_code)?;
-    let partition = only_partition!("the answer to FetchSnapshot", response.topics, name, index)?;
+    let partition = only_partition!("the response to FetchSnapshot", response.topics, name, index)?;
     let size = |number: i64| {
         let found =
-            || Untranslatable(format!("the answer to FetchSnapshot has a size or position of {number}"));
+            || Untranslatable(format!("the response to FetchSnapshot has a size or position of {number}"));
         u64::try_from(number).map_err(|_| found())
     };
     let answer = FetchSnapshotResponse {

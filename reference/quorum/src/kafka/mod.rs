@@ -152,7 +152,7 @@ pub fn decode_located(
 
 fn said<R: Asks>(frame: Bytes) -> Result<R::Response, Untranslatable> {
     decode_response::<R>(*R::VERSIONS.end(), frame)
-        .map_err(|error| Untranslatable(format!("the answer to {} {error}", R::NAME)))
+        .map_err(|error| Untranslatable(format!("the response to {} {error}", R::NAME)))
 }
 
 // ---- server side ----
@@ -273,11 +273,12 @@ pub fn answer_located(
         (Api::FetchSnapshot, Response::FetchSnapshot(said)) => {
             say!(fetch_snapshot::FetchSnapshotRequest, fetch::snapshot_answer(said, bytes))
         }
-        (api, _) => untranslatable(format!("an answer to something else than {}", api.name())),
+        (api, _) => untranslatable(format!("a response to something else than {}", api.name())),
     }
 }
 
 fn respond<R: Asks>(response: &R::Response, header: &RequestHeader) -> Result<Frame, Untranslatable> {
-    Frame::response::<R>(response, header.version, header.correlation)
-        .map_err(|error| Untranslatable(format!("the answer to {} v{} has {error}", R::NAME, header.version)))
+    Frame::response::<R>(response, header.version, header.correlation).map_err(|error| {
+        Untranslatable(format!("the response to {} v{} has {error}", R::NAME, header.version))
+    })
 }

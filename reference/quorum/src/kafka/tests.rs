@@ -93,7 +93,7 @@ fn request_of_another_cluster_is_refused() {
         let DecodedRequest::Refused(refusal) = asked(&header, body, "theirs").expect("a request") else {
             panic!("taken, though it is of another cluster: {request:?}")
         };
-        let Untranslatable(why) = decode(&request, content(&refusal)).expect_err("no answer");
+        let Untranslatable(why) = decode(&request, content(&refusal)).expect_err("no response");
         assert!(why.contains("INCONSISTENT_CLUSTER_ID"), "{why}");
     }
 }

@@ -463,7 +463,7 @@ fn checked(asked: &quorum::Request, response: &mut quorum::Response, bytes: &Byt
         (quorum::Request::Vote(_), quorum::Response::Vote(_))
         | (quorum::Request::BeginQuorumEpoch(_), quorum::Response::BeginQuorumEpoch(_))
         | (quorum::Request::EndQuorumEpoch(_), quorum::Response::EndQuorumEpoch(_)) => {}
-        _ => return Err("an answer of another kind than the request".to_owned()),
+        _ => return Err("a response of another kind than the request".to_owned()),
     }
     Ok(())
 }

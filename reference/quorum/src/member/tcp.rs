@@ -194,7 +194,7 @@ async fn run_lane(
         let exchange = exchange(&shared, to, &mut stream, &request, number);
         let answered = match timeout(shared.patience + wait, exchange).await {
             Ok(answered) => answered,
-            Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, "no answer in time")),
+            Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, "no response in time")),
         };
         let heard = match answered {
             Ok((response, bytes)) => {
@@ -205,7 +205,7 @@ async fn run_lane(
                 stream = None;
                 let why = error.to_string();
                 if told.as_ref() != Some(&why) {
-                    tracing::info!(member = to.0, "a request was not answered: {why}");
+                    tracing::info!(member = to.0, "a request got no response: {why}");
                     told = Some(why);
                 }
                 inbox.failed(correlation)
@@ -233,7 +233,7 @@ async fn exchange(
     let closed = || io::Error::new(io::ErrorKind::UnexpectedEof, "the other end closed the connection");
     let frame = read_frame(stream, shared.response_max).await?.ok_or_else(closed)?;
     if correlation_of(&frame) != Ok(number) {
-        return Err(invalid("an answer to something else"));
+        return Err(invalid("a response to something else"));
     }
     kafka::decode(request, frame).map_err(invalid)
 }

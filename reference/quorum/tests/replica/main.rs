@@ -49,7 +49,7 @@ fn proposals_between_two_polls_are_one_batch() {
         let record = Bytes::from(format!("record {number}"));
         replica.handle(world.lab.now, Input::Propose { token: 1_000_000 + number, record });
     }
-    world.until("an answer", |world| world.proposed.len() == 100);
+    world.until("a response", |world| world.proposed.len() == 100);
     assert!(world.disks[&leader].operations().syncs < flushes + 10);
     let offsets: Vec<_> = world.proposed.values().map(|result| result.expect("committed").offset).collect();
     assert!(offsets.windows(2).all(|pair| pair[0] + 1 == pair[1]), "{offsets:?}");
@@ -62,7 +62,7 @@ fn proposal_of_a_leader_that_is_cut_off_is_unknown() {
     world.lab.isolated.insert(leader);
     let token = world.propose(leader, "lost");
     world.commit("kept");
-    world.until("an answer", |world| world.proposed.contains_key(&token));
+    world.until("a response", |world| world.proposed.contains_key(&token));
     assert_eq!(world.proposed[&token], Err(ProposeError::Unknown));
     world.lab.isolated.clear();
     world.agree(1);
@@ -75,7 +75,7 @@ fn read_holds_what_was_committed_before() {
     world.commit("one");
     let leader = world.leader();
     let token = world.ask_to_read(leader);
-    world.until("an answer", |world| world.read.contains_key(&token));
+    world.until("a response", |world| world.read.contains_key(&token));
     assert_eq!(world.read[&token], Ok(1));
     // The record that confirmed the read is a no-op.
     world.commit("two");
@@ -90,7 +90,7 @@ fn read_of_a_leader_that_is_cut_off_is_refused() {
     world.lab.isolated.insert(old);
     let token = world.ask_to_read(old);
     world.commit("two");
-    world.until("an answer", |world| world.read.contains_key(&token));
+    world.until("a response", |world| world.read.contains_key(&token));
     assert!(matches!(world.read[&token], Err(ProposeError::NotLeader { .. })), "{:?}", world.read[&token]);
 }
 
@@ -215,7 +215,7 @@ fn proposals_beyond_the_bound_are_refused() {
     let leader = world.leader();
     let tokens = [0, 1, 2].map(|number| world.propose(leader, &format!("record {number}")));
     assert_eq!(world.proposed[&tokens[2]], Err(ProposeError::Busy { max: 2 }));
-    world.until("answers", |world| world.proposed.len() == 3);
+    world.until("responses", |world| world.proposed.len() == 3);
     assert!(world.proposed[&tokens[1]].is_ok());
 }
 

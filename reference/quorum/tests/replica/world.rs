@@ -151,7 +151,7 @@ impl World {
                     }
                 }
                 Output::Reply { token, response, bytes } => {
-                    let (to, correlation) = self.callers.remove(&token).expect("answered once");
+                    let (to, correlation) = self.callers.remove(&token).expect("one response");
                     if self.lab.reaches(id, to) {
                         self.lab.send(Event::Response { to, correlation, response, bytes });
                     }
@@ -162,12 +162,12 @@ impl World {
                     self.lab.schedule_for(id, at, Event::Flush(id));
                 }
                 Output::Proposed { token, result } => {
-                    assert!(self.proposed.insert(token, result).is_none(), "answered twice");
+                    assert!(self.proposed.insert(token, result).is_none(), "two responses");
                 }
                 Output::Readable { token, result } => {
                     let machine = self.replicas[&id].machine();
                     let earlier = self.read.insert(token, result.map(|()| machine.0.len()));
-                    assert!(earlier.is_none(), "answered twice");
+                    assert!(earlier.is_none(), "two responses");
                 }
                 Output::Report(_) => {}
                 Output::Stopped(why) => {
@@ -198,7 +198,7 @@ impl World {
     pub(crate) fn try_to_commit(&mut self, record: &str) -> Proposed {
         let leader = self.leader();
         let token = self.propose(leader, record);
-        self.until("an answer", |world| world.proposed.contains_key(&token));
+        self.until("a response", |world| world.proposed.contains_key(&token));
         self.proposed[&token]
     }
 

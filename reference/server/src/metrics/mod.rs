@@ -105,7 +105,7 @@ impl Metrics {
         });
         registry.register(
             "kafka_network_requestmetrics_requests",
-            "Requests that were answered",
+            "Requests that got a response",
             requests.clone(),
         );
         registry.register(

@@ -52,7 +52,7 @@ fn topics_to_create() {
     let ControllerResponse::CreateTopics(Ok(results)) =
         back_of_controller::<wire::CreateTopicsRequest>(&request, &response)
     else {
-        panic!("an answer to something else")
+        panic!("a response to something else")
     };
     assert_eq!(results[..2], [Ok(Uuid(5)), Err(refused)]);
     assert_eq!(results[2].as_ref().map_err(|error| error.code), Err(ErrorCode::UNKNOWN_SERVER_ERROR.0));

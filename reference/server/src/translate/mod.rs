@@ -277,5 +277,5 @@ pub(crate) fn codes<T>(result: Result<T, ControllerError>) -> (i16, Option<Str>)
 
 /// The error for a part that is missing from a response.
 pub(crate) fn unanswered() -> ControllerError {
-    rejection(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller did not answer this part of the request")
+    rejection(ErrorCode::UNKNOWN_SERVER_ERROR, "the controller did not respond to this part of the request")
 }

@@ -116,7 +116,7 @@ async fn write(client: &Client, transactions: &[Vec<Op>]) -> Result<ZkResponse, 
                 }
             },
             Err(MultiWriteError::RequestFailed { source }) => {
-                tracing::debug!("ZooKeeper did not answer a transaction: {source}");
+                tracing::debug!("ZooKeeper did not respond to a transaction: {source}");
                 ZkResponse::Lost
             }
         };

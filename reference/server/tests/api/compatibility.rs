@@ -55,7 +55,7 @@ fn newer_group_protocols_and_sasl_are_advertised_and_refused() {
         {
             assert!(advertised.iter().any(|api| api.api_key == key), "{key}");
             send_raw(&mut connection, key, 1, &[0, 0, 0]).await;
-            let answer = connection.frame().await.expect("an answer");
+            let answer = connection.frame().await.expect("a response");
             assert!(
                 answer.starts_with(start) && String::from_utf8_lossy(&answer).contains(advice),
                 "{answer:?}"

@@ -53,7 +53,7 @@ fn topics_are_found_by_id() {
         let request =
             MetadataRequest { topics: Some(vec![by_id(id), by_id(Uuid(77))]), ..Default::default() };
         let response = connection.ask(&request, 12).await;
-        let find = |id| response.topics.iter().find(|topic| topic.topic_id == id).expect("an answer");
+        let find = |id| response.topics.iter().find(|topic| topic.topic_id == id).expect("a response");
         assert_eq!(find(id).name.as_deref(), Some("there"));
         assert_eq!(find(id).partitions.len(), 2);
         assert_eq!(error(find(Uuid(77)).error_code), ErrorCode::UNKNOWN_TOPIC_ID);

@@ -88,7 +88,7 @@ fn producer_without_acknowledgements_hears_nothing_or_loses_its_connection() {
         let id = create(&mut connection, "t", 1, 1).await;
         connection.send(&produce("t", id, 0, Some(batch(&["x"]))), 12).await;
         let response = connection.ask(&fetch("t", id, 0), newest::<FetchRequest>()).await;
-        assert_eq!(fetched(&response).1, 1, "the answer to the fetch is the next that comes");
+        assert_eq!(fetched(&response).1, 1, "the response to the fetch is the next that comes");
         connection.send(&produce("none", id, 0, Some(batch(&["x"]))), 12).await;
         assert_eq!(connection.frame().await, None);
     });

@@ -67,7 +67,7 @@ fn request_that_multiplies_names_or_stored_data_closes_its_connection() {
         ] {
             let mut connection = Connection::to(server).await;
             connection.write(&framed(&[header(api.key(), version), body.concat()].concat())).await;
-            assert!(connection.frame().await.is_none(), "{api:?} is answered");
+            assert!(connection.frame().await.is_none(), "{api:?} gets a response");
         }
     });
 }
@@ -112,7 +112,7 @@ fn unknown_version_of_api_versions_is_answered_with_those_that_are_known() {
     with_server(&[], async |server| {
         let mut connection = Connection::to(server).await;
         connection.write(&framed(&[header(Api::ApiVersions.key(), 99), vec![0]].concat())).await;
-        let frame = connection.frame().await.expect("an answer");
+        let frame = connection.frame().await.expect("a response");
         let response = decode_response::<ApiVersionsRequest>(0, frame).expect("a response in version 0");
         assert_eq!(response.error_code, ErrorCode::UNSUPPORTED_VERSION.0);
         let of_itself = response.api_keys.iter().find(|api| api.api_key == Api::ApiVersions.key());
@@ -146,7 +146,7 @@ fn requests_at_once_are_answered_in_their_order() {
             connection.write(&framed(&request)).await;
         }
         for number in 0..200_i32 {
-            let frame = connection.frame().await.expect("an answer");
+            let frame = connection.frame().await.expect("a response");
             assert_eq!(frame[..4], number.to_be_bytes());
         }
     });

@@ -247,8 +247,8 @@ impl Connection {
     }
 
     pub(crate) async fn receive<R: Request>(&mut self, version: i16) -> R::Response {
-        let frame = self.frame().await.expect("an answer");
-        decode_response::<R>(version, frame).expect("the answer to the request")
+        let frame = self.frame().await.expect("a response");
+        decode_response::<R>(version, frame).expect("the response to the request")
     }
 
     pub(crate) async fn ask<R: Request>(&mut self, request: &R, version: i16) -> R::Response {

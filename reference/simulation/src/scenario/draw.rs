@@ -64,7 +64,7 @@ impl Profile {
                 "Changing leaders, with idempotent producers that resend unacknowledged batches"
             }
             Profile::Lossy => "Anything may fail, including disks; data loss is allowed",
-            Profile::Calm => "No faults: no node is declared dead, and every request is answered promptly",
+            Profile::Calm => "No faults: no node is declared dead, and every request gets a prompt response",
         }
     }
 }

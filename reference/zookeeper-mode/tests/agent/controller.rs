@@ -79,7 +79,7 @@ fn broker_that_comes_back_joins_with_a_new_epoch_and_hears_everything() {
     world.start(2, Rules::default());
     assert!(world.broker(2).epoch > old);
     assert_eq!(world.broker(2).known.partitions[&("t".to_owned(), 0)].leader, Some(NodeId(3)));
-    world.alter(3, "t", &[3, 1, 2]).expect("answered").expect("granted");
+    world.alter(3, "t", &[3, 1, 2]).expect("a response").expect("granted");
     assert_eq!(world.state("t").1, [3, 1, 2]);
 }
 
@@ -128,7 +128,7 @@ fn lost_answer_makes_the_controller_read_the_tree_and_go_on() {
     // The controller cannot tell whether the write succeeded, but it did.
     assert!(world.alter(2, "t", &[2, 3]).is_none_or(|result| result.is_err()));
     assert_eq!(world.state("t").1, [2, 3]);
-    world.alter(2, "t", &[2, 3, 1]).expect("answered").expect("granted");
+    world.alter(2, "t", &[2, 3, 1]).expect("a response").expect("granted");
     assert_eq!(world.state("t").1, [2, 3, 1]);
 }
 

@@ -16,7 +16,7 @@ const EVICTED: [&str; 4] =
 /// Like [`tried`], for a group member's request.
 fn tried_as_member<T>(node: Member, request: &str, answer: Result<T, Fault>) -> Result<T, End> {
     if let Some(name) = error_name(&answer).filter(|name| EVICTED.contains(name)) {
-        let found = format!("the coordinator {node}, which answers the member's {request} with {name}");
+        let found = format!("the coordinator {node}, which responds to the member's {request} with {name}");
         return violation("clients/group/2", found, "the member to stay in its generation");
     }
     tried(node, request, answer)
@@ -57,7 +57,7 @@ impl Player {
             if name == "UNKNOWN_MEMBER_ID" {
                 self.memory.members.remove(group);
             }
-            let found = format!("the coordinator {node}, which answers JoinGroup with {name}");
+            let found = format!("the coordinator {node}, which responds to JoinGroup with {name}");
             return Err(not_yet(found, "its success"));
         }
         let member = tried(node, "JoinGroup", answer)?;

@@ -71,7 +71,7 @@ fn error_name<T>(answer: &Result<T, Fault>) -> Option<&str> {
 /// Interprets a node's response the way a client would.
 fn tried<T>(node: Member, request: &str, answer: Result<T, Fault>) -> Result<T, End> {
     if let Some(name) = error_name(&answer).filter(|name| !RETRIABLE.contains(name)) {
-        let found = format!("{node}, which answers {request} with {name}");
+        let found = format!("{node}, which responds to {request} with {name}");
         return violation("clients/errors/1", found, "success, or an error that clients retry");
     }
     retried(answer, &format!("{request} failing at {node}: "), "its success")

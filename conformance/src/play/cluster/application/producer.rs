@@ -117,7 +117,8 @@ impl Player {
         let produced = Produced { topic: topic.to_owned(), to, acks, value: value.clone(), outcome, told };
         self.ground.note_once(Act::Produced(produced.clone()));
         if let Some(name) = error_name(&answer).filter(|name| FORGOTTEN.contains(name)) {
-            let found = format!("{node}, which answers {value}, batch {index} of its producer, with {name}");
+            let found =
+                format!("{node}, which responds to {value}, batch {index} of its producer, with {name}");
             return violation("clients/producer/2", found, "a leader that remembers the producer's batches");
         }
         let offset = tried(node, "Produce", answer)?;

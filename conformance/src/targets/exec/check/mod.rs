@@ -131,7 +131,7 @@ impl fmt::Display for Report {
         }
         let wrong = self.wrong().count();
         let sense = self.findings.len() - wrong;
-        write!(f, "{} answers: {sense} make sense, {wrong} do not", self.findings.len())
+        write!(f, "{} responses: {sense} make sense, {wrong} do not", self.findings.len())
     }
 }
 

@@ -281,8 +281,8 @@ impl Inspector {
         self.refused(Act::Append { node: TWO, value: "y".to_owned() }, "n2 does not lead")?;
         self.replicate(ONE, TWO, "x")?;
         let direction = match self.has(C::Push) {
-            true => "a leader's records, and the answers",
-            false => "a follower's fetches, and the answers",
+            true => "a leader's records, and the responses",
+            false => "a follower's fetches, and the responses",
         };
         let kinds: BTreeSet<Kind> = self.known.messages.values().map(|envelope| envelope.kind).collect();
         self.judge(

@@ -369,7 +369,7 @@ fn broadcasts(mut twin: Twin) -> Check {
         twin.core.learners().count() == learners.len(),
         "zab/broadcast/6",
         "it to stay",
-        "{twin} dropping a learner that answers pings and has no outstanding acknowledgements"
+        "{twin} dropping a learner that responds to pings and has no outstanding acknowledgements"
     );
     demand!(
         twin.core.append(twin.now, u32::MAX - 1).is_err() && twin.core.established().is_none(),

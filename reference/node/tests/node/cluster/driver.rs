@@ -197,8 +197,8 @@ impl<D: Disk> Cluster<D> {
     /// Sends a client request, and waits for the response.
     pub(crate) fn ask(&mut self, id: i32, request: ClientRequest) -> ClientResponse {
         let token = self.send(id, request);
-        self.run_until("an answer", Duration::from_secs(60), |cluster| cluster.answers.contains_key(&token));
-        self.answers.remove(&token).expect("the answer")
+        self.run_until("a response", Duration::from_secs(60), |cluster| cluster.answers.contains_key(&token));
+        self.answers.remove(&token).expect("the response")
     }
 
     /// Sends a client request. [`Cluster::answer`] returns the response.

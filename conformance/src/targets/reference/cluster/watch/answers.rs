@@ -75,7 +75,7 @@ fn serves(
             error.is_some() && (barred || error == fenced),
             "isr/fetch/1",
             "an error for a wrong epoch, role or incarnation",
-            "{node}, {} in epoch {epoch}, answering {} with {}",
+            "{node}, {} in epoch {epoch}, responding to {} with {}",
             replica.role.words(),
             fetch.words(),
             error.map_or("no error".to_owned(), |error| error.words())
@@ -89,7 +89,7 @@ fn serves(
         found == expected,
         "isr/truncate/2",
         "the position to be checked against its log",
-        "{node} answering {} with {} instead of {}",
+        "{node} responding to {} with {} instead of {}",
         fetch.words(),
         found.words(),
         expected.words()
@@ -100,7 +100,7 @@ fn serves(
         sent.as_ref().map_or(!readable, |sent| readable && sent.start == fetch.offset && sent.end <= limit),
         "isr/read/1",
         "the next records that the reader may see",
-        "{node} answering {} with {}, where the limit is {limit}",
+        "{node} responding to {} with {}, where the limit is {limit}",
         fetch.words(),
         sent.map_or("no records".to_owned(), |sent| format!("offsets {} to {}", sent.start, sent.end - 1))
     );
@@ -142,7 +142,7 @@ fn lists(
         found == expected,
         "isr/read/3",
         "an offset and epoch that never decrease, from the leader only",
-        "{} answering ListOffsets of epoch {} with {} instead of {}",
+        "{} responding to ListOffsets of epoch {} with {} instead of {}",
         replica.node,
         query.leader_epoch,
         found.words(),
@@ -165,7 +165,7 @@ fn ends_epoch(
         found == expected,
         "isr/fetch/5",
         "the end of that epoch in the leader's log",
-        "{} answering OffsetForLeaderEpoch({epoch}) with {} instead of {}",
+        "{} responding to OffsetForLeaderEpoch({epoch}) with {} instead of {}",
         replica.node,
         found.words(),
         expected.words()
@@ -185,7 +185,7 @@ fn acknowledges(
             found == Err(*refusal) && own.log.end() == *offset,
             "isr/produce/3",
             "an error, and nothing appended",
-            "{node} answering a producer with {} instead of {}",
+            "{node} responding to a producer with {} instead of {}",
             found.words(),
             refusal.words()
         );
@@ -209,7 +209,7 @@ fn acknowledges(
         justified,
         "isr/produce/1",
         "an acknowledgement exactly when acks is satisfied",
-        "{node} answering the record at {offset}, {}, with {} at high watermark {}",
+        "{node} responding to the record at {offset}, {}, with {} at high watermark {}",
         acks.words(),
         found.words(),
         own.high_watermark
@@ -399,7 +399,7 @@ impl Watch {
                         justified,
                         "isr/truncate/5",
                         "success only for committed records, once all live replicas have deleted them",
-                        "{node} answering DeleteRecords({before}) with {}",
+                        "{node} responding to DeleteRecords({before}) with {}",
                         found.words()
                     );
                 }

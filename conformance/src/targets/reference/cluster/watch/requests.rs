@@ -109,7 +109,7 @@ impl Watch {
                         justified,
                         "isr/isr/2",
                         "an error that applies, or else the committed result",
-                        "the controller answering AlterPartition with {}, where {} applies",
+                        "the controller responding to AlterPartition with {}, where {} applies",
                         found.map_or_else(Words::words, |epoch| format!("partition epoch {epoch}")),
                         errors.first().map_or("no error".to_owned(), Words::words)
                     );

@@ -211,7 +211,11 @@ impl Run<'_> {
                 _ => false,
             };
             let is_right = found.len() == verdicts.len() && found.iter().zip(&verdicts).all(fits);
-            rule!(is_right, clause, "input {token} answered with {response:?} instead of {verdicts:?}");
+            rule!(
+                is_right,
+                clause,
+                "input {token} getting the response {response:?} instead of {verdicts:?}"
+            );
         }
         let is_owed = self.owed.iter().any(|owed| owed.after <= self.committed);
         rule!(!is_owed, "controller/log/3", "no response after the commit");

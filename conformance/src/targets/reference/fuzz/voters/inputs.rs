@@ -157,7 +157,7 @@ impl Run<'_> {
         rule!(
             self.effects.iter().any(is_grant) == grants,
             clause,
-            "the wrong answer to {vote:?}, with the voters {:?}",
+            "the wrong response to {vote:?}, with the voters {:?}",
             self.voters()
         );
         Ok(())

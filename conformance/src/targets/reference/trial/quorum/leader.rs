@@ -170,7 +170,7 @@ pub(super) fn resigns(mut twin: Twin, _: ReplicaKey) -> Check {
         matches!(twin.sent(), Some((_, Request::EndQuorumEpoch(_)))),
         "kraft/epoch/5",
         "its followers to be told",
-        "{twin} not retrying an unanswered EndQuorumEpoch"
+        "{twin} not retrying an EndQuorumEpoch that got no response"
     );
     let appended = twin.core.append(twin.now, twin.core.epoch(), 1);
     demand!(appended.is_err(), "kraft/epoch/5", "a refusal", "{twin} appending after it resigned");
