@@ -63,7 +63,7 @@ pub(super) fn properties(model: &[Held<Isr>], bounds: &Bounds) -> Vec<SpecProper
         holds::<_, HIGH_WATERMARK_BACK>,
     ));
     properties.push(SpecProperty::always(
-        "acknowledged-is-committed",
+        "promised-is-committed",
         "isr/produce/1",
         "a record with acks=all is acknowledged only once it is committed on enough replicas",
         holds::<_, PROMISED_TOO_SOON>,

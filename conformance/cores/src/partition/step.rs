@@ -251,13 +251,12 @@ impl PartitionCores {
         !state.in_flight().any(|message| own(self.messages.value(message))) && {
             let fetch = self.happen(name, Event::Fetch).sent[0];
             let to = self.messages.value(fetch).to;
-            let request = self.replica(state, to);
-            request.host.core.is_some() && {
-                let request = state.replicas[usize::from(to)];
-                let served = self.arrive(request, fetch);
+            self.replica(state, to).host.core.is_some() && {
+                let leader = state.replicas[usize::from(to)];
+                let served = self.arrive(leader, fetch);
                 let is_news =
                     |response: &u64| self.answers(state, *response) && self.is_news(state, *response);
-                served.replica != request || served.sent.iter().any(is_news)
+                served.replica != leader || served.sent.iter().any(is_news)
             }
         }
     }

@@ -220,7 +220,8 @@ impl Voter {
         let mut outputs = Vec::new();
         while let Some(effect) = self.host.poll(NOW, arrived) {
             match effect {
-                Effect::AppendLeaderChange { leader, .. } => {
+                Effect::AppendLeaderChange { extent, leader, .. } => {
+                    assert_eq!(extent.end, extent.base + 1, "an epoch begins with one record");
                     assert_eq!(leader, id_of(self.index), "a LeaderChange record names its writer");
                 }
                 Effect::Send { to, request: request @ Request::Fetch(_) }
@@ -241,6 +242,9 @@ impl Voter {
                 }
                 Effect::Committed { high_watermark } => {
                     assert!(high_watermark <= self.host.end(), "only records in the log are committed");
+                }
+                Effect::WriteSnapshot { .. } | Effect::RestartFromSnapshot(_) => {
+                    unreachable!("no voter has a snapshot")
                 }
                 _ => {}
             }

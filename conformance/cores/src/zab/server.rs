@@ -123,6 +123,8 @@ impl Ensemble {
         // Round numbers would distinguish otherwise identical states.
         config.round_max = 1;
         server.host.open(config, self.rules, NOW).expect("a host opens what it saved");
+        let last = server.host.log.records.last().copied().unwrap_or_default();
+        assert_eq!(server.core().history().last(), last, "a log has no gaps");
         server.proposed = 0;
     }
 
@@ -237,7 +239,8 @@ impl Server {
                         self.proposed = small(epoch);
                     }
                     let is_snapshot = matches!(packet, Packet::Snapshot { .. });
-                    let state = if is_snapshot { pack(&self.host.read(&packet)) } else { History::default() };
+                    let state =
+                        if is_snapshot { self.log().prefix(self.delivered()) } else { History::default() };
                     Output::Send(Message { link: small(link.0), packet, state })
                 }
                 Effect::Close { link, reason } => Output::Close { link: small(link.0), reason },

@@ -347,6 +347,10 @@ impl Cluster for World {
         &mut self.brokers[index].host
     }
 
+    fn after_step(&mut self, index: usize) {
+        assert!(self.core(index).is_some(), "only a running broker takes a step");
+    }
+
     /// Nothing is ever flushed, because no acknowledgement may depend on it.
     fn has_slow_disk(&self, _: usize) -> bool {
         true

@@ -307,6 +307,7 @@ impl Cluster for World {
     }
 
     fn after_step(&mut self, at: usize) {
+        self.host_mut(at).widen_flush();
         let in_force = self.quorum(at).recorded_voters().map(|(_, voters)| voters);
         let logged = self.nodes[at].host.voters_below(Offset::MAX);
         assert!(

@@ -208,6 +208,10 @@ impl Cluster for World {
         self.members[&id].slow_disk
     }
 
+    fn after_step(&mut self, id: NodeId) {
+        self.host_mut(id).widen_flush();
+    }
+
     fn can_happen(&self, _index: usize) -> bool {
         !self.holds_messages
     }

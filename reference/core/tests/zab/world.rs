@@ -346,7 +346,7 @@ impl Cluster for World {
             }
             Effect::Connect { to } => self.lab.send(Envelope { from: id, to, body: Body::Call }),
             Effect::Send { link, packet } => {
-                let txns = member.host.read(&packet);
+                let txns = member.host.read(&packet, member.delivered);
                 if let Packet::LeaderInfo { epoch } = packet {
                     self.note_proposed_epoch(id, epoch);
                 }

@@ -115,9 +115,10 @@ impl<R: QuorumRecord> QuorumHost<R> {
     /// Appends a client's record, which `record` makes for the leader's epoch. Returns its offset, or `None` if this node does not lead.
     pub fn append(&mut self, now: Instant, record: impl FnOnce(Epoch) -> R) -> Option<Offset> {
         let core = self.core.as_mut()?;
-        let extent = core.append(now, core.epoch(), 1).ok()?;
-        assert_eq!((extent.base, extent.end), (self.end(), self.end() + 1), "one record, at the log's end");
-        self.log.records.push(record(extent.epoch));
+        let epoch = core.epoch();
+        let extent = core.append(now, epoch, 1).ok()?;
+        assert_eq!(extent, Extent { epoch, base: self.end(), end: self.end() + 1 });
+        self.log.records.push(record(epoch));
         Some(extent.base)
     }
 
@@ -144,6 +145,11 @@ impl<R: QuorumRecord> QuorumHost<R> {
             self.start = core.forget_before(start);
             self.log.flushed = index(core.log().flushed());
         }
+    }
+
+    /// Makes a pending flush cover the whole log, as a real one does with what was written before it began.
+    pub fn widen_flush(&mut self) {
+        self.flushing = self.flushing.and(Some(self.end()));
     }
 
     /// Reads the records that a response carries, and shortens it to `batch` records of the log or `part` records of a snapshot.
@@ -229,7 +235,7 @@ impl<R: QuorumRecord> Host for QuorumHost<R> {
             Effect::RestartFromSnapshot(snapshot) => {
                 let (known, records) = self.snapshot.clone().expect("a complete snapshot");
                 assert_eq!(known, snapshot, "a node restarts from its latest snapshot");
-                (self.start, self.log) = (snapshot.end, Log::flushed(records));
+                (self.start, self.log, self.flushing) = (snapshot.end, Log::flushed(records), None);
                 self.fetched.clear();
                 let voters = self.voters_below(snapshot.end).map(<[Voter]>::to_vec);
                 self.running().voters_restored(now, voters).expect("a voter set");

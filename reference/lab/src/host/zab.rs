@@ -86,11 +86,11 @@ impl<R: ZabRecord> ZabHost<R> {
         Some(&self.log.records[first..])
     }
 
-    /// Reads the transactions that a packet carries.
-    pub fn read(&self, packet: &Packet) -> Vec<R> {
+    /// Reads the transactions that a packet carries. A snapshot holds the first `applied` of them, whatever the packet says.
+    pub fn read(&self, packet: &Packet, applied: usize) -> Vec<R> {
         match *packet {
             Packet::Proposals(run) | Packet::Informs(run) => within(&self.log.records, run),
-            Packet::Snapshot { through } => self.log.records[..self.count_through(through)].to_vec(),
+            Packet::Snapshot { .. } => self.log.records[..applied].to_vec(),
             _ => Vec::new(),
         }
     }
