@@ -149,7 +149,8 @@ impl Ground {
             Step::Start { .. } => self.lifecycle()?.start(node)?,
             Step::Wipe { .. } => self.lifecycle()?.wipe(node)?,
             Step::Pause { .. } => self.pauses()?.pause(node)?,
-            _ => self.pauses()?.resume(node)?,
+            Step::Resume { .. } => self.pauses()?.resume(node)?,
+            _ => unreachable!("only steps of a process come here"),
         }
         self.down.remove(&node);
         self.paused.remove(&node);

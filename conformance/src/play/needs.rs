@@ -45,7 +45,23 @@ pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
                 &[C::FollowerReads]
             }
             Step::Expect(Expectation::Topic(OfTopic { sight: Sight::Elr(_), .. })) => &[C::EligibleLeaders],
-            _ => &[],
+            // `of_machines` covers these.
+            Step::Kill { .. }
+            | Step::Crash { .. }
+            | Step::Stop { .. }
+            | Step::Start { .. }
+            | Step::Wipe { .. }
+            | Step::Pause { .. }
+            | Step::Resume { .. } => &[],
+            Step::Append { .. }
+            | Step::Create(_)
+            | Step::Produce(_)
+            | Step::Elect { .. }
+            | Step::Delete { .. }
+            | Step::Configure { .. }
+            | Step::Rumour(_)
+            | Step::Client(_)
+            | Step::Expect(_) => &[],
         });
     }
     needs

@@ -302,7 +302,7 @@ pub trait System {
 }
 
 /// Writes the accessors of a [`System`] that implements the traits itself. An accessor with `where` returns
-/// `None` unless that predicate holds for the system. Exported only for the crate `wire`.
+/// `None` unless that predicate holds for the system. Exported only for `conformance/servers`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! accessors {

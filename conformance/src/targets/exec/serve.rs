@@ -169,17 +169,16 @@ impl Server<'_> {
         let (word, _) = act.promise();
         let missing = || missing(word);
         let (members, down) = (&self.members, &mut self.down);
-        let require = |node: Member, state: &str| {
-            let found = if down.contains(&node) { "down" } else { "up" };
-            if !members.contains(&node) {
-                return Err(Fault::Refused(format!("there is no {node}")));
-            }
-            if found == state { Ok(()) } else { Err(Fault::Refused(format!("{node} is {found}"))) }
+        let require = |node: Member, is_up: bool| match (members.contains(&node), !down.contains(&node)) {
+            (false, _) => Err(Fault::Refused(format!("there is no {node}"))),
+            (true, found) if found == is_up => Ok(()),
+            (true, found) => Err(Fault::Refused(format!("{node} is {}", if found { "up" } else { "down" }))),
         };
+        let (require_up, require_down) = (|node| require(node, true), |node| require(node, false));
         let system = self.system.as_mut().ok_or_else(|| Fault::Refused("no system was built".to_owned()))?;
         match act {
             Act::Kill { node } | Act::Crash { node } | Act::Stop { node } => {
-                require(node, "up")?;
+                require_up(node)?;
                 let nodes = system.lifecycle().ok_or_else(missing)?;
                 match act {
                     Act::Kill { .. } => nodes.kill(node)?,
@@ -189,7 +188,7 @@ impl Server<'_> {
                 down.insert(node);
             }
             Act::Start { node } => {
-                require(node, "down")?;
+                require_down(node)?;
                 system.lifecycle().ok_or_else(missing)?.start(node)?;
                 down.remove(&node);
             }
@@ -198,11 +197,11 @@ impl Server<'_> {
                 down.remove(&node);
             }
             Act::Expire { node } => {
-                require(node, "up")?;
+                require_up(node)?;
                 system.timers().ok_or_else(missing)?.expire(node)?;
             }
             Act::Beat { node } => {
-                require(node, "up")?;
+                require_up(node)?;
                 system.timers().ok_or_else(missing)?.beat(node)?;
             }
             Act::Pending => return json(system.messages().ok_or_else(missing)?.pending()),
@@ -213,16 +212,16 @@ impl Server<'_> {
                 let to = found.ok_or_else(|| Fault::Refused(format!("there is no message {message}")))?.to;
                 match act {
                     Act::Lose { .. } => messages.lose(message)?,
-                    Act::Deliver { .. } => require(to, "up").and_then(|()| messages.deliver(message))?,
-                    _ => require(to, "up").and_then(|()| messages.duplicate(message))?,
+                    Act::Deliver { .. } => require_up(to).and_then(|()| messages.deliver(message))?,
+                    _ => require_up(to).and_then(|()| messages.duplicate(message))?,
                 }
             }
             Act::Append { node, value } => {
-                require(node, "up")?;
+                require_up(node)?;
                 system.quorum().ok_or_else(missing)?.append(node, &value)?;
             }
             Act::Resign { node } => {
-                require(node, "up")?;
+                require_up(node)?;
                 system.quorum().ok_or_else(missing)?.resign(node)?;
             }
             Act::View { node } if down.contains(&node) => {}

@@ -37,7 +37,7 @@ pub(crate) enum Word {
 }
 
 impl Word {
-    /// All words, each with its spelling, in the order of their declaration.
+    /// All words, each with its spelling.
     pub(crate) const ALL: [(Self, &str); 12] = [
         (Self::Ruok, "ruok"),
         (Self::Srvr, "srvr"),
@@ -55,7 +55,7 @@ impl Word {
 
     /// The word's spelling.
     pub(crate) fn name(self) -> &'static str {
-        Self::ALL[self as usize].1
+        Self::ALL.iter().find(|(word, _)| *word == self).expect("every word is in the table").1
     }
 
     /// The word that these bytes spell, if any. Read as a frame length, a word would exceed any limit.

@@ -77,7 +77,9 @@ impl Script for Session {
             "elapse" => self.world.elapse(Duration::from_millis(args.key("ms")?)),
             "hold" => self.world.holds = true,
             "release" | "go" => {
-                self.world.holds &= name == "release";
+                if name == "go" {
+                    self.world.holds = false;
+                }
                 let refusal = args.next_pos().map(error).transpose()?;
                 while !self.world.asked.is_empty() {
                     self.release(refusal);

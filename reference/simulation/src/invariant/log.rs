@@ -17,7 +17,7 @@ pub(crate) fn elected(ledger: &mut Ledger, node: usize, log: LogIndex, epoch: Ep
 
 /// LC: the quorum leader holds everything that was committed in earlier epochs. Called once the ledger has the log that a node leads with.
 pub(crate) fn leads(ledger: &Ledger, node: usize, log: LogIndex) -> Check {
-    let (METADATA, Some(Replica { shadow, epoch, .. })) = (log, ledger.replica(node, log)) else {
+    let Some(Replica { shadow, epoch, .. }) = ledger.replica(node, log).filter(|_| log == METADATA) else {
         return Ok(());
     };
     let book = &ledger.logs[log];
@@ -123,9 +123,10 @@ fn commit_certificate(ledger: &Ledger, node: usize, leader: &Replica) -> Check {
 /// SMS: all replicas agree below their high watermarks. Extends the committed log with the node's new records, and returns whether it had any.
 fn state_machine_safety(ledger: &mut Ledger, node: usize, log: LogIndex) -> Result<bool, Violation> {
     let book = &mut ledger.logs[log];
-    let (None, Some(Some(replica))) = (book.tainted, ledger.nodes[node].replicas.get(log)) else {
+    if book.tainted.is_some() {
         return Ok(false);
-    };
+    }
+    let Some(Some(replica)) = ledger.nodes[node].replicas.get(log) else { return Ok(false) };
     let (high_watermark, known) = (replica.high_watermark, book.committed.end());
     let common = high_watermark.min(known);
     if !replica.shadow.agrees(&book.committed, common) {

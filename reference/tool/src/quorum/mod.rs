@@ -99,11 +99,13 @@ async fn ask(args: &QuorumArgs, err: &mut dyn Write) -> Result<(String, QuorumDe
     let request = DescribeClusterRequest { endpoint_type: 2, ..Default::default() };
     let mut last = None;
     for place in &cluster.config().bootstrap {
-        last = Some(match async { cluster.place(place, Lane::Ask).await?.ask(&request).await }.await {
+        let described = async { cluster.place(place, Lane::Ask).await?.ask(&request).await }.await;
+        let error = match described {
             Ok(found) if found.error_code == 0 => return Ok((found.cluster_id.to_string(), answer)),
             Ok(found) => refusal(found.error_code, None, &format!("DescribeCluster of {place}")),
             Err(error) => error.into(),
-        });
+        };
+        last = Some(error);
     }
     last.map_or(Ok((String::new(), answer)), Err)
 }

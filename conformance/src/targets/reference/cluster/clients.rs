@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_core::NO_EPOCH;
 use highwater_core::batch::BatchBuilder;
+use highwater_core::batch::batches;
 use highwater_core::partition::{self, PartitionError, PartitionFetch};
 use highwater_node::message::{
     ClientRequest, ClientResponse, Fetch, FetchPartition, FetchReader, FetchedPartition, Produce,
@@ -105,6 +106,9 @@ impl Cluster {
         let (mut offset, mut all) = (replica.map_or(0, |replica| replica.log.start()), Vec::new());
         loop {
             let fetched = fetch(self, PartitionFetch { leader_epoch: epoch, offset, last_epoch: NO_EPOCH })?;
+            if batches(&fetched.records).flatten().any(|batch| batch.header().is_control()) {
+                return Err(Fault::Violated(format!("{node} serves a control batch that nobody wrote")));
+            }
             all.extend(records(&fetched.records)?.into_iter().filter(|record| record.offset >= offset));
             match highwater_log::records::end(&fetched.records) {
                 Some(end) if end > offset => offset = end,

@@ -77,7 +77,9 @@ impl Probes for Cluster {
                     ClientResponse::Metadata(view) => {
                         let found = view.topics.into_iter().find(|(_, id, _)| *id == topic);
                         let first = found.and_then(|(_, _, partitions)| partitions.first().copied());
-                        let (leader, epoch) = only(node, Vec::from_iter(first))?;
+                        let (leader, epoch) = first.ok_or_else(|| {
+                            Fault::Broken(format!("{node} lists no partition of the topic"))
+                        })?;
                         Ok(ProbeResponse::Leader {
                             node: leader.map(member_of).transpose()?,
                             epoch: epoch.into(),

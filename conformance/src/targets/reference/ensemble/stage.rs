@@ -177,6 +177,7 @@ impl Stage {
             Event::Input { node, life, .. } | Event::Flushed { node, life, .. }
                 if !self.lab.lives(node, life) => {}
             Event::Input { node, .. } | Event::Flushed { node, .. } if self.lab.is_paused(node) => {
+                // The lab keeps the event until the node resumes.
                 self.lab.admit(node, event);
             }
             Event::Input { node, input, .. } => {

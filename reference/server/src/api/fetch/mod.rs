@@ -144,6 +144,8 @@ impl Open {
             Err(stopped) => return stopped.into(),
         };
         for (index, range) in &ranges {
+            // The response must keep every placeholder, in this order, and one with an error has no records.
+            assert!(fetched[*index].answer.error.is_none(), "only a successful read has a file range");
             fetched[*index].records = placeholder(range);
         }
         let (header, response) = match self.respond(fetched).await {
