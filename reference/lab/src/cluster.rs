@@ -64,7 +64,7 @@ pub trait Cluster: Sized {
 
     /// Calls a host, and leaves the effects for [`Cluster::carry_out`].
     fn call<T>(&mut self, id: Self::Id, action: impl FnOnce(&mut Self::Host, Instant) -> T) -> T {
-        let (now, is_recording) = (self.lab_mut().now, self.lab_mut().story.is_recording());
+        let (now, is_recording) = (self.lab_mut().time_of(id), self.lab_mut().story.is_recording());
         let role = |cluster: &Self| cluster.core(id).filter(|_| is_recording).and_then(Self::role);
         let before = role(self);
         let result = action(self.host_mut(id), now);
@@ -76,7 +76,7 @@ pub trait Cluster: Sized {
 
     /// Carries out a core's effects in order.
     fn carry_out(&mut self, id: Self::Id, arrived: &[Record<Self>]) {
-        let now = self.lab_mut().now;
+        let now = self.lab_mut().time_of(id);
         while let Some(effect) = self.host_mut(id).poll(now, arrived) {
             self.on_effect(id, effect, arrived);
         }
