@@ -7,7 +7,7 @@ mod partition;
 mod quorum;
 mod zab;
 
-use highwater_core::Instant;
+use highwater_core::{Epoch, Extent, Instant, Offset};
 
 pub use partition::{PartitionHost, PartitionRecord};
 pub use quorum::{QuorumHost, QuorumRecord};
@@ -41,7 +41,27 @@ pub trait Host {
     fn flush(&mut self, now: Instant) -> bool;
 }
 
+/// Shortens `extents` to `batch` records, and reads those from a log that begins at `start`.
+fn read_extents<R: Clone>(
+    log: &[R],
+    start: Offset,
+    epoch: fn(&R) -> Epoch,
+    extents: &mut Vec<Extent>,
+    batch: usize,
+) -> Vec<R> {
+    let mut records = Vec::new();
+    extents.retain_mut(|extent| {
+        let wanted = &log[index(extent.base - start)..index(extent.end - start)];
+        let found = &wanted[..wanted.len().min(batch - records.len())];
+        assert!(found.iter().all(|record| epoch(record) == extent.epoch), "the core knows the log");
+        extent.end = extent.base + found.len() as Offset;
+        records.extend_from_slice(found);
+        !found.is_empty()
+    });
+    records
+}
+
 /// Converts an offset, or a difference of offsets, to an index.
-fn index(offset: highwater_core::Offset) -> usize {
+fn index(offset: Offset) -> usize {
     usize::try_from(offset).expect("an offset in the log")
 }

@@ -3,7 +3,7 @@
 use highwater_core::partition::{Config, Effect, Partition, PartitionFetched, Rules};
 use highwater_core::{Epoch, Instant, NO_EPOCH, Offset};
 
-use super::{Host, index};
+use super::{Host, index, read_extents};
 use crate::log_view;
 
 /// A record of a partition's log.
@@ -65,16 +65,7 @@ impl<R: PartitionRecord> PartitionHost<R> {
 
     /// Reads the records that a response carries, and shortens it to `batch` of them.
     pub fn read(&self, response: &mut PartitionFetched, batch: usize) -> Vec<R> {
-        let mut records = Vec::new();
-        response.records.retain_mut(|extent| {
-            let wanted = self.slice(extent.base, extent.end);
-            let found = &wanted[..wanted.len().min(batch - records.len())];
-            assert!(found.iter().all(|record| record.epoch() == extent.epoch), "the core knows the log");
-            extent.end = extent.base + found.len() as Offset;
-            records.extend_from_slice(found);
-            !found.is_empty()
-        });
-        records
+        read_extents(&self.records, self.start, R::epoch, &mut response.records, batch)
     }
 
     fn truncate(&mut self, end: Offset) {

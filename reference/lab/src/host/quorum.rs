@@ -6,7 +6,7 @@ use highwater_core::quorum::{
 };
 use highwater_core::{Dice, Epoch, Extent, Instant, LogView, NO_EPOCH, NodeId, Offset};
 
-use super::{Host, index};
+use super::{Host, index, read_extents};
 use crate::{Log, log_view};
 
 /// A record of a quorum's log.
@@ -154,24 +154,19 @@ impl<R: QuorumRecord> QuorumHost<R> {
 
     /// Reads the records that a response carries, and shortens it to `batch` records of the log or `part` records of a snapshot.
     pub fn read(&self, response: &mut Response, batch: usize, part: usize) -> Vec<R> {
-        let mut records = Vec::new();
         match response {
-            Response::Fetch(fetched) => fetched.records.retain_mut(|extent| {
-                let wanted = &self.log.records[index(extent.base)..index(extent.end)];
-                let found = &wanted[..wanted.len().min(batch - records.len())];
-                assert!(found.iter().all(|record| record.epoch() == extent.epoch), "the core knows the log");
-                extent.end = extent.base + found.len() as Offset;
-                records.extend_from_slice(found);
-                !found.is_empty()
-            }),
+            Response::Fetch(fetched) => {
+                read_extents(&self.log.records, 0, R::epoch, &mut fetched.records, batch)
+            }
             Response::FetchSnapshot(fetched) if fetched.error.is_none() => {
                 let (_, whole) = self.snapshot.as_ref().expect("the snapshot that is served");
-                records.extend(whole.iter().skip(fetched.position as usize).take(part).cloned());
+                let records: Vec<R> =
+                    whole.iter().skip(fetched.position as usize).take(part).cloned().collect();
                 (fetched.size, fetched.length) = (whole.len() as u64, records.len() as u64);
+                records
             }
-            _ => {}
+            _ => Vec::new(),
         }
-        records
     }
 
     fn save_snapshot(&mut self, now: Instant, snapshot: SnapshotId, records: Vec<R>) {
