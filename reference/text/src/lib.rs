@@ -6,8 +6,11 @@
 //! - CRLF and CR become LF, so line numbers match the editor's.
 //!
 //! Like those of [`std::fs`], the errors do not name the file: the caller does.
+//!
+//! [`printable`] is for the other direction: text from outside that goes to a terminal.
 
 mod encoding;
+mod printable;
 #[cfg(test)]
 mod tests;
 
@@ -16,6 +19,7 @@ use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
 pub use encoding::{declares_unicode, decode};
+pub use printable::{printable, printable_lines};
 
 /// Reads and [decodes](decode) a file of at most `limit_bytes`.
 ///
