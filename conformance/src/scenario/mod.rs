@@ -63,6 +63,7 @@
 mod application;
 mod cluster;
 mod ensemble;
+mod json;
 mod live;
 mod member;
 mod post;
@@ -118,15 +119,7 @@ serde_as_text!(Client, Member, Term, Who);
 /// # Errors
 /// The first invalid line.
 pub fn read(text: &str) -> Result<Scenario, ParseError> {
-    if !text.trim_start().starts_with('{') {
-        return parse(text);
-    }
-    let scenario: Scenario = serde_json::from_str(text).map_err(|error| ParseError {
-        line: error.line(),
-        because: format!("column {}: {error}; see specs/scenario.schema.json for the format", error.column()),
-    })?;
-    text::check(&scenario).map_err(|wrong| wrong.or_at_line(1))?;
-    Ok(scenario)
+    if text.trim_start().starts_with('{') { json::read(text) } else { parse(text) }
 }
 
 /// The key of [`Scenario::config`] that lists the extensions in `needs:`, which [`Scenario::needs`] cannot hold.

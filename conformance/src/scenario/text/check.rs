@@ -74,7 +74,24 @@ pub(in super::super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
         About::Quorum => quorum(scenario),
         About::Cluster => cluster(scenario).and_then(|()| super::application::check(scenario)),
         About::Ensemble => ensemble(scenario),
+    }?;
+    size(scenario)?;
+    super::misread::check(scenario)
+}
+
+/// Rejects a scenario that would take hours. The invariants are checked on whole logs after every step.
+fn size(scenario: &Scenario) -> Result<(), Wrong> {
+    const WORK_MAX: usize = 100_000_000;
+    let steps = scenario.steps.len();
+    let records: usize = scenario.steps.iter().map(|line| super::misread::written(&line.step).len()).sum();
+    if steps.saturating_mul(records) <= WORK_MAX {
+        return Ok(());
     }
+    Err(format!(
+        "found {steps} steps that write {records} values, expected steps times values to be at most {WORK_MAX}, \
+         since all values are checked after each step; split the scenario"
+    )
+    .into())
 }
 
 /// Checks that all these nodes belong to the scenario.

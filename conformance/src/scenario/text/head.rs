@@ -33,16 +33,34 @@ const JUDGES: [(&str, Judge); 2] = [("steps", Judge::Steps), ("invariants", Judg
 const DEMANDS: [(&str, Demand); 3] =
     [("must", Demand::Must), ("should", Demand::Should), ("varies", Demand::Varies)];
 
+/// The keys whose lines add up.
+const LISTS: [&str; 6] = ["clauses", "kills", "needs", "loses", "topic", "config"];
+
+/// Refuses a line that would replace an `earlier` value of its key, if that bears on the verdict.
+pub(super) fn once(key: &str, value: &str, earlier: Option<&str>) -> Result<(), String> {
+    match earlier
+        .filter(|earlier| *earlier != value && !LISTS.contains(&key) && !["title", "source"].contains(&key))
+    {
+        Some(earlier) => Err(format!("found {key}: {value} after {key}: {earlier}; keep one of them")),
+        None => Ok(()),
+    }
+}
+
 /// Parses one header line into `scenario`.
 pub(super) fn take(scenario: &mut Scenario, key: &str, value: &str) -> Result<(), String> {
-    let words = || value.split_whitespace().map(str::to_owned).collect::<Vec<String>>();
+    let words = || {
+        value
+            .split_whitespace()
+            .flat_map(|word| word.split(','))
+            .filter(|word| !word.is_empty())
+            .map(str::to_owned)
+    };
     match key {
         "title" => scenario.title = value.to_owned(),
-        "clauses" => scenario.clauses = words(),
+        "clauses" => scenario.clauses.extend(words()),
         "source" => scenario.source = Some(value.to_owned()),
-        "kills" => scenario.kills = words(),
+        "kills" => scenario.kills.extend(words()),
         "needs" => {
-            scenario.needs.clear();
             for word in words() {
                 match Extension::named(&word) {
                     Some(extension) => scenario.require(extension),
@@ -66,13 +84,17 @@ pub(super) fn take(scenario: &mut Scenario, key: &str, value: &str) -> Result<()
             }
         }
         "config" => {
-            for word in words() {
-                let (key, value) = cluster::setting(&word)?;
-                scenario.config.insert(key, value);
+            for word in value.split_whitespace() {
+                let (key, value) = cluster::setting(word)?;
+                if let Some(earlier) =
+                    scenario.config.insert(key.clone(), value.clone()).filter(|earlier| *earlier != value)
+                {
+                    return Err(format!("found {word} after {key}={earlier}; keep one of them"));
+                }
             }
         }
         "within" => scenario.within_seconds = Some(cluster::seconds(value)?),
-        "loses" => scenario.loses = words(),
+        "loses" => scenario.loses.extend(words()),
         "pre-vote" => scenario.pre_vote = Some(choice(key, value, &cluster::SWITCH)?),
         "judge" => scenario.judge = choice(key, value, &JUDGES)?,
         "demand" => scenario.demand = choice(key, value, &DEMANDS)?,

@@ -6,6 +6,9 @@ mod cluster;
 mod ensemble;
 mod head;
 mod live;
+mod misread;
+#[cfg(test)]
+mod misread_tests;
 mod probe;
 mod steps;
 #[cfg(test)]
@@ -14,6 +17,7 @@ mod voters;
 mod words;
 mod write;
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 pub(super) use check::check;
@@ -47,6 +51,9 @@ impl std::error::Error for ParseError {}
 pub fn parse(text: &str) -> Result<Scenario, ParseError> {
     let mut scenario = Scenario::default();
     let mut in_head = true;
+    let mut head_keys = BTreeMap::new();
+    // Some editors end lines with these. Otherwise a comment would hide the steps after it.
+    let text = text.replace("\r\n", "\n").replace(['\r', '\u{85}', '\u{2028}', '\u{2029}'], "\n");
     for (number, full) in (1..).zip(text.lines()) {
         let line = full.split('#').next().unwrap_or_default().trim();
         if line.is_empty() {
@@ -56,16 +63,18 @@ pub fn parse(text: &str) -> Result<Scenario, ParseError> {
         let head = line.split_once(':').filter(|(key, _)| !key.contains(char::is_whitespace));
         match head {
             Some((key, value)) if in_head => {
+                head::once(key, value.trim(), head_keys.insert(key, value.trim())).map_err(at)?;
                 head::take(&mut scenario, key, value.trim()).map_err(at)?;
                 continue;
             }
             _ => in_head = false,
         }
+        let mut steps = Vec::new();
         for part in line.split(';') {
-            let mut words = Words::new(part);
-            let steps = steps::read(&mut words, scenario.about()).map_err(at)?;
-            scenario.steps.extend(steps.into_iter().map(|step| Line { line: number, step }));
+            steps.extend(steps::read(&mut Words::new(part), scenario.about()).map_err(at)?);
         }
+        misread::no_comment_in_word(full, &steps).map_err(at)?;
+        scenario.steps.extend(steps.into_iter().map(|step| Line { line: number, step }));
     }
     let last = text.lines().count().max(1);
     check(&scenario).map_err(|wrong| wrong.or_at_line(last))?;

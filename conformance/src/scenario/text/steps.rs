@@ -2,7 +2,7 @@
 
 use super::super::{About, Expectation, Forged, Kind, Post, Role, Step, Who};
 use super::words::Words;
-use super::{application, cluster, ensemble, probe, voters};
+use super::{application, cluster, ensemble, misread, probe, voters};
 
 /// Most step verbs, each with its syntax. The array's length is part of its type, so the rest are only in
 /// [`verbs`].
@@ -103,6 +103,7 @@ pub(super) fn read(words: &mut Words<'_>, about: About) -> Result<Vec<Step>, Str
     };
     let usage = |because: String| format!("{because}; write: {usage}");
     let steps = steps_of(verb, words, about).map_err(usage)?;
+    steps.iter().try_for_each(misread::no_keyword_written).map_err(usage)?;
     match words.maybe() {
         None => Ok(steps),
         Some(more) => Err(usage(format!("found {more:?}, expected the end of the step"))),
