@@ -30,10 +30,11 @@ fn fetches(state: &Seen, stranger: Member) -> Vec<Check> {
         (fetch(state.epoch + 1, 0, 0), "kraft/fetch/2", refused("UNKNOWN_LEADER_EPOCH")),
         (fetch(state.epoch - 1, 0, 0), "kraft/fetch/2", refused("FENCED_LEADER_EPOCH")),
     ];
-    let first = state.log.first().map_or(u64::MAX, |entry| entry.epoch);
+    let first = state.log.get(0).map_or(u64::MAX, |entry| entry.epoch);
     for asked in (first..=state.epoch).rev().take(4) {
-        let Some(last) = state.log.iter().rposition(|entry| entry.epoch <= asked) else { continue };
-        let (epoch, end) = (state.log[last].epoch, state.log_start + last as u64 + 1);
+        let entries = (state.log_start..).zip(state.log.iter());
+        let Some((offset, last)) = entries.filter(|(_, entry)| entry.epoch <= asked).last() else { continue };
+        let (epoch, end) = (last.epoch, offset + 1);
         let diverging = ProbeResponse::Diverging { epoch: epoch as i64, end: end as i64 };
         let at_end =
             if epoch == asked { ProbeResponse::Records { values: Vec::new() } } else { diverging.clone() };

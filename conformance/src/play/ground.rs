@@ -74,7 +74,7 @@ impl Ground {
     /// Records a step's scene, with the acts since the last one.
     pub(super) fn scene(&mut self, step: impl ToString) -> &mut Scene {
         let acts = std::mem::take(&mut self.acts);
-        self.scenes.push(Scene { step: step.to_string(), acts, ..Scene::default() });
+        super::scenes::push(&mut self.scenes, Scene { step: step.to_string(), acts, ..Scene::default() });
         self.scenes.last_mut().expect("a scene was just added")
     }
 

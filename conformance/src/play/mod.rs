@@ -29,6 +29,7 @@ mod needs;
 mod post;
 mod probe;
 mod recovery;
+pub(crate) mod scenes;
 mod session;
 mod steps;
 #[cfg(test)]
@@ -497,7 +498,7 @@ impl Player {
 
     fn record_scene(&mut self, step: String, views: &Views) {
         let (acts, views) = (std::mem::take(&mut self.acts), self.labelled(views));
-        self.scenes.push(Scene { step, acts, views, ..Scene::default() });
+        scenes::push(&mut self.scenes, Scene { step, acts, views, ..Scene::default() });
     }
 
     fn played(self, verdict: Verdict) -> Played {

@@ -108,9 +108,8 @@ impl Domain for Quorums {
                 *loses = false;
             }
         }
-        let has_committed = |node: &Member| {
-            session.judge().state(*node).is_some_and(|state| !state.committed_values().is_empty())
-        };
+        let has_committed =
+            |node: &Member| session.judge().state(*node).is_some_and(|state| state.has_committed_value());
         let committed = session.members().iter().any(has_committed);
         let Coverage { states, mut classes } = coverage;
         classes.extend(unchecked.map(|why| (format!("{UNCHECKED}{why}"), steps.len())));

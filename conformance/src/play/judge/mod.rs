@@ -7,28 +7,35 @@
 //! them.
 
 mod kraft;
+mod log;
 mod safety;
 #[cfg(test)]
 mod tests;
 mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Deref;
 use std::rc::Rc;
 
 use super::Views;
 use super::invariant::{Broken, broken};
-use super::steps::{entry_at, post_of};
+use super::steps::{log_text, post_of};
 use crate::scenario::{Kind, Member, Post, Role};
 use crate::targets::design::Design;
 use crate::targets::voters::VoterView;
 use crate::targets::{Capability, Entry, Envelope, NodeView};
+use log::SharedLog;
 pub(crate) use voters::{Ledger, Membership};
 
-/// An observed state of a node.
+/// An observed state of a node: a [`NodeView`], and what follows from the ones before it.
 #[derive(Debug)]
 pub(crate) struct Seen {
-    view: NodeView,
+    pub(crate) role: Role,
+    pub(crate) epoch: u64,
+    pub(crate) leader: Option<Member>,
+    pub(crate) voted: Option<Member>,
+    pub(crate) log_start: u64,
+    pub(crate) log: SharedLog,
+    pub(crate) committed: u64,
     /// The first look (observation) at which the node was in this state.
     since: usize,
     /// Whether it is in pre-vote, meaning that it is a candidate but has not raised its epoch.
@@ -39,17 +46,38 @@ pub(crate) struct Seen {
     pub(crate) membership: Option<Membership>,
 }
 
-impl Deref for Seen {
-    type Target = NodeView;
-
-    fn deref(&self) -> &NodeView {
-        &self.view
-    }
-}
-
 impl Seen {
+    fn is(&self, view: &NodeView) -> bool {
+        let NodeView { role, epoch, leader, voted, log_start, ref log, committed } = *view;
+        (self.role, self.epoch, self.leader, self.voted) == (role, epoch, leader, voted)
+            && (self.log_start, self.committed, self.log.len()) == (log_start, committed, log.len())
+            && self.log.iter().eq(log)
+    }
+
+    fn log_text(&self) -> String {
+        let Self { role, epoch, leader, voted, log_start, committed, .. } = *self;
+        log_text(&NodeView {
+            role,
+            epoch,
+            leader,
+            voted,
+            log_start,
+            log: self.log.iter().cloned().collect(),
+            committed,
+        })
+    }
+
+    pub(crate) fn log_end(&self) -> u64 {
+        self.log_start + self.log.len() as u64
+    }
+
+    /// Whether it knows a client's record to be committed.
+    pub(crate) fn has_committed_value(&self) -> bool {
+        (self.log_start..self.committed).zip(self.log.iter()).any(|(_, entry)| entry.value.is_some())
+    }
+
     pub(crate) fn entry(&self, offset: u64) -> Option<&Entry> {
-        entry_at(self, offset)
+        self.log.get(usize::try_from(offset.checked_sub(self.log_start)?).ok()?)
     }
 
     /// Whether it has this entry, or a snapshot that covers the offset.
@@ -302,13 +330,26 @@ impl StepJudge {
                         || before.role != Role::Candidate
                         || matches!(trigger, Trigger::Timer))
             });
-        let same =
-            before.as_ref().is_some_and(|before| before.prospective == prospective && before.view == *view);
+        let same = before.as_ref().is_some_and(|before| before.prospective == prospective && before.is(view));
         if restarted || !same {
             let reported = self.ledger.as_ref().zip(self.reported.get(&member));
             let membership =
                 reported.map(|(ledger, voters)| ledger.membership(member, node.disk, view, voters));
-            let state = Seen { view: view.clone(), since: self.looks, prospective, restarted, membership };
+            let NodeView { role, epoch, leader, voted, log_start, ref log, committed } = *view;
+            let log = SharedLog::new(log, before.as_ref().map(|before| &before.log));
+            let state = Seen {
+                role,
+                epoch,
+                leader,
+                voted,
+                log_start,
+                log,
+                committed,
+                since: self.looks,
+                prospective,
+                restarted,
+                membership,
+            };
             node.states.push(Rc::new(state));
         } else if matches!(trigger, Trigger::Other) {
             return None;

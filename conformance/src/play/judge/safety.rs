@@ -3,7 +3,6 @@
 use std::rc::Rc;
 
 use super::{Broken, Membership, Node, Seen, Stamp, StepJudge, Transition, Trigger, broken};
-use crate::play::steps::log_text;
 use crate::scenario::{Kind, Member, Role};
 use crate::targets::Capability;
 
@@ -97,8 +96,11 @@ impl StepJudge {
             && let (Some(theirs), Some(mine)) = (asking.tail(), before.tail())
             && theirs < mine
         {
-            let found =
-                format!("{node} with {}, voting for {candidate} with {}", log_text(before), log_text(asking));
+            let found = format!(
+                "{node} with {}, voting for {candidate} with {}",
+                before.log_text(),
+                asking.log_text()
+            );
             return broken("kraft/vote/2", found, "a vote only for a log at least as up to date");
         }
         Ok(())
@@ -165,7 +167,12 @@ impl StepJudge {
             return Ok(());
         }
         let change = || {
-            format!("{node} in epoch {}, going from {} to {}", after.epoch, log_text(before), log_text(after))
+            format!(
+                "{node} in epoch {}, going from {} to {}",
+                after.epoch,
+                before.log_text(),
+                after.log_text()
+            )
         };
         if let Trigger::Message(stamp) = trigger
             && stamp.post.kind == Kind::Records

@@ -58,6 +58,12 @@ pub fn tell(subject: &Subject<'_>, played: &Played) -> Story {
             ensemble::steps(scenario, played)
         }
     };
+    let undrawn = play::scenes::undrawn(played.scenes.len());
+    let last_undrawn = drafts.drain(..undrawn.min(drafts.len())).next_back();
+    if let Some(last) = last_undrawn {
+        let action = format!("the first {undrawn} steps, which are not drawn");
+        drafts.insert(0, Draft { action, events: Vec::new(), is_quiet: false, ..last });
+    }
     let failure = played.verdict.failure();
     if let (Some(last), Some(failure)) = (drafts.last_mut(), failure) {
         last.is_quiet = false;
