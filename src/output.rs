@@ -125,23 +125,22 @@ pub(crate) fn open_all<const N: usize>(
 #[derive(Debug)]
 pub(crate) struct Sink {
     path: Option<PathBuf>,
-    created: bool,
 }
 
 impl Sink {
-    /// Checks before the search that the report can be written after it. An existing file keeps its content
-    /// until the report is written.
+    /// Checks before the search that the report can be written after it. Until then an existing file keeps its content, and a new one
+    /// does not exist, so a run that ends early leaves no empty report.
     pub(crate) fn open(target: &Path) -> Result<Self, Failure> {
         if target == Path::new("-") {
-            return Ok(Self { path: None, created: false });
+            return Ok(Self { path: None });
         }
-        let created = !target.exists();
-        OpenOptions::new()
-            .append(true)
-            .create(true)
-            .open(target)
-            .map_err(|error| Failure::output(target, &error))?;
-        Ok(Self { path: Some(target.to_owned()), created })
+        let is_new = !target.exists();
+        let opened = OpenOptions::new().append(true).create(true).open(target);
+        // The target may be a link to a file that did not exist.
+        let checked =
+            opened.and_then(|_| if is_new { fs::remove_file(target.canonicalize()?) } else { Ok(()) });
+        checked.map_err(|error| Failure::output(target, &error))?;
+        Ok(Self { path: Some(target.to_owned()) })
     }
 
     /// Whether it is standard output.
@@ -171,15 +170,12 @@ impl Sink {
         replaced.map_err(|error| Failure::output(path, &error))
     }
 
-    /// Reports that there is nothing to write, and leaves no empty file behind.
+    /// Reports that there is nothing to write.
     pub(crate) fn leave(&self, reason: &str) -> Result<(), Failure> {
         let Some(path) = &self.path else {
             say(reason);
             return Ok(());
         };
-        if self.created {
-            fs::remove_file(path).map_err(|error| Failure::output(path, &error))?;
-        }
         say(&format!("{}: not written: {reason}", path.display()));
         Ok(())
     }

@@ -83,3 +83,25 @@ fn second_interrupt_leaves_the_report_of_what_was_played() {
     let verdicts: Vec<Verdict> = report.cases.iter().map(|case| case.verdict).collect();
     assert_eq!(verdicts[..3], [Verdict::Pass, Verdict::Inconclusive, Verdict::Inconclusive]);
 }
+
+#[test]
+fn run_that_ends_early_leaves_no_empty_report() {
+    let directory = scratch("reports");
+    let mut arguments = vec!["conformance".to_owned(), "--target=exec:false".to_owned(), "KH-01".to_owned()];
+    arguments.extend(
+        ["junit", "json", "html", "svg"].map(|kind| format!("--{kind}={}", utf8(&directory.join(kind)))),
+    );
+    ends(2, &arguments.iter().map(String::as_str).collect::<Vec<_>>());
+    assert_eq!(fs::read_dir(&directory).expect("the directory").count(), 0);
+}
+
+#[test]
+fn long_scenario_is_checked_whole_and_drawn_from_its_end() {
+    let file = scratch("long").join("long.scenario");
+    let appends: String = (0..520).map(|number| format!("append n1 v{number}\n")).collect();
+    let text = format!("title: t\nquorum: n1 n2 n3\ncampaign n1; settle\n{appends}expect n1 log lacks v0\n");
+    fs::write(&file, text).expect("a file");
+    let printed = ends(1, &["replay", utf8(&file), "--target", "reference"]);
+    contains(&printed, &["the first 503 steps, which are not drawn", "append n1 v519", "lacks v0"]);
+    assert!(!printed.contains("append n1 v500"), "{printed}");
+}
