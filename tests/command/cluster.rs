@@ -306,6 +306,17 @@ fn nodes_end_with_the_process_that_started_them() {
 }
 
 #[test]
+fn killed_node_can_be_started_at_once() {
+    let directory = scratch();
+    let cluster = Running::start(directory.path(), &["--nodes", "1"], 1);
+    for _ in 0..5 {
+        cluster.order(&["kill", "1"]);
+        assert!(cluster.node(1)["pid"].is_null(), "its process has exited");
+        cluster.order(&["start", "1"]);
+    }
+}
+
+#[test]
 fn interrupt_stops_all_nodes_in_good_order() {
     let directory = scratch();
     let mut cluster = Running::start(directory.path(), &["--nodes", "1", "--controllers", "1"], 1);

@@ -136,18 +136,19 @@ impl Supervisor {
         })
     }
 
-    /// Runs a command and replies. For a stop, the reply waits until the process exits.
+    /// Runs a command and replies. For a stop or a kill, the reply waits until the process has exited, so that the node can be started again.
     pub(crate) fn order(&mut self, order: Order) {
         let Order { command, reply } = order;
-        if let Command::Stop { node } = command {
-            match self.stop(node) {
-                Ok(running) => running.waiting.push(reply),
-                Err(why) => drop(reply.send(Done::refused(why))),
-            }
-            return;
+        let done = self.carry_out(&command);
+        let ending = match (&command, &done) {
+            (Command::Stop { node } | Command::Kill { node }, Ok(_)) => self.running.get_mut(node),
+            _ => None,
+        };
+        match ending {
+            Some(running) => running.waiting.push(reply),
+            // The caller may be gone.
+            None => drop(reply.send(done.unwrap_or_else(Done::refused))),
         }
-        // The caller may be gone.
-        let _ = reply.send(self.carry_out(&command).unwrap_or_else(Done::refused));
     }
 
     /// Runs a command without waiting for its effects.
@@ -286,7 +287,7 @@ impl Supervisor {
         Ok(())
     }
 
-    fn stop(&mut self, id: i32) -> Result<&mut Running, String> {
+    fn stop(&mut self, id: i32) -> Result<(), String> {
         let news = self.news.clone();
         let running = self.running_mut(id)?;
         running.expected = Some(ProcessState::Stopped);
@@ -299,7 +300,7 @@ impl Supervisor {
         });
         self.set(id, ProcessState::Stopping);
         self.tell(format!("node {id}: stopping"));
-        self.running.get_mut(&id).ok_or_else(|| format!("node {id} has no process"))
+        Ok(())
     }
 
     /// Kills all remaining processes.
@@ -341,10 +342,12 @@ impl Supervisor {
                     None => self.obituary(id, &status),
                 };
                 self.set(id, running.expected.unwrap_or(ProcessState::Failed));
+                let is_killed = running.expected == Some(ProcessState::Killed);
+                let reply = if is_killed { format!("node {id}: killed") } else { told.clone() };
                 self.tell(told);
                 for waiting in running.waiting {
                     // The caller may be gone.
-                    let _ = waiting.send(Done::saying(format!("node {id}: stopped ({status})")));
+                    let _ = waiting.send(Done::saying(reply.clone()));
                 }
             }
         }
