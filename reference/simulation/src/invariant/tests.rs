@@ -302,3 +302,18 @@ fn last_leader_taints_only_if_it_lost_what_was_committed() {
     assert!(ledger.has_lost_committed(Some(NodeId(1)), log));
     assert!(!ledger.has_lost_committed(Some(NodeId(2)), log));
 }
+
+/// A topic is created while only one broker is unfenced, so it commits nothing. Then that broker loses its disk.
+#[test]
+fn partition_whose_only_in_sync_replica_lost_its_disk_awaits_an_operator() {
+    let (mut ledger, log) = ledger();
+    place(&mut ledger);
+    let mut state = ledger.logs[log].state.clone().expect("a partition");
+    (state.leader, state.isr, state.last_known_elr) = (None, Vec::new(), vec![NodeId(3)]);
+    ledger.crashed(2, log, Loss::Records);
+    assert!(!ledger.awaits_operator(log, &state), "the last leader can be elected");
+    ledger.nodes[2].directory = Uuid(0x2000);
+    assert!(ledger.awaits_operator(log, &state));
+    state.elr = vec![NodeId(1)];
+    assert!(!ledger.awaits_operator(log, &state), "another replica is eligible");
+}

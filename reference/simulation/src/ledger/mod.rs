@@ -240,6 +240,15 @@ impl Ledger {
         eligible & !crashed == 0 && (book.is_beyond(self.min_isr(log)) || book.committed.end() == 0)
     }
 
+    /// Whether a partition without a leader rightly waits for an unclean election: every possible leader has lost data, or nobody is
+    /// eligible and the last leader's disk is gone.
+    pub(crate) fn awaits_operator(&self, log: LogIndex, state: &PartitionState) -> bool {
+        let last_is_gone =
+            members(self.set(&state.last_known_elr)).all(|node| self.is_on_lost_disk(node, log));
+        let nobody_is_eligible = state.isr.is_empty() && state.elr.is_empty() && self.is_forsaken(log, state);
+        self.logs[log].tainted.is_some() || nobody_is_eligible && last_is_gone
+    }
+
     /// Whether the log has committed records and this replica has not yet recovered from losing records in a
     /// crash.
     pub(crate) fn has_lost_committed(&self, node: Option<NodeId>, log: LogIndex) -> bool {

@@ -253,12 +253,7 @@ impl World {
     fn partition_missing(&self, log: LogIndex) -> Option<String> {
         let book = &self.ledger.logs[log];
         let state = book.state.as_ref()?;
-        let last = self.ledger.set(&state.last_known_elr);
-        let last_is_gone = members(last).all(|node| self.ledger.is_on_lost_disk(node, log));
-        let nobody_is_eligible =
-            book.isr | book.elr == 0 && book.is_beyond(self.ledger.min_isr(log)) && last_is_gone;
-        if state.leader.is_none() && (book.tainted.is_some() || nobody_is_eligible) {
-            // Every possible leader has lost data, so the partition waits for an operator.
+        if state.leader.is_none() && self.ledger.awaits_operator(log, state) {
             return None;
         }
         let name = self.ledger.name(log);
