@@ -9,12 +9,19 @@ jobs:
   archive:
     strategy:
       matrix:
-        os: [ubuntu-22.04, ubuntu-22.04-arm, macos-latest]
+        os: [ubuntu-24.04, ubuntu-24.04-arm, macos-latest]
     runs-on: ${{ matrix.os }}
     steps:
       - uses: actions/checkout@v5
       - run: rustup update stable --no-self-update
-      - run: .ci/release dist
+      # A binary needs the glibc that it was linked with, so it is linked with Ubuntu 22.04's.
+      - if: runner.os == 'Linux'
+        run: >-
+          docker run --rm --user "$(id -u):$(id -g)" --env HOME --env "PATH=$HOME/.cargo/bin:/usr/bin:/bin"
+          --volume "$HOME/.cargo:$HOME/.cargo" --volume "$HOME/.rustup:$HOME/.rustup" --volume "$PWD:$PWD" --workdir "$PWD"
+          buildpack-deps:jammy .ci/release dist
+      - if: runner.os != 'Linux'
+        run: .ci/release dist
       - name: Unpack the archive
         run: mkdir unpacked && tar -xzf dist/*.tar.gz -C unpacked --strip-components 1
       - uses: ./
