@@ -57,6 +57,11 @@ impl Incoming {
         Ok(Some(frame))
     }
 
+    /// The length of the next frame, if its prefix has arrived and is valid.
+    pub fn next_length(&self) -> Option<usize> {
+        self.length().ok().flatten()
+    }
+
     fn length(&self) -> Result<Option<usize>, i32> {
         let Some(prefix) = self.prefix() else { return Ok(None) };
         let found = i32::from_be_bytes(prefix);

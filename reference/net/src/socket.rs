@@ -39,9 +39,14 @@ fn bind_to(address: SocketAddr, backlog: u32) -> io::Result<StdListener> {
 }
 
 /// Waits for the next connection. Errors are logged under the listener's `name` and retried. Cancel safe.
+///
+/// An IPv4 client of a dual-stack socket is known by its IPv4 address, as in Java.
 pub async fn accept(listener: &TcpListener, name: &str) -> (TcpStream, SocketAddr) {
     loop {
         match listener.accept().await {
+            Ok((stream, address)) if address.ip().to_canonical().is_ipv4() => {
+                return (stream, SocketAddr::new(address.ip().to_canonical(), address.port()));
+            }
             Ok(accepted) => return accepted,
             // The peer gave up before it was accepted.
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use highwater_core::controller::{
-    Change, ConfigKey, ControllerRequest, ControllerResponse, Image, MetadataVersion, RegisterBroker,
+    Change, ConfigKey, ControllerRequest, ControllerResponse, MetadataVersion, RegisterBroker,
+    TOLERATED_FEATURES,
 };
 use highwater_core::partition::AlterPartition;
 use highwater_core::{Instant, Offset, Token, Uuid};
@@ -25,12 +26,6 @@ use crate::{KRAFT_FEATURE, KRAFT_VERSION};
 
 /// The feature flag for eligible leader replicas (KIP-966).
 pub(crate) const ELR_FEATURE: &str = "eligible.leader.replicas.version";
-
-/// Features that Kafka 4 enables when it formats a directory, with their highest levels. They only govern
-/// requests that this broker rejects at any level, so it can serve a cluster that has them. It does not
-/// advertise them to a cluster that lacks them.
-const TOLERATED_FEATURES: [(&str, i16); 4] =
-    [("group.version", 1), ("share.version", 1), ("streams.version", 1), ("transaction.version", 2)];
 
 /// A broker.
 ///
@@ -188,18 +183,12 @@ impl<D: Disk> Broker<D> {
         &mut self,
         ports: &mut Ports,
         config: &NodeConfig,
-        image: &Image,
         applied: Offset,
     ) -> Option<(Caller, ControllerRequest)> {
         if let Some(call) = self.lifecycle.next_call(ports, config, applied, registration) {
             return Some(match call {
                 Call::Register(attempt, mut register) => {
                     register.directories.extend(&self.adopted_directories);
-                    for (name, highest) in TOLERATED_FEATURES {
-                        if image.features().contains_key(name) {
-                            register.features.insert(name.to_owned(), (0, highest));
-                        }
-                    }
                     if self.offers_kraft_version {
                         register.features.insert(KRAFT_FEATURE.to_owned(), (0, KRAFT_VERSION));
                     }
@@ -280,13 +269,18 @@ impl<D: Disk> Broker<D> {
 fn registration(config: &NodeConfig) -> RegisterBroker {
     let versions = (MetadataVersion::LOWEST.0, MetadataVersion::HIGHEST.0);
     let features = [(MetadataVersion::FEATURE, versions), (ELR_FEATURE, (0, 1))];
+    let tolerated = TOLERATED_FEATURES.map(|(name, highest)| (name, (0, highest)));
     RegisterBroker {
         id: config.node_id,
         cluster: config.cluster_id.clone(),
         incarnation: Uuid::ZERO,
         previous_broker_epoch: -1,
         listeners: config.listeners.clone(),
-        features: features.map(|(name, levels)| (name.to_owned(), levels)).into(),
+        features: features
+            .into_iter()
+            .chain(tolerated)
+            .map(|(name, levels)| (name.to_owned(), levels))
+            .collect(),
         rack: config.rack.clone(),
         directories: vec![config.directory_id],
     }

@@ -58,8 +58,12 @@ impl Cleaner {
     pub(crate) fn wake(&mut self, config: &NodeConfig, image: &Image, ports: &mut Ports) {
         let enable = config.topic_defaults.get("log.cleaner.enable");
         self.round.saw_compacted = true;
-        if self.armed.is_none() && !enable.is_some_and(|enable| enable.trim().eq_ignore_ascii_case("false")) {
-            self.sleep(backoff(config, image), ports);
+        let backoff = backoff(config, image);
+        // A backoff that was lowered applies at once.
+        let is_late =
+            self.armed.is_none_or(|at| self.running.is_none() && at > ports.now + backoff.max(PAUSE));
+        if is_late && !enable.is_some_and(|enable| enable.trim().eq_ignore_ascii_case("false")) {
+            self.sleep(backoff, ports);
         }
     }
 

@@ -407,7 +407,7 @@ impl<D: Disk> Node<D> {
         }
         broker.fetch_from_leaders(&mut self.ports, &self.config);
         if let Some((caller, request)) =
-            broker.next_call(&mut self.ports, &self.config, image, self.metadata.applied)
+            broker.next_call(&mut self.ports, &self.config, self.metadata.applied)
         {
             self.ask_controller(caller, request)?;
             busy = true;
@@ -477,9 +477,10 @@ impl<D: Disk> Node<D> {
         let Some(broker) = &mut self.broker else { return Ok(()) };
         let now_ms = self.config.timestamp_ms(self.ports.now);
         let ids: Vec<TopicPartition> = broker.replicas.keys().copied().collect();
+        let expiration = settings::producer_id_expiration(&self.config, &self.metadata.image);
         for id in ids {
             if let Some(replica) = broker.replicas.get_mut(&id) {
-                replica.expire_producers(now_ms, self.config.producer_id_expiration);
+                replica.expire_producers(now_ms, expiration);
             }
             // A replica without a role has not caught up with the metadata, so its settings may be defaults
             // instead of its topic's.

@@ -151,6 +151,12 @@ pub(crate) fn of_broker(config: &NodeConfig, image: &Image, name: &str) -> Optio
     values.into_iter().find_map(|value| value?.trim().parse().ok())
 }
 
+/// `producer.id.expiration.ms`.
+pub(crate) fn producer_id_expiration(config: &NodeConfig, image: &Image) -> Duration {
+    let set = of_broker(config, image, "producer.id.expiration.ms");
+    set.map_or(config.producer_id_expiration, |ms| Duration::from_millis(ms as u64))
+}
+
 /// Returns the value that the node's own configuration has for a topic key.
 fn of_file(config: &NodeConfig, key: &str) -> Option<String> {
     Some(match key {

@@ -1,6 +1,7 @@
 //! Builds a consistent configuration from individually validated values.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -20,6 +21,9 @@ use super::{ConfigError, Groups, Limits, Place, ServerConfig, Topics, VoterAddre
 pub(super) const ROLES: &str = "process.roles";
 const NODE_ID: &str = "node.id";
 const VOTERS: &str = "controller.quorum.voters";
+
+pub(super) const NOBODY_CONNECTS: &str =
+    "Raise it, or list the allowed hosts in max.connections.per.ip.overrides.";
 
 /// How often a broker on ZooKeeper checks that its session is alive.
 const SESSION_LOOK_INTERVAL: Duration = Duration::from_millis(200);
@@ -365,8 +369,7 @@ fn limits(values: &mut Values) -> Limits {
     let overrides = per_ip_overrides(values);
     let per_ip: usize = values.count("max.connections.per.ip");
     if per_ip == 0 && overrides.is_empty() {
-        let cure = "Raise it, or list the allowed hosts in max.connections.per.ip.overrides.";
-        values.refuse("max.connections.per.ip", "0, which lets nobody connect", "1 or more", cure);
+        values.refuse("max.connections.per.ip", "0, which lets nobody connect", "1 or more", NOBODY_CONNECTS);
     }
     let idle = values.number("connections.max.idle.ms");
     Limits {
@@ -402,12 +405,7 @@ fn per_ip_overrides(values: &mut Values) -> BTreeMap<String, usize> {
     const KEY: &str = "max.connections.per.ip.overrides";
     let mut overrides = BTreeMap::new();
     for element in values.list(KEY) {
-        let parsed = element.rsplit_once(':').and_then(|(host, count)| {
-            let host = host.trim();
-            let bare = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host);
-            Some((bare.to_owned(), count.trim().parse().ok()?)).filter(|(host, _)| !host.is_empty())
-        });
-        match parsed {
+        match per_ip_override(&element) {
             Some((host, count)) => {
                 overrides.insert(host, count);
             }
@@ -418,6 +416,15 @@ fn per_ip_overrides(values: &mut Values) -> BTreeMap<String, usize> {
         }
     }
     overrides
+}
+
+/// Parses `HOST:COUNT`. An address is written as the server knows its clients.
+pub(super) fn per_ip_override(element: &str) -> Option<(String, usize)> {
+    let (host, count) = element.rsplit_once(':')?;
+    let host = host.trim();
+    let bare = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host);
+    let host = bare.parse::<IpAddr>().map_or_else(|_| bare.to_owned(), |ip| ip.to_canonical().to_string());
+    Some((host, count.trim().parse().ok()?)).filter(|(host, _)| !host.is_empty())
 }
 
 fn topics(values: &mut Values) -> Topics {

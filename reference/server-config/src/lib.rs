@@ -37,6 +37,8 @@
 
 mod bootstrap;
 mod build;
+#[doc(hidden)]
+pub mod dynamic;
 mod hosted;
 mod listener;
 mod providers;
@@ -321,6 +323,14 @@ impl ServerConfig {
             Some((value, place)) => Setting { key, value: Some(value), place: *place },
             None => Setting { key, value: key.default, place: Place::Unset },
         }
+    }
+
+    /// `queued.max.request.bytes`: the memory for requests that are being read. If it is not set, there is room for
+    /// `queued.max.requests` of the largest size.
+    pub fn queued_request_bytes_max(&self) -> usize {
+        let set = self.settings.get("queued.max.request.bytes").and_then(|(value, _)| value.parse().ok());
+        let by_count = self.limits.queued_requests_max.saturating_mul(self.limits.request_bytes_max);
+        set.filter(|bytes| *bytes > 0).unwrap_or(by_count)
     }
 
     /// The effective value of every key, ordered by name.

@@ -18,6 +18,7 @@
 //! | zookeeper | clusters without a quorum: the session, and the controller's updates |
 //! | (another crate) | an in-process coordination server, if configured: [`highwater_coordination`] |
 //! | translate | converts between the node's types and Kafka's messages |
+//! | reconfigure | applies broker settings that change at run time |
 //! | metrics | counters and gauges, named as in Kafka's exporters |
 //! | server | wires the parts together, and starts and stops them |
 //!
@@ -33,6 +34,7 @@ mod directories;
 mod group;
 mod metrics;
 mod peer;
+mod reconfigure;
 pub mod runtime;
 mod server;
 mod stopping;

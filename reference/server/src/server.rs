@@ -178,7 +178,8 @@ impl Server {
         if config.roles.controller {
             highwater_net::spawn(voters::keep_up(context.clone()));
         }
-        let gate = Gate::new(config.limits.clone());
+        let gate = Gate::new(&config);
+        highwater_net::spawn(crate::reconfigure::follow(node.handle.clone(), config.clone(), gate.clone()));
         for (listener, socket) in bound {
             tracing::info!(listener = &*listener.name, address = %listener.address, "listening");
             accept(socket, listener, context.clone(), gate.clone());

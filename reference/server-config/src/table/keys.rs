@@ -35,7 +35,6 @@ const NO_AUTHENTICATION: &str = "authentication is not supported";
 const CONNECTS_ONCE: &str = "socket.connection.setup.timeout.ms applies to every attempt";
 const PLAINTEXT_ONLY: &str = "every listener is PLAINTEXT, without TLS or authentication";
 const NO_CREATION_RATE: &str = "connections are limited by max.connections only";
-const BOUND_BY_COUNT: &str = "the limit is queued.max.requests times socket.request.max.bytes";
 const STABLE_ONLY: &str = "only stable versions are supported";
 const LEADER_READS: &str = "consumers are never redirected to a follower";
 
@@ -254,7 +253,7 @@ pub(super) const KEYS: &[Key] = &[
     int("producer.id.expiration.check.interval.ms").or("600000").from(1).ignored(WITH_RETENTION).internal(),
     int("producer.id.expiration.ms").or("86400000").from(1).dynamic(),
     int("producer.purgatory.purge.interval.requests").or("1000").ignored(PURGATORY),
-    long("queued.max.request.bytes").or("-1").ignored(BOUND_BY_COUNT),
+    long("queued.max.request.bytes").or("-1"),
     int("queued.max.requests").or("500").from(1),
     int("quota.window.num").or("11").from(1).ignored(QUOTAS),
     int("quota.window.size.seconds").or("1").from(1).ignored(QUOTAS),
@@ -413,6 +412,13 @@ pub(super) const KEYS: &[Key] = &[
     boolean("unstable.feature.versions.enable").or("false").ignored(STABLE_ONLY).internal(),
     text("zookeeper.connect").internal(),
     int("zookeeper.session.timeout.ms").or("18000").from(1).internal(),
+];
+
+/// The keys that exist only in the cluster's metadata, not in a file.
+pub(crate) const THROTTLES: &[Key] = &[
+    long("follower.replication.throttled.rate").from(0).ignored(QUOTAS).dynamic(),
+    long("leader.replication.throttled.rate").from(0).ignored(QUOTAS).dynamic(),
+    long("replica.alter.log.dirs.io.max.bytes.per.second").from(0).ignored(QUOTAS).dynamic(),
 ];
 
 const fn key(name: &'static str, kind: Kind) -> Key {

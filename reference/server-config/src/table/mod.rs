@@ -7,6 +7,7 @@
 mod keys;
 
 use keys::KEYS;
+pub(crate) use keys::THROTTLES;
 
 /// A configuration key.
 #[derive(Debug, Clone, Copy, PartialEq)]

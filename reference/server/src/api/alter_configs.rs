@@ -1,11 +1,12 @@
 //! IncrementalAlterConfigs (KIP-339), and the older AlterConfigs (KIP-133), which unsets any key it omits.
 //!
-//! Only topic configuration and its broker-level defaults can change at runtime. Other keys are rejected with
-//! a message saying where to set them.
+//! [`dynamic`] says which settings of a broker can change.
+
+use std::collections::BTreeMap;
 
 use highwater_core::controller::{
     ConfigChange, ConfigKey, ConfigOperation, ConfigResource, ControllerError, ControllerRequest,
-    ControllerResponse, Image, topic_config_of_broker,
+    ControllerResponse, Image,
 };
 use highwater_wire::messages::alter_configs::{request as older, response as older_response};
 use highwater_wire::messages::{
@@ -15,8 +16,9 @@ use highwater_wire::messages::{
 use highwater_wire::{ErrorCode, Str};
 
 use super::{Call, Handled, cluster, controller};
-use crate::config::table;
-use crate::translate::{self, configs, rejection};
+use crate::config::{Limits, dynamic};
+use crate::reconfigure;
+use crate::translate::{self, configs};
 
 /// The requested changes to a resource, or why they are invalid.
 type Wanted = Result<(ConfigResource, Vec<ConfigChange>), ControllerError>;
@@ -99,6 +101,7 @@ async fn alter(
 ) -> Handled<Vec<Result<(), ControllerError>>> {
     let keys = wanted.iter().flatten().map(|(_, changes)| changes.len()).sum::<usize>();
     let bound = controller::check_parts(names.len().max(keys));
+    let settings = call.context.node.look(|node| reconfigure::settings_of(node.image(), node.id())).await?;
     let once = controller::named_once(names);
     let checked: Vec<Wanted> = names
         .iter()
@@ -107,7 +110,12 @@ async fn alter(
             once(&name)?;
             bound.clone()?;
             let (resource, changes) = wanted?;
-            check(&resource, &changes)?;
+            match &resource {
+                ConfigResource::Topic(name) => check_topic(name)?,
+                ConfigResource::Broker(_) => {
+                    check_broker(&call.context.config.limits, settings.clone(), &changes)?
+                }
+            }
             Ok((resource, changes))
         })
         .collect();
@@ -119,41 +127,32 @@ async fn alter(
     Ok(controller::decide(call, &checked, controller::deadline(TIMEOUT_MS), request, results).await?)
 }
 
-/// Checks what the controller does not: topic names and broker configuration.
-fn check(resource: &ConfigResource, changes: &[ConfigChange]) -> Result<(), ControllerError> {
-    if let ConfigResource::Topic(name) = resource {
-        if cluster::is_valid_name(name) {
-            return Ok(());
-        }
-        let code =
-            if name.is_empty() { ErrorCode::INVALID_REQUEST } else { ErrorCode::INVALID_TOPIC_EXCEPTION };
-        let message =
-            "a topic name must have 1 to 249 ASCII letters, digits, '.', '_' and '-', and cannot be \".\" or \"..\""
-                .to_owned();
-        return Err(ControllerError { code: code.0, message });
+fn check_topic(name: &str) -> Result<(), ControllerError> {
+    if cluster::is_valid_name(name) {
+        return Ok(());
     }
+    let code = if name.is_empty() { ErrorCode::INVALID_REQUEST } else { ErrorCode::INVALID_TOPIC_EXCEPTION };
+    let message =
+        "a topic name must have 1 to 249 ASCII letters, digits, '.', '_' and '-', and cannot be \".\" or \"..\""
+            .to_owned();
+    Err(ControllerError { code: code.0, message })
+}
+
+/// Checks changes against this node's `settings` and the limits of its file. Any key may be deleted, since it may come from Kafka.
+fn check_broker(
+    limits: &Limits,
+    mut settings: BTreeMap<String, String>,
+    changes: &[ConfigChange],
+) -> Result<(), ControllerError> {
     for ConfigChange { key, operation } in changes {
-        let Some((of_topics, synonym)) = topic_config_of_broker(key) else {
-            // Unknown keys may be deleted, since they may come from another version.
-            match (table::find(key), operation) {
-                (None, ConfigOperation::Delete) => continue,
-                (None, _) => {
-                    let message = format!("unknown broker configuration {key:?}");
-                    return Err(rejection(ErrorCode::INVALID_CONFIG, message));
-                }
-                (Some(_), _) => {
-                    let message = format!(
-                        "{key} cannot be changed while the broker is running: set it in the broker's properties file"
-                    );
-                    return Err(rejection(ErrorCode::INVALID_REQUEST, message));
-                }
+        match operation {
+            ConfigOperation::Delete => drop(settings.remove(key)),
+            ConfigOperation::Append(value) | ConfigOperation::Subtract(value) => dynamic::check(key, value)?,
+            ConfigOperation::Set(value) => {
+                dynamic::check(key, value)?;
+                settings.insert(key.clone(), value.clone());
             }
-        };
-        if let ConfigOperation::Set(value) = operation
-            && let Err(expected) = synonym.check(of_topics, value)
-        {
-            return Err(rejection(ErrorCode::INVALID_CONFIG, format!("{key}: {value:?} is not {expected}")));
         }
     }
-    Ok(())
+    limits.changed_by(&settings).check_reachable()
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_core::controller::MetadataVersion;
+use highwater_core::controller::{MetadataVersion, TOLERATED_FEATURES};
 use highwater_log::disk::RealDisk;
 use highwater_node::{KRAFT_FEATURE, KRAFT_VERSION, Node};
 use highwater_wire::frame::Frame;
@@ -23,11 +23,14 @@ const SOFTWARE_SINCE: i16 = 3;
 const LEVEL_0_SINCE: i16 = 4;
 
 /// The features that this broker supports, with their minimum and maximum levels.
-pub(crate) const FEATURES: [(&str, i16, i16); 3] = [
-    (MetadataVersion::FEATURE, MetadataVersion::LOWEST.0, MetadataVersion::HIGHEST.0),
-    ("eligible.leader.replicas.version", 0, 1),
-    (KRAFT_FEATURE, 0, KRAFT_VERSION),
-];
+pub(crate) fn features() -> impl Iterator<Item = (&'static str, i16, i16)> {
+    let own = [
+        (MetadataVersion::FEATURE, MetadataVersion::LOWEST.0, MetadataVersion::HIGHEST.0),
+        ("eligible.leader.replicas.version", 0, 1),
+        (KRAFT_FEATURE, 0, KRAFT_VERSION),
+    ];
+    own.into_iter().chain(TOLERATED_FEATURES.map(|(name, highest)| (name, 0, highest)))
+}
 
 /// Answers ApiVersions.
 pub(super) async fn begin(
@@ -47,10 +50,10 @@ pub(super) async fn begin(
         return ready::<ApiVersionsRequest>(header, &response);
     }
     client.software = Some((name, version));
-    let supported = FEATURES.iter().filter(|(_, least, _)| *least > 0 || header.version >= LEVEL_0_SINCE);
+    let supported = features().filter(|(_, least, _)| *least > 0 || header.version >= LEVEL_0_SINCE);
     let supported =
         supported.filter(|(name, ..)| *name != KRAFT_FEATURE || client.kind != ListenerKind::OnZooKeeper);
-    let supported = supported.map(|&(name, min_version, max_version)| SupportedFeatureKey {
+    let supported = supported.map(|(name, min_version, max_version)| SupportedFeatureKey {
         name: Str::from_static(name),
         min_version,
         max_version,

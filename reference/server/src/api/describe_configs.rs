@@ -5,8 +5,7 @@
 
 use std::collections::HashSet;
 
-use highwater_core::NodeId;
-use highwater_core::controller::{ConfigKey, ConfigResource, ControllerError, Image, topic_config_of_broker};
+use highwater_core::controller::{ConfigKey, ConfigResource, ControllerError, Image};
 use highwater_log::disk::RealDisk;
 use highwater_node::{ConfigSource, Node, TopicConfigEntry, config_type};
 use highwater_wire::messages::create_topics::response::CreatableTopicConfigs;
@@ -19,7 +18,8 @@ use highwater_wire::{ErrorCode, Str};
 
 use super::{Call, Handled, cluster};
 use crate::config::table::{self, Kind};
-use crate::config::{Place, ServerConfig, Setting};
+use crate::config::{Place, ServerConfig, dynamic};
+use crate::reconfigure;
 use crate::translate::configs;
 
 /// Kafka's resource type for broker loggers, which have no configuration here.
@@ -93,11 +93,12 @@ fn entries(
         }
         ConfigResource::Topic(name) => Ok(node.topic_config(&name).into_iter().map(of_topic).collect()),
         ConfigResource::Broker(None) => Ok(of_all_brokers(image)),
-        ConfigResource::Broker(Some(id)) if id == node.id() => Ok(config
-            .settings()
-            .filter(|setting| !setting.key.is_internal)
-            .map(|setting| of_broker(image, id, &setting))
-            .collect()),
+        ConfigResource::Broker(Some(id)) if id == node.id() => {
+            let of_file = table::keys().iter().filter(|key| !key.is_internal).map(|key| key.name.to_owned());
+            let others =
+                reconfigure::settings_of(image, id).into_keys().filter(|name| table::find(name).is_none());
+            Ok(of_file.chain(others).map(|name| of_broker(image, config, &name)).collect())
+        }
         ConfigResource::Broker(Some(id)) => {
             let message = format!(
                 "broker {} can describe only itself and the cluster-wide defaults (\"\"), not broker {}",
@@ -134,7 +135,7 @@ fn of_topic(entry: TopicConfigEntry) -> DescribeConfigsResourceResult {
 fn of_all_brokers(image: &Image) -> Vec<DescribeConfigsResourceResult> {
     let set = image.configs().get(&ConfigKey::brokers()).into_iter().flatten();
     let entry = |(name, value): (&String, &String)| {
-        let key = table::find(name);
+        let key = dynamic::find(name);
         let is_sensitive = key.is_none_or(|key| key.kind == Kind::Password);
         let value = (!is_sensitive).then(|| Str::from(value.as_str()));
         let source = ConfigSource::AllBrokers as i8;
@@ -154,25 +155,22 @@ fn of_all_brokers(image: &Image) -> Vec<DescribeConfigsResourceResult> {
     set.map(entry).collect()
 }
 
-fn of_broker(image: &Image, id: NodeId, setting: &Setting<'_>) -> DescribeConfigsResourceResult {
-    let key = setting.key;
-    let is_sensitive = key.kind == Kind::Password;
-    let mine = ConfigKey::from(&ConfigResource::Broker(Some(id)));
-    let of_file = match setting.place {
-        Place::Unset => None,
-        Place::Line(_) | Place::Override(_) => setting.value,
-    };
+fn of_broker(image: &Image, config: &ServerConfig, name: &str) -> DescribeConfigsResourceResult {
+    let key = dynamic::find(name);
+    let is_sensitive = key.is_none_or(|key| key.kind == Kind::Password);
+    let mine = ConfigKey::from(&ConfigResource::Broker(Some(config.node_id)));
+    let setting = table::find(name).map(|key| config.setting(key));
+    let of_file = setting.filter(|setting| setting.place != Place::Unset).and_then(|setting| setting.value);
     let sources = [
-        (ConfigSource::Broker, image.config(&mine, key.name)),
-        (ConfigSource::AllBrokers, image.config(&ConfigKey::brokers(), key.name)),
+        (ConfigSource::Broker, image.config(&mine, name)),
+        (ConfigSource::AllBrokers, image.config(&ConfigKey::brokers(), name)),
         (ConfigSource::File, of_file),
-        (ConfigSource::Default, key.default),
+        (ConfigSource::Default, key.and_then(|key| key.default)),
     ];
     let synonym = |(source, value): (ConfigSource, Option<&str>)| {
-        let name = Str::from_static(key.name);
         let value = value?;
         let value = (!is_sensitive).then(|| value.into());
-        Some(DescribeConfigsSynonym { name, value, source: source as i8 })
+        Some(DescribeConfigsSynonym { name: name.into(), value, source: source as i8 })
     };
     let synonyms: Vec<_> = sources.into_iter().filter_map(synonym).collect();
     let (value, source) = match synonyms.first() {
@@ -180,13 +178,13 @@ fn of_broker(image: &Image, id: NodeId, setting: &Setting<'_>) -> DescribeConfig
         None => (None, ConfigSource::Default as i8),
     };
     DescribeConfigsResourceResult {
-        name: Str::from_static(key.name),
+        name: name.into(),
         value,
-        read_only: topic_config_of_broker(key.name).is_none(),
+        read_only: dynamic::refusal(name).is_some(),
         config_source: source,
         is_sensitive,
         synonyms,
-        config_type: key.kind.protocol_type(),
+        config_type: key.map_or(0, |key| key.kind.protocol_type()),
         documentation: None,
     }
 }

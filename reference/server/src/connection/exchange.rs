@@ -14,8 +14,9 @@ use tokio::io::{AsyncReadExt, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::sync::watch;
-use tokio::time::{Instant, Sleep, sleep_until};
+use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
+use super::memory::{MemoryPool, SILENCE_MAX};
 use super::{Files, Outgoing};
 use super::{IDLE_QUEUE, PIPELINE_MAX, Stage, UNWRITTEN_MAX, WRITE_TIMEOUT};
 use crate::api::{self, Begun, Client, Context, Later, RequestOutcome};
@@ -26,11 +27,13 @@ const SLICES_MAX: usize = 64;
 
 /// A connection's limits.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Terms {
+pub(super) struct Terms<'a> {
     /// `socket.request.max.bytes`.
     pub(super) request_bytes_max: usize,
     /// `connections.max.idle.ms`.
     pub(super) idle_max: Option<Duration>,
+    /// `queued.max.request.bytes`.
+    pub(super) memory: &'a MemoryPool,
 }
 
 /// Why a connection ended.
@@ -140,7 +143,7 @@ pub(super) async fn run(
     context: Arc<Context>,
     mut client: Client,
     mut stream: TcpStream,
-    terms: Terms,
+    terms: Terms<'_>,
     stage: watch::Receiver<Stage>,
 ) -> End {
     let (reader, writer) = stream.split();
@@ -190,12 +193,13 @@ async fn read(
     client: &mut Client,
     mut reader: ReadHalf<'_>,
     answers: &Answers,
-    terms: Terms,
+    terms: Terms<'_>,
     clock: &Mutex<Clock>,
     mut stage: watch::Receiver<Stage>,
 ) -> End {
     let mut draining = pin!(stage.wait_for(|stage| *stage != Stage::Serving));
     let mut incoming = Incoming::for_batches(terms.request_bytes_max);
+    let mut reserved = None;
     loop {
         loop {
             let frame = match incoming.next_frame() {
@@ -219,6 +223,14 @@ async fn read(
                 Begun::Silent => asked.answered(context),
                 Begun::Close(reason) => return End::because(reason),
             }
+            reserved = None;
+        }
+        if let (None, Some(length)) = (&reserved, incoming.next_length()) {
+            reserved = tokio::select! {
+                biased;
+                reserved = terms.memory.reserve(length) => reserved,
+                _ = draining.as_mut() => return End::Closed,
+            };
         }
         let filled = poll_fn(|poller| {
             if draining.as_mut().poll(poller).is_ready() {
@@ -226,7 +238,19 @@ async fn read(
             }
             fill(poller, &mut reader, &mut incoming).map(Some)
         });
-        let Some(filled) = filled.await else { return End::Closed };
+        let filled = match reserved {
+            None => filled.await,
+            Some(_) => match timeout(SILENCE_MAX, filled).await {
+                Ok(filled) => filled,
+                Err(_) if terms.memory.is_exhausted() => {
+                    return End::Because(format!(
+                        "it sent nothing of its request for {SILENCE_MAX:?}, and queued.max.request.bytes is used up"
+                    ));
+                }
+                Err(_) => continue,
+            },
+        };
+        let Some(filled) = filled else { return End::Closed };
         match filled {
             Ok(0) if incoming.has_begun() => {
                 return End::Because("it ended in the middle of a request".to_owned());

@@ -1,8 +1,8 @@
 //! Accepts connections, within the limits.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::AsFd;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 use std::{fmt, io};
 
 use highwater_net::{LogLimit, Refusal, Slot, Slots, accept};
@@ -12,28 +12,54 @@ use tokio::sync::watch;
 
 use super::Stage;
 use super::exchange::{self, End, Terms};
+use super::memory::MemoryPool;
 use crate::api::{Client, Context, ListenerKind};
-use crate::config::Limits;
+use crate::config::{Limits, ServerConfig};
 
-/// Applies `max.connections` and `max.connections.per.ip` over all listeners, and ends the connections when the server stops.
+/// Applies `max.connections` and `max.connections.per.ip`, and ends the connections when the server stops.
+///
+/// As in Kafka, clients cannot crowd out the cluster: controller listeners are counted apart, and a separate inter-broker listener is
+/// exempt from `max.connections`.
 #[derive(Debug)]
 pub(crate) struct Gate {
-    limits: Limits,
+    limits: RwLock<Arc<Limits>>,
     slots: Slots,
+    controller_slots: Slots,
+    exempt_listener: Option<String>,
+    memory: MemoryPool,
     log: LogLimit,
     stage: watch::Sender<Stage>,
 }
 
 impl Gate {
-    /// Creates a gate with these limits.
-    pub(crate) fn new(limits: Limits) -> Arc<Self> {
-        let stage = watch::Sender::new(Stage::Serving);
-        Arc::new(Self { limits, slots: Slots::default(), log: LogLimit::default(), stage })
+    /// Creates a gate with the limits of the properties file.
+    pub(crate) fn new(config: &ServerConfig) -> Arc<Self> {
+        Arc::new(Self {
+            limits: RwLock::new(Arc::new(config.limits.clone())),
+            slots: Slots::default(),
+            controller_slots: Slots::default(),
+            exempt_listener: config
+                .inter_broker_listener
+                .clone()
+                .filter(|_| config.advertised_listeners.len() > 1),
+            memory: MemoryPool::new(config),
+            log: LogLimit::default(),
+            stage: watch::Sender::new(Stage::Serving),
+        })
+    }
+
+    /// Changes the limits for new connections.
+    pub(crate) fn set_limits(&self, limits: Limits) {
+        *self.limits.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(limits);
+    }
+
+    fn limits(&self) -> Arc<Limits> {
+        self.limits.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// The number of open connections.
     pub(crate) fn count(&self) -> usize {
-        self.slots.count()
+        self.slots.count() + self.controller_slots.count()
     }
 
     /// Stops accepting connections, and closes each one once its requests are answered.
@@ -52,11 +78,23 @@ impl Gate {
         self.stage.closed().await;
     }
 
-    fn enter(&self, stream: &TcpStream, address: SocketAddr) -> Result<Slot, String> {
-        let (limits, ip) = (&self.limits, address.ip());
+    fn enter(
+        &self,
+        stream: &TcpStream,
+        ip: IpAddr,
+        kind: ListenerKind,
+        listener: &str,
+    ) -> Result<Slot, String> {
+        let limits = self.limits();
+        let slots = if kind == ListenerKind::Controller { &self.controller_slots } else { &self.slots };
+        let max = if self.exempt_listener.as_deref() == Some(listener) {
+            usize::MAX
+        } else {
+            limits.connections_max
+        };
         let overridden = limits.connections_per_ip_overrides.get(&ip.to_string());
         let ip_max = overridden.copied().unwrap_or(limits.connections_per_ip_max);
-        self.slots.take(stream.as_fd(), ip, limits.connections_max, ip_max).map_err(|refusal| match refusal {
+        slots.take(stream.as_fd(), ip, max, ip_max).map_err(|refusal| match refusal {
             Refusal::Total(count) => format!("{count} connections are open, the limit of max.connections"),
             Refusal::PerAddress(count) => {
                 format!("{count} connections from this address are open, the limit of max.connections.per.ip")
@@ -97,22 +135,24 @@ fn admit(
     context: &Arc<Context>,
     gate: &Arc<Gate>,
 ) {
-    let slot = match gate.enter(&stream, address) {
+    let slot = match gate.enter(&stream, address.ip(), kind, name) {
         Ok(slot) => slot,
         Err(reason) => return gate.closed(address, name, &reason),
     };
-    if let Err(error) = prepare(&stream, &gate.limits) {
+    let limits = gate.limits();
+    if let Err(error) = prepare(&stream, &limits) {
         return gate.closed(address, name, &error);
     }
     let (context, name, stage) = (context.clone(), name.clone(), gate.stage.subscribe());
-    let terms = Terms {
-        request_bytes_max: gate.limits.request_bytes_max,
-        idle_max: gate.limits.connections_idle_max,
-    };
     let gate = gate.clone();
     let closed = context.metrics.connections_closed.clone();
     highwater_net::spawn(async move {
         let client = Client::new(address, kind, name.clone());
+        let terms = Terms {
+            request_bytes_max: limits.request_bytes_max,
+            idle_max: limits.connections_idle_max,
+            memory: &gate.memory,
+        };
         let end = exchange::run(context, client, stream, terms, stage).await;
         match end {
             End::Closed => tracing::debug!(%address, listener = &*name, "a connection ended"),

@@ -5,6 +5,8 @@
 //!
 //! # Invariants
 //! - A frame's length is checked before any of it is read, and memory is allocated as its bytes arrive.
+//! - The rest of a large request is read only once it has its share of `queued.max.request.bytes`. It keeps that share
+//!   until the node has taken it.
 //! - A connection has at most [`PIPELINE_MAX`] requests in flight, and at most [`UNWRITTEN_MAX`] bytes (plus
 //!   one response) waiting to be written. The server stops reading from a client that does not read.
 //! - A connection that is waiting for its client holds no buffers.
@@ -23,6 +25,7 @@
 mod exchange;
 mod files;
 mod listener;
+mod memory;
 mod outgoing;
 
 use std::time::Duration;

@@ -94,6 +94,11 @@ impl NodeHandle {
         *self.catalog.borrow()
     }
 
+    /// Changes whenever the node has applied metadata.
+    pub(crate) fn catalogs(&self) -> watch::Receiver<Catalog> {
+        self.catalog.clone()
+    }
+
     /// Like [`NodeHandle::submit`], for a fetch. With `in_files`, large reads come back as file ranges.
     pub(crate) async fn submit_fetch(
         &self,

@@ -17,7 +17,7 @@ use highwater_wire::{ErrorCode, Str};
 use tokio::time::sleep;
 
 use crate::api::Context;
-use crate::api::api_versions::FEATURES;
+use crate::api::api_versions::features;
 use crate::api::forward::ask_extension;
 use crate::translate::outcome;
 use crate::zookeeper::random_uuid;
@@ -165,7 +165,7 @@ async fn ask(
                 listeners: own
                     .map(|(name, host, port)| Listener { name, host, port, security_protocol: 0 })
                     .collect(),
-                features: FEATURES.map(feature).into(),
+                features: features().map(feature).collect(),
             };
             let response = ask_extension(context, leader, &request, 0, patience).await?;
             outcome(response.error_code, response.error_message)

@@ -6,15 +6,17 @@ use highwater_wire::messages::describe_configs::response::DescribeConfigsResult;
 use highwater_wire::messages::incremental_alter_configs::request::{AlterConfigsResource, AlterableConfig};
 use highwater_wire::messages::{AlterConfigsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 use highwater_wire::{ErrorCode, Str};
+use tokio::io::AsyncWriteExt;
 
 use crate::harness::{error, with_node};
-use crate::support::{Connection, create};
+use crate::support::{Connection, address, api_versions, create, until};
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 const BROKER_LOGGER: i8 = 8;
 
 const OF_TOPIC: i8 = 1;
+const OF_BROKER: i8 = 2;
 const OF_ALL_BROKERS: i8 = 3;
 const OF_FILE: i8 = 4;
 const DEFAULT: i8 = 5;
@@ -184,5 +186,62 @@ fn only_the_keys_that_are_asked_for_are_described() {
         let names: Vec<_> = result.configs.iter().map(|config| config.name.to_string()).collect();
         assert_eq!(names, ["retention.ms"]);
         assert!(result.configs[0].synonyms.is_empty());
+    });
+}
+
+#[test]
+fn what_kafka_changes_at_run_time_is_taken_and_described() {
+    with_node(&[], async |_server, mut connection| {
+        let c = &mut connection;
+        for (key, value) in [
+            ("log.cleaner.backoff.ms", "700"),
+            ("log.cleaner.dedupe.buffer.size", "9000000"),
+            ("log.cleaner.io.max.bytes.per.second", "100000000"),
+            ("log.cleaner.threads", "2"),
+            ("num.io.threads", "10"),
+            ("num.replica.fetchers", "2"),
+            ("max.connections", "1000"),
+            ("max.connections.per.ip", "500"),
+            ("producer.id.expiration.ms", "3600000"),
+            ("leader.replication.throttled.rate", "1000"),
+        ] {
+            assert_eq!(
+                altered(c, &alter(BROKER, "1", (key, 0, Some("x")))).await,
+                ErrorCode::INVALID_REQUEST
+            );
+            assert_eq!(
+                altered(c, &alter(BROKER, "1", (key, 0, Some(value)))).await,
+                ErrorCode::NONE,
+                "{key}"
+            );
+            let described = describe(c, BROKER, "1").await;
+            assert_eq!(holds(&described, key), (Some(value), OF_BROKER));
+            assert!(described.configs.iter().any(|config| config.name == key && !config.read_only));
+        }
+    });
+}
+
+#[test]
+fn connection_limits_change_at_run_time() {
+    with_node(&[], async |server, mut connection| {
+        let is_admitted = async || {
+            let mut other = Connection::to(&server).await;
+            // A refused connection may be reset before the request is written.
+            let _ = other.stream.write_all(b"\0\0\0\x0a\0\x12\0\0\0\0\0\x01\xff\xff").await;
+            other.frame().await.is_some()
+        };
+        let c = &mut connection;
+        for key in ["max.connections", "max.connections.per.ip"] {
+            assert_eq!(altered(c, &alter(BROKER, "", (key, 0, Some("1")))).await, ErrorCode::NONE);
+            until("the limit applies", async || !is_admitted().await).await;
+            let mut controller = Connection::open(address(&server, "CONTROLLER")).await;
+            assert_eq!(controller.ask(&api_versions(), 0).await.error_code, 0);
+            drop(controller);
+            assert_eq!(altered(c, &alter(BROKER, "", (key, 1, None))).await, ErrorCode::NONE);
+            until("the file's limit applies again", is_admitted).await;
+            until("the others have gone", async || server.connections() == 1).await;
+        }
+        let nobody = alter(BROKER, "1", ("max.connections.per.ip", 0, Some("0")));
+        assert_eq!(altered(c, &nobody).await, ErrorCode::INVALID_REQUEST);
     });
 }

@@ -3,6 +3,7 @@
 mod admin;
 mod compatibility;
 mod configs;
+mod features;
 mod forwarding;
 mod harness;
 mod large_reads;

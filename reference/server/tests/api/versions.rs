@@ -111,7 +111,15 @@ fn features_are_told_with_their_levels() {
         assert_eq!(supported(&older), ["metadata.version"], "a level of 0 breaks older clients");
         assert_eq!(
             supported(&newer),
-            ["metadata.version", "eligible.leader.replicas.version", "kraft.version"]
+            [
+                "metadata.version",
+                "eligible.leader.replicas.version",
+                "kraft.version",
+                "group.version",
+                "share.version",
+                "streams.version",
+                "transaction.version"
+            ]
         );
         assert!(newer.finalized_features_epoch >= 0);
         let finalized = newer.finalized_features.iter().find(|feature| feature.name == "metadata.version");

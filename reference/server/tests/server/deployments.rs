@@ -24,7 +24,6 @@ fn settings_that_no_listener_uses_are_warned_of_without_their_values() {
         "listener.name.unused.plain.sasl.jaas.config=hunter2",
         "listener.name.client.max.connections=3",
         "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector",
-        "queued.max.request.bytes=1000000",
     ] {
         let warnings = read(&format!("{NODE}{line}")).unwrap().warnings;
         let [warning] = &warnings[..] else { panic!("{line}: {warnings:?}") };

@@ -3,6 +3,7 @@
 mod cluster;
 mod deployments;
 mod hostile;
+mod request_memory;
 mod serving;
 #[allow(dead_code, reason = "shared with the tests of APIs and of groups")]
 mod support;

@@ -71,6 +71,7 @@
 mod active;
 mod decide;
 mod error;
+mod features;
 #[cfg(feature = "flaws")]
 mod flaws;
 mod image;
@@ -87,6 +88,7 @@ use core::time::Duration;
 
 use active::{Active, Answer, Claim, Decided, Role, Session};
 use decide::{Decision, Standing};
+pub use features::TOLERATED_FEATURES;
 #[cfg(feature = "flaws")]
 pub use flaws::FLAWS;
 pub use image::{

@@ -7,12 +7,16 @@ use alloc::vec::Vec;
 
 use super::Decision;
 use super::configs::MIN_ISR;
+use crate::controller::TOLERATED_FEATURES;
 use crate::controller::image::ConfigKey;
 use crate::controller::message::ControllerError;
 use crate::controller::record::{AbortTransactionRecord, ConfigRecord, FeatureLevelRecord, MetadataVersion};
 
 /// The feature for KIP-966. Level 1 enables it.
 pub(super) const ELIGIBLE_LEADER_REPLICAS: &str = "eligible.leader.replicas.version";
+
+/// The levels of `metadata.version` that changed the records. A downgrade cannot go below one of them.
+const NEW_RECORDS: [i16; 8] = [8, 11, 13, 14, 15, 17, 23, 30];
 
 impl Decision<'_> {
     /// Aborts a transaction that a previous controller left open.
@@ -102,13 +106,16 @@ impl Decision<'_> {
         let (lowest, highest) = match name {
             MetadataVersion::FEATURE => (MetadataVersion::LOWEST.0, MetadataVersion::HIGHEST.0),
             ELIGIBLE_LEADER_REPLICAS => (0, 1),
-            _ => return Err(format!("this controller does not know the feature {name}")),
+            _ => match TOLERATED_FEATURES.iter().find(|(known, _)| *known == name) {
+                Some((_, highest)) => (0, *highest),
+                None => return Err(format!("this controller does not know the feature {name}")),
+            },
         };
         if level < lowest || level > highest {
             return Err(format!("{name} goes from {lowest} to {highest} here, not to {level}"));
         }
         let current = self.image.features().get(name).copied().unwrap_or(0);
-        if name == MetadataVersion::FEATURE && level < current {
+        if name == MetadataVersion::FEATURE && NEW_RECORDS.iter().any(|new| level < *new && *new <= current) {
             return Err(format!(
                 "{name} is at {current} and cannot go back to {level}: records would be lost"
             ));
