@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use highwater_conformance::admission::Trace;
+use highwater_conformance::admission::{Event, Seen, Trace};
 use highwater_conformance::report::{quoted, terminal};
 use highwater_conformance::scenario;
 use highwater_conformance::suite::{self, Item, Options};
@@ -76,6 +76,13 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<Exit, Failure> {
             sink.leave("the scenario's voters change, and traces have fixed voters")?
         }
         Some(sink) => {
+            let lacks_log = |event: &&Event| matches!(&event.seen, Seen::Up(seen) if seen.log.is_none());
+            let without = case.events.iter().filter(lacks_log).count();
+            if without > 0 {
+                output::complain(&format!(
+                    "--events: {without} events have no log, because of a snapshot or the length of the run"
+                ));
+            }
             let trace = Trace { events: case.events.clone(), ..seen };
             let json = serde_json::to_string_pretty(&trace).expect("a trace is JSON");
             sink.write(&format!("{json}\n"))?;

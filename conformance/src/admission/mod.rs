@@ -271,12 +271,17 @@ fn initial(view: Option<&NodeView>) -> Option<NodeView> {
     Some(NodeView { role: if observes { Role::Observer } else { Role::Unattached }, ..blank() })
 }
 
-/// Records a trace step by step.
+/// How many records the logs in a recorder's events may hold together. Each event has its node's whole log.
+const RECORDS_MAX: usize = 250_000;
+
+/// Records a trace step by step. Past 250,000 records in all, its events leave their logs out.
 #[derive(Debug, Clone, Default)]
 pub struct Recorder {
     last: BTreeMap<Member, Option<NodeView>>,
     numbers: BTreeMap<Member, u64>,
     events: Vec<Event>,
+    /// The records in the logs of `events`, and in those that were left out.
+    records: usize,
 }
 
 impl Recorder {
@@ -310,6 +315,7 @@ impl Recorder {
 
     /// Takes the events recorded since the last call.
     pub fn take(&mut self) -> Vec<Event> {
+        self.records = 0;
         std::mem::take(&mut self.events)
     }
 
@@ -332,7 +338,7 @@ impl Recorder {
                 return Err((found, format!("its event {number}")));
             }
             last.insert(event.node, event.seen.clone());
-            self.events.push(event);
+            self.keep(event);
         }
         for (node, view) in views {
             let before = self.last.insert(*node, view.clone()).unwrap_or_else(|| initial(view.as_ref()));
@@ -355,6 +361,15 @@ impl Recorder {
     fn push(&mut self, node: Member, cause: Option<Cause>, seen: Seen) {
         let number = self.numbers.entry(node).or_default();
         *number += 1;
-        self.events.push(Event { node, number: *number, cause, seen });
+        let number = *number;
+        self.keep(Event { node, number, cause, seen });
+    }
+
+    fn keep(&mut self, mut event: Event) {
+        if let Seen::Started(glimpse) | Seen::Up(glimpse) = &mut event.seen {
+            self.records += glimpse.log.as_ref().map_or(0, Vec::len);
+            glimpse.log.take_if(|_| self.records > RECORDS_MAX);
+        }
+        self.events.push(event);
     }
 }

@@ -79,9 +79,9 @@ pub(in super::super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     super::misread::check(scenario)
 }
 
-/// Rejects a scenario that would take hours. The invariants are checked on whole logs after every step.
+/// Rejects a scenario that would take very long. The invariants are checked on whole logs after every step.
 fn size(scenario: &Scenario) -> Result<(), Wrong> {
-    const WORK_MAX: usize = 100_000_000;
+    const WORK_MAX: usize = 10_000_000;
     let steps = scenario.steps.len();
     let records: usize = scenario.steps.iter().map(|line| super::misread::written(&line.step).len()).sum();
     if steps.saturating_mul(records) <= WORK_MAX {

@@ -124,7 +124,7 @@ fn json_has_no_field_that_is_ignored() {
 }
 
 #[test]
-fn scenario_that_would_take_hours_is_refused() {
-    let appends: String = (0..10_001).map(|number| format!("append n1 r{number}\n")).collect();
+fn scenario_that_would_take_very_long_is_refused() {
+    let appends: String = (0..3_200).map(|number| format!("append n1 r{number}\n")).collect();
     refused(&format!("{QUORUM}{appends}"), "split the scenario");
 }
