@@ -34,10 +34,10 @@ impl Decision<'_> {
         let old = self.image.broker(request.id).cloned();
         self.check_registration(request, old.as_ref(), is_alive)?;
         let same = old.as_ref().filter(|old| old.incarnation == request.incarnation);
+        let was_clean = old.as_ref().is_some_and(|old| old.epoch == request.previous_broker_epoch);
         let (epoch, fenced, in_controlled_shutdown) = match same {
             Some(same) => (same.epoch, same.fenced, same.in_controlled_shutdown),
             None => {
-                let was_clean = old.as_ref().is_some_and(|old| old.epoch == request.previous_broker_epoch);
                 self.begin_anew(request.id, was_clean);
                 (self.offset_of_next_record(), true, false)
             }
@@ -60,6 +60,9 @@ impl Decision<'_> {
             directories: request.directories.clone(),
             cordoned_directories: None,
         });
+        if same.is_none() {
+            self.follow_replicas(request.id, was_clean);
+        }
         Ok(epoch)
     }
 

@@ -15,10 +15,10 @@ use crate::{NodeId, Uuid};
 pub(super) const RESERVED_DIRECTORIES: u128 = 100;
 
 /// The replica's directory is not known yet.
-const UNASSIGNED_DIRECTORY: Uuid = Uuid(0);
+const UNASSIGNED_DIRECTORY: Uuid = Uuid(1);
 
 /// The broker does not report its directories.
-const MIGRATING_DIRECTORY: Uuid = Uuid(2);
+const MIGRATING_DIRECTORY: Uuid = Uuid(0);
 
 /// What is happening to a broker, before the corresponding record is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,7 +83,7 @@ impl Decision<'_> {
 
     /// Whether this replica's directory is among those that its broker registered with (KIP-858). If not,
     /// that disk is lost.
-    fn has_directory(&self, partition: &PartitionRegistration, id: NodeId) -> bool {
+    pub(super) fn has_directory(&self, partition: &PartitionRegistration, id: NodeId) -> bool {
         let position = partition.state.replicas.iter().position(|&replica| replica == id);
         let directory = position.and_then(|position| partition.directories.get(position));
         let (Some(directory), Some(broker)) = (directory, self.image.broker(id)) else { return true };

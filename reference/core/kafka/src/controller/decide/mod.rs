@@ -3,6 +3,7 @@
 
 mod brokers;
 mod configs;
+mod directories;
 mod elections;
 mod features;
 mod isr;
