@@ -6,7 +6,7 @@
 use std::io;
 use std::path::Path;
 
-use highwater_core::controller::{FeatureLevelRecord, MetadataRecord, MetadataVersion};
+use highwater_core::controller::{FeatureLevelRecord, KeptRecords, MetadataRecord, MetadataVersion};
 use highwater_core::quorum::SnapshotId;
 use highwater_log::files::snapshot;
 
@@ -35,8 +35,8 @@ impl Bootstrap {
     /// The file's name, in the data directory.
     pub const FILE: &'static str = "bootstrap.checkpoint";
 
-    /// Reads the file from a data directory, or returns the default if there is none. Unknown features are
-    /// skipped and never written to the log.
+    /// Reads the file from a data directory, or returns the default if there is none. Other features and
+    /// records are left to the node.
     ///
     /// # Errors
     /// A message, if the file is damaged or asks for something this version does not support.
@@ -52,11 +52,15 @@ impl Bootstrap {
         let mut found = Self { metadata_version: MetadataVersion(0), eligible_leader_replicas: false };
         let mut unreadable = None;
         let decoded = snapshot::decode(&bytes, |record| {
-            match MetadataRecord::decode(record.value.unwrap_or_default()) {
-                Ok(MetadataRecord::FeatureLevel(feature)) if feature.name == MetadataVersion::FEATURE => {
+            match KeptRecords::default().take(record.value.unwrap_or_default()) {
+                Ok(Some(MetadataRecord::FeatureLevel(feature)))
+                    if feature.name == MetadataVersion::FEATURE =>
+                {
                     found.metadata_version = MetadataVersion(feature.level);
                 }
-                Ok(MetadataRecord::FeatureLevel(feature)) if feature.name == ELIGIBLE_LEADER_REPLICAS => {
+                Ok(Some(MetadataRecord::FeatureLevel(feature)))
+                    if feature.name == ELIGIBLE_LEADER_REPLICAS =>
+                {
                     found.eligible_leader_replicas = feature.level > 0;
                 }
                 Ok(_) => {}

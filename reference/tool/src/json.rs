@@ -5,8 +5,10 @@
 
 use std::fmt;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use highwater_core::controller::{
-    DecodeError, Endpoint, MetadataRecord, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, SupportedFeature,
+    DecodeError, Endpoint, KeptRecord, KeptValue, MetadataRecord, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE,
+    SupportedFeature,
 };
 use highwater_core::{NodeId, Uuid};
 use highwater_log::files::uuid;
@@ -26,11 +28,32 @@ impl std::error::Error for JsonError {}
 
 /// Formats the value of a metadata log record as `{"type":…,"version":…,"data":{…}}`.
 pub fn metadata_record(bytes: &[u8]) -> Result<String, JsonError> {
+    if let Some(kept) = KeptRecord::decode(bytes).map_err(JsonError)? {
+        let data: Map<_, _> =
+            kept.fields().map(|(name, value)| (name.to_owned(), kept_value(value))).collect();
+        return Ok(json!({"type": type_name(kept.name()), "version": 0, "data": data}).to_string());
+    }
     let record = MetadataRecord::decode(bytes).map_err(JsonError)?;
     // Frame, type and version. The record is valid, so all three are present.
     let version = varints(bytes).nth(2).unwrap_or_default();
     let data = Value::from(data(&record, version));
     Ok(json!({"type": type_name(record.name()), "version": version, "data": data}).to_string())
+}
+
+fn kept_value(value: &KeptValue) -> Value {
+    match value {
+        KeptValue::Text(text) => json!(text),
+        KeptValue::Texts(texts) => json!(texts),
+        KeptValue::Integer(number) => json!(number),
+        KeptValue::Float(bits) => json!(f64::from_bits(*bits)),
+        KeptValue::Boolean(truth) => json!(truth),
+        KeptValue::Bytes(bytes) => BASE64_STANDARD.encode(bytes).into(),
+        KeptValue::Id(value) => id(*value),
+        KeptValue::Entity(parts) => {
+            parts.iter().map(|(kind, name)| json!({"entityType": kind, "entityName": name})).collect()
+        }
+        other => format!("{other:?}").into(),
+    }
 }
 
 /// Decodes varints up to the first invalid one.

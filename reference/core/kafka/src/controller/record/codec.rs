@@ -133,7 +133,11 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a compact length, or `None` for null.
-    fn length(&mut self, smallest: usize, what: &'static str) -> Result<Option<usize>, DecodeError> {
+    pub(super) fn length(
+        &mut self,
+        smallest: usize,
+        what: &'static str,
+    ) -> Result<Option<usize>, DecodeError> {
         let Some(count) = self.varint()?.checked_sub(1) else { return Ok(None) };
         let needed = u64::from(count) * smallest as u64;
         if needed > self.left() as u64 {

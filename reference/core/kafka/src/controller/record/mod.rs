@@ -15,11 +15,12 @@
 //! - An unknown record type or version is an error that names both. An unknown tagged field is skipped, as
 //!   KIP-482 requires.
 //!
-//! # Not implemented
+//! # Records that are only kept
 //! Access control (types 18 and 19), quotas (14), SCRAM credentials (11 and 22), delegation tokens (10
-//! and 26) and migration from ZooKeeper (21). A log that contains such records is rejected.
+//! and 26) and migration from ZooKeeper (21) are not [`MetadataRecord`]s. [`KeptRecords::take`] reads both kinds.
 
 mod codec;
+mod kept;
 mod schema;
 mod version;
 
@@ -27,6 +28,7 @@ use alloc::vec::Vec;
 
 pub use codec::DecodeError;
 use codec::{Reader, put_varint};
+pub use kept::{KeptKind, KeptRecord, KeptRecords, KeptValue};
 pub use schema::*;
 pub use version::MetadataVersion;
 
