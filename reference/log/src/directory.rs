@@ -1,20 +1,23 @@
 //! A data directory: its owner, its logs, and their checkpoints.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use highwater_core::{NodeId, Offset, Uuid};
 
-use crate::disk::{Disk, with_suffix};
+use crate::disk::{Disk, File, TEMPORARY, join, with_suffix};
 use crate::files::clean_shutdown::{self, CleanShutdown};
 use crate::files::meta_properties::{self, MetaProperties};
 use crate::files::offset_file::OffsetFile;
 use crate::files::offsets::{CLEANER_OFFSETS, HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
-use crate::files::partition_metadata;
+use crate::files::{epochs, partition_metadata, quorum_state, restart, snapshot, stray_start};
+use crate::segment::{self, LOG};
 use crate::{Damage, Log, LogError, Recorded};
 
 /// The directory of the metadata log.
 pub const METADATA: &str = "__cluster_metadata-0";
 
 /// The suffix of a log that was set aside: kept, but not served.
-const STRAY: &str = "-stray";
+pub(crate) const STRAY: &str = "-stray";
 
 /// Whether this is a directory that Kafka or the file system keeps alongside the served logs.
 fn is_passed_over(name: &str) -> bool {
@@ -31,6 +34,46 @@ pub(crate) fn parse_name(name: &str) -> Option<(&str, i32)> {
     (!topic.is_empty() && directory_name(topic, partition) == name).then_some((topic, partition))
 }
 
+/// Whether we or Kafka write a file of this name in the directory of a log.
+pub(crate) fn is_file_of_a_log(name: &str) -> bool {
+    let small =
+        [partition_metadata::NAME, epochs::NAME, quorum_state::NAME, restart::NAME, stray_start::NAME];
+    segment::parse_name(name).is_some() || small.contains(&name.strip_suffix(TEMPORARY).unwrap_or(name))
+}
+
+/// Whether the directory of a log holds records, a snapshot, or a file that is not a log's.
+fn holds_anything<D: Disk>(disk: &D, directory: &str) -> Result<bool, LogError> {
+    for name in crate::files::list(disk, directory, |name| Some(name.to_owned()))? {
+        let path = join(directory, &name);
+        let size =
+            || disk.open(&path).and_then(|file| file.size()).map_err(LogError::io(&path, "read its size"));
+        if !is_file_of_a_log(&name)
+            || snapshot::parse_name(&name).is_some()
+            || name.contains(LOG) && size()? > 0
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Whether a data directory has a metadata log that is not empty. A broker on ZooKeeper has an empty one.
+pub fn has_metadata<D: Disk>(disk: &D) -> Result<bool, LogError> {
+    Ok(holds_anything(disk, METADATA)? || quorum_state::load(disk, METADATA)?.is_some())
+}
+
+/// An unused name of the form `NAME.ID-stray`. The id is the topic's, unless that name is taken.
+pub(crate) fn stray_name<D: Disk>(disk: &D, name: &str, Uuid(mut id): Uuid) -> Result<String, LogError> {
+    loop {
+        let stray = with_suffix(name, &format!(".{id:032x}{STRAY}"));
+        match disk.list(&stray) {
+            Ok(_) => id = id.wrapping_add(1),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(stray),
+            Err(error) => return Err(LogError::io(&stray, "list it")(error)),
+        }
+    }
+}
+
 /// This node's open data directory.
 ///
 /// - While it is open there is no `.kafka_cleanshutdown`.
@@ -45,6 +88,8 @@ pub struct DataDirectory<D: Disk> {
     log_starts: OffsetFile,
     high_watermarks: OffsetFile,
     cleaner_offsets: OffsetFile,
+    /// The directories that were set aside, by their name in lower case, which is all that some disks keep.
+    strays: BTreeMap<String, String>,
 }
 
 /// The directory of a partition's log.
@@ -104,6 +149,11 @@ impl<D: Disk> DataDirectory<D> {
             log_starts,
             high_watermarks,
             cleaner_offsets: OffsetFile::load(disk, CLEANER_OFFSETS)?,
+            strays: crate::files::list(disk, "", |name| {
+                name.ends_with(STRAY).then(|| (name.to_lowercase(), name.to_owned()))
+            })?
+            .into_iter()
+            .collect(),
         };
         directory.partitions()?;
         let clean = clean_shutdown::take(disk)?;
@@ -221,13 +271,71 @@ impl<D: Disk> DataDirectory<D> {
         self.disk.sync_directory("").map_err(LogError::io("", "sync the data directory"))
     }
 
-    /// Renames the directory of a log to `NAME.ID-stray`, as Kafka does, and returns the new name. It is not opened again.
+    /// Renames the directory of a log to `NAME.ID-stray`, as Kafka does, and returns the new name.
     pub fn set_aside(&mut self, name: &str, topic_id: Uuid) -> Result<String, LogError> {
-        self.forget(&[name])?;
-        let stray = with_suffix(name, &format!(".{:032x}{STRAY}", topic_id.0));
-        self.disk.rename(name, &stray).map_err(LogError::io(name, "rename the directory"))?;
+        Ok(self.set_all_aside(&[(name, topic_id)])?.remove(0))
+    }
+
+    /// [`DataDirectory::set_aside`] for many logs at once.
+    pub fn set_all_aside(&mut self, logs: &[(&str, Uuid)]) -> Result<Vec<String>, LogError> {
+        let mut strays = Vec::new();
+        if logs.is_empty() {
+            return Ok(strays);
+        }
+        for (name, _) in logs {
+            stray_start::save(&self.disk, name, self.log_starts.get(name).unwrap_or(0))?;
+        }
+        self.forget(&logs.iter().map(|(name, _)| *name).collect::<Vec<_>>())?;
+        for (name, topic_id) in logs {
+            let stray = stray_name(&self.disk, name, *topic_id)?;
+            self.disk.rename(name, &stray).map_err(LogError::io(name, "rename the directory"))?;
+            self.strays.insert(stray.to_lowercase(), stray.clone());
+            strays.push(stray);
+        }
         self.disk.sync_directory("").map_err(LogError::io("", "sync the data directory"))?;
-        Ok(stray)
+        Ok(strays)
+    }
+
+    /// Undoes [`DataDirectory::set_aside`] for the log of this topic that was called `name`, which must be free. Returns the
+    /// stray's name, if there was one.
+    pub fn take_back(&mut self, name: &str, topic_id: Uuid) -> Result<Option<String>, LogError> {
+        let stray = with_suffix(name, &format!(".{:032x}{STRAY}", topic_id.0));
+        let Some(stray) = self.strays.remove(&stray.to_lowercase()) else { return Ok(None) };
+        if partition_metadata::load(&self.disk, &stray)? != Some(topic_id) {
+            return Ok(None);
+        }
+        self.forget(&[name])?;
+        self.disk.rename(&stray, name).map_err(LogError::io(&stray, "rename the directory"))?;
+        self.disk.sync_directory("").map_err(LogError::io("", "sync the data directory"))?;
+        self.restore_start(name)?;
+        Ok(Some(stray))
+    }
+
+    /// Checkpoints the start offset that a log had when it was set aside, if it was. Call this before it is opened again.
+    pub fn restore_start(&mut self, name: &str) -> Result<(), LogError> {
+        let Some(start) = stray_start::load(&self.disk, name)? else { return Ok(()) };
+        self.forget(&[name])?;
+        self.log_starts.record(&self.disk, &[(name, start)])?;
+        stray_start::remove(&self.disk, name)
+    }
+
+    /// Whether the directory of a log holds neither records nor files that are not a log's.
+    pub fn is_empty(&self, name: &str) -> Result<bool, LogError> {
+        Ok(!holds_anything(&self.disk, name)?)
+    }
+
+    /// Removes the checkpoints of logs that are not among `partitions`. Returns those that had flushed records.
+    pub fn forget_missing(&mut self, partitions: &[PartitionDirectory]) -> Result<Vec<String>, LogError> {
+        let present: BTreeSet<String> = partitions.iter().map(PartitionDirectory::name).collect();
+        let is_missing = |name: &&str| *name != METADATA && !present.contains(*name);
+        let mut missing: Vec<String> =
+            self.recovery_points.logs().filter(is_missing).map(str::to_owned).collect();
+        let had_records =
+            |name: &&String| self.recovery_points.get(name) > self.log_starts.get(name).or(Some(0));
+        let lost = missing.iter().filter(had_records).cloned().collect();
+        missing.extend(self.log_starts.logs().filter(is_missing).map(str::to_owned));
+        self.forget(&missing.iter().map(String::as_str).collect::<Vec<_>>())?;
+        Ok(lost)
     }
 
     /// Removes the checkpoints of the logs in these directories.

@@ -81,6 +81,7 @@ pub fn cure(error: &io::Error) -> &'static str {
         ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => {
             "Give this process's user access to it, then restart."
         }
+        ErrorKind::WouldBlock => "Stop that process, or use another directory.",
         ErrorKind::NotFound => "Check whether it was moved or removed.",
         _ => "Check the disk and the system log, then restart.",
     }

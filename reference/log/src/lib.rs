@@ -45,7 +45,7 @@
 //! (KIP-966). The formats were taken from Kafka's sources and are tested against Kafka 4.3.1.
 //!
 //! # Not implemented
-//! - Transaction indexes (`.txnindex`) are not written. Kafka's are left alone.
+//! - Transaction indexes (`.txnindex`) are not written. Kafka's are removed with their segments.
 //! - A batch's checksum does not cover its base offset. In the very last batch, a bit flip that increases it
 //!   slightly looks like a gap.
 //! - A batch's checksum does not cover its leader epoch. Below the recovery point it is checked against the
@@ -76,9 +76,9 @@ mod sync;
 
 pub use cleaner::{Compaction, Compression};
 pub use config::{FlushPolicy, LogConfig, Recorded, Retention};
-pub use directory::{DataDirectory, METADATA, PartitionDirectory, directory_name};
+pub use directory::{DataDirectory, METADATA, PartitionDirectory, directory_name, has_metadata};
 pub use error::{Damage, LogError, cure};
-pub use join::join_directories;
+pub use join::{MainDirectory, join_directories, join_log_directories};
 pub use log::{CompactionStep, Cut, Flushed, Flusher, Log, Recovery, TimestampOffset};
 pub use producers::LogProducers;
 pub use range::{FileRange, Records};

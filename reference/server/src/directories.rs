@@ -2,19 +2,63 @@
 
 use std::path::Path;
 
-use highwater_core::NodeId;
+use highwater_core::{NodeId, Uuid};
+use highwater_log::MainDirectory;
 use highwater_log::disk::RealDisk;
 use highwater_log::files::meta_properties::{self, MetaProperties};
 
-use crate::config::ServerConfig;
+use crate::config::{Bootstrap, ServerConfig};
 use crate::zookeeper;
 
 /// Returns all directories joined as one disk, and the identity of the main one.
 pub(crate) fn open(config: &ServerConfig) -> Result<(RealDisk, MetaProperties), String> {
-    let main = open_one(&config.log_directory)?;
-    let others = config.directories().skip(1).map(open_one).collect::<Result<Vec<_>, _>>()?;
-    let takes_partitions = config.partition_directories().any(|directory| directory == config.log_directory);
-    Ok((highwater_log::join_directories(&main, &others, takes_partitions)?, main.1))
+    let mut main = open_one(&config.log_directory)?;
+    let mut others = config.directories().skip(1).map(open_one).collect::<Result<Vec<_>, _>>()?;
+    check_owner(config, &main)?;
+    let owner = (main.1.cluster_id.clone(), main.1.node_id);
+    if others.iter().all(|(_, found)| (&found.cluster_id, found.node_id) == (&owner.0, owner.1)) {
+        std::iter::once(&mut main).chain(&mut others).try_for_each(give_id)?;
+    }
+    let mut purpose = MainDirectory::default();
+    purpose.takes_partitions =
+        config.partition_directories().any(|directory| directory == config.log_directory);
+    purpose.needs_metadata = config.roles.controller;
+    let (disk, warnings) = highwater_log::join_log_directories(&main, &others, purpose)?;
+    for warning in warnings {
+        tracing::warn!("{}", highwater_text::printable(&warning));
+    }
+    Ok((disk, main.1))
+}
+
+/// Checks that the main directory is for this node, before anything is changed.
+fn check_owner(config: &ServerConfig, (disk, identity): &(RealDisk, MetaProperties)) -> Result<(), String> {
+    let identity = MetaProperties { directory_id: Some(Uuid::ZERO), ..identity.clone() };
+    config.node_config(&identity, Bootstrap::load(disk.path())?, |_| None)?;
+    let place = disk.path().display();
+    let told = |error: highwater_log::LogError| format!("{place}: {error}");
+    if config.roles.controller
+        && meta_properties::is_of_zookeeper(disk).map_err(told)?
+        && !highwater_log::has_metadata(disk).map_err(told)?
+    {
+        return Err(format!(
+            "{place}/meta.properties: found version 0, from a broker on ZooKeeper, where its topics are. Remove process.roles \
+             and set zookeeper.connect, or migrate the cluster with Kafka 3.9 first."
+        ));
+    }
+    Ok(())
+}
+
+/// Adds a `directory.id` where Kafka before 3.7 wrote none, as later versions do.
+fn give_id((disk, identity): &mut (RealDisk, MetaProperties)) -> Result<(), String> {
+    if identity.directory_id.is_some() {
+        return Ok(());
+    }
+    identity.directory_id = Some(zookeeper::random_uuid());
+    let saved = meta_properties::is_of_zookeeper(disk).and_then(|is_of_zookeeper| match is_of_zookeeper {
+        true => meta_properties::save_for_zookeeper(disk, identity),
+        false => meta_properties::save(disk, identity),
+    });
+    saved.map_err(|error| format!("{}: {error}", disk.path().display()))
 }
 
 /// Formats a directory on first use. A broker on ZooKeeper only learns its cluster id at startup, so it
@@ -39,7 +83,7 @@ pub(crate) fn format_if_new(directory: &Path, node_id: NodeId, cluster_id: &str)
         node_id,
         directory_id: Some(zookeeper::random_uuid()),
     };
-    meta_properties::save(&disk, &identity).map_err(|error| told(error.to_string()))
+    meta_properties::save_for_zookeeper(&disk, &identity).map_err(|error| told(error.to_string()))
 }
 
 /// Opens one directory, which must be formatted.

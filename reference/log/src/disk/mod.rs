@@ -8,6 +8,7 @@
 //! A rename within a directory is atomic: after a crash the name refers to either the old file or the new
 //! one. [`replace`] uses this to replace a small file atomically.
 
+mod lock;
 mod real;
 mod simulated;
 pub(crate) mod spread;

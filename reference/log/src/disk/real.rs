@@ -12,11 +12,10 @@ use std::time::UNIX_EPOCH;
 use highwater_core::Uuid;
 use rustix::process::{Resource, getrlimit};
 
+use super::lock::Lock;
 use super::spread::Spread;
-use super::{Disk, File, parent, with_suffix};
-
-/// The lock file that marks the directory as in use. The name is Kafka's.
-const LOCK: &str = ".lock";
+use super::{Disk, File, TEMPORARY, with_suffix};
+use crate::join::is_in_every_directory;
 
 /// The suffix of a directory that is being removed, as in Kafka.
 const REMOVED: &str = ".0-delete";
@@ -24,7 +23,7 @@ const REMOVED: &str = ".0-delete";
 /// A directory in the file system, locked against other processes.
 #[derive(Debug, Clone)]
 pub struct RealDisk {
-    /// Set if partitions are spread over additional directories.
+    /// Set if this is a node's log directories, joined.
     spread: Option<Arc<Spread>>,
     root: Arc<Root>,
 }
@@ -39,7 +38,7 @@ struct Root {
     /// How many more long-lived files may hold a descriptor.
     descriptors: AtomicU64,
     /// The directory lock, released when the last handle is dropped.
-    _lock: fs::File,
+    _lock: Lock,
 }
 
 /// A file in the file system.
@@ -113,17 +112,10 @@ impl RealDisk {
     pub fn open_with_descriptors(path: impl Into<PathBuf>, descriptors: u64) -> io::Result<Self> {
         let path = path.into();
         fs::create_dir_all(&path)?;
-        let lock = fs::OpenOptions::new().create(true).truncate(false).write(true).open(path.join(LOCK))?;
-        lock.try_lock().map_err(|error| match error {
-            fs::TryLockError::Error(error) => error,
-            fs::TryLockError::WouldBlock => {
-                let told = format!("{} is in use by another process", path.display());
-                io::Error::new(io::ErrorKind::WouldBlock, told)
-            }
-        })?;
+        let lock = Lock::take(&path)?;
         for entry in fs::read_dir(&path)? {
             let entry = entry?;
-            if entry.file_name().to_string_lossy().ends_with(REMOVED) {
+            if entry.file_name().to_string_lossy().ends_with(REMOVED) && entry.file_type()?.is_dir() {
                 fs::remove_dir_all(entry.path())?;
             }
         }
@@ -158,9 +150,17 @@ impl RealDisk {
         self.spread.as_ref().map_or(std::slice::from_ref(self), |spread| &spread.disks)
     }
 
+    /// The other directories that have a copy of this file.
+    fn copies(&self, path: &str) -> &[Self] {
+        if is_in_every_directory(path) { &self.parts()[1..] } else { &[] }
+    }
+
     fn at(&self, path: &str) -> PathBuf {
-        let root = self.spread.as_ref().map_or(self, |spread| spread.disk_of(path)).path();
-        if path.is_empty() { root.to_owned() } else { root.join(path) }
+        match &self.spread {
+            _ if path.is_empty() => self.path().to_owned(),
+            Some(spread) => spread.locate(path),
+            None => self.path().join(path),
+        }
     }
 }
 
@@ -183,10 +183,10 @@ impl Disk for RealDisk {
     }
 
     fn create_directory(&self, path: &str) -> io::Result<()> {
-        if let Some(spread) = &self.spread {
-            spread.place(path);
+        match &self.spread {
+            Some(spread) => spread.create_directory(path),
+            None => fs::create_dir_all(self.at(path)),
         }
-        fs::create_dir_all(self.at(path))
     }
 
     fn open(&self, path: &str) -> io::Result<RealFile> {
@@ -206,30 +206,43 @@ impl Disk for RealDisk {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        if let Some(spread) = &self.spread {
-            return spread.disk_of(from).rename(from, to).map(|()| spread.forget(from));
+        let Some(spread) = &self.spread else { return fs::rename(self.at(from), self.at(to)) };
+        for other in self.copies(to) {
+            let temporary = format!("{to}{TEMPORARY}");
+            let file = other.create(&temporary)?;
+            file.write_at(0, &fs::read(self.at(from))?)?;
+            file.sync()?;
+            other.rename(&temporary, to)?;
         }
-        fs::rename(self.at(from), self.at(to))
+        spread.rename(from, to)
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
+        for other in self.copies(path) {
+            match other.remove(path) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+        }
         fs::remove_file(self.at(path))
     }
 
     fn remove_directory(&self, path: &str) -> io::Result<()> {
-        if let Some(spread) = &self.spread {
-            return spread.disk_of(path).remove_directory(path).map(|()| spread.forget(path));
-        }
         // Rename it to mark it as deleted, so that the removal appears atomic.
-        let removed = self.at(&with_suffix(path, REMOVED));
-        fs::rename(self.at(path), &removed)?;
-        fs::File::open(self.at(parent(path)))?.sync_all()?;
+        let old = self.at(path);
+        let name = path.rsplit('/').next().unwrap_or(path);
+        let removed = old.with_file_name(with_suffix(name, REMOVED));
+        fs::rename(old, &removed)?;
+        if let Some(spread) = &self.spread {
+            spread.forget(path);
+        }
+        fs::File::open(removed.parent().unwrap_or(self.path()))?.sync_all()?;
         fs::remove_dir_all(removed)
     }
 
     fn sync_directory(&self, path: &str) -> io::Result<()> {
         if let (Some(spread), "") = (&self.spread, path) {
-            return spread.disks.iter().try_for_each(|disk| disk.sync_directory(""));
+            return spread.parents().iter().try_for_each(|parent| fs::File::open(parent)?.sync_all());
         }
         fs::File::open(self.at(path))?.sync_all()
     }

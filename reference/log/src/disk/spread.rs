@@ -1,13 +1,20 @@
-//! Maps each partition to one of several log directories.
+//! Maps each partition's folder to its place in one of the node's log directories.
+//!
+//! A disk that ignores case cannot hold `a-0` beside `A-0`. The second goes into a subfolder, `.case.1`, under its own name.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
+use std::fs;
 use std::io;
+use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use highwater_core::Uuid;
 
 use super::{Disk, RealDisk};
-use crate::directory::{METADATA, parse_name};
+use crate::directory::{METADATA, STRAY, parse_name};
+
+/// The front of a subfolder's name. A number from 1 follows.
+const SUBFOLDER: &str = ".case.";
 
 /// The directories of one node. The first is the main one, which holds everything that is not a partition.
 #[derive(Debug)]
@@ -22,28 +29,63 @@ pub(super) struct Spread {
     places: Mutex<Places>,
 }
 
+/// Where a folder is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+struct Place {
+    disk: usize,
+    /// 0 for the log directory itself.
+    subfolder: u32,
+}
+
 #[derive(Debug)]
 struct Places {
-    /// The index of each partition's disk.
-    of: HashMap<String, usize>,
+    /// The places of partitions, and of the folders that they were renamed to.
+    of: HashMap<String, Place>,
     /// How many partitions each disk holds.
     counts: Vec<usize>,
+    subfolders: BTreeSet<Place>,
 }
 
-/// The names of the partitions in one directory.
-pub(crate) fn partitions(disk: &RealDisk) -> io::Result<Vec<String>> {
-    let mut names = disk.list("")?;
-    names.retain(|name| is_partition(name) && disk.path().join(name).is_dir());
-    Ok(names)
+/// A folder in a log directory.
+#[derive(Debug)]
+pub(crate) struct Folder {
+    pub(crate) name: String,
+    subfolder: u32,
 }
 
-fn is_partition(path: &str) -> bool {
+impl Folder {
+    /// Its path, relative to the log directory.
+    pub(crate) fn path(&self) -> String {
+        within(self.subfolder, &self.name)
+    }
+}
+
+fn within(subfolder: u32, path: &str) -> String {
+    if subfolder == 0 { path.to_owned() } else { format!("{SUBFOLDER}{subfolder}/{path}") }
+}
+
+/// The folders of one log directory.
+pub(crate) fn folders(disk: &RealDisk) -> io::Result<Vec<Folder>> {
+    let mut found = Vec::new();
+    for name in disk.list("")? {
+        match name.strip_prefix(SUBFOLDER).and_then(|number| number.parse().ok()) {
+            Some(subfolder @ 1..) => {
+                found.extend(disk.list(&name)?.into_iter().map(|name| Folder { name, subfolder }));
+            }
+            _ => found.push(Folder { name, subfolder: 0 }),
+        }
+    }
+    found.retain(|folder| disk.path().join(folder.path()).is_dir());
+    Ok(found)
+}
+
+pub(crate) fn is_partition(path: &str) -> bool {
     path != METADATA && !path.contains('/') && parse_name(path).is_some()
 }
 
 /// Returns the folders of the first directory that lead to the others. A directory must not look like a
-/// partition of another, since it would be deleted as a leftover.
-fn nested(disks: &[RealDisk]) -> io::Result<Vec<String>> {
+/// partition of another, since it would be set aside as a stray.
+pub(crate) fn nested(disks: &[RealDisk]) -> io::Result<Vec<String>> {
     let paths = disks.iter().map(|disk| disk.path().canonicalize()).collect::<io::Result<Vec<_>>>()?;
     let mut names = Vec::new();
     for outer in &paths {
@@ -61,23 +103,36 @@ fn nested(disks: &[RealDisk]) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
+impl Places {
+    fn insert(&mut self, name: &str, place: Place) {
+        self.remove(name);
+        self.counts[place.disk] += usize::from(is_partition(name));
+        self.subfolders.extend((place.subfolder > 0).then_some(place));
+        self.of.insert(name.to_owned(), place);
+    }
+
+    fn remove(&mut self, name: &str) {
+        if let Some(place) = self.of.remove(name) {
+            self.counts[place.disk] -= usize::from(is_partition(name));
+        }
+    }
+}
+
 impl Spread {
+    /// No partition may be in two places.
     pub(super) fn new(
         disks: Vec<RealDisk>,
         main_takes_partitions: bool,
         adopted: Vec<Uuid>,
     ) -> io::Result<Self> {
         let nested = nested(&disks)?;
-        let mut places = Places { of: HashMap::new(), counts: vec![0; disks.len()] };
+        let mut places =
+            Places { of: HashMap::new(), counts: vec![0; disks.len()], subfolders: BTreeSet::new() };
         for (index, disk) in disks.iter().enumerate() {
-            for name in partitions(disk)? {
-                if let Some(other) = places.of.insert(name.clone(), index) {
-                    let (one, other) = (disks[other].path().display(), disk.path().display());
-                    return Err(io::Error::other(format!(
-                        "found {name} in both {one} and {other}; move the stale copy away"
-                    )));
+            for Folder { name, subfolder } in folders(disk)? {
+                if is_partition(&name) || name.ends_with(STRAY) {
+                    places.insert(&name, Place { disk: index, subfolder });
                 }
-                places.counts[index] += 1;
             }
         }
         Ok(Self {
@@ -93,34 +148,83 @@ impl Spread {
         self.places.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The disk that holds a path.
-    pub(super) fn disk_of(&self, path: &str) -> &RealDisk {
+    fn path_at(&self, place: Place, path: &str) -> PathBuf {
+        self.disks[place.disk].path().join(within(place.subfolder, path))
+    }
+
+    /// Where a path is in the file system.
+    pub(super) fn locate(&self, path: &str) -> PathBuf {
         let name = path.split_once('/').map_or(path, |(name, _)| name);
-        &self.disks[self.places().of.get(name).copied().unwrap_or(0)]
+        let place = self.places().of.get(name).copied();
+        match place {
+            // A subfolder that never exists. In the directory itself, the name might find another topic's folder.
+            None if is_partition(name) => self.disks[0].path().join(format!("{SUBFOLDER}0/{path}")),
+            place => self.path_at(place.unwrap_or_default(), path),
+        }
+    }
+
+    /// The directories whose entries make up the listing of the whole disk, each before its parent.
+    pub(super) fn parents(&self) -> Vec<PathBuf> {
+        let mut places: Vec<Place> = self.places().subfolders.iter().copied().collect();
+        places.extend((0..self.disks.len()).map(|disk| Place { disk, subfolder: 0 }));
+        places.into_iter().map(|place| self.path_at(place, "")).collect()
     }
 
     /// Extends a listing of the main directory to cover the whole disk.
     pub(super) fn complete(&self, names: &mut Vec<String>) {
-        names.retain(|name| !self.nested.contains(name));
-        names.extend(self.places().of.iter().filter(|(_, index)| **index > 0).map(|(name, _)| name.clone()));
+        let places = self.places();
+        names.retain(|name| !self.nested.contains(name) && !places.of.contains_key(name));
+        names.retain(|name| !is_partition(name));
+        names.extend(places.of.keys().cloned());
     }
 
-    /// Assigns a new partition to the disk that has the fewest, as Kafka does.
-    pub(super) fn place(&self, path: &str) {
-        let mut places = self.places();
-        if is_partition(path) && !places.of.contains_key(path) {
-            let index =
-                (self.first_open..self.disks.len()).min_by_key(|index| places.counts[*index]).unwrap_or(0);
-            places.of.insert(path.to_owned(), index);
-            places.counts[index] += 1;
+    /// The first place on a disk in which nothing answers to this name.
+    fn free_place(&self, disk: usize, name: &str) -> io::Result<Place> {
+        let mut place = Place { disk, subfolder: 0 };
+        loop {
+            match fs::symlink_metadata(self.path_at(place, name)) {
+                Ok(_) => place.subfolder += 1,
+                Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(place),
+                Err(error) => return Err(error),
+            }
         }
+    }
+
+    /// Creates a directory. A new partition goes to the disk that has the fewest, as in Kafka.
+    pub(super) fn create_directory(&self, path: &str) -> io::Result<()> {
+        // The lock is held until the folder exists, so that a name in another case finds it.
+        let mut places = self.places();
+        if !is_partition(path) || places.of.contains_key(path) {
+            drop(places);
+            return fs::create_dir_all(self.locate(path));
+        }
+        let disk = (self.first_open..self.disks.len()).min_by_key(|index| places.counts[*index]).unwrap_or(0);
+        let place = self.free_place(disk, path)?;
+        fs::create_dir_all(self.path_at(place, path))?;
+        places.insert(path, place);
+        Ok(())
+    }
+
+    /// Renames a file or folder. A folder stays on its disk.
+    pub(super) fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        let mut places = self.places();
+        let Some(old) = places.of.get(from).copied() else {
+            drop(places);
+            return fs::rename(self.locate(from), self.locate(to));
+        };
+        if places.of.contains_key(to) {
+            return Err(io::ErrorKind::AlreadyExists.into());
+        }
+        let new = self.free_place(old.disk, to)?;
+        fs::create_dir_all(self.path_at(new, ""))?;
+        fs::rename(self.path_at(old, from), self.path_at(new, to))?;
+        places.remove(from);
+        places.insert(to, new);
+        Ok(())
     }
 
     /// Records that a path was removed.
     pub(super) fn forget(&self, path: &str) {
-        let mut places = self.places();
-        if let Some(index) = places.of.remove(path) {
-            places.counts[index] -= 1;
-        }
+        self.places().remove(path);
     }
 }

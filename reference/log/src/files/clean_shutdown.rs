@@ -39,12 +39,17 @@ pub fn note<D: Disk>(disk: &D, shutdown: CleanShutdown) -> Result<(), LogError> 
     replace(disk, NAME, &encode(shutdown)).map_err(LogError::io(NAME, "replace it"))
 }
 
+/// Reads the file, if it exists.
+pub(crate) fn load<D: Disk>(disk: &D) -> Result<Option<CleanShutdown>, LogError> {
+    let bytes = read_whole(disk, NAME, SIZE_MAX).map_err(LogError::io(NAME, "read it"))?;
+    Ok(bytes.map(|bytes| decode(&bytes)))
+}
+
 /// Reads the file and durably removes it, so that a later crash counts as unclean. Returns `None` if it does
 /// not exist.
 pub fn take<D: Disk>(disk: &D) -> Result<Option<CleanShutdown>, LogError> {
-    let bytes = read_whole(disk, NAME, SIZE_MAX).map_err(LogError::io(NAME, "read it"))?;
-    let Some(bytes) = bytes else { return Ok(None) };
+    let Some(shutdown) = load(disk)? else { return Ok(None) };
     disk.remove(NAME).map_err(LogError::io(NAME, "remove it"))?;
     disk.sync_directory("").map_err(LogError::io("", "sync the data directory"))?;
-    Ok(Some(decode(&bytes)))
+    Ok(Some(shutdown))
 }

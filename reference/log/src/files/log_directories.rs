@@ -18,11 +18,11 @@ const VERSION: &str = "version 1";
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct LogDirectories {
-    /// `member ID PATH`: directories without which the node must not start. The path is for messages.
+    /// `member ID PATH`: directories that may hold its logs. The path is for messages.
     pub members: BTreeMap<Uuid, String>,
-    /// `adopted ID`: directories that were added with replicas already in them. The controller may know those
-    /// replicas by this id (KIP-858), so the broker registers it. All other replicas count as being in the
-    /// main directory.
+    /// `adopted ID`: directories that came with replicas already in them, or that are or were the main one. The
+    /// controller may know replicas by this id (KIP-858), so the broker registers it. All other replicas count as being
+    /// in the main directory.
     pub adopted: BTreeSet<Uuid>,
 }
 

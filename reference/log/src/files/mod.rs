@@ -13,6 +13,7 @@
 //! | `OFFSET.snapshot` | a log's idempotent producers below an offset | removed; an older one or the log is used |
 //! | `log-directories` (ours) | the node's other directories | error |
 //! | `restart-offset` (ours; Kafka ignores it) | marks that the log is being dropped, and where it restarts | error |
+//! | `log-start-offset` (ours; Kafka ignores it) | where a log that was set aside starts | error |
 //!
 //! Each has an `encode` and a `decode`. `decode` accepts any bytes, and describes what it found if they are
 //! invalid.
@@ -29,6 +30,7 @@ pub mod producers;
 pub mod quorum_state;
 pub(crate) mod restart;
 pub mod snapshot;
+pub(crate) mod stray_start;
 pub mod uuid;
 
 use crate::disk::{Disk, read_whole};
@@ -50,8 +52,18 @@ fn load<D: Disk, T>(
     Ok(decoded.map_err(|found| Damage::new(path, found, expected, cure))?)
 }
 
+/// Parses a file that holds one offset.
+fn decode_offset(bytes: &[u8]) -> Result<highwater_core::Offset, String> {
+    let text = String::from_utf8_lossy(bytes);
+    text.trim_end().parse().ok().filter(|start| *start >= 0).ok_or_else(|| format!("{text:?}"))
+}
+
 /// What `parse` makes of the names in a directory, which need not exist.
-fn list<D: Disk, T>(disk: &D, directory: &str, parse: fn(&str) -> Option<T>) -> Result<Vec<T>, LogError> {
+pub(crate) fn list<D: Disk, T>(
+    disk: &D,
+    directory: &str,
+    parse: fn(&str) -> Option<T>,
+) -> Result<Vec<T>, LogError> {
     match disk.list(directory) {
         Ok(names) => Ok(names.iter().filter_map(|name| parse(name)).collect()),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),

@@ -27,6 +27,10 @@ impl OffsetFile {
         self.offsets.get(log).copied()
     }
 
+    pub(crate) fn logs(&self) -> impl Iterator<Item = &str> {
+        self.offsets.keys().map(String::as_str)
+    }
+
     /// Records these offsets, which must be sorted by the log's name. Writes the file only if that changes it.
     pub(crate) fn record<D: Disk>(&mut self, disk: &D, sorted: &[(&str, Offset)]) -> Result<(), LogError> {
         self.refresh(disk)?;

@@ -8,7 +8,7 @@ use crate::LogError;
 use crate::disk::{Disk, join, replace};
 
 /// The file's name, in the directory of the log.
-const NAME: &str = "restart-offset";
+pub(crate) const NAME: &str = "restart-offset";
 
 /// Records the intent to restart at `start`.
 pub(crate) fn intend<D: Disk>(disk: &D, directory: &str, start: Offset) -> Result<(), LogError> {
@@ -25,10 +25,6 @@ pub(crate) fn done<D: Disk>(disk: &D, directory: &str) -> Result<(), LogError> {
 
 /// Returns the offset of an unfinished restart, if there is one.
 pub(crate) fn begun<D: Disk>(disk: &D, directory: &str) -> Result<Option<Offset>, LogError> {
-    let decode = |bytes: &[u8]| {
-        let text = String::from_utf8_lossy(bytes);
-        text.trim_end().parse().ok().filter(|start| *start >= 0).ok_or_else(|| format!("{text:?}"))
-    };
     let cure = "Remove the log's directory so that the replica is copied from the leader again.";
-    super::load(disk, &join(directory, NAME), decode, "an offset", cure)
+    super::load(disk, &join(directory, NAME), super::decode_offset, "an offset", cure)
 }

@@ -577,6 +577,7 @@ impl<D: Disk> Log<D> {
     /// Durably removes a segment's files, so that a crash cannot leave a hole between segments.
     fn remove_files(&self, base: Offset) -> Result<(), LogError> {
         self.remove_segment_files(base, "")?;
+        self.remove_transaction_index(base)?;
         self.sync_directory()
     }
 

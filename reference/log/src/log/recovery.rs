@@ -10,7 +10,7 @@
 //! | an offset gap between valid batches, as compaction leaves | kept, except in the metadata log, where it is damage |
 //! | intact records in an unsupported format | error, never truncated |
 //! | a missing or invalid index | rebuilt |
-//! | an index without a log; `.deleted`, `.tmp`, `.cleaned` | removed |
+//! | an index without a log, also Kafka's `.txnindex`; our or Kafka's `.deleted`, `.tmp`, `.cleaned` | removed |
 //! | `.swap`: an interrupted compaction | [completed or discarded](super::swap) |
 //! | leader epochs that are missing or do not match the batches | rebuilt |
 //! | a log end below the recovery point, because a segment was removed by hand | both checkpointed offsets are lowered if they are above it |
@@ -23,9 +23,10 @@ use std::sync::Arc;
 use highwater_core::batch::{BatchError, BatchHeader, RecordBatch};
 use highwater_core::{Epoch, EpochCache, EpochStart, LogView, NO_EPOCH, Offset};
 
-use super::swap::{self, CLEANED, SWAP};
+use super::swap::{self, CLEANED, SWAP, TRANSACTION_INDEX};
 use super::{Cleaning, Log};
 use crate::config::{LogConfig, Recorded};
+use crate::directory::is_file_of_a_log;
 use crate::disk::{Disk, File, TEMPORARY, join};
 use crate::files::{epochs, restart};
 use crate::index::{Entry, Index, OffsetEntry, TimeEntry};
@@ -204,6 +205,7 @@ impl Names {
         for name in names {
             let path = join(directory, &name);
             match parse_name(&name) {
+                _ if !is_file_of_a_log(&name) => {}
                 _ if [TEMPORARY, ".deleted", CLEANED].iter().any(|suffix| name.ends_with(suffix)) => {
                     found.leftovers.push(path)
                 }
@@ -211,7 +213,7 @@ impl Names {
                     found.bases.push(base);
                     found.files.push(path);
                 }
-                Some((base, OFFSET_INDEX | TIME_INDEX)) => indexes.push((base, path)),
+                Some((base, OFFSET_INDEX | TIME_INDEX | TRANSACTION_INDEX)) => indexes.push((base, path)),
                 _ => {}
             }
         }
@@ -520,6 +522,7 @@ impl<D: Disk> Found<D> {
             log.file.truncate(contents.size).map_err(LogError::io(&log.path, "truncate it"))?;
             log.file.sync().map_err(LogError::io(&log.path, "sync it"))?;
         }
+        let is_scanned = indexes.is_none();
         let (mut offsets, mut times) = match indexes {
             Some(indexes) => indexes,
             None => {
@@ -534,7 +537,7 @@ impl<D: Disk> Found<D> {
         if is_last {
             offsets.thaw()?;
             times.thaw()?;
-        } else {
+        } else if is_scanned {
             offsets.freeze()?;
             times.freeze()?;
         }

@@ -29,7 +29,9 @@ impl<D: Disk> Log<D> {
         let first = self.segments.partition_point(|segment| segment.base() < base);
         while self.segments[first].base() < end {
             let old = self.segments.remove(first);
-            self.remove_files(old.base())?;
+            // The new segment has the offsets of the old ones, so their transaction index stays.
+            self.remove_segment_files(old.base(), "")?;
+            self.sync_directory()?;
         }
         self.rename_segment_files(base, SWAP, "")?;
         let path = |kind| file_path(&self.directory, base, kind, "");
@@ -39,6 +41,17 @@ impl<D: Disk> Log<D> {
         new.times.renamed(path(TIME_INDEX));
         self.segments.insert(first, new);
         Ok(())
+    }
+
+    /// Removes the index that Kafka wrote for a segment, if it did.
+    pub(super) fn remove_transaction_index(&self, base: Offset) -> Result<(), LogError> {
+        let path = file_path(&self.directory, base, TRANSACTION_INDEX, "");
+        match self.disk.remove(&path) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                Err(LogError::io(&path, "remove it")(error))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn rename_segment_files(&self, base: Offset, from: &str, to: &str) -> Result<(), LogError> {

@@ -140,3 +140,43 @@ fn log_may_have_more_segments_than_descriptors() {
     log.truncate(3).expect("cut");
     assert_eq!(log.flushed(flusher.flush()).expect("a removed segment needs no flush"), 3);
 }
+
+#[test]
+fn start_after_a_clean_stop_syncs_nothing() {
+    let disk = SimulatedDisk::new(1);
+    let (mut log, _) = open(&disk, small());
+    log.append(&(0..6).flat_map(|base| batch(base, 0, 1, 900)).collect::<Vec<_>>()).expect("appended");
+    log.close().expect("closed");
+    let before = disk.operations().syncs;
+    let recorded = Recorded { clean: true, recovery_point: 6, ..Recorded::default() };
+    assert_eq!(reopen(&disk, recorded).expect("opened").0.segment_bases().count(), 6);
+    assert_eq!(disk.operations().syncs, before);
+}
+
+#[test]
+fn transaction_index_goes_with_its_segment_and_other_files_stay() {
+    let disk = SimulatedDisk::new(1);
+    let index = |base: Offset| format!("topic-0/{base:020}.txnindex");
+    for base in [2, 4] {
+        write(&disk, "topic-0", base, &at(&[base]));
+    }
+    for path in [index(0), index(2), index(4), "topic-0/notes.tmp".to_owned()] {
+        disk.create(&path).expect("made");
+    }
+    let (mut log, _) = open(&disk, small());
+    assert_eq!([0, 2, 4].map(|base| disk.exists(&index(base))), [false, true, true]);
+    log.forget_before(4).expect("forgotten");
+    assert_eq!([2, 4].map(|base| disk.exists(&index(base))), [false, true]);
+    assert!(disk.exists("topic-0/notes.tmp"));
+}
+
+#[test]
+fn meta_properties_of_a_broker_on_zookeeper_is_read_and_written_in_version_0() {
+    use highwater_log::files::meta_properties::{NAME, is_of_zookeeper, load, save_for_zookeeper};
+    let (disk, text) = (SimulatedDisk::new(1), "#\ncluster.id=c\nbroker.id=7\nversion=0\n");
+    support::write(&disk, NAME, text.as_bytes());
+    let found = load(&disk).expect("read").expect("there");
+    assert_eq!((found.node_id.0, is_of_zookeeper(&disk).expect("read")), (7, true));
+    save_for_zookeeper(&disk, &found).expect("written");
+    assert_eq!(disk.files()[NAME], text.as_bytes());
+}
