@@ -40,6 +40,8 @@ pub(crate) struct Broker<D: Disk> {
     pub(crate) replicas: BTreeMap<TopicPartition, Replica<D>>,
     /// Logs whose topic id is not known yet.
     pub(crate) unidentified: Vec<PartitionDirectory>,
+    /// Partitions that it leads in a lower epoch than that of their last record.
+    pub(crate) behind: BTreeSet<TopicPartition>,
     pub(crate) fetchers: Fetchers,
     pub(crate) sessions: Sessions,
     pub(crate) waiting: WaitingFetches,
@@ -128,6 +130,7 @@ impl<D: Disk> Broker<D> {
             adopted_directories,
             replicas,
             unidentified,
+            behind: BTreeSet::new(),
             fetchers: Fetchers::default(),
             sessions: Sessions::default(),
             waiting: WaitingFetches::default(),

@@ -1,10 +1,11 @@
 //! A node's metadata: the quorum's log, which carries out the core's effects, and the image of its committed
 //! records.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use highwater_core::batch;
-use highwater_core::controller::{Image, MetadataRecord};
+use highwater_core::controller::{Image, KeptKind, KeptRecords, MetadataRecord};
 use highwater_core::quorum::{self, SnapshotId};
 use highwater_core::{Epoch, NO_EPOCH, NodeId, Offset};
 use highwater_log::disk::Disk;
@@ -13,18 +14,22 @@ use highwater_quorum::log::{Left, QuorumLog};
 use crate::message::{LogId, PeerRequest, PeerResponse};
 use crate::node::Node;
 use crate::ports::{Asked, Fatal};
+use crate::store::Loaded;
 
 /// How many bytes of the log are applied at a time.
-const APPLY_BYTES: usize = 1 << 20;
+pub(crate) const APPLY_BYTES: usize = 1 << 20;
 
 /// This node's replica of the metadata quorum, and the image built from its log.
 ///
 /// - `applied <= committed <= ` the end of the log, except while a snapshot is being loaded.
-/// - `image` is the result of applying the records below `applied`.
+/// - `image` and `kept` are the result of applying the records below `applied`.
 #[derive(Debug)]
 pub(crate) struct Metadata<D: Disk> {
     pub(crate) quorum: QuorumLog<D>,
     pub(crate) image: Image,
+    pub(crate) kept: KeptRecords,
+    /// The kinds of kept records that the operator was warned of.
+    pub(crate) reported: BTreeSet<KeptKind>,
     pub(crate) applied: Offset,
     /// The epoch of the last record below `applied`.
     pub(crate) applied_epoch: Epoch,
@@ -41,6 +46,8 @@ impl<D: Disk> Metadata<D> {
         Self {
             quorum,
             image: Image::default(),
+            kept: KeptRecords::default(),
+            reported: BTreeSet::new(),
             applied: 0,
             applied_epoch: NO_EPOCH,
             applied_timestamp: -1,
@@ -50,8 +57,8 @@ impl<D: Disk> Metadata<D> {
     }
 
     /// Replaces the applied state with a snapshot's image.
-    pub(crate) fn load(&mut self, image: Image, snapshot: SnapshotId, contained: i64) {
-        self.image = image;
+    pub(crate) fn load(&mut self, snapshot: SnapshotId, Loaded { image, kept, contained }: Loaded) {
+        (self.image, self.kept) = (image, kept);
         self.applied = snapshot.end;
         self.applied_epoch = snapshot.epoch;
         self.applied_timestamp = contained;
@@ -143,6 +150,7 @@ impl<D: Disk> Node<D> {
         if let Some(control) = &mut self.control {
             control.core.committed(self.ports.now, self.metadata.quorum.committed());
         }
+        crate::foreign::report(&self.metadata.kept, &mut self.metadata.reported, &mut self.ports);
         self.snapshot_if_due()?;
         Ok(true)
     }
@@ -151,7 +159,7 @@ impl<D: Disk> Node<D> {
         for batch in batch::batches(bytes) {
             let batch = batch.map_err(|error| Fatal(error.to_string()))?;
             let header = batch.header();
-            let records = if header.is_control() { Vec::new() } else { decode(&batch)? };
+            let records = decode(&batch, &mut self.metadata.kept)?;
             for record in &records {
                 let change = self.metadata.image.apply(record).map_err(|error| Fatal(error.to_string()))?;
                 if let Some(broker) = &mut self.broker {
@@ -171,13 +179,19 @@ impl<D: Disk> Node<D> {
     }
 }
 
-/// Decodes the metadata records of a data batch.
-pub(crate) fn decode(batch: &batch::RecordBatch<'_>) -> Result<Vec<MetadataRecord>, Fatal> {
+/// Returns a batch's records for the image, and gives the others to `kept`.
+pub(crate) fn decode(
+    batch: &batch::RecordBatch<'_>,
+    kept: &mut KeptRecords,
+) -> Result<Vec<MetadataRecord>, Fatal> {
+    if batch.header().is_control() {
+        return Ok(Vec::new());
+    }
     let records = batch.records().map_err(|error| Fatal(error.to_string()))?;
     let decoded = records.map(|record| {
         let record = record.map_err(|error| Fatal(error.to_string()))?;
-        MetadataRecord::decode(record.value.unwrap_or_default())
+        kept.take(record.value.unwrap_or_default())
             .map_err(|error| Fatal::new(format!("the record at offset {}", record.offset), error))
     });
-    decoded.collect()
+    decoded.filter_map(Result::transpose).collect()
 }

@@ -14,6 +14,7 @@ use crate::broker::{Broker, ELR_FEATURE};
 use crate::cleaner::Cleaner;
 use crate::config::NodeConfig;
 use crate::control::Control;
+use crate::foreign;
 use crate::lifecycle::Lifecycle;
 use crate::message::TopicPartition;
 use crate::metadata::Metadata;
@@ -48,23 +49,44 @@ pub(crate) fn open<D: Disk>(
     let store::Opened { mut directory, previous_broker_epoch, election, latest_snapshot } =
         store::open(&config, &disk)?;
     let mut ports = Ports::new(now, Dice::new(seed));
-    let metadata =
-        open_metadata(&config, membership, rules.quorum, &directory, election, latest_snapshot, &mut ports)?;
+    let opened =
+        open_metadata(&config, membership, rules.quorum, &directory, election, latest_snapshot, &mut ports);
+    let (metadata, features) = match opened {
+        Ok(opened) => opened,
+        Err(refusal) => return Err(store::give_up(&directory, refusal)),
+    };
     let control = config.roles.controller.then(|| {
         let (image, applied) = (metadata.image.clone(), metadata.applied);
         let dice = Dice::new(ports.dice.roll());
-        let core = Controller::open(controller_config(&config), rules.controller, image, applied, dice, now);
+        let core = Controller::open(
+            controller_config(&config, features),
+            rules.controller,
+            image,
+            applied,
+            dice,
+            now,
+        );
         Control::new(core, config.waiting_requests_max)
     });
     let broker = if config.roles.broker {
-        let partitions = directory.partitions()?;
-        let unidentified = unidentified::sort_out(&mut directory, &partitions, config.zookeeper, &mut ports)?;
+        let sorted = unidentified::sort_out(&mut directory, config.zookeeper, &mut ports)?;
+        let replicas =
+            open_replicas(&config, rules, &metadata.image, &directory, sorted.identified, &mut ports)?;
+        // The checkpoints are as they were at shutdown, so they show a log that was restored from an older copy.
+        let mut lacks_records = sorted.lacks_records;
+        for log in replicas.values().map(|replica| &replica.log) {
+            let (name, end) = (log.directory(), log.view().end());
+            let flushed = directory.recorded(name).recovery_point;
+            if end < flushed {
+                ports.report(format!("{name} ends at offset {end}, but had records up to {flushed}"));
+                lacks_records = true;
+            }
+        }
         // A broker that lacks records must not stay eligible as a leader.
-        let previous_broker_epoch = if unidentified.lacks_records { -1 } else { previous_broker_epoch };
-        let replicas = open_replicas(&config, rules, &metadata.image, &directory, partitions, &mut ports)?;
+        let previous_broker_epoch = if lacks_records { -1 } else { previous_broker_epoch };
         let incarnation = Uuid(u128::from(ports.dice.roll()) << 64 | u128::from(ports.dice.roll()));
         let lifecycle = Lifecycle::new(&config, incarnation, previous_broker_epoch, &mut ports);
-        let mut broker = Broker::new(lifecycle, disk.adopted_directories(), replicas, unidentified.waiting);
+        let mut broker = Broker::new(lifecycle, disk.adopted_directories(), replicas, sorted.waiting);
         broker.offers_kraft_version = offers_kraft_version;
         Some(broker)
     } else {
@@ -120,6 +142,7 @@ fn check(config: &NodeConfig, membership: &Membership) -> Result<(), OpenError> 
     }
 }
 
+/// Returns the metadata, and the features from [`foreign::bootstrap_features`].
 fn open_metadata<D: Disk>(
     config: &NodeConfig,
     mut membership: Membership,
@@ -128,7 +151,7 @@ fn open_metadata<D: Disk>(
     election: ElectionState,
     latest: Option<SnapshotId>,
     ports: &mut Ports,
-) -> Result<Metadata<D>, OpenError> {
+) -> Result<(Metadata<D>, BTreeMap<String, i16>), OpenError> {
     // Load the snapshot before opening the log, so that a damaged one fails before anything is repaired.
     let loaded = latest.map(|latest| store::load_snapshot(directory.disk(), latest)).transpose()?;
     crate::overwritten::set_records_aside(directory.disk(), ports)?;
@@ -137,6 +160,10 @@ fn open_metadata<D: Disk>(
         let message = "found KRaft metadata, but this broker is configured for ZooKeeper. Set log.dirs to another directory, or restore process.roles";
         return Err(OpenError { place: METADATA.to_owned(), message: message.to_owned() });
     }
+    let features = match config.roles.controller {
+        true => foreign::bootstrap_features(directory.disk(), latest.is_none() && log.view().end() == 0)?,
+        false => BTreeMap::new(),
+    };
     let dice = Dice::new(ports.dice.roll());
     let settings = quorum_config(config);
     membership.history = voter_history(directory.disk(), &log, latest).map_err(Fatal::from)?;
@@ -151,10 +178,11 @@ fn open_metadata<D: Disk>(
     };
     let mut metadata = Metadata::new(QuorumLog::new(settings, directory.disk().clone(), core, log));
     metadata.is_complete = !config.zookeeper;
-    if let (Some(latest), Some((image, contained))) = (latest, loaded) {
-        metadata.load(image, latest, contained);
+    if let (Some(latest), Some(loaded)) = (latest, loaded) {
+        metadata.load(latest, loaded);
     }
-    Ok(metadata)
+    foreign::check(config, &mut metadata, ports)?;
+    Ok((metadata, features))
 }
 
 fn open_replicas<D: Disk>(
@@ -199,9 +227,11 @@ fn quorum_config(config: &NodeConfig) -> quorum::Config {
     }
 }
 
-fn controller_config(config: &NodeConfig) -> controller::Config {
-    let mut bootstrap_features =
-        BTreeMap::from([(MetadataVersion::FEATURE.to_owned(), config.metadata_version.0)]);
+fn controller_config(
+    config: &NodeConfig,
+    mut bootstrap_features: BTreeMap<String, i16>,
+) -> controller::Config {
+    bootstrap_features.insert(MetadataVersion::FEATURE.to_owned(), config.metadata_version.0);
     if config.eligible_leader_replicas {
         bootstrap_features.insert(ELR_FEATURE.to_owned(), 1);
     }

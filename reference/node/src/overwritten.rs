@@ -2,7 +2,7 @@
 //!
 //! Earlier versions allowed that name. Creating the topic replaced the log's first segment and left the
 //! topic's id in `partition.metadata`. The node fetches the metadata again if another node has it. If none
-//! does, the topics are lost from the metadata, so unknown logs are set aside instead of deleted.
+//! does, the topics are lost from the metadata, and their logs become strays.
 
 use highwater_core::Uuid;
 use highwater_core::batch::{BatchHeader, HEADER_SIZE};
@@ -13,7 +13,7 @@ use highwater_log::{LogError, METADATA};
 use crate::ports::{Fatal, Ports};
 
 /// Whether a client's topic has ever used the directory of the metadata log.
-pub(crate) fn happened<D: Disk>(disk: &D) -> Result<bool, LogError> {
+fn happened<D: Disk>(disk: &D) -> Result<bool, LogError> {
     Ok(partition_metadata::load(disk, METADATA)?.is_some_and(|id| id != Uuid::METADATA))
 }
 

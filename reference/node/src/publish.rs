@@ -8,17 +8,17 @@ use bytes::Bytes;
 use highwater_core::controller::{ConfigKey, Image, METADATA_TOPIC};
 use highwater_core::partition::{self, Partition, PartitionState};
 use highwater_core::{NodeId, Uuid};
-use highwater_log::DataDirectory;
 use highwater_log::disk::Disk;
+use highwater_log::{DataDirectory, directory_name};
 
 use crate::broker::{Broker, Dirty};
 use crate::config::NodeConfig;
 use crate::message::TopicPartition;
-use crate::overwritten;
 use crate::ports::{Fatal, Ports};
 use crate::replica::Replica;
 use crate::settings::{self, TopicSettings};
 use crate::store;
+use crate::strays;
 use crate::timers::Timer;
 use crate::unidentified;
 
@@ -59,7 +59,7 @@ impl<D: Disk> Broker<D> {
             self.published = registered;
             self.dirty.all = true;
         }
-        self.lifecycle.set_caught_up(ports, caught_up);
+        self.lifecycle.set_caught_up(ports, caught_up && self.behind.is_empty());
         let Some(broker_epoch) = self.published else {
             // Roles from before this start say nothing about the broker's current ones.
             self.dirty = Dirty { all: true, ..Dirty::default() };
@@ -91,7 +91,41 @@ impl<D: Disk> Broker<D> {
             ports.timers.arm(Timer::Make, &mut self.to_make_armed, Some(ports.now));
         }
         self.tell_configs(ports, &dirty, with)?;
+        self.raise_epochs(ports, &concerned, with, caught_up);
         Ok(true)
+    }
+
+    /// Metadata that was restored from an older copy may have lower leader epochs than the logs, which then take no records.
+    /// No request sets an epoch, but every election raises it. So the broker asks to be fenced whenever it leads such a log.
+    fn raise_epochs(
+        &mut self,
+        ports: &mut Ports,
+        concerned: &BTreeSet<TopicPartition>,
+        with: &Publisher<'_, D>,
+        caught_up: bool,
+    ) {
+        let was_behind = !self.behind.is_empty();
+        for id in concerned {
+            let is_behind = |replica: &&Replica<D>| {
+                replica.core.state().leader == Some(with.config.node_id)
+                    && replica.core.leader_epoch() < replica.log.view().last_epoch()
+            };
+            let Some(replica) = self.replicas.get(id).filter(is_behind) else {
+                self.behind.remove(id);
+                continue;
+            };
+            let (name, epoch, last) =
+                (replica.log.directory(), replica.core.leader_epoch(), replica.log.view().last_epoch());
+            ports.report(format!(
+                "{name} has records of leader epoch {last}, but the metadata is at {epoch}, so it is an older copy. The \
+                 partition takes no records until elections have raised its epoch"
+            ));
+            self.behind.extend((!with.config.zookeeper).then_some(*id));
+        }
+        if was_behind == self.behind.is_empty() {
+            self.lifecycle.set_caught_up(ports, caught_up && self.behind.is_empty());
+            self.lifecycle.hurry(ports);
+        }
     }
 
     /// Schedules the next group of new partitions for creation.
@@ -122,7 +156,7 @@ impl<D: Disk> Broker<D> {
         concerned
     }
 
-    /// Deletes the replicas that are no longer assigned here, before a new one can need the same name.
+    /// Deletes or [sets aside](strays) the replicas that are not assigned here, before a new one can need the same name.
     fn drop_replicas(
         &mut self,
         ports: &mut Ports,
@@ -130,15 +164,21 @@ impl<D: Disk> Broker<D> {
         dirty: &Dirty,
         with: &mut Publisher<'_, D>,
     ) -> Result<(), Fatal> {
-        let mut dropped = Vec::new();
+        let (mut dropped, mut unknown) = (Vec::new(), Vec::new());
         for id in concerned {
-            if hosted(with, *id) || !self.replicas.contains_key(id) {
+            let Some(replica) = self.replicas.get(id) else { continue };
+            let topic = with.image.topic(id.topic);
+            // An operator may have renamed its directory.
+            let is_misnamed = topic.is_some_and(|topic| topic.name != replica.topic);
+            if hosted(with, *id) && !is_misnamed {
                 continue;
             }
-            let is_unheard_of = with.image.topic(id.topic).is_none() && !dirty.removed.contains(&id.topic);
-            if is_unheard_of && !with.is_complete && !is_replaced(with.image, *id, &self.replicas[id]) {
+            let is_deleted = dirty.removed.contains(&id.topic);
+            if topic.is_none() && !is_deleted && !with.is_complete && !is_replaced(with.image, *id, replica) {
                 continue;
             }
+            let was_assigned = !replica.core.state().replicas.is_empty();
+            let is_dispensable = is_deleted || was_assigned && topic.is_some();
             if let Some(replica) = self.replicas.get_mut(id) {
                 // Notify the requests that are waiting on it.
                 replica.core.assign(ports.now, &gone(replica.core.state()));
@@ -146,28 +186,28 @@ impl<D: Disk> Broker<D> {
             }
             let Some(mut replica) = self.replicas.remove(id) else { continue };
             replica.detach(*id, &mut self.fetchers, ports);
-            if is_unheard_of && overwritten::happened(with.directory.disk())? {
-                let stray = with.directory.set_aside(replica.log.directory(), id.topic)?;
-                ports.report(format!(
-                    "topic {} is not in the metadata, which a topic called {METADATA_TOPIC} once overwrote: its records are kept in {stray}",
-                    replica.topic
-                ));
-            } else {
+            if is_dispensable {
                 dropped.push(replica.log);
+            } else {
+                unknown.push((replica.log.directory().to_owned(), id.topic));
             }
         }
-        if with.is_complete {
-            for found in std::mem::take(&mut self.unidentified) {
-                let topic = with.image.topic_id(&found.topic);
-                if topic
-                    .is_some_and(|topic| hosted(with, TopicPartition { topic, partition: found.partition }))
-                {
-                    self.unidentified.push(found);
-                } else {
-                    unidentified::set_aside(with.directory, &found.name(), ports)?;
-                }
+        for found in std::mem::take(&mut self.unidentified) {
+            let topic = with.image.topic_id(&found.topic);
+            let is_meant = |topic| {
+                found.topic_id.is_none_or(|id| id == topic)
+                    && hosted(with, TopicPartition { topic, partition: found.partition })
+            };
+            let is_replaced = topic.zip(found.topic_id).is_some_and(|(now, id)| now != id);
+            if topic.is_some_and(is_meant) || !with.is_complete && !is_replaced {
+                self.unidentified.push(found);
+            } else if let Some(id) = found.topic_id {
+                unknown.push((found.name(), id));
+            } else {
+                unidentified::set_aside(with.directory, &found.name(), ports)?;
             }
         }
+        strays::set_aside(with.directory, &unknown, ports)?;
         store::delete_replicas(with.directory, dropped)
     }
 
@@ -202,7 +242,10 @@ impl<D: Disk> Broker<D> {
                 .unidentified
                 .iter()
                 .position(|found| found.partition == id.partition && found.topic == topic.name);
-            let adopted = waiting.map(|at| self.unidentified.swap_remove(at).name());
+            let name = directory_name(&topic.name, id.partition);
+            let exists = waiting.map(|at| self.unidentified.swap_remove(at)).is_some()
+                || strays::take_back(with.directory, &name, id.topic, ports)?;
+            let adopted = exists.then_some(name);
             let log = match &adopted {
                 Some(name) => {
                     store::adopt_replica(with.directory, settings.log.clone(), name, id.topic, ports)?

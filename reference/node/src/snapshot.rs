@@ -14,8 +14,9 @@ impl<D: Disk> Node<D> {
         if self.metadata.applied >= snapshot.end {
             return Ok(());
         }
-        let (image, contained) = store::load_snapshot(self.disk(), snapshot)?;
-        self.metadata.load(image, snapshot, contained);
+        let loaded = store::load_snapshot(self.disk(), snapshot)?;
+        self.metadata.load(snapshot, loaded);
+        crate::foreign::report(&self.metadata.kept, &mut self.metadata.reported, &mut self.ports);
         if let Some(broker) = &mut self.broker {
             broker.dirty = Dirty { all: true, ..Dirty::default() };
         }
@@ -30,7 +31,8 @@ impl<D: Disk> Node<D> {
         let snapshot = SnapshotId { end: self.metadata.applied, epoch: self.metadata.applied_epoch };
         let (now, contained) = (self.config.timestamp_ms(self.ports.now), self.metadata.applied_timestamp);
         let voters = self.quorum().voters_below(snapshot.end);
-        let bytes = store::snapshot_of(snapshot, &self.metadata.image, voters, now, contained);
+        let bytes =
+            store::snapshot_of(snapshot, &self.metadata.image, &self.metadata.kept, voters, now, contained);
         self.metadata.quorum.take_snapshot(self.ports.now, snapshot, &bytes)?;
         self.drain_quorum()
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use highwater_core::batch::{Record, Voter};
-use highwater_core::controller::{Image, MetadataRecord, MetadataVersion};
+use highwater_core::controller::{Image, KeptRecords, MetadataRecord, MetadataVersion};
 use highwater_core::quorum::{ElectionState, SnapshotId};
 use highwater_core::{NodeId, Offset, Uuid};
 use highwater_log::disk::Disk;
@@ -28,6 +28,15 @@ pub(crate) struct FoundReplica<D: Disk> {
     pub(crate) log: Log<D>,
     pub(crate) high_watermark: Offset,
     pub(crate) settings: Arc<TopicSettings>,
+}
+
+/// The contents of a snapshot.
+#[derive(Default)]
+pub(crate) struct Loaded {
+    pub(crate) image: Image,
+    pub(crate) kept: KeptRecords,
+    /// The timestamp of its last record.
+    pub(crate) contained: i64,
 }
 
 /// The state saved on a disk besides the logs.
@@ -115,6 +124,16 @@ pub(crate) fn note_clean_stop<D: Disk>(disk: &D, broker_epoch: Option<i64>) -> R
     Ok(clean_shutdown::note(disk, CleanShutdown { broker_epoch })?)
 }
 
+/// Restores the marker that [`open`] removed, for a node that refuses to start before it has opened any replica.
+pub(crate) fn give_up<D: Disk>(directory: &DataDirectory<D>, mut refusal: OpenError) -> OpenError {
+    if let Some(Err(error)) =
+        directory.clean_shutdown().map(|clean| clean_shutdown::note(directory.disk(), clean))
+    {
+        refusal.message += &format!(" Also {error}");
+    }
+    refusal
+}
+
 // ---- logs ----
 
 /// Opens the metadata log.
@@ -126,6 +145,11 @@ pub(crate) fn open_metadata_log<D: Disk>(
 ) -> Result<Log<D>, OpenError> {
     let mut recorded = directory.recorded(METADATA);
     recorded.base = latest.map(|snapshot| (snapshot.end, snapshot.epoch));
+    // The checkpoints do not move with the log, which may have been removed or restored from an older copy. Only a snapshot
+    // makes its records dispensable.
+    recorded.start = recorded.start.min(latest.map_or(0, |snapshot| snapshot.end));
+    // Kafka's marker does not cover the metadata log.
+    recorded.clean &= directory.is_recorded(METADATA);
     // No retention here: snapshots decide what may be deleted from the metadata log.
     let settings = LogConfig {
         segment_bytes: config.log_segment_bytes,
@@ -193,7 +217,7 @@ pub(crate) fn create_replica<D: Disk>(
     Ok(log)
 }
 
-/// Opens a log that has no topic id, and gives it this one.
+/// Opens a log that was not opened at startup. If it has no topic id, it gets this one.
 pub(crate) fn adopt_replica<D: Disk>(
     directory: &DataDirectory<D>,
     settings: LogConfig,
@@ -201,7 +225,9 @@ pub(crate) fn adopt_replica<D: Disk>(
     topic: Uuid,
     ports: &mut Ports,
 ) -> Result<Log<D>, Fatal> {
-    partition_metadata::save(directory.disk(), name, topic)?;
+    if partition_metadata::load(directory.disk(), name)?.is_none() {
+        partition_metadata::save(directory.disk(), name, topic)?;
+    }
     // The last clean stop may not have closed this log.
     let recorded = Recorded { clean: false, ..directory.recorded(name) };
     let (mut log, recovery) = Log::open(directory.disk(), name, settings, recorded)?;
@@ -228,6 +254,7 @@ pub(crate) fn delete_replicas<D: Disk>(
 pub(crate) fn snapshot_of(
     id: SnapshotId,
     image: &Image,
+    kept: &KeptRecords,
     voters: Option<&[Voter]>,
     now: i64,
     contained: i64,
@@ -238,32 +265,34 @@ pub(crate) fn snapshot_of(
         record.encode(version.of(&record), &mut value);
         value
     };
-    snapshot::encode_with_voters(id, now, contained, voters, image.records().into_iter().map(encode))
+    let values = image.records().into_iter().map(encode).chain(kept.records().map(<[u8]>::to_vec));
+    snapshot::encode_with_voters(id, now, contained, voters, values)
 }
 
-/// Loads a snapshot. Returns its image and the timestamp of its last record.
-pub(crate) fn load_snapshot<D: Disk>(disk: &D, id: SnapshotId) -> Result<(Image, i64), Fatal> {
+/// Loads a snapshot.
+pub(crate) fn load_snapshot<D: Disk>(disk: &D, id: SnapshotId) -> Result<Loaded, Fatal> {
     let name = snapshot::name(id);
     let reader = SnapshotReader::open(disk, METADATA, id)?;
     let reader =
         reader.ok_or_else(|| Fatal::new(&name, "found no such file, expected the latest snapshot"))?;
-    let mut image = Image::default();
+    let mut loaded = Loaded::default();
     let mut failed = None;
     let contained = reader.load(|record: &Record<'_>| {
         if failed.is_none() {
-            failed = apply(&mut image, record).err();
+            failed = apply(&mut loaded, record).err();
         }
     })?;
     match failed {
-        None => Ok((image, contained)),
+        None => Ok(Loaded { contained, ..loaded }),
         Some(why) => Err(Fatal::new(&name, why)),
     }
 }
 
-fn apply(image: &mut Image, record: &Record<'_>) -> Result<(), String> {
-    let decoded = MetadataRecord::decode(record.value.unwrap_or_default());
-    let decoded = decoded.map_err(|error| format!("record {}: {error}", record.offset))?;
-    image.apply(&decoded).map_err(|error| format!("record {}: {error}", record.offset))?;
+fn apply(loaded: &mut Loaded, record: &Record<'_>) -> Result<(), String> {
+    let decoded = loaded.kept.take(record.value.unwrap_or_default());
+    if let Some(decoded) = decoded.map_err(|error| format!("record {}: {error}", record.offset))? {
+        loaded.image.apply(&decoded).map_err(|error| format!("record {}: {error}", record.offset))?;
+    }
     Ok(())
 }
 
