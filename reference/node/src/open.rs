@@ -148,7 +148,7 @@ fn open_metadata<D: Disk>(
     mut membership: Membership,
     rules: quorum::Rules,
     directory: &DataDirectory<D>,
-    election: ElectionState,
+    mut election: ElectionState,
     latest: Option<SnapshotId>,
     ports: &mut Ports,
 ) -> Result<(Metadata<D>, BTreeMap<String, i16>), OpenError> {
@@ -167,6 +167,13 @@ fn open_metadata<D: Disk>(
     let dice = Dice::new(ports.dice.roll());
     let settings = quorum_config(config);
     membership.history = voter_history(directory.disk(), &log, latest).map_err(Fatal::from)?;
+    // A static voter is known by its id alone, so its vote moves with the log. Kafka saves no directory with such a vote.
+    let me = config.replica_key();
+    if membership.history.is_empty()
+        && config.voters.contains(&quorum::ReplicaKey { directory: Uuid::ZERO, ..me })
+    {
+        election.voted = election.voted.map(|voted| if voted.id == me.id { me } else { voted });
+    }
     let core =
         Quorum::open_with(settings, membership, rules, election, log.view().clone(), latest, dice, ports.now);
     let core = core.map_err(|error| OpenError { place: METADATA.to_owned(), message: error.to_string() })?;

@@ -26,7 +26,10 @@ pub(super) struct Spread {
     first_open: usize,
     /// Folders in the main directory that contain another log directory.
     nested: Vec<String>,
+    /// Never held while waiting for a disk.
     places: Mutex<Places>,
+    /// Held from choosing a folder's place until it is there, so that a name in another case finds it.
+    naming: Mutex<()>,
 }
 
 /// Where a folder is.
@@ -74,6 +77,14 @@ pub(crate) fn folders(disk: &RealDisk) -> io::Result<Vec<Folder>> {
             }
             _ => found.push(Folder { name, subfolder: 0 }),
         }
+    }
+    let is_dangling =
+        |folder: &&Folder| is_partition(&folder.name) && !disk.path().join(folder.path()).exists();
+    if let Some(link) = found.iter().find(is_dangling) {
+        return Err(io::Error::other(format!(
+            "{} is a link to nothing; mount its disk, or remove it",
+            link.path()
+        )));
     }
     found.retain(|folder| disk.path().join(folder.path()).is_dir());
     Ok(found)
@@ -141,6 +152,7 @@ impl Spread {
             first_open: usize::from(!main_takes_partitions),
             nested,
             places: Mutex::new(places),
+            naming: Mutex::new(()),
         })
     }
 
@@ -192,32 +204,31 @@ impl Spread {
 
     /// Creates a directory. A new partition goes to the disk that has the fewest, as in Kafka.
     pub(super) fn create_directory(&self, path: &str) -> io::Result<()> {
-        // The lock is held until the folder exists, so that a name in another case finds it.
-        let mut places = self.places();
-        if !is_partition(path) || places.of.contains_key(path) {
-            drop(places);
+        if !is_partition(path) || self.places().of.contains_key(path) {
             return fs::create_dir_all(self.locate(path));
         }
-        let disk = (self.first_open..self.disks.len()).min_by_key(|index| places.counts[*index]).unwrap_or(0);
+        let _naming = self.naming.lock().unwrap_or_else(PoisonError::into_inner);
+        let counts = self.places().counts.clone();
+        let disk = (self.first_open..self.disks.len()).min_by_key(|index| counts[*index]).unwrap_or(0);
         let place = self.free_place(disk, path)?;
         fs::create_dir_all(self.path_at(place, path))?;
-        places.insert(path, place);
+        self.places().insert(path, place);
         Ok(())
     }
 
     /// Renames a file or folder. A folder stays on its disk.
     pub(super) fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        let mut places = self.places();
-        let Some(old) = places.of.get(from).copied() else {
-            drop(places);
+        let Some(old) = self.places().of.get(from).copied() else {
             return fs::rename(self.locate(from), self.locate(to));
         };
-        if places.of.contains_key(to) {
+        let _naming = self.naming.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.places().of.contains_key(to) {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
         let new = self.free_place(old.disk, to)?;
         fs::create_dir_all(self.path_at(new, ""))?;
         fs::rename(self.path_at(old, from), self.path_at(new, to))?;
+        let mut places = self.places();
         places.remove(from);
         places.insert(to, new);
         Ok(())

@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::uuid;
 use crate::LogError;
-use crate::disk::{Disk, join, replace};
+use crate::disk::{Disk, join, read_whole, replace};
 
 /// The file's name, in the directory of the metadata log.
 pub const NAME: &str = "quorum-state";
@@ -43,10 +43,8 @@ pub fn decode(bytes: &[u8]) -> Result<ElectionState, String> {
         _ => Err(format!("{name} {id}")),
     };
     let directory = match content.voted_directory_id {
-        Some(text) if content.data_version >= 1 => {
-            uuid::parse(&text).ok_or_else(|| format!("votedDirectoryId {text:?}"))?
-        }
-        _ => Uuid::ZERO,
+        Some(text) => uuid::parse(&text).ok_or_else(|| format!("votedDirectoryId {text:?}"))?,
+        None => Uuid::ZERO,
     };
     let voted = node(content.voted_id, "votedId")?;
     Ok(ElectionState {
@@ -89,8 +87,18 @@ pub fn load<D: Disk>(disk: &D, directory: &str) -> Result<Option<ElectionState>,
     super::load(disk, &join(directory, NAME), decode, EXPECTED, cure)
 }
 
-/// Saves the file durably and atomically.
+/// Saves the file durably and atomically. A file in version 0 stays in it, since Kafka before 3.8 reads no other. It gets the
+/// vote's directory as an extra field, which those releases ignore.
 pub fn save<D: Disk>(disk: &D, directory: &str, state: &ElectionState) -> Result<(), LogError> {
     let path = join(directory, NAME);
-    replace(disk, &path, &encode(state)).map_err(LogError::io(&path, "replace it"))
+    let old = read_whole(disk, &path, super::SIZE_MAX).map_err(LogError::io(&path, "read it"))?;
+    let old = old.and_then(|bytes| serde_json::from_slice::<Content>(&bytes).ok());
+    let bytes = if old.is_some_and(|old| old.data_version == 0) {
+        let voted = uuid::format(state.voted.map_or(Uuid::ZERO, |key| key.directory));
+        [format!("{{\"votedDirectoryId\":\"{voted}\",").as_bytes(), &encode_version_0(state, &[])[1..]]
+            .concat()
+    } else {
+        encode(state)
+    };
+    replace(disk, &path, &bytes).map_err(LogError::io(&path, "replace it"))
 }

@@ -180,3 +180,17 @@ fn meta_properties_of_a_broker_on_zookeeper_is_read_and_written_in_version_0() {
     save_for_zookeeper(&disk, &found).expect("written");
     assert_eq!(disk.files()[NAME], text.as_bytes());
 }
+
+#[test]
+fn quorum_state_stays_in_version_0_and_keeps_the_whole_vote() {
+    use highwater_core::NodeId;
+    use highwater_core::quorum::{ElectionState, ReplicaKey};
+    use highwater_log::files::quorum_state::{NAME, encode_version_0, load, save};
+    let disk = SimulatedDisk::new(1);
+    support::write(&disk, NAME, &encode_version_0(&ElectionState::default(), &[NodeId(1)]));
+    let voted = Some(ReplicaKey { id: NodeId(1), directory: Uuid(200) });
+    let state = ElectionState { epoch: 2, leader: None, voted };
+    save(&disk, "", &state).expect("saved");
+    assert!(disk.files()[NAME].ends_with(br#""currentVoters":[],"data_version":0}"#));
+    assert_eq!(load(&disk, "").expect("read"), Some(state));
+}

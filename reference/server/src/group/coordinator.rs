@@ -298,7 +298,11 @@ impl Coordinator {
         let Stage::Serving(term) = self.stage else { return Ok(()) };
         let mut batch = BatchBuilder::default();
         for record in records {
-            batch.record(timestamp, Some(&record.encode_key()), record.encode_value().as_deref());
+            batch.record(
+                timestamp,
+                Some(&record.encode_key()),
+                record.encode_value_for_any_kafka().as_deref(),
+            );
         }
         let produce = Produce {
             acks: Acks::All,

@@ -10,7 +10,7 @@
 //! | 2 | group | `GroupMetadataValue` 0 to 4 | 3 |
 //! | 3 and higher | state of consumer, share and streams groups | unsupported | never |
 //!
-//! These are the versions that Kafka 4.3 writes.
+//! These are the versions that Kafka 4.3 writes. The broker writes an offset without a topic id in version 3.
 
 mod codec;
 
@@ -205,6 +205,21 @@ impl GroupRecord {
                 let value = value.as_ref()?;
                 Some(value.encode(if value.has_long_string() { 4 } else { 3 }))
             }
+        }
+    }
+
+    /// Like [`GroupRecord::encode_value`], but an offset is in version 3 if that loses nothing. Kafka 3.3 drops all groups of a
+    /// partition that has a later version.
+    pub fn encode_value_for_any_kafka(&self) -> Option<Vec<u8>> {
+        match self {
+            Self::OffsetCommit { value: Some(value), .. }
+                if value.topic_id == Uuid::ZERO
+                    && value.expire_timestamp == -1
+                    && value.metadata.len() <= STRING_MAX =>
+            {
+                Some(value.encode(3))
+            }
+            _ => self.encode_value(),
         }
     }
 }
