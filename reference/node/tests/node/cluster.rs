@@ -1,6 +1,6 @@
 //! A cluster on simulated disks, and the client calls and checks that the tests share.
 
-mod driver;
+pub(crate) mod driver;
 mod requests;
 
 use std::time::Duration;

@@ -4,8 +4,10 @@
 mod cluster;
 mod compaction;
 mod controllers;
+mod directories;
 mod disks;
 mod fetching;
+mod foreign;
 mod log_start;
 mod metadata;
 mod offsets;
