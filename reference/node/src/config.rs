@@ -235,6 +235,11 @@ impl NodeConfig {
         self.clock_origin_ms.saturating_add(i64::try_from(moment.0 / 1_000).unwrap_or(i64::MAX))
     }
 
+    /// Moves [`NodeConfig::clock_origin_ms`] so that the timestamp of `now` is `wall_ms`.
+    pub fn set_clock(&mut self, now: Instant, wall_ms: i64) {
+        self.clock_origin_ms = wall_ms.saturating_sub_unsigned(now.0 / 1_000);
+    }
+
     /// This node as a replica of the metadata log.
     pub fn replica_key(&self) -> ReplicaKey {
         ReplicaKey { id: self.node_id, directory: self.directory_id }

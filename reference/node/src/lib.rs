@@ -79,6 +79,7 @@
 
 mod broker;
 mod cleaner;
+mod clock;
 mod config;
 mod control;
 mod deletes;

@@ -16,7 +16,7 @@ use highwater_log::files::snapshot::{self, SnapshotReader};
 use highwater_log::{DataDirectory, Flushed, Flusher, Log, LogConfig, METADATA};
 
 use crate::config::{Config, Fatal, OpenError};
-use crate::log::{Left, LogSettings, QuorumLog, voter, voter_history};
+use crate::log::{Left, QuorumLog, voter, voter_history};
 use crate::machine::StateMachine;
 use crate::message::{Committed, Input, Output, ProposeError, Status};
 use crate::waiting::{Outstanding, Waiter, Waiting};
@@ -43,7 +43,6 @@ const SNAPSHOT_RECORD: usize = 32 << 10;
 #[derive(Debug)]
 pub struct Replica<D: Disk, S: StateMachine> {
     config: Config,
-    settings: LogSettings,
     log: QuorumLog<D>,
     directory: DataDirectory<D>,
     machine: S,
@@ -187,7 +186,6 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         let mut replica = Self {
             log: QuorumLog::new(settings, disk, core, log),
             config,
-            settings,
             directory,
             machine,
             now,
@@ -271,6 +269,11 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
     /// Performs the requested flush.
     pub fn flush(&mut self, now: Instant) {
         self.step(now, |replica| replica.log.flush(now));
+    }
+
+    /// Sets the wall-clock time at `now`, in milliseconds since 1970. Only the timestamps of records depend on it.
+    pub fn set_clock(&mut self, now: Instant, wall_ms: i64) {
+        self.log.set_clock(now, wall_ms);
     }
 
     /// A handle that flushes the log on another thread; `None` if there is nothing to flush. Pass its result
@@ -432,7 +435,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
     }
 
     fn append_batch(&mut self, batch: &[(Token, Bytes)], reads: &[Token]) -> Result<(), Fatal> {
-        let timestamp = self.settings.timestamp_ms(self.now);
+        let timestamp = self.log.timestamp_ms(self.now);
         let count = u32::try_from(batch.len().max(1)).unwrap_or(u32::MAX);
         // Register the waiters first, since the steps that follow can complete them.
         let (base, epoch) = (self.log.core().log().end(), self.log.core().epoch());
@@ -600,7 +603,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
             return Ok(false);
         }
         let id = SnapshotId { end: self.applied, epoch: self.applied_epoch };
-        let at = self.settings.timestamp_ms(self.now);
+        let at = self.log.timestamp_ms(self.now);
         let voters = self.log.core().voters_below(id.end);
         let bytes =
             snapshot::encode_with_voters(id, at, self.applied_ms, voters, state.chunks(SNAPSHOT_RECORD));

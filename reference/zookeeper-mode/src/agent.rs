@@ -140,6 +140,11 @@ impl Agent {
         }
     }
 
+    /// Sets the wall-clock time at `now`, in milliseconds since 1970, for the timestamps in znodes.
+    pub fn set_clock(&mut self, now: Instant, wall_ms: i64) {
+        self.config.node.set_clock(now, wall_ms);
+    }
+
     /// Handles an input at time `now`, which never goes backwards.
     pub fn handle(&mut self, now: Instant, input: Input) {
         self.now = self.now.max(now);

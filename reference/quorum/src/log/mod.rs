@@ -131,6 +131,15 @@ impl<D: Disk> QuorumLog<D> {
         &mut self.log
     }
 
+    /// Sets the wall-clock time at `now`, in milliseconds since 1970, for the timestamps of records.
+    pub fn set_clock(&mut self, now: Instant, wall_ms: i64) {
+        self.settings.clock_origin_ms = wall_ms.saturating_sub_unsigned(now.0 / 1000);
+    }
+
+    pub(crate) fn timestamp_ms(&self, now: Instant) -> i64 {
+        self.settings.timestamp_ms(now)
+    }
+
     /// Offsets below this are known to be committed.
     pub fn committed(&self) -> Offset {
         self.committed

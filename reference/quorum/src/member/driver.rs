@@ -79,6 +79,7 @@ impl<D: Disk, S: StateMachine, T: Transport> Driver<D, S, T> {
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => return self.stop(),
             };
+            self.replica.set_clock(self.now(), super::wall_ms());
             for event in first.into_iter().chain(events.try_iter().take(EVENTS_MAX)) {
                 if let Event::Stop = event {
                     return self.stop();

@@ -160,9 +160,7 @@ impl<S: StateMachine> Member<S> {
         mut transport: impl Transport,
     ) -> Result<Self, OpenError> {
         let origin = Clock::now();
-        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let clock_origin_ms = i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX);
-        let config = Config { clock_origin_ms, ..config };
+        let config = Config { clock_origin_ms: wall_ms(), ..config };
         let seed = uuid::Uuid::new_v4().as_u64_pair().0;
         let name = format!("quorum-{}", config.id.0);
         let replica = Replica::open(config, disk, blank, seed, Instant(0))?;
@@ -306,4 +304,10 @@ impl<S: StateMachine> Member<S> {
             Err(_) => Err("the member's thread panicked: see standard error".to_owned()),
         }
     }
+}
+
+/// The wall-clock time, in milliseconds since 1970.
+fn wall_ms() -> i64 {
+    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX)
 }

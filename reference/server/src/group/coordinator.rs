@@ -17,9 +17,6 @@ use super::load::{self, Extent, Piece};
 use crate::runtime::{self, Leads, NodeHandle, Stopped, Term};
 use crate::server::{seed, wall_ms};
 
-/// How often the core is given the wall-clock time.
-const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
-
 /// The delay before restarting a term that seemed to be over but is not.
 const AGAIN: Duration = Duration::from_millis(200);
 
@@ -73,7 +70,6 @@ pub(super) struct Coordinator {
     core: Groups,
     commit_timeout_ms: u32,
     origin: Clock,
-    clock_told: Clock,
     stage: Stage,
     /// The term that the stage belongs to, or last belonged to.
     term: Option<Term>,
@@ -104,7 +100,6 @@ impl Coordinator {
             core,
             commit_timeout_ms: u32::try_from(commit_timeout.as_millis()).unwrap_or(u32::MAX),
             origin,
-            clock_told: Clock::now(),
             stage: Stage::Idle,
             term: None,
             errands: JoinSet::new(),
@@ -146,13 +141,10 @@ impl Coordinator {
         }
     }
 
-    /// The current time for the core. Also updates the core's wall clock periodically.
+    /// The current time for the core. Also updates the core's wall clock.
     fn now(&mut self) -> Instant {
         let now = runtime::now(self.origin.into_std());
-        if self.clock_told.elapsed() >= CLOCK_INTERVAL {
-            self.clock_told = Clock::now();
-            self.core.set_clock(now, wall_ms());
-        }
+        self.core.set_clock(now, wall_ms());
         now
     }
 

@@ -16,7 +16,7 @@
 //! - Leadership changes in `__consumer_offsets` are published before any other output of the step that caused
 //!   them.
 //! - A flush never blocks the node's task: a separate thread performs it and reports back.
-//! - Time is monotonic and starts near zero. Its origin is in the node's configuration.
+//! - Time is monotonic and starts near zero. The wall clock is read anew for every job.
 
 mod catalog;
 mod flush;

@@ -18,6 +18,7 @@ use super::handle::{Job, NodeHandle};
 use super::leads::Observer;
 use super::trace::TraceFile;
 use crate::controllers::Controllers;
+use crate::server::wall_ms;
 
 /// The maximum number of jobs handled before timers and outputs are processed.
 const BATCH_MAX: usize = 64;
@@ -61,8 +62,8 @@ struct Driver<P: Peers> {
 }
 
 /// Opens a node and runs it as a task on the current runtime. It shares threads with the connections, so a
-/// request need not wake another thread at each stage. `origin` is the instant that the configuration's
-/// `clock_origin_ms` refers to. At most `jobs_max` requests can be queued.
+/// request need not wake another thread at each stage. `origin` is the
+/// node's time zero. At most `jobs_max` requests can be queued.
 ///
 /// # Errors
 /// If the node cannot be opened.
@@ -147,7 +148,8 @@ impl<P: Peers> Driver<P> {
                 biased;
                 received = jobs.recv_many(&mut batch, BATCH_MAX) => received,
                 () = alarm.as_mut(), if deadline.is_some() => {
-                    self.node.elapse(now(self.origin));
+                    let now = self.read_clocks();
+                    self.node.elapse(now);
                     self.record()?;
                     continue;
                 }
@@ -170,8 +172,15 @@ impl<P: Peers> Driver<P> {
         }
     }
 
-    fn take(&mut self, job: Job) {
+    /// Gives the node the wall-clock time, and returns the monotonic time.
+    fn read_clocks(&mut self) -> Instant {
         let now = now(self.origin);
+        self.node.set_clock(now, wall_ms());
+        now
+    }
+
+    fn take(&mut self, job: Job) {
+        let now = self.read_clocks();
         match job {
             Job::Input(input) => {
                 if let Input::Forget { token } = input {

@@ -195,6 +195,7 @@ impl Driver {
             // Already handled by the caller.
             Job::Stop(_) => return,
         };
+        self.agent.set_clock(now(self.origin), crate::server::wall_ms());
         self.agent.handle(now(self.origin), input);
     }
 
