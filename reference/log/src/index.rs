@@ -114,7 +114,7 @@ impl Entry for TimeEntry {
 impl<E: Entry, D: Disk> Index<E, D> {
     /// Creates an empty index for an active segment.
     pub(crate) fn create(disk: &D, path: String) -> Result<Self, LogError> {
-        disk.create(&path).map_err(LogError::io(&path, "create it"))?;
+        disk.create_at_once(&path).map_err(LogError::io(&path, "create it"))?;
         Ok(Self { path, disk: disk.clone(), memory: Some(Vec::new()), count: 0, written: 0 })
     }
 

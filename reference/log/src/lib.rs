@@ -28,6 +28,9 @@
 //! | a step of [`Log::compact`] | possibly the work of its pass, but no record that the pass would keep |
 //! | writing any of [`files`] | nothing: they are replaced atomically |
 //!
+//! On a [`disk::QueuedDisk`] these calls do not block, and the table holds once their queue has run. A segment
+//! that has rolled but is not synced yet is marked `OFFSET.unsynced`. If a crash tears it, the later ones are removed.
+//!
 //! So only the last segment can be torn, and opening a log scans only that one. It truncates the tail at the
 //! first invalid batch and reports this ([`Recovery`]). Damage that a crash cannot explain (in an earlier
 //! segment, or in records known to have been flushed) is an error, and nothing is changed. The error gives
@@ -54,7 +57,6 @@
 //!   truncated there, with a note that valid batches follow ([`Cut::sound_behind`]). The lost records must be
 //!   recovered from other replicas.
 //! - Remote storage, memory maps, preallocation.
-//! - A segment is flushed by the append that rolls it, so that append blocks on the disk.
 
 mod buffer;
 mod cleaner;

@@ -119,7 +119,7 @@ impl<D: Disk> Segment<D> {
         let offsets = Index::create(disk, path(OFFSET_INDEX))?;
         let times = Index::create(disk, path(TIME_INDEX))?;
         // Create the log last. Recovery removes an index without a log, and rebuilds a log's missing index.
-        let file = disk.create(&log_path).map_err(LogError::io(&log_path, "create it"))?;
+        let file = disk.create_at_once(&log_path).map_err(LogError::io(&log_path, "create it"))?;
         let log = SegmentFile::new(base, log_path, file);
         Ok(Self { log, size: 0, end: base, offsets, times, notes: Notes::default(), last: None })
     }

@@ -107,7 +107,7 @@ impl<D: Disk> Node<D> {
                 compaction.map_bytes = map_bytes.map_or(compaction.map_bytes, |bytes| bytes as u64);
                 if replica.log.roll_for_compaction(&compaction, now_ms)? {
                     replica.producers.append(&replica.log, &[])?;
-                    // The roll blocked on the disk, so end this step.
+                    // A roll creates files, so end this step.
                     looks = LOOKS_MAX;
                 }
                 match replica.log.begin_compaction(&compaction, now_ms, replica.core.high_watermark()) {

@@ -214,7 +214,7 @@ impl<D: Disk> Broker<D> {
     }
 
     /// Completes the requests waiting on a partition if all its live replicas have reached their target.
-    fn look_at_deletes(&mut self, ports: &mut Ports, image: &Image, id: TopicPartition) {
+    pub(crate) fn look_at_deletes(&mut self, ports: &mut Ports, image: &Image, id: TopicPartition) {
         let Some(tokens) = self.deletes.by_partition.get(&id) else { return };
         let low = low_watermark(self.replicas.get(&id), image, id);
         let mut done = Vec::new();
@@ -261,5 +261,5 @@ fn low_watermark<D: Disk>(
     let lives = |id: &NodeId| image.broker(*id).is_some_and(|broker| !broker.fenced);
     let followers = replica.core.state().replicas.iter().filter(|id| **id != me && lives(id));
     let starts = followers.map(|id| replica.follower_starts.of(epoch, *id).unwrap_or(-1));
-    Ok(starts.fold(replica.core.log().start(), Offset::min))
+    Ok(starts.fold(replica.durable_start(), Offset::min))
 }

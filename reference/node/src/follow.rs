@@ -66,8 +66,8 @@ impl<D: Disk> Broker<D> {
             return None;
         }
         replica.paused = None;
-        let (followed, fetch) = replica.core.position()?;
-        (followed == leader).then(|| Told { fetch, log_start: replica.core.log().start() })
+        let (followed, fetch) = replica.core.position().filter(|_| replica.may_fetch())?;
+        (followed == leader).then(|| Told { fetch, log_start: replica.durable_start() })
     }
 
     /// Handles a leader's fetch response.
@@ -118,6 +118,10 @@ impl<D: Disk> Broker<D> {
         (id, mut fetched, bytes): Answer,
     ) -> Result<(), Fatal> {
         let Some(replica) = self.replicas.get_mut(&id) else { return Ok(()) };
+        if !bytes.is_empty() && replica.declines_records() {
+            self.fetchers.tell_again(leader, id);
+            return Ok(());
+        }
         let retry = ports.now + config.replica_fetch_backoff;
         if fetched.leader_epoch == NO_EPOCH {
             // A Kafka leader reports its epoch only with errors. It has checked it against the one in the

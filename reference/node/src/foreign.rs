@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_core::batch;
-use highwater_core::controller::{Image, KeptKind, KeptRecords, MetadataRecord, MetadataVersion};
+use highwater_core::controller::{TOLERATED_FEATURES, Image, KeptKind, KeptRecords, MetadataRecord, MetadataVersion};
 use highwater_log::disk::{Disk, read_whole};
 use highwater_log::files::snapshot;
 use highwater_log::{Log, METADATA};
 
-use crate::broker::TOLERATED_FEATURES;
 use crate::config::NodeConfig;
 use crate::metadata::{APPLY_BYTES, Metadata};
 use crate::node::OpenError;

@@ -22,6 +22,8 @@
 //! | offsets | | ListOffsets, OffsetsForLeaderEpoch |
 //! | deletes | deletions waiting for followers | DeleteRecords (KIP-107) |
 //! | cleaner | the current replica | compacts logs, one small step at a time |
+//! | disk_work | what waits for the disk | keeps syncs, renames and removals out of the steps |
+//! | clock | | follows the wall clock |
 //! | settings | | topic configs: their values, sources and effects |
 //! | voters | | quorum voter changes (KIP-853), and controller registration |
 //! | zookeeper_metadata | | ZooKeeper mode: turns the controller's requests into metadata records |
@@ -36,9 +38,11 @@
 //! # Invariants
 //! - State that must be durable before a message is sent (the election state and truncations) is on disk
 //!   before the message is output.
+//! - After [`Node::queue_disk_work`], no step waits for a sync, a rename or a removal. The exceptions are the last
+//!   step of a shutdown, reading a directory whose renaming is queued, and more than 256 MiB of queued writes.
 //! - A disk error stops the node. [`message::Output::Stopped`] is its last output, and pending outputs are
-//!   discarded. The only exception is the cleaner, which abandons its copy of a segment and reports the
-//!   error.
+//!   discarded. The only exception is the cleaner, which abandons a copy of a segment that it cannot read or
+//!   write, and reports the error.
 //! - No core sees bytes whose checksum, offsets and epochs were not checked. Invalid data is dropped,
 //!   reported, and treated as no response.
 //! - No replica has a role until its broker has applied its own registration (isr/broker/1). A role from an
@@ -83,6 +87,7 @@ mod clock;
 mod config;
 mod control;
 mod deletes;
+mod disk_work;
 mod fetcher;
 mod fetching;
 mod follow;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use highwater_core::controller::{self, Controller, Image};
 use highwater_core::quorum::{self, Quorum};
 use highwater_core::{Epoch, Instant, NodeId, Offset, Token, batch, partition};
-use highwater_log::disk::Disk;
+use highwater_log::disk::{Disk, QueuedDisk};
 use highwater_log::shared::LogReader;
 use highwater_log::{DataDirectory, Flusher};
 use highwater_quorum::log::QuorumReplica;
@@ -75,11 +75,11 @@ pub(crate) enum Phase {
 pub struct Node<D: Disk> {
     pub(crate) config: NodeConfig,
     pub(crate) rules: Rules,
-    pub(crate) directory: DataDirectory<D>,
+    pub(crate) directory: DataDirectory<QueuedDisk<D>>,
     pub(crate) ports: Ports,
-    pub(crate) metadata: Metadata<D>,
+    pub(crate) metadata: Metadata<QueuedDisk<D>>,
     pub(crate) control: Option<Control>,
-    pub(crate) broker: Option<Broker<D>>,
+    pub(crate) broker: Option<Broker<QueuedDisk<D>>>,
     pub(crate) phase: Phase,
     pub(crate) checkpoint_armed: Option<Instant>,
     pub(crate) retention_armed: Option<Instant>,
@@ -149,7 +149,7 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    fn take(&mut self, input: Input) -> Result<(), Fatal> {
+    pub(crate) fn take(&mut self, input: Input) -> Result<(), Fatal> {
         match input {
             Input::Request { token, from, request } => self.take_request(token, from, request),
             Input::Response { correlation, response } => self.take_response(correlation, response),
@@ -262,7 +262,7 @@ impl<D: Disk> Node<D> {
         let (ports, image) = (&mut self.ports, &self.metadata.image);
         let Some(broker) = &mut self.broker else { return self.take_client_without_broker(token, request) };
         match request {
-            ClientRequest::Produce(produce) => broker.produce(ports, &self.config, image, token, produce),
+            ClientRequest::Produce(produce) => self.produce(token, produce),
             ClientRequest::Fetch(fetch) => {
                 let (reading, max_wait_ms) = fetching::of_client(token, fetch);
                 broker.fetch(ports, &self.config, image, reading, max_wait_ms)
@@ -365,9 +365,8 @@ impl<D: Disk> Node<D> {
                 break;
             }
         }
-        if self.broker.as_mut().is_some_and(|broker| std::mem::take(&mut broker.start_moved)) {
-            self.save_checkpoints()?;
-        }
+        self.save_starts()?;
+        self.release_messages();
         let left = self.broker.as_ref().is_none_or(|broker| broker.lifecycle.left());
         if self.phase == Phase::Leaving && left { self.stop() } else { Ok(()) }
     }
@@ -442,6 +441,8 @@ impl<D: Disk> Node<D> {
         }
         self.drain_quorum()?;
         self.drain_controller()?;
+        self.directory.disk().finish()?;
+        self.release_messages();
         // Sync everything at once, before the checkpoints and the marker are written.
         self.disk().begin_deferral();
         let closed = self.close_logs();
@@ -466,7 +467,9 @@ impl<D: Disk> Node<D> {
 
     /// Writes the periodic checkpoints.
     pub(crate) fn checkpoint(&mut self) -> Result<(), Fatal> {
-        self.save_checkpoints()?;
+        if !self.is_checkpointing() {
+            self.save_checkpoints()?;
+        }
         let next = self.ports.now + self.config.high_watermark_checkpoint_interval;
         self.ports.timers.arm(Timer::Checkpoint, &mut self.checkpoint_armed, Some(next));
         Ok(())
@@ -498,7 +501,7 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    fn save_checkpoints(&mut self) -> Result<(), Fatal> {
+    pub(crate) fn save_checkpoints(&mut self) -> Result<(), Fatal> {
         let committed = self.metadata.quorum.committed();
         let replicas = self.broker.iter().flat_map(|broker| broker.replicas.values());
         let logs = replicas.map(|replica| (&replica.log, replica.core.high_watermark()));
@@ -522,7 +525,7 @@ impl<D: Disk> Node<D> {
 
     /// The disk. The node may be dropped at any time, as in a crash, and leaves only what is on the disk.
     pub fn disk(&self) -> &D {
-        self.directory.disk()
+        self.directory.disk().inner()
     }
 
     /// Whether the node has stopped, as announced by its last output.
@@ -626,10 +629,10 @@ impl<D: Disk> Node<D> {
             flusher = node.take_flusher(log)?;
             if flusher.is_some() { Ok(()) } else { node.take(Input::Flush(log)) }
         });
-        flusher
+        flusher.map(Flusher::of_inner)
     }
 
-    fn take_flusher(&mut self, log: LogId) -> Result<Option<Flusher<D>>, Fatal> {
+    fn take_flusher(&mut self, log: LogId) -> Result<Option<Flusher<QueuedDisk<D>>>, Fatal> {
         match log {
             LogId::Metadata => Ok(self.metadata.quorum.flusher()?),
             LogId::Partition(id) => {
@@ -645,8 +648,10 @@ impl<D: Disk> Node<D> {
     #[expect(deprecated)]
     pub fn reader(&mut self, log: LogId) -> Option<LogReader<D>> {
         match log {
-            LogId::Metadata => Some(self.metadata.quorum.log_mut().reader()),
-            LogId::Partition(id) => Some(self.broker.as_mut()?.replicas.get_mut(&id)?.log.reader()),
+            LogId::Metadata => Some(self.metadata.quorum.log_mut().reader().of_inner()),
+            LogId::Partition(id) => {
+                Some(self.broker.as_mut()?.replicas.get_mut(&id)?.log.reader().of_inner())
+            }
         }
     }
 

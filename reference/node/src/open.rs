@@ -46,6 +46,7 @@ pub(crate) fn open<D: Disk>(
     membership.contacts = contacts.unwrap_or_default();
     let offers_kraft_version = membership.may_be_upgraded;
     check(&config, &membership)?;
+    let disk = highwater_log::disk::QueuedDisk::new(disk);
     let store::Opened { mut directory, previous_broker_epoch, election, latest_snapshot } =
         store::open(&config, &disk)?;
     let mut ports = Ports::new(now, Dice::new(seed));

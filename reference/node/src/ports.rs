@@ -7,6 +7,7 @@ use std::time::Duration;
 use highwater_core::controller::ControllerResponse;
 use highwater_core::{Dice, Instant, NodeId, Token, quorum};
 
+use crate::disk_work::Awaiting;
 use crate::message::{ClientResponse, LogId, Output, PeerRequest, PeerResponse};
 use crate::ranges::FetchRanges;
 use crate::timers::{Timer, Timers};
@@ -69,6 +70,8 @@ pub(crate) struct Ports {
     pub(crate) timers: Timers,
     /// The fetches that may leave records in files, and what they have left there.
     pub(crate) ranges: BTreeMap<Token, FetchRanges>,
+    /// What waits for the disk.
+    pub(crate) awaiting: Awaiting,
     outputs: VecDeque<Output>,
     outstanding: BTreeMap<u64, Sent>,
     correlation: u64,
@@ -83,6 +86,7 @@ impl Ports {
             dice,
             timers: Timers::default(),
             ranges: BTreeMap::new(),
+            awaiting: Awaiting::default(),
             outputs: VecDeque::new(),
             outstanding: BTreeMap::new(),
             correlation,
@@ -96,7 +100,7 @@ impl Ports {
         let mut deadline = None;
         self.timers.arm(Timer::Request(correlation), &mut deadline, Some(self.now + patience));
         self.outstanding.insert(correlation, Sent { to, asked, deadline });
-        self.outputs.push_back(Output::Send { to, correlation, request });
+        self.emit(Output::Send { to, correlation, request });
         correlation
     }
 
@@ -119,7 +123,7 @@ impl Ports {
 
     /// Answers another node.
     pub(crate) fn reply(&mut self, token: Token, response: PeerResponse) {
-        self.outputs.push_back(Output::Reply { token, response });
+        self.emit(Output::Reply { token, response });
     }
 
     /// Answers a client.
@@ -139,7 +143,33 @@ impl Ports {
 
     /// Asks for a flush.
     pub(crate) fn flush(&mut self, log: LogId) {
-        self.outputs.push_back(Output::Flush(log));
+        self.emit(Output::Flush(log));
+    }
+
+    /// From now on, flushes and the quorum's messages go through the disk's queues.
+    pub(crate) fn await_disk(&mut self) {
+        self.awaiting.is_on = true;
+        for output in std::mem::take(&mut self.outputs) {
+            match output {
+                Output::Flush(log) => self.flush(log),
+                output => self.release(output),
+            }
+        }
+    }
+
+    fn emit(&mut self, output: Output) {
+        match output {
+            _ if !self.awaiting.is_on => self.release(output),
+            Output::Flush(log) => self.awaiting.flushes.push(log),
+            Output::Send { request: PeerRequest::Quorum(_), .. }
+            | Output::Reply { response: PeerResponse::Quorum(..), .. } => self.awaiting.messages.push(output),
+            _ => self.release(output),
+        }
+    }
+
+    /// Emits an output that waits for nothing.
+    pub(crate) fn release(&mut self, output: Output) {
+        self.outputs.push_back(output);
     }
 
     /// Reports a message to the operator.

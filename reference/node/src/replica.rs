@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_core::partition::{self, AlterPartition, Partition, PartitionError};
 use highwater_core::{Epoch, Instant, NodeId, Offset, Token};
-use highwater_log::disk::Disk;
+use highwater_log::disk::{Backlog, Disk};
 use highwater_log::{Flushed, Flusher, Log, LogProducers};
 
 use crate::deletes::FollowerStarts;
@@ -36,6 +36,12 @@ pub(crate) struct Replica<D: Disk> {
     pub(crate) armed: Option<Instant>,
     /// Not compacted until this time, because the last pass failed.
     pub(crate) cleaner_paused: Option<Instant>,
+    /// Whether its log took no more records as of the last drain, because of what the disk has queued.
+    pub(crate) waits_for_disk: bool,
+    /// Whether it has declined fetched records since it began to wait.
+    has_declined: bool,
+    /// The log start that a crash cannot undo, if the disk is queued.
+    pub(crate) saved_start: Option<Offset>,
     /// The state as of the last drain.
     moved: Moved,
     /// Followers that have this partition in their session and were fully caught up as of `moved`.
@@ -85,6 +91,9 @@ impl<D: Disk> Replica<D> {
     pub(crate) fn new(topic: String, log: Log<D>, core: Partition, settings: Arc<TopicSettings>) -> Self {
         Self {
             topic,
+            waits_for_disk: false,
+            has_declined: false,
+            saved_start: None,
             log,
             moved: Moved::of(&core),
             watchers: Vec::new(),
@@ -124,9 +133,15 @@ impl<D: Disk> Replica<D> {
         ports: &mut Ports,
         emitted: &mut Emitted,
     ) -> Result<(), Fatal> {
+        if ports.awaiting.is_on {
+            self.saved_start.get_or_insert(self.moved.start);
+        }
         while let Some(effect) = self.core.poll() {
             self.carry_out(effect, incoming, ports, emitted)
                 .map_err(|Fatal(why)| Fatal::new(format!("{}-{}", self.topic, id.partition), why))?;
+        }
+        if ports.awaiting.is_on {
+            self.await_disk(id, fetchers, ports);
         }
         self.stir(id, sessions);
         let deadline = self.core.deadline();
@@ -134,7 +149,7 @@ impl<D: Disk> Replica<D> {
         let position = self.core.position();
         let leader = position.map(|(leader, _)| leader);
         if let Some((leader, fetch)) = position {
-            fetchers.note(leader, id, &Told { fetch, log_start: self.core.log().start() });
+            fetchers.note(leader, id, &Told { fetch, log_start: self.durable_start() });
         }
         if leader != self.turn.map(|turn| turn.leader) {
             if let Some(turn) = self.turn.take() {
@@ -144,6 +159,39 @@ impl<D: Disk> Replica<D> {
             self.paused = None;
         }
         Ok(())
+    }
+
+    /// Notes what the replica needs of the disk's queues.
+    fn await_disk(&mut self, id: TopicPartition, fetchers: &mut Fetchers, ports: &mut Ports) {
+        let could_fetch = self.may_fetch();
+        self.waits_for_disk = matches!(self.log.backlog(), Backlog::Held | Backlog::Full);
+        self.has_declined &= self.waits_for_disk;
+        if self.waits_for_disk {
+            ports.awaiting.replicas.insert(self.log.directory().to_owned(), id);
+        }
+        if self.saved_start != Some(self.log.view().start()) {
+            ports.awaiting.moved.insert(id);
+        }
+        if let Some(turn) = self.turn.filter(|_| !could_fetch && self.may_fetch()) {
+            fetchers.hurry(turn.leader, id, ports);
+        }
+    }
+
+    /// Whether it may send a fetch. A new replica does so while its files are being created, or it would miss its
+    /// leader's first fetch and wait for the end of that.
+    pub(crate) fn may_fetch(&self) -> bool {
+        !self.waits_for_disk || self.core.log().end() == 0 && !self.has_declined
+    }
+
+    /// Whether fetched records must be dropped, because they could only be kept in memory. They are fetched again.
+    pub(crate) fn declines_records(&mut self) -> bool {
+        self.has_declined = self.waits_for_disk;
+        self.has_declined
+    }
+
+    /// The log start, as far as it is checkpointed.
+    pub(crate) fn durable_start(&self) -> Offset {
+        self.core.log().start().min(self.saved_start.unwrap_or(Offset::MAX))
     }
 
     /// Notifies the watchers, once, if anything changed that they may need to hear about.
@@ -270,6 +318,7 @@ impl<D: Disk> Replica<D> {
 
     /// Cancels this replica's timers and removes it from its fetcher.
     pub(crate) fn detach(&mut self, id: TopicPartition, fetchers: &mut Fetchers, ports: &mut Ports) {
+        ports.awaiting.forget(id, self.log.directory());
         ports.timers.arm(Timer::Partition(id), &mut self.armed, None);
         ports.timers.arm(Timer::Flush(id), &mut self.flush_armed, None);
         if let Some(turn) = self.turn.take() {

@@ -14,7 +14,7 @@ impl<D: Disk> Node<D> {
         if self.metadata.applied >= snapshot.end {
             return Ok(());
         }
-        let loaded = store::load_snapshot(self.disk(), snapshot)?;
+        let loaded = store::load_snapshot(self.directory.disk(), snapshot)?;
         self.metadata.load(snapshot, loaded);
         crate::foreign::report(&self.metadata.kept, &mut self.metadata.reported, &mut self.ports);
         if let Some(broker) = &mut self.broker {

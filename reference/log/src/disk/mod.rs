@@ -13,10 +13,13 @@ mod real;
 mod simulated;
 pub(crate) mod spread;
 
+mod queued;
+
 use std::fmt;
 use std::io;
 use std::os::fd::BorrowedFd;
 
+pub use queued::{DiskWork, QueuedDisk, QueuedFile};
 pub use real::{RealDisk, RealFile};
 pub use simulated::{Failure, Loss, Operation, Operations, SimulatedDisk, SimulatedFile};
 
@@ -64,6 +67,51 @@ pub trait Disk: fmt::Debug + Clone + Send + Sync + 'static {
     fn adopted_directories(&self) -> Vec<highwater_core::Uuid> {
         Vec::new()
     }
+
+    /// Whether slow operations return before they are done, as on a [`QueuedDisk`]. Only such a disk needs the
+    /// methods below.
+    fn is_queued(&self) -> bool {
+        false
+    }
+
+    /// Like [`Disk::create`], but ahead of the directory's queue, unless that is [held](Order::Hold).
+    fn create_at_once(&self, path: &str) -> io::Result<Self::File> {
+        self.create(path)
+    }
+
+    /// Makes later operations on a directory wait.
+    fn order(&self, _directory: &str, _order: Order) {}
+
+    /// What is queued for a directory.
+    fn backlog(&self, _directory: &str) -> Backlog {
+        Backlog::Empty
+    }
+}
+
+/// What the operations on a directory of a [`QueuedDisk`] must wait for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Order {
+    /// Nothing goes ahead of the directory's queue until that is empty.
+    Hold,
+    /// The same, and the queue waits for the checkpoints that were queued so far.
+    AfterCheckpoints,
+    /// Later flushes wait for what was queued so far.
+    BeforeFlushes,
+}
+
+/// What is queued for a directory of a [`QueuedDisk`], apart from flushes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Backlog {
+    /// Nothing.
+    Empty,
+    /// Something, which appends go ahead of.
+    Busy,
+    /// So much that appends should wait.
+    Full,
+    /// Something that appends would wait for, in memory ([`Order::Hold`]).
+    Held,
 }
 
 /// An open file. All methods are thread-safe. A read that races with a write sees either the old or the new
@@ -86,6 +134,11 @@ pub trait File: fmt::Debug + Send + Sync + 'static {
 
     /// Like [`File::sync`], but during a deferral it is postponed until [`Disk::end_deferral`].
     fn sync_soon(&self) -> io::Result<()>;
+
+    /// Like [`File::sync`], but on a [`QueuedDisk`] it waits only for what [`Order`] names.
+    fn flush(&self) -> io::Result<()> {
+        self.sync()
+    }
 
     /// When it was last written, in milliseconds since 1970; `None` on a disk without a clock.
     fn modified_ms(&self) -> io::Result<Option<i64>> {

@@ -196,12 +196,14 @@ impl Disk for RealDisk {
 
     fn create(&self, path: &str) -> io::Result<RealFile> {
         let path = self.at(path);
-        // Unlink the old file first, so that its open handles see it unchanged.
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-        let file = fs::OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
+        let create = || fs::OpenOptions::new().read(true).write(true).create_new(true).open(&path);
+        let file = match create() {
+            // Unlink the old file, so that its open handles see it unchanged.
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                fs::remove_file(&path).and_then(|()| create())?
+            }
+            created => created?,
+        };
         Ok(RealFile { descriptor: Descriptor::Uncounted(file), path, root: self.root.clone() })
     }
 

@@ -57,7 +57,9 @@ impl OffsetFile {
         for log in logs {
             self.offsets.remove(*log);
         }
-        self.save(disk)
+        self.save(disk)?;
+        logs.iter().for_each(|log| disk.order(log, crate::disk::Order::AfterCheckpoints));
+        Ok(())
     }
 
     fn refresh<D: Disk>(&mut self, disk: &D) -> Result<(), LogError> {

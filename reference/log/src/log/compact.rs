@@ -10,8 +10,8 @@ use super::Log;
 use super::swap::{CLEANED, TRANSACTION_INDEX};
 use crate::LogError;
 use crate::cleaner::{Compaction, Compression, Pass, STEP_BYTES};
-use crate::disk::{Disk, File, join};
-use crate::files::offsets::{self, CLEANER_OFFSETS, RECOVERY_POINTS};
+use crate::disk::{Backlog, Disk, File, join};
+use crate::files::offsets::{CLEANER_OFFSETS, RECOVERY_POINTS};
 use crate::index::{Entry, OffsetEntry, TimeEntry};
 use crate::segment::{SIZE_MAX, Segment, parse_name};
 
@@ -77,7 +77,7 @@ impl<D: Disk> Log<D> {
     pub fn resume_compaction(&mut self, cleaned_to: Offset) -> Result<(), LogError> {
         if cleaned_to > self.active().base() {
             // The checkpoint refers to records that this log no longer has.
-            return offsets::lower(&self.disk, CLEANER_OFFSETS, &self.directory, 0);
+            return self.lower(CLEANER_OFFSETS, 0);
         }
         self.cleaning.cleaned_to = cleaned_to;
         Ok(())
@@ -142,7 +142,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Does a bounded part of the running pass. The log may be used freely between steps, but a truncation
-    /// ends the pass.
+    /// ends the pass. It does nothing while the disk has a [`Log::backlog`].
     ///
     /// # Errors
     /// An error ends the pass without losing data. Call [`Log::cancel_compaction`] to free its disk space and
@@ -154,6 +154,10 @@ impl<D: Disk> Log<D> {
         codecs: &dyn Compression,
     ) -> Result<CompactionStep, LogError> {
         self.sound()?;
+        if self.cleaning.running.is_some() && self.backlog() != Backlog::Empty {
+            // New `.cleaned` files would make recovery discard a swap that is still queued.
+            return Ok(CompactionStep::default());
+        }
         let Some(mut running) = self.cleaning.running.take() else {
             return Ok(CompactionStep { bytes: 0, is_done: true });
         };
@@ -192,13 +196,13 @@ impl<D: Disk> Log<D> {
         self.stop_cleaning()?;
         self.cleaning.goal = self.cleaning.goal.min(base);
         if self.cleaning.cleaned_to > base {
-            offsets::lower(&self.disk, CLEANER_OFFSETS, &self.directory, base)?;
+            self.lower(CLEANER_OFFSETS, base)?;
             self.cleaning.cleaned_to = base;
         }
         if self.cleaning.has_swapped && base < self.active().base() {
             // Otherwise recovery could find the recovery point inside a new gap in the last segment, and
             // mistake that for a damaged offset.
-            offsets::lower(&self.disk, RECOVERY_POINTS, &self.directory, base)?;
+            self.lower(RECOVERY_POINTS, base)?;
         }
         Ok(())
     }

@@ -1,12 +1,15 @@
 //! Flushing, either by the log's owner or on another thread while the owner continues.
 
+use std::fmt;
+use std::marker::PhantomData;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use highwater_core::Offset;
 
 use super::Log;
 use crate::LogError;
-use crate::disk::{Disk, File};
+use crate::disk::{Backlog, Disk, File, QueuedDisk};
 use crate::segment::SegmentFile;
 
 /// Makes durable what a log held when the flusher was created. It can run on any thread while the log is in
@@ -15,9 +18,29 @@ use crate::segment::SegmentFile;
 /// - It holds only the segment that was active then, since earlier segments were flushed when they rolled.
 #[derive(Debug)]
 pub struct Flusher<D: Disk> {
-    segment: Arc<SegmentFile<D>>,
+    segment: AssertUnwindSafe<Arc<dyn Syncs>>,
     through: Offset,
     truncations: u64,
+    disk: PhantomData<D>,
+}
+
+/// A segment file without its disk's type.
+trait Syncs: fmt::Debug + Send + Sync {
+    fn sync(&self) -> Result<(), LogError>;
+}
+
+impl<D: Disk> Syncs for SegmentFile<D> {
+    fn sync(&self) -> Result<(), LogError> {
+        self.file.flush().map_err(LogError::io(&self.path, "sync it"))
+    }
+}
+
+impl<D: Disk> Flusher<QueuedDisk<D>> {
+    /// The same flusher, under the type of the wrapped disk.
+    pub fn of_inner(self) -> Flusher<D> {
+        let Self { segment, through, truncations, .. } = self;
+        Flusher { segment, through, truncations, disk: PhantomData }
+    }
 }
 
 /// The result of a [`Flusher`], for [`Log::flushed`].
@@ -36,9 +59,7 @@ impl<D: Disk> Flusher<D> {
 
     /// Flushes, blocking on the disk.
     pub fn flush(self) -> Flushed {
-        let Self { segment, through, truncations } = self;
-        let failed = segment.file.sync().map_err(LogError::io(&segment.path, "sync it")).err();
-        Flushed { through, truncations, failed }
+        Flushed { through: self.through, truncations: self.truncations, failed: self.segment.sync().err() }
     }
 }
 
@@ -57,12 +78,28 @@ impl<D: Disk> Log<D> {
         if self.view.flushed() >= self.view.end() {
             return Ok(None);
         }
+        self.begin_flush().map(Some)
+    }
+
+    /// Flushes a log on a [`QueuedDisk`]. Pass the result to [`Log::flushed`] once [`QueuedDisk::has_flushed`].
+    pub fn queue_flush(&mut self) -> Result<Flushed, LogError> {
+        self.sound()?;
+        self.begin_flush().map(Flusher::flush)
+    }
+
+    /// What its disk has queued for it.
+    pub fn backlog(&self) -> Backlog {
+        self.disk.backlog(&self.directory)
+    }
+
+    fn begin_flush(&mut self) -> Result<Flusher<D>, LogError> {
         self.poisoning(|log| {
             log.settle()?;
             log.save_epochs()
         })?;
         let (through, truncations) = (self.view.end(), self.truncations);
-        Ok(Some(Flusher { segment: self.active().log.clone(), through, truncations }))
+        let segment: Arc<dyn Syncs> = self.active().log.clone();
+        Ok(Flusher { segment: AssertUnwindSafe(segment), through, truncations, disk: PhantomData })
     }
 
     /// Records the result of one of this log's flushers, and returns the flushed offset. A flush that started
@@ -76,13 +113,19 @@ impl<D: Disk> Log<D> {
         if let Some(error) = flushed.failed {
             return self.poisoning(|_| Err(error));
         }
-        if flushed.truncations == self.truncations {
+        let is_valid = flushed.truncations == self.truncations;
+        if is_valid {
             self.view.flush_to(flushed.through);
             if self.view.flushed() == self.view.end() {
                 self.dirty_since_ms = None;
             }
         }
-        Ok(self.view.flushed())
+        // On a queued disk the view also counts syncs that are not done yet.
+        Ok(match (self.disk.is_queued(), is_valid) {
+            (false, _) => self.view.flushed(),
+            (true, true) => flushed.through,
+            (true, false) => 0,
+        })
     }
 
     /// Makes everything appended so far durable, and returns the flushed offset. During a deferral it becomes

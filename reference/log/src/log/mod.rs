@@ -6,6 +6,7 @@ mod read;
 mod recovery;
 mod replay;
 mod swap;
+mod unsynced;
 
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ pub use recovery::{Cut, Recovery};
 use crate::LogError;
 use crate::cleaner::{delete_horizon, placeholder};
 use crate::config::{LogConfig, Recorded};
-use crate::disk::{Disk, File, parent};
+use crate::disk::{Disk, File, Order, parent};
 use crate::files::epochs;
 use crate::files::offsets::{self, HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
 use crate::files::{partition_metadata, restart};
@@ -35,7 +36,7 @@ use compact::Cleaning;
 /// - It holds only complete, valid batches. Their offsets increase, with gaps only from compaction, and their
 ///   leader epochs never decrease.
 /// - All segments but the last are flushed, including indexes and leader epochs, so only the last must be
-///   scanned after a crash.
+///   scanned after a crash. On a queued disk, a segment is marked as `.unsynced` until that is so.
 /// - After a failed write or sync, nothing more is read or written ([`LogError::Poisoned`]).
 /// - Its checkpoints are durably lowered before any bytes that they cover are changed. The recovery point and
 ///   high watermark never exceed the lowest log end since they were written, and the checkpointed start never
@@ -84,7 +85,10 @@ impl<D: Disk> Log<D> {
         config: LogConfig,
         recorded: Recorded,
     ) -> Result<(Self, Recovery), LogError> {
-        recovery::open(disk, directory, config, recorded)
+        let mut removed = unsynced::recover(disk, directory, recorded)?;
+        let (log, mut recovery) = recovery::open(disk, directory, config, recorded)?;
+        recovery.removed.append(&mut removed);
+        Ok((log, recovery))
     }
 
     /// Creates the log of a new replica in `directory`, which must exist and hold no log. Nothing is durable
@@ -253,12 +257,17 @@ impl<D: Disk> Log<D> {
 
     /// Seals the active segment and starts a new one at `base`.
     fn roll(&mut self, base: Offset) -> Result<(), LogError> {
+        let marker = self.mark_unsynced(base)?;
         self.active_mut().seal()?;
         self.settle()?;
         self.save_epochs()?;
         self.view.flush_to(base);
         let segment = Segment::create(&self.disk, &self.directory, base)?;
+        if let Some(marker) = marker {
+            self.disk.remove(&marker).map_err(LogError::io(&marker, "remove it"))?;
+        }
         self.sync_directory()?;
+        self.disk.order(&self.directory, Order::BeforeFlushes);
         self.segments.push(segment);
         Ok(())
     }
@@ -319,8 +328,15 @@ impl<D: Disk> Log<D> {
     /// New records there are at first neither flushed nor committed, and have other leader epochs than the
     /// recovery point vouches for.
     fn lower_recorded(&self, end: Offset) -> Result<(), LogError> {
-        offsets::lower(&self.disk, RECOVERY_POINTS, &self.directory, end)?;
-        offsets::lower(&self.disk, HIGH_WATERMARKS, &self.directory, end)
+        self.lower(RECOVERY_POINTS, end)?;
+        self.lower(HIGH_WATERMARKS, end)
+    }
+
+    /// Lowers its entry in a checkpoint, before anything else happens to its files.
+    fn lower(&self, checkpoint: &str, offset: Offset) -> Result<(), LogError> {
+        offsets::lower(&self.disk, checkpoint, &self.directory, offset)?;
+        self.disk.order(&self.directory, Order::AfterCheckpoints);
+        Ok(())
     }
 
     /// Advances the log start to `start` (at most the end), and removes segments that lie entirely before it.
@@ -370,7 +386,7 @@ impl<D: Disk> Log<D> {
         self.reopening(0)?;
         self.lower_recorded(start.min(self.view.start()))?;
         // Otherwise the next open would expect a log that starts later, and drop this one.
-        offsets::lower(&self.disk, LOG_STARTS, &self.directory, start)?;
+        self.lower(LOG_STARTS, start)?;
         restart::intend(&self.disk, &self.directory, start)?;
         while let Some(last) = self.segments.pop() {
             self.remove_files(last.base())?;
@@ -557,6 +573,7 @@ impl<D: Disk> Log<D> {
                 let synced = self.disk.sync_directory_soon(directory);
                 synced.map_err(LogError::io(directory, "sync the directory"))?;
             }
+            self.disk.order(&self.directory, Order::BeforeFlushes);
             self.is_settled = true;
         }
         Ok(())

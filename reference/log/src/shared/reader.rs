@@ -1,5 +1,8 @@
 //! Reads a log concurrently with its owner.
 
+use std::fmt;
+use std::marker::PhantomData;
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, PoisonError};
 
 use bytes::Bytes;
@@ -7,7 +10,7 @@ use highwater_core::Offset;
 
 use super::published::{Bounds, Published};
 use crate::LogError;
-use crate::disk::Disk;
+use crate::disk::{Disk, QueuedDisk};
 use crate::index::{Frozen, OffsetEntry};
 use crate::segment::{Segment, SegmentFile};
 use crate::sync::{RwLock, moment};
@@ -15,7 +18,14 @@ use crate::sync::{RwLock, moment};
 /// Reads a log that another thread owns. Clones read the same log.
 #[derive(Debug)]
 pub struct LogReader<D: Disk> {
-    shared: Arc<Shared<D>>,
+    shared: AssertUnwindSafe<Arc<dyn Reads>>,
+    disk: PhantomData<D>,
+}
+
+/// [`Shared`] without its disk's type.
+trait Reads: fmt::Debug + Send + Sync {
+    fn bounds(&self) -> Bounds;
+    fn batches(&self, from: Offset, limit: Offset, bytes_max: usize) -> Result<Bytes, LogError>;
 }
 
 /// The state that a log's owner shares with readers.
@@ -67,19 +77,38 @@ struct Found<D: Disk> {
 
 impl<D: Disk> Clone for LogReader<D> {
     fn clone(&self) -> Self {
-        Self { shared: self.shared.clone() }
+        Self { shared: AssertUnwindSafe(self.shared.clone()), disk: PhantomData }
+    }
+}
+
+impl<D: Disk> LogReader<QueuedDisk<D>> {
+    /// The same reader, under the type of the wrapped disk.
+    pub fn of_inner(self) -> LogReader<D> {
+        LogReader { shared: self.shared, disk: PhantomData }
     }
 }
 
 impl<D: Disk> LogReader<D> {
     pub(crate) fn new(shared: Arc<Shared<D>>) -> Self {
-        Self { shared }
+        Self { shared: AssertUnwindSafe(shared), disk: PhantomData }
     }
 
     /// The log's bounds.
     pub fn bounds(&self) -> Bounds {
+        self.shared.bounds()
+    }
+
+    /// Like [`Log::read`](crate::Log::read). Fails with [`LogError::Truncated`] if the owner truncated during
+    /// the read, which makes the bytes unreliable.
+    pub fn read(&self, from: Offset, limit: Offset, bytes_max: usize) -> Result<Bytes, LogError> {
+        self.shared.batches(from, limit, bytes_max)
+    }
+}
+
+impl<D: Disk> Reads for Shared<D> {
+    fn bounds(&self) -> Bounds {
         loop {
-            let published = self.shared.read(|table| table.published.clone());
+            let published = self.read(|table| table.published.clone());
             // Bounds are always replaced before they are retired.
             if let Some(bounds) = published.bounds() {
                 return bounds;
@@ -87,14 +116,12 @@ impl<D: Disk> LogReader<D> {
         }
     }
 
-    /// Like [`Log::read`](crate::Log::read). Fails with [`LogError::Truncated`] if the owner truncated during
-    /// the read, which makes the bytes unreliable.
-    pub fn read(&self, from: Offset, limit: Offset, bytes_max: usize) -> Result<Bytes, LogError> {
+    fn batches(&self, from: Offset, limit: Offset, bytes_max: usize) -> Result<Bytes, LogError> {
         let mut next = Some(from);
         while let Some(from) = next {
-            let Some(found) = self.shared.read(|table| table.find(from))? else { break };
+            let Some(found) = self.read(|table| table.find(from))? else { break };
             let bytes = found.read(from, limit, bytes_max);
-            if !self.shared.read(|table| table.truncations == found.truncations && !table.is_closed) {
+            if !self.read(|table| table.truncations == found.truncations && !table.is_closed) {
                 return Err(LogError::Truncated);
             }
             if !bytes.as_ref().is_ok_and(Bytes::is_empty) {

@@ -12,6 +12,7 @@ mod model;
 mod operations;
 mod producers;
 mod properties;
+mod queued;
 #[cfg(target_os = "linux")]
 mod ranges;
 mod recorded;

@@ -3,7 +3,7 @@
 //! built on it.
 //!
 //! - State that must be durable before a message is sent is on disk before [`QuorumLog::poll`] returns the
-//!   message.
+//!   message. On a queued disk, the log's directory is [held](Order::Hold) instead, and the owner must wait.
 //! - The core only sees bytes that have been validated: checksum, offsets, epochs.
 //! - `incoming` is empty except while a response is being handled.
 
@@ -18,7 +18,7 @@ use highwater_core::quorum::{
     self, Effect, FetchSnapshotResponse, Quorum, QuorumError, ReplicaKey, SnapshotId,
 };
 use highwater_core::{Epoch, Extent, Instant, NodeId, Offset, Token};
-use highwater_log::disk::Disk;
+use highwater_log::disk::{Disk, Order};
 use highwater_log::files::quorum_state;
 use highwater_log::files::snapshot::{self, SnapshotReader, SnapshotWriter};
 use highwater_log::{Flushed, Flusher, Log, LogError, METADATA, records};
@@ -278,7 +278,10 @@ impl<D: Disk> QuorumLog<D> {
 
     fn carry_out(&mut self, now: Instant, effect: Effect) -> Result<(), Fatal> {
         match effect {
-            Effect::SaveElection(state) => quorum_state::save(&self.disk, METADATA, &state)?,
+            Effect::SaveElection(state) => {
+                self.disk.order(METADATA, Order::Hold);
+                quorum_state::save(&self.disk, METADATA, &state)?;
+            }
             Effect::Truncate { end } => records::truncate(&mut self.log, end)
                 .map_err(|error| Fatal::new(format!("truncating the quorum's log to {end}"), error))?,
             Effect::AppendLeaderChange { extent, leader, voters, granting } => {

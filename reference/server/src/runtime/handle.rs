@@ -113,10 +113,6 @@ impl NodeHandle {
         self.leads.clone()
     }
 
-    pub(super) fn jobs(&self) -> mpsc::Sender<Job> {
-        self.jobs.clone()
-    }
-
     /// Queues the job for a request, which gets a new token and a channel for its response.
     async fn open<R>(
         &self,

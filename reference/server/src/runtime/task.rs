@@ -13,7 +13,7 @@ use rustc_hash::FxHashMap;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::catalog::Catalog;
-use super::flush::Flushers;
+use super::disk::Workers;
 use super::handle::{Job, NodeHandle};
 use super::leads::Observer;
 use super::trace::TraceFile;
@@ -52,7 +52,7 @@ struct Driver<P: Peers> {
     peers: P,
     origin: Clock,
     waiting: Waiting,
-    flushers: Flushers,
+    workers: Workers,
     observer: Observer,
     catalog: watch::Sender<Catalog>,
     controllers: Arc<Controllers>,
@@ -82,7 +82,6 @@ pub(crate) async fn spawn<P: Peers>(
     let (ending, ended) = watch::channel(None);
     let (opening, opened) = oneshot::channel();
     let peers = peers(handle.clone());
-    let flushers = Flushers::new(handle.jobs());
     let life = async move {
         let traced = open(now(origin)).and_then(|node| {
             let trace = trace_file.map(|path| TraceFile::open(path, node.quorum())).transpose();
@@ -98,7 +97,7 @@ pub(crate) async fn spawn<P: Peers>(
                     peers,
                     origin,
                     waiting: Waiting::default(),
-                    flushers,
+                    workers: Workers::new(),
                     observer,
                     catalog,
                     controllers,
@@ -133,6 +132,15 @@ pub(crate) fn now(origin: Clock) -> Instant {
 
 impl<P: Peers> Driver<P> {
     async fn run(mut self, mut jobs: mpsc::Receiver<Job>) -> Result<(), String> {
+        self.node.queue_disk_work();
+        let end = self.serve(&mut jobs).await;
+        // The directory stays locked until the last work has let go of it.
+        self.node.abandon_disk_work();
+        while self.workers.next().await.is_some() {}
+        end
+    }
+
+    async fn serve(&mut self, jobs: &mut mpsc::Receiver<Job>) -> Result<(), String> {
         let mut batch = Vec::with_capacity(BATCH_MAX);
         // Only reset when the deadline changes, which most steps do not do.
         let mut alarm = pin!(tokio::time::sleep_until(self.origin.into()));
@@ -146,6 +154,12 @@ impl<P: Peers> Driver<P> {
             }
             let received = tokio::select! {
                 biased;
+                Some(work) = self.workers.next() => {
+                    let now = self.read_clocks();
+                    self.node.disk_worked(now, work?);
+                    self.record()?;
+                    continue;
+                }
                 received = jobs.recv_many(&mut batch, BATCH_MAX) => received,
                 () = alarm.as_mut(), if deadline.is_some() => {
                     let now = self.read_clocks();
@@ -224,6 +238,9 @@ impl<P: Peers> Driver<P> {
     /// Called after every step of the node. A trace with a gap would be worthless, so a failed write stops
     /// the node.
     fn record(&mut self) -> Result<(), String> {
+        if self.trace.is_some() {
+            self.node.wait_for_quorum_state();
+        }
         match &mut self.trace {
             // A step that failed may not have reached the disk. The next start shows what did.
             Some(trace) if !self.node.stopped() => trace.record(self.node.quorum()),
@@ -246,6 +263,9 @@ impl<P: Peers> Driver<P> {
     /// Dispatches the node's outputs, and returns its result if it has stopped. Callers that stopped waiting
     /// are ignored.
     fn hand_out(&mut self) -> Option<Result<(), String>> {
+        while let Some(work) = self.node.disk_work() {
+            self.workers.begin(work);
+        }
         self.publish();
         self.observer.look(&self.node);
         while let Some(output) = self.node.poll() {
@@ -263,15 +283,8 @@ impl<P: Peers> Driver<P> {
                         let _ = reply.send((response, self.node.take_ranges(token)));
                     }
                 }
-                Output::Flush(log) => {
-                    if let Some(flusher) = self.node.flusher(log)
-                        && let Err(error) = self.flushers.flush(log, flusher)
-                    {
-                        return Some(Err(format!("flushing: {error}")));
-                    }
-                    if let Err(error) = self.record() {
-                        return Some(Err(error));
-                    }
+                Output::Flush(_) => {
+                    return Some(Err("the node asked for a flush outside its queues".to_owned()));
                 }
                 Output::Report(report) => tracing::warn!("{report}"),
                 Output::Stopped(Some(reason)) => return Some(Err(reason)),

@@ -110,6 +110,8 @@ struct State {
     failures: Vec<Failure>,
     power: u64,
     operations: Operations,
+    /// Renames, removals and truncations.
+    removals: u64,
     /// Whether `_soon` syncs are being deferred.
     defers: bool,
 }
@@ -153,6 +155,7 @@ impl SimulatedDisk {
             failures: Vec::new(),
             power: u64::MAX,
             operations: Operations::default(),
+            removals: 0,
             defers: false,
         };
         Self { state: Arc::new(Mutex::new(state)) }
@@ -224,6 +227,13 @@ impl SimulatedDisk {
     /// The operation counts so far.
     pub fn operations(&self) -> Operations {
         self.state().operations
+    }
+
+    /// How many operations so far are of the kinds that wait for a real disk: syncs, renames, removals and
+    /// truncations.
+    pub fn slow_operations(&self) -> u64 {
+        let state = self.state();
+        state.operations.syncs + state.removals
     }
 
     /// All files and their contents.
@@ -307,6 +317,7 @@ impl Disk for SimulatedDisk {
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let mut state = self.state();
         state.begin(Operation::Name, from)?;
+        state.removals += 1;
         if parent(from) != parent(to) {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "a rename stays in its directory"));
         }
@@ -329,6 +340,7 @@ impl Disk for SimulatedDisk {
     fn remove(&self, path: &str) -> io::Result<()> {
         let mut state = self.state();
         state.begin(Operation::Name, path)?;
+        state.removals += 1;
         state.file(path)?;
         state.change(parent(path), [(path, None)]);
         Ok(())
@@ -337,6 +349,7 @@ impl Disk for SimulatedDisk {
     fn remove_directory(&self, path: &str) -> io::Result<()> {
         let mut state = self.state();
         state.begin(Operation::Name, path)?;
+        state.removals += 1;
         state.directory(path)?;
         let within = format!("{path}/");
         let gone: Vec<Arc<str>> = state
@@ -439,6 +452,7 @@ impl File for SimulatedFile {
     fn truncate(&self, size: u64) -> io::Result<()> {
         let mut guard = self.begin(Operation::Write)?;
         let state = &mut *guard;
+        state.removals += 1;
         let inode = state.inodes.get_mut(&self.id).ok_or(io::ErrorKind::NotFound)?;
         let before = inode.bytes.len();
         let size = usize::try_from(size).map_err(io::Error::other)?;
