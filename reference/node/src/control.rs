@@ -153,6 +153,9 @@ impl<D: Disk> Node<D> {
         if self.config.zookeeper {
             return self.send_to_controller(self.config.node_id, caller, request);
         }
+        if let Caller::Register(_) = caller {
+            self.end_earlier_session();
+        }
         let refused = match &mut self.control {
             None => Some(request.refused(ControllerError::not_controller())),
             Some(control) => control.ask(self.ports.now, caller, request),

@@ -14,13 +14,18 @@
 //!
 //! A broker asks to stay fenced until it has applied its own registration, because only then does it know
 //! what it leads.
+//!
+//! After a crash, a broker's registration is refused until its old session expires. A broker in the active
+//! controller's process need not wait for that ([`Node::end_earlier_session`]).
 
 use std::time::Duration;
 
-use highwater_core::controller::{BrokerStanding, ControllerError, Heartbeat, RegisterBroker};
+use highwater_core::controller::{self, BrokerStanding, ControllerError, Heartbeat, RegisterBroker};
 use highwater_core::{Instant, Offset, Uuid};
+use highwater_log::disk::Disk;
 
 use crate::config::NodeConfig;
+use crate::node::Node;
 use crate::ports::{Fatal, Ports};
 use crate::timers::Timer;
 
@@ -313,6 +318,25 @@ impl Lifecycle {
     fn report(&mut self, ports: &mut Ports, of: &str, error: &ControllerError) {
         if self.reported.replace(error.code) != Some(error.code) {
             ports.report(format!("{of} refused by the controller ({}): {}", error.code, error.message));
+        }
+    }
+}
+
+impl<D: Disk> Node<D> {
+    /// Expires the session of an earlier process on this node's directory, before its broker registers with its own
+    /// controller. That process is dead, since this one has the directory's lock. It is fenced as on any expiry, and
+    /// the registration then shows whether it stopped cleanly. A process on another directory keeps its session.
+    pub(crate) fn end_earlier_session(&mut self) {
+        let (Some(control), Some(broker)) = (&mut self.control, &self.broker) else { return };
+        let id = self.config.node_id;
+        let Some(old) = control.core.image().broker(id) else { return };
+        // Before metadata version 3.7, registrations name no directories.
+        let is_here = match old.directories.is_empty() {
+            true => old.endpoints == self.config.listeners,
+            false => old.directories.contains(&self.config.directory_id),
+        };
+        if is_here && old.incarnation != broker.lifecycle.incarnation {
+            control.core.expire(self.ports.now, controller::Timer::Session(id));
         }
     }
 }
