@@ -86,6 +86,12 @@ impl Cluster {
         cluster
     }
 
+    /// Makes the nodes queue their disk work, as in the server.
+    pub(crate) fn queue_disk_work(&mut self) {
+        self.slow_operations = Some(SimulatedDisk::slow_operations);
+        self.nodes.values_mut().for_each(Node::queue_disk_work);
+    }
+
     /// Cuts a node's power. It loses its unflushed writes.
     pub(crate) fn crash(&mut self, id: i32) {
         self.remove(id);

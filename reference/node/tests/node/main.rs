@@ -9,6 +9,7 @@ mod disks;
 mod fetching;
 mod foreign;
 mod log_start;
+mod machine;
 mod metadata;
 mod offsets;
 mod partitions;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use highwater_core::controller::{ControllerRequest, ControllerResponse, NewTopic};
 use highwater_core::{Instant, NodeId};
 use highwater_lab::{Driver, Lab};
-use highwater_log::disk::Disk;
+use highwater_log::disk::{Disk, DiskWork};
 use highwater_node::message::{
     ClientRequest, ClientResponse, Input, LogId, Output, PeerRequest, PeerResponse, TopicPartition,
 };
@@ -46,6 +46,12 @@ pub(crate) struct Cluster<D: Disk> {
     pub(crate) requests: Vec<(NodeId, NodeId, PeerRequest)>,
     pub(crate) keeps_requests: bool,
     pub(crate) work: BTreeMap<NodeId, Work>,
+    /// Set if the nodes queue their disk work. It counts a disk's slow operations, which no step may then add to.
+    pub(crate) slow_operations: Option<fn(&D) -> u64>,
+    /// The node and directory whose disk work does not run.
+    pub(crate) stalled: Option<(i32, &'static str)>,
+    /// The disk work of each node, and when it is done.
+    disk_work: BTreeMap<NodeId, Vec<(Instant, DiskWork<D>)>>,
     pub(super) answers: BTreeMap<u64, ClientResponse>,
     /// Unanswered requests: maps receiver and token to sender and correlation id.
     asked: BTreeMap<(NodeId, u64), (NodeId, u64)>,
@@ -71,11 +77,19 @@ impl<D: Disk> Driver for Cluster<D> {
     }
 
     fn deadline(&self, id: NodeId) -> Option<Instant> {
-        self.nodes.get(&id)?.deadline()
+        let work = self.next_disk_work(id).map(|(_, at)| at);
+        self.nodes.get(&id)?.deadline().into_iter().chain(work).min()
     }
 
     fn wake(&mut self, id: NodeId) {
-        self.act(id, Node::elapse);
+        match self.next_disk_work(id).filter(|(_, at)| *at <= self.lab.now) {
+            Some((index, _)) => {
+                let (_, work) = self.disk_work.get_mut(&id).expect("work").remove(index);
+                work.run();
+                self.act(id, |node, now| node.disk_worked(now, work));
+            }
+            None => self.act(id, Node::elapse),
+        }
     }
 }
 
@@ -98,6 +112,9 @@ impl<D: Disk> Cluster<D> {
             requests: Vec::new(),
             keeps_requests: true,
             work: BTreeMap::new(),
+            slow_operations: None,
+            stalled: None,
+            disk_work: BTreeMap::new(),
             answers: BTreeMap::new(),
             asked: BTreeMap::new(),
             starts: 0,
@@ -108,7 +125,11 @@ impl<D: Disk> Cluster<D> {
     pub(crate) fn restart(&mut self, id: i32) -> Result<(), OpenError> {
         self.starts += 1;
         let (config, disk) = (self.configs[&NodeId(id)].clone(), self.disks[&NodeId(id)].clone());
-        let node = Node::open(config, Rules::default(), disk, self.starts, self.lab.now)?;
+        let mut node = Node::open(config, Rules::default(), disk, self.starts, self.lab.now)?;
+        if self.slow_operations.is_some() {
+            node.queue_disk_work();
+        }
+        self.disk_work.remove(&NodeId(id));
         self.stopped.remove(&NodeId(id));
         self.requests.clear();
         self.nodes.insert(NodeId(id), node);
@@ -145,12 +166,24 @@ impl<D: Disk> Cluster<D> {
         self.pass(time);
     }
 
+    /// The position and time of a node's first disk work that is not stalled.
+    fn next_disk_work(&self, id: NodeId) -> Option<(usize, Instant)> {
+        let works = self.disk_work.get(&id)?;
+        let index = works.iter().position(|(_, work)| self.stalled != Some((id.0, work.directory())))?;
+        Some((index, works[index].0))
+    }
+
     /// Calls a running node, and handles its outputs.
     fn act(&mut self, id: NodeId, action: impl FnOnce(&mut Node<D>, Instant)) {
-        let began = std::time::Instant::now();
+        let slow_operations = |cluster: &Self| Some(cluster.slow_operations?(cluster.nodes[&id].disk()));
+        let (began, before) = (std::time::Instant::now(), slow_operations(self));
         action(self.nodes.get_mut(&id).expect("a running node"), self.lab.now);
         let (took, work) = (began.elapsed(), self.work.entry(id).or_default());
         *work = Work { steps: work.steps + 1, total: work.total + took, longest: work.longest.max(took) };
+        while let Some(work) = self.nodes.get_mut(&id).and_then(Node::disk_work) {
+            self.disk_work.entry(id).or_default().push((self.lab.now + Duration::from_millis(1), work));
+        }
+        assert!(slow_operations(self) == before || self.nodes[&id].stopped(), "{id} waited for its disk");
         while let Some(output) = self.nodes.get_mut(&id).and_then(Node::poll) {
             self.take(id, output);
         }

@@ -1,0 +1,58 @@
+/* Preloaded by imperfect_machine.py. The directory $MACHINE controls it:
+ *   clock    seconds that are added to the wall clock
+ *   stall    while it exists, syncs, renames and removals of paths that contain its text do not return
+ *   stalled  is created when that happens
+ */
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#define NEXT(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
+
+static int open_control(const char *name, int flags) {
+    char path[4096];
+    snprintf(path, sizeof path, "%s/%s", getenv("MACHINE"), name);
+    return open(path, flags | O_CLOEXEC, 0600);
+}
+
+/* Returns whether the file exists and is not empty. */
+static int read_control(const char *name, char text[static 256]) {
+    int before = errno, file = open_control(name, O_RDONLY);
+    ssize_t length = file < 0 ? 0 : read(file, text, 255);
+    if (file >= 0) close(file);
+    text[length > 0 ? length : 0] = 0;
+    errno = before;
+    return length > 0;
+}
+
+static void stall(const char *path) {
+    char text[256];
+    while (read_control("stall", text) && strstr(path, text)) {
+        close(open_control("stalled", O_CREAT | O_WRONLY));
+        usleep(20000);
+    }
+}
+
+static void stall_on(int file) {
+    char link[64], path[4096] = {0};
+    snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+    if (readlink(link, path, sizeof path - 1) > 0) stall(path);
+}
+
+int fsync(int file) { stall_on(file); return NEXT(fsync)(file); }
+int fdatasync(int file) { stall_on(file); return NEXT(fdatasync)(file); }
+int unlink(const char *path) { stall(path); return NEXT(unlink)(path); }
+int rename(const char *from, const char *to) { stall(from); return NEXT(rename)(from, to); }
+
+int clock_gettime(clockid_t clock, struct timespec *time) {
+    char text[256];
+    int result = NEXT(clock_gettime)(clock, time);
+    if (clock == CLOCK_REALTIME && read_control("clock", text)) time->tv_sec += atol(text);
+    return result;
+}
