@@ -17,6 +17,12 @@ pub(crate) enum Purpose {
     Node = 5,
     /// Disk latency.
     Disk = 6,
+    /// Whether the machines are imperfect, and how often each disk stalls.
+    Machine = 7,
+    /// How long a queued disk operation takes.
+    Stall = 8,
+    /// Where a wall clock jumps to.
+    Clock = 9,
 }
 
 /// An RNG for a purpose and a key.

@@ -39,7 +39,9 @@ fn worlds_are_not_vacuous() {
     ] {
         assert!(count >= least, "{what}: {count}, expected {least} at least; {counts:?}");
     }
-    for kind in ["cut", "one-way cut", "crash", "power loss", "pause", "lost message", "late message"] {
+    for kind in
+        ["cut", "one-way cut", "crash", "power loss", "pause", "lost message", "late message", "stalled disk"]
+    {
         assert!(counts.faults.get(kind).is_some_and(|&count| count > 0), "no {kind}: {:?}", counts.faults);
     }
 }

@@ -77,6 +77,18 @@ const SETTLE_US: u64 = 30_000_000;
 /// profile, every idle wait is longer than this.
 const ANSWER_US: u64 = 40_000;
 
+/// The share of worlds with imperfect machines, where no profile is asked for.
+const IMPERFECT_PERMILLE: u32 = 400;
+/// The end of such a world's [`Shape::profile`].
+const IMPERFECT: &str = "+imperfect";
+
+impl Shape {
+    /// Whether its disks stall and its wall clocks jump.
+    pub(crate) fn has_imperfect_machines(&self) -> bool {
+        self.profile.ends_with(IMPERFECT)
+    }
+}
+
 /// Draws the world for a seed.
 pub(super) fn shape(seed: u64, wishes: &Wishes) -> Shape {
     let mut dice = keyed(seed, Purpose::Shape, 0, 0);
@@ -99,8 +111,11 @@ pub(super) fn shape(seed: u64, wishes: &Wishes) -> Shape {
     // If the network or disk is slower than the timeouts, the cluster never converges.
     let slow = !matches!(profile, Profile::Elections | Profile::Stale | Profile::Calm) && dice.permille(200);
     let timing = timing(&mut dice, profile, slow);
+    let is_imperfect = wishes.profile.is_none()
+        && profile != Profile::Calm
+        && keyed(seed, Purpose::Machine, 0, 0).permille(IMPERFECT_PERMILLE);
     Shape {
-        profile: profile.name().to_owned(),
+        profile: format!("{}{}", profile.name(), if is_imperfect { IMPERFECT } else { "" }),
         nodes,
         timing,
         topics,

@@ -228,7 +228,7 @@ impl World {
             _ => Acks::All,
         };
         let request =
-            self.produce_request(acks_asked, partition, encode(batch, records, self.lab.now.0, None));
+            self.produce_request(acks_asked, partition, encode(batch, records, self.wall_ms(), None));
         self.ask(index, leader, request, Wants::Append { batch, log, acks });
     }
 
@@ -438,7 +438,7 @@ fn pick<T>(items: &[T], index: u32) -> Option<&T> {
 }
 
 /// Encodes a batch. Each record holds its batch number and position.
-pub(super) fn encode(number: u64, records: u32, now_us: u64, producer: Option<(i64, i16, i32)>) -> Bytes {
+pub(super) fn encode(number: u64, records: u32, wall_ms: i64, producer: Option<(i64, i16, i32)>) -> Bytes {
     let mut builder = BatchBuilder::new(0, NO_EPOCH);
     if let Some((id, epoch, sequence)) = producer {
         builder = builder.producer(id, epoch, sequence);
@@ -447,7 +447,7 @@ pub(super) fn encode(number: u64, records: u32, now_us: u64, producer: Option<(i
         let mut value = [0; 12];
         value[..8].copy_from_slice(&number.to_be_bytes());
         value[8..].copy_from_slice(&index.to_be_bytes());
-        builder.record((now_us / 1000) as i64, None, Some(&value));
+        builder.record(wall_ms, None, Some(&value));
     }
     Bytes::from(builder.build())
 }

@@ -1,7 +1,7 @@
 //! The events of a world.
 
 use highwater_core::NodeId;
-use highwater_log::disk::SimulatedDisk;
+use highwater_log::disk::{DiskWork, SimulatedDisk};
 use highwater_node::Flusher;
 use highwater_node::message::{ClientRequest, ClientResponse, LogId, PeerRequest, PeerResponse};
 
@@ -29,6 +29,8 @@ pub(crate) enum Event {
     Timer { node: usize, life: u32 },
     /// A flush completes.
     Flushed { node: usize, life: u32, log: LogId, flusher: Option<Flusher<SimulatedDisk>> },
+    /// The next operation of queued disk work completes.
+    Works { node: usize, life: u32, work: DiskWork<SimulatedDisk> },
     /// A cut ends.
     Heals { from: Vec<usize>, to: Vec<usize>, both_ways: bool },
     /// A node that should have stopped by now is killed.
@@ -78,7 +80,9 @@ impl Event {
             | Event::Failed { to, .. }
             | Event::Asked { to, .. }
             | Event::Probed { to, .. } => Some(*to),
-            Event::Timer { node, .. } | Event::Flushed { node, .. } => Some(*node),
+            Event::Timer { node, .. } | Event::Flushed { node, .. } | Event::Works { node, .. } => {
+                Some(*node)
+            }
             _ => None,
         }
     }
@@ -110,7 +114,11 @@ impl World {
             Event::Flushed { node, log, .. } => format!("{} flushes {log:?}", name(node)),
             Event::Killed { node, .. } => format!("{} is killed if it has not stopped", name(node)),
             Event::Happens(happening) => format!("* {:?}", happening.what),
-            Event::Look | Event::GivesUp { .. } | Event::Timer { .. } | Event::Heals { .. } => return,
+            Event::Works { .. }
+            | Event::Look
+            | Event::GivesUp { .. }
+            | Event::Timer { .. }
+            | Event::Heals { .. } => return,
         };
         self.note(|| format!("{prefix}{line}"));
     }

@@ -85,12 +85,12 @@ impl World {
     /// Sends an idempotent producer's next batch to the partition's leader.
     pub(super) fn produce_idempotently(&mut self, index: usize, partition: u32, records: u32) {
         let Some((partition, log, leader, _)) = self.choose(index, partition) else { return };
-        let (client, now_us) = (self.clients[index].id, self.lab.now.0);
+        let (client, wall_ms) = (self.clients[index].id, self.wall_ms());
         let Some(producer) = &mut self.clients[index].producer else { return };
         let batch = self.history.send(log, -1, records);
         self.history.in_order_of(batch, client);
         let sequence = producer.next.get(&log).copied().unwrap_or(0);
-        let bytes = encode(batch, records, now_us, Some((producer.id, producer.epoch, sequence)));
+        let bytes = encode(batch, records, wall_ms, Some((producer.id, producer.epoch, sequence)));
         let count = records.max(1);
         producer.open =
             Some(Unacknowledged { batch, log, partition, records: bytes, count, attempts: 0, rests: false });

@@ -12,6 +12,7 @@ mod event;
 mod faults;
 mod guest;
 mod idempotent;
+mod machine;
 mod monitor;
 mod network;
 mod node;

@@ -36,7 +36,9 @@ pub(crate) struct Running {
     pub(super) reads_fail: bool,
     /// Set during a shutdown: how long it then stays down.
     pub(super) leaving: Option<u64>,
-    flushes: u64,
+    pub(super) flushes: u64,
+    /// Its disk's count of slow operations before its step.
+    pub(super) slow_operations: u64,
     /// How many times its disk was wiped.
     pub(super) wiped: u32,
 }
@@ -63,6 +65,7 @@ impl Running {
             reads_fail: false,
             leaving: None,
             flushes: 0,
+            slow_operations: 0,
             wiped: 0,
         }
     }
@@ -141,6 +144,7 @@ impl World {
             Event::Failed { to: node, life, .. }
             | Event::Timer { node, life }
             | Event::Flushed { node, life, .. }
+            | Event::Works { node, life, .. }
             | Event::Killed { node, life, .. }
                 if !self.lab.lives(node, life) => {}
             Event::Asked { to, .. } | Event::Probed { to, .. } if !self.nodes[to].is_up() => {}
@@ -165,6 +169,7 @@ impl World {
                 Some(flusher) => self.input(node, Input::Flushed { log, flushed: flusher.flush() })?,
                 None => self.input(node, Input::Flush(log))?,
             },
+            Event::Works { node, work, .. } => self.work(node, work)?,
             Event::Heals { .. } if self.part != Part::Faults => {}
             Event::Heals { from, to, both_ways } => self.cut(&from, &to, both_ways, false),
             Event::Killed { node, down_us, .. } => {
@@ -219,6 +224,8 @@ impl World {
         }
         self.count();
         self.lab.start(index);
+        self.forget_unsaved_epochs(index);
+        let wall_ms = self.is_imperfect().then(|| self.wall_ms_of(index));
         let (running, life) = (&mut self.nodes[index], self.lab.incarnation(index));
         running.disk_fails = false;
         running.leaving = None;
@@ -233,10 +240,12 @@ impl World {
                 .map_err(|error| refused("format its disk", error.to_string()))?;
             running.formatted = true;
         }
-        let now = self.lab.time_of(index);
-        let opened = Node::open(running.config.clone(), self.rules, running.disk.clone(), dice, now);
+        let (now, mut config) = (self.lab.time_of(index), running.config.clone());
+        wall_ms.into_iter().for_each(|wall_ms| config.set_clock(now, wall_ms));
+        let opened = Node::open(config, self.rules, running.disk.clone(), dice, now);
         running.node = Some(opened.map_err(|error| refused("start", error.to_string()))?);
         self.counts.restarts += u64::from(life > 1);
+        self.power_on(index);
         self.reopened(index, fresh)?;
         self.after(index)
     }
@@ -250,12 +259,14 @@ impl World {
     /// Gives a node an input, and handles its outputs.
     pub(super) fn drive(&mut self, index: usize, input: Input) -> Check {
         self.show_input(index, &input);
+        self.read_clock(index);
         let Some(node) = &mut self.nodes[index].node else { return Ok(()) };
         node.handle(self.lab.time_of(index), input);
         self.after(index)
     }
 
     fn timer(&mut self, index: usize) -> Check {
+        self.read_clock(index);
         let running = &mut self.nodes[index];
         let is_due = running.timer_at.take_if(|at| *at <= self.lab.now).is_some();
         let (true, Some(node)) = (is_due, &mut running.node) else { return Ok(()) };
@@ -271,7 +282,8 @@ impl World {
     }
 
     /// After a node's step: checks its changes, handles its outputs, and sets its timer.
-    fn after(&mut self, index: usize) -> Check {
+    pub(super) fn after(&mut self, index: usize) -> Check {
+        self.begin_work(index)?;
         self.observe(index)?;
         while let Some(output) = self.nodes[index].node.as_mut().and_then(Node::poll) {
             self.show_output(index, &output);
@@ -316,6 +328,7 @@ impl World {
             },
             Output::Answer { token, response } => {
                 if let Some(Requester::Client { client, number }) = running.requesters.remove(&token) {
+                    self.expect_timely(index, &response)?;
                     self.answering(index, client, number, &response)?;
                     self.send_client(
                         client,

@@ -216,6 +216,9 @@ impl World {
                 let batch = Batch { base, epoch, ..Batch::of(&header) };
                 let held = self.ledger.replica_mut(index, log).shadow.push(batch);
                 if log == METADATA {
+                    if seen.leads && epoch == seen.epoch {
+                        self.expect_wall_time(index, &header)?;
+                    }
                     self.ledger.logs[log].bytes.entry((base, epoch)).or_insert(bytes);
                 }
                 invariant::appended(&mut self.ledger, index, log, held)?;
@@ -295,7 +298,9 @@ impl World {
         let empty = Shadow::default();
         let new = self.ledger.replica(index, log).map_or(&empty, |replica| &replica.shadow);
         let flushed = old.flushed.min(old.shadow.end());
-        if !fresh && !is_dropped && !new.agrees(&old.shadow, flushed) {
+        // A log counts what a snapshot covers as flushed. If the snapshot was still queued, a crash may undo both.
+        let is_unsaved = self.is_imperfect() && flushed <= old.shadow.start();
+        if !fresh && !is_dropped && !is_unsaved && !new.agrees(&old.shadow, flushed) {
             let (node, name) = (self.ledger.ids[index], self.ledger.name(log));
             let (end, difference) = (new.end(), new.difference(&old.shadow, flushed));
             let found = format!("{node} starts with {name} that ends at {end}: {difference}");
