@@ -206,7 +206,8 @@ impl<D: Disk> File for QueuedFile<D> {
         if !self.queues.is_active() {
             return self.inode.with(File::sync);
         }
-        self.queues.lock().push(self.directory(), &self.path, Action::Sync(self.inode()));
+        let inode = self.is_kept.then(|| self.inode());
+        self.queues.lock().push(self.directory(), &self.path, Action::Sync(inode));
         Ok(())
     }
 
@@ -227,7 +228,7 @@ impl<D: Disk> File for QueuedFile<D> {
         };
         let flushes = queues::of_flushes(directory);
         state.push(&flushes, &self.path, Action::Wait(directory.into(), after));
-        state.push(&flushes, &self.path, Action::Sync(self.inode()));
+        state.push(&flushes, &self.path, Action::Sync(Some(self.inode())));
         Ok(())
     }
 

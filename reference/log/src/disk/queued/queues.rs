@@ -39,7 +39,8 @@ pub(super) enum Action<D: Disk> {
     Keep(Arc<Inode<D>>),
     Write(Arc<Inode<D>>, u64, Vec<u8>),
     Truncate(Arc<Inode<D>>, u64),
-    Sync(Arc<Inode<D>>),
+    /// Without a file, the path is opened for it, so that a long queue does not use up the descriptors.
+    Sync(Named<D>),
     Rename(String),
     Remove,
     CreateDirectory,
@@ -349,7 +350,8 @@ impl<D: Disk> Operation<D> {
                 ("write it", inode.change(|file| file.write_at(*position, bytes)))
             }
             Action::Truncate(inode, size) => ("truncate it", inode.change(|file| file.truncate(*size))),
-            Action::Sync(inode) => ("sync it", inode.with(File::sync)),
+            Action::Sync(Some(inode)) => ("sync it", inode.with(File::sync)),
+            Action::Sync(None) => ("sync it", disk.open(path).and_then(|file| file.sync())),
             Action::Rename(to) => ("rename it", disk.rename(path, to)),
             Action::Remove => match disk.remove(path) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
