@@ -100,6 +100,7 @@ fn directory_whose_metadata_log_a_topic_overwrote_opens_and_keeps_its_records() 
         let (server, _) = place.serve().await;
         let has_metadata = server.node().look(|node| node.config().zookeeper).await.expect("it runs");
         let kept = if has_metadata { "t-0".to_owned() } else { format!("t-0.{:032x}-stray", id.0) };
+        until("the log has its name", async || segment(&kept).exists()).await;
         assert_eq!(fs::read(segment(&kept)).expect("kept"), before);
     });
 }
