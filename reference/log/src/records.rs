@@ -36,10 +36,8 @@ pub fn check(bytes: &[u8], offset: Offset) -> Result<Vec<Extent>, BatchError> {
     Ok(extents)
 }
 
-/// Validates the response of a partition leader in `epoch` to a fetch from `offset`, for
-/// [`Log::append_replicated`]. The extents are contiguous from `offset`, because a gap counts as part of the
-/// batch after it. The first batch may begin before `offset` only if the follower's log `is_empty`, and no
-/// gap may end after `gaps_to`.
+/// Like [`check_replicated_after`] if the follower's last epoch is not known. A gap before the first batch
+/// counts as part of that batch.
 ///
 /// # Errors
 /// The error of the first invalid batch.
@@ -50,11 +48,28 @@ pub fn check_replicated(
     is_empty: bool,
     gaps_to: Offset,
 ) -> Result<Vec<Extent>, BatchError> {
+    check_replicated_after(bytes, EpochEnd { epoch: Epoch::MAX, end: offset }, epoch, is_empty, gaps_to)
+}
+
+/// Validates the response of a partition leader in `epoch` to a follower whose log ends at `after`, for
+/// [`Log::append_replicated`]. The extents are contiguous from there, because a gap counts as part of the
+/// epoch before it. The first batch may begin earlier only if the follower's log `is_empty`, and no gap may
+/// end after `gaps_to`.
+///
+/// # Errors
+/// The error of the first invalid batch.
+pub fn check_replicated_after(
+    bytes: &[u8],
+    after: EpochEnd,
+    epoch: Epoch,
+    is_empty: bool,
+    gaps_to: Offset,
+) -> Result<Vec<Extent>, BatchError> {
     let mut extents: Vec<Extent> = Vec::new();
     for batch in batch::batches(bytes) {
         let header = *batch?.header();
         let (found, end) = (header.leader_epoch, header.end_offset());
-        let base = extents.last().map_or(offset, |last| last.end);
+        let base = extents.last().map_or(after.end, |last| last.end);
         let holds_start = is_empty && extents.is_empty() && end > base;
         if header.base_offset < base && !holds_start || header.base_offset > base.max(gaps_to) {
             return Err(BatchError::Gap { expected: base, found: header.base_offset });
@@ -62,6 +77,14 @@ pub fn check_replicated(
         if !(0..=epoch).contains(&found) {
             return Err(BatchError::EpochRange { found });
         }
+        if header.base_offset > base {
+            let gap = Extent { epoch: after.epoch.clamp(0, found), base, end: header.base_offset };
+            match extents.last_mut() {
+                Some(last) => last.end = gap.end,
+                None => extents.push(gap),
+            }
+        }
+        let base = base.max(header.base_offset);
         match extents.last_mut() {
             Some(last) if last.epoch > found => {
                 return Err(BatchError::EpochFell { before: last.epoch, found });
@@ -71,6 +94,20 @@ pub fn check_replicated(
         }
     }
     Ok(extents)
+}
+
+/// Drops the incomplete batch at the end of a response. Kafka's leaders cut a response at its byte limit,
+/// wherever that falls. Checksums are not verified here.
+pub fn whole(bytes: &Bytes) -> Bytes {
+    let mut position = 0;
+    loop {
+        match BatchHeader::parse(&bytes[position..]) {
+            Ok(header) if header.size <= bytes.len() - position => position += header.size,
+            // Kafka sends the first batch whole or not at all.
+            Ok(_) | Err(BatchError::Truncated { .. }) if position > 0 => return bytes.slice(..position),
+            _ => return bytes.clone(),
+        }
+    }
 }
 
 /// Trims extents at `end`, to match what is actually sent.

@@ -1,7 +1,7 @@
 //! A broker as a follower: sends fetches to leaders and handles their responses.
 
 use highwater_core::partition::{PartitionError, PartitionFetch};
-use highwater_core::{Instant, NO_EPOCH, NodeId, Offset};
+use highwater_core::{EpochEnd, Instant, NO_EPOCH, NodeId, Offset};
 use highwater_log::disk::Disk;
 use highwater_log::records;
 
@@ -132,7 +132,9 @@ impl<D: Disk> Broker<D> {
         let gaps_to =
             if replica.settings.compaction.is_some() { Offset::MAX } else { fetched.high_watermark };
         let is_empty = replica.core.log().start() == fetch.offset;
-        match records::check_replicated(&bytes, fetch.offset, fetched.leader_epoch, is_empty, gaps_to) {
+        let after = EpochEnd { epoch: replica.core.log().last_epoch(), end: fetch.offset };
+        let bytes = records::whole(&bytes);
+        match records::check_replicated_after(&bytes, after, fetched.leader_epoch, is_empty, gaps_to) {
             Ok(extents) => fetched.records = extents,
             Err(why) => {
                 let what = store::told(leader, id.topic, id.partition);
@@ -150,7 +152,9 @@ impl<D: Disk> Broker<D> {
         if !fetched.records.is_empty() || fetched.diverging.is_some() || fetched.error.is_some() {
             self.fetchers.tell_again(leader, id);
         }
-        if fetched.error.is_some_and(|error| error != PartitionError::OffsetOutOfRange) {
+        // Unless the leader says where to go on, the same fetch would fail again at once.
+        let goes_on = fetched.log_start > fetch.offset || fetched.diverging.is_some();
+        if fetched.error.is_some_and(|error| error != PartitionError::OffsetOutOfRange || !goes_on) {
             self.pause_partition(leader, id, retry);
         }
         let Some(replica) = self.replicas.get_mut(&id) else { return Ok(()) };

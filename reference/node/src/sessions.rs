@@ -55,9 +55,10 @@
 //! - The full fetch that opens a session is answered at once, even with nothing to report.
 //! - Every partition a follower lists gets a response by the deadline, even if it repeats the previous one.
 //! - There is no cap on sessions: there is one per broker, and it ends with the broker's registration.
-//! - A partition missing from this leader's metadata gets a response but is not kept in the session.
+//! - A partition missing from this leader's metadata gets a response but is not kept in the session. The next
+//!   fetch must list or forget it. Otherwise the follower still counts on it, and has to start over.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_core::partition::{PartitionFetch, PartitionFetched};
 use highwater_core::{Instant, NodeId, Offset, Token};
@@ -107,6 +108,8 @@ struct Session {
     held: BTreeMap<TopicPartition, Held>,
     line: BTreeMap<u64, TopicPartition>,
     next_place: u64,
+    /// The partitions that the last response reported as unknown, and that were then removed.
+    dropped: BTreeSet<TopicPartition>,
     /// When it last fetched.
     used: Instant,
     waiting: Option<Waiting>,
@@ -143,6 +146,7 @@ impl Session {
             held: BTreeMap::new(),
             line: BTreeMap::new(),
             next_place: 0,
+            dropped: BTreeSet::new(),
             used: now,
             waiting: None,
         }
@@ -239,6 +243,15 @@ impl Sessions {
             .ok_or(FetchSessionError::NotFound)?;
         if session.expected != fetch.session || session.waiting.is_some() {
             return Err(FetchSessionError::InvalidEpoch);
+        }
+        if !session.dropped.is_empty() {
+            let listed = fetch.partitions.iter().map(|listed| &listed.partition);
+            for partition in listed.chain(&fetch.forgotten) {
+                session.dropped.remove(partition);
+            }
+            if !session.dropped.is_empty() {
+                return Err(FetchSessionError::InvalidEpoch);
+            }
         }
         session.expected = session.expected.next();
         session.used = session.used.max(now);
@@ -345,9 +358,10 @@ impl Sessions {
         }
     }
 
-    /// Removes a partition from the session.
+    /// Removes a partition that this leader does not know from the session.
     pub(crate) fn forget(&mut self, follower: NodeId, partition: TopicPartition) {
         if let Some(session) = self.by_follower.get_mut(&follower) {
+            session.dropped.insert(partition);
             session.forget(partition);
         }
     }

@@ -237,8 +237,12 @@ impl<D: Disk> Log<D> {
             let position = active.size + (to - from) as u64;
             active.note(&header, position, interval);
             let epoch_before = self.view.epochs().last_epoch();
-            // A gap counts as part of the batch after it.
-            self.view.append(Extent { base: self.view.end(), ..extent(&header) })?;
+            if header.base_offset > self.view.end() {
+                // `compaction/replica/4`: an epoch begins at its first batch, not in the gap before it.
+                let epoch = self.view.last_epoch().max(0);
+                self.view.append(Extent { epoch, base: self.view.end(), end: header.base_offset })?;
+            }
+            self.view.append(extent(&header))?;
             self.epochs_changed |= self.view.epochs().last_epoch() != epoch_before;
             to += header.size;
         }

@@ -678,8 +678,12 @@ fn view<D: Disk>(
     // The epoch that contains the log start is recorded as beginning there.
     let holding = epochs.partition_point(|entry| entry.start <= start).saturating_sub(1);
     let mut starts = epochs.get(holding..).unwrap_or_default().to_vec();
+    // `compaction/replica/4`: a compacted log may begin with a gap, whose records may be of any earlier epoch.
+    let gap = EpochStart { epoch: base_epoch.max(0), start };
+    if directory != METADATA && starts.first().is_some_and(|it| it.start > start && it.epoch > gap.epoch) {
+        starts.insert(0, gap);
+    }
     if let Some(first) = starts.first_mut() {
-        // A compacted log may begin with a gap.
         first.start = if directory == METADATA { first.start.max(start) } else { start };
     }
     if start == end {

@@ -72,6 +72,8 @@ pub fn quorum(asked: &FetchRequest, speaker: &Speaker) -> fetch::FetchRequest {
     };
     fetch::FetchRequest {
         max_wait_ms: milliseconds(asked.max_wait_ms),
+        // Kafka's leader would otherwise send a whole segment, which may not arrive within the fetch timeout.
+        max_bytes: 1 << 20,
         session_epoch: NO_SESSION,
         topics: vec![FetchTopic {
             topic_id: Uuid::METADATA,

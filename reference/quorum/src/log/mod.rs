@@ -183,9 +183,10 @@ impl<D: Disk> QuorumLog<D> {
         from: NodeId,
         request: quorum::Request,
         mut response: quorum::Response,
-        bytes: Bytes,
+        mut bytes: Bytes,
     ) -> Result<(), Fatal> {
         if let quorum::Response::Fetch(fetch) = &mut response {
+            bytes = records::whole(&bytes);
             records::align(&self.log, &mut fetch.diverging)?;
         }
         let voters = checked(&request, &mut response, &bytes).and_then(|()| match &response {
