@@ -7,7 +7,8 @@ use highwater_core::controller::{
     Controller, ControllerError, ControllerRequest, ControllerResponse, Effect, MetadataRecord,
     MetadataVersion,
 };
-use highwater_core::{Epoch, Instant, NodeId, Token};
+use highwater_core::partition::PartitionError;
+use highwater_core::{Epoch, Instant, NodeId, Token, Uuid};
 use highwater_log::disk::Disk;
 
 use crate::message::PeerRequest;
@@ -57,6 +58,37 @@ fn too_many() -> ControllerError {
 }
 
 impl<D: Disk> Node<D> {
+    /// Runs [`Controller::assign_directories`] in a step of its own.
+    ///
+    /// # Errors
+    /// The same, or if this node is not a controller.
+    pub fn assign_directories(
+        &mut self,
+        now: Instant,
+        broker: NodeId,
+        broker_epoch: i64,
+        replicas: &[(Uuid, i32, Uuid)],
+    ) -> Result<Vec<Result<(), PartitionError>>, ControllerError> {
+        let mut results = Err(ControllerError::not_controller());
+        self.step(now, |node| {
+            if let Some(control) = &mut node.control {
+                results = control.core.assign_directories(broker, broker_epoch, replicas);
+            }
+            Ok(())
+        });
+        results
+    }
+
+    /// Runs [`Controller::fail_directories`] in a step of its own, if this node is a controller.
+    pub fn fail_directories(&mut self, now: Instant, broker: NodeId, broker_epoch: i64, failed: &[Uuid]) {
+        self.step(now, |node| {
+            if let Some(control) = &mut node.control {
+                control.core.fail_directories(broker, broker_epoch, failed);
+            }
+            Ok(())
+        });
+    }
+
     /// Carries out the controller core's effects. Returns whether there were any.
     pub(crate) fn drain_controller(&mut self) -> Result<bool, Fatal> {
         let mut any = false;

@@ -178,6 +178,9 @@ impl Server {
         if config.roles.controller {
             highwater_net::spawn(voters::keep_up(context.clone()));
         }
+        if config.roles.broker && config.zookeeper.is_none() {
+            highwater_net::spawn(crate::peer::keep_assigned(context.clone()));
+        }
         let gate = Gate::new(&config);
         highwater_net::spawn(crate::reconfigure::follow(node.handle.clone(), config.clone(), gate.clone()));
         for (listener, socket) in bound {

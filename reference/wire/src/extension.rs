@@ -30,6 +30,14 @@ impl Extension for ControllerRegistrationRequest {
     type Response = ControllerRegistrationResponse;
 }
 
+impl Extension for EnvelopeRequest {
+    type Response = EnvelopeResponse;
+}
+
+impl Extension for AssignReplicasToDirsRequest {
+    type Response = AssignReplicasToDirsResponse;
+}
+
 /// Encodes a request as a frame.
 ///
 /// # Errors

@@ -109,7 +109,7 @@ fn served(kind: ListenerKind) -> Vec<ApiVersion> {
     });
     let refused = super::unsupported::apis(kind).iter().map(|api| (api.key, api.versions.clone()));
     let mut all = Vec::new();
-    for (api_key, versions) in apis.chain(refused).chain(super::raft_voters::apis(kind).iter().cloned()) {
+    for (api_key, versions) in apis.chain(refused).chain(super::extension::apis(kind).iter().cloned()) {
         all.push(ApiVersion { api_key, min_version: *versions.start(), max_version: *versions.end() });
     }
     all.sort_by_key(|api| api.api_key);

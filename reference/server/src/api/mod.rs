@@ -39,6 +39,7 @@
 
 mod alter_configs;
 pub(crate) mod api_versions;
+mod assign_replicas_to_dirs;
 mod budget;
 mod cluster;
 pub(crate) mod controller;
@@ -56,6 +57,8 @@ mod describe_producers;
 mod describe_quorum;
 mod describe_topic_partitions;
 mod elect_leaders;
+mod envelope;
+mod extension;
 mod fetch;
 mod find_coordinator;
 pub(crate) mod forward;
@@ -75,6 +78,7 @@ mod offset_for_leader_epoch;
 mod produce;
 mod raft_voters;
 mod rare;
+mod starting;
 mod sync_group;
 mod topics;
 mod unregister_broker;
@@ -136,6 +140,8 @@ pub(crate) struct State {
     pub(crate) producer_ids: ProducerIds,
     /// The group coordinators.
     pub(crate) coordinators: Coordinators,
+    /// Whether the broker serves clients yet.
+    started: starting::Started,
 }
 
 impl Context {
@@ -149,8 +155,13 @@ impl Context {
     fn with(node: NodeHandle, config: Arc<ServerConfig>, cluster_id: Str, rare: Rare) -> Self {
         let sessions = Sessions::new(config.topics.fetch_sessions_max);
         let coordinators = Coordinators::start(&node, &config);
-        let state =
-            State { topics: Topics::default(), sessions, producer_ids: ProducerIds::default(), coordinators };
+        let state = State {
+            topics: Topics::default(),
+            sessions,
+            producer_ids: ProducerIds::default(),
+            coordinators,
+            started: starting::Started::default(),
+        };
         Self { node, config, cluster_id, zookeeper: None, state, metrics: Metrics::new(), rare }
     }
 }
@@ -312,10 +323,8 @@ pub(crate) async fn answer_with(
         Err(HeaderError::UnknownVersion { api: Api::ApiVersions, correlation, .. }) => {
             api_versions::unsupported(client.kind, correlation)
         }
-        Err(HeaderError::UnknownApi { key, version })
-            if raft_voters::is_served(client.kind, key, version) =>
-        {
-            (context.rare.voters)(context.clone(), client.kind, key, version, frame)
+        Err(HeaderError::UnknownApi { key, version }) if extension::is_served(client.kind, key, version) => {
+            (context.rare.extension)(context.clone(), client.kind, key, version, frame)
         }
         Err(error @ HeaderError::UnknownApi { key, version }) => {
             unsupported::refuse(client.kind, key, version, &frame)
@@ -343,6 +352,11 @@ async fn begin_with(
             header.api.name(),
             client.listener
         ));
+    }
+    if context.state.started.holds_back(client.kind, header.api)
+        && let Err(refused) = Box::pin(starting::wait(context, header.api)).await
+    {
+        return refused;
     }
     let call = Call { context, client, header: &header };
     // Only Produce and Fetch are awaited in place. Inlining every handler makes one huge function, which is slow to compile.

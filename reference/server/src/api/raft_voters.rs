@@ -2,101 +2,59 @@
 //!
 //! A broker listener forwards the first two to the leader. A controller listener either decides or refuses.
 
-use std::ops::RangeInclusive;
-use std::sync::Arc;
-
-use bytes::Bytes;
 use highwater_core::NodeId;
 use highwater_core::batch::{Voter, VoterEndpoint};
 use highwater_core::controller::{ControllerError, Endpoint, RegisterControllerRecord, SupportedFeature};
 use highwater_core::quorum::{ReplicaKey, VoterChange};
-use highwater_wire::frame::Frame;
 use highwater_wire::messages::update_raft_voter::response::CurrentLeader;
 use highwater_wire::messages::{
     AddRaftVoterRequest, AddRaftVoterResponse, ControllerRegistrationRequest, ControllerRegistrationResponse,
     RemoveRaftVoterRequest, RemoveRaftVoterResponse, UpdateRaftVoterRequest, UpdateRaftVoterResponse,
 };
-use highwater_wire::{DecodeError, ErrorCode, Message, Str, extension};
+use highwater_wire::{ErrorCode, Str};
 use tokio::time::Instant;
 
-use super::{Begun, Context, ListenerKind, RequestOutcome, controller, forward};
+use super::{Context, ListenerKind, controller, forward};
 use crate::translate::{codes, outcome, rejection};
 use crate::voters;
 
-static APIS: [(i16, RangeInclusive<i16>); 4] = [
-    (AddRaftVoterRequest::KEY, AddRaftVoterRequest::VERSIONS),
-    (RemoveRaftVoterRequest::KEY, RemoveRaftVoterRequest::VERSIONS),
-    (UpdateRaftVoterRequest::KEY, UpdateRaftVoterRequest::VERSIONS),
-    (ControllerRegistrationRequest::KEY, ControllerRegistrationRequest::VERSIONS),
-];
-
-/// The keys and versions that a listener of this kind serves.
-pub(super) fn apis(kind: ListenerKind) -> &'static [(i16, RangeInclusive<i16>)] {
-    match kind {
-        ListenerKind::Controller => &APIS,
-        ListenerKind::Broker => &APIS[..2],
-        ListenerKind::OnZooKeeper => &[],
-    }
-}
-
-pub(super) fn is_served(kind: ListenerKind, key: i16, version: i16) -> bool {
-    apis(kind).iter().any(|(served, versions)| *served == key && versions.contains(&version))
-}
-
-/// Answers a request that [`is_served`].
-#[cfg_attr(not(debug_assertions), inline)]
-pub(super) fn begin(
-    context: Arc<Context>,
-    kind: ListenerKind,
-    key: i16,
-    version: i16,
-    frame: Bytes,
-) -> Begun {
-    Begun::Later(Box::pin(async move {
-        match respond(&context, kind, key, version, frame).await {
-            Ok(frame) => RequestOutcome::Frame(frame),
-            Err(why) => RequestOutcome::Close(format!("API {key} v{version}: {why}")),
-        }
-    }))
-}
-
-async fn respond(
+/// Answers AddRaftVoter.
+pub(super) async fn add_raft_voter(
     context: &Context,
     kind: ListenerKind,
-    key: i16,
-    version: i16,
-    frame: Bytes,
-) -> Result<Frame, String> {
-    let undecodable = |error: DecodeError| format!("the request {error}");
-    let (correlation, body) = extension::split_request(frame).map_err(undecodable)?;
-    let frame = match key {
-        AddRaftVoterRequest::KEY => {
-            let request = Message::decode_lenient(version, body).map_err(undecodable)?;
-            let (error_code, error_message) = codes(add(context, kind, request).await);
-            let response = AddRaftVoterResponse { throttle_time_ms: 0, error_code, error_message };
-            extension::response(&response, version, correlation)
-        }
-        RemoveRaftVoterRequest::KEY => {
-            let request = Message::decode_lenient(version, body).map_err(undecodable)?;
-            let (error_code, error_message) = codes(remove(context, kind, request).await);
-            let response = RemoveRaftVoterResponse { throttle_time_ms: 0, error_code, error_message };
-            extension::response(&response, version, correlation)
-        }
-        UpdateRaftVoterRequest::KEY => {
-            let request = Message::decode_lenient(version, body).map_err(undecodable)?;
-            let mut current_leader = CurrentLeader::default();
-            let (error_code, _) = codes(update(context, request, &mut current_leader).await);
-            let response = UpdateRaftVoterResponse { throttle_time_ms: 0, error_code, current_leader };
-            extension::response(&response, version, correlation)
-        }
-        _ => {
-            let request = Message::decode_lenient(version, body).map_err(undecodable)?;
-            let (error_code, error_message) = codes(register(context, request).await);
-            let response = ControllerRegistrationResponse { throttle_time_ms: 0, error_code, error_message };
-            extension::response(&response, version, correlation)
-        }
-    };
-    frame.map_err(|error| format!("the response has {error}"))
+    request: AddRaftVoterRequest,
+) -> AddRaftVoterResponse {
+    let (error_code, error_message) = codes(add(context, kind, request).await);
+    AddRaftVoterResponse { throttle_time_ms: 0, error_code, error_message }
+}
+
+/// Answers RemoveRaftVoter.
+pub(super) async fn remove_raft_voter(
+    context: &Context,
+    kind: ListenerKind,
+    request: RemoveRaftVoterRequest,
+) -> RemoveRaftVoterResponse {
+    let (error_code, error_message) = codes(remove(context, kind, request).await);
+    RemoveRaftVoterResponse { throttle_time_ms: 0, error_code, error_message }
+}
+
+/// Answers UpdateRaftVoter.
+pub(super) async fn update_raft_voter(
+    context: &Context,
+    request: UpdateRaftVoterRequest,
+) -> UpdateRaftVoterResponse {
+    let mut current_leader = CurrentLeader::default();
+    let (error_code, _) = codes(update(context, request, &mut current_leader).await);
+    UpdateRaftVoterResponse { throttle_time_ms: 0, error_code, current_leader }
+}
+
+/// Answers ControllerRegistration.
+pub(super) async fn controller_registration(
+    context: &Context,
+    request: ControllerRegistrationRequest,
+) -> ControllerRegistrationResponse {
+    let (error_code, error_message) = codes(register(context, request).await);
+    ControllerRegistrationResponse { throttle_time_ms: 0, error_code, error_message }
 }
 
 fn check_cluster(context: &Context, cluster: Option<&Str>) -> Result<(), ControllerError> {

@@ -14,7 +14,7 @@ use super::{
     create_topics, delete_groups, delete_records, delete_topics, describe_cluster, describe_configs,
     describe_groups, describe_log_dirs, describe_producers, describe_quorum, describe_topic_partitions,
     elect_leaders, find_coordinator, init_producer_id, leave_group, list_groups,
-    list_partition_reassignments, offset_delete, raft_voters, unregister_broker, update_features, zookeeper,
+    list_partition_reassignments, offset_delete, unregister_broker, update_features, zookeeper,
 };
 use crate::peer::serve;
 
@@ -22,13 +22,13 @@ use crate::peer::serve;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Rare {
     pub(super) begin: for<'a> fn(&'a Arc<Context>, &'a mut Client, &'a RequestHeader, Bytes) -> Handler<'a>,
-    pub(super) voters: fn(Arc<Context>, ListenerKind, i16, i16, Bytes) -> Begun,
+    pub(super) extension: fn(Arc<Context>, ListenerKind, i16, i16, Bytes) -> Begun,
 }
 
 impl Rare {
     #[cfg_attr(not(debug_assertions), inline)]
     pub(crate) fn new() -> Self {
-        Self { begin, voters: raft_voters::begin }
+        Self { begin, extension: super::extension::begin }
     }
 }
 

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use highwater_core::NodeId;
+use highwater_core::controller::ControllerRequest;
 use highwater_core::quorum::Request;
 use highwater_net::Incoming;
-use highwater_node::message::{Input, PeerRequest, PeerResponse};
+use highwater_node::message::{Input, PeerRequest, PeerResponse, ReplicaFetched};
 use highwater_quorum::kafka::{self, Untranslatable};
 use highwater_wire::header::correlation_of;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -18,7 +19,8 @@ use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::{Lane, Sending, Shared};
+use super::versions::Versions;
+use super::{Lane, Sending, Shared, bounds};
 use crate::connection::Outgoing;
 use crate::runtime::Stopped;
 use crate::translate;
@@ -62,10 +64,12 @@ pub(super) async fn run(
     // Log each error once, until a connection succeeds again.
     let mut told: Option<String> = None;
     while let Some(first) = requests.recv().await {
-        let mut connection = Connection { sent: VecDeque::new(), next: 0, out: Outgoing::default() };
-        let broken = match connect(&shared, to, lane).await {
-            Ok(mut stream) => {
+        let (sent, out, versions) = (VecDeque::new(), Outgoing::default(), Versions::default());
+        let mut connection = Connection { to, versions, sent, next: 0, out };
+        let broken = match open(&shared, to, lane, &first.request).await {
+            Ok((mut stream, versions)) => {
                 told = None;
+                connection.versions = versions;
                 connection.talk(&shared, &mut stream, first, &mut requests).await
             }
             Err(why) => {
@@ -99,6 +103,23 @@ pub(super) async fn run(
 
 async fn fail(shared: &Shared, correlation: u64) -> Result<(), Stopped> {
     shared.node.tell(Input::Failed { correlation }).await
+}
+
+/// Connects, and asks which versions the peer serves. It has as long for that as for the first request.
+async fn open(
+    shared: &Shared,
+    to: NodeId,
+    lane: Lane,
+    first: &PeerRequest,
+) -> Result<(TcpStream, Versions), String> {
+    let mut stream = connect(shared, to, lane).await?;
+    if lane == Lane::Quorum {
+        return Ok((stream, Versions::default()));
+    }
+    let versions =
+        timeout(shared.patience.with(first), Versions::of(&mut stream, &shared.speaker.quorum.name));
+    let versions = versions.await.map_err(|_| "no response in time".to_owned())??;
+    Ok((stream, versions))
 }
 
 /// Connects to the peer's current address.
@@ -137,6 +158,8 @@ async fn address(shared: &Shared, to: NodeId, lane: Lane) -> Result<(String, u16
 
 /// The requests in flight on a connection.
 struct Connection {
+    to: NodeId,
+    versions: Versions,
     /// In send order, which is also the order of the responses.
     sent: VecDeque<Sent>,
     next: i32,
@@ -200,14 +223,14 @@ impl Connection {
             }
             _ => translate::encode(&request, &shared.speaker, number),
         };
-        match frame {
+        match frame.and_then(|frame| self.versions.adapt(frame).map_err(Untranslatable)) {
             Ok(frame) => {
                 self.out.push(frame.pieces);
                 let deadline = Instant::now() + shared.patience.with(&request);
                 self.sent.push_back(Sent { correlation, number, request, deadline });
             }
             Err(error) => {
-                tracing::error!("a request to another node was not sent: {error}");
+                tracing::error!(peer = self.to.0, "a request to another node was not sent: {error}");
                 fail(shared, correlation).await?;
             }
         }
@@ -224,8 +247,16 @@ impl Connection {
             fail(shared, sent.correlation).await?;
             return Err(Broken::Because("a response to a different request".to_owned()));
         }
-        let input = match decode(shared, &sent.request, frame) {
-            Ok(response) => Input::Response { correlation: sent.correlation, response },
+        let input = match decode(shared, &self.versions, &sent.request, frame) {
+            Ok(mut response) => {
+                if let PeerResponse::Fetch(Ok(fetched)) = &mut response
+                    && bounds::are_missing(fetched)
+                    && let Err(why) = self.ask_for_bounds(shared, fetched).await
+                {
+                    tracing::info!(peer = self.to.0, "asking where the leader's logs start: {why}");
+                }
+                Input::Response { correlation: sent.correlation, response }
+            }
             Err(error) => {
                 tracing::warn!("dropped a response from another node: {error}");
                 Input::Failed { correlation: sent.correlation }
@@ -233,10 +264,25 @@ impl Connection {
         };
         Ok(shared.node.tell(input).await?)
     }
+
+    /// Uses a connection of its own. The lane is idle meanwhile, since it has one fetch at a time.
+    async fn ask_for_bounds(&self, shared: &Shared, fetched: &mut ReplicaFetched) -> Result<(), String> {
+        let mut stream = connect(shared, self.to, Lane::ReplicaFetch).await?;
+        let asked = timeout(shared.patience.replica, bounds::complete(shared, self.to, &mut stream, fetched));
+        asked.await.map_err(|_| "no response in time".to_owned())?
+    }
 }
 
 /// Decodes a response, and records any address it gives for the quorum leader.
-fn decode(shared: &Shared, request: &PeerRequest, frame: Bytes) -> Result<PeerResponse, Untranslatable> {
+fn decode(
+    shared: &Shared,
+    versions: &Versions,
+    request: &PeerRequest,
+    mut frame: Bytes,
+) -> Result<PeerResponse, Untranslatable> {
+    if let PeerRequest::Controller(ControllerRequest::UpdateFeatures { .. }) = request {
+        frame = versions.features_updated(frame).map_err(Untranslatable)?;
+    }
     let PeerRequest::Quorum(request) = request else { return translate::decode(request, frame) };
     let mut address = None;
     let (response, bytes) = kafka::decode_located(request, frame, &mut address)?;

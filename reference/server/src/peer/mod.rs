@@ -18,14 +18,20 @@
 //! from their registrations in the image, looked up on each connect. A lane connects when it has something to
 //! send, and keeps the connection open. The node decides when to retry, with its own backoffs.
 //!
+//! # Peers that run Kafka
+//! A connection begins with ApiVersions, so that requests suit an [older release](versions). What Kafka's
+//! leaders leave out of a response is [asked for](bounds), and its controllers are told of
+//! [new disks](directories).
+//!
 //! # Differences from Kafka
-//! - Nodes do not exchange ApiVersions. Each speaks the newest versions, and all nodes of a cluster run the
-//!   same implementation.
 //! - Client requests for the controller are forwarded as the node's own, not in an Envelope, since there are
 //!   no principals.
 
+mod bounds;
+mod directories;
 mod lane;
 pub(crate) mod serve;
+mod versions;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -36,9 +42,16 @@ use highwater_core::controller::ControllerRequest;
 use highwater_core::quorum;
 use highwater_node::NodeConfig;
 use highwater_node::message::PeerRequest;
+use highwater_wire::frame::Frame;
+use highwater_wire::header::decode_response;
+use highwater_wire::{Request, Str};
+use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
+pub(crate) use directories::keep_assigned;
+
+use crate::api::forward::exchange;
 use crate::controllers::Address;
 use crate::runtime::{NodeHandle, Peers};
 use crate::translate::Speaker;
@@ -172,4 +185,19 @@ impl Peers for TcpPeers {
         // A lane runs as long as its sender is kept.
         let _ = sender.send(Sending { correlation, request });
     }
+}
+
+/// Sends a request of the lane's own on an idle connection, and waits for the response.
+async fn ask<R: Request>(
+    stream: &mut TcpStream,
+    request: &R,
+    version: i16,
+    client: &Str,
+) -> Result<R::Response, String> {
+    const RESPONSE_MAX: u32 = 16 << 20;
+    let frame = Frame::request(request, version, -1, Some(client.clone()));
+    let frame = frame.map_err(|error| format!("{} has {error}", R::NAME))?;
+    let response = exchange(stream, &frame, RESPONSE_MAX).await;
+    let response = response.map_err(|error| format!("{}: {error}", R::NAME))?;
+    decode_response::<R>(version, response).map_err(|error| format!("the response to {} {error}", R::NAME))
 }

@@ -5,10 +5,10 @@
 //! connection breaks.
 
 use bytes::Bytes;
-use highwater_core::NodeId;
 use highwater_core::controller::{ControllerRequest, ControllerResponse};
-use highwater_core::quorum::{BeginQuorumEpochRequest, EndQuorumEpochRequest, Request};
-use highwater_node::message::{PeerRequest, PeerResponse};
+use highwater_core::quorum::{BeginQuorumEpochRequest, EndQuorumEpochRequest, Request, Response};
+use highwater_core::{EpochEnd, NodeId};
+use highwater_node::message::{FetchSession, PeerRequest, PeerResponse};
 use highwater_quorum::kafka::{self, DecodedRequest};
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::{
@@ -41,7 +41,10 @@ pub(crate) async fn quorum(call: Call<'_>, body: Bytes) -> Handled<Begun> {
     let header = header.clone();
     Ok(Begun::Later(Box::pin(async move {
         match pending.await {
-            Ok(PeerResponse::Quorum(response, bytes)) => {
+            Ok(PeerResponse::Quorum(mut response, bytes)) => {
+                if let Response::Fetch(fetched) = &mut response {
+                    name_an_epoch(&mut fetched.diverging);
+                }
                 let leader = response.epoch_and_leader().1.and_then(|leader| controllers.address(leader));
                 let leader = leader.as_ref().map(|(host, port)| (host.as_str(), *port));
                 match kafka::answer_located(&header, &response, bytes, leader) {
@@ -76,14 +79,40 @@ pub(crate) async fn fetch_as_leader(call: Call<'_>, request: FetchRequest) -> Ha
     if request.cluster_id.as_ref().is_some_and(|cluster| *cluster != call.context.cluster_id) {
         return refuse(ErrorCode::INCONSISTENT_CLUSTER_ID);
     }
-    let Ok((from, asked)) = fetch::replica_asked(request) else { return refuse(ErrorCode::INVALID_REQUEST) };
+    let Ok((from, mut asked)) = fetch::replica_asked(request) else {
+        return refuse(ErrorCode::INVALID_REQUEST);
+    };
+    if asked.session.is_full() && call.header.client.as_deref().is_some_and(is_further_fetcher) {
+        asked.session = FetchSession::NONE;
+    }
     let pending = call.context.node.submit_of_peer(from, PeerRequest::Fetch(asked)).await?;
     call.defer::<FetchRequest>(async move {
         match pending.await? {
-            PeerResponse::Fetch(fetched) => Ok(fetch::replica_answer(fetched)),
+            PeerResponse::Fetch(mut fetched) => {
+                let answers = fetched.iter_mut().flat_map(|fetched| &mut fetched.answers);
+                for (_, answer, _) in answers.filter(|(_, answer, _)| answer.error.is_none()) {
+                    name_an_epoch(&mut answer.diverging);
+                }
+                Ok(fetch::replica_answer(fetched))
+            }
             _ => Err(RequestOutcome::Close(WRONG_TYPE.to_owned())),
         }
     })
+}
+
+/// Whether this is the client id of a Kafka broker's fetcher thread other than its first
+/// (`num.replica.fetchers`). A follower has one session here, which the threads would take from each other.
+fn is_further_fetcher(client: &str) -> bool {
+    client.rsplit_once("-fetcher-").is_some_and(|(_, number)| number != "0")
+}
+
+/// Rewrites a divergence that has no epoch, which Kafka's followers would ignore for ever. The follower's last
+/// epoch is older than all of the leader's, so the logs differ at the leader's start, or before it if that is
+/// not 0. A follower that is truncated to before the start then begins anew there.
+fn name_an_epoch(diverging: &mut Option<EpochEnd>) {
+    if let Some(diverging) = diverging.as_mut().filter(|diverging| diverging.epoch < 0) {
+        *diverging = EpochEnd { epoch: 0, end: (diverging.end - 1).max(0) };
+    }
 }
 
 // ---- the controller ----
@@ -116,6 +145,11 @@ pub(crate) async fn broker_registration(
 /// `BrokerHeartbeat`.
 pub(crate) async fn broker_heartbeat(call: Call<'_>, request: BrokerHeartbeatRequest) -> Handled<Begun> {
     let asked = brokers::heartbeat_asked(&request);
+    if !request.offline_log_dirs.is_empty() {
+        // The response to the heartbeat follows once this is committed.
+        let (id, epoch, failed) = (asked.id, asked.broker_epoch, request.offline_log_dirs);
+        call.context.node.call(move |node, now| node.fail_directories(now, id, epoch, &failed)).await?;
+    }
     let (from, asked) = (asked.id, ControllerRequest::Heartbeat(asked));
     ask_controller::<BrokerHeartbeatRequest>(call, from, asked, brokers::heartbeat_answer).await
 }

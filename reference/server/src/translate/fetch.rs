@@ -1,7 +1,7 @@
 //! Follower fetches, with sessions (KIP-227, KIP-903). The quorum crate handles metadata log fetches and
 //! FetchSnapshot.
 
-use highwater_core::partition::{PartitionFetch, PartitionFetched};
+use highwater_core::partition::{PartitionError, PartitionFetch, PartitionFetched};
 use highwater_core::{Epoch, NodeId, Offset};
 use highwater_node::message::{
     FetchSession, FetchSessionError, ReplicaFetch, ReplicaFetchPartition, ReplicaFetched, TopicPartition,
@@ -155,7 +155,8 @@ pub(crate) fn replica_answered(
             let leader_epoch: Epoch = partition.current_leader.leader_epoch;
             let high_watermark: Offset = partition.high_watermark;
             let fetched = PartitionFetched {
-                error: partition_error(partition.error_code)?,
+                // Kafka has more errors. The follower retries after any of them, and the other partitions go on.
+                error: partition_error(partition.error_code).unwrap_or(Some(PartitionError::StorageError)),
                 leader_epoch,
                 high_watermark,
                 log_start: partition.log_start_offset,

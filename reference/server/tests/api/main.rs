@@ -1,17 +1,20 @@
 //! Tests of the client APIs, at the wire level over real sockets.
 
 mod admin;
+mod beside_kafka;
 mod compatibility;
 mod configs;
 mod features;
 mod forwarding;
 mod harness;
+mod kafka_brokers;
 mod large_reads;
 mod metadata;
 mod names;
 mod offsets;
 mod produce;
 mod reading;
+mod starting;
 #[path = "../server/support.rs"]
 #[allow(dead_code, reason = "shared with the tests of the server")]
 mod support;

@@ -17,6 +17,9 @@ pub(super) const RESERVED_DIRECTORIES: u128 = 100;
 /// The replica's directory is not known yet.
 const UNASSIGNED_DIRECTORY: Uuid = Uuid(1);
 
+/// The replica was in a directory that has failed.
+const LOST_DIRECTORY: Uuid = Uuid(1);
+
 /// The broker does not report its directories.
 const MIGRATING_DIRECTORY: Uuid = Uuid(0);
 
@@ -88,7 +91,7 @@ impl Decision<'_> {
         let directory = position.and_then(|position| partition.directories.get(position));
         let (Some(directory), Some(broker)) = (directory, self.image.broker(id)) else { return true };
         broker.directories.is_empty()
-            || directory.0 < RESERVED_DIRECTORIES
+            || directory.0 < RESERVED_DIRECTORIES && *directory != LOST_DIRECTORY
             || broker.directories.contains(directory)
     }
 

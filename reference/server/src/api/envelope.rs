@@ -1,0 +1,100 @@
+//! Envelope: a client's request that a Kafka broker forwards to the active controller (KIP-590).
+//!
+//! The request inside is served as if it had come on the controller listener. Its principal is ignored,
+//! since there is no access control. Kafka's broker looks for NOT_CONTROLLER only on the envelope, and then
+//! sends the request to the next controller.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use highwater_core::Epoch;
+use highwater_wire::frame::Frame;
+use highwater_wire::header::{HeaderError, RequestHeader};
+use highwater_wire::messages::{
+    AddRaftVoterRequest, EnvelopeRequest, EnvelopeResponse, RemoveRaftVoterRequest,
+};
+use highwater_wire::{Api, ErrorCode, Message};
+
+use super::{Begun, Client, Context, ListenerKind, RequestOutcome, extension, unsupported};
+
+const KIND: ListenerKind = ListenerKind::Controller;
+
+/// The APIs that Kafka's brokers forward, of those that a controller serves.
+const FORWARDED: [Api; 10] = [
+    Api::CreateTopics,
+    Api::DeleteTopics,
+    Api::CreatePartitions,
+    Api::AlterConfigs,
+    Api::IncrementalAlterConfigs,
+    Api::ElectLeaders,
+    Api::ListPartitionReassignments,
+    Api::DescribeQuorum,
+    Api::UpdateFeatures,
+    Api::UnregisterBroker,
+];
+
+/// Answers Envelope.
+pub(super) async fn respond(context: &Arc<Context>, request: EnvelopeRequest) -> EnvelopeResponse {
+    match serve(context, request.request_data).await {
+        // The response inside has a header, but no length.
+        Ok(frame) => {
+            let response = Bytes::from(frame.to_bytes()).slice(size_of::<i32>()..);
+            EnvelopeResponse { response_data: Some(response), error_code: 0 }
+        }
+        Err(error) => EnvelopeResponse { response_data: None, error_code: error.0 },
+    }
+}
+
+async fn serve(context: &Arc<Context>, frame: Bytes) -> Result<Frame, ErrorCode> {
+    let epoch = active_epoch(context).await.ok_or(ErrorCode::NOT_CONTROLLER)?;
+    match RequestHeader::decode(frame.clone()) {
+        Ok((header, body)) if FORWARDED.contains(&header.api) => {
+            // None of these APIs depends on the client's address or listener.
+            let mut client = Client::new(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)), KIND, "".into());
+            let begun = (context.rare.begin)(context, &mut client, &header, body).await;
+            let response = finish(begun.unwrap_or_else(|refused| refused)).await;
+            // A controller that resigns refuses the requests that it has not answered.
+            if active_epoch(context).await == Some(epoch) { response } else { Err(ErrorCode::NOT_CONTROLLER) }
+        }
+        Ok(_) => Err(ErrorCode::INVALID_REQUEST),
+        // A leader that removes itself resigns, and has succeeded.
+        Err(HeaderError::UnknownApi { key, version })
+            if [AddRaftVoterRequest::KEY, RemoveRaftVoterRequest::KEY].contains(&key)
+                && extension::is_served(KIND, key, version) =>
+        {
+            finish((context.rare.extension)(context.clone(), KIND, key, version, frame)).await
+        }
+        Err(HeaderError::UnknownApi { key, version }) => {
+            finish(unsupported::refuse(KIND, key, version, &frame).ok_or(ErrorCode::UNSUPPORTED_VERSION)?)
+                .await
+        }
+        Err(_) => Err(ErrorCode::UNSUPPORTED_VERSION),
+    }
+}
+
+/// The quorum's epoch, if this node is the active controller.
+async fn active_epoch(context: &Context) -> Option<Epoch> {
+    let epoch = context.node.look(|node| node.controller()?.is_active().then(|| node.quorum().epoch()));
+    epoch.await.ok().flatten()
+}
+
+/// Waits for the response. On UNSUPPORTED_VERSION the broker closes the client's connection, as this node
+/// would have.
+async fn finish(begun: Begun) -> Result<Frame, ErrorCode> {
+    let outcome = match begun {
+        Begun::Ready(frame) => return Ok(frame),
+        Begun::Later(later) => later.await,
+        Begun::Silent => RequestOutcome::Silent,
+        Begun::Close(why) => RequestOutcome::Close(why),
+    };
+    match outcome {
+        RequestOutcome::Frame(frame) => Ok(frame),
+        RequestOutcome::Stopped => Err(ErrorCode::NOT_CONTROLLER),
+        RequestOutcome::Silent => Err(ErrorCode::UNSUPPORTED_VERSION),
+        RequestOutcome::Close(why) => {
+            tracing::debug!("refused a forwarded request: {why}");
+            Err(ErrorCode::UNSUPPORTED_VERSION)
+        }
+    }
+}

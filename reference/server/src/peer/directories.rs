@@ -1,0 +1,81 @@
+//! Tells Kafka's controller that a replica is in a new log directory, after its disk was replaced (KIP-858).
+//!
+//! Until then that controller never elects the replica. Ours makes the change itself when the replica rejoins
+//! the ISR. The broker waits for the same moment, so an empty replica never takes the place of a lost one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_core::{NodeId, Uuid};
+use highwater_log::disk::RealDisk;
+use highwater_node::Node;
+use highwater_wire::ErrorCode;
+use highwater_wire::messages::AssignReplicasToDirsRequest;
+use highwater_wire::messages::assign_replicas_to_dirs::request::{DirectoryData, PartitionData, TopicData};
+
+use crate::api::{Context, forward};
+
+/// How often the metadata is checked.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The most replicas in one request, as in Kafka.
+const REPLICAS_MAX: usize = 2250;
+
+/// The directory ids of a replica that is not assigned yet, or whose broker does not report directories. Such
+/// a replica may lead.
+const ELECTABLE: [Uuid; 2] = [Uuid(0), Uuid(2)];
+
+/// Runs until the node stops.
+pub(crate) async fn keep_assigned(context: Arc<Context>) {
+    let mut checked = None;
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let found = context.node.look(move |node| {
+            let applied = node.metadata_applied();
+            (applied, (checked != Some(applied)).then(|| request(node)).flatten())
+        });
+        let Ok((applied, request)) = found.await else { return };
+        let Some((controller, request)) = request else {
+            checked = Some(applied);
+            continue;
+        };
+        // The metadata shows whether it took effect.
+        let why = match forward::ask_extension(&context, controller, &request, 0, forward::PATIENCE).await {
+            Ok(response) if response.error_code == 0 => continue,
+            Ok(response) => ErrorCode(response.error_code).to_string(),
+            Err(unreachable) => unreachable.to_string(),
+        };
+        tracing::info!("the controller did not record the directory of some replicas: {why}");
+    }
+}
+
+/// The request that is due, if any, and the controller to send it to.
+fn request(node: &Node<RealDisk>) -> Option<(NodeId, AssignReplicasToDirsRequest)> {
+    let (me, image) = (node.id(), node.image());
+    let registration = image.broker(me).filter(|broker| Some(broker.epoch) == node.broker_epoch())?;
+    // A node treats its directories as one disk, so any of them will do.
+    let id = *registration.directories.first()?;
+    let has_moved = |(topic, index): &(Uuid, i32)| {
+        let Some(partition) = image.topic(*topic).and_then(|topic| topic.partitions.get(index)) else {
+            return false;
+        };
+        let state = &partition.state;
+        let position = state.replicas.iter().position(|replica| *replica == me);
+        let directory = position.and_then(|position| partition.directories.get(position));
+        directory.is_some_and(|old| !ELECTABLE.contains(old) && !registration.directories.contains(old))
+            && state.leader.is_some()
+            && state.isr.contains(&me)
+    };
+    let topics =
+        image.hosted_by(me).filter(has_moved).take(REPLICAS_MAX).map(|(topic_id, partition_index)| {
+            TopicData { topic_id, partitions: vec![PartitionData { partition_index }] }
+        });
+    let topics: Vec<TopicData> = topics.collect();
+    if topics.is_empty() {
+        return None;
+    }
+    let directories = vec![DirectoryData { id, topics }];
+    let request =
+        AssignReplicasToDirsRequest { broker_id: me.0, broker_epoch: registration.epoch, directories };
+    Some((node.active_controller()?, request))
+}
