@@ -47,6 +47,10 @@ impl<D: Disk> Node<D> {
         for name in &told.removed {
             if let Some(topic) = self.metadata.image.topic_id(name) {
                 self.learn(RemoveTopicRecord { topic }.into())?;
+            } else if let Some(broker) = &mut self.broker {
+                // It was deleted while this broker was away. Kafka's controller never sends a complete list.
+                let replicas = broker.replicas.iter().filter(|(_, replica)| replica.topic == *name);
+                broker.dirty.removed.extend(replicas.map(|(id, _)| id.topic));
             }
         }
         if let Some(brokers) = &told.brokers {

@@ -134,6 +134,16 @@ fn replica_of_a_topic_that_nobody_named_is_kept_until_all_were_named() {
 }
 
 #[test]
+fn replica_of_a_topic_that_was_deleted_while_the_broker_was_away_goes() {
+    let disk = SimulatedDisk::new(1);
+    tell(&mut registered(&disk), told(3));
+    let mut node = registered(&disk);
+    assert!(node.replica(PARTITION).is_some());
+    tell(&mut node, MetadataUpdate { topics: Vec::new(), removed: vec!["t".into()], ..told(3) });
+    assert!(node.replica(PARTITION).is_none());
+}
+
+#[test]
 fn deleted_topic_goes_with_its_configuration() {
     let disk = SimulatedDisk::new(1);
     let mut node = registered(&disk);
