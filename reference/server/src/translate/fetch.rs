@@ -154,9 +154,13 @@ pub(crate) fn replica_answered(
             let id = TopicPartition { topic: topic.topic_id, partition: partition.partition_index };
             let leader_epoch: Epoch = partition.current_leader.leader_epoch;
             let high_watermark: Offset = partition.high_watermark;
+            // Kafka has more errors. The follower retries after any of them, and the other partitions go on.
+            let error = partition_error(partition.error_code).unwrap_or_else(|why| {
+                tracing::warn!(partition = ?id, "the leader refused a fetch with {why}");
+                Some(PartitionError::StorageError)
+            });
             let fetched = PartitionFetched {
-                // Kafka has more errors. The follower retries after any of them, and the other partitions go on.
-                error: partition_error(partition.error_code).unwrap_or(Some(PartitionError::StorageError)),
+                error,
                 leader_epoch,
                 high_watermark,
                 log_start: partition.log_start_offset,

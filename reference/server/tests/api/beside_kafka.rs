@@ -14,13 +14,14 @@ use highwater_wire::{Api, ErrorCode, Message, Uuid};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::harness::{SOON, append, delete_records, fetch};
+use crate::harness::{append, delete_records, fetch};
 use crate::support::{Connection, address, creation, places, run, serve_all, topic, until};
 
 /// The newest Fetch version of Kafka 3.4.
 const FETCH: i16 = 13;
 
-/// Relays a connection to our broker, and changes its responses into those of Kafka 3.4.
+/// Relays a connection to our broker, and changes its responses into those of Kafka 3.4. Partition 1 always
+/// gets an error that ours never return.
 async fn like_kafka(mut client: TcpStream, broker: SocketAddr) -> Option<()> {
     let mut broker = Connection::open(broker).await;
     loop {
@@ -43,6 +44,9 @@ async fn like_kafka(mut client: TcpStream, broker: SocketAddr) -> Option<()> {
             Api::Fetch => {
                 let mut response = decode_response::<FetchRequest>(version, response).ok()?;
                 for partition in response.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
+                    if partition.partition_index == 1 {
+                        partition.error_code = ErrorCode::INCONSISTENT_TOPIC_ID.0;
+                    }
                     if partition.error_code != 0 {
                         (partition.log_start_offset, partition.high_watermark) = (-1, -1);
                         partition.diverging_epoch = Default::default();
@@ -58,10 +62,12 @@ async fn like_kafka(mut client: TcpStream, broker: SocketAddr) -> Option<()> {
     }
 }
 
-/// Creates the topic `t` with one partition on these brokers, and waits until `leader` leads it.
+/// Creates the topic `t` with two partitions on these brokers, and returns the first once `leader` leads it.
 async fn create_on(leader: &Server, broker_ids: Vec<i32>) -> TopicPartition {
     let mut wanted = topic("t", -1, -1);
-    wanted.assignments.push(CreatableReplicaAssignment { partition_index: 0, broker_ids });
+    let assignment =
+        |partition_index| CreatableReplicaAssignment { partition_index, broker_ids: broker_ids.clone() };
+    wanted.assignments = vec![assignment(0), assignment(1)];
     let created = Connection::to(leader).await.ask(&creation(vec![wanted]), 7).await;
     let partition = TopicPartition { topic: created.topics[0].topic_id, partition: 0 };
     until_it_leads(leader, partition, None).await;
@@ -80,7 +86,7 @@ async fn until_it_leads(server: &Server, partition: TopicPartition, isr: Option<
 fn follower_of_an_older_kafka_asks_where_the_log_starts_if_it_is_out_of_range() {
     run(async {
         let relay = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let mut places = places(3, &[SOON[0], ("min.insync.replicas", "1")]);
+        let mut places = places(3, &[("min.insync.replicas", "1")]);
         places[0].config.advertised_listeners[0].port = relay.local_addr().expect("bound").port();
         let mut servers = serve_all(&places).await;
         let leader = address(&servers[0], "PLAINTEXT");
@@ -115,7 +121,7 @@ fn fetch_of_follower(topic: Uuid, replica_epoch: i64) -> FetchRequest {
 #[test]
 fn divergence_before_the_leaders_first_epoch_names_an_epoch() {
     run(async {
-        let places = places(3, &SOON);
+        let places = places(3, &[]);
         let mut servers = serve_all(&places).await;
         let partition = create_on(&servers[2], vec![3, 1]).await;
         servers.pop().expect("the leader").stop().await.expect("it stops");
@@ -132,7 +138,7 @@ fn divergence_before_the_leaders_first_epoch_names_an_epoch() {
 #[test]
 fn only_the_first_fetcher_thread_of_a_broker_gets_a_session() {
     run(async {
-        let places = places(3, &SOON);
+        let places = places(3, &[]);
         let servers = serve_all(&places).await;
         let partition = create_on(&servers[0], vec![1]).await;
         let registered =

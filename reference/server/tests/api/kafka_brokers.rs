@@ -10,7 +10,7 @@ use highwater_wire::messages::assign_replicas_to_dirs::request::{DirectoryData, 
 use highwater_wire::messages::*;
 use highwater_wire::{ErrorCode, Request, Uuid};
 
-use crate::harness::{SOON, error, with_node};
+use crate::harness::{error, with_node};
 use crate::support::{
     CLUSTER, Connection, address, api_versions, creation, places, run, serve_all, topic, until,
 };
@@ -34,7 +34,7 @@ fn envelope<R: Request>(request: &R, version: i16) -> EnvelopeRequest {
 #[test]
 fn active_controller_answers_the_request_in_an_envelope_and_the_others_refuse_the_envelope() {
     run(async {
-        let places = places(3, &SOON);
+        let places = places(3, &[]);
         let servers = serve_all(&places).await;
         for version in [4, 7] {
             let request = envelope(&creation(vec![topic(&format!("v{version}"), 1, 1)]), version);

@@ -2,13 +2,12 @@
 
 use highwater_wire::messages::*;
 
-use crate::harness::SOON;
 use crate::support::{Connection, api_versions, places, run, serve_all};
 
 #[test]
 fn broker_gives_no_answer_that_depends_on_metadata_until_it_has_joined() {
     run(async {
-        let places = places(3, &SOON);
+        let places = places(3, &[]);
         let alone = places[0].start().await;
         let mut connections = Vec::new();
         for _ in 0..2 {
