@@ -125,9 +125,10 @@ class Confluent(unittest.TestCase):
 
     def test_acls_and_scram_are_refused(self) -> None:
         anything = (admin.ResourceType.ANY, None, admin.ResourcePatternType.ANY, None, None, admin.AclOperation.ANY, admin.AclPermissionType.ANY)
-        for future in (self.admin.describe_acls(admin.AclBindingFilter(*anything)), self.admin.describe_user_scram_credentials()):
-            with self.assertRaisesRegex(KafkaException, "not supported"):
-                future.result(PATIENCE)
+        with self.assertRaisesRegex(KafkaException, "SECURITY_DISABLED"):
+            self.admin.describe_acls(admin.AclBindingFilter(*anything)).result(PATIENCE)
+        with self.assertRaisesRegex(KafkaException, "not supported"):
+            self.admin.describe_user_scram_credentials().result(PATIENCE)
 
 
 if __name__ == "__main__":

@@ -37,6 +37,7 @@
 //!   client metrics, share groups, the consumer groups of KIP-848.
 //! - Documentation strings in DescribeConfigs, and loggers as resources.
 
+mod acls;
 mod alter_configs;
 pub(crate) mod api_versions;
 mod assign_replicas_to_dirs;

@@ -1,63 +1,75 @@
 //! APIs that are advertised only so that they can be refused, as Kafka does when the feature is off.
 //!
 //! Clients report most missing APIs at once. For the ones here they do not: librdkafka retries a group heartbeat that it cannot send, silently and
-//! for ever, and Sarama sends a SASL handshake without checking and reports only a closed connection.
+//! for ever, and Sarama sends a SASL handshake without checking and reports only a closed connection. MirrorMaker 2 skips its ACL
+//! synchronisation on SECURITY_DISABLED, and logs any other failure as an error.
 
 use std::ops::RangeInclusive;
 
+use bytes::Bytes;
 use highwater_wire::codec::{Form, Output, Wire};
 use highwater_wire::frame::Frame;
 use highwater_wire::{ErrorCode, Str};
 
-use super::{Begun, ListenerKind};
+use super::{Begun, ListenerKind, acls};
 
 /// An API whose requests all get the same error.
 pub(super) struct Unsupported {
     pub(super) key: i16,
     pub(super) versions: RangeInclusive<i16>,
-    /// Writes the response after its correlation id.
-    refusal: fn(&mut Output),
+    /// Writes the response after its correlation id, given the version and the request's frame. An error closes the connection.
+    refusal: fn(i16, &Bytes, &mut Output) -> Result<(), String>,
 }
 
-static APIS: [Unsupported; 3] = [
+/// Controller listeners have the first [`OF_CONTROLLERS`].
+static APIS: [Unsupported; 6] = [
     Unsupported { key: 17, versions: 0..=1, refusal: sasl_handshake },
+    Unsupported { key: 29, versions: 1..=3, refusal: acls::describe },
+    Unsupported { key: 30, versions: 1..=3, refusal: acls::create },
+    Unsupported { key: 31, versions: 1..=3, refusal: acls::delete },
     Unsupported { key: 68, versions: 0..=1, refusal: consumer_group_heartbeat },
     Unsupported { key: 76, versions: 1..=1, refusal: share_group_heartbeat },
 ];
+const OF_CONTROLLERS: usize = 4;
 
 const PLAIN: Form = Form { version: 0, flexible: false, nullable: true };
 const FLEXIBLE: Form = Form { flexible: true, ..PLAIN };
 
 /// The APIs that a listener of this kind refuses.
 pub(super) fn apis(kind: ListenerKind) -> &'static [Unsupported] {
-    if kind == ListenerKind::Controller { &[] } else { &APIS }
+    if kind == ListenerKind::Controller { &APIS[..OF_CONTROLLERS] } else { &APIS }
 }
 
 /// The refusal of the request in `frame`, if it is for one of these APIs.
-pub(super) fn refuse(kind: ListenerKind, key: i16, version: i16, frame: &[u8]) -> Option<Begun> {
+pub(super) fn refuse(kind: ListenerKind, key: i16, version: i16, frame: &Bytes) -> Option<Begun> {
     let api = apis(kind).iter().find(|api| api.key == key && api.versions.contains(&version))?;
     let correlation = frame.get(4..8)?;
     let mut out = Output::frame();
     out.put(correlation);
-    (api.refusal)(&mut out);
+    if let Err(reason) = (api.refusal)(version, frame, &mut out) {
+        return Some(Begun::Close(reason));
+    }
     Some(match out.finish_frame() {
         Ok(pieces) => Begun::Ready(Frame { pieces }),
         Err(error) => Begun::Close(format!("the error response for API {key} has {error}")),
     })
 }
 
-fn sasl_handshake(out: &mut Output) {
+fn sasl_handshake(_: i16, _: &Bytes, out: &mut Output) -> Result<(), String> {
     let mechanisms: Vec<Str> = Vec::new();
     ErrorCode::ILLEGAL_SASL_STATE.0.put(PLAIN, out);
     mechanisms.put(PLAIN, out);
+    Ok(())
 }
 
-fn consumer_group_heartbeat(out: &mut Output) {
+fn consumer_group_heartbeat(_: i16, _: &Bytes, out: &mut Output) -> Result<(), String> {
     heartbeat(out, "this broker does not support group.protocol=consumer: set group.protocol=classic");
+    Ok(())
 }
 
-fn share_group_heartbeat(out: &mut Output) {
+fn share_group_heartbeat(_: i16, _: &Bytes, out: &mut Output) -> Result<(), String> {
     heartbeat(out, "this broker does not support share groups: use a consumer group");
+    Ok(())
 }
 
 /// Both heartbeat responses have the same fields.
