@@ -105,6 +105,8 @@ fn served(kind: ListenerKind) -> Vec<ApiVersion> {
     let apis = apis.map(|api| match api {
         // Like Kafka, advertise Produce from version 0 without serving it: otherwise older librdkafka silently turns compression off (KAFKA-18659).
         Api::Produce => (api.key(), 0..=*api.versions().end()),
+        // Kafka marks version 6 as unstable, and does not advertise it.
+        Api::InitProducerId => (api.key(), 0..=5),
         _ => (api.key(), api.versions()),
     });
     let refused = super::unsupported::apis(kind).iter().map(|api| (api.key, api.versions.clone()));

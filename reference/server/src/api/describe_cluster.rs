@@ -22,6 +22,8 @@ pub(super) async fn respond(
     };
     if request.endpoint_type != served {
         let error_code = match request.endpoint_type {
+            // Version 0 has neither of the other errors.
+            _ if call.header.version == 0 => ErrorCode::INVALID_REQUEST,
             BROKERS | CONTROLLERS => ErrorCode::MISMATCHED_ENDPOINT_TYPE,
             _ => ErrorCode::UNSUPPORTED_ENDPOINT_TYPE,
         };
@@ -32,7 +34,6 @@ pub(super) async fn respond(
         let response = DescribeClusterResponse {
             error_code: error_code.0,
             error_message: Some(message.into()),
-            endpoint_type: served,
             ..Default::default()
         };
         return Ok(response);

@@ -1,9 +1,9 @@
-//! DescribeProducers: the idempotent producer state on partition leaders (KIP-664).
+//! DescribeProducers: the idempotent producer state of any replica (KIP-664).
 
 use highwater_core::producer::Producer;
 use highwater_log::disk::RealDisk;
+use highwater_node::Node;
 use highwater_node::message::TopicPartition;
-use highwater_node::{Node, Role};
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::describe_producers::request::TopicRequest;
 use highwater_wire::messages::describe_producers::response::{
@@ -51,8 +51,7 @@ fn producers(node: &Node<RealDisk>, id: TopicPartition) -> Result<Vec<ProducerSt
     if node.image().partition(id.topic, id.partition).is_none() {
         return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     }
-    let leads = node.replica(id).is_some_and(|replica| replica.role == Role::Leader);
-    let producers = node.producers(id).filter(|_| leads).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
+    let producers = node.producers(id).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
     let state = |(id, producer): (i64, &Producer)| ProducerState {
         producer_id: id,
         producer_epoch: producer.epoch().into(),

@@ -62,9 +62,6 @@ fn refusal(request: &DescribeQuorumRequest) -> Option<DescribeQuorumResponse> {
         partition_index,
         error_code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0,
         error_message: None,
-        leader_id: -1,
-        leader_epoch: -1,
-        high_watermark: -1,
         ..Default::default()
     };
     let topics = request.topics.iter().map(|topic| TopicData {

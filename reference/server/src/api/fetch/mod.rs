@@ -204,7 +204,7 @@ impl Open {
             }
         };
         let mut response = FetchResponse { session_id, responses: by_topic(answers), ..Default::default() };
-        if version >= LEADERS_SINCE && !leaders.is_empty() {
+        if !leaders.is_empty() {
             let listener = self.listener;
             leaders.sort_unstable();
             leaders.dedup();
@@ -262,7 +262,9 @@ fn data(
     if let Some(diverging) = answer.diverging {
         data.diverging_epoch = EpochEndOffset { epoch: diverging.epoch, end_offset: diverging.end };
     }
-    if matches!(error, ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH) {
+    if version >= LEADERS_SINCE
+        && matches!(error, ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH)
+    {
         data.current_leader = LeaderIdAndEpoch {
             leader_id: fetched.leader.map_or(-1, |leader| leader.0),
             leader_epoch: answer.leader_epoch,
