@@ -24,19 +24,7 @@ pub(super) async fn respond(
         ControllerResponse::CreatePartitions(results) => results,
         _ => Ok(Vec::new()),
     });
-    let (mut results, mut added) = (Vec::with_capacity(read.len()), Vec::new());
-    for (topic, result) in request.topics.iter().zip(decided.await?) {
-        if result.is_ok() && !request.validate_only {
-            added.push((topic.name.to_string(), topic.count));
-        }
-        results.push(topics::added(&topic.name, result));
-    }
-    let known = move |node: &highwater_node::Node<_>| {
-        let image = node.image();
-        added.iter().all(|(name, count)| {
-            image.topic_id(name).is_none_or(|id| image.partition(id, count - 1).is_some())
-        })
-    };
-    controller::until(call.context, deadline.min(controller::soon()), known).await?;
+    let decided = request.topics.iter().zip(decided.await?);
+    let results = decided.map(|(topic, result)| topics::added(&topic.name, result)).collect();
     Ok(CreatePartitionsResponse { results, ..Default::default() })
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use highwater_core::Uuid;
 use highwater_core::collect::CollectTree;
 use highwater_core::controller::{ControllerError, ControllerRequest, ControllerResponse, NewTopic};
 use highwater_wire::messages::create_topics::response::CreatableTopicResult;
@@ -42,14 +41,6 @@ pub(super) async fn respond(call: Call<'_>, request: CreateTopicsRequest) -> Han
             describe(call.context, topic, &mut answer).await?;
         }
         answers.push(answer);
-    }
-    let created: Vec<Uuid> =
-        answers.iter().map(|answer| answer.topic_id).filter(|id| *id != Uuid::ZERO).collect();
-    if !validate_only && !created.is_empty() {
-        // A client that creates a topic usually looks it up next, most often on this broker.
-        let known =
-            move |node: &highwater_node::Node<_>| created.iter().all(|id| node.image().topic(*id).is_some());
-        controller::until(call.context, deadline.min(controller::soon()), known).await?;
     }
     Ok(CreateTopicsResponse { topics: answers, ..Default::default() })
 }

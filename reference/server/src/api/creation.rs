@@ -4,6 +4,7 @@
 //! at once that the topic is unknown.)
 
 use std::collections::BTreeSet;
+use std::str::FromStr;
 use std::time::Duration;
 
 use highwater_core::Uuid;
@@ -13,7 +14,7 @@ use highwater_core::controller::{
 use highwater_wire::{ErrorCode, Str};
 
 use super::{Call, Handled, cluster, controller};
-use crate::config::ServerConfig;
+use crate::config::{Place, ServerConfig, Setting, table};
 use crate::runtime::OFFSETS_TOPIC;
 
 /// How long to wait for new topics.
@@ -57,12 +58,56 @@ pub(super) async fn create_missing(call: Call<'_>, names: &BTreeSet<Str>) -> Han
 }
 
 /// The definition of an automatically created topic.
+///
+/// The partition count and the replication factor are this broker's where its file sets them, and otherwise
+/// the controller's. On ZooKeeper they are always this broker's.
 fn automatic(config: &ServerConfig, name: &str) -> NewTopic {
+    let own = |key: &str| {
+        let setting = setting(config, key)?;
+        setting.value.filter(|_| setting.place != Place::Unset || config.zookeeper.is_some())
+    };
     let (partitions, replication_factor, configs) = match name {
         OFFSETS_TOPIC => offsets_topic(config),
-        _ => (-1, -1, Vec::new()),
+        "__transaction_state" => state_topic(
+            config,
+            "transaction.state.log",
+            [
+                ("cleanup.policy", "compact"),
+                ("compression.type", "uncompressed"),
+                ("unclean.leader.election.enable", "false"),
+            ],
+        ),
+        "__share_group_state" => state_topic(
+            config,
+            "share.coordinator.state.topic",
+            [("cleanup.policy", "delete"), ("compression.type", "producer"), ("retention.ms", "-1")],
+        ),
+        _ => (or_default(own("num.partitions")), or_default(own("default.replication.factor")), Vec::new()),
     };
     NewTopic { name: name.to_owned(), partitions, replication_factor, assignments: Vec::new(), configs }
+}
+
+fn setting<'a>(config: &'a ServerConfig, key: &str) -> Option<Setting<'a>> {
+    table::find(key).map(|key| config.setting(key))
+}
+
+/// A count from the configuration, or -1 for the controller's default.
+fn or_default<T: FromStr + From<i8>>(value: Option<&str>) -> T {
+    value.and_then(|value| value.trim().parse().ok()).unwrap_or(T::from(-1))
+}
+
+/// The same as [`offsets_topic`] for a coordinator that only Kafka has, whose settings begin with `prefix`. A
+/// Kafka broker in the same cluster relies on them.
+fn state_topic(
+    config: &ServerConfig,
+    prefix: &str,
+    fixed: [(&str, &str); 3],
+) -> (i32, i16, Vec<(String, String)>) {
+    let value = |suffix: &str| setting(config, &format!("{prefix}.{suffix}"))?.value;
+    let chosen = [("min.insync.replicas", "min.isr"), ("segment.bytes", "segment.bytes")];
+    let chosen = chosen.into_iter().filter_map(|(key, suffix)| Some((key, value(suffix)?)));
+    let configs = chosen.chain(fixed).map(|(key, value)| (key.to_owned(), value.trim().to_owned()));
+    (or_default(value("num.partitions")), or_default(value("replication.factor")), configs.collect())
 }
 
 /// The partition count, replication factor and settings of the offsets topic.

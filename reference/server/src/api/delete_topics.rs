@@ -8,6 +8,7 @@ use highwater_wire::messages::delete_topics::request::DeleteTopicState;
 use highwater_wire::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 use highwater_wire::{ErrorCode, Str};
 
+use super::forwarded::Forwarded;
 use super::{Call, Context, Handled, controller};
 use crate::translate::{rejection, topics};
 
@@ -21,37 +22,31 @@ struct Asked {
 /// Answers once the controller has decided.
 pub(super) async fn respond(call: Call<'_>, request: DeleteTopicsRequest) -> Handled<DeleteTopicsResponse> {
     let deadline = controller::deadline(request.timeout_ms);
-    let mut asked = asked(call.context, request).await?;
-    refuse_repeated(&mut asked);
-    if let Err(error) = controller::check_parts(asked.len()) {
-        asked.iter_mut().for_each(|asked| asked.reference = Err(error.clone()));
-    }
-    let mut references: Vec<_> = asked.iter().map(|asked| asked.reference.clone()).collect();
-    if !call.context.config.topics.may_delete {
+    // On ZooKeeper any broker gets here, and only the controller's setting counts.
+    let decides = call.context.node.look(|node| node.active_controller() == Some(node.id()));
+    if !call.context.config.topics.may_delete && decides.await? {
         // Clients know TOPIC_DELETION_DISABLED from version 3. Older ones get INVALID_REQUEST.
         let code = match call.header.version {
             3.. => ErrorCode::TOPIC_DELETION_DISABLED,
             _ => ErrorCode::INVALID_REQUEST,
         };
-        for reference in references.iter_mut().filter(|reference| reference.is_ok()) {
-            *reference = Err(rejection(code, "this broker is configured with delete.topic.enable=false"));
-        }
+        let why = "the controller is configured with delete.topic.enable=false";
+        return Ok(request.refused(&rejection(code, why)));
     }
+    let mut asked = asked(call.context, request).await?;
+    refuse_repeated(&mut asked);
+    if let Err(error) = controller::check_parts(asked.len()) {
+        asked.iter_mut().for_each(|asked| asked.reference = Err(error.clone()));
+    }
+    let references: Vec<_> = asked.iter().map(|asked| asked.reference.clone()).collect();
     let delete = ControllerRequest::DeleteTopics;
     let results = controller::decide(call, &references, deadline, delete, |response| match response {
         ControllerResponse::DeleteTopics(results) => results,
         _ => Ok(Vec::new()),
     });
-    let (mut responses, mut gone) = (Vec::with_capacity(asked.len()), Vec::new());
-    for (asked, result) in asked.into_iter().zip(results.await?) {
-        if result.is_ok() && asked.id != Uuid::ZERO {
-            gone.push(asked.id);
-        }
-        responses.push(topics::deleted(asked.name.as_deref(), asked.id, result));
-    }
-    // A client that deletes a topic usually checks that it is gone, most often on this broker.
-    let known = move |node: &highwater_node::Node<_>| gone.iter().all(|id| node.image().topic(*id).is_none());
-    controller::until(call.context, deadline.min(controller::soon()), known).await?;
+    let decided = asked.into_iter().zip(results.await?);
+    let responses =
+        decided.map(|(asked, result)| topics::deleted(asked.name.as_deref(), asked.id, result)).collect();
     Ok(DeleteTopicsResponse { responses, ..Default::default() })
 }
 

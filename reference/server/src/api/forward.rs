@@ -1,7 +1,6 @@
 //! Forwards requests that only the active controller can answer to its listener.
 //!
-//! This is for rare admin requests that the node does not send itself. Each gets its own connection and a
-//! short timeout.
+//! This is for admin requests, which the node does not send itself. Each gets its own connection.
 
 use std::fmt;
 use std::io;
@@ -24,8 +23,8 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
 
 const CLIENT: Str = Str::from_static("highwater-broker");
 
-/// The maximum response size.
-const ANSWER_MAX: u32 = 16 << 20;
+/// The maximum response size. CreateTopics describes every setting of up to 10,000 topics.
+const ANSWER_MAX: u32 = 100 << 20;
 
 /// Why there is no response.
 #[derive(Debug)]
@@ -55,7 +54,17 @@ pub(crate) async fn ask_at<R: Request>(
     version: i16,
     patience: Duration,
 ) -> Result<R::Response, Unreachable> {
-    let frame = Frame::request(request, version, 0, Some(CLIENT));
+    ask_with::<R>(to, address, Frame::request(request, version, 0, Some(CLIENT)), version, patience).await
+}
+
+/// Sends the frame of an `R` to a controller at this address.
+pub(super) async fn ask_with<R: Request>(
+    to: NodeId,
+    address: Option<Address>,
+    frame: Result<Frame, EncodeError>,
+    version: i16,
+    patience: Duration,
+) -> Result<R::Response, Unreachable> {
     decode_response::<R>(version, send(to, address, frame, patience).await?)
         .map_err(|error| undecodable(to, &error))
 }

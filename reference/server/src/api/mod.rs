@@ -4,7 +4,7 @@
 //! Most APIs respond within the call. Those that may wait a long time (Produce, Fetch, the group APIs) hand
 //! their request to the node and respond [later](Begun::Later), so that the connection can keep reading.
 //!
-//! Requests that only the controller can decide are forwarded through the node, and awaited for up to the
+//! Requests that only the controller can decide are forwarded to it, and awaited for up to the
 //! request's timeout. Cluster state is read between two steps of the node.
 //!
 //! # Invariants
@@ -19,15 +19,14 @@
 //!   just by a number in the request.
 //!
 //! # Differences from Kafka
-//! - A broker that creates or deletes topics for a client waits up to half a second to see the change itself
-//!   before it responds. So the client's next request does not find a new topic missing.
+//! - A broker that changes metadata for a client waits up to half a second to see the change itself before it
+//!   responds. So the client's next request does not find a new topic missing.
 //! - Metadata waits in the same way for a topic it creates, for up to a second.
 //! - As in Kafka, clients get a live broker's id as the controller. Here it is the active controller's, if
 //!   that is also a broker.
-//! - AlterConfigs replaces the keys that this broker knows to be set. Kafka's controller replaces those that
-//!   are actually set.
+//! - On ZooKeeper, and for broker settings, AlterConfigs replaces the keys that this broker knows to be set.
+//!   Kafka replaces those that are actually set.
 //! - The only broker settings that can change at runtime are the defaults for topics.
-//! - Before version 2, UpdateFeatures returns the same result for every feature.
 //!
 //! # Not implemented
 //! - Transactions: FindCoordinator and InitProducerId reject transactional ids with
@@ -63,6 +62,7 @@ mod extension;
 mod fetch;
 mod find_coordinator;
 pub(crate) mod forward;
+mod forwarded;
 mod groups;
 mod heartbeat;
 mod init_producer_id;

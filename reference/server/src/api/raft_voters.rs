@@ -85,8 +85,9 @@ async fn add(
     let deadline = controller::deadline(request.timeout_ms);
     if let Some(leader) = elsewhere(context, kind).await? {
         // Version 1 only adds the option not to wait, and Kafka before 4.2 lacks it.
+        let version = i16::from(!request.ack_when_committed);
         let response =
-            forward::ask_extension(context, leader, &request, 0, voters::patience(deadline)).await?;
+            forward::ask_extension(context, leader, &request, version, voters::patience(deadline)).await?;
         return outcome(response.error_code, response.error_message);
     }
     let key = ReplicaKey { id: NodeId(request.voter_id), directory: request.voter_directory_id };

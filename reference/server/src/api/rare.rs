@@ -8,13 +8,16 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_wire::Api;
 use highwater_wire::header::RequestHeader;
+use highwater_wire::messages::{
+    AlterConfigsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
+    ElectLeadersRequest, IncrementalAlterConfigsRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
+};
 
 use super::{
-    Begun, Call, Client, Context, Handler, ListenerKind, alter_configs, api_versions, create_partitions,
-    create_topics, delete_groups, delete_records, delete_topics, describe_cluster, describe_configs,
-    describe_groups, describe_log_dirs, describe_producers, describe_quorum, describe_topic_partitions,
-    elect_leaders, find_coordinator, init_producer_id, leave_group, list_groups,
-    list_partition_reassignments, offset_delete, unregister_broker, update_features, zookeeper,
+    Begun, Call, Client, Context, Handler, ListenerKind, api_versions, delete_groups, delete_records,
+    describe_cluster, describe_configs, describe_groups, describe_log_dirs, describe_producers,
+    describe_quorum, describe_topic_partitions, find_coordinator, forwarded, init_producer_id, leave_group,
+    list_groups, list_partition_reassignments, offset_delete, zookeeper,
 };
 use crate::peer::serve;
 
@@ -45,10 +48,10 @@ fn begin<'a>(
     }
     let call = Call { context, client, header };
     match header.api {
-        Api::CreateTopics => call.respond(body, create_topics::respond),
-        Api::CreatePartitions => call.respond(body, create_partitions::respond),
+        Api::CreateTopics => call.respond(body, forwarded::respond::<CreateTopicsRequest>),
+        Api::CreatePartitions => call.respond(body, forwarded::respond::<CreatePartitionsRequest>),
         Api::DeleteTopics => Box::pin(async move {
-            let begun = call.respond(body, delete_topics::respond).await;
+            let begun = call.respond(body, forwarded::respond::<DeleteTopicsRequest>).await;
             context.state.coordinators.forget_deleted_topics().await.map_err(Begun::from).and(begun)
         }),
         Api::DeleteRecords => call.respond(body, delete_records::respond),
@@ -60,17 +63,19 @@ fn begin<'a>(
         Api::ListGroups => call.begin(body, list_groups::begin),
         Api::DeleteGroups => call.begin(body, delete_groups::begin),
         Api::DescribeConfigs => call.respond(body, describe_configs::respond),
-        Api::IncrementalAlterConfigs => call.respond(body, alter_configs::respond),
-        Api::AlterConfigs => call.respond(body, alter_configs::respond_older),
+        Api::IncrementalAlterConfigs => {
+            call.respond(body, forwarded::respond::<IncrementalAlterConfigsRequest>)
+        }
+        Api::AlterConfigs => call.respond(body, forwarded::respond::<AlterConfigsRequest>),
         Api::DescribeCluster => call.respond(body, describe_cluster::respond),
         Api::DescribeTopicPartitions => call.respond(body, describe_topic_partitions::respond),
         Api::DescribeQuorum => call.respond(body, describe_quorum::respond),
         Api::DescribeProducers => call.respond(body, describe_producers::respond),
         Api::DescribeLogDirs => call.respond(body, describe_log_dirs::respond),
-        Api::ElectLeaders => call.respond(body, elect_leaders::respond),
+        Api::ElectLeaders => call.respond(body, forwarded::respond::<ElectLeadersRequest>),
         Api::ListPartitionReassignments => call.respond(body, list_partition_reassignments::respond),
-        Api::UpdateFeatures => call.respond(body, update_features::respond),
-        Api::UnregisterBroker => call.respond(body, unregister_broker::respond),
+        Api::UpdateFeatures => call.respond(body, forwarded::respond::<UpdateFeaturesRequest>),
+        Api::UnregisterBroker => call.respond(body, forwarded::respond::<UnregisterBrokerRequest>),
         Api::BrokerRegistration => call.begin(body, serve::broker_registration),
         Api::AllocateProducerIds => call.begin(body, serve::allocate_producer_ids),
         Api::ControlledShutdown => call.respond(body, zookeeper::controlled_shutdown),

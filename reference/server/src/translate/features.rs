@@ -6,10 +6,13 @@ use highwater_wire::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 use super::{codes, outcome};
 
-/// `upgrade_type`: levels may go down too.
-const UNSAFE_DOWNGRADE: i8 = 3;
+/// `upgrade_type`: the level may only rise.
+const UPGRADE: i8 = 1;
+/// `upgrade_type`: the level may only fall, and no metadata may be lost.
+const SAFE_DOWNGRADE: i8 = 2;
 
-/// The request for these levels. The controller decides whether a level may go down.
+/// The request to raise features to these levels, or to disable those at level 0. A client's request does not
+/// come here: it is forwarded with its own upgrade types.
 pub(crate) fn update_features(
     updates: &[(String, i16)],
     validate_only: bool,
@@ -18,8 +21,8 @@ pub(crate) fn update_features(
     let update = |(feature, level): &(String, i16)| request::FeatureUpdateKey {
         feature: feature.as_str().into(),
         max_version_level: *level,
-        allow_downgrade: true,
-        upgrade_type: UNSAFE_DOWNGRADE,
+        allow_downgrade: *level == 0,
+        upgrade_type: if *level == 0 { SAFE_DOWNGRADE } else { UPGRADE },
     };
     UpdateFeaturesRequest { timeout_ms, feature_updates: updates.iter().map(update).collect(), validate_only }
 }
@@ -32,7 +35,7 @@ pub(crate) fn features_updated(response: UpdateFeaturesResponse) -> ControllerRe
     ControllerResponse::UpdateFeatures(parts.fold(whole, Result::and))
 }
 
-/// Builds the response for these features.
+/// Builds the response for these features. As in Kafka, a failure has no result per feature.
 pub(crate) fn updated<'a>(
     names: impl Iterator<Item = &'a str>,
     result: Result<(), ControllerError>,
@@ -44,7 +47,7 @@ pub(crate) fn updated<'a>(
         error_message: error_message.clone(),
     };
     UpdateFeaturesResponse {
-        results: names.map(result).collect(),
+        results: names.filter(|_| error_code == 0).map(result).collect(),
         error_code,
         error_message: error_message.clone(),
         ..Default::default()

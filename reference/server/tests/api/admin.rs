@@ -209,8 +209,8 @@ fn features_rise_and_do_not_fall_unasked() {
             assert_eq!(error(response.error_code), expected, "{level} {upgrade_type}");
         }
         let response = connection.ask(&update(99, 1), 1).await;
-        assert_eq!(response.error_code, 0);
-        assert_eq!(error(response.results[0].error_code), ErrorCode::INVALID_UPDATE_VERSION);
+        assert_eq!(error(response.error_code), ErrorCode::INVALID_UPDATE_VERSION);
+        assert_eq!(response.results, []);
     });
 }
 

@@ -9,6 +9,7 @@ mod forwarding;
 mod harness;
 mod kafka_brokers;
 mod large_reads;
+mod layouts;
 mod metadata;
 mod names;
 mod offsets;
