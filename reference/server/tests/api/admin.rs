@@ -180,7 +180,8 @@ fn election_that_is_not_needed_is_refused() {
         let codes: Vec<_> = answers.iter().map(|answer| error(answer.error_code)).collect();
         assert_eq!(codes, [ErrorCode::ELECTION_NOT_NEEDED, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]);
         let all = ElectLeadersRequest { topic_partitions: None, ..request.clone() };
-        assert!(connection.ask(&all, 2).await.replica_election_results.is_empty());
+        let topics = connection.ask(&all, 2).await.replica_election_results;
+        assert_eq!(topics.iter().map(|topic| topic.partition_result.len()).collect::<Vec<_>>(), [0]);
         let unknown = ElectLeadersRequest { election_type: 7, ..request };
         assert_eq!(error(connection.ask(&unknown, 2).await.error_code), ErrorCode::INVALID_REQUEST);
     });

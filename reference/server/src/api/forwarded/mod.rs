@@ -22,10 +22,12 @@ use tokio::time::{Instant, sleep};
 use super::{Call, Client, Context, Handled, ListenerKind, controller, forward};
 use crate::runtime::Stopped;
 use crate::translate::rejection;
-use crate::voters;
 
 /// The delay before a retry, and the interval for checking that the controller is still the same.
 const RETRY: Duration = Duration::from_millis(50);
+
+/// How long an attempt gets at least, so that a request without a timeout still reaches the controller.
+const PATIENCE_MIN: Duration = Duration::from_millis(250);
 
 /// A request that the active controller decides.
 pub(super) trait Forwarded:
@@ -88,7 +90,9 @@ async fn active(context: &Context) -> Result<Option<NodeId>, Stopped> {
 async fn ask<R: Forwarded>(call: Call<'_>, request: &R, deadline: Instant) -> Handled<R::Response> {
     let context = call.context;
     loop {
-        let answer = match active(context).await? {
+        let controller = active(context).await?;
+        let is_sent = controller.is_some();
+        let answer = match controller {
             None => Err("no controller is active".to_owned()),
             Some(id) if id == context.config.node_id => {
                 let Client { address, listener, .. } = call.client;
@@ -98,6 +102,10 @@ async fn ask<R: Forwarded>(call: Call<'_>, request: &R, deadline: Instant) -> Ha
             Some(id) => send(call, id, request, deadline).await?,
         };
         let why = match answer {
+            Err(why) if is_sent && Instant::now() >= deadline => {
+                let message = format!("{why}; the request may still take effect");
+                return Ok(request.refused(&rejection(ErrorCode::REQUEST_TIMED_OUT, message)));
+            }
             Ok(response) if !R::codes(&response).contains(&ControllerError::NOT_CONTROLLER) => {
                 return Ok(response);
             }
@@ -105,8 +113,7 @@ async fn ask<R: Forwarded>(call: Call<'_>, request: &R, deadline: Instant) -> Ha
             Err(why) => why,
         };
         if Instant::now() + RETRY >= deadline {
-            let message = format!("{why}; the request may still take effect, so check before you try again");
-            return Ok(request.refused(&rejection(ErrorCode::REQUEST_TIMED_OUT, message)));
+            return Ok(request.refused(&rejection(ErrorCode::NOT_CONTROLLER, format!("{why}; try again"))));
         }
         sleep(RETRY).await;
     }
@@ -127,7 +134,8 @@ async fn send<R: Forwarded>(
         let message = format!("the request cannot be forwarded: it has {error}");
         return Ok(Ok(request.refused(&rejection(ErrorCode::INVALID_REQUEST, message))));
     }
-    let patience = voters::patience(deadline).min(context.config.limits.request_timeout);
+    let left = deadline.saturating_duration_since(Instant::now());
+    let patience = left.min(context.config.limits.request_timeout).max(PATIENCE_MIN);
     let answer = forward::ask_with::<R>(to, context.node.controllers.address(to), frame, version, patience);
     let replaced = async {
         loop {
