@@ -1,118 +1,231 @@
-"""Runs the two brokers as processes: one combined node each, on loopback, with the same settings."""
+"""Runs clusters on loopback: Highwater's nodes as processes, and Kafka's in one JVM for each release."""
 
+import select
+import shutil
+import socket
 import subprocess
 import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
 
+from layouts import KAFKA_SETTINGS, SETTINGS, Layout
 from protocol import Connection, Message, Schemas
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 from ports import free_ports
 
 CLUSTER_ID = "ZGlmZmVyZW50aWFsLXRlcw"
+RELEASE = "4.0-IV3"
 PATIENCE_SECONDS = 180
-NEVER_MS = 10**9
+BROKER, CONTROLLER = "PLAINTEXT", "CONTROLLER"
 
-# Retention and compaction run on timers, so two brokers would never agree on when. They are off.
-SETTINGS = f"""
-process.roles=broker,controller
-node.id=1
-controller.listener.names=CONTROLLER
-controller.quorum.election.timeout.ms=100
-offsets.topic.replication.factor=1
-offsets.topic.num.partitions=2
-group.initial.rebalance.delay.ms=0
-broker.heartbeat.interval.ms=100
-log.retention.check.interval.ms={NEVER_MS}
-log.roll.ms={10**13}
-log.index.size.max.bytes=65536
-log.segment.delete.delay.ms=1000
-"""
-KAFKA_SETTINGS = f"""
-group.coordinator.rebalance.protocols=classic
-group.coordinator.append.linger.ms=0
-controller.quorum.append.linger.ms=0
-log.initial.task.delay.ms={NEVER_MS}
-metadata.log.max.snapshot.interval.ms=1000
-log.cleaner.enable=false
-num.io.threads=2
-num.network.threads=1
-"""
+# A node's id and the name of one of its listeners.
+Endpoint = tuple[int, str]
 
 
 class BrokerFailure(Exception):
-    """A broker exited, or never reached the expected state."""
+    """A node exited, or never reached the expected state."""
 
 
-class Broker:
-    def __init__(self, name: str, schemas: Schemas, work: Path, ports: list[int], storage: list[str], serve: list[str], settings: str) -> None:
-        self.name, self.schemas, self.storage, self.serve = name, schemas, storage, serve
-        self.port, controller = ports
-        self.data, self.properties, self.log = work / name, work / f"{name}.properties", work / f"{name}.log"
-        self.settings = (
-            f"{SETTINGS}{settings}log.dirs={self.data}\ncontroller.quorum.voters=1@127.0.0.1:{controller}\n"
-            f"listeners=PLAINTEXT://127.0.0.1:{self.port},CONTROLLER://127.0.0.1:{controller}\n"
-        )
-        self.process: subprocess.Popen[bytes] | None = None
-        self.connection: Connection | None = None
+def failure(name: str, what: str, log: Path) -> BrokerFailure:
+    return BrokerFailure(f"{name} {what}. Its log ends with:\n{log.read_text(errors='replace')[-1500:]}")
 
-    def start(self, session_ms: int = 60_000) -> None:
-        self.properties.write_text(f"{self.settings}broker.session.timeout.ms={session_ms}\n")
-        with self.log.open("ab") as log:
-            if not self.data.exists():
-                command = [*self.storage, "format", "-t", CLUSTER_ID, "-c", str(self.properties)]
-                if subprocess.run(command, stdout=log, stderr=log, check=False).returncode:
-                    raise self.failure("could not format its directory")
-            self.process = subprocess.Popen([*self.serve, str(self.properties)], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
-    def stop(self, kill: bool) -> None:
-        self.disconnect()
-        if self.process:
-            self.process.kill() if kill else self.process.terminate()
-            self.process.wait(PATIENCE_SECONDS)
-            self.process = None
+class Jvm:
+    """Nodes.java, with the jars in `lib`."""
 
-    def disconnect(self) -> None:
-        if self.connection:
-            self.connection.close()
-            self.connection = None
+    def __init__(self, lib: Path, log: Path) -> None:
+        self.log = log
+        options = ["-Xms128m", "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dzookeeper.forceSync=no"]
+        command = ["java", *options, "-cp", f"{lib}/*", str(Path(__file__).with_name("Nodes.java"))]
+        with log.open("wb") as errors:
+            self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, bufsize=0)
+
+    def do(self, *words: object) -> None:
+        assert self.process.stdin and self.process.stdout
+        if self.process.poll() is None:
+            self.process.stdin.write("\t".join(map(str, words)).encode() + b"\n")
+        if not select.select([self.process.stdout], [], [], PATIENCE_SECONDS)[0] or self.process.stdout.readline() != b"done\n":
+            raise failure("Kafka's JVM", f"did not finish {words}", self.log)
+
+    def start_zookeeper(self, work: Path) -> str:
+        """Starts the ZooKeeper server that comes with Kafka 3, and returns its address."""
+        (port,) = free_ports(1)
+        file = work / "zoo.cfg"
+        file.write_text(f"tickTime=3000\ndataDir={work}/zookeeper-data\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n")
+        self.do("zookeeper", file)
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        while time.monotonic() < deadline and self.process.poll() is None:
+            with socket.socket() as probe:
+                if probe.connect_ex(("127.0.0.1", port)) == 0:
+                    return f"127.0.0.1:{port}"
+            time.sleep(0.1)
+        raise failure("ZooKeeper", "did not start", self.log)
+
+    def close(self) -> None:
+        self.process.kill()
+        self.process.wait()
+
+
+class Cluster:
+    """The nodes of a layout, not started yet. Subclasses run them."""
+
+    is_kafka = False
+
+    def __init__(self, name: str, layout: Layout, schemas: Schemas, work: Path, log: Path, zookeeper: str) -> None:
+        self.name, self.layout, self.schemas, self.log, self.zookeeper = name, layout, schemas, log, zookeeper
+        self.home = work / f"{layout.name}-{name}"
+        endpoints = [(node, BROKER) for node in layout.brokers] + [(node, CONTROLLER) for node in layout.controllers]
+        self.ports = dict(zip(endpoints, free_ports(len(endpoints))))
+        self.connections: dict[Endpoint, Connection] = {}
+        self.running: set[int] = set()
+        self.starts = 0
+
+    def storage(self, arguments: list[str]) -> None:
+        raise NotImplementedError
+
+    def launch(self, node: int) -> None:
+        raise NotImplementedError
+
+    def end(self, node: int, kill: bool) -> None:
+        raise NotImplementedError
+
+    def processes(self) -> list[subprocess.Popen[bytes]]:
+        raise NotImplementedError
+
+    @property
+    def brokers(self) -> list[int]:
+        """Those that run."""
+        return [node for node in self.layout.brokers if node in self.running]
+
+    def data(self, node: int) -> Path:
+        return self.home / str(node)
+
+    def properties(self, node: int) -> Path:
+        return self.home / f"{node}.properties"
+
+    def settings(self, node: int, session_ms: int) -> str:
+        layout = self.layout
+        listeners = ",".join(f"{name}://127.0.0.1:{port}" for (owner, name), port in self.ports.items() if owner == node)
+        text = f"{SETTINGS}{KAFKA_SETTINGS * self.is_kafka}{layout.settings}{layout.own.get(node, '')}log.dirs={self.data(node)}\nlisteners={listeners}\n"
+        if not layout.controllers:
+            return f"{text}broker.id={node}\nzookeeper.connect={self.zookeeper}/{self.name}-{self.starts}\n"
+        roles = ",".join(role for role, nodes in (("broker", layout.brokers), ("controller", layout.controllers)) if node in nodes)
+        voters = ",".join(f"{voter}@127.0.0.1:{self.ports[voter, CONTROLLER]}" for voter in layout.controllers)
+        quorum = f"controller.quorum.voters={voters}\ncontroller.listener.names={CONTROLLER}\nbroker.session.timeout.ms={session_ms}\n"
+        return f"{text}{quorum}node.id={node}\nprocess.roles={roles}\n"
+
+    def start_empty(self) -> None:
+        self.stop_all()
+        if self.home.exists():
+            shutil.rmtree(self.home)
+        self.home.mkdir()
+        self.starts += 1
+        for node in self.layout.nodes:
+            self.start(node)
+
+    def start(self, node: int, session_ms: int = 60_000) -> None:
+        self.properties(node).write_text(self.settings(node, session_ms))
+        if self.layout.controllers and not self.data(node).exists():
+            feature = f"eligible.leader.replicas.version={int(self.layout.eligible_leader_replicas)}"
+            self.storage(["format", "-t", CLUSTER_ID, "-c", str(self.properties(node)), "--release-version", RELEASE, "--feature", feature])
+        self.launch(node)
+        self.running.add(node)
+
+    def stop(self, node: int, kill: bool) -> None:
+        for listener in (BROKER, CONTROLLER):
+            self.disconnect((node, listener))
+        self.running.remove(node)
+        self.end(node, kill)
+
+    def stop_all(self) -> None:
+        for node in reversed(self.layout.nodes):
+            if node in self.running:
+                self.stop(node, kill=True)
+
+    def disconnect(self, at: Endpoint) -> None:
+        if connection := self.connections.pop(at, None):
+            connection.close()
 
     def failure(self, what: str) -> BrokerFailure:
-        return BrokerFailure(f"{self.name} {what}. Its log ends with:\n{self.log.read_text(errors='replace')[-1000:]}")
+        return failure(f"{self.name} ({self.layout.name})", what, self.log)
 
-    def ask(self, api: str, version: int, body: Message, quirk: str | None = None) -> Message:
+    def ask(self, api: str, version: int, body: Message, at: Endpoint | int | None = None, quirk: str | None = None) -> Message:
+        """Asks at an endpoint, a broker, or the first broker that runs."""
+        if not isinstance(at, tuple):
+            at = (at or self.brokers[0], BROKER)
         try:
-            self.connection = self.connection or Connection(self.schemas, self.port)
-            return self.connection.ask(api, version, body, quirk)
+            if at not in self.connections:
+                self.connections[at] = Connection(self.schemas, self.ports[at])
+            return self.connections[at].ask(api, version, body, quirk)
         except TimeoutError as error:
-            self.disconnect()
-            raise self.failure(f"did not answer {api} v{version}") from error
+            self.disconnect(at)
+            raise self.failure(f"did not answer {api} v{version} at node {at[0]}") from error
         except ConnectionError:
-            self.disconnect()
+            self.disconnect(at)
             raise
 
     def wait_until(self, what: str, condition: Callable[[], object]) -> None:
         deadline, pause, last = time.monotonic() + PATIENCE_SECONDS, 0.001, ""
         while time.monotonic() < deadline:
-            if self.process and self.process.poll() is not None:
-                raise self.failure(f"exited with status {self.process.returncode}")
             try:
                 if condition():
                     return
             except ConnectionError as error:
                 last = f" ({error})"
+            if statuses := [process.returncode for process in self.processes() if process.poll() is not None]:
+                raise self.failure(f"exited with status {statuses[0]}")
             time.sleep(pause)
             pause = min(pause * 1.5, 0.1)
         raise self.failure(f"timed out before {what}{last}")
 
 
-def both(schemas: Schemas, work: Path, lib: Path, highwater: Path) -> tuple[Broker, Broker]:
-    """Kafka and Highwater, not started yet."""
-    java = ["java", "-Xms256m", "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", f"{lib}/*"]
-    ports = free_ports(4)
-    return (
-        Broker("kafka", schemas, work, ports[:2], [*java, "kafka.tools.StorageTool"], [*java, "kafka.Kafka"], KAFKA_SETTINGS),
-        Broker("highwater", schemas, work, ports[2:], [str(highwater), "storage"], [str(highwater), "broker"], ""),
-    )
+class Kafka(Cluster):
+    is_kafka = True
+
+    def __init__(self, jvm: Jvm, layout: Layout, schemas: Schemas, work: Path, zookeeper: str = "") -> None:
+        super().__init__("kafka", layout, schemas, work, jvm.log, zookeeper)
+        self.jvm = jvm
+
+    def storage(self, arguments: list[str]) -> None:
+        self.jvm.do("storage", *arguments)
+
+    def launch(self, node: int) -> None:
+        self.jvm.do("start", self.properties(node))
+
+    def end(self, node: int, kill: bool) -> None:
+        """Always shuts down cleanly, since the JVM lives on."""
+        self.jvm.do("stop", self.properties(node))
+
+    def processes(self) -> list[subprocess.Popen[bytes]]:
+        return [self.jvm.process]
+
+
+class Highwater(Cluster):
+    def __init__(self, binary: Path, layout: Layout, schemas: Schemas, work: Path, log: Path, zookeeper: str = "") -> None:
+        super().__init__("highwater", layout, schemas, work, log, zookeeper)
+        self.binary = binary
+        self.by_node: dict[int, subprocess.Popen[bytes]] = {}
+        log.write_text("")
+
+    def storage(self, arguments: list[str]) -> None:
+        with self.log.open("ab") as log:
+            if subprocess.run([self.binary, "storage", *arguments], stdout=log, stderr=log, check=False).returncode:
+                raise self.failure("could not format its directory")
+
+    def launch(self, node: int) -> None:
+        with self.log.open("ab") as log:
+            self.by_node[node] = subprocess.Popen([self.binary, "broker", self.properties(node)], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+
+    def end(self, node: int, kill: bool) -> None:
+        process = self.by_node.pop(node)
+        process.kill() if kill else process.terminate()
+        try:
+            process.wait(PATIENCE_SECONDS)
+        except subprocess.TimeoutExpired as error:
+            process.kill()
+            raise self.failure(f"did not stop node {node}") from error
+
+    def processes(self) -> list[subprocess.Popen[bytes]]:
+        return list(self.by_node.values())

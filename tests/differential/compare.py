@@ -9,8 +9,8 @@ from operations import Operation
 from protocol import Message
 
 # The protocol gives no order to topics, partitions, groups or settings, so list elements are matched by the first of these fields they have.
-IDENTITY = ["Name", "Topic", "TopicId", "ResourceName", "GroupId", "Key", "Index", "Partition", "PartitionIndex"]
-ORDERED = {"Records", "Log", "Entries", "Synonyms"}
+IDENTITY = ["Name", "Topic", "TopicId", "ResourceName", "GroupId", "Key", "Index", "Partition", "PartitionIndex", "PartitionId", "NodeId", "BrokerId", "ReplicaId", "ApiKey"]
+ORDERED = {"Records", "Log", "Entries", "Synonyms", "ReplicaNodes"}
 ABSENT = "<absent>"
 
 # The matched pairs of two lists, and the unmatched elements of each.
@@ -28,6 +28,7 @@ class Difference:
     highwater_parent: Message
     # The operations that came before.
     history: list[Operation]
+    layout: str = "single"
     # Kafka's groups that hold offsets or have had a member, just before the operation.
     used_groups: set[str] = field(default_factory=set)
 

@@ -7,15 +7,19 @@ from fnmatch import fnmatchcase
 
 from batches import RARE_FLAWS
 from compare import Difference, identity
-from driver import error_codes
-from operations import OFFSETS
+from operations import FOR_COORDINATOR, OFFSETS
 from protocol import Message
+from settling import error_codes
 
 UNKNOWN_SERVER_ERROR, NONE, CORRUPT_MESSAGE, UNKNOWN_TOPIC, TOO_LARGE, INVALID_TOPIC, LARGER_THAN_SEGMENT = -1, 0, 2, 3, 10, 17, 18
 INVALID_ACKS, ILLEGAL_GENERATION, INCONSISTENT_PROTOCOL, UNKNOWN_MEMBER, INVALID_TIMESTAMP, INVALID_ASSIGNMENT, INVALID_CONFIG = 21, 22, 23, 25, 32, 39, 40
 INVALID_REQUEST, OUT_OF_ORDER, OLD_PRODUCER_EPOCH, GROUP_NOT_FOUND, UNSUPPORTED_COMPRESSION, INVALID_RECORD, UNKNOWN_TOPIC_ID = 42, 45, 47, 69, 76, 87, 100
 
+NOT_COORDINATOR, INVALID_GROUP_ID, INVALID_SESSION_TIMEOUT, NOT_CONTROLLER = 16, 24, 26, 41
+
 SUBTRACT = 3
+# On ZooKeeper, a field that is as the current Kafka has it and not as Kafka 3 does. pair.py recognises this one.
+KAFKA_3 = "kafka-three"
 
 PRODUCE_ERROR = "Produce.Responses.PartitionResponses.ErrorCode"
 CREATE_ERROR = "CreateTopics.Topics.ErrorCode"
@@ -50,12 +54,16 @@ def restarts(d: Difference) -> list[Message]:
     return [operation.body for operation in d.history if operation.api == "Restart"]
 
 
+def had_outage(d: Difference) -> bool:
+    return any(operation.api == "Stop" for operation in d.history)
+
+
 def epoch_after_restart(d: Difference) -> bool:
     if d.path.endswith("EndOffset"):
         return any(not restart["Kafka"] for restart in restarts(d)) and 0 <= d.highwater < d.kafka
     # A request for all topics includes the two that Kafka keeps from one sequence to the next.
     all_topics = d.operation.api in ("Metadata", "DescribeTopicPartitions") and not d.operation.body["Topics"]
-    return min(d.kafka, d.highwater) >= 0 and (bool(restarts(d)) or all_topics)
+    return min(d.kafka, d.highwater) >= 0 and (bool(restarts(d)) or had_outage(d) or all_topics)
 
 
 def created_at_once(d: Difference) -> bool:
@@ -67,6 +75,11 @@ def colliding_names(d: Difference) -> bool:
     both = {topic["Name"] for topic in d.operation.body["Topics"] or []} & set(d.highwater_parent["Afterwards"])
     spellings = {name.replace(".", "_") for name in both}
     return not d.highwater and all(name.replace(".", "_") in spellings for name in d.kafka)
+
+
+def names_collide(d: Difference) -> bool:
+    names = {topic["Name"] for topic in d.operation.body["Topics"]}
+    return len({name.replace(".", "_") for name in names}) < len(names)
 
 
 def vacant_group(d: Difference) -> bool:
@@ -148,6 +161,24 @@ def batch_with_two_faults(d: Difference) -> bool:
     return malformed and bool(both & {INVALID_RECORD, CORRUPT_MESSAGE} and both & others)
 
 
+def other_features(d: Difference) -> bool:
+    return "metadata.version" not in [identity(one) for features in (d.kafka, d.highwater) for one in features]
+
+
+def invalid_voter(d: Difference) -> bool:
+    body = d.operation.body
+    has_listener = d.operation.api != "AddRaftVoter" or any(listener["Name"] == "CONTROLLER" for listener in body["Listeners"])
+    is_valid = body["VoterId"] >= 0 and body["VoterDirectoryId"] and has_listener
+    return not is_valid and INVALID_REQUEST in (d.kafka, d.highwater) and NONE not in (d.kafka, d.highwater)
+
+
+def refused_by_standby(d: Difference) -> bool:
+    """Kafka's standby looks at some requests first, and may find a fault or nothing to do."""
+    if d.operation.node != "standby" or set(error_codes(d.highwater_parent)) != {NOT_CONTROLLER}:
+        return False
+    return NONE not in error_codes(d.kafka_parent) or d.operation.body.get("TopicPartitions") == []
+
+
 def highwater_says(d: Difference, pattern: str) -> bool:
     return bool(re.search(pattern, d.highwater_parent["ErrorMessage"] or ""))
 
@@ -179,6 +210,11 @@ RULES = [
     Rule("several-faults", [ALTER_ERROR], codes([INVALID_CONFIG, INVALID_REQUEST], [UNKNOWN_TOPIC, INVALID_TOPIC])),
     Rule("several-faults", [ALTER_ERROR], lambda d: d.highwater == INVALID_CONFIG and "duplicate config keys" in str(d.kafka_parent["ErrorMessage"])),
     Rule("several-faults", [ALTER_ERROR], lambda d: (d.kafka, d.highwater, identity(d.kafka_parent)) == (INVALID_CONFIG, INVALID_REQUEST, "")),
+    Rule("several-faults", [f"{api}.*ErrorCode" for api in FOR_COORDINATOR], codes([INVALID_GROUP_ID, INVALID_SESSION_TIMEOUT], [NOT_COORDINATOR])),
+    Rule("several-faults", ["*RaftVoter.ErrorCode"], invalid_voter),
+    Rule("several-faults", ["*.ErrorCode", "*.Topics", "*.Results", "*.Responses", "ElectLeaders.ReplicaElectionResults*"], refused_by_standby),
+    Rule("refusal-details", ["DescribeQuorum.Topics.Partitions.*"], lambda d: d.kafka == 0 and d.kafka_parent["ErrorCode"] != NONE),
+    Rule("refusal-details", ["JoinGroup.First.MemberId"], lambda d: d.kafka == "" and d.kafka_parent["ErrorCode"] == NOT_COORDINATOR),
     Rule("null-setting", [ALTER_ERROR], lambda d: d.kafka == INVALID_REQUEST and highwater_says(d, "has no value")),
     Rule(
         "repeated-refusal",
@@ -192,6 +228,11 @@ RULES = [
     Rule("kafka-internal-error", ["DescribeTopicPartitions.Topics"], lambda d: not d.highwater and all(topic["ErrorCode"] == UNKNOWN_SERVER_ERROR for topic in d.kafka)),
     Rule("created-at-once", ["Metadata.Topics.ErrorCode"], created_at_once),
     Rule("colliding-names", ["Metadata.Afterwards"], colliding_names, diverges=True),
+    Rule("colliding-names", ["Metadata.Placed*"], names_collide, diverges=True),
+    Rule("missing-feature", ["ApiVersions.ApiKeys*", "ApiVersions.SupportedFeatures*"], lambda d: True),
+    Rule("missing-feature", ["ApiVersions.FinalizedFeatures"], other_features),
+    Rule("missing-feature", ["ApiVersions.FinalizedFeatures*"], lambda d: d.layout == "zookeeper"),
+    Rule("no-fenced-brokers", ["DescribeCluster.Brokers"], lambda d: d.layout == "zookeeper" and not d.highwater and all(one["IsFenced"] for one in d.kafka)),
     Rule("internal-partitions", [GROW_ERROR], lambda d: identity(d.kafka_parent) == OFFSETS and d.highwater == INVALID_TOPIC),
     Rule("empty-assignment", [GROW_ERROR], lambda d: d.highwater == NONE and "only 0 assignment" in d.kafka_parent["ErrorMessage"], diverges=True),
     Rule("tolerated-setting", [CREATE_ERROR, ALTER_ERROR], tolerated_setting, diverges=True),

@@ -2,18 +2,20 @@
 
 import argparse
 import json
-import shutil
 import signal
 import sys
 import tempfile
 import time
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import asdict
 from pathlib import Path
 
-import brokers
+from advertised import Uncovered, advertised, to_exercise
+from brokers import BrokerFailure, Highwater, Jvm, Kafka
 from compare import Difference, brief
 from driver import Driver
+from layouts import LAYOUTS, ZOOKEEPER_ON_KRAFT, Layout
 from operations import Generator, Operation
 from pair import Pair, Tally
 from protocol import Schemas
@@ -34,21 +36,23 @@ def sequence_file(path: str) -> list[Operation]:
 
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog=".ci/differential", description=__doc__)
-    parser.add_argument("--highwater", type=Path, required=True, help=argparse.SUPPRESS)
-    parser.add_argument("--kafka", type=Path, required=True, help=argparse.SUPPRESS)
-    parser.add_argument("--operations", type=int, default=2000, help="compare at least this many operations (default: %(default)s)")
+    for name in ("--highwater", "--kafka", "--kafka-3"):
+        parser.add_argument(name, type=Path, required=True, help=argparse.SUPPRESS)
+    parser.add_argument("--layout", action="append", choices=LAYOUTS, help="run only this layout; may be repeated (default: all)")
+    parser.add_argument("--operations", type=int, default=750, help="compare at least this many operations, shared among the layouts (default: %(default)s)")
     parser.add_argument("--seed", type=int, default=0, help="the seed of the first sequence; the following ones count up (default: %(default)s)")
     parser.add_argument("--keep-going", action="store_true", help="after a difference, go on with the next seed; each kind is reported once")
     parser.add_argument("--shrink-seconds", type=float, default=120, help="the time for shrinking one difference (default: %(default)s)")
-    parser.add_argument("--replay", type=sequence_file, metavar="FILE", help="run a saved sequence instead")
+    parser.add_argument("--replay", type=sequence_file, metavar="FILE", help="run a saved sequence instead, on the given layout (default: single)")
     options = parser.parse_args()
     if options.operations < 1:
         parser.error("--operations must be at least 1")
+    options.layout = list(dict.fromkeys(options.layout or (["single"] if options.replay else LAYOUTS)))
     return options
 
 
 def report(pair: Pair, seed: int, difference: Difference, seconds: float) -> None:
-    deadline = time.monotonic() + seconds
+    deadline, layout = time.monotonic() + seconds, pair.layout.name
 
     def fails(operations: list[Operation]) -> bool:
         nonlocal difference
@@ -59,56 +63,91 @@ def report(pair: Pair, seed: int, difference: Difference, seconds: float) -> Non
         return True
 
     print(f"\nSeed {seed} differs at operation {len(difference.history) + 1}.", flush=True)
-    operations = shrink([*difference.history, difference.operation], fails)
-    path = OUTPUT / f"seed-{seed}.jsonl"
+    operations = [*difference.history, difference.operation]
+    if seconds > 0:
+        operations = shrink(operations, fails)
+    path = OUTPUT / f"{layout}-seed-{seed}.jsonl"
     path.write_text("".join(json.dumps(asdict(one)) + "\n" for one in operations))
-    print(f"{difference}\nShrunk to {len(operations)} operations (.ci/differential --replay {path}), ending with:")
+    print(f"{difference}\nShrunk to {len(operations)} operations (.ci/differential --layout {layout} --replay {path}), ending with:")
     for one in operations[-8:]:
-        print(f"  {one.api} v{one.version} {brief(one.body, 600)} {one.quirk or ''}", flush=True)
+        print(f"  {one.api} v{one.version} at {one.node} {brief(one.body, 600)} {one.quirk or ''}", flush=True)
 
 
-def explore(pair: Pair, schemas: Schemas, options: argparse.Namespace) -> bool:
-    tally, seed, began = Tally(), options.seed, time.monotonic()
+def explore(pair: Pair, options: argparse.Namespace) -> tuple[int, int]:
+    """Plays seeded sequences, and then every version that they left out. Returns the numbers of operations and of kinds of unlisted difference."""
+    layout, tally, seed, began = pair.layout, Tally(), options.seed, time.monotonic()
+    versions = to_exercise(advertised(pair.highwater.cluster), advertised(pair.kafka.cluster), Generator(layout, {}, seed).apis)
+    wanted = {(listener, api, version) for listener, apis in versions.items() for api, each in apis.items() for version in each}
     kinds: set[str] = set()
-    while tally.operations.total() < options.operations and (options.keep_going or not kinds):
-        difference = next(pair.play(Generator(schemas, seed).sequence(), tally), None)
+    while options.keep_going or not kinds:
+        generator = Generator(layout, versions, seed)
+        if tally.operations.total() * len(options.layout) < options.operations:
+            operations = generator.sequence()
+        elif missing := sorted(wanted - tally.sent):
+            operations = generator.tour(missing)
+        else:
+            break
+        difference = next(pair.play(operations, tally), None)
         if difference and difference.kind in kinds:
             print(f"Seed {seed} also differs in {difference.kind}.", flush=True)
         elif difference:
             kinds.add(difference.kind)
             report(pair, seed, difference, options.shrink_seconds)
         seed += 1
-        if seed % 40 == 0:
+        if seed % 20 == 0:
             print(f"{tally.operations.total()} operations after {time.monotonic() - began:.0f} s", flush=True)
     print("Operations (without an error/all):", ", ".join(f"{api} {tally.succeeded[api]}/{count}" for api, count in tally.operations.most_common()))
     print("Intended differences:", ", ".join(f"{name} {count}" for name, count in tally.intended.most_common()))
+    print(f"Exercised {len(wanted & tally.sent)} of {len(wanted)} advertised versions.")
     print(f"{tally.operations.total()} operations, seeds {options.seed} to {seed - 1}, {time.monotonic() - began:.0f} s: {len(kinds)} kinds of unlisted difference")
-    return not kinds
+    return tally.operations.total(), len(kinds)
+
+
+@contextmanager
+def started(layout: Layout, jvm: Jvm, work: Path, options: argparse.Namespace) -> Iterator[Pair]:
+    schemas, zookeeper, kafka_3 = Schemas(options.kafka), "", None
+    with ExitStack() as cleanup:
+        if not layout.controllers:
+            old = Jvm(options.kafka_3, OUTPUT / "kafka-3.log")
+            cleanup.callback(old.close)
+            zookeeper = old.start_zookeeper(work)
+            kafka_3 = Driver(Kafka(old, layout, schemas, work, zookeeper))
+        kafka = Kafka(jvm, layout if layout.controllers else ZOOKEEPER_ON_KRAFT, schemas, work)
+        highwater = Highwater(options.highwater, layout, schemas, work, OUTPUT / f"{layout.name}-highwater.log", zookeeper)
+        cleanup.callback(highwater.stop_all)
+        yield Pair(Driver(highwater), Driver(kafka), kafka_3)
+    # After the last layout, the JVM is simply killed.
+    if layout.name != options.layout[-1]:
+        kafka.stop_all()
 
 
 def main() -> bool:
     options = arguments()
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     OUTPUT.mkdir(parents=True, exist_ok=True)
-    schemas = Schemas(options.kafka)
+    operations = kinds = 0
     with ExitStack() as cleanup:
         work = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="differential-")))
-        both = brokers.both(schemas, work, options.kafka, options.highwater)
-        for broker in both:
-            broker.log.touch()
-            cleanup.callback(shutil.copy, broker.log, OUTPUT)
-            cleanup.callback(broker.stop, kill=True)
-        pair = Pair(*map(Driver, both))
-        pair.kafka.start_empty()
-        if not options.replay:
-            return explore(pair, schemas, options)
-        difference = next(pair.play(options.replay, Tally()), None)
-        print(difference or "No unlisted difference.")
-        return difference is None
+        jvm = Jvm(options.kafka, OUTPUT / "kafka.log")
+        cleanup.callback(jvm.close)
+        for name in options.layout:
+            print(f"\n-- {name}", flush=True)
+            with started(LAYOUTS[name], jvm, work, options) as pair:
+                if options.replay:
+                    difference = next(pair.play(options.replay, Tally()), None)
+                    print(difference or "No unlisted difference.")
+                    played, found = len(options.replay), int(difference is not None)
+                else:
+                    played, found = explore(pair, options)
+            operations, kinds = operations + played, kinds + found
+            if kinds and not options.keep_going:
+                break
+    print(f"\nIn all, {operations} operations and {kinds} kinds of unlisted difference.")
+    return not kinds
 
 
 if __name__ == "__main__":
     try:
         sys.exit(0 if main() else 1)
-    except brokers.BrokerFailure as failure:
+    except (BrokerFailure, Uncovered) as failure:
         sys.exit(f"FAILED: {failure}")

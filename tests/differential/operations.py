@@ -8,7 +8,8 @@ from typing import Any, TypeVar
 
 import values
 from batches import FLAWS, RARE_FLAWS
-from protocol import QUIRKS, Message, Schemas
+from layouts import Layout
+from protocol import QUIRKS, Message
 from values import INT_MAX, LONG_MAX
 
 T = TypeVar("T")
@@ -16,31 +17,49 @@ T = TypeVar("T")
 OFFSETS = "__consumer_offsets"
 CURRENT = "<current>"
 LENGTH = 250
-# Starting Kafka costs as much as thousands of requests, so it restarts only in seeds that are multiples of this. Highwater restarts in all.
-KAFKA_RESTART_SEEDS = 50
+# Stopping and starting Kafka takes as long as hundreds of requests. A single Kafka restarts only in seeds that are multiples of this, and Highwater in all.
+KAFKA_RESTART_SEEDS = 10
+# In these seeds, a cluster runs without one of its brokers for a while.
+OUTAGE_SEEDS = 4
+OUTAGE_LENGTH = 50
+# Clusters are upgraded to this metadata.version when they start. There is no way back, so operations only validate higher levels.
+METADATA_LEVEL = 26
 TIMEOUT = {"TimeoutMs": 30_000}
+FOR_LEADER = {"Produce", "Fetch", "ListOffsets", "DeleteRecords", "OffsetForLeaderEpoch", "DescribeProducers"}
+FOR_COORDINATOR = {"OffsetCommit", "OffsetFetch", "OffsetDelete", "JoinGroup", "SyncGroup", "Heartbeat", "LeaveGroup", "DescribeGroups", "DeleteGroups"}
+
+# The versions to use, by kind of listener ("broker" or "controller") and API.
+Versions = dict[str, dict[str, list[int]]]
 
 
 @dataclass
 class Operation:
-    """A request, or "Restart" or "Audit". The body may hold the fields of all versions; those of other versions are not sent."""
+    """A request, or "Restart", "Stop", "Start" or "Audit". The body may hold the fields of all versions; those of other versions are not sent."""
 
     api: str
     version: int = 0
     body: Message = field(default_factory=dict)
     quirk: str | None = None
+    # A broker's id, the "leader" of the first partition named, the "coordinator" of the first group, the active "controller", or a "standby".
+    node: str = "1"
+
+    @property
+    def listener(self) -> str:
+        return "controller" if self.node in ("controller", "standby") else "broker"
 
 
 class Generator:
-    def __init__(self, schemas: Schemas, seed: int) -> None:
-        self.schemas, self.seed, self.random = schemas, seed, random.Random(seed)
+    def __init__(self, layout: Layout, versions: Versions, seed: int) -> None:
+        self.layout, self.versions, self.seed, self.random = layout, versions, seed, random.Random(seed)
         self.topics = self.random.sample(values.TOPICS, 3)
         self.groups = self.random.sample(values.GROUPS, 2)
+        self.factors = {name: self.random.randint(1, len(layout.brokers)) for name in self.topics}
         self.sequences: Counter[tuple[str, int]] = Counter()
         self.version = 0
-
-    def sequence(self) -> list[Operation]:
-        apis: dict[str, tuple[int, Callable[[], Message]]] = {
+        # While a broker is stopped, no topic is created or deleted: Kafka 3 would wait for the broker, and Kafka 4 would mix up settings when it returns.
+        self.stopped: int | None = None
+        # Each API's weight, and the maker of its bodies.
+        self.apis: dict[str, tuple[int, Callable[[], Message]]] = {
             "Produce": (60, self.produce),
             "Fetch": (30, self.fetch),
             "ListOffsets": (20, self.list_offsets),
@@ -68,17 +87,60 @@ class Generator:
             "ListGroups": (2, lambda: {"StatesFilter": self.pick([], ["Empty"], [" stable"], ["x"]), "TypesFilter": self.mostly([], ["Classic"], ["consumer"])}),
             "DeleteGroups": (2, lambda: {"GroupsNames": self.some(self.group)}),
             "ConsumerGroupHeartbeat": (1, lambda: {"GroupId": self.group(), "MemberId": "stranger", "SubscribedTopicNames": self.topics}),
-            "DescribeCluster": (1, lambda: {"IncludeClusterAuthorizedOperations": self.chance(0.5), "EndpointType": self.mostly(1, 2, 9)}),
+            "DescribeCluster": (2, lambda: {
+                "IncludeClusterAuthorizedOperations": self.chance(0.5), "EndpointType": self.mostly(self.pick(1, 1, 2), 9), "IncludeFencedBrokers": self.chance(0.5),
+            }),
+            "SyncGroup": (2, lambda: {**self.member(), "ProtocolType": self.mostly("consumer", None, "connect"), "ProtocolName": self.mostly("range", None, "x")}),
+            "DescribeLogDirs": (2, lambda: {"Topics": self.pick(None, self.partition_lists())}),
+            "ElectLeaders": (4, lambda: {"ElectionType": self.mostly(0, 1, 1, 2), "TopicPartitions": self.mostly(self.partition_lists(), None), **TIMEOUT}),
+            "ListPartitionReassignments": (1, lambda: {"Topics": self.pick(None, self.indexes()), **TIMEOUT}),
+            "DescribeQuorum": (1, self.describe_quorum),
+            "UpdateFeatures": (2, self.update_features),
+            "UnregisterBroker": (1, lambda: {"BrokerId": self.stopped or self.pick(9, -1)}),
+            "AddRaftVoter": (1, self.voter),
+            "RemoveRaftVoter": (1, self.voter),
+            "ApiVersions": (1, lambda: {"ClientSoftwareName": self.mostly("differential", "", "a b"), "ClientSoftwareVersion": self.mostly("1.0", "1.")}),
+            "DescribeAcls": (1, self.acl),
+            "CreateAcls": (1, lambda: {"Creations": self.some(self.acl)}),
+            "DeleteAcls": (1, lambda: {"Filters": self.some(self.acl)}),
+            "SaslHandshake": (1, lambda: {"Mechanism": self.pick("PLAIN", "")}),
+            "ShareGroupHeartbeat": (1, lambda: {"GroupId": self.group(), "MemberId": "stranger", "SubscribedTopicNames": self.topics}),
         }
-        operations = []
-        for api in ["CreateTopics"] * 6 + self.random.choices(list(apis), [weight for weight, _ in apis.values()], k=LENGTH - 9):
-            versions = self.schemas.versions(api)
-            self.version = self.pick(versions[-1], self.pick(*versions), self.pick(*versions))
-            operations.append(Operation(api, self.version, apis[api][1](), self.mostly(None, *QUIRKS)))
-        with_kafka = self.seed % KAFKA_RESTART_SEEDS == 0
-        restart = Operation("Restart", body={"Kafka": with_kafka, "Kill": self.chance(0.5) and not with_kafka})
-        at = self.random.randrange(LENGTH // 3, len(operations))
-        return [*operations[:at], restart, Operation("Audit"), *operations[at:], Operation("Audit")]
+
+    def sequence(self) -> list[Operation]:
+        at = self.random.randrange(LENGTH // 3, LENGTH - 2 * OUTAGE_LENGTH)
+        operations = self.first_topics() + self.requests(at)
+        if not self.layout.replicated:
+            with_kafka = self.seed % KAFKA_RESTART_SEEDS == 0
+            operations += [Operation("Restart", body={"Kafka": with_kafka, "Kill": self.chance(0.5) and not with_kafka}), Operation("Audit")]
+        elif self.seed % OUTAGE_SEEDS == 0:
+            self.stopped = self.pick(*self.layout.brokers)
+            operations += [Operation("Stop", node=str(self.stopped)), *self.requests(OUTAGE_LENGTH), Operation("Start"), Operation("Audit")]
+            self.stopped = None
+        return [*operations, *self.requests(LENGTH - 1 - len(operations)), Operation("Audit")]
+
+    def tour(self, wanted: list[tuple[str, str, int]]) -> list[Operation]:
+        """One request for each listener, API and version."""
+        requests = [self.request(api, version, listener) for listener, api, version in self.random.sample(wanted, len(wanted))]
+        return [*self.first_topics(), *requests, Operation("Audit")]
+
+    def first_topics(self) -> list[Operation]:
+        return [self.request("CreateTopics") for _ in range(6)]
+
+    def requests(self, count: int) -> list[Operation]:
+        apis = [api for api in self.apis if api in self.versions["broker"] and not (self.stopped and api == "DeleteTopics")]
+        return [self.request(api) for api in self.random.choices(apis, [self.apis[api][0] for api in apis], k=count)]
+
+    def request(self, api: str, version: int | None = None, listener: str | None = None) -> Operation:
+        listener = listener or ("controller" if api in self.versions.get("controller", {}) and self.chance(0.2) else "broker")
+        versions = self.versions[listener][api]
+        self.version = self.pick(versions[-1], self.pick(*versions), self.pick(*versions)) if version is None else version
+        node = str(self.pick(*self.layout.brokers))
+        if listener == "controller":
+            node = "standby" if len(self.layout.controllers) > 1 and self.chance(0.3) else "controller"
+        elif api in FOR_LEADER | FOR_COORDINATOR and self.chance(0.75):
+            node = "leader" if api in FOR_LEADER else "coordinator"
+        return Operation(api, self.version, self.apis[api][1](), self.mostly(None, *QUIRKS), node)
 
     def chance(self, probability: float) -> bool:
         return self.random.random() < probability
@@ -107,6 +169,10 @@ class Generator:
     def offset(self) -> int:
         return self.mostly(self.pick(0, self.random.randrange(4), self.random.randrange(16)), -1, -1, -2, 1000, LONG_MAX)
 
+    def epoch(self) -> int:
+        """The first leader epoch is stale once the leader has changed. Elsewhere, restarts and ZooKeeper mode count epochs differently."""
+        return self.mostly(self.pick(-1, -1, 0) if self.layout.replicated and self.layout.controllers else -1, 1000)
+
     def timestamp(self) -> int | str:
         return self.mostly(f"recent+{self.random.randrange(20)}", *values.TIMESTAMPS)
 
@@ -118,6 +184,12 @@ class Generator:
 
     def indexes(self) -> list[Message]:
         return [{"Name": name, "TopicId": name, "PartitionIndexes": self.distinct(self.partition)} for name in self.distinct(self.topic)]
+
+    def partition_lists(self) -> list[Message]:
+        return [{"Name": name, "Topic": name, "Partitions": self.distinct(self.partition)} for name in self.distinct(self.topic)]
+
+    def replicas(self, topic: str) -> list[int]:
+        return self.mostly(self.random.sample(self.layout.brokers, self.factors.get(topic, 1)), [], [1, 1], [1], [9])
 
     def record(self) -> Message:
         value = self.mostly(f"v{self.random.randrange(1000)}", None, "", 127, 128, 5000, self.mostly(20_000, 600_000, 1_100_000))
@@ -140,7 +212,8 @@ class Generator:
         return batch
 
     def produce(self) -> Message:
-        acks = self.mostly(-1, 0, 0, 0, 1, 1, 1, 2)
+        # Below the minimum ISR, records that were accepted with fewer acks would stay uncommitted.
+        acks = -1 if self.stopped else self.mostly(-1, 0, 0, 0, 1, 1, 1, 2)
 
         def partitions(name: str) -> list[Message]:
             return [{"Index": index, "Records": self.batch(name, index, acks)} for index in self.distinct(self.partition) or [0]]
@@ -151,7 +224,7 @@ class Generator:
 
     def fetch(self) -> Message:
         def partition() -> Message:
-            return {"FetchOffset": self.offset(), "PartitionMaxBytes": self.mostly(1 << 24, 0, 1, INT_MAX), "CurrentLeaderEpoch": self.mostly(-1, 1000)}
+            return {"FetchOffset": self.offset(), "PartitionMaxBytes": self.mostly(1 << 24, 0, 1, INT_MAX), "CurrentLeaderEpoch": self.epoch()}
 
         return {
             "ReplicaId": self.mostly(-1, -2, -5), "MaxWaitMs": self.mostly(0, -1, 1), "MinBytes": self.mostly(1, -1, 0, INT_MAX),
@@ -162,7 +235,7 @@ class Generator:
     def list_offsets(self) -> Message:
         def partition() -> Message:
             timestamp = self.mostly(self.pick(-1, -2, -3, self.timestamp(), self.timestamp()), -4, -5, -6, -7, LONG_MAX)
-            return {"Timestamp": timestamp, "CurrentLeaderEpoch": self.mostly(-1, 1000)}
+            return {"Timestamp": timestamp, "CurrentLeaderEpoch": self.epoch()}
 
         topics = self.by_partition(partition) * (2 if self.chance(0.02) else 1)
         return {"ReplicaId": self.mostly(-1, -2, 0), "IsolationLevel": self.pick(0, 1), "Topics": topics, **TIMEOUT}
@@ -183,16 +256,17 @@ class Generator:
         return [setting() for _ in range(self.pick(0, 1, 1, 2))]
 
     def create_topics(self) -> Message:
-        validate = self.chance(0.25)
+        validate = self.chance(0.25) or bool(self.stopped)
 
         def topic() -> Message:
             name = OFFSETS if self.chance(0.02) else "validated" if validate and self.chance(0.7) else self.topic()
             topic = {"Name": name, "Configs": self.settings(validate)}
-            if self.chance(0.1):
-                indexes = self.pick([0], [0, 1], [1, 0], [1], [0, 0])
-                assignments = [{"PartitionIndex": index, "BrokerIds": self.mostly([1], [], [1, 1], [2])} for index in indexes]
+            if self.chance(0.7 if self.layout.replicated else 0.1):
+                indexes = self.pick([0], [0, 1], [1, 0], self.pick([0, 1], [1], [0, 0]))
+                assignments = [{"PartitionIndex": index, "BrokerIds": self.replicas(name)} for index in indexes]
                 return topic | {"NumPartitions": self.mostly(-1, 1), "ReplicationFactor": self.mostly(-1, 1), "Assignments": assignments}
-            return topic | {"NumPartitions": self.mostly(self.pick(-1, 2, 2), 0, -2, 11), "ReplicationFactor": self.mostly(self.pick(1, -1), 0, 2, -2)}
+            factor = self.mostly(self.pick(self.factors.get(name, 1), -1), 0, len(self.layout.brokers) + 1, -2)
+            return topic | {"NumPartitions": self.mostly(self.pick(-1, 2, 2), 0, -2, 11), "ReplicationFactor": factor}
 
         return {"Topics": self.some(topic), "validateOnly": validate, "ValidateOnly": validate}
 
@@ -202,11 +276,11 @@ class Generator:
         return {"TopicNames": names, "Topics": topics, **TIMEOUT}
 
     def create_partitions(self) -> Message:
-        validate = self.chance(0.3)
+        validate = self.chance(0.3) or bool(self.stopped)
 
         def topic() -> Message:
-            assignments = self.mostly(None, [], [{"BrokerIds": [1]}], [{"BrokerIds": [2]}])
             name = self.mostly(self.topic(), OFFSETS) if validate else self.topic()
+            assignments = self.mostly(self.pick(None, [{"BrokerIds": self.replicas(name)}]), [])
             return {"Name": name, "Count": self.mostly(self.pick(2, 3), -1, 0, 1, 11), "Assignments": assignments}
 
         return {"Topics": self.some(topic), "ValidateOnly": validate, **TIMEOUT}
@@ -214,8 +288,9 @@ class Generator:
     def metadata(self) -> Message:
         by_id = self.version >= 10 and self.chance(0.2)
         topics = [{"TopicId": name, "Name": None} if by_id else {"Name": name} for name in self.some(self.topic)]
+        may_create = self.version < 4 or self.chance(0.4)
         return {
-            "Topics": self.mostly(topics, None), "AllowAutoTopicCreation": self.version < 4 or self.chance(0.4),
+            "Topics": None if may_create and self.stopped else self.mostly(topics, None), "AllowAutoTopicCreation": may_create,
             "IncludeTopicAuthorizedOperations": self.chance(0.2), "IncludeClusterAuthorizedOperations": self.chance(0.2),
         }
 
@@ -262,4 +337,35 @@ class Generator:
             "GroupId": self.group(), "MemberId": self.mostly(CURRENT, "stranger"), "GroupInstanceId": self.mostly(None, "static"),
             "SessionTimeoutMs": self.mostly(1_800_000, -1, 5999, 1_800_001), "RebalanceTimeoutMs": 30_000,
             "ProtocolType": self.mostly("consumer", "", "connect"), "Protocols": self.mostly([{"Name": "range", "Metadata": subscription}], []),
+        }
+
+    def describe_quorum(self) -> Message:
+        partitions = [{"PartitionIndex": self.mostly(0, 1)}]
+        return {"Topics": [{"TopicName": self.mostly("__cluster_metadata", "t"), "Partitions": partitions}]}
+
+    def update_features(self) -> Message:
+        validate = self.version > 0 and self.chance(0.6)
+
+        def update() -> Message:
+            level = self.pick(METADATA_LEVEL, self.pick(-1, 0, 7, 99), self.pick(METADATA_LEVEL + 1, 30) if validate else METADATA_LEVEL)
+            feature = self.mostly("metadata.version", "", "no.such.feature")
+            return {"Feature": feature, "MaxVersionLevel": level, "AllowDowngrade": self.chance(0.3), "UpgradeType": self.pick(1, 1, 1, 2, 3, self.pick(0, 4))}
+
+        return {"FeatureUpdates": self.some(update), "ValidateOnly": validate, **TIMEOUT}
+
+    def voter(self) -> Message:
+        """The quorums are static, so every change is refused. The driver fills in the port of one of its controllers."""
+        listeners = [{"Name": self.mostly("CONTROLLER", "OTHER"), "Host": "127.0.0.1", "Port": CURRENT}]
+        return {
+            "ClusterId": self.mostly(CURRENT, None, "other"), "VoterId": self.mostly(self.pick(11, 13), -1), "VoterDirectoryId": self.mostly(7, 0),
+            "Listeners": self.mostly(listeners, []), "AckWhenCommitted": self.chance(0.5), **TIMEOUT,
+        }
+
+    def acl(self) -> Message:
+        """An entry, or a filter for it."""
+        kind, name, pattern = self.mostly(2, 0, 1, 4, 99), self.topic(), self.mostly(3, 0, 1, 4)
+        return {
+            "ResourceType": kind, "ResourceName": name, "ResourcePatternType": pattern, "Principal": "User:a", "Host": "*",
+            "ResourceTypeFilter": kind, "ResourceNameFilter": self.pick(name, None), "PatternTypeFilter": pattern, "PrincipalFilter": None, "HostFilter": "*",
+            "Operation": self.mostly(3, 0, 1), "PermissionType": self.mostly(3, 0, 2),
         }

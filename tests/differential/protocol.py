@@ -63,10 +63,11 @@ class Schemas:
         spec: Message = json.loads(re.sub(r"(?m)^\s*//.*$", "", self.jar.read(f"common/message/{message}.json").decode()))
         return spec
 
-    def versions(self, api: str) -> range:
-        spec = self.spec(api + "Request")
-        versions = version_range(spec["validVersions"])
-        return versions[:-1] if spec.get("latestVersionUnstable") else versions
+    @functools.cache
+    def names(self) -> dict[int, str]:
+        """The names of the APIs, by key."""
+        files = [found for path in self.jar.namelist() if (found := re.fullmatch(r"common/message/(\w+)Request\.json", path))]
+        return {int(key): found[1] for found in files for key in re.findall(rb'"apiKey": *(\d+)', self.jar.read(found[0]))}
 
     @functools.cache
     def fields(self, message: str, version: int) -> list[Field]:

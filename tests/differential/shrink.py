@@ -28,7 +28,7 @@ def shrink(operations: list[Operation], fails: Callable[[list[Operation]], bool]
     """The last operation is the one that shows the failure, and stays."""
     *before, last = operations
     # Most APIs have nothing to do with a given failure. Restarts go first because they are slow.
-    for api in sorted({one.api for one in before}, key=lambda api: (api != "Restart", api)):
+    for api in sorted({one.api for one in before}, key=lambda api: (api not in ("Restart", "Stop"), api)):
         rest = [one for one in before if one.api != api]
         if fails([*rest, last]):
             before = rest
