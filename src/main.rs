@@ -68,8 +68,8 @@ fn main() -> ExitCode {
     let arguments = match arguments::parse(std::env::args_os()) {
         Ok(arguments) => arguments,
         Err(refusal) => {
-            // Help and version also take this path, with exit code 0. A closed pipe is not an error.
-            let _ = refusal.print();
+            // Help and version also take this path, with exit code 0.
+            output::refuse(&refusal);
             return if refusal.use_stderr() { Exit::Usage.into() } else { Exit::Holds.into() };
         }
     };

@@ -1,13 +1,16 @@
 //! The command's output: text, files and exit codes.
+//!
+//! Any text may hold names from outside, so nothing but colours reaches a terminal as a control sequence.
 
 use std::fs::{self, OpenOptions};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use highwater_model::check::Verdict;
 use highwater_model::family::Usage;
 use highwater_model::trace::text::TextStyle;
+use highwater_text::{printable, printable_json, printable_lines, printable_styled};
 
 /// The exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,6 +77,8 @@ impl From<Usage> for Failure {
 
 /// Prints to standard output. A closed pipe is not an error, since the reader wants no more.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
+    let shown = io::stdout().is_terminal().then(|| printable_styled(text));
+    let text = shown.as_deref().unwrap_or(text);
     let mut out = anstream::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
@@ -92,12 +97,25 @@ pub(crate) fn text_style() -> TextStyle {
 
 /// Prints a line to standard error. Failures are ignored, because there is nowhere to report them.
 pub(crate) fn say(text: &str) {
-    let _ = writeln!(anstream::stderr(), "{text}");
+    let _ = writeln!(anstream::stderr(), "{}", printable_styled(text));
 }
 
 /// Prints an error or warning to standard error.
 pub(crate) fn complain(text: &str) {
-    say(&format!("highwater: {text}"));
+    say(&format!("highwater: {}", printable_lines(text)));
+}
+
+/// Prints the help, the version, or why the command line is invalid, which may quote any of its words.
+pub(crate) fn refuse(refusal: &clap::Error) {
+    let words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
+    let unprintable: Vec<String> = words.filter(|word| printable(word) != *word).collect();
+    if unprintable.is_empty() || !refusal.use_stderr() {
+        // A closed pipe is not an error.
+        let _ = refusal.print();
+        return;
+    }
+    let escape = |text: String, word: &String| text.replace(word, &printable(word));
+    say(unprintable.iter().fold(refusal.render().ansi().to_string(), escape).trim_end());
 }
 
 /// Opens the destinations of several reports. Fails if two are the same.
@@ -184,7 +202,7 @@ impl Sink {
 /// Writes `json` to the `--json` destination, and prints `text` unless the JSON went to standard output.
 pub(crate) fn report(sink: Option<&Sink>, json: &serde_json::Value, text: &str) -> Result<(), Failure> {
     if let Some(sink) = sink {
-        sink.write(&format!("{json:#}\n"))?;
+        sink.write(&printable_json(&format!("{json:#}\n")))?;
     }
     if sink.is_some_and(Sink::is_stdout) { Ok(()) } else { print(text) }
 }

@@ -1,10 +1,15 @@
 //! What the processes of `highwater broker` and `highwater coordination` share: logging, threads and signals.
 
+use std::fmt;
 use std::io::{self, IsTerminal};
 
+use highwater_text::printable;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tracing::field::Field;
+use tracing_subscriber::field::MakeExt;
 use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::fmt::format::{Writer, debug_fn};
 
 use crate::arguments::LogLevel;
 use crate::output::{self, Exit, Failure};
@@ -58,9 +63,18 @@ fn log_to_stderr(level: LogLevel) {
     tracing_subscriber::fmt()
         .with_writer(io::stderr)
         .with_ansi(io::stderr().is_terminal())
+        .fmt_fields(debug_fn(write_field).delimited(" "))
         .with_max_level(level)
         .with_target(false)
         .init();
+}
+
+/// Writes a field of a log line. Clients choose many of the values, so none may end the line or steer a terminal.
+fn write_field(writer: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
+    if field.name() != "message" {
+        write!(writer, "{field}=")?;
+    }
+    writer.write_str(&printable(&format!("{value:?}")))
 }
 
 /// Exits the process, as in a crash, when standard input closes. That means the parent is gone, and the

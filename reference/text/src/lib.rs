@@ -19,7 +19,7 @@ use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
 pub use encoding::{declares_unicode, decode};
-pub use printable::{printable, printable_lines};
+pub use printable::{printable, printable_json, printable_lines, printable_styled};
 
 /// Reads and [decodes](decode) a file of at most `limit_bytes`.
 ///

@@ -16,6 +16,32 @@ pub fn printable_lines(text: &str) -> Cow<'_, str> {
     escape(text, |character| is_obeyed(character) && !matches!(character, '\n' | '\t'))
 }
 
+/// Like [`printable_lines`], but also keeps the sequences that set colours: for pages that are styled already.
+pub fn printable_styled(text: &str) -> String {
+    let mut pieces = text.split('\x1b');
+    let mut kept = printable_lines(pieces.next().unwrap_or_default()).into_owned();
+    for piece in pieces {
+        let is_parameter = |character: char| character.is_ascii_digit() || character == ';';
+        let behind = piece.strip_prefix('[').map(|rest| rest.trim_start_matches(is_parameter));
+        kept += if behind.is_some_and(|behind| behind.starts_with('m')) { "\x1b" } else { r"\u{1b}" };
+        kept += &printable_lines(piece);
+    }
+    kept
+}
+
+/// Like [`printable_lines`] for a JSON document, with JSON's own escapes. It parses to the same value.
+pub fn printable_json(json: &str) -> String {
+    let mut escaped = String::with_capacity(json.len());
+    for character in json.chars() {
+        // JSON has the characters below the space only between values.
+        match character > ' ' && is_obeyed(character) {
+            true => escaped += &format!("\\u{:04x}", u32::from(character)),
+            false => escaped.push(character),
+        }
+    }
+    escaped
+}
+
 fn is_obeyed(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
@@ -50,6 +76,17 @@ mod tests {
     fn ordinary_text_is_unchanged() {
         let text = r#"Zoë's "注文" C:\data 👩‍🚀"#;
         assert_eq!(printable(text), text);
+    }
+
+    #[test]
+    fn a_styled_page_keeps_only_its_colours() {
+        let page = printable_styled("\x1b[1;31ma\x1b[0m\n\x1b[2J\x1b]0;m\x07\x1b");
+        assert_eq!(page, "\x1b[1;31ma\x1b[0m\n\\u{1b}[2J\\u{1b}]0;m\\u{7}\\u{1b}");
+    }
+
+    #[test]
+    fn json_stays_json() {
+        assert_eq!(printable_json("[\n\"é\u{9b}\u{7f}\u{202e}\"]"), "[\n\"é\\u009b\\u007f\\u202e\"]");
     }
 
     #[test]
