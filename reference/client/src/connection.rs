@@ -26,8 +26,8 @@ use highwater_wire::header::{correlation_of, decode_response};
 use highwater_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use highwater_wire::{EncodeError, ErrorCode, Message, Request, Str};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpSocket, TcpStream, lookup_host};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::timeout;
 
@@ -57,6 +57,36 @@ impl Default for ConnectionConfig {
             request_timeout: Duration::from_secs(30),
             frame_bytes_max: 256 << 20,
         }
+    }
+}
+
+/// The sizes of a socket's buffers, in bytes. `None` leaves the choice to the operating system.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SocketBuffers {
+    /// `send.buffer.bytes`.
+    pub send: Option<u32>,
+    /// `receive.buffer.bytes`.
+    pub receive: Option<u32>,
+}
+
+impl SocketBuffers {
+    /// Connects to the first address of `place` that accepts.
+    async fn connect(self, place: &str) -> std::io::Result<TcpStream> {
+        let mut last = std::io::Error::other("the name has no address");
+        for address in lookup_host(place).await? {
+            let connected = async {
+                let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+                self.send.map_or(Ok(()), |bytes| socket.set_send_buffer_size(bytes))?;
+                self.receive.map_or(Ok(()), |bytes| socket.set_recv_buffer_size(bytes))?;
+                socket.connect(address).await
+            };
+            match connected.await {
+                Ok(stream) => return Ok(stream),
+                Err(error) => last = error,
+            }
+        }
+        Err(last)
     }
 }
 
@@ -160,8 +190,16 @@ impl Connection {
     /// # Errors
     /// [`ClientError::Unreachable`] if that fails or times out.
     pub async fn open(place: &str, config: &ConnectionConfig) -> Result<Self, ClientError> {
+        Self::open_with(place, config, SocketBuffers::default()).await
+    }
+
+    pub(crate) async fn open_with(
+        place: &str,
+        config: &ConnectionConfig,
+        buffers: SocketBuffers,
+    ) -> Result<Self, ClientError> {
         let unreachable = |because: String| ClientError::Unreachable { place: place.to_owned(), because };
-        let opened = timeout(config.connect_timeout, Self::connect(place, config)).await;
+        let opened = timeout(config.connect_timeout, Self::connect(place, config, buffers)).await;
         match opened {
             Ok(Ok(connection)) => Ok(connection),
             Ok(Err(because)) => Err(unreachable(because)),
@@ -173,8 +211,8 @@ impl Connection {
 
     /// Connects, falling back to ApiVersions v0, which all brokers support. Given a version that is too new,
     /// some brokers hang up or respond in a nonstandard format.
-    async fn connect(place: &str, config: &ConnectionConfig) -> Result<Self, String> {
-        let stream = async || TcpStream::connect(place).await.map_err(|error| error.to_string());
+    async fn connect(place: &str, config: &ConnectionConfig, buffers: SocketBuffers) -> Result<Self, String> {
+        let stream = async || buffers.connect(place).await.map_err(|error| error.to_string());
         match Self::negotiate(place, config, stream().await?, *ApiVersionsRequest::VERSIONS.end()).await {
             Err(first) => Self::negotiate(place, config, stream().await?, 0).await.map_err(|_| first),
             opened => opened,

@@ -17,7 +17,7 @@
 //!   clients.
 //!
 //! # Not implemented
-//! - Transactions, TLS, SASL, share groups, and the consumer group protocol of KIP-848 (only classic groups
+//! - Writing transactions, TLS, SASL, share groups, and the consumer group protocol of KIP-848 (only classic groups
 //!   are supported).
 //! - Fetch sessions (each fetch lists all its partitions) and fetching from followers (KIP-392).
 //! - Rack-aware assignment and the cooperative-sticky assignor. Rebalances are eager.

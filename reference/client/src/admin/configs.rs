@@ -36,11 +36,14 @@ impl ConfigResource {
     pub fn topic(name: impl Into<Str>) -> Self {
         Self { kind: ResourceKind::Topic, name: name.into() }
     }
+}
 
-    /// The id of the broker that must be asked directly about this resource, if any.
-    fn owner(&self) -> Option<i32> {
-        (self.kind == ResourceKind::Broker).then(|| self.name.parse().ok()).flatten()
-    }
+/// Kafka's resource type for the loggers of a node, which [`ResourceKind`] lacks.
+pub const BROKER_LOGGER: i8 = 8;
+
+/// The node that must be asked directly about a resource, if any.
+fn owner(kind: i8, name: &str) -> Option<i32> {
+    [ResourceKind::Broker as i8, BROKER_LOGGER].contains(&kind).then(|| name.parse().ok()).flatten()
 }
 
 impl Admin {
@@ -54,7 +57,21 @@ impl Admin {
         of: &[ConfigResource],
         synonyms: bool,
     ) -> Result<Vec<DescribeConfigsResult>, ClientError> {
-        let (owned, shared): (Vec<_>, Vec<_>) = of.iter().partition(|resource| resource.owner().is_some());
+        let of: Vec<_> = of.iter().map(|resource| (resource.kind as i8, resource.name.clone())).collect();
+        self.describe_resources(&of, synonyms).await
+    }
+
+    /// Like [`Admin::describe_configs`], for resources of any type, given by the protocol's code and a name.
+    ///
+    /// # Errors
+    /// If there is no response.
+    pub async fn describe_resources(
+        &self,
+        of: &[(i8, Str)],
+        synonyms: bool,
+    ) -> Result<Vec<DescribeConfigsResult>, ClientError> {
+        let (owned, shared): (Vec<_>, Vec<_>) =
+            of.iter().partition(|(kind, name)| owner(*kind, name).is_some());
         let mut results = Vec::new();
         for group in shared.chunks(1000) {
             let request = describing(group, synonyms);
@@ -62,8 +79,8 @@ impl Admin {
         }
         for resource in owned {
             let request = describing(&[resource], synonyms);
-            let broker = resource.owner().unwrap_or(-1);
-            let ask = || async { self.broker(broker).await?.ask(&request).await };
+            let node = owner(resource.0, &resource.1).unwrap_or(-1);
+            let ask = || async { self.node(node).await?.ask(&request).await };
             results.extend(self.cluster().retry("DescribeConfigs", true, ask).await?.results);
         }
         Ok(results)
@@ -82,7 +99,33 @@ impl Admin {
             resource_name: resource.name,
             configs,
         };
-        let resources = changes.into_iter().map(resource).collect();
+        self.alter_shared(changes.into_iter().map(resource).collect()).await
+    }
+
+    /// Like [`Admin::alter_configs`], for one resource of any type. A live broker gets the changes to its own
+    /// settings, which only it can check, and every node gets those to its loggers.
+    ///
+    /// # Errors
+    /// If there is no response.
+    pub async fn alter_resource(
+        &self,
+        resource: AlterConfigsResource,
+    ) -> Result<Vec<AlterConfigsResourceResponse>, ClientError> {
+        let is_direct = |id: &i32| {
+            resource.resource_type == BROKER_LOGGER || self.cluster().view().brokers.contains_key(id)
+        };
+        let Some(node) = owner(resource.resource_type, &resource.resource_name).filter(is_direct) else {
+            return self.alter_shared(vec![resource]).await;
+        };
+        let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+        let ask = || async { self.node(node).await?.ask(&request).await };
+        Ok(self.cluster().retry("IncrementalAlterConfigs", false, ask).await?.responses)
+    }
+
+    async fn alter_shared(
+        &self,
+        resources: Vec<AlterConfigsResource>,
+    ) -> Result<Vec<AlterConfigsResourceResponse>, ClientError> {
         let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
         let response =
             self.change(&request, |answer| super::sole(&answer.responses, |resource| resource.error_code));
@@ -90,10 +133,10 @@ impl Admin {
     }
 }
 
-fn describing(resources: &[&ConfigResource], synonyms: bool) -> DescribeConfigsRequest {
-    let resource = |resource: &&ConfigResource| DescribeConfigsResource {
-        resource_type: resource.kind as i8,
-        resource_name: resource.name.clone(),
+fn describing(resources: &[&(i8, Str)], synonyms: bool) -> DescribeConfigsRequest {
+    let resource = |(kind, name): &&(i8, Str)| DescribeConfigsResource {
+        resource_type: *kind,
+        resource_name: name.clone(),
         configuration_keys: None,
     };
     DescribeConfigsRequest {

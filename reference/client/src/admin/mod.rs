@@ -10,12 +10,14 @@
 //! | here | topics, partitions, elections, the cluster |
 //! | `configs` | configuration |
 //! | `groups` | groups and their offsets |
+//! | `consumer_groups` | describing the groups of KIP-848, which only Kafka's brokers have |
 //! | `offsets` | log start and end offsets, record deletion |
 //! | `quorum` | the metadata quorum, its voters and features; these can also go directly to controllers |
 //!
 //! [`ClusterConfig::api_timeout`]: crate::ClusterConfig::api_timeout
 
 mod configs;
+mod consumer_groups;
 mod groups;
 mod offsets;
 mod quorum;
@@ -40,7 +42,7 @@ use highwater_wire::messages::{
 };
 use highwater_wire::{ErrorCode, Request, Str};
 
-pub use configs::{ConfigResource, ResourceKind};
+pub use configs::{BROKER_LOGGER, ConfigResource, ResourceKind};
 pub use groups::{CommittedOffset, PartitionErrorCodes};
 pub(crate) use groups::{
     OFFSET_COMMIT_BY_NAME, OFFSET_FETCH_BY_NAME, committed, fetch_code, offset_fetch, offsets_of,
@@ -117,17 +119,17 @@ impl Admin {
         passing: impl Fn(&R::Response) -> Option<i16>,
     ) -> Result<R::Response, ClientError> {
         let name = R::API.name();
-        self.cluster
-            .retry(name, again, || async {
-                let answer = self.cluster.some().await?.ask(request).await?;
-                match passing(&answer).map(ErrorCode) {
-                    Some(code) if code.is_retriable() && code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
-                        Err(ClientError::broker(name, "the cluster", code.0, None))
-                    }
-                    _ => Ok(answer),
+        let passing = &passing;
+        let ask = |connection: Connection| async move {
+            let answer = connection.ask(request).await?;
+            match passing(&answer).map(ErrorCode) {
+                Some(code) if code.is_retriable() && code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
+                    Err(ClientError::broker(name, "the cluster", code.0, None))
                 }
-            })
-            .await
+                _ => Ok(answer),
+            }
+        };
+        self.ask_leader(name, again, ask).await
     }
 
     /// Creates topics. With `validate_only`, only reports what would happen.
@@ -191,6 +193,19 @@ impl Admin {
         &self,
         names: &[Str],
     ) -> Result<Option<Vec<DescribeTopicPartitionsResponseTopic>>, ClientError> {
+        self.topic_partitions_by(names, DescribeTopicPartitionsRequest::default().response_partition_limit)
+            .await
+    }
+
+    /// Like [`Admin::topic_partitions`], with at most `page` partitions in each response.
+    ///
+    /// # Errors
+    /// If there is no response. Per-topic errors are in the results.
+    pub async fn topic_partitions_by(
+        &self,
+        names: &[Str],
+        page: i32,
+    ) -> Result<Option<Vec<DescribeTopicPartitionsResponseTopic>>, ClientError> {
         let mut names: Vec<Str> = names.to_vec();
         names.sort();
         let mut topics: Vec<DescribeTopicPartitionsResponseTopic> = Vec::new();
@@ -201,7 +216,7 @@ impl Admin {
             let request = DescribeTopicPartitionsRequest {
                 topics: rest.map(|name| TopicRequest { name: name.clone() }).collect(),
                 cursor: cursor.clone(),
-                ..Default::default()
+                response_partition_limit: page,
             };
             let answer = match self.describe(&request, |_| None).await {
                 Ok(answer) => answer,
@@ -260,11 +275,14 @@ impl Admin {
         Ok(answer.topics)
     }
 
-    /// Returns the cluster's id and brokers.
+    /// Returns the cluster's id and brokers, or its controllers if the bootstrap addresses are controllers.
     ///
     /// # Errors
     /// If there is no response, or it has a top-level error.
     pub async fn describe_cluster(&self) -> Result<DescribeClusterResponse, ClientError> {
+        if self.by_controllers {
+            return self.describe_controllers().await;
+        }
         let answer =
             self.describe(&DescribeClusterRequest::default(), |answer| Some(answer.error_code)).await?;
         let message = answer.error_message.clone();

@@ -51,9 +51,11 @@ pub struct ListedOffset {
     pub leader_epoch: i32,
 }
 
-/// Looks up one offset per partition, with one request to each leader.
+/// Looks up one offset per partition, with one request to each leader. With `read_committed`, a log ends at its
+/// first open transaction.
 pub(crate) async fn list_offsets(
     cluster: &Cluster,
+    read_committed: bool,
     of: &BTreeMap<TopicPartition, OffsetSpec>,
 ) -> Result<BTreeMap<TopicPartition, Result<ListedOffset, ClientError>>, ClientError> {
     let mut found = BTreeMap::new();
@@ -72,7 +74,7 @@ pub(crate) async fn list_offsets(
             }
         }
         for (broker, asked) in by_leader {
-            match ask_leader(cluster, broker, &asked).await {
+            match ask_leader(cluster, broker, read_committed, &asked).await {
                 Ok(listed) => results.extend(listed),
                 Err(error) => results.extend(asked.into_iter().map(|(of, ..)| (of, Err(error.clone())))),
             }
@@ -109,6 +111,7 @@ type Listed = Vec<(TopicPartition, Result<ListedOffset, ClientError>)>;
 async fn ask_leader(
     cluster: &Cluster,
     broker: i32,
+    read_committed: bool,
     asked: &[(TopicPartition, OffsetSpec, i32)],
 ) -> Result<Listed, ClientError> {
     let mut topics: BTreeMap<Str, Vec<ListOffsetsPartition>> = BTreeMap::new();
@@ -122,7 +125,7 @@ async fn ask_leader(
     let timeout = cluster.config().connection.request_timeout;
     let request = ListOffsetsRequest {
         replica_id: -1,
-        isolation_level: 0,
+        isolation_level: read_committed.into(),
         topics: topics.into_iter().map(|(name, partitions)| ListOffsetsTopic { name, partitions }).collect(),
         timeout_ms: i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX),
     };
@@ -159,7 +162,7 @@ impl Admin {
         &self,
         of: &BTreeMap<TopicPartition, OffsetSpec>,
     ) -> Result<BTreeMap<TopicPartition, Result<ListedOffset, ClientError>>, ClientError> {
-        list_offsets(self.cluster(), of).await
+        list_offsets(self.cluster(), false, of).await
     }
 
     /// Deletes the records before these offsets, where -1 means the high watermark. Returns each log's new

@@ -1,12 +1,13 @@
 //! Calls about the metadata quorum, its voters and features. They can be sent to brokers or to controllers.
 
 use highwater_wire::messages::add_raft_voter::request::Listener;
+use highwater_wire::messages::describe_cluster::response::DescribeClusterBroker;
 use highwater_wire::messages::describe_quorum::request::{PartitionData, TopicData};
 use highwater_wire::messages::describe_quorum::response;
 use highwater_wire::messages::update_features::request::FeatureUpdateKey;
 use highwater_wire::messages::{
-    AddRaftVoterRequest, ApiVersionsResponse, DescribeClusterRequest, DescribeQuorumRequest,
-    DescribeQuorumResponse, RemoveRaftVoterRequest, UpdateFeaturesRequest,
+    AddRaftVoterRequest, ApiVersionsResponse, DescribeClusterRequest, DescribeClusterResponse,
+    DescribeQuorumRequest, DescribeQuorumResponse, RemoveRaftVoterRequest, UpdateFeaturesRequest,
 };
 use highwater_wire::{ErrorCode, Str, Uuid};
 
@@ -29,7 +30,7 @@ pub struct QuorumDescription {
 
 impl Admin {
     /// Creates an admin client whose bootstrap addresses are controllers (KIP-919). It supports only the
-    /// quorum and feature calls.
+    /// quorum, feature and configuration calls, and [`Admin::describe_cluster`].
     pub fn by_controllers(cluster: Cluster) -> Self {
         Self { cluster, by_controllers: true }
     }
@@ -105,6 +106,40 @@ impl Admin {
         self.ask_leader("ApiVersions", true, |connection| async move { connection.ask(request).await }).await
     }
 
+    /// Like [`Admin::describe_features`], from the node with this id.
+    ///
+    /// # Errors
+    /// If there is no such node, or no response.
+    pub async fn describe_features_of(&self, node: i32) -> Result<ApiVersionsResponse, ClientError> {
+        let ask = || async { self.node(node).await?.ask(&api_versions()).await };
+        self.cluster.retry("ApiVersions", true, ask).await
+    }
+
+    /// The connection to a broker, or to a controller if the bootstrap addresses are controllers.
+    pub(super) async fn node(&self, id: i32) -> Result<Connection, ClientError> {
+        if !self.by_controllers {
+            return self.broker(id).await;
+        }
+        let controllers = self.describe_controllers().await?.brokers;
+        let found = controllers.iter().find(|node| node.broker_id == id);
+        let unknown = || ClientError::Invalid(format!("found the id {id}, expected that of a controller"));
+        self.cluster.place(&address(found.ok_or_else(unknown)?), Lane::Ask).await
+    }
+
+    pub(super) async fn describe_controllers(&self) -> Result<DescribeClusterResponse, ClientError> {
+        let describe = |connection: Connection| async move {
+            let answer = connection.ask(&controllers_request()).await?;
+            check(
+                "DescribeCluster",
+                || connection.place().to_owned(),
+                answer.error_code,
+                answer.error_message.clone(),
+            )?;
+            Ok(answer)
+        };
+        self.ask_leader("DescribeCluster", true, describe).await
+    }
+
     /// Sets feature levels. With `validate_only`, only checks that the update would succeed.
     ///
     /// # Errors
@@ -129,7 +164,7 @@ impl Admin {
 
     /// Sends a request to the quorum leader, either through a broker or by trying each bootstrap controller
     /// and the leader that it names.
-    async fn ask_leader<T, F: Future<Output = Result<T, ClientError>>>(
+    pub(super) async fn ask_leader<T, F: Future<Output = Result<T, ClientError>>>(
         &self,
         api: &'static str,
         again: bool,
@@ -166,11 +201,16 @@ impl Admin {
 
 /// Asks a controller for the active controller's address, as `HOST:PORT`.
 async fn leader_named_by(controller: &Connection) -> Option<String> {
-    let request = DescribeClusterRequest { endpoint_type: 2, ..Default::default() };
-    let answer = controller.ask(&request).await.ok()?;
-    let leader = answer.brokers.iter().find(|node| node.broker_id == answer.controller_id)?;
-    let (host, port) = (&leader.host, leader.port);
-    Some(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
+    let answer = controller.ask(&controllers_request()).await.ok()?;
+    answer.brokers.iter().find(|node| node.broker_id == answer.controller_id).map(address)
+}
+
+fn controllers_request() -> DescribeClusterRequest {
+    DescribeClusterRequest { endpoint_type: 2, ..Default::default() }
+}
+
+fn address(DescribeClusterBroker { host, port, .. }: &DescribeClusterBroker) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 fn quorum_request() -> DescribeQuorumRequest {

@@ -21,7 +21,7 @@ use highwater_wire::messages::{FindCoordinatorRequest, MetadataRequest, Metadata
 use highwater_wire::{ErrorCode, Request, Str};
 use tokio::time::sleep;
 
-use crate::connection::{Connection, ConnectionConfig};
+use crate::connection::{Connection, ConnectionConfig, SocketBuffers};
 use crate::error::{ClientError, check};
 pub use view::{Broker, Partition, Topic, View};
 
@@ -149,6 +149,7 @@ struct Line {
 #[derive(Debug)]
 struct Inner {
     config: ClusterConfig,
+    buffers: SocketBuffers,
     view: Mutex<Arc<View>>,
     lines: Mutex<HashMap<(String, Lane), Slot>>,
     refreshing: tokio::sync::Mutex<()>,
@@ -168,8 +169,14 @@ impl Cluster {
 
     /// Creates a handle without connecting. The first request fetches the metadata.
     pub fn unconnected(config: ClusterConfig) -> Self {
+        Self::with_buffers(config, SocketBuffers::default())
+    }
+
+    /// Like [`Cluster::unconnected`], with these buffers for every connection.
+    pub fn with_buffers(config: ClusterConfig, buffers: SocketBuffers) -> Self {
         let inner = Inner {
             config,
+            buffers,
             view: Mutex::default(),
             lines: Mutex::default(),
             refreshing: tokio::sync::Mutex::default(),
@@ -303,7 +310,7 @@ impl Cluster {
         {
             return Err(error.clone());
         }
-        match Connection::open(place, &self.inner.config.connection).await {
+        match Connection::open_with(place, &self.inner.config.connection, self.inner.buffers).await {
             Ok(connection) => {
                 line.refused = None;
                 Ok(line.connection.insert(connection).clone())

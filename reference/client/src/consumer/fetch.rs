@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_core::batch::{BatchError, Codec, RecordBatch, TimestampType, batches};
+use highwater_core::batch::{BatchError, Codec, ControlRecord, RecordBatch, TimestampType, batches};
 use highwater_wire::messages::fetch::request::{FetchPartition, FetchTopic};
-use highwater_wire::messages::fetch::response::PartitionData;
+use highwater_wire::messages::fetch::response::{AbortedTransaction, PartitionData};
 use highwater_wire::messages::{FetchRequest, FetchResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 use tokio::task::JoinSet;
@@ -72,6 +72,7 @@ struct Landed {
 pub(super) struct Fetcher {
     cluster: Cluster,
     config: ConsumerConfig,
+    pub(super) read_committed: bool,
     requests: JoinSet<Landed>,
     /// The partitions with a fetch in flight, by broker.
     asked: BTreeMap<i32, BTreeSet<TopicPartition>>,
@@ -79,7 +80,7 @@ pub(super) struct Fetcher {
 
 impl Fetcher {
     pub(super) fn new(cluster: Cluster, config: ConsumerConfig) -> Self {
-        Self { cluster, config, requests: JoinSet::new(), asked: BTreeMap::new() }
+        Self { cluster, config, read_committed: false, requests: JoinSet::new(), asked: BTreeMap::new() }
     }
 
     /// Sends fetches to the leaders that have none in flight.
@@ -95,8 +96,9 @@ impl Fetcher {
         for (broker, wants) in by_leader {
             self.asked.insert(broker, wants.iter().map(|want| want.partition.clone()).collect());
             let (cluster, config) = (self.cluster.clone(), self.config.clone());
+            let read_committed = self.read_committed;
             self.requests.spawn(async move {
-                let fetched = match fetch(&cluster, &config, broker, &wants).await {
+                let fetched = match fetch(&cluster, &config, read_committed, broker, &wants).await {
                     Ok(fetched) => fetched,
                     Err(error) => wants.into_iter().map(|want| failed(want, error.clone())).collect(),
                 };
@@ -141,6 +143,7 @@ fn failed(want: Want, error: ClientError) -> Fetched {
 async fn fetch(
     cluster: &Cluster,
     config: &ConsumerConfig,
+    read_committed: bool,
     broker: i32,
     wants: &[Want],
 ) -> Result<Vec<Fetched>, ClientError> {
@@ -171,6 +174,7 @@ async fn fetch(
         max_wait_ms: i32::try_from(config.fetch_wait.as_millis()).unwrap_or(i32::MAX),
         min_bytes: config.fetch_bytes_min,
         max_bytes: config.fetch_bytes_max,
+        isolation_level: read_committed.into(),
         rack_id: config.rack.clone().unwrap_or_default(),
         topics: topics.into_iter().map(topic).collect(),
         ..Default::default()
@@ -209,17 +213,57 @@ fn taken(
             Some(data) if data.error_code != 0 => {
                 Err(ClientError::broker("Fetch", format!("partition {of}"), data.error_code, None))
             }
-            Some(data) => read(of, want.offset, &data.records.unwrap_or_default(), decompressed_bytes_max)
-                .map_err(|because| ClientError::records(of.to_string(), want.offset, &because)),
+            Some(data) => {
+                let aborted = Aborted::new(data.aborted_transactions.unwrap_or_default());
+                read(of, want.offset, &data.records.unwrap_or_default(), aborted, decompressed_bytes_max)
+                    .map_err(|because| ClientError::records(of.to_string(), want.offset, &because))
+            }
         };
         fetched.push(Fetched { partition: of.clone(), from: want.offset, result });
     }
     fetched
 }
 
+/// The aborted transactions of a response. Brokers list them only for `read_committed`.
+#[derive(Default)]
+struct Aborted {
+    /// Those not reached yet, the earliest last.
+    ahead: Vec<AbortedTransaction>,
+    /// The producers that are within one.
+    producers: BTreeSet<i64>,
+}
+
+impl Aborted {
+    fn new(mut ahead: Vec<AbortedTransaction>) -> Self {
+        ahead.sort_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
+        Self { ahead, producers: BTreeSet::new() }
+    }
+
+    /// Whether the next batch of the log belongs to an aborted transaction.
+    fn covers(&mut self, batch: &RecordBatch<'_>) -> bool {
+        let header = batch.header();
+        while let Some(begun) = self.ahead.pop_if(|next| next.first_offset <= header.last_offset()) {
+            self.producers.insert(begun.producer_id);
+        }
+        if header.is_control()
+            && let Some(Ok(marker)) = batch.records().ok().and_then(|mut records| records.next())
+            && matches!(ControlRecord::decode(&marker), Ok(ControlRecord::Abort { .. }))
+        {
+            self.producers.remove(&header.producer_id);
+        }
+        header.is_transactional() && self.producers.contains(&header.producer_id)
+    }
+}
+
 /// Decodes the records from `offset` on. A batch may start before `offset`, and the last one may be
 /// truncated.
-fn read(of: &TopicPartition, offset: i64, bytes: &Bytes, limit: usize) -> Result<Records, Unreadable> {
+fn read(
+    of: &TopicPartition,
+    offset: i64,
+    bytes: &Bytes,
+    mut aborted: Aborted,
+    limit: usize,
+) -> Result<Records, Unreadable> {
     let mut found = Records { records: VecDeque::new(), next: offset };
     for (number, batch) in batches(bytes).enumerate() {
         let batch = match batch {
@@ -228,10 +272,11 @@ fn read(of: &TopicPartition, offset: i64, bytes: &Bytes, limit: usize) -> Result
             Err(error) => return Err(Unreadable::Batch(error)),
         };
         let header = *batch.header();
+        let is_aborted = aborted.covers(&batch);
         if header.end_offset() <= found.next {
             continue;
         }
-        if !header.is_control() {
+        if !header.is_control() && !is_aborted {
             let codec = header.codec();
             let plain = match codec {
                 Codec::None => bytes.slice_ref(batch.bytes()),
@@ -321,7 +366,8 @@ mod tests {
     #[test]
     fn read_in_midst_of_a_batch_leaves_out_what_is_before() {
         let bytes = Bytes::from(batch(10, &[b"a", b"b", b"c"], Codec::Zstd));
-        let found = read(&TopicPartition::new("t", 0), 11, &bytes, 1 << 20).expect("reads");
+        let found =
+            read(&TopicPartition::new("t", 0), 11, &bytes, Aborted::default(), 1 << 20).expect("reads");
         assert_eq!((offsets(&found), found.next), (vec![11, 12], 13));
     }
 
@@ -329,7 +375,8 @@ mod tests {
     fn read_last_batch_cut_off_ends_before_it() {
         let mut bytes = batch(0, &[b"a"], Codec::Gzip);
         bytes.extend_from_slice(&batch(1, &[b"b"], Codec::None)[..40]);
-        let found = read(&TopicPartition::new("t", 0), 0, &Bytes::from(bytes), 1 << 20).expect("reads");
+        let found = read(&TopicPartition::new("t", 0), 0, &Bytes::from(bytes), Aborted::default(), 1 << 20)
+            .expect("reads");
         assert_eq!((offsets(&found), found.next), (vec![0], 1));
     }
 
@@ -338,7 +385,7 @@ mod tests {
         let large = vec![0; 100_000];
         let bytes = Bytes::from(batch(0, &[&large], Codec::Lz4));
         assert!(bytes.len() < 10_000);
-        let refused = read(&TopicPartition::new("t", 0), 0, &bytes, 10_000);
+        let refused = read(&TopicPartition::new("t", 0), 0, &bytes, Aborted::default(), 10_000);
         assert!(matches!(refused, Err(Unreadable::Codec(_))));
     }
 }

@@ -13,13 +13,14 @@
 //! - A fetch made stale by a seek or a rebalance is discarded.
 //!
 //! # Not implemented
-//! - read_committed, and fetching from followers.
+//! - Fetching from followers.
 //! - Position validation after unclean elections (KIP-320). A position past the end of the log gets
 //!   OFFSET_OUT_OF_RANGE and is reset.
 
 mod config;
 mod fetch;
 mod group;
+mod reset;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -107,6 +108,8 @@ pub struct Consumer {
     /// The partition at which the next poll starts, so that all get a turn.
     turn: usize,
     fetcher: Fetcher,
+    /// How far back a reset goes, if it is by time.
+    reset_age: Option<Duration>,
     commit_due: Instant,
     committing: Option<JoinHandle<Result<(), ClientError>>>,
 }
@@ -141,8 +144,15 @@ impl Consumer {
             listener: Box::new(Deaf),
             readings: BTreeMap::new(),
             turn: 0,
+            reset_age: None,
             committing: None,
         })
+    }
+
+    /// `isolation.level=read_committed`: skips aborted transactions, and waits for open ones.
+    pub fn read_committed(mut self) -> Self {
+        self.fetcher.read_committed = true;
+        self
     }
 
     /// Subscribes to these topics. From the next poll on, the group assigns the partitions.
@@ -259,7 +269,7 @@ impl Consumer {
         &self,
         of: &BTreeMap<TopicPartition, OffsetSpec>,
     ) -> Result<BTreeMap<TopicPartition, Result<ListedOffset, ClientError>>, ClientError> {
-        list_offsets(&self.cluster, of).await
+        list_offsets(&self.cluster, self.fetcher.read_committed, of).await
     }
 
     /// The member id and generation, if the consumer is a group member.
@@ -488,31 +498,6 @@ impl Consumer {
         if let Some(reading) = self.readings.get_mut(partition) {
             *reading = Reading { paused: reading.paused, ..Reading::at(offset) };
         }
-    }
-
-    /// Resets positions according to `auto_offset_reset`.
-    async fn reset(&mut self, partitions: Vec<TopicPartition>, why: ErrorCode) -> Result<(), ClientError> {
-        let spec = match self.config.auto_offset_reset {
-            OffsetReset::Earliest => OffsetSpec::Earliest,
-            OffsetReset::Latest => OffsetSpec::Latest,
-            OffsetReset::None => {
-                let Some(partition) = partitions.first() else { return Ok(()) };
-                if why == ErrorCode::OFFSET_OUT_OF_RANGE {
-                    return Err(ClientError::broker("Fetch", format!("partition {partition}"), why.0, None));
-                }
-                return Err(ClientError::Invalid(format!(
-                    "nothing is committed for {partition}, and auto.offset.reset is none; set it to earliest or latest, or seek"
-                )));
-            }
-        };
-        if partitions.is_empty() {
-            return Ok(());
-        }
-        let asked = partitions.into_iter().map(|partition| (partition, spec)).collect();
-        for (partition, found) in list_offsets(&self.cluster, &asked).await? {
-            self.place(&partition, found?.offset);
-        }
-        Ok(())
     }
 
     /// Processes completed fetches.

@@ -10,6 +10,7 @@ pub mod assign_replicas_to_dirs;
 pub mod begin_quorum_epoch;
 pub mod broker_heartbeat;
 pub mod broker_registration;
+pub mod consumer_group_describe;
 pub mod controlled_shutdown;
 pub mod controller_registration;
 pub mod create_acls;
