@@ -30,6 +30,8 @@ pub(crate) fn command() -> Command {
 
 /// Parses a command line whose first word is the program.
 pub(crate) fn parse(words: impl Iterator<Item = OsString>) -> Result<Arguments, clap::Error> {
+    #[cfg(feature = "full")]
+    let words = crate::tool::respelled(words.collect())?;
     let mut matches = command().try_get_matches_from(words)?;
     #[cfg(feature = "suite")]
     if let Some(words) = modes::as_flags(command, &matches) {
@@ -119,7 +121,7 @@ pub(crate) enum Subcommand {
     Zk(crate::zk::ZkArguments),
     /// Format or inspect a data directory (kafka-storage.sh)
     #[cfg(feature = "full")]
-    Storage(highwater_tool::storage::StorageArgs),
+    Storage(highwater_tool::storage::StorageToolArgs),
     /// Create, change, list and delete topics (kafka-topics.sh)
     #[cfg(feature = "full")]
     #[command(after_help = TOPICS_EXAMPLES)]

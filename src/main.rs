@@ -53,7 +53,7 @@ mod zk;
 
 use arguments::Subcommand;
 #[cfg(feature = "full")]
-use highwater_tool::{configs, consume, dump_log, elect, groups, metadata, produce, quorum, storage, topics};
+use highwater_tool::{configs, dump_log, elect, groups, metadata, produce, quorum, topics};
 use output::Exit;
 
 fn main() -> ExitCode {
@@ -102,7 +102,7 @@ fn main() -> ExitCode {
         #[cfg(feature = "full")]
         Subcommand::Zk(arguments) => zk::run(arguments),
         #[cfg(feature = "full")]
-        Subcommand::Storage(arguments) => tool::run(|out, err| storage::run(arguments, out, err)),
+        Subcommand::Storage(arguments) => tool::run(|out, err| arguments.run(out, err)),
         #[cfg(feature = "full")]
         Subcommand::Topics(arguments) => tool::run(|out, err| topics::run(arguments, out, err)),
         #[cfg(feature = "full")]
@@ -110,7 +110,7 @@ fn main() -> ExitCode {
             tool::run(|out, err| produce::run(arguments, &mut std::io::stdin().lock(), out, err))
         }
         #[cfg(feature = "full")]
-        Subcommand::Consume(arguments) => tool::run(|out, err| consume::run(arguments, out, err)),
+        Subcommand::Consume(arguments) => tool::consume(arguments),
         #[cfg(feature = "full")]
         Subcommand::Groups(arguments) => tool::run(|out, err| groups::run(arguments, out, err)),
         #[cfg(feature = "full")]

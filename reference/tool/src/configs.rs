@@ -1,31 +1,34 @@
-//! `configs`: modelled on Kafka's `ConfigCommand`, for topics, brokers and groups.
+//! `configs`: modelled on Kafka's `ConfigCommand`, for topics, brokers, their loggers, groups and client metrics.
 //!
 //! `--describe` prints the keys that were set, and `--all` adds the defaults. `--alter` sets and deletes
 //! individual keys (KIP-339).
-//!
-//! # Not implemented
-//! - Users, clients, client metrics and IPs, because there are no quotas and no SCRAM. Broker loggers.
 
 use std::collections::BTreeMap;
 use std::io::Write;
 
 use clap::{Args, ValueEnum};
-use highwater_client::admin::{Admin, ConfigResource, ResourceKind};
-use highwater_wire::Str;
-use highwater_wire::messages::incremental_alter_configs::request::AlterableConfig;
+use highwater_client::admin::{Admin, BROKER_LOGGER, ResourceKind};
+use highwater_wire::messages::incremental_alter_configs::request::{AlterConfigsResource, AlterableConfig};
+use highwater_wire::{ErrorCode, Str};
 
-use crate::online::{Place, block_on};
+use crate::online::{EitherPlace, block_on};
+use crate::options::LikeKafka;
+use crate::print::Printable;
 use crate::settings::Settings;
 use crate::topics::{check, warn_if_kafka_refuses};
-use crate::{ExitKind, ToolError};
+use crate::{ExitKind, ToolError, unsupported};
+
+const SHORT_FORMS: [&str; 6] =
+    ["topic", "broker", "broker_defaults", "broker_logger", "group", "client_metrics"];
 
 /// The arguments of `configs`.
 #[derive(Debug, Clone, Args)]
 #[command(group(clap::ArgGroup::new("action").required(true).multiple(false).args(["alter", "describe"])))]
-#[command(infer_long_args = true)]
+#[command(group(clap::ArgGroup::new("entity").required(true).multiple(false).args(["entity_type", "topic", "broker", "broker_defaults", "broker_logger", "group", "client_metrics"])))]
+#[command(like_kafka("configs"))]
 pub struct ConfigsArgs {
     #[command(flatten)]
-    place: Place,
+    place: EitherPlace,
     /// Change configuration
     #[arg(long)]
     alter: bool,
@@ -35,39 +38,45 @@ pub struct ConfigsArgs {
     /// With --describe: include defaults
     #[arg(long, requires = "describe")]
     all: bool,
-    /// The type of entity
-    #[arg(long, value_enum, required_unless_present_any = ["topic", "broker", "broker_defaults", "group"])]
-    entity_type: Option<EntityType>,
+    /// The type of entity: topics, brokers, broker-loggers, groups or client-metrics
+    #[arg(long, value_name = "TYPE", value_parser = entity_type)]
+    entity_type: Option<Entity>,
     /// The entity's name, or a broker's id
-    #[arg(long, value_name = "NAME", requires = "entity_type")]
+    #[arg(long, value_name = "NAME", conflicts_with_all = SHORT_FORMS)]
     entity_name: Option<String>,
     /// The cluster-wide broker defaults
-    #[arg(long, requires = "entity_type", conflicts_with = "entity_name")]
+    #[arg(long, conflicts_with_all = SHORT_FORMS, conflicts_with = "entity_name")]
     entity_default: bool,
     /// This topic: short for --entity-type topics --entity-name
-    #[arg(long, value_name = "NAME", conflicts_with = "entity_type")]
+    #[arg(long, value_name = "NAME")]
     topic: Option<String>,
     /// This broker: short for --entity-type brokers --entity-name
-    #[arg(long, value_name = "ID", conflicts_with = "entity_type")]
+    #[arg(long, value_name = "ID")]
     broker: Option<String>,
     /// The cluster-wide broker defaults: short for --entity-type brokers --entity-default
-    #[arg(long, conflicts_with = "entity_type")]
+    #[arg(long)]
     broker_defaults: bool,
     /// This group: short for --entity-type groups --entity-name
-    #[arg(long, value_name = "NAME", conflicts_with = "entity_type")]
+    #[arg(long, value_name = "NAME")]
     group: Option<String>,
+    /// This node's loggers: short for --entity-type broker-loggers --entity-name
+    #[arg(long, value_name = "ID")]
+    broker_logger: Option<String>,
+    /// This subscription: short for --entity-type client-metrics --entity-name
+    #[arg(long, value_name = "NAME")]
+    client_metrics: Option<String>,
     /// Keys to set, as KEY=VALUE,KEY=[VALUE,VALUE]
-    #[arg(long, value_name = "LIST", requires = "alter")]
+    #[arg(long, value_name = "LIST", conflicts_with = "describe")]
     add_config: Option<String>,
     /// A property file of keys to set
-    #[arg(long, value_name = "FILE", requires = "alter", conflicts_with = "add_config")]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["describe", "add_config"])]
     add_config_file: Option<std::path::PathBuf>,
     /// Keys to delete, as KEY,KEY; may be repeated
-    #[arg(long, value_name = "LIST", requires = "alter")]
+    #[arg(long, value_name = "LIST", conflicts_with = "describe")]
     delete_config: Vec<String>,
 }
 
-/// The kinds of configurable entity.
+/// The kinds of entity that the first release could configure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum EntityType {
     /// Topics
@@ -78,22 +87,37 @@ pub enum EntityType {
     Groups,
 }
 
-impl EntityType {
-    fn kind(self) -> ResourceKind {
-        match self {
-            Self::Topics => ResourceKind::Topic,
-            Self::Brokers => ResourceKind::Broker,
-            Self::Groups => ResourceKind::Group,
-        }
-    }
+/// A type of entity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Entity {
+    /// As in `--entity-type`.
+    plural: &'static str,
+    /// The protocol's resource type.
+    kind: i8,
+    /// The config source of values that are set on such an entity itself.
+    source: i8,
+}
 
-    fn name(self) -> &'static str {
-        match self {
-            Self::Topics => "topic",
-            Self::Brokers => "broker",
-            Self::Groups => "group",
-        }
+const TOPICS: Entity = Entity { plural: "topics", kind: ResourceKind::Topic as i8, source: 1 };
+const BROKERS: Entity = Entity { plural: "brokers", kind: ResourceKind::Broker as i8, source: 2 };
+const LOGGERS: Entity = Entity { plural: "broker-loggers", kind: BROKER_LOGGER, source: 6 };
+const METRICS: Entity = Entity { plural: "client-metrics", kind: 16, source: 7 };
+const GROUPS: Entity = Entity { plural: "groups", kind: ResourceKind::Group as i8, source: 8 };
+
+/// The config source of the defaults for all brokers.
+const ALL_BROKERS_SOURCE: i8 = 3;
+
+impl Entity {
+    fn singular(self) -> &'static str {
+        self.plural.trim_end_matches('s')
     }
+}
+
+fn entity_type(text: &str) -> Result<Entity, String> {
+    unsupported::check("configs", &format!("--entity-type {text}")).map_err(|error| error.to_string())?;
+    let all = [TOPICS, BROKERS, LOGGERS, GROUPS, METRICS];
+    let expected = || format!("expected one of {}", all.map(|entity| entity.plural).join(", "));
+    all.into_iter().find(|entity| entity.plural == text).ok_or_else(expected)
 }
 
 /// Runs the tool.
@@ -101,19 +125,20 @@ impl EntityType {
 /// # Errors
 /// If the operation fails.
 pub fn run(args: &ConfigsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
-    let (entity, name) = args.entity();
+    let (out, err) = (&mut Printable(out), &mut Printable(err));
+    let (entity, name) = args.entity()?;
     let changes = if args.alter { args.changes()? } else { Vec::new() };
     for change in &changes {
-        if let (EntityType::Topics, Some(value)) = (entity, &change.value) {
+        if let (TOPICS, Some(value)) = (entity, &change.value) {
             warn_if_kafka_refuses(&change.name, value, err)?;
         }
     }
     block_on(async {
-        let admin = Admin::new(args.place.cluster(err).await?);
+        let admin = args.place.admin(err).await?;
         if args.alter {
             alter(entity, name, changes, &admin, out).await
         } else {
-            describe(entity, name, args.all, &admin, out).await
+            describe(args, entity, name, &admin, out).await
         }
     })?;
     Ok(ExitKind::Success)
@@ -122,20 +147,32 @@ pub fn run(args: &ConfigsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Resu
 impl ConfigsArgs {
     /// The entity's type and name. `None` means all entities, and an empty name means the cluster-wide broker
     /// defaults.
-    fn entity(&self) -> (EntityType, Option<String>) {
+    fn entity(&self) -> Result<(Entity, Option<String>), ToolError> {
         let named = [
-            (EntityType::Topics, &self.topic),
-            (EntityType::Brokers, &self.broker),
-            (EntityType::Groups, &self.group),
+            (TOPICS, &self.topic),
+            (BROKERS, &self.broker),
+            (LOGGERS, &self.broker_logger),
+            (GROUPS, &self.group),
+            (METRICS, &self.client_metrics),
+            (self.entity_type.unwrap_or(BROKERS), &self.entity_name),
         ];
-        if let Some((entity, name)) = named.into_iter().find(|(_, name)| name.is_some()) {
-            return (entity, name.clone());
-        }
-        match self.entity_type {
-            None => (EntityType::Brokers, Some(String::new())),
-            Some(entity) if self.entity_default => (entity, Some(String::new())),
-            Some(entity) => (entity, self.entity_name.clone()),
-        }
+        let (entity, name) =
+            named.into_iter().find(|(_, name)| name.is_some()).unwrap_or(named[named.len() - 1]);
+        let name = name.clone().or((self.entity_default || self.broker_defaults).then(String::new));
+        let plural = entity.plural;
+        let wrong = match (entity, name.as_deref()) {
+            (BROKERS, Some("")) => return Ok((entity, name)),
+            (_, Some("")) => format!("{plural} have no default entity; give --entity-name"),
+            (BROKERS | LOGGERS, Some(id)) if id.parse::<i32>().is_err() => {
+                format!("The entity name for {plural} must be a valid integer broker id, but it is: {id}")
+            }
+            (LOGGERS | METRICS, None) => format!("{plural} cannot be listed; give --entity-name"),
+            (TOPICS | GROUPS, None) if self.place.bootstrap_controller.is_some() => {
+                format!("a controller does not list {plural}; give --entity-name, or use --bootstrap-server")
+            }
+            _ => return Ok((entity, name)),
+        };
+        Err(ToolError::Usage(wrong))
     }
 
     fn changes(&self) -> Result<Vec<AlterableConfig>, ToolError> {
@@ -164,7 +201,7 @@ impl ConfigsArgs {
             config_operation: DELETE,
             value: None,
         });
-        let changes: Vec<AlterableConfig> = set.chain(deleted).collect();
+        let changes: Vec<AlterableConfig> = deleted.chain(set).collect();
         if changes.is_empty() {
             return Err(ToolError::Usage(
                 "--alter needs one of --add-config, --add-config-file, --delete-config".to_owned(),
@@ -194,59 +231,88 @@ fn split(list: &str) -> Vec<String> {
 }
 
 async fn alter(
-    entity: EntityType,
+    entity: Entity,
     name: Option<String>,
-    changes: Vec<AlterableConfig>,
+    configs: Vec<AlterableConfig>,
     admin: &Admin,
     out: &mut dyn Write,
 ) -> Result<(), ToolError> {
     let Some(name) = name else {
         return Err(ToolError::Usage("--alter needs --entity-name, or --entity-default".to_owned()));
     };
-    let resource = ConfigResource { kind: entity.kind(), name: name.as_str().into() };
-    for result in admin.alter_configs(vec![(resource, changes)]).await? {
+    let resource =
+        AlterConfigsResource { resource_type: entity.kind, resource_name: name.as_str().into(), configs };
+    for result in admin.alter_resource(resource).await? {
         check(result.error_code, result.error_message.as_ref(), &name)?;
     }
     match name.is_empty() {
-        true => writeln!(out, "Completed updating default config for {}s in the cluster.", entity.name())?,
-        false => writeln!(out, "Completed updating config for {} {name}.", entity.name())?,
+        true => writeln!(out, "Completed updating default config for {} in the cluster.", entity.plural)?,
+        false => writeln!(out, "Completed updating config for {} {name}.", entity.singular())?,
     }
     Ok(())
 }
 
+/// The names of all topics, nodes or groups.
+async fn listed(entity: Entity, admin: &Admin) -> Result<Vec<Str>, ToolError> {
+    Ok(match entity {
+        TOPICS => admin.topics(None).await?.topics.into_iter().filter_map(|topic| topic.name).collect(),
+        GROUPS => admin.list_groups(&[], &[]).await?.into_iter().map(|group| group.group_id).collect(),
+        _ => {
+            let nodes = admin.describe_cluster().await?.brokers;
+            nodes.iter().map(|node| Str::from(node.broker_id.to_string())).chain([Str::new()]).collect()
+        }
+    })
+}
+
 async fn describe(
-    entity: EntityType,
+    args: &ConfigsArgs,
+    entity: Entity,
     name: Option<String>,
-    all: bool,
     admin: &Admin,
     out: &mut dyn Write,
 ) -> Result<(), ToolError> {
-    let names: Vec<Str> = match (name, entity) {
-        (Some(name), _) => vec![name.into()],
-        (None, EntityType::Topics) => {
-            let topics = admin.topics(None).await?.topics;
-            topics.into_iter().filter_map(|topic| topic.name).collect()
+    let (singular, plural) = (entity.singular(), entity.plural);
+    let missing =
+        |name: &str| format!("The {singular} '{name}' doesn't exist and doesn't have dynamic config.");
+    let names = match name.as_deref().map(Str::from) {
+        Some(name)
+            if matches!(entity, BROKERS | LOGGERS) && !listed(entity, admin).await?.contains(&name) =>
+        {
+            return match args.all {
+                true => Err(ToolError::Refused(format!("found no live node {name}; give the id of one"))),
+                false => Ok(writeln!(out, "{}", missing(&name))?),
+            };
         }
-        (None, EntityType::Brokers) => {
-            let brokers = admin.describe_cluster().await?.brokers;
-            let ids = brokers.iter().map(|broker| Str::from(broker.broker_id.to_string()));
-            ids.chain([Str::new()]).collect()
-        }
-        (None, EntityType::Groups) => {
-            admin.list_groups(&[], &[]).await?.into_iter().map(|group| group.group_id).collect()
-        }
+        Some(name) => vec![name],
+        None => listed(entity, admin).await?,
     };
+    let is_named = name.is_some();
     for name in names {
-        let resource = ConfigResource { kind: entity.kind(), name: name.clone() };
-        for result in admin.describe_configs(&[resource], true).await? {
-            check(result.error_code, result.error_message.as_ref(), &name)?;
-            let how = if all { "All" } else { "Dynamic" };
-            match name.is_empty() {
-                true => writeln!(out, "Default configs for {}s in the cluster are:", entity.name())?,
-                false => writeln!(out, "{how} configs for {} {name} are:", entity.name())?,
+        for mut result in admin.describe_resources(&[(entity.kind, name.clone())], true).await? {
+            let own = if name.is_empty() { ALL_BROKERS_SOURCE } else { entity.source };
+            result.configs.retain(|entry| args.all || entity == LOGGERS || entry.config_source == own);
+            // A broker describes groups and subscriptions that it has never heard of.
+            let is_bare = is_named && result.error_code == 0 && result.configs.is_empty();
+            let is_missing = match entity {
+                TOPICS => result.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0,
+                GROUPS if is_bare && args.place.bootstrap_controller.is_none() => {
+                    !listed(entity, admin).await?.contains(&name)
+                }
+                GROUPS | METRICS => is_bare,
+                _ => false,
+            };
+            if is_missing && !args.all {
+                writeln!(out, "{}", missing(&name))?;
+                continue;
             }
-            let own = own_source(entity, &name);
-            for entry in result.configs.iter().filter(|entry| all || entry.config_source == own) {
+            check(result.error_code, result.error_message.as_ref(), &name)?;
+            let how = if args.all { "All" } else { "Dynamic" };
+            match name.is_empty() {
+                true => writeln!(out, "Default configs for {plural} in the cluster are:")?,
+                false => writeln!(out, "{how} configs for {singular} {name} are:")?,
+            }
+            result.configs.sort_by(|one, other| one.name.cmp(&other.name));
+            for entry in &result.configs {
                 let synonyms: Vec<String> = entry
                     .synonyms
                     .iter()
@@ -262,16 +328,6 @@ async fn describe(
         }
     }
     Ok(())
-}
-
-/// The config source of values set on this entity itself.
-fn own_source(entity: EntityType, name: &str) -> i8 {
-    match (entity, name) {
-        (EntityType::Topics, _) => 1,
-        (EntityType::Brokers, "") => 3,
-        (EntityType::Brokers, _) => 2,
-        (EntityType::Groups, _) => 8,
-    }
 }
 
 /// Kafka's name for a config source.

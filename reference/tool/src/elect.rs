@@ -8,17 +8,19 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use highwater_client::TopicPartition;
-use highwater_client::admin::{Admin, ElectionType};
+use highwater_client::admin::ElectionType;
 use highwater_wire::ErrorCode;
 use serde_json::Value;
 
 use crate::online::{Place, block_on};
+use crate::options::LikeKafka;
+use crate::print::Printable;
 use crate::{ExitKind, ToolError, input};
 
 /// The arguments of `elect`.
 #[derive(Debug, Clone, Args)]
 #[command(group(clap::ArgGroup::new("which").required(true).multiple(false).args(["topic", "all_topic_partitions", "path_to_json_file"])))]
-#[command(infer_long_args = true)]
+#[command(like_kafka("elect"))]
 pub struct ElectArgs {
     #[command(flatten)]
     place: Place,
@@ -62,6 +64,7 @@ impl Election {
 /// # Errors
 /// If the operation fails.
 pub fn run(args: &ElectArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
+    let (out, err) = (&mut Printable(out), &mut Printable(err));
     let partitions = match (&args.topic, args.partition, &args.path_to_json_file) {
         (Some(topic), Some(partition), _) => Some(vec![TopicPartition::new(topic.as_str(), partition)]),
         (_, _, Some(path)) => Some(listed(path)?),
@@ -72,7 +75,7 @@ pub fn run(args: &ElectArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result
         Election::Unclean => ElectionType::Unclean,
     };
     let results = block_on(async {
-        let admin = Admin::new(args.place.cluster(err).await?);
+        let admin = args.place.admin(err).await?;
         Ok(admin.elect_leaders(kind, partitions.as_deref()).await?)
     })?;
     let (mut done, mut needless, mut failed) = (Vec::new(), Vec::new(), Vec::new());

@@ -5,6 +5,7 @@ use std::io;
 
 use highwater_client::ClientError;
 use highwater_server_config::ConfigError;
+use highwater_text::{printable, printable_lines};
 
 /// The result of a tool that ran to completion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,8 +53,8 @@ impl ExitKind {
 impl fmt::Display for ToolError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Config(error) => write!(f, "{error}"),
-            Self::Usage(message) | Self::Refused(message) => write!(f, "{message}"),
+            Self::Config(error) => f.write_str(&printable_lines(&error.to_string())),
+            Self::Usage(message) | Self::Refused(message) => f.write_str(&printable(message)),
             Self::Output(error) => write!(f, "could not print: {error}"),
         }
     }

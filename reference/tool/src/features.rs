@@ -1,10 +1,4 @@
 //! `features`: modelled on Kafka's `FeatureCommand` (KIP-584).
-//!
-//! # Where it differs from Kafka
-//! `--release-version` sets `metadata.version` and leaves the other features alone.
-//!
-//! # Not implemented
-//! `version-mapping` and `feature-dependencies`.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -15,12 +9,15 @@ use highwater_wire::messages::ApiVersionsResponse;
 use highwater_wire::messages::update_features::request::FeatureUpdateKey;
 
 use crate::online::{EitherPlace, block_on};
+use crate::options::LikeKafka;
+use crate::print::Printable;
+use crate::releases::{self, Lookup};
 use crate::storage::{release_level, release_name};
 use crate::{ExitKind, ToolError};
 
 /// The arguments of `features`.
 #[derive(Debug, Clone, Args)]
-#[command(infer_long_args = true)]
+#[command(like_kafka("features"), args_override_self = true, mut_group("where", |group| group.required(false)))]
 pub struct FeaturesArgs {
     #[command(flatten)]
     place: EitherPlace,
@@ -31,7 +28,11 @@ pub struct FeaturesArgs {
 #[derive(Debug, Clone, Subcommand)]
 enum Command {
     /// Show each feature's supported and current levels
-    Describe,
+    Describe {
+        /// The node to ask [default: any]
+        #[arg(long, value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
+        node_id: Option<i32>,
+    },
     /// Raise feature levels
     Upgrade(Levels),
     /// Lower feature levels
@@ -54,16 +55,21 @@ enum Command {
         #[arg(long)]
         dry_run: bool,
     },
+    #[command(flatten)]
+    Lookup(Lookup),
 }
 
 #[derive(Debug, Clone, Args)]
 struct Levels {
-    /// The release whose metadata.version to set, such as 4.0
-    #[arg(long, alias = "metadata", value_name = "VERSION")]
+    /// The release whose levels to set for every feature, such as 4.0; version-mapping shows them
+    #[arg(long, value_name = "VERSION")]
     release_version: Option<String>,
+    /// The release whose metadata.version to set, and nothing else
+    #[arg(long, value_name = "VERSION", conflicts_with = "release_version")]
+    metadata: Option<String>,
     /// A level, as FEATURE=LEVEL; may be repeated
-    #[arg(long, required_unless_present = "release_version", value_name = "FEATURE=LEVEL")]
-    feature: Vec<String>,
+    #[arg(long, required_unless_present_any = ["release_version", "metadata"], value_name = "FEATURE=LEVEL", value_parser = releases::level)]
+    feature: Vec<(String, i16)>,
     /// Check the change, and do not make it
     #[arg(long)]
     dry_run: bool,
@@ -79,10 +85,18 @@ const UNSAFE_DOWNGRADE: i8 = 3;
 /// # Errors
 /// If the operation fails.
 pub fn run(args: &FeaturesArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
+    let (out, err) = (&mut Printable(out), &mut Printable(err));
     let downgrade = |loses: &bool| if *loses { UNSAFE_DOWNGRADE } else { SAFE_DOWNGRADE };
-    let (verb, levels, upgrade_type, dry_run) = match &args.command {
-        Command::Describe => {
-            let features = block_on(async { Ok(args.place.admin(err).await?.describe_features().await?) })?;
+    let (verb, mut levels, upgrade_type, dry_run) = match &args.command {
+        Command::Lookup(lookup) => return lookup.run(out),
+        Command::Describe { node_id } => {
+            let features = block_on(async {
+                let admin = args.place.admin(err).await?;
+                Ok(match node_id {
+                    Some(node) => admin.describe_features_of(*node).await?,
+                    None => admin.describe_features().await?,
+                })
+            })?;
             return describe(features, out);
         }
         Command::Upgrade(levels) => ("upgrade", levels.parse()?, UPGRADE, levels.dry_run),
@@ -93,14 +107,30 @@ pub fn run(args: &FeaturesArgs, out: &mut dyn Write, err: &mut dyn Write) -> Res
             ("disable", feature.iter().map(|name| (name.clone(), 0)).collect(), downgrade(loses), *dry_run)
         }
     };
-    let updates = levels.iter().map(|(name, level)| FeatureUpdateKey {
-        feature: name.as_str().into(),
-        max_version_level: *level,
-        allow_downgrade: upgrade_type != UPGRADE,
-        upgrade_type,
-    });
+    let release = match &args.command {
+        Command::Upgrade(levels) | Command::Downgrade { levels, .. } => levels.release_version.as_deref(),
+        _ => None,
+    };
+    let release = release.map(release_level).transpose()?;
     let updated = block_on(async {
-        Ok(args.place.admin(err).await?.update_features(updates.collect(), dry_run).await)
+        let admin = args.place.admin(err).await?;
+        if let Some(release) = release {
+            // An older cluster lacks some features, and would refuse the whole request.
+            let supported = admin.describe_features().await?.supported_features;
+            let wanted = releases::levels(release).filter(|(_, level)| *level > 0 || upgrade_type != UPGRADE);
+            for (name, level) in
+                wanted.filter(|(name, _)| supported.iter().any(|feature| feature.name == *name))
+            {
+                levels.entry(name.to_owned()).or_insert(level);
+            }
+        }
+        let updates = levels.iter().map(|(name, level)| FeatureUpdateKey {
+            feature: name.as_str().into(),
+            max_version_level: *level,
+            allow_downgrade: upgrade_type != UPGRADE,
+            upgrade_type,
+        });
+        Ok(admin.update_features(updates.collect(), dry_run).await)
     })?;
     for (name, level) in &levels {
         let to = if verb == "disable" { String::new() } else { format!(" to {level}") };
@@ -118,19 +148,11 @@ pub fn run(args: &FeaturesArgs, out: &mut dyn Write, err: &mut dyn Write) -> Res
 impl Levels {
     fn parse(&self) -> Result<BTreeMap<String, i16>, ToolError> {
         let mut levels = BTreeMap::new();
-        if let Some(release) = &self.release_version {
+        if let Some(release) = self.release_version.as_ref().or(self.metadata.as_ref()) {
             levels.insert(MetadataVersion::FEATURE.to_owned(), release_level(release)?.0);
         }
-        for setting in &self.feature {
-            let parsed = setting
-                .split_once('=')
-                .and_then(|(name, level)| Some((name.trim(), level.trim().parse().ok()?)));
-            let Some((name, level @ 0..)) = parsed else {
-                return Err(ToolError::Usage(format!(
-                    "--feature: found {setting:?}, expected FEATURE=LEVEL, for example kraft.version=1."
-                )));
-            };
-            if levels.insert(name.to_owned(), level).is_some() {
+        for (name, level) in &self.feature {
+            if levels.insert(name.clone(), *level).is_some() {
                 return Err(ToolError::Usage(format!(
                     "--feature: found {name} twice, expected each feature once."
                 )));

@@ -22,8 +22,11 @@
 //! - No file contents can make a tool panic, hang or allocate from an unchecked count. Decompression is
 //!   bounded (`highwater-compression`).
 //! - Only `storage format` changes files, and it refuses a directory that belongs to someone else.
-//! - Whatever a script would parse in Kafka's output appears verbatim in ours. Each tool's module
-//!   documentation lists the differences.
+//! - Whatever a script would parse in Kafka's output appears verbatim in ours. `specs/tools.md`
+//!   lists the differences.
+//! - What Kafka's tools offer works, or is in the list in `unsupported.rs`.
+//! - Names and errors from outside are printed as text. Each `run` wraps its streams in `print::Printable`, which
+//!   escapes whatever is formatted. Record data goes through `write_all`, and stays raw.
 
 pub mod configs;
 pub mod consume;
@@ -37,14 +40,20 @@ pub mod json;
 pub mod metadata;
 mod offsets;
 pub mod online;
+mod options;
+mod pattern;
+mod print;
 pub mod produce;
 pub mod quorum;
+mod releases;
 mod settings;
 pub mod storage;
 mod table;
 pub mod topics;
+mod unsupported;
 
 pub use error::{ExitKind, ToolError};
+pub use options::respell;
 
 /// The wall-clock time, in milliseconds since 1970.
 fn now_ms() -> i64 {

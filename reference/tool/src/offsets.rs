@@ -27,11 +27,37 @@ const PROTOCOL_HIGHEST: i16 = 3;
 /// A message, if the record is not recognised.
 pub(crate) fn record(key: Option<&[u8]>, value: Option<&[u8]>) -> Result<(String, String), String> {
     let decoded = GroupRecord::decode(key, value).map_err(|error| error.to_string())?;
+    let (kind, key, value) = parts(decoded, true)
+        .map_err(|kind| format!("Found a record of the type {kind}, expected 0 to 2."))?;
+    let payload = match value {
+        Some((version, value)) => json!({"version": version.to_string(), "data": value}).to_string(),
+        None => "<DELETE>".to_owned(),
+    };
+    Ok((json!({"type": kind.to_string(), "data": key}).to_string(), payload))
+}
+
+/// Formats a record as the console consumer's formatters do. Unless its type is one of `kinds`, the result is empty.
+pub(crate) fn message(key: Option<&[u8]>, value: Option<&[u8]>, kinds: &[i16]) -> Result<String, String> {
+    if key.is_none() {
+        return Ok(String::new());
+    }
+    let decoded = GroupRecord::decode(key, value).map_err(|error| error.to_string())?;
+    let Some((kind, key, value)) = parts(decoded, false).ok().filter(|(kind, ..)| kinds.contains(kind))
+    else {
+        return Ok(String::new());
+    };
+    let value = value.map(|(version, value)| json!({"version": version, "data": value}));
+    Ok(json!({"key": {"type": kind, "data": key}, "value": value}).to_string())
+}
+
+/// A record's type, its key, and its value with the version.
+type Parts = (i16, Value, Option<(i16, Value)>);
+
+/// Fails with the type of an unknown record. `opens_members` decodes consumers' subscriptions and assignments.
+fn parts(decoded: Decoded, opens_members: bool) -> Result<Parts, i16> {
     let (kind, version, record) = match decoded {
         Decoded::Known { key_version, value_version, record } => (key_version, value_version, record),
-        Decoded::Unknown { key_version } => {
-            return Err(format!("Found a record of the type {key_version}, expected 0 to 2."));
-        }
+        Decoded::Unknown { key_version } => return Err(key_version),
     };
     let (key, value) = match record {
         GroupRecord::OffsetCommit { key, value } => {
@@ -39,14 +65,11 @@ pub(crate) fn record(key: Option<&[u8]>, value: Option<&[u8]>) -> Result<(String
             (shown, value.map(|value| offset(&value, version.unwrap_or_default())))
         }
         GroupRecord::GroupMetadata { group, value } => {
-            (json!({ "group": group }), value.map(|value| metadata(&value, version.unwrap_or_default())))
+            let value = value.map(|value| metadata(&value, version.unwrap_or_default(), opens_members));
+            (json!({ "group": group }), value)
         }
     };
-    let payload = match (value, version) {
-        (Some(value), Some(version)) => json!({"version": version.to_string(), "data": value}).to_string(),
-        _ => "<DELETE>".to_owned(),
-    };
-    Ok((json!({"type": kind.to_string(), "data": key}).to_string(), payload))
+    Ok((kind, key, version.zip(value)))
 }
 
 fn offset(value: &OffsetCommitValue, version: i16) -> Value {
@@ -60,8 +83,9 @@ fn offset(value: &OffsetCommitValue, version: i16) -> Value {
         .into()
 }
 
-fn metadata(value: &GroupMetadataValue, version: i16) -> Value {
-    let members = value.members.iter().map(|each| member(each, version, value.protocol_type == CONSUMER));
+fn metadata(value: &GroupMetadataValue, version: i16, opens_members: bool) -> Value {
+    let is_consumer = opens_members && value.protocol_type == CONSUMER;
+    let members = value.members.iter().map(|each| member(each, version, is_consumer));
     Fields::default()
         .with("protocolType", value.protocol_type.as_str())
         .with("generation", value.generation)

@@ -5,8 +5,8 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use clap::Args;
+use highwater_client::Cluster;
 use highwater_client::admin::Admin;
-use highwater_client::{Cluster, ClusterConfig};
 
 use crate::ToolError;
 use crate::settings::Settings;
@@ -23,15 +23,17 @@ pub struct Place {
 }
 
 impl Place {
-    /// Connects to the cluster, waiting for a broker to respond.
-    pub(crate) async fn cluster(&self, err: &mut dyn Write) -> Result<Cluster, ToolError> {
-        Ok(Cluster::connect(self.config(err)?).await?)
+    /// An admin client with the settings of `--command-config`, once a broker has responded.
+    pub(crate) async fn admin(&self, err: &mut dyn Write) -> Result<Admin, ToolError> {
+        let settings = Settings::load(self.command_config.as_deref(), &[])?;
+        Ok(Admin::new(connect(settings.into_cluster(&self.bootstrap_server, err)?).await?))
     }
+}
 
-    /// The client configuration. Warnings about settings go to `err`.
-    pub(crate) fn config(&self, err: &mut dyn Write) -> Result<ClusterConfig, ToolError> {
-        Settings::load(self.command_config.as_deref(), &[])?.into_cluster(&self.bootstrap_server, err)
-    }
+/// Waits for a broker to respond.
+pub(crate) async fn connect(cluster: Cluster) -> Result<Cluster, ToolError> {
+    cluster.refresh(Some(&[])).await?;
+    Ok(cluster)
 }
 
 /// Where the cluster is, for tools that can also ask its controllers.
@@ -39,13 +41,13 @@ impl Place {
 #[command(group(clap::ArgGroup::new("where").required(true).multiple(false).args(["bootstrap_server", "bootstrap_controller"])))]
 pub(crate) struct EitherPlace {
     /// The brokers to connect to, as a comma-separated list of HOST:PORT
-    #[arg(long, value_name = "HOST:PORT,…")]
+    #[arg(long, aliases = ["boot", "bootstrap"], value_name = "HOST:PORT,…")]
     bootstrap_server: Option<String>,
     /// The controllers to connect to, as a comma-separated list of HOST:PORT
     #[arg(long, value_name = "HOST:PORT,…")]
     pub(crate) bootstrap_controller: Option<String>,
     /// A file of client properties, such as request.timeout.ms
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, alias = "admin.config", value_name = "FILE")]
     pub(crate) command_config: Option<PathBuf>,
 }
 
@@ -61,10 +63,11 @@ impl EitherPlace {
         err: &mut dyn Write,
     ) -> Result<Admin, ToolError> {
         let place = self.bootstrap_server.as_ref().or(self.bootstrap_controller.as_ref());
-        let config = settings.into_cluster(place.map_or("", |place| place), err)?;
+        let missing = || ToolError::Usage("give --bootstrap-server or --bootstrap-controller".to_owned());
+        let cluster = settings.into_cluster(place.ok_or_else(missing)?, err)?;
         Ok(match self.bootstrap_server {
-            Some(_) => Admin::new(Cluster::connect(config).await?),
-            None => Admin::by_controllers(Cluster::unconnected(config)),
+            Some(_) => Admin::new(connect(cluster).await?),
+            None => Admin::by_controllers(cluster),
         })
     }
 }
@@ -81,11 +84,11 @@ pub(crate) fn block_on<T>(call: impl Future<Output = Result<T, ToolError>>) -> R
     result
 }
 
-/// Parses a `KEY=VALUE` argument.
+/// Parses a `KEY=VALUE` argument. As in Kafka, a key alone has an empty value.
 pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((key, value)) if !key.is_empty() => Ok((key.trim().to_owned(), value.to_owned())),
-        _ => Err("expected KEY=VALUE".to_owned()),
+    match text.split_once('=').unwrap_or((text, "")) {
+        ("", _) => Err("expected KEY=VALUE".to_owned()),
+        (key, value) => Ok((key.trim().to_owned(), value.to_owned())),
     }
 }
 
@@ -99,11 +102,4 @@ pub(crate) fn numbers(text: &str) -> Result<Vec<i32>, ToolError> {
             .ok_or_else(|| ToolError::Usage(format!("found '{text}', expected a non-negative number")))
     };
     text.split(',').map(number).collect()
-}
-
-/// Builds a regular expression that matches whole names. As in Kafka's tools, commas separate alternatives.
-pub(crate) fn names(pattern: &str) -> Result<regex::Regex, ToolError> {
-    let pattern = pattern.trim_matches(['"', '\'']).replace(' ', "").replace(',', "|");
-    regex::Regex::new(&format!("^(?:{pattern})$"))
-        .map_err(|error| ToolError::Usage(format!("'{pattern}' is not a valid regular expression: {error}")))
 }

@@ -5,10 +5,12 @@ use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
-use highwater_client::ClusterConfig;
+use highwater_client::connection::SocketBuffers;
+use highwater_client::{Cluster, ClusterConfig};
 use highwater_settings::{FILE_SIZE_MAX, properties};
 use highwater_wire::Str;
 
+use crate::unsupported::{self, CLIENT};
 use crate::{ToolError, input};
 
 /// Client settings under Kafka's names, from a file and from arguments. Reading a setting removes it, so any
@@ -18,15 +20,14 @@ pub(crate) struct Settings {
     left: BTreeMap<String, String>,
 }
 
-/// Kafka client settings that are safe to ignore here.
+/// Client settings that Kafka's tools override too.
 const PASSED_OVER: &[&str] = &[
     "bootstrap.servers",
     "key.serializer",
     "value.serializer",
     "key.deserializer",
     "value.deserializer",
-    "metric.reporters",
-    "enable.metrics.push",
+    "bootstrap.controllers",
 ];
 
 impl Settings {
@@ -45,8 +46,23 @@ impl Settings {
             }
             left.extend(found.into_iter().map(|property| (property.key.trim().to_owned(), property.value)));
         }
-        left.extend(pairs.iter().cloned());
-        Ok(Self { left })
+        Ok(Self { left }.with(pairs))
+    }
+
+    /// Overrides settings.
+    pub(crate) fn with(mut self, pairs: &[(String, String)]) -> Self {
+        self.left.extend(pairs.iter().cloned());
+        self
+    }
+
+    /// Overrides a setting with the value of an option, if that was given.
+    pub(crate) fn put(&mut self, key: &str, value: Option<impl ToString>) {
+        self.left.extend(value.map(|value| (key.to_owned(), value.to_string())));
+    }
+
+    /// Gives a setting a value, unless it has one.
+    pub(crate) fn or(&mut self, key: &str, value: &str) {
+        self.left.entry(key.to_owned()).or_insert_with(|| value.to_owned());
     }
 
     /// A value with its surrounding whitespace, for separators and markers.
@@ -71,14 +87,16 @@ impl Settings {
         self.word(key).map(parse).transpose()
     }
 
-    /// Rejects any value but the supported one, for a setting that must not be ignored.
-    pub(crate) fn only(&mut self, key: &str, supported: &str, cure: &str) -> Result<(), ToolError> {
-        match self.text(key) {
-            Some(found) if !found.eq_ignore_ascii_case(supported) => {
-                Err(ToolError::Usage(format!("{key}={found}: found {found}, expected {supported}. {cure}")))
-            }
-            _ => Ok(()),
-        }
+    /// Rejects any value but the supported one. `spelled` gives a value the case that Kafka writes it in.
+    pub(crate) fn only(
+        &mut self,
+        key: &str,
+        supported: &str,
+        spelled: fn(&str) -> String,
+    ) -> Result<(), ToolError> {
+        let Some(found) = self.text(key).filter(|found| spelled(found) != supported) else { return Ok(()) };
+        unsupported::check(CLIENT, &format!("{key}={}", spelled(&found)))?;
+        Err(ToolError::Usage(format!("{key}={found}: expected {supported}")))
     }
 
     /// A value parsed as `T`.
@@ -96,13 +114,9 @@ impl Settings {
         Ok(self.value::<u64>(key)?.map(Duration::from_millis))
     }
 
-    /// Reads the connection settings, and warns about any settings left over.
-    pub(crate) fn into_cluster(
-        mut self,
-        bootstrap: &str,
-        err: &mut dyn Write,
-    ) -> Result<ClusterConfig, ToolError> {
-        self.only("security.protocol", "PLAINTEXT", "Use a listener without TLS or SASL.")?;
+    /// Reads the connection settings, and warns about any settings left over. Does not connect yet.
+    pub(crate) fn into_cluster(mut self, bootstrap: &str, err: &mut dyn Write) -> Result<Cluster, ToolError> {
+        self.only("security.protocol", "PLAINTEXT", str::to_ascii_uppercase)?;
         let mut config = ClusterConfig::new(bootstrap)?;
         if let Some(id) = self.text("client.id") {
             config.connection.client_id = Str::from(id);
@@ -113,14 +127,21 @@ impl Settings {
         set(&mut config.retry_backoff, self.millis("retry.backoff.ms")?);
         set(&mut config.retry_backoff_max, self.millis("retry.backoff.max.ms")?);
         set(&mut config.metadata_max_age, self.millis("metadata.max.age.ms")?);
-        self.done(err)?;
-        Ok(config)
+        // -1 leaves the size to the operating system.
+        let mut size =
+            |key| self.value::<i32>(key).map(|bytes| bytes.and_then(|bytes| u32::try_from(bytes).ok()));
+        let mut buffers = SocketBuffers::default();
+        (buffers.send, buffers.receive) = (size("send.buffer.bytes")?, size("receive.buffer.bytes")?);
+        self.done(CLIENT, err)?;
+        Ok(Cluster::with_buffers(config, buffers))
     }
 
     /// Warns about unused settings. They are not errors, so one file can serve every tool, as in Kafka.
-    pub(crate) fn done(self, err: &mut dyn Write) -> Result<(), ToolError> {
+    pub(crate) fn done(self, tool: &str, err: &mut dyn Write) -> Result<(), ToolError> {
         for key in self.left.keys().filter(|key| !PASSED_OVER.contains(&key.as_str())) {
-            writeln!(err, "warning: the setting {key} is not known to this tool and has no effect")?;
+            if !unsupported::warn(tool, key, err)? {
+                writeln!(err, "warning: the setting {key} is not known to this tool and has no effect")?;
+            }
         }
         Ok(())
     }

@@ -9,15 +9,14 @@
 //!
 //! `--topic` is a regular expression, except with `--create`. An error from a broker gives exit code 1, and
 //! is printed with Kafka's prefix: `Error while executing topic command : …`.
-//!
-//! # Where it differs from Kafka
-//! - There is no `--topic-id`. A usage error gives exit code 2.
 
 use std::collections::BTreeMap;
 use std::io::Write;
+use std::time::Duration;
 
 use clap::Args;
 use highwater_client::admin::{Admin, ConfigResource};
+use highwater_client::{ClientError, TopicPartition};
 use highwater_core::controller::topic_config_key;
 use highwater_log::files::uuid;
 use highwater_wire::messages::create_partitions::request::{
@@ -30,15 +29,22 @@ use highwater_wire::messages::describe_configs::response::DescribeConfigsResult;
 use highwater_wire::messages::describe_topic_partitions::response::{
     DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
+use highwater_wire::messages::list_partition_reassignments::response::OngoingPartitionReassignment;
 use highwater_wire::{ErrorCode, Str, Uuid};
 
 use crate::online::{self, Place, block_on, pair};
-use crate::{ExitKind, ToolError};
+use crate::options::LikeKafka;
+use crate::pattern::Pattern;
+use crate::print::Printable;
+use crate::{ExitKind, ToolError, table, unsupported};
+
+/// How long `--describe` waits for the list of reassignments.
+const REASSIGNMENTS_WAIT: Duration = Duration::from_secs(3);
 
 /// The arguments of `topics`.
 #[derive(Debug, Clone, Args)]
 #[command(group(clap::ArgGroup::new("action").required(true).multiple(false).args(["create", "delete", "alter", "describe", "list"])))]
-#[command(infer_long_args = true)]
+#[command(like_kafka("topics"))]
 pub struct TopicsArgs {
     #[command(flatten)]
     place: Place,
@@ -60,17 +66,20 @@ pub struct TopicsArgs {
     /// The topic; a regular expression, except with --create
     #[arg(long, value_name = "NAME")]
     topic: Option<String>,
+    /// With --describe: the topic's id, which overrides --topic
+    #[arg(long, value_name = "ID", allow_hyphen_values = true, value_parser = topic_id, conflicts_with_all = ["create", "delete", "alter", "list"])]
+    topic_id: Option<Uuid>,
     /// The number of partitions
-    #[arg(long, value_name = "N")]
+    #[arg(long, aliases = ["part", "partition"], value_name = "N", conflicts_with_all = ["delete", "describe", "list"])]
     partitions: Option<i32>,
     /// The number of replicas per partition
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", conflicts_with_all = ["delete", "alter", "describe", "list"])]
     replication_factor: Option<i16>,
     /// The replicas of each partition, such as 1:2:3,2:3:1
-    #[arg(long, value_name = "LIST", conflicts_with = "replication_factor")]
+    #[arg(long, value_name = "LIST", conflicts_with_all = ["replication_factor", "delete", "describe", "list"])]
     replica_assignment: Option<String>,
     /// Configuration of the new topic; may be repeated
-    #[arg(long, value_name = "KEY=VALUE", value_parser = pair, requires = "create")]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = config, conflicts_with_all = ["delete", "alter", "describe", "list"])]
     config: Vec<(String, String)>,
     /// Do not fail if the topic does not exist
     #[arg(long)]
@@ -96,6 +105,19 @@ pub struct TopicsArgs {
     /// Only topics with configuration overrides
     #[arg(long, requires = "describe")]
     topics_with_overrides: bool,
+    /// The most partitions that one response describes
+    #[arg(long, value_name = "N", default_value_t = 2000, value_parser = clap::value_parser!(i32).range(1..))]
+    partition_size_limit_per_response: i32,
+    #[arg(long, hide = true)]
+    delete_config: Vec<String>,
+}
+
+fn topic_id(text: &str) -> Result<Uuid, &'static str> {
+    uuid::parse(text).ok_or("expected a topic id of 22 characters, as --describe shows it")
+}
+
+fn config(text: &str) -> Result<(String, String), String> {
+    if text.contains('=') { pair(text) } else { Err("expected KEY=VALUE".to_owned()) }
 }
 
 /// Runs the tool.
@@ -103,11 +125,15 @@ pub struct TopicsArgs {
 /// # Errors
 /// If the operation fails.
 pub fn run(args: &TopicsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
+    let (out, err) = (&mut Printable(out), &mut Printable(err));
+    if !args.delete_config.is_empty() {
+        unsupported::warn("topics", "--delete-config", err)?;
+    }
     for (key, value) in &args.config {
         warn_if_kafka_refuses(key, value, err)?;
     }
     let done = block_on(async {
-        let admin = Admin::new(args.place.cluster(err).await?);
+        let admin = args.place.admin(err).await?;
         match () {
             () if args.create => create(args, &admin, out).await,
             () if args.delete => delete(args, &admin).await,
@@ -189,6 +215,14 @@ async fn create(args: &TopicsArgs, admin: &Admin, out: &mut dyn Write) -> Result
     }
     let assignments = args.replica_assignment.as_deref().map(replicas).transpose()?.unwrap_or_default();
     let by_hand = !assignments.is_empty();
+    if let Some(count) =
+        args.partitions.filter(|count| by_hand && usize::try_from(*count) != Ok(assignments.len()))
+    {
+        let listed = assignments.len();
+        return Err(ToolError::Usage(format!(
+            "--partitions is {count}, but --replica-assignment lists {listed}; give only one of them"
+        )));
+    }
     let config = |(name, value): &(String, String)| CreatableTopicConfig {
         name: name.trim().into(),
         value: Some(value.trim().into()),
@@ -214,21 +248,29 @@ async fn create(args: &TopicsArgs, admin: &Admin, out: &mut dyn Write) -> Result
     Ok(())
 }
 
-/// The sorted topics that match `--topic`. If `needed` is set, no match is an error.
+/// The sorted topics that match `--topic-id` or `--topic`. If `needed` is set, no match is an error.
 async fn found(args: &TopicsArgs, admin: &Admin, needed: bool) -> Result<Vec<Str>, ToolError> {
-    let pattern = args.topic.as_deref().map(online::names).transpose()?;
-    let topics = admin.topics(None).await?.topics;
-    let wanted = topics.into_iter().filter(|topic| !(topic.is_internal && args.exclude_internal));
-    let mut names: Vec<Str> = wanted
-        .filter_map(|topic| topic.name)
-        .filter(|name| pattern.as_ref().is_none_or(|pattern| pattern.is_match(name)))
-        .collect();
-    names.sort();
-    if names.is_empty() && needed && !args.if_exists {
-        let topic = args.topic.clone().unwrap_or_default();
-        return Err(ToolError::Refused(format!("Topic '{topic}' does not exist as expected")));
+    let id = args.topic_id.filter(|id| *id != Uuid::ZERO);
+    let pattern = args.topic.as_deref().filter(|_| id.is_none()).map(Pattern::new).transpose()?;
+    let mut names = Vec::new();
+    for topic in admin.topics(None).await?.topics {
+        let name = topic.name.unwrap_or_default();
+        let is_named = pattern.as_ref().map_or(Ok(true), |pattern| pattern.matches(&name))?;
+        if is_named
+            && id.is_none_or(|id| id == topic.topic_id)
+            && !(topic.is_internal && args.exclude_internal)
+        {
+            names.push(name);
+        }
     }
-    Ok(names)
+    names.sort();
+    let asked = id
+        .map(|id| format!("TopicId '{}'", uuid::format(id)))
+        .or(args.topic.as_ref().map(|topic| format!("Topic '{topic}'")));
+    match asked.filter(|_| names.is_empty() && needed && !args.if_exists) {
+        Some(asked) => Err(ToolError::Refused(format!("{asked} does not exist as expected"))),
+        None => Ok(names),
+    }
 }
 
 async fn delete(args: &TopicsArgs, admin: &Admin) -> Result<(), ToolError> {
@@ -266,7 +308,7 @@ async fn alter(args: &TopicsArgs, admin: &Admin) -> Result<(), ToolError> {
 }
 
 async fn describe(args: &TopicsArgs, admin: &Admin, out: &mut dyn Write) -> Result<(), ToolError> {
-    let names = found(args, admin, args.topic.is_some()).await?;
+    let names = found(args, admin, true).await?;
     if names.is_empty() {
         return Ok(());
     }
@@ -278,11 +320,12 @@ async fn describe(args: &TopicsArgs, admin: &Admin, out: &mut dyn Write) -> Resu
         .into_iter()
         .map(|result| (result.resource_name.clone(), result))
         .collect();
+    let moving = reassignments(admin).await?;
     let only_some = args.under_replicated_partitions
         || args.unavailable_partitions
         || args.under_min_isr_partitions
         || args.at_min_isr_partitions;
-    for topic in described(admin, &names).await? {
+    for topic in described(admin, &names, args.partition_size_limit_per_response).await? {
         let name = topic.name.clone().unwrap_or_default();
         if topic.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0 {
             // The topic was deleted in the meantime.
@@ -290,15 +333,24 @@ async fn describe(args: &TopicsArgs, admin: &Admin, out: &mut dyn Write) -> Resu
         }
         check(topic.error_code, None, &name)?;
         let config = configs.get(&name);
+        let moving = |partition: &DescribeTopicPartitionsResponsePartition| {
+            moving.get(&TopicPartition::new(name.clone(), partition.partition_index))
+        };
+        // Replicas that are being added do not count yet.
+        let factor = |partition: &DescribeTopicPartitionsResponsePartition| {
+            let is_added =
+                |id: &&i32| moving(partition).is_some_and(|moving| moving.adding_replicas.contains(id));
+            partition.replica_nodes.iter().filter(|id| !is_added(id)).count()
+        };
         if !only_some && (!args.topics_with_overrides || overridden(config)) {
-            head(&topic, &name, config, out)?;
+            head(&topic, &name, topic.partitions.first().map_or(0, factor), config, out)?;
         }
         if args.topics_with_overrides {
             continue;
         }
         let min_isr = value(config, "min.insync.replicas").and_then(|value| value.parse().ok()).unwrap_or(1);
         for partition in &topic.partitions {
-            let (isr, replicas) = (partition.isr_nodes.len(), partition.replica_nodes.len());
+            let (isr, replicas) = (partition.isr_nodes.len(), factor(partition));
             let led = partition.leader_id >= 0;
             let wanted = !only_some
                 || (args.under_replicated_partitions && isr < replicas)
@@ -306,19 +358,40 @@ async fn describe(args: &TopicsArgs, admin: &Admin, out: &mut dyn Write) -> Resu
                 || (args.under_min_isr_partitions && (!led || isr < min_isr))
                 || (args.at_min_isr_partitions && isr == min_isr);
             if wanted {
-                row(&name, partition, out)?;
+                row(&name, partition, moving(partition), out)?;
             }
         }
     }
     Ok(())
 }
 
+/// The reassignments in progress. As in Kafka, there are none if the cluster cannot or may not tell.
+async fn reassignments(
+    admin: &Admin,
+) -> Result<BTreeMap<TopicPartition, OngoingPartitionReassignment>, ToolError> {
+    // Only the controller knows, and an operator most needs a description when there is none.
+    let topics = match tokio::time::timeout(REASSIGNMENTS_WAIT, admin.reassignments()).await {
+        Ok(Err(ClientError::Unsupported { .. })) | Err(_) => Vec::new(),
+        Ok(Err(error)) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => Vec::new(),
+        Ok(listed) => listed?,
+    };
+    let mut moving = BTreeMap::new();
+    for topic in topics {
+        let key = |index| TopicPartition::new(topic.name.clone(), index);
+        moving.extend(
+            topic.partitions.into_iter().map(|partition| (key(partition.partition_index), partition)),
+        );
+    }
+    Ok(moving)
+}
+
 /// Describes topics with their eligible leaders. For older brokers, falls back to Metadata, which lacks them.
 async fn described(
     admin: &Admin,
     names: &[Str],
+    page: i32,
 ) -> Result<Vec<DescribeTopicPartitionsResponseTopic>, ToolError> {
-    if let Some(topics) = admin.topic_partitions(names).await? {
+    if let Some(topics) = admin.topic_partitions_by(names, page).await? {
         return Ok(topics);
     }
     let topics = admin.topics(Some(names)).await?.topics;
@@ -348,11 +421,9 @@ async fn described(
 
 /// The config source of a default value.
 const DEFAULT_SOURCE: i8 = 5;
-/// The config source of a topic override.
-const TOPIC_SOURCE: i8 = 1;
 
 fn overridden(config: Option<&DescribeConfigsResult>) -> bool {
-    config.is_some_and(|config| config.configs.iter().any(|entry| entry.config_source == TOPIC_SOURCE))
+    config.is_some_and(|config| config.configs.iter().any(|entry| entry.config_source != DEFAULT_SOURCE))
 }
 
 fn value<'a>(config: Option<&'a DescribeConfigsResult>, name: &str) -> Option<&'a Str> {
@@ -362,6 +433,7 @@ fn value<'a>(config: Option<&'a DescribeConfigsResult>, name: &str) -> Option<&'
 fn head(
     topic: &DescribeTopicPartitionsResponseTopic,
     name: &str,
+    replicas: usize,
     config: Option<&DescribeConfigsResult>,
     out: &mut dyn Write,
 ) -> Result<(), ToolError> {
@@ -369,19 +441,22 @@ fn head(
     let set = set.filter(|entry| entry.config_source != DEFAULT_SOURCE);
     let set: Vec<String> =
         set.map(|entry| format!("{}={}", entry.name, entry.value.as_deref().unwrap_or("null"))).collect();
-    write!(out, "Topic: {name}")?;
+    let mut fields = vec![format!("Topic: {name}")];
     if topic.topic_id != Uuid::ZERO {
-        write!(out, "\tTopicId: {}", uuid::format(topic.topic_id))?;
+        fields.push(format!("TopicId: {}", uuid::format(topic.topic_id)));
     }
-    let replicas = topic.partitions.first().map_or(0, |partition| partition.replica_nodes.len());
-    let (count, set) = (topic.partitions.len(), set.join(","));
-    writeln!(out, "\tPartitionCount: {count}\tReplicationFactor: {replicas}\tConfigs: {set}")?;
-    Ok(())
+    fields.extend([
+        format!("PartitionCount: {}", topic.partitions.len()),
+        format!("ReplicationFactor: {replicas}"),
+        format!("Configs: {}", set.join(",")),
+    ]);
+    Ok(table::fields(&fields, out)?)
 }
 
 fn row(
     name: &str,
     partition: &DescribeTopicPartitionsResponsePartition,
+    moving: Option<&OngoingPartitionReassignment>,
     out: &mut dyn Write,
 ) -> Result<(), ToolError> {
     let list = |nodes: &[i32]| nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
@@ -390,14 +465,19 @@ fn row(
         id => id.to_string(),
     };
     let maybe = |nodes: &Option<Vec<i32>>| nodes.as_deref().map_or("N/A".to_owned(), list);
-    writeln!(
-        out,
-        "\tTopic: {name}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}\tElr: {}\tLastKnownElr: {}",
-        partition.partition_index,
-        list(&partition.replica_nodes),
-        list(&partition.isr_nodes),
-        maybe(&partition.eligible_leader_replicas),
-        maybe(&partition.last_known_elr),
-    )?;
-    Ok(())
+    let mut fields = vec![
+        String::new(),
+        format!("Topic: {name}"),
+        format!("Partition: {}", partition.partition_index),
+        format!("Leader: {leader}"),
+        format!("Replicas: {}", list(&partition.replica_nodes)),
+        format!("Isr: {}", list(&partition.isr_nodes)),
+    ];
+    if let Some(moving) = moving {
+        fields.push(format!("Adding Replicas: {}", list(&moving.adding_replicas)));
+        fields.push(format!("Removing Replicas: {}", list(&moving.removing_replicas)));
+    }
+    fields.push(format!("Elr: {}", maybe(&partition.eligible_leader_replicas)));
+    fields.push(format!("LastKnownElr: {}", maybe(&partition.last_known_elr)));
+    Ok(table::fields(&fields, out)?)
 }

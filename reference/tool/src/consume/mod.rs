@@ -1,41 +1,38 @@
 //! `consume`: modelled on Kafka's `ConsoleConsumer`. Prints records.
 //!
-//! | property | prints before the value | default |
-//! |---|---|---|
-//! | `print.timestamp` | `CreateTime:…` or `LogAppendTime:…` | false |
-//! | `print.partition`, `print.offset`, `print.epoch` | `Partition:…`, `Offset:…`, `Epoch:…` | false |
-//! | `print.headers` | `a:1,b:2`, or `NO_HEADERS` | false |
-//! | `print.key`, `print.value` | the key; the value | false, true |
-//! | `key.separator`, `line.separator`, `headers.separator`, `null.literal` | | tab, newline, `,`, `null` |
-//!
 //! It exits after `--max-messages`, after `--timeout-ms` without a record, or when its output is closed. It
-//! then reports the number of records printed on standard error.
-//!
-//! # Where it differs from Kafka
-//! - Without `--group` it joins no group, whereas Kafka generates one. It reads all partitions that exist
-//!   when it starts.
-//! - `--isolation-level read_committed` is rejected, because there are no transactions.
+//! then reports the number of records printed on standard error. Without `--group` it joins no group.
 
 mod printer;
+mod selection;
 
+use std::collections::BTreeSet;
 use std::io::{ErrorKind, Write};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use highwater_client::admin::{Admin, OffsetSpec};
 use highwater_client::assign::Assignor;
 use highwater_client::consumer::OffsetReset;
-use highwater_client::{Cluster, Consumer, ConsumerConfig, TopicPartition};
+use highwater_client::{Cluster, Consumer, ConsumerConfig};
 use highwater_wire::{ErrorCode, Str};
 
 use self::printer::Printer;
-use crate::online::{self, block_on, pair};
+use self::selection::Selection;
+use crate::groups::duration;
+use crate::online::{block_on, connect, pair};
+use crate::options::LikeKafka;
+use crate::print::Printable;
 use crate::settings::{Settings, set};
+use crate::unsupported::{self, CLIENT};
 use crate::{ExitKind, ToolError};
 
 /// How long past `--timeout-ms` a broker may take to answer before it counts as hung.
 const GRACE: Duration = Duration::from_secs(5);
+
+/// The longest wait before the tool notices that it should stop.
+const POLL: Duration = Duration::from_millis(200);
 
 /// How often to check for a topic that does not exist yet.
 const TOPIC_INTERVAL: Duration = Duration::from_millis(100);
@@ -43,7 +40,7 @@ const TOPIC_INTERVAL: Duration = Duration::from_millis(100);
 /// The arguments of `consume`.
 #[derive(Debug, Clone, Args)]
 #[command(group(clap::ArgGroup::new("what").required(true).multiple(false).args(["topic", "include"])))]
-#[command(infer_long_args = true)]
+#[command(like_kafka("consume"))]
 pub struct ConsumeArgs {
     /// The brokers to connect to, as a comma-separated list of HOST:PORT
     #[arg(long, value_name = "HOST:PORT,…")]
@@ -81,8 +78,8 @@ pub struct ConsumeArgs {
     /// Report a record that cannot be decoded, and continue
     #[arg(long)]
     skip_message_on_error: bool,
-    /// The formatter class; only Kafka's default is supported
-    #[arg(long, hide = true, value_parser = ["org.apache.kafka.tools.consumer.DefaultMessageFormatter", "kafka.tools.DefaultMessageFormatter"])]
+    /// The formatter class, such as org.apache.kafka.tools.consumer.OffsetsMessageFormatter
+    #[arg(long, value_name = "CLASS")]
     formatter: Option<String>,
     /// A formatter property, such as print.key=true; may be repeated
     #[arg(long = "formatter-property", visible_alias = "property", value_name = "KEY=VALUE", value_parser = pair)]
@@ -96,9 +93,12 @@ pub struct ConsumeArgs {
     /// A file of consumer properties
     #[arg(long = "command-config", visible_alias = "consumer.config", value_name = "FILE")]
     command_config: Option<PathBuf>,
-    /// Only read_uncommitted is supported
-    #[arg(long, value_name = "LEVEL", default_value = "read_uncommitted", ignore_case = true, value_parser = ["read_uncommitted"])]
-    isolation_level: String,
+    /// With read_committed, skip aborted transactions and wait for open ones
+    #[arg(long, value_name = "LEVEL", ignore_case = true, value_parser = ["read_uncommitted", "read_committed"])]
+    isolation_level: Option<String>,
+    /// Print shutdown_complete at the end
+    #[arg(long)]
+    enable_systest_events: bool,
 }
 
 /// Runs the tool.
@@ -106,33 +106,68 @@ pub struct ConsumeArgs {
 /// # Errors
 /// If the operation fails.
 pub fn run(args: &ConsumeArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
+    run_until(args, &AtomicBool::new(false), out, err)
+}
+
+/// Like [`run`], but also commits, leaves the group and returns once `stop` is set.
+///
+/// # Errors
+/// If the operation fails.
+pub fn run_until(
+    args: &ConsumeArgs,
+    stop: &AtomicBool,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> Result<ExitKind, ToolError> {
+    let err = &mut Printable(err);
     let printer = Printer::new(args, err)?;
-    let mut settings = Settings::load(args.command_config.as_deref(), &args.command_property)?;
-    let mut config = args.consumer(&mut settings)?;
+    let mut settings = args.settings()?;
+    let (mut config, mut reset_age) = args.consumer(&mut settings)?;
+    let read_committed = match settings.word("isolation.level").as_deref() {
+        None | Some("read_uncommitted") => false,
+        Some("read_committed") => true,
+        Some(other) => {
+            return Err(ToolError::Usage(format!(
+                "isolation.level={other}: expected read_uncommitted or read_committed"
+            )));
+        }
+    };
+    let excludes_internal = settings.flag("exclude.internal.topics")?.unwrap_or(true);
+    let selection = Selection::new(args, config.group_id.is_some(), excludes_internal)?;
     let cluster = settings.into_cluster(&args.bootstrap_server, err)?;
     let mut printed = 0;
     let done = block_on(async {
-        let cluster = args.bounded("connecting", Cluster::connect(cluster)).await?;
-        if let (Some(topic), true) = (&args.topic, config.group_id.is_none() || args.partition.is_some()) {
-            match await_topic(args, &cluster, &topic.as_str().into(), err).await? {
+        let cluster = args.bounded("connecting", connect(cluster)).await?;
+        if let (Some(topic), false) = (&args.topic, selection.in_group()) {
+            match await_topic(args, &cluster, &topic.as_str().into(), stop, err).await? {
                 Presence::There => {}
                 // Everything in the topic was written after this tool started.
-                Presence::Appeared => config.auto_offset_reset = OffsetReset::Earliest,
+                Presence::Appeared => (config.auto_offset_reset, reset_age) = (OffsetReset::Earliest, None),
                 Presence::Missing => return Ok(()),
             }
         }
-        let mut consumer = args.bounded("looking up offsets", begin(args, cluster, config)).await?;
-        let read = read(args, &mut consumer, &printer, out, err, &mut printed).await;
-        let closed = args.bounded("committing and leaving the group", consumer.close()).await;
+        let mut consumer = Consumer::new(cluster.clone(), config)?;
+        if let Some(age) = reset_age {
+            consumer = consumer.reset_by_duration(age);
+        }
+        if read_committed {
+            consumer = consumer.read_committed();
+        }
+        let mut reading = Reading { args, cluster, selection, consumer, printer, stop };
+        let read = reading.read(out, err, &mut printed).await;
+        let closed = args.bounded("committing and leaving the group", reading.consumer.close()).await;
         read.and(closed)
     });
     writeln!(err, "Processed a total of {printed} messages")?;
+    if args.enable_systest_events {
+        writeln!(out, "shutdown_complete")?;
+    }
     done.map(|()| ExitKind::Success)
 }
 
-/// A count, or -1 for no limit.
+/// A count, or a negative number for no limit.
 fn limit(text: &str) -> Result<u64, std::num::ParseIntError> {
-    if text == "-1" { Ok(u64::MAX) } else { text.parse() }
+    text.parse::<i128>().map(|number| number.try_into().unwrap_or(u64::MAX))
 }
 
 /// The result of waiting for a topic.
@@ -148,6 +183,7 @@ async fn await_topic(
     args: &ConsumeArgs,
     cluster: &Cluster,
     name: &Str,
+    stop: &AtomicBool,
     err: &mut dyn Write,
 ) -> Result<Presence, ToolError> {
     let look = || async {
@@ -164,6 +200,9 @@ async fn await_topic(
     let (began, patience) = (Instant::now(), args.patience().unwrap_or(cluster.config().api_timeout));
     while let Some(left) = patience.checked_sub(began.elapsed()) {
         tokio::time::sleep(left.min(TOPIC_INTERVAL)).await;
+        if stop.load(Ordering::Relaxed) {
+            return Ok(Presence::Missing);
+        }
         if exists().await? {
             return Ok(Presence::Appeared);
         }
@@ -176,112 +215,70 @@ async fn await_topic(
     }
 }
 
-/// Creates a consumer for the requested topics or partition.
-async fn begin(args: &ConsumeArgs, cluster: Cluster, config: ConsumerConfig) -> Result<Consumer, ToolError> {
-    let admin = Admin::new(cluster.clone());
-    let topics: Vec<Str> = match (&args.topic, &args.include) {
-        (_, Some(pattern)) => {
-            let pattern = online::names(pattern)?;
-            let topics = admin.topics(None).await?.topics.into_iter().filter(|topic| !topic.is_internal);
-            topics.filter_map(|topic| topic.name).filter(|name| pattern.is_match(name)).collect()
-        }
-        (Some(topic), _) => vec![topic.as_str().into()],
-        (None, None) => Vec::new(),
-    };
-    let in_group = config.group_id.is_some() && args.partition.is_none();
-    let reset = config.auto_offset_reset;
-    let mut consumer = Consumer::new(cluster.clone(), config)?;
-    if in_group {
-        consumer.subscribe(topics)?;
-        return Ok(consumer);
-    }
-    let mut partitions = Vec::new();
-    for name in topics {
-        let topic = cluster.retry("Metadata", true, || cluster.topic(&name)).await?;
-        partitions
-            .extend(topic.partitions.keys().map(|partition| TopicPartition::new(name.clone(), *partition)));
-    }
-    if let Some(partition) = args.partition {
-        partitions.retain(|of| of.partition == partition);
-        if partitions.is_empty() {
-            let topic = args.topic.clone().unwrap_or_default();
-            return Err(ToolError::Refused(format!("topic {topic} has no partition {partition}")));
-        }
-    }
-    consumer.assign(partitions.clone())?;
-    // Resolve positions now, so that records written from here on are read however late the first poll is.
-    let spec = match args.offset.as_deref().map(str::to_ascii_lowercase).as_deref() {
-        None if reset == OffsetReset::Earliest => OffsetSpec::Earliest,
-        Some("earliest") => OffsetSpec::Earliest,
-        None | Some("latest") => OffsetSpec::Latest,
-        Some(offset) => {
-            let offset: i64 = offset.parse().ok().filter(|offset| *offset >= 0).ok_or_else(|| {
-                ToolError::Usage(format!(
-                    "--offset: found '{offset}', expected an offset, earliest or latest"
-                ))
-            })?;
-            for partition in &partitions {
-                consumer.seek(partition, offset)?;
-            }
-            return Ok(consumer);
-        }
-    };
-    let specs = partitions.into_iter().map(|partition| (partition, spec)).collect();
-    for (partition, found) in admin.list_offsets(&specs).await? {
-        consumer.seek(&partition, found?.offset)?;
-    }
-    Ok(consumer)
+/// A consumer at work.
+struct Reading<'a> {
+    args: &'a ConsumeArgs,
+    cluster: Cluster,
+    selection: Selection<'a>,
+    consumer: Consumer,
+    printer: Printer,
+    stop: &'a AtomicBool,
 }
 
-async fn read(
-    args: &ConsumeArgs,
-    consumer: &mut Consumer,
-    printer: &Printer,
-    out: &mut dyn Write,
-    err: &mut dyn Write,
-    printed: &mut u64,
-) -> Result<(), ToolError> {
-    let patience = args.patience();
-    let mut last = Instant::now();
-    loop {
-        if args.max_messages.is_some_and(|max| *printed >= max) {
-            return Ok(());
-        }
-        let wait = match patience {
-            None => Duration::from_secs(1),
-            Some(patience) if last.elapsed() >= patience => return Ok(()),
-            Some(patience) => patience.saturating_sub(last.elapsed()).min(Duration::from_secs(1)),
-        };
-        let records = args.bounded("fetching", consumer.poll(wait)).await?;
-        for (at, record) in records.iter().enumerate() {
-            // Records that were not printed must not be committed.
-            let mut rewind = || {
-                records[at..]
-                    .iter()
-                    .rev()
-                    .try_for_each(|record| consumer.seek(&record.partition, record.offset))
+impl Reading<'_> {
+    async fn read(
+        &mut self,
+        out: &mut dyn Write,
+        err: &mut dyn Write,
+        printed: &mut u64,
+    ) -> Result<(), ToolError> {
+        let Self { args, cluster, selection, consumer, printer, stop } = self;
+        args.bounded("looking up offsets", selection.update(cluster, consumer)).await?;
+        let patience = args.patience();
+        let mut last = Instant::now();
+        loop {
+            if args.max_messages.is_some_and(|max| *printed >= max) || stop.load(Ordering::Relaxed) {
+                return Ok(());
+            }
+            args.bounded("looking up topics", selection.update(cluster, consumer)).await?;
+            let wait = match patience {
+                None => POLL,
+                Some(patience) if last.elapsed() >= patience => return Ok(()),
+                Some(patience) => patience.saturating_sub(last.elapsed()).min(POLL),
             };
-            if args.max_messages.is_some_and(|max| *printed >= max) {
-                rewind()?;
-                break;
-            }
-            match printer.print(record, out) {
-                Ok(()) => {}
-                Err(ToolError::Refused(why)) if args.skip_message_on_error => writeln!(err, "skipped {why}")?,
-                Err(ToolError::Output(error)) if error.kind() == ErrorKind::BrokenPipe => {
-                    return Ok(rewind()?);
-                }
-                Err(error) => {
+            let records = args.bounded("fetching", consumer.poll(wait)).await?;
+            for (at, record) in records.iter().enumerate() {
+                // Records that were not printed must not be committed.
+                let mut rewind = || {
+                    records[at..]
+                        .iter()
+                        .rev()
+                        .try_for_each(|record| consumer.seek(&record.partition, record.offset))
+                };
+                if args.max_messages.is_some_and(|max| *printed >= max) {
                     rewind()?;
-                    return Err(error);
+                    break;
                 }
+                match printer.print(record, out) {
+                    Ok(()) => {}
+                    Err(ToolError::Refused(why)) if args.skip_message_on_error => {
+                        writeln!(err, "skipped {why}")?
+                    }
+                    Err(ToolError::Output(error)) if error.kind() == ErrorKind::BrokenPipe => {
+                        return Ok(rewind()?);
+                    }
+                    Err(error) => {
+                        rewind()?;
+                        return Err(error);
+                    }
+                }
+                *printed += 1;
+                last = Instant::now();
             }
-            *printed += 1;
-            last = Instant::now();
-        }
-        match out.flush() {
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(()),
-            flushed => flushed?,
+            match out.flush() {
+                Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(()),
+                flushed => flushed?,
+            }
         }
     }
 }
@@ -307,36 +304,68 @@ impl ConsumeArgs {
         }
     }
 
-    fn consumer(&self, settings: &mut Settings) -> Result<ConsumerConfig, ToolError> {
-        let mut config = ConsumerConfig::default();
-        settings.only("isolation.level", "read_uncommitted", "Transactions are not supported: remove it.")?;
-        settings.only("group.protocol", "classic", "Only classic groups are supported: remove it.")?;
+    /// The offset that `--offset` gives as a number.
+    fn start(&self) -> Result<Option<i64>, ToolError> {
+        let is_word = |text: &str| ["earliest", "latest"].contains(&&*text.to_ascii_lowercase());
+        let Some(text) = self.offset.as_deref().filter(|text| !is_word(text)) else { return Ok(None) };
+        let wrong =
+            || ToolError::Usage(format!("--offset: found '{text}', expected an offset, earliest or latest"));
+        text.parse().ok().filter(|offset| *offset >= 0).map(Some).ok_or_else(wrong)
+    }
+
+    /// The consumer's properties, which the options override.
+    fn settings(&self) -> Result<Settings, ToolError> {
+        let file = Settings::load(self.command_config.as_deref(), &[])?;
+        let mut settings = file.clone().with(&self.command_property);
+        let groups = [self.group.clone(), file.clone().text("group.id"), settings.text("group.id")];
+        let groups: BTreeSet<String> = groups.into_iter().flatten().collect();
+        if groups.len() > 1 {
+            let groups = Vec::from_iter(groups).join("', '");
+            return Err(ToolError::Usage(format!(
+                "found the groups '{groups}' in --group, --command-property and --command-config, expected one"
+            )));
+        }
+        settings.put("group.id", groups.first());
+        settings.put("isolation.level", self.isolation_level.as_ref());
+        settings.or("client.id", "console-consumer");
+        Ok(settings)
+    }
+
+    /// The configuration, and how far back a reset goes if it is by time.
+    fn consumer(&self, settings: &mut Settings) -> Result<(ConsumerConfig, Option<Duration>), ToolError> {
+        let (mut config, mut reset_age) = (ConsumerConfig::default(), None);
+        settings.only("group.protocol", "classic", str::to_ascii_lowercase)?;
         set(&mut config.create_topics, settings.flag("allow.auto.create.topics")?);
-        let group = self.group.clone().or(settings.text("group.id"));
-        config.group_id = group.map(Str::from);
+        // With --partition, a group in the properties is neither used nor changed.
+        config.group_id = settings.text("group.id").filter(|_| self.partition.is_none()).map(Str::from);
         config.group_instance_id = settings.text("group.instance.id").map(Str::from);
         config.rack = settings.text("client.rack").map(Str::from);
-        let reset = settings.word("auto.offset.reset");
-        config.auto_offset_reset = match reset.as_deref() {
-            _ if self.from_beginning => OffsetReset::Earliest,
+        let property = settings.word("auto.offset.reset");
+        let word =
+            self.offset.as_deref().filter(|_| matches!(self.start(), Ok(None))).map(str::to_ascii_lowercase);
+        config.auto_offset_reset = match word.or(property).as_deref() {
+            None | Some("earliest") if self.from_beginning => OffsetReset::Earliest,
+            Some(other) if self.from_beginning => {
+                return Err(ToolError::Usage(format!(
+                    "--from-beginning contradicts auto.offset.reset={other}; remove one of them"
+                )));
+            }
             None | Some("latest") => OffsetReset::Latest,
             Some("earliest") => OffsetReset::Earliest,
             Some("none") => OffsetReset::None,
             Some(other) => {
-                return Err(ToolError::Usage(format!(
-                    "auto.offset.reset={other}: expected earliest, latest or none"
-                )));
+                let age = other.strip_prefix("by_duration:").and_then(|age| duration(age).ok());
+                reset_age = Some(age.ok_or_else(|| {
+                    ToolError::Usage(format!(
+                        "auto.offset.reset={other}: expected earliest, latest, none, or a duration as in by_duration:PT1H"
+                    ))
+                })?);
+                OffsetReset::Latest
             }
         };
+        self.start()?;
         if let Some(names) = settings.text("partition.assignment.strategy") {
-            let assignor = |name: &str| {
-                Assignor::named(name.trim()).ok_or_else(|| {
-                    ToolError::Usage(format!(
-                        "partition.assignment.strategy: found '{name}', expected range, roundrobin or sticky"
-                    ))
-                })
-            };
-            config.assignors = names.split(',').map(assignor).collect::<Result<_, _>>()?;
+            config.assignors = assignors(&names)?;
         }
         set(&mut config.session_timeout, settings.millis("session.timeout.ms")?);
         set(&mut config.heartbeat_interval, settings.millis("heartbeat.interval.ms")?);
@@ -349,6 +378,24 @@ impl ConsumeArgs {
         set(&mut config.fetch_bytes_max, settings.value("fetch.max.bytes")?);
         set(&mut config.partition_bytes_max, settings.value("max.partition.fetch.bytes")?);
         set(&mut config.max_poll_records, settings.value("max.poll.records")?);
-        Ok(config)
+        Ok((config, reset_age))
     }
+}
+
+/// Parses `partition.assignment.strategy`. The cooperative assignor, which is in Kafka's default, is left out.
+fn assignors(names: &str) -> Result<Vec<Assignor>, ToolError> {
+    const COOPERATIVE: &str = "CooperativeStickyAssignor";
+    let names: Vec<&str> =
+        names.split(',').map(str::trim).filter(|name| !name.ends_with(COOPERATIVE)).collect();
+    if names.is_empty() {
+        unsupported::check(CLIENT, &format!("partition.assignment.strategy={COOPERATIVE}"))?;
+    }
+    let assignor = |name| {
+        Assignor::named(name).ok_or_else(|| {
+            ToolError::Usage(format!(
+                "partition.assignment.strategy: found '{name}', expected range, roundrobin or sticky"
+            ))
+        })
+    };
+    names.into_iter().map(assignor).collect()
 }

@@ -22,8 +22,7 @@
 //!   decoders by name. No Java classes are loaded.
 //!
 //! # Not implemented
-//! Message formats 0 and 1 (Kafka before 0.11). Decoders for transactions, share groups and tiered storage.
-//! In the offsets decoder, records of non-classic groups. Metadata records for access control, quotas, SCRAM
+//! Message formats 0 and 1 (Kafka before 0.11). In the offsets decoder, records of non-classic groups. Metadata records for access control, quotas, SCRAM
 //! and tokens are skipped, with an error in their place.
 
 pub(crate) mod batches;
@@ -37,6 +36,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use highwater_core::producer::Snapshot;
 
+use crate::options::LikeKafka;
+use crate::print::Printable;
 use crate::{ExitKind, ToolError};
 use records::Decoder;
 
@@ -45,7 +46,7 @@ const SNAPSHOT_SIZE_MAX: u64 = 64 << 20;
 
 /// The arguments of `dump-log`.
 #[derive(Debug, Clone, Args)]
-#[command(infer_long_args = true)]
+#[command(like_kafka("dump-log"))]
 pub struct DumpLogArgs {
     /// A comma-separated list of data and index files to dump
     #[arg(long, value_name = "FILE", value_delimiter = ',', required = true)]
@@ -138,6 +139,7 @@ impl Faults {
 
 /// Dumps the files to `out`, and reports inconsistencies on `err`.
 pub fn run(args: &DumpLogArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
+    let (out, err) = (&mut Printable(out), &mut Printable(err));
     let options = Options::of(args)?;
     let mut report = Report {
         out,

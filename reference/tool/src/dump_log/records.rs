@@ -8,20 +8,23 @@ use std::path::Path;
 use highwater_core::batch::{Record, RecordBatch, TimestampType};
 use highwater_core::producer::sequence_after;
 use highwater_log::files::snapshot;
+use highwater_text::{printable, printable_json};
 
 use super::batches::{Batch, BatchFile, Found};
 use super::{Options, Report, base_offset, control};
+use crate::print::java_float;
 use crate::{ToolError, json, offsets};
 
 /// Kafka's default decoder.
 pub(super) const STRING: &str = "org.apache.kafka.tools.api.StringDecoder";
 
 /// The supported decoders.
-pub(super) const DECODERS: [&str; 4] = [
+pub(super) const DECODERS: [&str; 5] = [
     STRING,
     "org.apache.kafka.tools.api.IntegerDecoder",
     "org.apache.kafka.tools.api.LongDecoder",
     "org.apache.kafka.tools.api.DoubleDecoder",
+    "org.apache.kafka.tools.api.DefaultDecoder",
 ];
 
 /// Set if the base timestamp is the time at which a tombstone may be removed.
@@ -45,19 +48,23 @@ impl Decoder {
     pub(super) fn named(class: &str) -> Option<Self> {
         let index =
             DECODERS.iter().position(|known| *known == class || known.rsplit('.').next() == Some(class))?;
-        [Self::Text, Self::Integer, Self::Long, Self::Double].get(index).copied()
+        [Self::Text, Self::Integer, Self::Long, Self::Double, Self::Text].get(index).copied()
     }
 
     fn show(self, bytes: &[u8], offset: i64) -> Cow<'_, str> {
         let shown = match self {
             // `write_offsets` handles offset records.
             Self::Text | Self::Offsets => return String::from_utf8_lossy(bytes),
-            Self::Metadata => json::metadata_record(bytes).map_err(|error| error.to_string()),
+            Self::Metadata => json::metadata_record(bytes)
+                .map(|json| printable_json(&json))
+                .map_err(|error| error.to_string()),
             Self::Integer => number::<4>(bytes).map(|bytes| i32::from_be_bytes(bytes).to_string()),
             Self::Long => number::<8>(bytes).map(|bytes| i64::from_be_bytes(bytes).to_string()),
-            Self::Double => number::<8>(bytes).map(|bytes| format!("{:?}", f64::from_be_bytes(bytes))),
+            Self::Double => number::<8>(bytes).map(|bytes| java_float(f64::from_be_bytes(bytes))),
         };
-        Cow::Owned(shown.unwrap_or_else(|error| format!("Error at {offset}, skipping. {error}")))
+        Cow::Owned(
+            shown.unwrap_or_else(|error| format!("Error at {offset}, skipping. {}", printable(&error))),
+        )
     }
 }
 
@@ -233,19 +240,21 @@ fn write_record(
         )?;
         prefix = " ";
         if is_control {
-            write!(out, " {}", control::show(record))?;
+            write!(out, " {}", printable_json(&control::show(record)))?;
         }
     }
     if shows_contents && options.value == Decoder::Offsets {
         write_offsets(record, prefix, out)?;
     } else if shows_contents {
         if let (Some(key), true) = (record.key, options.value != Decoder::Metadata) {
-            write!(out, "{prefix}key: {}", options.key.show(key, record.offset))?;
+            write!(out, "{prefix}key: ")?;
+            out.write_all(options.key.show(key, record.offset).as_bytes())?;
             prefix = " ";
         }
         match record.value {
             Some(value) => {
-                write!(out, "{prefix}payload: {}", options.value.show(value, record.offset))?;
+                write!(out, "{prefix}payload: ")?;
+                out.write_all(options.value.show(value, record.offset).as_bytes())?;
             }
             None if options.value == Decoder::Metadata => {
                 write!(
@@ -263,7 +272,9 @@ fn write_record(
 /// Prints a record of `__consumer_offsets`. A decoding error is printed in place of the key, as in Kafka.
 fn write_offsets(record: &Record<'_>, prefix: &str, out: &mut dyn Write) -> Result<(), ToolError> {
     match offsets::record(record.key, record.value) {
-        Ok((key, payload)) => write!(out, "{prefix}key: {key} payload: {payload}")?,
+        Ok((key, payload)) => {
+            write!(out, "{prefix}key: {} payload: {}", printable_json(&key), printable_json(&payload))?
+        }
         Err(error) => write!(out, "{prefix}key: Error at offset {}, skipping. {error}", record.offset)?,
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! `groups`: modelled on Kafka's `ConsumerGroupCommand`, for classic groups.
+//! `groups`: modelled on Kafka's `ConsumerGroupCommand`.
 //!
 //! | action | prints |
 //! |---|---|
@@ -6,35 +6,40 @@
 //! | `--describe` | one row per partition: committed offset, end, lag, owner; `--members`, `--state` |
 //! | `--delete`, `--delete-offsets` | what was deleted, and what was not |
 //! | `--reset-offsets` | the new offsets; `--execute` commits them, `--dry-run` does not, `--export` prints them as CSV |
-//!
-//! # Where it differs from Kafka
-//! - The exit code is 1 if a group does not exist or could not be deleted. Kafka's is 0.
-//! - `--reset-offsets` without `--execute` or `--dry-run` is a dry run, without a warning that this may
-//!   change.
 
 mod describe;
 mod offsets_file;
 mod reset;
 mod time;
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::PathBuf;
 
 use clap::Args;
 use highwater_client::TopicPartition;
 use highwater_client::admin::Admin;
+use highwater_text::printable;
+use highwater_wire::messages::list_groups::response::ListedGroup;
 use highwater_wire::{ErrorCode, Str};
 
-use crate::online::{Place, block_on, numbers};
-use crate::{ExitKind, ToolError};
+use crate::online::{Place, block_on, connect, numbers};
+use crate::options::LikeKafka;
+use crate::pattern::unquoted;
+use crate::print::Printable;
+use crate::print::paragraph;
+use crate::settings::Settings;
+use crate::{ExitKind, ToolError, table};
+pub(crate) use time::duration;
 
 /// The arguments of `groups`.
 #[derive(Debug, Clone, Args)]
-#[command(group(clap::ArgGroup::new("action").required(true).multiple(false).args(["list", "describe", "delete", "delete_offsets", "reset_offsets"])))]
-#[command(infer_long_args = true)]
+#[command(group(clap::ArgGroup::new("action").required(true).multiple(false).args(["list", "describe", "delete", "delete_offsets", "reset_offsets", "validate_regex"])))]
+#[command(mut_arg("bootstrap_server", |arg| arg.required(false).required_unless_present("validate_regex")))]
+#[command(like_kafka("groups"))]
 pub struct GroupsArgs {
     #[command(flatten)]
-    place: Place,
+    place: Option<Place>,
     /// List groups
     #[arg(long)]
     list: bool,
@@ -50,6 +55,9 @@ pub struct GroupsArgs {
     /// Set committed offsets
     #[arg(long)]
     reset_offsets: bool,
+    /// Check a regular expression for a subscription, without connecting
+    #[arg(long, value_name = "PATTERN")]
+    validate_regex: Option<String>,
     /// The group; may be repeated
     #[arg(long, value_name = "ID")]
     group: Vec<String>,
@@ -62,8 +70,8 @@ pub struct GroupsArgs {
     /// With --describe: show members
     #[arg(long, requires = "describe", conflicts_with = "state")]
     members: bool,
-    /// With --members: show each member's assignment
-    #[arg(long)]
+    /// With --describe: also show epochs and assignments
+    #[arg(long, alias = "ver")]
     verbose: bool,
     /// With --describe: show the group's state. With --list: show states, and filter by any that are given
     #[arg(long, value_name = "STATE,…", num_args = 0..=1, default_missing_value = "")]
@@ -72,7 +80,7 @@ pub struct GroupsArgs {
     #[arg(long = "type", value_name = "TYPE,…", num_args = 0..=1, default_missing_value = "", requires = "list")]
     kind: Option<String>,
     /// The topic, or some of its partitions as NAME:0,1; may be repeated
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", conflicts_with = "delete")]
     topic: Vec<String>,
     /// All topics for which the group has committed offsets
     #[arg(long, conflicts_with = "topic")]
@@ -92,7 +100,7 @@ pub struct GroupsArgs {
     #[arg(long, requires = "reset_offsets")]
     export: bool,
     /// With --reset-offsets: read the offsets from a CSV file written by --export
-    #[arg(long, value_name = "FILE", requires = "reset_offsets")]
+    #[arg(long, value_name = "FILE", requires = "reset_offsets", conflicts_with = "scenario")]
     from_file: Option<PathBuf>,
 }
 
@@ -101,15 +109,20 @@ pub struct GroupsArgs {
 /// # Errors
 /// If the operation fails.
 pub fn run(args: &GroupsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
+    let (out, err) = (&mut Printable(out), &mut Printable(err));
+    let (None, Some(place)) = (&args.validate_regex, &args.place) else {
+        return validate(args.validate_regex.as_deref().unwrap_or_default(), out);
+    };
+    if args.describe && args.state.as_ref().is_some_and(|state| !state.is_empty()) {
+        return Err(ToolError::Usage("--state takes a value only with --list".to_owned()));
+    }
     if !args.list && !args.all_groups && args.group.is_empty() {
         return Err(ToolError::Usage("found no group, expected --group ID or --all-groups".to_owned()));
     }
     block_on(async {
-        let mut config = args.place.config(err)?;
-        if let Some(timeout) = args.timeout {
-            config.api_timeout = std::time::Duration::from_millis(timeout);
-        }
-        let admin = Admin::new(highwater_client::Cluster::connect(config).await?);
+        let mut settings = Settings::load(place.command_config.as_deref(), &[])?;
+        settings.put("default.api.timeout.ms", args.timeout);
+        let admin = Admin::new(connect(settings.into_cluster(&place.bootstrap_server, err)?).await?);
         if args.list {
             return list(args, &admin, out).await;
         }
@@ -118,17 +131,57 @@ pub fn run(args: &GroupsArgs, out: &mut dyn Write, err: &mut dyn Write) -> Resul
             () if args.describe => describe::run(args, &admin, &groups, out, err).await,
             () if args.delete => delete(&admin, &groups, out).await,
             () if args.delete_offsets => delete_offsets(args, &admin, &groups, out).await,
-            () => reset::run(args, &admin, &groups, out).await,
+            () => reset::run(args, &admin, &groups, out, err).await,
         }
     })
+}
+
+/// Brokers match subscriptions with RE2, whose syntax the crate `regex` shares.
+fn validate(pattern: &str, out: &mut dyn Write) -> Result<ExitKind, ToolError> {
+    match regex::Regex::new(&unquoted(pattern)) {
+        Ok(_) => writeln!(out, "The regular expression `{pattern}` is valid.")?,
+        Err(error) => {
+            let error = error.to_string();
+            let why = error.rsplit("error: ").next().unwrap_or_default();
+            writeln!(out, "The regular expression `{pattern}` is invalid: {why}.")?;
+        }
+    }
+    Ok(ExitKind::Success)
+}
+
+/// The groups of consumers, which leaves out those of Kafka Connect and others.
+async fn consumer_groups(
+    admin: &Admin,
+    states: &[Str],
+    kinds: &[Str],
+) -> Result<Vec<ListedGroup>, ToolError> {
+    let mut groups = admin.list_groups(states, kinds).await?;
+    groups.retain(|group| ["", "consumer"].contains(&&*group.protocol_type));
+    Ok(groups)
+}
+
+/// Parses the value of `--state` or `--type`, in any case.
+fn filter(option: &str, list: Option<&str>, known: &[&'static str]) -> Result<Vec<Str>, ToolError> {
+    let find = |item: &str| {
+        let found =
+            known.iter().find(|known| known.eq_ignore_ascii_case(item)).map(|known| Str::from_static(known));
+        found.ok_or_else(|| {
+            ToolError::Usage(format!("{option}: found '{item}', expected some of {}", known.join(", ")))
+        })
+    };
+    list.unwrap_or_default().split(',').map(str::trim).filter(|item| !item.is_empty()).map(find).collect()
 }
 
 impl GroupsArgs {
     async fn groups(&self, admin: &Admin) -> Result<Vec<Str>, ToolError> {
         if self.all_groups {
-            return Ok(admin.list_groups(&[], &[]).await?.into_iter().map(|group| group.group_id).collect());
+            return Ok(consumer_groups(admin, &[], &[])
+                .await?
+                .into_iter()
+                .map(|group| group.group_id)
+                .collect());
         }
-        Ok(self.group.iter().map(|group| Str::from(group.as_str())).collect())
+        Ok(Vec::from_iter(self.group.iter().map(|group| Str::from(group.as_str())).collect::<BTreeSet<_>>()))
     }
 
     /// The partitions that `--topic` names.
@@ -158,40 +211,31 @@ impl GroupsArgs {
 }
 
 async fn list(args: &GroupsArgs, admin: &Admin, out: &mut dyn Write) -> Result<ExitKind, ToolError> {
-    let filter = |list: &Option<String>| -> Vec<Str> {
-        let items = list.iter().flat_map(|list| list.split(',')).map(str::trim);
-        items.filter(|item| !item.is_empty()).map(Str::from).collect()
-    };
-    let (states, kinds) = (filter(&args.state), filter(&args.kind));
-    let groups = admin.list_groups(&states, &kinds).await?;
-    let groups = groups.into_iter().filter(|group| ["", "consumer"].contains(&&*group.protocol_type));
-    let groups: Vec<_> = groups.collect();
+    let states =
+        ["PreparingRebalance", "CompletingRebalance", "Stable", "Dead", "Empty", "Assigning", "Reconciling"];
+    let states = filter("--state", args.state.as_deref(), &states)?;
+    let groups =
+        consumer_groups(admin, &states, &filter("--type", args.kind.as_deref(), &["Classic", "Consumer"])?)
+            .await?;
     if args.state.is_none() && args.kind.is_none() {
         for group in groups {
             writeln!(out, "{}", group.group_id)?;
         }
         return Ok(ExitKind::Success);
     }
-    let width = groups.iter().map(|group| group.group_id.len()).max().unwrap_or(0).max(15) + 10;
-    let mut row = |group: &str, kind: &str, state: &str| {
-        write!(out, "{group:width$}")?;
-        if args.kind.is_some() {
-            write!(out, " {kind:20}")?;
-        }
-        if args.state.is_some() {
-            write!(out, " {state:20}")?;
-        }
-        writeln!(out)
-    };
-    row("GROUP", "TYPE", "STATE")?;
-    for group in &groups {
+    let width =
+        groups.iter().map(|group| printable(&group.group_id).chars().count()).fold(15, usize::max) + 10;
+    let shown = [true, args.kind.is_some(), args.state.is_some()];
+    let row = |group: &ListedGroup| {
         let kind = match &*group.group_type {
             "classic" => "Classic",
             "consumer" => "Consumer",
             other => other,
         };
-        row(&group.group_id, kind, &group.group_state)?;
-    }
+        table::only(shown, [&group.group_id, kind, &group.group_state].map(str::to_owned))
+    };
+    let columns = table::only(shown, [("GROUP", width), ("TYPE", 20), ("STATE", 20)]);
+    table::print(&columns, &Vec::from_iter(groups.iter().map(row)), " ", "", out)?;
     Ok(ExitKind::Success)
 }
 
@@ -207,9 +251,10 @@ async fn delete(admin: &Admin, groups: &[Str], out: &mut dyn Write) -> Result<Ex
         writeln!(out, "Deletion of requested consumer groups ({}) was successful.", done.join(", "))?;
         return Ok(ExitKind::Success);
     }
-    writeln!(out, "Error: Deletion of some consumer groups failed:\n{}", failed.join("\n"))?;
+    writeln!(out, "\nError: Deletion of some consumer groups failed:")?;
+    failed.iter().try_for_each(|line| writeln!(out, "{line}"))?;
     if !done.is_empty() {
-        writeln!(out, "\nThese consumer groups were deleted successfully: {}", done.join(", "))?;
+        paragraph(out, format_args!("These consumer groups were deleted successfully: {}", done.join(", ")))?;
     }
     Ok(ExitKind::Problems)
 }
@@ -227,16 +272,20 @@ async fn delete_offsets(
         let failed = results.values().any(|code| code.is_error());
         match failed {
             false => writeln!(out, "Request succeeded for deleting offsets from group {group}.")?,
-            true => writeln!(out, "Encountered some partition-level error, see the follow-up details.")?,
+            true => {
+                writeln!(out, "\nError: Encountered some partition-level error, see the follow-up details.")?
+            }
         }
         if failed {
             exit = ExitKind::Problems;
         }
-        writeln!(out, "\n{:<30} {:<15} {:<15}", "TOPIC", "PARTITION", "STATUS")?;
-        for (of, code) in results {
+        let row = |(of, code): (TopicPartition, ErrorCode)| {
             let status = if code.is_error() { format!("Error: {code}") } else { "Successful".to_owned() };
-            writeln!(out, "{:<30} {:<15} {:<15}", &*of.topic, of.partition, status)?;
-        }
+            vec![of.topic.to_string(), of.partition.to_string(), status]
+        };
+        writeln!(out)?;
+        let columns = [("TOPIC", 15), ("PARTITION", 10), ("STATUS", 15)];
+        table::print(&columns, &Vec::from_iter(results.into_iter().map(row)), " ", "", out)?;
     }
     Ok(exit)
 }

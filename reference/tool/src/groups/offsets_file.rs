@@ -5,6 +5,7 @@ use std::path::Path;
 
 use highwater_client::TopicPartition;
 use highwater_settings::shown;
+use highwater_text::printable;
 use highwater_wire::Str;
 
 use super::reset::Plan;
@@ -20,7 +21,7 @@ pub(super) fn read(path: &Path, groups: &[Str]) -> Result<BTreeMap<Str, Plan>, T
 
 fn parse(text: &str, groups: &[Str]) -> Result<BTreeMap<Str, Plan>, String> {
     let mut plans: BTreeMap<Str, Plan> = BTreeMap::new();
-    for (number, line) in (1..).zip(text.lines()) {
+    for (number, line) in rows(text) {
         let row = line.trim_matches(|letter: char| letter.is_whitespace() || SEPARATORS.contains(&letter));
         if row.is_empty() || row == "sep=" {
             continue;
@@ -40,7 +41,7 @@ fn parse(text: &str, groups: &[Str]) -> Result<BTreeMap<Str, Plan>, String> {
             continue;
         }
         let (Ok(partition), Ok(offset)) = (partition.parse(), offset.parse()) else { return Err(wrong()) };
-        for group in groups.iter().filter(|group| named.iter().all(|name| **name == ***group)) {
+        for group in groups.iter().filter(|group| named.iter().all(|name| is_spelling(name, group))) {
             plans
                 .entry(group.clone())
                 .or_default()
@@ -54,6 +55,32 @@ fn parse(text: &str, groups: &[Str]) -> Result<BTreeMap<Str, Plan>, String> {
         );
     }
     Ok(plans)
+}
+
+/// The rows with their first line's number. A line feed within quotes belongs to its field.
+fn rows(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    let (mut is_quoted, mut at_start, mut number) = (false, true, 1);
+    let rows = text.split(move |letter| {
+        // Only the group's name, which comes first, can hold one.
+        is_quoted ^= letter == '"' && (is_quoted || at_start);
+        let ends = letter == '\n' && !is_quoted;
+        at_start = ends || (letter == '"' && !is_quoted);
+        ends
+    });
+    rows.map(move |row| {
+        let first = number;
+        number += row.matches('\n').count() + 1;
+        (first, row)
+    })
+}
+
+/// Whether a field names a group. Reading the file made every line end a line feed, and a terminal shows escapes.
+fn is_spelling(field: &str, group: &str) -> bool {
+    field == group.replace("\r\n", "\n").replace('\r', "\n") || field == printable(group)
+}
+
+pub(super) fn quote(field: &str) -> String {
+    format!("\"{}\"", field.replace('"', "\"\""))
 }
 
 fn unquote(field: &str) -> String {

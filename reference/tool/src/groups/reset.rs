@@ -1,16 +1,18 @@
 //! `groups --reset-offsets`.
 
 use std::collections::BTreeMap;
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 
 use clap::Args;
 use highwater_client::TopicPartition;
 use highwater_client::admin::{Admin, CommittedOffset, OffsetSpec};
-use highwater_wire::{ErrorCode, Str};
+use highwater_text::printable;
+use highwater_wire::Str;
 
 use super::time::{duration, instant};
-use super::{GroupsArgs, offsets_file};
-use crate::{ExitKind, ToolError, now_ms};
+use super::{GroupsArgs, describe, offsets_file};
+use crate::print::paragraph;
+use crate::{ExitKind, ToolError, now_ms, table};
 
 /// The target of an offset reset.
 #[derive(Debug, Clone, Args)]
@@ -46,20 +48,22 @@ pub(super) async fn run(
     admin: &Admin,
     groups: &[Str],
     out: &mut dyn Write,
+    err: &mut dyn Write,
 ) -> Result<ExitKind, ToolError> {
+    if !args.execute && !args.dry_run {
+        writeln!(err, "warning: nothing is changed without --execute; --dry-run silences this warning")?;
+    }
     let mut exit = ExitKind::Success;
     let mut plans = Vec::new();
     let file = args.from_file.as_deref().map(|path| offsets_file::read(path, groups)).transpose()?;
     for group in groups {
-        let state = match admin.describe_group(group).await {
-            Ok(described) => described.group_state,
-            Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => Str::from_static("Dead"),
-            Err(error) => return Err(error.into()),
-        };
-        if !["Empty", "Dead"].contains(&&*state) {
-            writeln!(
+        let state = describe::look_up(admin, group).await?.map(|described| described.state);
+        if let Some(state) = state.filter(|state| state != "Empty") {
+            paragraph(
                 out,
-                "\nError: Assignments can only be reset if the group '{group}' is inactive, but the current state is {state}."
+                format_args!(
+                    "Error: Assignments can only be reset if the group '{group}' is inactive, but the current state is {state}."
+                ),
             )?;
             exit = ExitKind::Problems;
             continue;
@@ -73,25 +77,28 @@ pub(super) async fn run(
         }
         plans.push((group, plan));
     }
+    let rows =
+        plans.iter().flat_map(|(group, plan)| plan.iter().map(move |(of, offset)| (*group, of, offset)));
     if args.export {
-        for (group, plan) in plans {
-            let named = if groups.len() == 1 {
+        for (group, of, offset) in rows {
+            let group = if args.group.len() == 1 {
                 String::new()
             } else {
-                format!("\"{}\",", group.replace('"', "\"\""))
+                format!("{},", offsets_file::quote(group))
             };
-            for (of, offset) in plan {
-                writeln!(out, "{named}\"{}\",{},{offset}", of.topic, of.partition)?;
-            }
+            let line = format!("{group}{},{},{offset}", offsets_file::quote(&of.topic), of.partition);
+            // A file must hold the names as they are.
+            let line = if std::io::stdout().is_terminal() { printable(&line) } else { line.as_str().into() };
+            out.write_all(format!("{line}\n").as_bytes())?;
         }
         return Ok(exit);
     }
-    writeln!(out, "\n{:<30} {:<30} {:<10} {:<15}", "GROUP", "TOPIC", "PARTITION", "NEW-OFFSET")?;
-    for (group, plan) in plans {
-        for (of, offset) in plan {
-            writeln!(out, "{:<30} {:<30} {:<10} {:<15}", &**group, &*of.topic, of.partition, offset)?;
-        }
-    }
+    let rows = rows.map(|(group, of, offset)| {
+        vec![group.to_string(), of.topic.to_string(), of.partition.to_string(), offset.to_string()]
+    });
+    writeln!(out)?;
+    let columns = [("GROUP", 15), ("TOPIC", 15), ("PARTITION", 10), ("NEW-OFFSET", 0)];
+    table::print(&columns, &Vec::from_iter(rows), " ", "", out)?;
     Ok(exit)
 }
 
@@ -143,9 +150,12 @@ async fn plan(args: &GroupsArgs, admin: &Admin, group: &Str) -> Result<Plan, Too
                         "group {group} has no committed offset for {of} to shift from; use another reset option"
                     )));
                 }
-                (_, None, current) => current.unwrap_or(end),
+                (_, None, current) => {
+                    plan.insert(of, current.unwrap_or(end));
+                    continue;
+                }
             };
-            plan.insert(of, wanted.clamp(start, end));
+            plan.insert(of, wanted.max(start).min(end));
         }
         plan
     } else {

@@ -24,7 +24,7 @@ pub(super) fn instant(text: &str) -> Result<i64, ToolError> {
 }
 
 /// Parses an ISO 8601 duration with days, hours, minutes and seconds.
-pub(super) fn duration(text: &str) -> Result<Duration, ToolError> {
+pub(crate) fn duration(text: &str) -> Result<Duration, ToolError> {
     let wrong = || {
         ToolError::Usage(format!("--by-duration: found '{text}', expected a duration such as PT1H30M or P7D"))
     };

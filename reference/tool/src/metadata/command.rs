@@ -2,6 +2,8 @@
 
 use std::io::{self, Write};
 
+use highwater_text::printable;
+
 use super::tree::{Node, Tree};
 
 /// The result of a command.
@@ -93,6 +95,7 @@ impl Shell {
     pub(super) fn run(&mut self, words: &[String], out: &mut dyn Write) -> io::Result<Outcome> {
         let Some((name, arguments)) = words.split_first() else { return Ok(Outcome::Done) };
         match name.as_str() {
+            _ if arguments.iter().any(|word| word == "-h" || word == "--help") => man(words, out),
             "cat" => self.cat(arguments, out),
             "cd" => self.cd(arguments, out),
             "exit" | "quit" => Ok(Outcome::Exit),
@@ -207,8 +210,10 @@ impl Shell {
         let mut is_first = files.is_empty();
         for (name, names) in directories.iter().filter(|(_, names)| !names.is_empty()) {
             if needs_intro {
-                let gap = if is_first { "" } else { "\n" };
-                writeln!(out, "{gap}{name}:")?;
+                if !is_first {
+                    writeln!(out)?;
+                }
+                writeln!(out, "{name}:")?;
                 is_first = false;
             }
             columns(names, self.width, out)?;
@@ -333,7 +338,15 @@ impl Shell {
             );
             format!("{prefix}{name}{}", if is_directory { "/" } else { "" })
         };
-        (from, names.into_iter().filter(|name| name.starts_with(begun)).map(complete).collect())
+        // The line editor would print the others as they are.
+        (
+            from,
+            names
+                .into_iter()
+                .filter(|name| name.starts_with(begun) && printable(name) == *name)
+                .map(complete)
+                .collect(),
+        )
     }
 }
 
@@ -374,7 +387,8 @@ fn man(arguments: &[String], out: &mut dyn Write) -> io::Result<Outcome> {
         return Ok(Outcome::Failed);
     };
     let usage = format!("{} {}", command.name, command.arguments);
-    writeln!(out, "{}: {}\n\nusage: {}", command.name, command.description, usage.trim_end())?;
+    writeln!(out, "{}: {}", command.name, command.description)?;
+    crate::print::paragraph(out, format_args!("usage: {}", usage.trim_end()))?;
     Ok(Outcome::Done)
 }
 
@@ -383,6 +397,7 @@ fn columns(names: &[String], width: Option<usize>, out: &mut dyn Write) -> io::R
     if names.is_empty() {
         return Ok(());
     }
+    let names: Vec<String> = names.iter().map(|name| printable(name).into_owned()).collect();
     let length = |name: &String| name.chars().count() + 2;
     let fits = |lines: &usize| {
         let widest = |column: &[String]| column.iter().map(length).max().unwrap_or(0);
@@ -395,7 +410,8 @@ fn columns(names: &[String], width: Option<usize>, out: &mut dyn Write) -> io::R
         let mut text = String::new();
         for (column, width) in names.chunks(lines).zip(&widths) {
             if let Some(name) = column.get(line) {
-                text += &format!("{name:width$}");
+                text += name;
+                text += &" ".repeat(width - name.chars().count());
             }
         }
         writeln!(out, "{}", text.trim_end())?;

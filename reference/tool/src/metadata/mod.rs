@@ -37,6 +37,8 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::input::Lines;
+use crate::options::LikeKafka;
+use crate::print::Printable;
 use crate::{ExitKind, ToolError};
 use command::{Outcome, Shell};
 
@@ -45,6 +47,7 @@ const COMMAND_BYTES_MAX: usize = 1 << 20;
 
 /// The arguments of `metadata`.
 #[derive(Debug, Clone, Args)]
+#[command(like_kafka("metadata"), args_override_self = true)]
 pub struct MetadataArgs {
     /// A snapshot, or a segment of the metadata log that begins at offset 0
     #[arg(short, long, value_name = "FILE", required_unless_present = "directory")]
@@ -59,6 +62,7 @@ pub struct MetadataArgs {
 
 /// Runs the given command, or the commands on standard input.
 pub fn run(args: &MetadataArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
+    let (out, err) = (&mut Printable(out), &mut Printable(err));
     let shell = open(args, err)?;
     if !args.command.is_empty() {
         return run_one(shell, &args.command, out);
@@ -76,6 +80,7 @@ pub fn run_with(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> Result<ExitKind, ToolError> {
+    let (out, err) = (&mut Printable(out), &mut Printable(err));
     let shell = open(args, err)?;
     if args.command.is_empty() { run_lines(shell, lines, out) } else { run_one(shell, &args.command, out) }
 }

@@ -9,19 +9,19 @@ use std::io::Write;
 
 use clap::{Args, Subcommand};
 use highwater_client::admin::QuorumDescription;
-use highwater_client::cluster::Lane;
 use highwater_log::files::uuid;
+use highwater_text::printable_json;
 use highwater_wire::Uuid;
-use highwater_wire::messages::DescribeClusterRequest;
 use highwater_wire::messages::describe_quorum::response::{Listener, ReplicaState};
 
 use crate::online::{EitherPlace, block_on};
-use crate::topics::refusal;
+use crate::options::LikeKafka;
+use crate::print::Printable;
 use crate::{ExitKind, ToolError, now_ms, table};
 
 /// The arguments of `quorum`.
 #[derive(Debug, Clone, Args)]
-#[command(infer_long_args = true)]
+#[command(like_kafka("quorum"), args_override_self = true)]
 pub struct QuorumArgs {
     #[command(flatten)]
     place: EitherPlace,
@@ -67,9 +67,10 @@ pub struct DescribeArgs {
 /// # Errors
 /// If the operation fails.
 pub fn run(args: &QuorumArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
+    let (out, err) = (&mut Printable(out), &mut Printable(err));
     let what = match &args.command {
         Command::Describe(QuorumCommand::Describe(what)) => what,
-        Command::AddController(add) => return voters::add(&args.place, add, out, err),
+        Command::AddController(add) => return voters::add(&args.place, add, out),
         Command::RemoveController(remove) => return voters::remove(&args.place, remove, out, err),
     };
     let (cluster_id, answer) = block_on(ask(args, err))?;
@@ -92,22 +93,7 @@ pub fn run(args: &QuorumArgs, out: &mut dyn Write, err: &mut dyn Write) -> Resul
 async fn ask(args: &QuorumArgs, err: &mut dyn Write) -> Result<(String, QuorumDescription), ToolError> {
     let admin = args.place.admin(err).await?;
     let answer = admin.describe_quorum().await?;
-    if args.place.bootstrap_controller.is_none() {
-        return Ok((admin.describe_cluster().await?.cluster_id.to_string(), answer));
-    }
-    let cluster = admin.cluster();
-    let request = DescribeClusterRequest { endpoint_type: 2, ..Default::default() };
-    let mut last = None;
-    for place in &cluster.config().bootstrap {
-        let described = async { cluster.place(place, Lane::Ask).await?.ask(&request).await }.await;
-        let error = match described {
-            Ok(found) if found.error_code == 0 => return Ok((found.cluster_id.to_string(), answer)),
-            Ok(found) => refusal(found.error_code, None, &format!("DescribeCluster of {place}")),
-            Err(error) => error.into(),
-        };
-        last = Some(error);
-    }
-    last.map_or(Ok((String::new(), answer)), Err)
+    Ok((admin.describe_cluster().await?.cluster_id.to_string(), answer))
 }
 
 fn status(
@@ -147,11 +133,8 @@ fn described(answer: &QuorumDescription, replica: &ReplicaState) -> String {
     };
     let node = answer.nodes.iter().find(|node| node.node_id == replica.replica_id);
     let endpoints = node.iter().flat_map(|node| &node.listeners).map(|Listener { name, host, port }| {
-        if host.contains(':') {
-            format!("\"{name}://[{host}]:{port}\"")
-        } else {
-            format!("\"{name}://{host}:{port}\"")
-        }
+        let host = if host.contains(':') { format!("[{host}]") } else { host.to_string() };
+        printable_json(&serde_json::Value::from(format!("{name}://{host}:{port}")).to_string())
     });
     let endpoints = match endpoints.collect::<Vec<_>>().join(", ") {
         none if none.is_empty() => none,
@@ -186,7 +169,7 @@ fn replication(
         "LastCaughtUpTimestamp",
         "Status",
     ];
-    let mut rows: Vec<Vec<String>> = vec![head.map(str::to_owned).to_vec()];
+    let mut rows: Vec<Vec<String>> = Vec::new();
     for (replica, role) in all {
         rows.push(vec![
             replica.replica_id.to_string(),
@@ -198,5 +181,5 @@ fn replication(
             role.to_owned(),
         ]);
     }
-    Ok(table::print(&rows, 0, '\t', out)?)
+    Ok(table::print(&head.map(|heading| (heading, 0)), &rows, "\t", "\t", out)?)
 }

@@ -39,12 +39,7 @@ fn directory_id(text: &str) -> Result<Uuid, &'static str> {
         .ok_or("expected a directory id of 22 characters, as `quorum describe --status` shows it")
 }
 
-pub(super) fn add(
-    place: &EitherPlace,
-    args: &AddArgs,
-    out: &mut dyn Write,
-    err: &mut dyn Write,
-) -> Result<ExitKind, ToolError> {
+pub(super) fn add(place: &EitherPlace, args: &AddArgs, out: &mut dyn Write) -> Result<ExitKind, ToolError> {
     let usage = |message: &str| ToolError::Usage(message.to_owned());
     let file = place.command_config.as_deref();
     let file = file.ok_or_else(|| {
@@ -66,7 +61,8 @@ pub(super) fn add(
             port: each.port,
         });
         block_on(async {
-            let admin = place.admin_with(Settings::default(), err).await?;
+            // Most of the file is for the server, so unknown settings get no warning.
+            let admin = place.admin_with(Settings::load(Some(file), &[])?, &mut std::io::sink()).await?;
             Ok(admin.add_voter(Some(identity.cluster_id.into()), id, directory, listeners.collect()).await?)
         })?;
     }

@@ -10,7 +10,7 @@ use highwater_log::files::{partition_metadata, snapshot};
 use highwater_server_config::{Bootstrap, ServerConfig};
 
 use super::{FormatArgs, random_uuid, release, voters};
-use crate::{ExitKind, ToolError, now_ms};
+use crate::{ExitKind, ToolError, now_ms, unsupported};
 
 pub(super) fn run(
     args: &FormatArgs,
@@ -18,8 +18,7 @@ pub(super) fn run(
     out: &mut dyn Write,
 ) -> Result<ExitKind, ToolError> {
     if !args.add_scram.is_empty() {
-        let refusal = "--add-scram is not supported; there is no authentication, so omit the flag.";
-        return Err(ToolError::Usage(refusal.to_owned()));
+        unsupported::check("storage", "--add-scram")?;
     }
     if config.node_id.0 < 0 {
         return Err(ToolError::Usage(

@@ -5,6 +5,7 @@
 //! | `random-uuid` | prints a new cluster id |
 //! | `format` | formats the directory named in a property file for this node |
 //! | `info` | describes that directory |
+//! | `version-mapping`, `feature-dependencies` | show the feature levels of Kafka's releases |
 //!
 //! `format` writes `bootstrap.checkpoint` (the cluster's initial features), then `meta.properties` (the
 //! directory's owner). With `--standalone` or `--initial-controllers` it first writes the initial voters, as
@@ -22,10 +23,6 @@
 //!   `metadata.version` supports it. Kafka defaults to the newest release, with all features.
 //! - An invalid property file gives exit code 2, with the same message as the server's.
 //! - Kafka formats a directory that has logs but no `meta.properties`.
-//!
-//! # Not implemented
-//! - SCRAM (`--add-scram`), which is rejected explicitly.
-//! - `version-mapping` and `feature-dependencies`.
 
 mod format;
 mod info;
@@ -40,11 +37,41 @@ use highwater_core::Uuid;
 use highwater_log::files::uuid;
 use highwater_server_config::ServerConfig;
 
+use crate::options::LikeKafka;
+use crate::print::Printable;
+use crate::releases::Lookup;
 use crate::{ExitKind, ToolError};
 pub(crate) use release::{release_level, release_name};
 pub(crate) use voters::fixed_endpoints;
 
-/// The arguments of `storage`.
+/// The arguments of `storage`, with every subcommand.
+#[derive(Debug, Clone, Args)]
+#[command(like_kafka("storage"), args_override_self = true)]
+pub struct StorageToolArgs {
+    #[command(subcommand)]
+    command: Command,
+}
+
+/// [`StorageCommand`] is exhaustive, so the other commands are beside it.
+#[derive(Debug, Clone, Subcommand)]
+enum Command {
+    #[command(flatten)]
+    Directories(StorageCommand),
+    #[command(flatten)]
+    Lookup(Lookup),
+}
+
+impl StorageToolArgs {
+    /// Runs the tool, as [`run`] does.
+    pub fn run(&self, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
+        match &self.command {
+            Command::Directories(command) => run(&StorageArgs { command: command.clone() }, out, err),
+            Command::Lookup(lookup) => lookup.run(&mut Printable(out)),
+        }
+    }
+}
+
+/// The arguments of `storage`, for the subcommands of [`StorageCommand`].
 #[derive(Debug, Clone, Args)]
 pub struct StorageArgs {
     /// What to do.
@@ -106,6 +133,7 @@ pub struct InfoArgs {
 
 /// Runs the tool. Warnings about the property file go to `err`.
 pub fn run(args: &StorageArgs, out: &mut dyn Write, err: &mut dyn Write) -> Result<ExitKind, ToolError> {
+    let (out, err) = (&mut Printable(out), &mut Printable(err));
     match &args.command {
         StorageCommand::RandomUuid => {
             writeln!(out, "{}", uuid::format(random_uuid()))?;
@@ -117,13 +145,7 @@ pub fn run(args: &StorageArgs, out: &mut dyn Write, err: &mut dyn Write) -> Resu
         }
         StorageCommand::Info(args) => {
             let config = load(&args.config, err)?;
-            let mut exit = ExitKind::Success;
-            for directory in config.directories() {
-                if info::run(directory, out)? == ExitKind::Problems {
-                    exit = ExitKind::Problems;
-                }
-            }
-            Ok(exit)
+            info::run(config.directories(), out)
         }
     }
 }

@@ -4,7 +4,8 @@ use highwater_core::controller::MetadataVersion;
 use highwater_server_config::Bootstrap;
 
 use super::FormatArgs;
-use crate::ToolError;
+use crate::releases::{self, ELIGIBLE_LEADER_REPLICAS};
+use crate::{ToolError, unsupported};
 
 /// The releases for level 7 and up.
 const RELEASES: [&str; 24] = [
@@ -13,7 +14,6 @@ const RELEASES: [&str; 24] = [
     "4.0-IV3", "4.1-IV0", "4.1-IV1", "4.2-IV0", "4.2-IV1", "4.3-IV0",
 ];
 
-const ELIGIBLE_LEADER_REPLICAS: &str = "eligible.leader.replicas.version";
 const KRAFT: &str = "kraft.version";
 
 /// The release that introduced a level.
@@ -54,8 +54,9 @@ pub(super) fn bootstrap(args: &FormatArgs, is_dynamic: bool) -> Result<Bootstrap
     let refuse = |message: String| Err(ToolError::Refused(message));
     let (mut version, mut eligible) = (None, None);
     for setting in &args.feature {
-        let parsed =
-            setting.split_once('=').and_then(|(name, level)| Some((name, level.parse::<i16>().ok()?)));
+        let parsed = setting
+            .split_once('=')
+            .and_then(|(name, level)| Some((name.trim(), level.trim().parse::<i16>().ok()?)));
         let Some((name, level)) = parsed else {
             return refuse(format!(
                 "--feature: found {setting:?}, expected FEATURE=LEVEL, for example {ELIGIBLE_LEADER_REPLICAS}=1."
@@ -78,14 +79,9 @@ pub(super) fn bootstrap(args: &FormatArgs, is_dynamic: bool) -> Result<Bootstrap
                         .to_owned(),
                 );
             }
-            (ELIGIBLE_LEADER_REPLICAS | KRAFT, _) => {
-                return refuse(format!("No feature:{name} with feature level {level}; expected 0 or 1."));
-            }
             _ => {
-                return refuse(format!(
-                    "Unsupported feature: {name}. Supported features are: {ELIGIBLE_LEADER_REPLICAS}, {KRAFT}, {}",
-                    MetadataVersion::FEATURE
-                ));
+                releases::check(name, level)?;
+                unsupported::check("storage", &format!("--feature {name}={level}"))?;
             }
         }
     }

@@ -177,7 +177,7 @@ fn features_are_those_that_were_asked_for() {
 #[test]
 fn features_that_are_not_here_are_refused_by_name() {
     let node = Node::new();
-    let cases: [(&[&str], &str, u8); 10] = [
+    let cases: [(&[&str], &str, u8); 11] = [
         (
             &["-r", "9.9"],
             "Unknown metadata.version '9.9'. Supported metadata.version are: 3.3-IV3 to 4.3-IV0",
@@ -191,9 +191,10 @@ fn features_that_are_not_here_are_refused_by_name() {
         ),
         (
             &["-f", "transaction.version=2"],
-            "Unsupported feature: transaction.version. Supported features are: ",
-            1,
+            "--feature transaction.version=2 is not supported: this broker",
+            2,
         ),
+        (&["-f", "other.version=0"], "Unsupported feature: other.version. Supported features are: ", 1),
         (&["-f", "kraft.version=1"], "Cannot set kraft.version to 1 with controller.quorum.voters.", 1),
         (
             &["-f", "eligible.leader.replicas.version=2"],
@@ -207,7 +208,7 @@ fn features_that_are_not_here_are_refused_by_name() {
         ),
         (&["-f", "x"], "--feature: found \"x\", expected FEATURE=LEVEL", 1),
         (&["--standalone"], "--standalone and --initial-controllers do not go with controller.quorum", 1),
-        (&["-S", "x"], "--add-scram is not supported; there is no authentication", 2),
+        (&["-S", "x"], "--add-scram is not supported: there is no authentication", 2),
     ];
     for (more, expected, code) in cases {
         let (told, found) = node.refused(more);
