@@ -2,6 +2,7 @@
 //!
 //! Any text may hold names from outside, so nothing but colours reaches a terminal as a control sequence.
 
+use std::borrow::Cow;
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::path::{Path, PathBuf};
@@ -77,7 +78,7 @@ impl From<Usage> for Failure {
 
 /// Prints to standard output. A closed pipe is not an error, since the reader wants no more.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
-    let shown = io::stdout().is_terminal().then(|| printable_styled(text));
+    let shown = io::stdout().is_terminal().then(|| printable_styled(&with_words_escaped(text)));
     let text = shown.as_deref().unwrap_or(text);
     let mut out = anstream::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
@@ -97,25 +98,42 @@ pub(crate) fn text_style() -> TextStyle {
 
 /// Prints a line to standard error. Failures are ignored, because there is nowhere to report them.
 pub(crate) fn say(text: &str) {
-    let _ = writeln!(anstream::stderr(), "{}", printable_styled(text));
+    let _ = writeln!(anstream::stderr(), "{}", printable_styled(&with_words_escaped(text)));
 }
 
 /// Prints an error or warning to standard error.
 pub(crate) fn complain(text: &str) {
-    say(&format!("highwater: {}", printable_lines(text)));
+    say(&format!("highwater: {}", printable_lines(&with_words_escaped(text))));
 }
 
-/// Prints the help, the version, or why the command line is invalid, which may quote any of its words.
+/// Prints the help, the version, or why the command line is invalid.
 pub(crate) fn refuse(refusal: &clap::Error) {
-    let words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
-    let unprintable: Vec<String> = words.filter(|word| printable(word) != *word).collect();
-    if unprintable.is_empty() || !refusal.use_stderr() {
+    if refusal.use_stderr() {
+        say(refusal.render().ansi().to_string().trim_end());
+    } else {
         // A closed pipe is not an error.
         let _ = refusal.print();
-        return;
     }
-    let escape = |text: String, word: &String| text.replace(word, &printable(word));
-    say(unprintable.iter().fold(refusal.render().ansi().to_string(), escape).trim_end());
+}
+
+/// Escapes the words of the command line where a text quotes them. Nothing else tells a line feed or a colour in a
+/// file's name from those of the text itself.
+fn with_words_escaped(text: &str) -> String {
+    let mut text = text.to_owned();
+    for word in std::env::args_os() {
+        let word = word.to_string_lossy();
+        let value = word
+            .strip_prefix('-')
+            .and_then(|option| option.split_once('='))
+            .map_or(&*word, |(_, value)| value);
+        // White space alone is a separator for records, and would match the text's own.
+        if let Cow::Owned(escaped) = printable(value)
+            && !value.trim().is_empty()
+        {
+            text = text.replace(value, &escaped);
+        }
+    }
+    text
 }
 
 /// Opens the destinations of several reports. Fails if two are the same.

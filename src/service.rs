@@ -6,17 +6,20 @@ use std::io::{self, IsTerminal};
 use highwater_text::printable;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tracing::Subscriber;
 use tracing::field::Field;
 use tracing_subscriber::field::MakeExt;
 use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::{Writer, debug_fn};
+use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::arguments::LogLevel;
 use crate::output::{self, Exit, Failure};
 
 /// Sets this process up for a server.
 pub(crate) fn prepare(level: LogLevel, until_end_of_input: bool) -> Result<(), Failure> {
-    log_to_stderr(level);
+    subscriber(level, io::stderr, io::stderr().is_terminal()).init();
     raise_open_files();
     if until_end_of_input { end_with_input() } else { Ok(()) }
 }
@@ -52,7 +55,11 @@ pub(crate) fn raise_open_files() {
     }
 }
 
-fn log_to_stderr(level: LogLevel) {
+fn subscriber(
+    level: LogLevel,
+    writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static,
+    has_colours: bool,
+) -> impl Subscriber + Send + Sync {
     let level = match level {
         LogLevel::Error => LevelFilter::ERROR,
         LogLevel::Warn => LevelFilter::WARN,
@@ -61,12 +68,12 @@ fn log_to_stderr(level: LogLevel) {
         LogLevel::Trace => LevelFilter::TRACE,
     };
     tracing_subscriber::fmt()
-        .with_writer(io::stderr)
-        .with_ansi(io::stderr().is_terminal())
+        .with_writer(writer)
+        .with_ansi(has_colours)
         .fmt_fields(debug_fn(write_field).delimited(" "))
         .with_max_level(level)
         .with_target(false)
-        .init();
+        .finish()
 }
 
 /// Writes a field of a log line. Clients choose many of the values, so none may end the line or steer a terminal.
@@ -131,5 +138,23 @@ impl Signals {
             .await
             .unwrap_or_else(|| Err("stopped immediately on the second signal".to_owned()));
         stopped.map(|()| Exit::Holds).map_err(Failure::failed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_line_stays_one_line_of_text() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let name = "a\x1b[2J\r\nb";
+        let log = subscriber(LogLevel::Info, file.reopen().unwrap(), false);
+        tracing::subscriber::with_default(log, || tracing::warn!(%name, quoted = name, "closed {name}"));
+        let (logged, shown) = (std::fs::read_to_string(file.path()).unwrap(), r"a\u{1b}[2J\r\nb");
+        assert!(
+            logged.ends_with(&format!(" WARN closed {shown} name={shown} quoted=\"{shown}\"\n")),
+            "{logged:?}"
+        );
     }
 }
