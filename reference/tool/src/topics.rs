@@ -52,7 +52,7 @@ pub struct TopicsArgs {
     #[arg(long, requires = "topic")]
     create: bool,
     /// Delete topics
-    #[arg(long, requires = "topic")]
+    #[arg(long, alias = "del", requires = "topic")]
     delete: bool,
     /// Add partitions to topics
     #[arg(long, requires = "topic", requires = "partitions")]

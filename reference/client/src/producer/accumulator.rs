@@ -99,6 +99,8 @@ pub(super) struct Accumulator {
     delivery_timeout: Duration,
     idempotence: bool,
     partitioner: Partitioner,
+    /// Whether records with a key are spread like those without.
+    pub(super) ignores_keys: bool,
     lanes: BTreeMap<TopicPartition, Lane>,
     flushing: bool,
     closed: bool,
@@ -118,6 +120,7 @@ impl Accumulator {
             delivery_timeout: config.delivery_timeout,
             idempotence: config.idempotence,
             partitioner: Partitioner::new(config.spread),
+            ignores_keys: false,
             lanes: BTreeMap::new(),
             flushing: false,
             closed: false,
@@ -141,9 +144,9 @@ impl Accumulator {
             return None;
         }
         let chosen = record.partition;
-        let by_itself = chosen.is_none() && record.key.is_none();
-        let mut index =
-            chosen.unwrap_or_else(|| self.partitioner.choose(&record.topic, topic, record.key.as_deref()));
+        let key = record.key.as_deref().filter(|_| !self.ignores_keys);
+        let by_itself = chosen.is_none() && key.is_none();
+        let mut index = chosen.unwrap_or_else(|| self.partitioner.choose(&record.topic, topic, key));
         let mut is_news = false;
         let full = |lane: Option<&Lane>, batch_bytes: usize| {
             let open = lane.and_then(|lane| lane.open.as_ref());

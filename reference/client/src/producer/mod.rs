@@ -259,6 +259,11 @@ impl Producer {
         Ok(Self { shared })
     }
 
+    /// `partitioner.ignore.keys=true`: from now on, records with a key are spread like those without.
+    pub fn ignore_keys(&self) {
+        self.shared.lock().ignores_keys = true;
+    }
+
     /// Queues a record for sending. Waits if the buffers are full or the topic's metadata is not known yet.
     ///
     /// # Errors

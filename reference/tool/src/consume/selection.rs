@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use highwater_client::admin::Admin;
 use highwater_client::{Cluster, Consumer, TopicPartition};
 use highwater_wire::Str;
 
@@ -13,6 +12,9 @@ use crate::pattern::Pattern;
 
 /// How often to look for new topics and partitions, unless `metadata.max.age.ms` is less.
 const INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long such a look may hold up the reading.
+const LOOK_MAX: Duration = Duration::from_secs(1);
 
 pub(super) struct Selection<'a> {
     args: &'a ConsumeArgs,
@@ -84,22 +86,29 @@ impl<'a> Selection<'a> {
 
     async fn look(&self, cluster: &Cluster) -> Result<BTreeSet<TopicPartition>, ToolError> {
         let named = self.args.topic.as_deref().map(|topic| [Str::from(topic)]);
+        let refresh = || cluster.refresh(named.as_ref().map(|named| &named[..]));
         let mut found = BTreeSet::new();
-        for topic in Admin::new(cluster.clone()).topics(named.as_ref().map(|named| &named[..])).await?.topics
-        {
-            let name = topic.name.unwrap_or_default();
-            if let Some(pattern) = &self.pattern
-                && ((topic.is_internal && self.excludes_internal) || !pattern.matches(&name)?)
-            {
-                continue;
+        match (&self.last, &named) {
+            (None, Some(_)) if self.in_group => return Ok(found),
+            // One broker has confirmed the topic. Another may not know it yet.
+            (None, Some([name])) => _ = cluster.retry("Metadata", true, || cluster.topic(name)).await?,
+            (None, None) => _ = cluster.retry("Metadata", true, refresh).await?,
+            (Some((before, _)), _) => {
+                // Reading goes on if a broker does not answer, and the next look asks another.
+                let _ = tokio::time::timeout(LOOK_MAX, refresh()).await;
+                // A broker that has just started may not know every topic yet, and a position must survive that.
+                found.extend(before.iter().filter(|_| !self.in_group).cloned());
             }
-            let numbers = topic.partitions.iter().map(|partition| partition.partition_index);
-            let numbers = numbers.filter(|number| self.args.partition.is_none_or(|wanted| wanted == *number));
-            found.extend(numbers.map(|number| TopicPartition::new(name.clone(), number)));
         }
-        // A broker that has just started may not know every topic yet, and a position must survive that.
-        if let Some((before, _)) = self.last.as_ref().filter(|_| !self.in_group) {
-            found.extend(before.iter().cloned());
+        for (name, topic) in &cluster.view().topics {
+            let is_wanted = match &self.pattern {
+                Some(pattern) => !(topic.is_internal && self.excludes_internal) && pattern.matches(name)?,
+                None => self.args.topic.as_deref() == Some(name),
+            };
+            let numbers = topic.partitions.keys().copied();
+            let numbers = numbers
+                .filter(|number| is_wanted && self.args.partition.is_none_or(|wanted| wanted == *number));
+            found.extend(numbers.map(|number| TopicPartition::new(name.clone(), number)));
         }
         Ok(found)
     }

@@ -114,11 +114,17 @@ pub fn run(
     let reader = LineReader::new(named.as_ref().unwrap_or(&args.topic), properties, err)?;
     let mut settings = args.settings()?;
     let config = producer(&mut settings)?;
+    // Kafka's round-robin partitioner does not look at keys either.
+    let ignores_keys =
+        settings.flag("partitioner.ignore.keys")? == Some(true) || config.spread == Spread::RoundRobin;
     let cluster = settings.into_cluster(&args.bootstrap_server, err)?;
     let prompts = io::stdin().is_terminal() && io::stdout().is_terminal();
     let mut lines = Lines::new(input, config.request_bytes_max);
     block_on(async {
         let producer = Producer::new(connect(cluster).await?, config)?;
+        if ignores_keys {
+            producer.ignore_keys();
+        }
         let mut deliveries: VecDeque<Delivery> = VecDeque::new();
         let mut exit = ExitKind::Success;
         for number in 1_u64.. {
