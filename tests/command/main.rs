@@ -21,5 +21,7 @@ mod sharing;
 mod shipped;
 mod simulate;
 mod support;
+mod terminal;
+mod tools;
 mod verdicts;
 mod voters;
