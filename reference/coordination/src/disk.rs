@@ -32,6 +32,10 @@ impl Disks {
         };
         let disk = open(data)?;
         let is_same = data == log || data.canonicalize().ok() == log.canonicalize().ok();
+        if !is_same {
+            check_absent("dataDir", data, "log.", "dataLogDir")?;
+            check_absent("dataLogDir", log, "snapshot.", "dataDir")?;
+        }
         Ok(Self { data: disk, log: if is_same { None } else { Some(open(log)?) } })
     }
 
@@ -46,6 +50,20 @@ impl Disks {
     fn all(&self) -> impl Iterator<Item = &RealDisk> {
         std::iter::once(&self.data).chain(&self.log)
     }
+}
+
+/// Refuses a directory with files of a kind that belongs in the other one.
+fn check_absent(key: &str, directory: &Path, kind: &str, other: &str) -> Result<(), String> {
+    let directory = directory.join("version-2");
+    // Opening the directory reports why it cannot be read.
+    let mut names =
+        std::fs::read_dir(&directory).into_iter().flatten().flatten().map(|entry| entry.file_name());
+    let Some(name) = names.find(|name| name.to_string_lossy().starts_with(kind)) else { return Ok(()) };
+    Err(format!(
+        "{key}: found {}, expected no {kind}* files there. If dataDir and dataLogDir are swapped, correct them; \
+         otherwise move those files to version-2 in {other}.",
+        highwater_text::printable(&directory.join(name).display().to_string())
+    ))
 }
 
 impl Disk for Disks {

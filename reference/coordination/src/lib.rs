@@ -11,6 +11,7 @@
 //! This crate handles sockets, limits and settings, and the replica handles the protocol. This server and a
 //! ZooKeeper 3.9 server can replace each other in a running ensemble, on the same data directory.
 
+mod clock;
 mod config;
 mod connection;
 mod disk;
@@ -20,6 +21,7 @@ mod runtime;
 mod server;
 mod words;
 
+pub use clock::java_date;
 pub use config::{ConfigError, Fault, LOOPBACK, Member, Place, ServiceConfig, Warning};
 pub use highwater_ensemble::Mode;
 pub use server::{Server, StartError};

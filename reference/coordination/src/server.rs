@@ -5,17 +5,20 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::net::{SocketAddr, TcpListener as StdListener};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::sync::atomic::AtomicI64;
+use std::time::{Duration, Instant};
 
 use highwater_ensemble::{Mode, Replica};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
+use crate::clock::wall_ms;
 use crate::config::{ServiceConfig, bracketed};
 use crate::connection::{Gate, Traffic, listen};
 use crate::disk::Disks;
 use crate::peer::{Peers, Ports};
 use crate::runtime::{Ended, Handle, Job, spawn};
+use crate::words::{TRACE_MASK, Word};
 
 /// How long requests in flight get to complete when the server stops.
 const DRAIN_MAX: Duration = Duration::from_secs(2);
@@ -48,6 +51,8 @@ pub(crate) struct Context {
     pub(crate) address: SocketAddr,
     /// When startup began.
     pub(crate) began: Instant,
+    /// The value of the words `gtmk` and `stmk`.
+    pub(crate) trace_mask: AtomicI64,
 }
 
 /// A running server. If dropped, it keeps running for as long as its runtime does.
@@ -83,25 +88,41 @@ impl Server {
         let ports = match config.own() {
             None => None,
             Some(own) => {
-                let host = if config.listens_everywhere { "0.0.0.0" } else { &own.host };
+                let everywhere = if own.host.contains(':') { "::" } else { "0.0.0.0" };
+                let host = if config.listens_everywhere { everywhere } else { &own.host };
                 let key = format!("server.{}", own.id.0);
                 let learners = open_port(host, own.port, PEER_BACKLOG, &key)?;
                 Some(Ports { learners, elections: open_port(host, own.election_port, PEER_BACKLOG, &key)? })
             }
         };
-        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let mut replica = config.replica.clone();
-        replica.clock_origin_ms = i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX);
+        replica.clock_origin_ms = wall_ms();
         let place = config.data_directory.display();
         let task = spawn(
             Instant::now(),
-            |now| Replica::open(replica, disks, RandomState::new().build_hasher().finish(), now),
+            |now| {
+                let mut replica =
+                    Replica::open(replica, disks, RandomState::new().build_hasher().finish(), now)?;
+                replica.flush_in_background();
+                if config.words.contains(Word::Hash.name()) {
+                    replica.keep_digests();
+                }
+                Ok(replica)
+            },
             |handle| Peers::new(&config, handle, ports),
         );
         let task = task.map_err(|error| StartError(format!("in {place}: {error}")))?;
         let gate = Gate::new(config.connections_max, config.connections_per_ip_max);
         let (replica, traffic) = (task.handle, Arc::default());
-        let context = Arc::new(Context { config, replica, gate, traffic, address, began });
+        let context = Arc::new(Context {
+            config,
+            replica,
+            gate,
+            traffic,
+            address,
+            began,
+            trace_mask: TRACE_MASK.into(),
+        });
         highwater_net::spawn(listen(listener, context.clone()));
         Ok(Self { context, ended: task.ended })
     }

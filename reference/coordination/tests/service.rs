@@ -110,7 +110,7 @@ async fn words_are_answered_if_they_are_allowed() {
     assert_eq!(word(server.address(), "ruok").await, "imok");
     assert!(word(server.address(), "srvr").await.contains("Mode: standalone\n"));
     assert!(word(server.address(), "mntr").await.contains("zk_server_state\tstandalone\n"));
-    assert!(word(server.address(), "dump").await.contains("Global Sessions(1):"));
+    assert!(word(server.address(), "dump").await.contains("Session Sets (1)/(1):"));
     let directory = tempfile::tempdir().unwrap();
     let text = format!("dataDir={}\nclientPort=0\n", directory.path().display());
     let server = Server::start(ServiceConfig::read("zoo.cfg", text.as_bytes(), &[]).unwrap()).await.unwrap();

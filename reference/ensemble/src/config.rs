@@ -61,8 +61,8 @@ pub struct Config {
     /// Whether znodes can have a TTL (`extendedTypesEnabled`). Must be the same on all servers. Default:
     /// false.
     pub ttl_nodes: bool,
-    /// The wall-clock time at the driver's time zero, in milliseconds since 1970. Only used for znode
-    /// timestamps, which affect no decisions.
+    /// The wall-clock time at the driver's time zero, in milliseconds since 1970. It gives znodes
+    /// their times. See also [`Replica::set_wall_clock`](crate::Replica::set_wall_clock).
     pub clock_origin_ms: i64,
 }
 

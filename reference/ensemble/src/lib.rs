@@ -57,7 +57,7 @@ mod wire;
 pub use config::{Config, OpenError};
 pub use highwater_core::{Instant, ServerId, Zxid};
 pub use message::{ClientId, Input, LinkId, Mode, Output, Status};
-pub use replica::{Flushed, Flusher, Replica};
+pub use replica::{BufferStats, Flushed, Flusher, Metrics, Replica};
 
 /// Pops the front element if it matches. `VecDeque::pop_front_if` is too new to use.
 pub(crate) fn pop_front_if<T>(queue: &mut VecDeque<T>, is_wanted: impl FnOnce(&T) -> bool) -> Option<T> {

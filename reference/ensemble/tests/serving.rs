@@ -1,6 +1,6 @@
 //! Byte-level tests of one server and its clients, without a real clock.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
@@ -9,9 +9,11 @@ use highwater_jute::codec::Record;
 use highwater_jute::connect::{
     ConnectRequest, ConnectResponse, ReplyHeader, RequestHeader, WatcherEvent, event, xid,
 };
-use highwater_jute::request::{AuthRequest, CreateRequest, PathRequest, ReadRequest, SetDataRequest};
+use highwater_jute::request::{
+    AuthRequest, CreateRequest, DeleteRequest, MultiRequest, PathRequest, ReadRequest, SetDataRequest,
+};
 use highwater_jute::{Acl, CreateMode, ErrorCode, Id, OpCode, Request, Response, encode};
-use highwater_log::disk::{Failure, Loss, Operation, SimulatedDisk};
+use highwater_log::disk::{Disk, Failure, File, Loss, Operation, SimulatedDisk};
 
 struct Server {
     replica: Replica<SimulatedDisk>,
@@ -381,7 +383,7 @@ fn large_tree_is_saved_again_only_once_the_log_has_grown() {
             server.ask(client, &request(number)).unwrap();
             server.pass(Duration::from_millis(100));
         }
-        let files = highwater_log::disk::Disk::list(&disk, "version-2").unwrap();
+        let files = disk.list("version-2").unwrap();
         files.iter().filter(|file| file.starts_with("snapshot.")).count()
     };
     let large = |number: usize| {
@@ -402,7 +404,7 @@ fn log_without_a_snapshot_is_refused() {
     let mut server = Server::start(config(), &disk);
     server.connect(1);
     drop(server);
-    highwater_log::disk::Disk::remove(&disk, "version-2/snapshot.0").unwrap();
+    disk.remove("version-2/snapshot.0").unwrap();
     let error = Replica::open(config(), disk, 1, Instant(0)).unwrap_err();
     assert!(error.to_string().contains("found a log alone"), "{error}");
 }
@@ -422,4 +424,170 @@ fn reads_queued_behind_a_write_count_against_the_clients_room() {
     server.flush();
     assert_eq!(server.answers(busy).len(), 3);
     assert!(server.replica.has_room_for(busy, 0) && !server.replica.has_room_for(busy, 2 << 20));
+}
+
+#[test]
+fn times_follow_the_wall_clock_and_sessions_do_not() {
+    let mut server = Server::new();
+    let (client, session) = server.connect(1);
+    for (path, time_ms) in [("/later", 1_800_000_000_000), ("/earlier", 1_600_000_000_000)] {
+        server.replica.set_wall_clock(server.now, time_ms);
+        server.pass(Duration::from_secs(9));
+        server.ask(client, &create(path, CreateMode::Persistent)).unwrap();
+        let Ok(Response::GetData(found)) = server.ask(client, &get(path, false)) else { panic!("no {path}") };
+        assert_eq!(found.stat.ctime, time_ms + 9000);
+    }
+    server.pass(Duration::from_secs(11));
+    assert!(!server.replica.database().has_session(session.session_id));
+}
+
+#[test]
+fn restart_with_the_clock_set_back_reuses_no_live_session_id() {
+    let disk = SimulatedDisk::new(1);
+    let (_, first) = Server::start(config(), &disk).connect(1);
+    let (_, second) = Server::start(config(), &disk).connect(1);
+    assert_ne!(first.session_id, second.session_id);
+}
+
+#[test]
+fn session_resumed_with_a_shorter_timeout_expires_by_that() {
+    let mut server = Server::new();
+    let (_, session) = server.connect(1);
+    server.connect_with(2, &ConnectRequest { timeout: 4000, ..resuming(&session) }).unwrap();
+    server.pass(Duration::from_millis(3900));
+    assert!(server.replica.database().has_session(session.session_id));
+    server.pass(Duration::from_millis(400));
+    assert!(!server.replica.database().has_session(session.session_id));
+}
+
+#[test]
+fn snapshots_leave_every_wait_for_the_disk_to_flushers() {
+    let (disk, mut config) = (SimulatedDisk::new(1), config());
+    (config.snapshot_every, config.snapshots_kept, config.recent_max) = (4, Some(3), 1);
+    let mut server = Server::start(config.clone(), &disk);
+    server.replica.flush_in_background();
+    let (client, _) = server.connect(1);
+    server.flushes = false;
+    let mut flushers = VecDeque::new();
+    // Each write arrives while an earlier one is being flushed. A flush outside a flusher would fail.
+    for number in 0..200 {
+        let flushed = flushers.pop_front().map(highwater_ensemble::Flusher::run);
+        disk.fail(Failure { operation: Operation::Sync, path: String::new(), after: 0, times: 1 });
+        if number < 60 {
+            server.send(client, number, &create(&format!("/{number}"), CreateMode::Persistent));
+        }
+        if let Some(flushed) = flushed {
+            server.replica.flushed(server.now, flushed);
+            server.settle();
+        }
+        server.pass(Duration::from_millis(10));
+        flushers.extend(std::iter::from_fn(|| server.replica.flusher()));
+        assert_eq!(server.stopped, None);
+        disk.heal();
+    }
+    assert_eq!(server.answers(client).iter().filter(|(_, error, _)| *error == 0).count(), 60);
+    let files = disk.list("version-2").unwrap();
+    assert_eq!(files.iter().filter(|file| file.starts_with("snapshot.")).count(), 3, "{files:?}");
+    assert!(!files.contains(&"log.100000001".to_owned()), "{files:?}");
+    let nodes = server.replica.status().nodes;
+    drop(server);
+    disk.crash(Loss::Everything);
+    assert_eq!(Server::start(config, &disk).replica.status().nodes, nodes);
+}
+
+#[test]
+fn logged_digests_are_those_of_the_whole_tree() {
+    let mut server = Server::new();
+    server.replica.keep_digests();
+    let mut expected = Vec::new();
+    for round in 0..100 {
+        let (client, _) = server.connect(round);
+        let path = format!("/{}", round % 7);
+        let delete = Request::Delete(DeleteRequest { path: format!("/{}", round % 5), version: -1 });
+        let multi = MultiRequest {
+            ops: vec![create(&format!("{path}/e"), CreateMode::Ephemeral), set("/"), set(&path)],
+        };
+        let requests =
+            [create(&path, CreateMode::Persistent), Request::Multi(multi), delete, Request::CloseSession(())];
+        for request in [get("/", false)].iter().chain(&requests) {
+            server.send(client, 1, request);
+            let database = server.replica.database();
+            if database.last_zxid().counter % 128 == 0 {
+                expected.push((database.last_zxid().into(), database.digest()));
+            }
+        }
+    }
+    assert_eq!(expected.len(), 3);
+    assert_eq!(server.replica.database().digest_log().collect::<Vec<_>>(), expected);
+}
+
+/// The directory of a stopped server with a session and three znodes, all in one log file.
+fn used_disk() -> SimulatedDisk {
+    let disk = SimulatedDisk::new(1);
+    let mut server = Server::start(config(), &disk);
+    let (client, _) = server.connect(1);
+    for path in ["/a", "/b", "/c"] {
+        server.ask(client, &create(path, CreateMode::Persistent)).unwrap();
+    }
+    disk
+}
+
+const LOG: &str = "version-2/log.100000001";
+const MARK: &str = "version-2/flushed";
+
+/// Why the server does not start. It must have changed nothing.
+fn refusal(disk: &SimulatedDisk) -> String {
+    let before = disk.files();
+    let error = Replica::open(config(), disk.clone(), 1, Instant(0)).unwrap_err();
+    assert!(disk.files() == before, "files were changed: {error}");
+    error.to_string()
+}
+
+#[test]
+fn damage_before_valid_transactions_is_refused_or_set_aside() {
+    // A wrong byte, zeros in place of a transaction's beginning, and zeros in place of the header.
+    for (at, bytes) in [(40, &[0xee][..]), (16, &[0; 20]), (0, &[0; 16])] {
+        let damaged = || {
+            let disk = used_disk();
+            disk.open(LOG).unwrap().write_at(at, bytes).unwrap();
+            disk
+        };
+        assert!(refusal(&damaged()).contains("since the file was flushed"));
+        // As ZooKeeper leaves a directory.
+        let disk = damaged();
+        disk.remove(MARK).unwrap();
+        assert!(refusal(&disk).contains("since valid ones follow"));
+        // As a crash may leave it.
+        disk.create(MARK).unwrap();
+        let (from, whole) = (at.min(16) as usize, disk.files().remove(LOG).unwrap());
+        let server = Server::start(config(), &disk);
+        let aside = format!("version-2/truncated.100000001.{from}");
+        assert!(server.reports[0].contains(&aside), "{:?}", server.reports);
+        assert!(disk.files()[&aside] == whole[from..]);
+    }
+}
+
+#[test]
+fn what_is_left_of_a_directory_is_not_taken_for_a_new_one() {
+    let disk = used_disk();
+    disk.remove(LOG).unwrap();
+    assert!(refusal(&disk).contains("log.100000001: found no such file"));
+    disk.remove("version-2/snapshot.0").unwrap();
+    assert!(refusal(&disk).contains("log.100000001: found no such file"));
+    disk.remove(MARK).unwrap();
+    disk.create("version-2/snapshot.100000004").unwrap().write_at(0, b"ZKSN").unwrap();
+    assert!(refusal(&disk).contains("snapshot.100000004: found no end marker"));
+}
+
+#[test]
+fn snapshot_that_cannot_be_read_is_not_passed_over() {
+    for name in ["snapshot.100000009.gz", "snapshot.100000009.snappy"] {
+        let disk = used_disk();
+        disk.create(&format!("version-2/{name}")).unwrap();
+        assert!(refusal(&disk).contains(&format!("{name}: found a compressed snapshot")));
+    }
+    let disk = used_disk();
+    disk.create("version-2/snapshot.100000009").unwrap();
+    let error = Replica::open(config(), disk, 1, Instant(0)).unwrap_err().to_string();
+    assert!(error.contains("a log that goes on from 1.4 to 1.9"), "{error}");
 }

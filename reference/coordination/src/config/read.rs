@@ -157,6 +157,18 @@ impl Reader {
             self.fault("dataDir", "nothing", "a directory", "Set it to the data directory.");
         }
         let log_directory = self.text("dataLogDir").map_or_else(|| data_directory.clone(), PathBuf::from);
+        let directories = [&data_directory, &log_directory].map(|directory| directory.join("version-2"));
+        if !self.is_on("datadir.autocreate", true)
+            && let Some(missing) = directories.iter().find(|directory| !directory.is_dir())
+        {
+            let found = format!("no directory {}", missing.display());
+            self.fault(
+                "datadir.autocreate",
+                &found,
+                "one, since this is false",
+                "Mount its disk, or create it.",
+            );
+        }
         self.take_dynamic_file();
         let mut members = self.members();
         let lone = self.take_lone(&mut members);

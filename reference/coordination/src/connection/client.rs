@@ -6,10 +6,14 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
+use highwater_core::coordination::address_identity;
 use highwater_ensemble::ClientId;
+use highwater_jute::connect::state::SYNC_CONNECTED;
+use highwater_jute::connect::{ConnectRequest, ConnectResponse, ReplyHeader, RequestHeader, xid};
+use highwater_jute::{OpCode, Record};
 
 use super::stats::{Latency, Traffic};
 use crate::outbox::Outbox;
@@ -19,6 +23,9 @@ const PIPELINE_MAX: usize = 1000;
 
 /// The maximum bytes of requests and responses in flight per client, plus one request and one response.
 const BYTES_MAX: usize = 4 << 20;
+
+/// How long a connection without a session may be silent.
+pub(super) const SESSIONLESS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A client connection.
 #[derive(Debug)]
@@ -50,13 +57,40 @@ pub(crate) struct Known {
     pub(crate) queued: usize,
     /// Response latency.
     pub(crate) latency: Latency,
+    /// The last response, if there has been one since the counters were reset.
+    pub(crate) last: Option<Last>,
+    /// Whether it has asked a four-letter word.
+    pub(crate) is_word: bool,
+}
+
+/// The last response to a client.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Last {
+    /// The operation, or `None` for a resumed session or a write that the leader rejected.
+    pub(crate) op: Option<OpCode>,
+    /// The last xid that the client chose itself, or −1.
+    pub(crate) cxid: i32,
+    pub(crate) zxid: i64,
+    pub(crate) at: Instant,
+}
+
+/// A pending request.
+#[derive(Debug)]
+struct Asked {
+    at: Instant,
+    bytes: usize,
+    /// `None` if it is unknown, or resumes a session.
+    op: Option<OpCode>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     known: Known,
-    /// The arrival time and size of each pending request.
-    asked: VecDeque<(Instant, usize)>,
+    asked: VecDeque<Asked>,
+    /// Whether its first frame, the ConnectRequest, has arrived.
+    has_begun: bool,
+    /// When a request last arrived or was answered.
+    active: Option<Instant>,
     asked_bytes: usize,
     /// The reader task, if it is waiting for room.
     reader: Option<Waker>,
@@ -83,11 +117,41 @@ impl Client {
     /// Resets its counters.
     pub(crate) fn reset(&self) {
         let known = &mut self.state().known;
-        (known.received, known.sent, known.latency) = (0, 0, Latency::default());
+        (known.received, known.sent, known.latency, known.last) = (0, 0, Latency::default(), None);
+    }
+
+    /// Its address as Java prints it.
+    pub(crate) fn remote(&self) -> String {
+        let (host, port) = (address_identity(self.address.ip()).id, self.address.port());
+        if self.address.is_ipv4() { format!("/{host}:{port}") } else { format!("/[{host}]:{port}") }
+    }
+
+    /// Counts a four-letter word as received.
+    pub(super) fn ask_word(&self) {
+        let known = &mut self.state().known;
+        (known.is_word, known.received) = (true, 1);
+        self.traffic.received.fetch_add(1, Relaxed);
+    }
+
+    /// Records that bytes have arrived.
+    pub(super) fn touch(&self) {
+        self.state().active = Some(Instant::now());
+    }
+
+    /// When it is closed if it stays silent. A session gets a `tick` more than its timeout, so that one that
+    /// has not moved expires first. Waiting for a response is not silence.
+    pub(crate) fn deadline(&self, tick: Duration) -> Instant {
+        let state = self.state();
+        let since = state.active.filter(|_| state.asked.is_empty()).unwrap_or_else(Instant::now);
+        match u64::try_from(state.known.timeout_ms) {
+            Ok(timeout @ 1..) => since + Duration::from_millis(timeout) + tick,
+            _ => since + SESSIONLESS_TIMEOUT,
+        }
     }
 
     /// Waits until there is room for another request, and records it.
-    pub(super) async fn ask(&self, bytes: usize) {
+    pub(super) async fn ask(&self, frame: &[u8]) {
+        let bytes = frame.len();
         poll_fn(|context| {
             let mut state = self.state();
             let is_full =
@@ -96,7 +160,13 @@ impl Client {
                 state.reader = Some(context.waker().clone());
                 return Poll::Pending;
             }
-            state.asked.push_back((Instant::now(), bytes));
+            let op = if std::mem::replace(&mut state.has_begun, true) {
+                RequestHeader::read(&mut &frame[..]).ok().and_then(|header| OpCode::from_number(header.op))
+            } else {
+                let request = ConnectRequest::read(&mut &frame[..]);
+                request.is_ok_and(|request| request.session_id == 0).then_some(OpCode::CreateSession)
+            };
+            state.asked.push_back(Asked { at: Instant::now(), bytes, op });
             state.asked_bytes += bytes;
             state.known.received += 1;
             Poll::Ready(())
@@ -105,22 +175,18 @@ impl Client {
         self.traffic.received.fetch_add(1, Relaxed);
     }
 
-    /// Queues frames that answer `answered` requests. Returns the number of bytes now queued.
-    pub(crate) fn answer(&self, bytes: Bytes, answered: u32) -> usize {
-        let mut state = self.state();
-        if state.known.session == 0 {
-            (state.known.session, state.known.timeout_ms) = session(&bytes).unwrap_or_default();
+    /// Queues frames from a server that has applied `zxid`. Returns the number of bytes now queued.
+    pub(crate) fn answer(&self, bytes: Bytes, zxid: i64) -> usize {
+        let (mut state, now) = (self.state(), Instant::now());
+        let (mut rest, mut frames) = (&bytes[..], 0);
+        while let Ok(length) = i32::read(&mut rest)
+            && let Some((frame, after)) = rest.split_at_checked(length as usize)
+        {
+            self.count(&mut state, frame, zxid, now);
+            (rest, frames) = (after, frames + 1);
         }
-        // A watch event on its own also counts as a frame.
-        state.known.sent += u64::from(answered.max(1));
-        for _ in 0..answered {
-            let Some((at, bytes)) = state.asked.pop_front() else { break };
-            let took = at.elapsed();
-            state.asked_bytes -= bytes;
-            state.known.latency.add(took);
-            self.traffic.answered(took);
-        }
-        self.traffic.sent.fetch_add(u64::from(answered.max(1)), Relaxed);
+        state.known.sent += frames;
+        self.traffic.sent.fetch_add(frames, Relaxed);
         let reader = state.reader.take();
         drop(state);
         let waiting = self.outbox.push(bytes);
@@ -128,6 +194,36 @@ impl Client {
             reader.wake();
         }
         waiting
+    }
+
+    /// Updates the statistics for a frame, as ZooKeeper does.
+    fn count(&self, state: &mut State, mut frame: &[u8], zxid: i64, now: Instant) {
+        let header = if state.known.session == 0 {
+            let response = ConnectResponse::read(&mut frame).unwrap_or_default();
+            (state.known.session, state.known.timeout_ms) = (response.session_id, response.timeout);
+            // A resumed session stays at these until its first request.
+            state.known.last = Some(Last { op: None, cxid: 0, zxid: 0, at: now });
+            ReplyHeader { xid: 0, zxid, err: 0 }
+        } else {
+            self.traffic.sizes().add(frame.len());
+            ReplyHeader::read(&mut frame).unwrap_or_default()
+        };
+        // A client may number a request like an event, but only an event has a body with this state.
+        let is_event =
+            header.xid == xid::NOTIFICATION && frame.get(4..8) == Some(&SYNC_CONNECTED.to_be_bytes());
+        if is_event {
+            return;
+        }
+        let Some(asked) = state.asked.pop_front() else { return };
+        state.asked_bytes -= asked.bytes;
+        state.active = Some(now);
+        let Some(op) = asked.op.filter(|op| !matches!(op, OpCode::Auth | OpCode::Sasl)) else { return };
+        let took = now.saturating_duration_since(asked.at);
+        state.known.latency.add(took);
+        self.traffic.answered(took);
+        let cxid = if header.xid >= 0 { header.xid } else { state.known.last.map_or(-1, |last| last.cxid) };
+        let op = Some(op).filter(|op| header.err == 0 || !is_write(*op));
+        state.known.last = Some(Last { op, cxid, zxid: header.zxid, at: now });
     }
 
     /// Closes the connection immediately, and records the reason.
@@ -149,10 +245,10 @@ impl Client {
     }
 }
 
-/// Extracts the session id and timeout from the response to a ConnectRequest. Its fields are length, protocol
-/// version, timeout and session id.
-fn session(answer: &[u8]) -> Option<(i64, i32)> {
-    let timeout = answer.get(8..12)?.try_into().ok()?;
-    let session = answer.get(12..20)?.try_into().ok()?;
-    Some((i64::from_be_bytes(session), i32::from_be_bytes(timeout)))
+fn is_write(op: OpCode) -> bool {
+    use OpCode::{Create, Create2, CreateContainer, CreateTtl, Delete, Multi, Reconfig, SetAcl, SetData};
+    matches!(
+        op,
+        Create | Create2 | CreateContainer | CreateTtl | Delete | Multi | Reconfig | SetAcl | SetData
+    )
 }

@@ -3,8 +3,10 @@
 use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
 
 use highwater_ensemble::{ClientId, Input};
 use highwater_net::Incoming;
@@ -12,17 +14,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::net::tcp::ReadHalf;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{sleep_until, timeout};
 
-use super::client::Client;
-use super::listener::Stage;
+use super::client::{Client, SESSIONLESS_TIMEOUT};
+use super::listener::{Presence, Stage};
 use crate::outbox::WriteEnd;
 use crate::runtime::Job;
 use crate::server::Context;
 use crate::words::{self, Word};
-
-/// How long a new connection has to send its first four bytes.
-const FIRST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a peer has to hang up after the response.
 const GOODBYE: Duration = Duration::from_secs(1);
@@ -55,6 +54,9 @@ pub(super) async fn run(
     address: SocketAddr,
     stage: watch::Receiver<Stage>,
 ) -> End {
+    let client = Arc::new(Client::new(ClientId(context.replica.number()), address, context.traffic.clone()));
+    client.touch();
+    let entry = context.gate.know(client.clone());
     let mut incoming = Incoming::new(context.config.replica.frame_bytes_max);
     let prefix = async {
         while incoming.prefix().is_none() {
@@ -64,23 +66,53 @@ pub(super) async fn run(
         }
         Ok(incoming.prefix())
     };
-    let prefix = match timeout(FIRST_TIMEOUT, prefix).await {
+    let prefix = match timeout(SESSIONLESS_TIMEOUT, prefix).await {
         Ok(Ok(Some(prefix))) => prefix,
         Ok(Ok(None)) => return End::Closed,
         Ok(Err(error)) => return End::broken("reading", &error),
-        Err(_) => return End::Because(format!("it sent nothing for {FIRST_TIMEOUT:?}")),
+        Err(_) => return End::Because(format!("it sent nothing for {SESSIONLESS_TIMEOUT:?}")),
     };
     match Word::find(prefix) {
-        Some(word) => tell(context, stream, word).await,
-        None => serve(context, stream, address, incoming, stage).await,
+        Some(word) => {
+            client.ask_word();
+            tell(context, stream, word, incoming, entry).await
+        }
+        None => serve(context, stream, client, entry, incoming, stage).await,
     }
 }
 
 /// Answers a four-letter word.
-async fn tell(context: &Arc<Context>, mut stream: TcpStream, word: Word) -> End {
-    let answer = words::answer(context, word).await;
+async fn tell(
+    context: &Arc<Context>,
+    mut stream: TcpStream,
+    word: Word,
+    mut incoming: Incoming,
+    entry: Presence,
+) -> End {
+    let mut mask = None;
+    if word == Word::Stmk && context.config.words.contains(word.name()) {
+        let reading = async {
+            while incoming.room().len() < 12 && stream.read_buf(incoming.room()).await? > 0 {}
+            Ok::<_, io::Error>(incoming.room().get(4..12).and_then(|bytes| bytes.try_into().ok()))
+        };
+        match timeout(SESSIONLESS_TIMEOUT, reading).await {
+            Ok(Ok(Some(bytes))) => mask = Some(i64::from_be_bytes(bytes)),
+            Ok(Err(error)) => return End::broken("reading", &error),
+            _ => return End::Because("found stmk alone, expected a mask of eight bytes after it".to_owned()),
+        }
+    }
+    let answer = words::answer(context, word, mask).await;
+    context.traffic.sent.fetch_add(1, Relaxed);
+    drop(entry);
+    // A long response gets as long as it takes, while the peer reads.
+    for piece in answer.as_bytes().chunks(64 << 10) {
+        match timeout(SESSIONLESS_TIMEOUT, stream.write_all(piece)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => return End::broken("writing", &error),
+            Err(_) => return End::Because("it is not reading the response".to_owned()),
+        }
+    }
     let said = async {
-        stream.write_all(answer.as_bytes()).await?;
         stream.shutdown().await?;
         // Closing with unread input, such as a trailing newline, could discard the response.
         tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
@@ -95,16 +127,15 @@ async fn tell(context: &Arc<Context>, mut stream: TcpStream, word: Word) -> End 
 async fn serve(
     context: &Arc<Context>,
     mut stream: TcpStream,
-    address: SocketAddr,
+    client: Arc<Client>,
+    entry: Presence,
     incoming: Incoming,
     stage: watch::Receiver<Stage>,
 ) -> End {
-    let id = ClientId(context.replica.number());
-    let client = Arc::new(Client::new(id, address, context.traffic.clone()));
-    if context.replica.tell(Job::Client(client.clone(), address.ip())).await.is_err() {
+    let id = client.id;
+    if context.replica.tell(Job::Client(client.clone(), client.address.ip())).await.is_err() {
         return End::Closed;
     }
-    let entry = context.gate.know(client.clone());
     let (reader, mut writer) = stream.split();
     let writing = async {
         loop {
@@ -145,6 +176,9 @@ async fn read(
     mut incoming: Incoming,
     mut stage: watch::Receiver<Stage>,
 ) -> End {
+    let tick = context.config.replica.tick;
+    // It is set anew only when it rings. The first check learns the session's timeout.
+    let mut alarm = pin!(sleep_until((Instant::now() + tick.min(SESSIONLESS_TIMEOUT)).into()));
     loop {
         loop {
             let frame = match incoming.next_frame() {
@@ -152,7 +186,7 @@ async fn read(
                 Ok(None) => break,
                 Err(length) => return End::Because(too_long(length, context.config.replica.frame_bytes_max)),
             };
-            client.ask(frame.len()).await;
+            client.ask(&frame).await;
             if context.replica.tell(Job::Frame(client.id, frame)).await.is_err() {
                 return End::Closed;
             }
@@ -161,12 +195,20 @@ async fn read(
             biased;
             _ = stage.wait_for(|stage| *stage != Stage::Serving) => None,
             filled = fill(&mut reader, &mut incoming) => Some(filled),
+            () = alarm.as_mut() => {
+                let deadline = client.deadline(tick);
+                if deadline <= Instant::now() {
+                    return End::Because("it has been silent for longer than its timeout".to_owned());
+                }
+                alarm.as_mut().reset(deadline.into());
+                continue;
+            }
         };
         // Pending requests are still answered. The writing half ends the connection.
         let Some(filled) = filled else { return pending().await };
         match filled {
             Ok(0) => return End::Closed,
-            Ok(_) => {}
+            Ok(_) => client.touch(),
             Err(error) => return End::broken("reading", &error),
         }
     }

@@ -57,7 +57,7 @@ impl Gate {
         self.slots.count()
     }
 
-    /// The connected clients, oldest first.
+    /// The connections, with or without a session, oldest first.
     pub(crate) fn clients(&self) -> Vec<Arc<Client>> {
         self.known().values().cloned().collect()
     }
@@ -115,6 +115,8 @@ pub(crate) async fn listen(listener: TcpListener, context: Arc<Context>) {
 }
 
 fn admit(stream: TcpStream, address: SocketAddr, context: &Arc<Context>) {
+    // On a dual-stack socket an IPv4 client has the address `::ffff:a.b.c.d`.
+    let address = SocketAddr::new(address.ip().to_canonical(), address.port());
     let gate = &context.gate;
     let slot = match gate.enter(&stream, address) {
         Ok(slot) => slot,

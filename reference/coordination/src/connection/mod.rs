@@ -10,7 +10,8 @@
 //!   bytes arrive.
 //! - A slow reader is throttled, and still gets every response. It is disconnected if more than 64 MiB of
 //!   watch events are queued for it, or if it reads nothing for 30 s.
-//! - An idle connection holds no buffers.
+//! - An idle connection holds no buffers. One that is silent for longer than its session's timeout is closed,
+//!   even if the session lives on at another server.
 //! - An error on a connection closes only that connection. The reason is logged, at most 30 times a minute.
 //!
 //! # Differences from ZooKeeper
@@ -23,6 +24,6 @@ mod exchange;
 mod listener;
 mod stats;
 
-pub(crate) use client::{Client, Known};
+pub(crate) use client::{Client, Known, Last};
 pub(crate) use listener::{Gate, listen};
 pub(crate) use stats::Traffic;

@@ -2,7 +2,10 @@
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+
+use highwater_ensemble::BufferStats;
 
 /// Response latencies, in microseconds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -46,6 +49,7 @@ pub(crate) struct Traffic {
     total: AtomicU64,
     min: AtomicU64,
     max: AtomicU64,
+    sizes: Mutex<BufferStats>,
 }
 
 impl Default for Traffic {
@@ -58,6 +62,7 @@ impl Default for Traffic {
             total: zero(),
             min: u64::MAX.into(),
             max: zero(),
+            sizes: Mutex::default(),
         }
     }
 }
@@ -73,6 +78,11 @@ impl Traffic {
         if took > self.max.load(Relaxed) {
             self.max.fetch_max(took, Relaxed);
         }
+    }
+
+    /// The sizes of the responses and events.
+    pub(crate) fn sizes(&self) -> MutexGuard<'_, BufferStats> {
+        self.sizes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The response latencies.
@@ -93,5 +103,6 @@ impl Traffic {
             zeroed.store(0, Relaxed);
         }
         self.min.store(u64::MAX, Relaxed);
+        *self.sizes() = BufferStats::default();
     }
 }

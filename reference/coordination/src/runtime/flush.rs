@@ -11,16 +11,18 @@ use tokio::sync::mpsc;
 
 use super::Job;
 
-/// The flush thread. It starts on first use and stops with the replica.
+/// A thread for the log and one for snapshots, so that writes do not wait for a snapshot. Each starts on first
+/// use and stops with the replica.
 pub(super) struct Flushers<D: Disk> {
     done: mpsc::Sender<Job<D>>,
-    work: Option<Sender<Flusher<D>>>,
+    log: Option<Sender<Flusher<D>>>,
+    snapshots: Option<Sender<Flusher<D>>>,
 }
 
 impl<D: Disk> Flushers<D> {
     /// Creates a flusher that sends its results to `done`.
     pub(super) fn new(done: mpsc::Sender<Job<D>>) -> Self {
-        Self { done, work: None }
+        Self { done, log: None, snapshots: None }
     }
 
     /// Starts a flush, and notifies the replica when it completes.
@@ -28,9 +30,10 @@ impl<D: Disk> Flushers<D> {
     /// # Errors
     /// If the flush thread is unavailable.
     pub(super) fn flush(&mut self, flusher: Flusher<D>) -> io::Result<()> {
-        let work = match &self.work {
+        let thread = if flusher.is_for_log() { &mut self.log } else { &mut self.snapshots };
+        let work = match thread {
             Some(work) => work,
-            None => self.work.insert(start(self.done.clone())?),
+            None => thread.insert(start(self.done.clone())?),
         };
         work.send(flusher).map_err(|_| io::Error::other("the flush thread has exited"))
     }

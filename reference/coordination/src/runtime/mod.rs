@@ -8,7 +8,7 @@
 //! # Invariants
 //! - Messages between a connection and the replica stay in order, in both directions.
 //! - Senders wait while the queue is full, which applies backpressure to the sockets.
-//! - A flush never blocks the task. A thread performs it and reports back.
+//! - While clients are served, no flush blocks the task. A thread performs it and reports back.
 //! - Once the replica has closed a connection, it receives nothing more from it.
 
 mod flush;
@@ -33,7 +33,7 @@ use crate::outbox::Outbox;
 const JOBS_MAX: usize = 4096;
 
 /// A closure that inspects the replica.
-type Look<D> = Box<dyn FnOnce(&Replica<D>) + Send>;
+type Look<D> = Box<dyn FnOnce(&mut Replica<D>) + Send>;
 
 /// A job for the replica's task.
 pub(crate) enum Job<D: Disk> {
@@ -81,7 +81,7 @@ impl Handle {
     /// Inspects the replica between two of its steps. `look` runs on the replica's task, so keep it short.
     pub(crate) async fn look<R: Send + 'static>(
         &self,
-        look: impl FnOnce(&Replica<Disks>) -> R + Send + 'static,
+        look: impl FnOnce(&mut Replica<Disks>) -> R + Send + 'static,
     ) -> Result<R, Stopped> {
         let (reply, answer) = oneshot::channel();
         // The caller may be gone.

@@ -13,6 +13,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::flush::Flushers;
 use super::{Handle, JOBS_MAX, Job};
+use crate::clock::wall_ms;
 use crate::connection::Client;
 use crate::disk::Disks;
 use crate::outbox::Outbox;
@@ -110,6 +111,7 @@ impl Driver {
                 _ = jobs.recv_many(&mut batch, BATCH_MAX) => {}
                 () = alarm.as_mut(), if deadline.is_some() => {}
             }
+            self.replica.set_wall_clock(now(self.origin), wall_ms());
             let mut stops = false;
             for job in batch.drain(..) {
                 stops |= self.take(job);
@@ -173,7 +175,7 @@ impl Driver {
                 }
             }
             Job::Flushed(flushed) => self.replica.flushed(now, flushed),
-            Job::Look(look) => look(&self.replica),
+            Job::Look(look) => look(&mut self.replica),
             Job::Stop => return true,
         }
         false
@@ -200,7 +202,8 @@ impl Driver {
             match output {
                 Output::ClientSend { client, bytes, answered } => {
                     let Some(known) = self.clients.get(&client) else { continue };
-                    if known.answer(bytes, answered) > CLIENT_UNWRITTEN_MAX && answered == 0 {
+                    let zxid = self.replica.database().last_zxid().into();
+                    if known.answer(bytes, zxid) > CLIENT_UNWRITTEN_MAX && answered == 0 {
                         known.cut("it is not reading: more than 64 MiB are queued for it");
                         self.clients.remove(&client);
                         self.replica.handle(now(self.origin), Input::ClientClosed { client });
@@ -239,7 +242,9 @@ impl Driver {
                         return Some(Err(format!("flushing: {error}")));
                     }
                 }
-                Output::Report(report) if self.reports.allows() => tracing::warn!("{report}"),
+                Output::Report(report) if self.reports.allows() => {
+                    tracing::warn!("{}", highwater_text::printable(&report))
+                }
                 Output::Report(_) => {}
                 Output::Stopped(reason) => return Some(Err(reason)),
             }

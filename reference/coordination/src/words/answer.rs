@@ -1,58 +1,66 @@
 //! Responses to four-letter words. They use ZooKeeper's wording, for tools that parse it.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
+use std::fmt::{self, Write};
+use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::UNIX_EPOCH;
 
-use highwater_ensemble::{Mode, Status};
+use highwater_ensemble::{Mode, Replica};
+use highwater_text::printable;
 
-use super::Word;
-use crate::connection::{Client, Known};
+use super::monitor::{self, Seen, version};
+use super::{Word, listing};
+use crate::disk::Disks;
+use crate::runtime::Stopped;
 use crate::server::Context;
-
-/// The ZooKeeper version whose protocol is implemented, followed by our own version.
-const VERSION: &str = concat!("3.9.5-highwater-", env!("CARGO_PKG_VERSION"));
 
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
 
-/// Returns the response to a word.
-pub(crate) async fn answer(context: &Context, word: Word) -> String {
+/// Returns the response to a word. `mask` is what followed `stmk`.
+pub(crate) async fn answer(context: &Context, word: Word, mask: Option<i64>) -> String {
     if !context.config.words.contains(word.name()) {
         return format!("{} is not executed because it is not in the whitelist.\n", word.name());
     }
+    if let Some(mask) = mask {
+        context.trace_mask.store(mask, Relaxed);
+    }
     let mut text = String::new();
-    // Writing to a string does not fail.
-    let _ = match word {
-        Word::Ruok => write!(text, "imok"),
-        Word::Envi => environment(&mut text),
-        _ => match context.replica.look(|replica| replica.status()).await {
-            Ok(status) if status.mode != Mode::Looking => serving(&mut text, context, word, &status).await,
-            _ if word == Word::Isro => write!(text, "null"),
-            _ => write!(text, "{NOT_SERVING}"),
-        },
-    };
-    text
+    match (write(&mut text, context, word).await, word) {
+        (Ok(()), _) => text,
+        (Err(fmt::Error), Word::Isro) => "null".to_owned(),
+        (Err(fmt::Error), _) => NOT_SERVING.to_owned(),
+    }
 }
 
-/// Writes the response of a server that is serving.
-async fn serving(text: &mut String, context: &Context, word: Word, status: &Status) -> std::fmt::Result {
+/// Writes the response. It fails only if the word needs a server that is serving, and this one is not.
+async fn write(text: &mut String, context: &Context, word: Word) -> fmt::Result {
+    if !matches!(word, Word::Ruok | Word::Envi | Word::Gtmk | Word::Stmk)
+        && look(context, |replica| replica.status().mode).await? == Mode::Looking
+    {
+        return Err(fmt::Error);
+    }
     match word {
-        Word::Ruok | Word::Envi => Ok(()),
-        Word::Srvr | Word::Stat => server(text, context, status, word == Word::Stat),
-        Word::Mntr => monitor(text, context, status),
-        Word::Conf => configuration(text, context),
-        Word::Cons => {
-            for client in context.gate.clients() {
-                connection(text, &client, false)?;
-                writeln!(text)?;
-            }
-            writeln!(text)
+        Word::Ruok => write!(text, "imok"),
+        Word::Envi => environment(text),
+        Word::Gtmk | Word::Stmk => write!(text, "{}", context.trace_mask.load(Relaxed)),
+        Word::Srvr | Word::Stat => {
+            monitor::server(text, context, &look(context, Seen::of).await?, word == Word::Stat)
         }
-        Word::Dump => dump(text, context).await,
-        Word::Wchs => watches(text, context).await,
+        Word::Mntr => monitor::pairs(text, context, &look(context, Seen::of).await?),
+        Word::Conf => configuration(text, context).await,
+        Word::Cons => listing::connections(text, context, false),
+        Word::Dump => listing::dump(text, context).await,
+        Word::Wchs | Word::Wchc | Word::Wchp => listing::watches(text, context, word).await,
+        Word::Dirs => {
+            let (data, log) = sizes(context).await;
+            writeln!(text, "datadir_size: {data}\nlogdir_size: {log}")
+        }
+        Word::Hash => {
+            let log = look(context, |replica| replica.database().digest_log().collect::<Vec<_>>()).await?;
+            log.iter().try_for_each(|(zxid, digest)| writeln!(text, "{zxid:x}: {digest}"))
+        }
         Word::Isro => write!(text, "rw"),
         Word::Srst => {
+            look(context, Replica::reset_proposal_sizes).await?;
             context.traffic.reset();
             writeln!(text, "Server stats reset.")
         }
@@ -63,126 +71,46 @@ async fn serving(text: &mut String, context: &Context, word: Word, status: &Stat
     }
 }
 
-fn server(text: &mut String, context: &Context, status: &Status, with_clients: bool) -> std::fmt::Result {
-    writeln!(text, "Zookeeper version: {VERSION}")?;
-    if with_clients {
-        writeln!(text, "Clients:")?;
-        for client in context.gate.clients() {
-            connection(text, &client, true)?;
-        }
-        writeln!(text)?;
-    }
-    let latency = context.traffic.latency();
-    let (min, max) = (latency.min / 1000, latency.max / 1000);
-    writeln!(text, "Latency min/avg/max: {min}/{}/{max}", decimal(latency.average_ms()))?;
-    writeln!(text, "Received: {}", context.traffic.received.load(Relaxed))?;
-    writeln!(text, "Sent: {}", context.traffic.sent.load(Relaxed))?;
-    writeln!(text, "Connections: {}", context.gate.count())?;
-    writeln!(text, "Outstanding: {}", status.outstanding)?;
-    writeln!(text, "Zxid: {:#x}", i64::from(status.processed))?;
-    writeln!(text, "Mode: {}", status.mode.name())?;
-    writeln!(text, "Node count: {}", status.nodes)
+/// Inspects the replica. Fails if it has stopped.
+pub(super) async fn look<R: Send + 'static>(
+    context: &Context,
+    look: impl FnOnce(&mut Replica<Disks>) -> R + Send + 'static,
+) -> Result<R, fmt::Error> {
+    context.replica.look(look).await.map_err(|Stopped| fmt::Error)
 }
 
-fn connection(text: &mut String, client: &Client, is_brief: bool) -> std::fmt::Result {
-    let Known { session, timeout_ms, received, sent, queued, latency } = client.known();
-    write!(text, " /{}[1](queued={queued},recved={received},sent={sent}", client.address)?;
-    if !is_brief && session != 0 {
-        let since = client.since.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-        let (last, min, max) = (latency.last / 1000, latency.min / 1000, latency.max / 1000);
-        write!(text, ",sid={session:#x},est={since},to={timeout_ms},llat={last},minlat={min}")?;
-        write!(text, ",avglat={},maxlat={max}", latency.average_ms().round())?;
-    }
-    writeln!(text, ")")
+/// The bytes in `version-2` of `dataDir` and of `dataLogDir`.
+async fn sizes(context: &Context) -> (u64, u64) {
+    let config = context.config.clone();
+    let both = move || {
+        (size(&config.data_directory.join("version-2")), size(&config.log_directory.join("version-2")))
+    };
+    tokio::task::spawn_blocking(both).await.unwrap_or_default()
 }
 
-fn monitor(text: &mut String, context: &Context, status: &Status) -> std::fmt::Result {
-    let latency = context.traffic.latency();
-    let mut pair = |key: &str, value: &dyn std::fmt::Display| writeln!(text, "zk_{key}\t{value}");
-    pair("version", &VERSION)?;
-    pair("server_state", &status.mode.name())?;
-    match status.mode {
-        Mode::Standalone | Mode::Looking => {}
-        Mode::Leading => pair("peer_state", &"leading - broadcast")?,
-        Mode::Following => pair("peer_state", &"following - broadcast")?,
-        Mode::Observing => pair("peer_state", &"observing - broadcast")?,
-    }
-    pair("min_latency", &(latency.min / 1000))?;
-    pair("avg_latency", &decimal(latency.average_ms()))?;
-    pair("max_latency", &(latency.max / 1000))?;
-    pair("packets_received", &context.traffic.received.load(Relaxed))?;
-    pair("packets_sent", &context.traffic.sent.load(Relaxed))?;
-    pair("num_alive_connections", &context.gate.count())?;
-    pair("outstanding_requests", &status.outstanding)?;
-    pair("znode_count", &status.nodes)?;
-    pair("watch_count", &status.watches)?;
-    pair("ephemerals_count", &status.ephemerals)?;
-    pair("approximate_data_size", &status.data_bytes)?;
-    pair("global_sessions", &status.sessions)?;
-    pair("uptime", &context.began.elapsed().as_millis())?;
-    if let Some(open) = open_files() {
-        pair("open_file_descriptor_count", &open)?;
-    }
-    if status.mode == Mode::Leading {
-        let voters = context.config.replica.voters.len();
-        pair("quorum_size", &voters)?;
-        pair("learners", &status.synced_followers)?;
-        pair("synced_followers", &status.synced_followers)?;
-    }
-    Ok(())
+/// Files that go away meanwhile count as empty.
+fn size(directory: &Path) -> u64 {
+    let of = |entry: std::fs::DirEntry| {
+        let metadata = entry.metadata().ok()?;
+        Some(if metadata.is_dir() { size(&entry.path()) } else { metadata.len() })
+    };
+    std::fs::read_dir(directory).into_iter().flatten().flatten().filter_map(of).sum()
 }
 
-async fn dump(text: &mut String, context: &Context) -> std::fmt::Result {
-    let seen = context.replica.look(|replica| {
-        let database = replica.database();
-        (database.sessions().collect::<Vec<_>>(), database.ephemerals().collect::<Vec<_>>())
-    });
-    let Ok((mut sessions, ephemerals)) = seen.await else { return write!(text, "{NOT_SERVING}") };
-    sessions.sort_unstable();
-    writeln!(text, "SessionTracker dump:\nGlobal Sessions({}):", sessions.len())?;
-    for (session, timeout_ms) in sessions {
-        writeln!(text, "{session:#x}\t{timeout_ms}ms")?;
-    }
-    let mut paths: BTreeMap<i64, Vec<String>> = BTreeMap::new();
-    for (session, path) in ephemerals {
-        paths.entry(session).or_default().push(path);
-    }
-    writeln!(text, "ephemeral nodes dump:\nSessions with Ephemerals ({}):", paths.len())?;
-    for (session, paths) in paths {
-        writeln!(text, "{session:#x}:")?;
-        for path in paths {
-            writeln!(text, "\t{path}")?;
-        }
-    }
-    writeln!(text, "Connections dump:")?;
-    for client in context.gate.clients() {
-        writeln!(text, "\tip: /{} sessionId: {:#x}", client.address, client.known().session)?;
-    }
-    Ok(())
-}
-
-async fn watches(text: &mut String, context: &Context) -> std::fmt::Result {
-    let seen = context.replica.look(|replica| {
-        let (mut clients, mut paths, mut count) = (BTreeSet::new(), BTreeSet::new(), 0);
-        for (client, path) in replica.database().watches() {
-            clients.insert(client);
-            paths.insert(path);
-            count += 1;
-        }
-        (clients.len(), paths.len(), count)
-    });
-    let Ok((clients, paths, count)) = seen.await else { return write!(text, "{NOT_SERVING}") };
-    writeln!(text, "{clients} connections watching {paths} paths\nTotal watches:{count}")
-}
-
-fn configuration(text: &mut String, context: &Context) -> std::fmt::Result {
+async fn configuration(text: &mut String, context: &Context) -> fmt::Result {
     let (config, replica) = (&context.config, &context.config.replica);
-    let directory = |path: &std::path::Path| path.join("version-2").display().to_string();
+    let directory = |path: &Path| {
+        let path = path.join("version-2");
+        printable(&std::path::absolute(&path).unwrap_or(path).display().to_string()).into_owned()
+    };
+    let (data_size, log_size) = sizes(context).await;
     let limit = |limit: usize| if limit == usize::MAX { 0 } else { limit };
     writeln!(text, "clientPort={}", context.address.port())?;
     writeln!(text, "secureClientPort=-1")?;
     writeln!(text, "dataDir={}", directory(&config.data_directory))?;
+    writeln!(text, "dataDirSize={data_size}")?;
     writeln!(text, "dataLogDir={}", directory(&config.log_directory))?;
+    writeln!(text, "dataLogSize={log_size}")?;
     writeln!(text, "tickTime={}", replica.tick.as_millis())?;
     writeln!(text, "maxClientCnxns={}", limit(config.connections_per_ip_max))?;
     writeln!(text, "minSessionTimeout={}", replica.session_timeout_min.as_millis())?;
@@ -200,22 +128,19 @@ fn configuration(text: &mut String, context: &Context) -> std::fmt::Result {
     write!(text, "{}", replica.members)
 }
 
-fn environment(text: &mut String) -> std::fmt::Result {
+fn environment(text: &mut String) -> fmt::Result {
+    let kernel = |name| std::fs::read_to_string(format!("/proc/sys/kernel/{name}")).unwrap_or_default();
+    let variable = |name| std::env::var(name).unwrap_or_default();
+    let pairs = [
+        ("zookeeper.version", version()),
+        ("host.name", kernel("hostname")),
+        ("os.name", std::env::consts::OS.to_owned()),
+        ("os.arch", std::env::consts::ARCH.to_owned()),
+        ("os.version", kernel("osrelease")),
+        ("user.name", variable("USER")),
+        ("user.home", variable("HOME")),
+        ("user.dir", std::env::current_dir().unwrap_or_default().display().to_string()),
+    ];
     writeln!(text, "Environment:")?;
-    writeln!(text, "zookeeper.version={VERSION}")?;
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    writeln!(text, "host.name={}", host.trim())?;
-    writeln!(text, "os.name={}", std::env::consts::OS)?;
-    writeln!(text, "os.arch={}", std::env::consts::ARCH)?;
-    let directory = std::env::current_dir().unwrap_or_default();
-    writeln!(text, "user.dir={}", directory.display())
-}
-
-/// Formats a floating-point number as Java does.
-fn decimal(number: f64) -> String {
-    format!("{:?}", (number * 10_000.0).round() / 10_000.0)
-}
-
-fn open_files() -> Option<usize> {
-    Some(std::fs::read_dir("/proc/self/fd").ok()?.count())
+    pairs.iter().try_for_each(|(key, value)| writeln!(text, "{key}={}", printable(value.trim())))
 }

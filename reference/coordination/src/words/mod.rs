@@ -9,15 +9,23 @@
 //! | `conf`, `envi` | the configuration; the environment |
 //! | `cons` | details of each client |
 //! | `dump` | sessions and ephemeral nodes |
-//! | `wchs` | watch counts |
+//! | `wchs`, `wchc`, `wchp` | data watches: counted, by session, by path |
+//! | `dirs` | the sizes of `dataDir` and `dataLogDir` |
+//! | `hash` | the tree's digest after every 128th transaction |
+//! | `gtmk`, `stmk` | gets or sets the trace mask, which selects nothing here |
 //! | `isro` | `rw`, or `null` if not serving |
 //! | `srst`, `crst` | resets the server's or the clients' statistics |
 //!
 //! `4lw.commands.whitelist` selects the enabled words. As in ZooKeeper, `srvr` is always enabled.
 
 mod answer;
+mod listing;
+mod monitor;
 
 pub(crate) use answer::answer;
+
+/// ZooKeeper's default trace mask.
+pub(crate) const TRACE_MASK: i64 = 306;
 
 /// A four-letter word.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,11 +42,17 @@ pub(crate) enum Word {
     Isro,
     Srst,
     Crst,
+    Wchc,
+    Wchp,
+    Dirs,
+    Hash,
+    Gtmk,
+    Stmk,
 }
 
 impl Word {
     /// All words, each with its spelling.
-    pub(crate) const ALL: [(Self, &str); 12] = [
+    pub(crate) const ALL: [(Self, &str); 18] = [
         (Self::Ruok, "ruok"),
         (Self::Srvr, "srvr"),
         (Self::Stat, "stat"),
@@ -51,6 +65,12 @@ impl Word {
         (Self::Isro, "isro"),
         (Self::Srst, "srst"),
         (Self::Crst, "crst"),
+        (Self::Wchc, "wchc"),
+        (Self::Wchp, "wchp"),
+        (Self::Dirs, "dirs"),
+        (Self::Hash, "hash"),
+        (Self::Gtmk, "gtmk"),
+        (Self::Stmk, "stmk"),
     ];
 
     /// The word's spelling.

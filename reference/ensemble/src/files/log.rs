@@ -48,10 +48,14 @@ pub(crate) struct TransactionLog<D: Disk> {
     /// Entries not yet written.
     pending: Vec<u8>,
     last: Zxid,
+    /// The last transaction in `pending`, if there is any.
+    buffered: Zxid,
     written: Zxid,
     flushed: Zxid,
     recent: VecDeque<(Zxid, Bytes)>,
     recent_bytes: usize,
+    /// While a roll waits for the current file to be flushed, the transactions for the next one.
+    held: Option<Vec<(Zxid, Bytes)>>,
     /// The number of truncations. Data flushed before a truncation may be gone.
     cuts: u64,
     /// Bytes written since [`TransactionLog::roll`].
@@ -109,10 +113,12 @@ impl<D: Disk> TransactionLog<D> {
             mark,
             pending: Vec::new(),
             last,
+            buffered: last,
             written: last,
             flushed: last,
             recent: VecDeque::new(),
             recent_bytes: 0,
+            held: None,
             cuts: 0,
             grown: 0,
             broken: None,
@@ -138,6 +144,17 @@ impl<D: Disk> TransactionLog<D> {
     /// Buffers a transaction. [`TransactionLog::write`] writes it together with those that follow.
     pub(crate) fn append(&mut self, zxid: Zxid, transaction: Bytes) -> Result<(), LogError> {
         debug_assert!(zxid > self.last, "{zxid} is appended after {}", self.last);
+        match &mut self.held {
+            Some(held) => held.push((zxid, transaction.clone())),
+            None => self.buffer(zxid, &transaction)?,
+        }
+        self.last = zxid;
+        self.recent_bytes += transaction.len();
+        self.recent.push_back((zxid, transaction));
+        Ok(())
+    }
+
+    fn buffer(&mut self, zxid: Zxid, transaction: &[u8]) -> Result<(), LogError> {
         if self.pending.len() + transaction.len() > PENDING_MAX {
             self.write_pending()?;
         }
@@ -147,14 +164,12 @@ impl<D: Disk> TransactionLog<D> {
         let position =
             self.current.as_ref().map_or(0, |current| current.position) + self.pending.len() as u64;
         let before = self.pending.len();
-        write_entry(&transaction, &mut self.pending);
+        write_entry(transaction, &mut self.pending);
         if let Some(part) = self.files.last_mut() {
             part.note(zxid, position);
             part.end = position + (self.pending.len() - before) as u64;
         }
-        self.last = zxid;
-        self.recent_bytes += transaction.len();
-        self.recent.push_back((zxid, transaction));
+        self.buffered = zxid;
         Ok(())
     }
 
@@ -162,6 +177,9 @@ impl<D: Disk> TransactionLog<D> {
     /// limits.
     pub(crate) fn write(&mut self) -> Result<(), LogError> {
         self.write_pending()?;
+        if self.held.is_some() {
+            return Ok(());
+        }
         let (count, bytes) = (self.settings.recent_max.max(1), self.settings.recent_bytes_max);
         while self.recent.len() > count || (self.recent.len() > 1 && self.recent_bytes > bytes) {
             self.recent_bytes -= self.recent.pop_front().map_or(0, |(_, transaction)| transaction.len());
@@ -176,22 +194,20 @@ impl<D: Disk> TransactionLog<D> {
         written.map_err(|error| self.fail(error))?;
         self.grown += self.pending.len() as u64;
         self.pending.clear();
-        self.written = self.last;
+        self.written = self.buffered;
         Ok(())
     }
 
     /// Makes everything durable.
     pub(crate) fn flush(&mut self) -> Result<Zxid, LogError> {
-        match self.flusher()? {
-            Some(flusher) => {
-                let flushed = flusher.run();
-                self.flushed(flushed)
-            }
-            None => Ok(self.flushed),
+        // A roll that is under way takes two.
+        while let Some(flusher) = self.flusher()? {
+            self.flushed(flusher.run())?;
         }
+        Ok(self.flushed)
     }
 
-    /// Returns a flusher that makes everything appended so far durable on another thread, or `None` if it
+    /// Returns a flusher that makes everything written so far durable on another thread, or `None` if it
     /// already is.
     pub(crate) fn flusher(&mut self) -> Result<Option<Flusher<D>>, LogError> {
         self.write()?;
@@ -218,7 +234,23 @@ impl<D: Disk> TransactionLog<D> {
                 current.is_named = true;
             }
         }
+        self.finish_roll()?;
         Ok(self.flushed)
+    }
+
+    /// Like [`TransactionLog::roll`], without waiting for the disk. Later transactions stay in memory until
+    /// the current file has been flushed.
+    pub(crate) fn begin_roll(&mut self) -> Result<(), LogError> {
+        self.write_pending()?;
+        self.held.get_or_insert_default();
+        self.grown = 0;
+        self.finish_roll()
+    }
+
+    fn finish_roll(&mut self) -> Result<(), LogError> {
+        let Some(held) = self.held.take_if(|_| self.flushed >= self.written) else { return Ok(()) };
+        self.current = None;
+        held.iter().try_for_each(|(zxid, transaction)| self.buffer(*zxid, transaction))
     }
 
     /// Flushes the log and makes the next transaction start a new file.

@@ -11,8 +11,8 @@ use highwater_core::Zxid;
 use highwater_log::LogError;
 use highwater_log::disk::{Disk, File, read_whole};
 
-use super::io;
 use super::scan::HEADER;
+use super::{DIRECTORY, io};
 
 const MARK: &str = "version-2/flushed";
 
@@ -36,6 +36,14 @@ pub(super) fn load<D: Disk>(disk: &D) -> Result<Option<Extent>, LogError> {
     Ok(bytes.and_then(|bytes| decode(&bytes)).filter(|extent| extent.end > HEADER.len() as u64))
 }
 
+/// Whether this server has used the directory. ZooKeeper keeps no mark.
+pub(super) fn exists<D: Disk>(disk: &D) -> Result<bool, LogError> {
+    match disk.open(MARK) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(false),
+        opened => opened.map(|_| true).map_err(io(MARK, "open it")),
+    }
+}
+
 /// The file that holds the mark.
 #[derive(Debug)]
 pub(super) struct Mark<F>(F);
@@ -43,7 +51,9 @@ pub(super) struct Mark<F>(F);
 impl<F: File> Mark<F> {
     pub(super) fn open<D: Disk<File = F>>(disk: &D) -> Result<Self, LogError> {
         let file = match disk.open(MARK) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => disk.create(MARK),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+                disk.create(MARK).and_then(|file| disk.sync_directory(DIRECTORY).map(|()| file))
+            }
             opened => opened,
         };
         file.map(Self).map_err(io(MARK, "open it"))

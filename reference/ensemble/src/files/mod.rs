@@ -10,6 +10,7 @@
 //!   snapshot.ZXID             the tree and the sessions as of ZXID or later       [`snapshot`]
 //!   unfinished.ZXID           a snapshot that is being written, or was when the server died
 //!   received.LINK             the same for a snapshot from the leader, named after its connection
+//!   truncated.ZXID.BYTE       a copy of valid transactions cut from log.ZXID after a crash; never read
 //! ```
 //!
 //! # Durability
@@ -27,7 +28,6 @@
 //!
 //! # Not implemented
 //! - Snapshots compressed with gzip or snappy (`zookeeper.snapshot.compression.method`) are rejected.
-//! - `dataLogDir`: everything is in one directory.
 //! - The tree digests that ZooKeeper adds to transactions and snapshots (`zookeeper.digest.enabled`) are
 //!   neither written nor checked.
 
@@ -56,6 +56,10 @@ const LOG: &str = "log";
 const SNAPSHOT: &str = "snapshot";
 const UNFINISHED: &str = "unfinished";
 const RECEIVED: &str = "received";
+const TRUNCATED: &str = "truncated";
+
+const RESTORE_SNAPSHOT: &str = "Restore the latest snapshot.* file, or start this server with an empty \
+    directory, so that it copies everything from the others.";
 
 /// Creates the directory if it does not exist.
 pub(crate) fn create<D: Disk>(disk: &D) -> Result<(), LogError> {
@@ -63,9 +67,34 @@ pub(crate) fn create<D: Disk>(disk: &D) -> Result<(), LogError> {
     disk.sync_directory("").map_err(io("the data directory", "flush it"))
 }
 
-/// Returns the first log file, if any.
-pub(crate) fn first_log<D: Disk>(disk: &D) -> Result<Option<String>, LogError> {
-    Ok(list(disk, LOG)?.first().map(|first| path(LOG, *first)))
+/// Checks that nothing is lost by starting from the snapshot `latest`, or from an empty tree if there is none.
+pub(crate) fn check_snapshots<D: Disk>(disk: &D, latest: Option<Zxid>) -> Result<(), LogError> {
+    for name in disk.list(DIRECTORY).map_err(io(DIRECTORY, "list it"))? {
+        let stem = name.strip_suffix(".gz").or_else(|| name.strip_suffix(".snappy"));
+        if stem.and_then(|stem| zxid_in(stem, SNAPSHOT)) > latest {
+            let cure = "Let ZooKeeper write one without zookeeper.snapshot.compression.method, or start this \
+                server with an empty directory, so that it copies everything from the others.";
+            let (found, expected) = ("a compressed snapshot", "the latest one uncompressed");
+            return Err(damaged(&format!("{DIRECTORY}/{name}"), None, found, expected, cure));
+        }
+    }
+    if latest.is_some() {
+        return Ok(());
+    }
+    if let Some(first) = list(disk, LOG)?.first() {
+        let expected = "a snapshot that it continues from";
+        return Err(damaged(&path(LOG, *first), None, "a log alone", expected, RESTORE_SNAPSHOT));
+    }
+    check_reach(disk, Zxid::ZERO)?;
+    recovery::check_last_file(mark::load(disk)?, None)
+}
+
+/// Checks that the state recovered, up to `last`, includes all that the damaged snapshots held.
+pub(crate) fn check_reach<D: Disk>(disk: &D, last: Zxid) -> Result<(), LogError> {
+    let Some(lost) = list(disk, SNAPSHOT)?.pop().filter(|zxid| *zxid > last) else { return Ok(()) };
+    let expected = format!("a complete snapshot, or a log that goes on from {last} to {lost}");
+    let cure = format!("{RESTORE_SNAPSHOT} To go on without those transactions, move the file away.");
+    Err(damaged(&path(SNAPSHOT, lost), None, "no end marker", expected, cure))
 }
 
 /// The path of a file named after a transaction.
@@ -76,11 +105,11 @@ fn path(kind: &str, zxid: Zxid) -> String {
 /// Returns the zxids in the names of files of this kind, sorted.
 fn list<D: Disk>(disk: &D, kind: &str) -> Result<Vec<Zxid>, LogError> {
     let names = disk.list(DIRECTORY).map_err(io(DIRECTORY, "list it"))?;
-    let zxid = |name: &String| {
-        let number = name.strip_prefix(kind)?.strip_prefix('.')?;
-        i64::from_str_radix(number, 16).ok().map(Zxid::from)
-    };
-    let mut found: Vec<Zxid> = names.iter().filter_map(zxid).collect();
+    let mut found: Vec<Zxid> = names.iter().filter_map(|name| zxid_in(name, kind)).collect();
     found.sort_unstable();
     Ok(found)
+}
+
+fn zxid_in(name: &str, kind: &str) -> Option<Zxid> {
+    i64::from_str_radix(name.strip_prefix(kind)?.strip_prefix('.')?, 16).ok().map(Zxid::from)
 }

@@ -17,7 +17,7 @@ use highwater_log::disk::{Disk, File};
 use super::log::Part;
 use super::mark::{self, Extent};
 use super::scan::{Found, Scan};
-use super::{DIRECTORY, LOG, SNAPSHOT, damaged, io, list, path};
+use super::{DIRECTORY, LOG, SNAPSHOT, TRUNCATED, damaged, io, list, path};
 
 /// The advice to the operator when a disk has lost data.
 const CURE: &str = "The disk has lost data. Start this server with an empty directory, so that it copies \
@@ -65,11 +65,7 @@ pub(super) fn look_through<D: Disk>(
         (earliest, left) = (before, rest);
     }
     let (snapshots, flushed) = (list(disk, SNAPSHOT)?, mark::load(disk)?);
-    let last = files.last().map(|part| part.first);
-    if let Some(missing) = flushed.filter(|flushed| last < Some(flushed.first)) {
-        let expected = format!("a file of which {} bytes were flushed", missing.end);
-        return Err(damaged(&path(LOG, missing.first), None, "no such file", expected, CURE));
-    }
+    check_last_file(flushed, files.last().map(|part| part.first))?;
     let mut reader = Reader { disk, base, snapshots, flushed, history: None, reports: Vec::new() };
     for part in &mut files[earliest..needed] {
         if let Err(error) = reader.read(part, false) {
@@ -88,7 +84,38 @@ pub(super) fn look_through<D: Disk>(
     Ok(Opened { history: history.unwrap_or_else(|| History::empty_from(base)), reports: reader.reports })
 }
 
+/// Checks that the log file that was last flushed, or a later one, is still there.
+pub(super) fn check_last_file(flushed: Option<Extent>, last: Option<Zxid>) -> Result<(), LogError> {
+    let Some(missing) = flushed.filter(|flushed| last < Some(flushed.first)) else { return Ok(()) };
+    let expected = format!("a file of which {} bytes were flushed", missing.end);
+    let cure = format!(
+        "Check dataLogDir. If it is right: {CURE} If you removed the log on purpose, also remove version-2/flushed."
+    );
+    Err(damaged(&path(LOG, missing.first), None, "no such file", expected, cure))
+}
+
 impl<D: Disk> Reader<'_, D> {
+    /// Deals with valid transactions that follow damage at `from` in the last file. A crash leaves such a file
+    /// if the disk wrote unflushed sectors out of order, and they are then copied aside before they are cut.
+    /// Without the mark, nothing shows that they were never flushed.
+    fn set_aside(&mut self, first: Zxid, file: &D::File, from: u64, found: &str) -> Result<(), LogError> {
+        let name = path(LOG, first);
+        if !mark::exists(self.disk)? {
+            return Err(damaged(&name, from, found, "a valid transaction, since valid ones follow", CURE));
+        }
+        let aside = format!("{}.{from}", path(TRUNCATED, first));
+        let copy = self.disk.create(&aside).map_err(io(&aside, "make it"))?;
+        let (mut piece, mut copied) = (vec![0; 256 << 10], 0);
+        while let read @ 1.. = file.read_at(from + copied, &mut piece).map_err(io(&name, "read it"))? {
+            copy.write_at(copied, &piece[..read]).map_err(io(&aside, "write it"))?;
+            copied += read as u64;
+        }
+        copy.sync().map_err(io(&aside, "flush it"))?;
+        self.disk.sync_directory(DIRECTORY).map_err(io(DIRECTORY, "flush it"))?;
+        self.reports.push(format!("copied {name} from byte {from} to {aside}, which you may remove"));
+        Ok(())
+    }
+
     /// Scans a file and returns whether it still exists. For the last file, truncates a torn tail and makes
     /// the rest durable.
     fn read(&mut self, part: &mut Part, is_last: bool) -> Result<bool, LogError> {
@@ -105,6 +132,13 @@ impl<D: Disk> Reader<'_, D> {
                 return Err(lost(0, "no header".to_owned()));
             }
             if is_last {
+                if let Some(mut scan) = Scan::open(&name, &file, 1)? {
+                    // The search begins after the position, and the first entry follows the header.
+                    scan.position -= 1;
+                    if scan.sound_behind()? {
+                        self.set_aside(part.first, &file, 0, "no header")?;
+                    }
+                }
                 self.disk.remove(&name).map_err(io(&name, "remove it"))?;
                 let found = "found no header, probably from a crash while it was being created";
                 self.reports.push(format!("removed {name}: {found}"));
@@ -138,7 +172,7 @@ impl<D: Disk> Reader<'_, D> {
         if end < flushed && (is_last || unsound.is_some()) {
             return Err(lost(end, unsound.unwrap_or_else(|| "the end of the log".to_owned())));
         }
-        let goes_on = unsound.is_some() && scan.sound_behind()?;
+        let goes_on = (is_last || unsound.is_some()) && scan.sound_behind()?;
         if !is_last {
             return match unsound {
                 Some(found) if goes_on => {
@@ -147,6 +181,9 @@ impl<D: Disk> Reader<'_, D> {
                 }
                 _ => Ok(true),
             };
+        }
+        if goes_on {
+            self.set_aside(part.first, &file, end, unsound.as_deref().unwrap_or("zeros"))?;
         }
         if let Some(found) = unsound {
             let behind = if goes_on { "; what follows was never flushed either" } else { "" };

@@ -1,6 +1,7 @@
 //! Applies committed transactions to the tree and responds to the waiting clients.
 
 use highwater_core::Zxid;
+use highwater_jute::response::OpResult;
 use highwater_jute::{ErrorCode, Response, Transaction, Txn};
 use highwater_log::LogError;
 use highwater_log::disk::Disk;
@@ -79,6 +80,9 @@ impl<D: Disk> Replica<D> {
                 self.clients.next(client);
                 self.answer_session(client, says_read_only, session);
             }
+            Some(Waiting::Write { xid }) if *xid == cxid && has_moved(&result) => {
+                return self.close_moved(client);
+            }
             Some(Waiting::Write { xid }) if *xid == cxid => {
                 self.clients.next(client);
                 let mut body = std::mem::take(&mut self.scratch);
@@ -106,5 +110,16 @@ impl<D: Disk> Replica<D> {
                 }
             }
         }
+    }
+}
+
+/// Whether the leader rejected a write because its session has moved to another server.
+fn has_moved(result: &Result<Response, ErrorCode>) -> bool {
+    match result {
+        Ok(Response::Multi(multi)) => {
+            multi.results.contains(&OpResult::Error(ErrorCode::SessionMoved.number()))
+        }
+        Ok(_) => false,
+        Err(error) => *error == ErrorCode::SessionMoved,
     }
 }

@@ -7,8 +7,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 
+use highwater_core::coordination::address_identity;
 use highwater_jute::request::PathRequest;
-use highwater_jute::{Id, Request};
+use highwater_jute::{ErrorCode, Id, Request};
 
 use crate::message::{ClientId, Output};
 
@@ -53,9 +54,13 @@ pub(super) enum Waiting {
     Sync { xid: i32, request: PathRequest, is_done: bool },
     /// A read, waiting for its turn.
     Read { xid: i32, request: Request, estimated_bytes: usize },
-    /// An error code (0 for success), waiting for its turn to be sent. The client is then disconnected if
-    /// `is_last`.
-    Reply { xid: i32, error: i32, is_last: bool },
+    /// An error, waiting for its turn to be sent.
+    Reply { xid: i32, error: ErrorCode },
+    /// A response that does not depend on the tree, with the `zxid` that ZooKeeper gives it. The client is
+    /// then disconnected if `is_last`.
+    Aside { xid: i32, zxid: i64, error: i32, body: &'static [u8], is_last: bool },
+    /// A request of a session that has moved to another server. It ends the connection when its turn comes.
+    Moved,
 }
 
 /// All connected clients.
@@ -74,10 +79,9 @@ pub(super) struct Clients {
 
 impl Clients {
     pub(super) fn open(&mut self, id: ClientId, address: IpAddr) {
-        let identity = Id { scheme: "ip".into(), id: address.to_string() };
         let client = Client {
-            address,
-            identities: vec![identity],
+            address: address.to_canonical(),
+            identities: vec![address_identity(address)],
             session: None,
             line: VecDeque::new(),
             out: Vec::new(),

@@ -8,7 +8,7 @@ use highwater_log::LogError;
 use highwater_log::disk::Disk;
 
 use super::Replica;
-use crate::files::snapshot::{Finished, Writer};
+use crate::files::snapshot::{self, Finished, Writer};
 use crate::files::{LogFlushed, LogFlusher};
 use crate::message::Output;
 
@@ -18,6 +18,35 @@ pub(super) struct Flushes<D: Disk> {
     asked: VecDeque<Work<D>>,
     /// The number of snapshot flushes requested or in progress.
     snapshots: usize,
+    /// A durable snapshot that may get its name once the log is durable up to this transaction.
+    unpublished: Option<(Zxid, Publishing<D>)>,
+    /// Whether a step may wait for the disk while it takes a snapshot.
+    pub(super) is_waiting_allowed: bool,
+}
+
+/// Gives a local snapshot its name, and removes those that are no longer kept.
+#[derive(Debug)]
+struct Publishing<D: Disk> {
+    disk: D,
+    file: Finished,
+    kept: Option<usize>,
+}
+
+/// The result of [`Publishing`].
+#[derive(Debug)]
+pub(super) struct Published {
+    /// The snapshot's size.
+    pub(super) bytes: u64,
+    /// The oldest snapshot left, if old ones are removed.
+    pub(super) oldest: Option<Zxid>,
+}
+
+impl<D: Disk> Publishing<D> {
+    fn run(self) -> Result<Published, LogError> {
+        let bytes = self.file.publish(&self.disk)?;
+        let oldest = self.kept.map(|kept| snapshot::forget(&self.disk, kept.max(1))).transpose()?;
+        Ok(Published { bytes, oldest: oldest.flatten() })
+    }
 }
 
 #[derive(Debug)]
@@ -25,6 +54,7 @@ enum Work<D: Disk> {
     /// A log flush for this turn of the core.
     Log(u32),
     Snapshot(SnapshotWork<D>),
+    Publish(Publishing<D>),
 }
 
 /// A snapshot that has all its nodes.
@@ -51,6 +81,7 @@ pub struct Flusher<D: Disk>(Job<D>);
 enum Job<D: Disk> {
     Log(LogFlusher<D>, u32),
     Snapshot(SnapshotWork<D>),
+    Publish(Publishing<D>),
 }
 
 /// The result of a [`Flusher`].
@@ -61,31 +92,67 @@ pub struct Flushed(Done);
 enum Done {
     Log(LogFlushed, u32),
     Snapshot(Result<Finished, LogError>, For),
+    Publish(Result<Published, LogError>),
 }
 
 impl<D: Disk> Flusher<D> {
+    /// Whether it flushes the log, which writes wait for, and not a snapshot, which may take long.
+    pub fn is_for_log(&self) -> bool {
+        matches!(self.0, Job::Log(..))
+    }
+
     /// Flushes, blocking on the disk. Pass the result to [`Replica::flushed`], even on failure.
     pub fn run(self) -> Flushed {
         Flushed(match self.0 {
             Job::Log(flusher, turn) => Done::Log(flusher.run(), turn),
             Job::Snapshot(SnapshotWork { writer, wanted }) => Done::Snapshot(writer.finish(), wanted),
+            Job::Publish(publishing) => Done::Publish(publishing.run()),
         })
     }
 }
 
 impl<D: Disk> Default for Flushes<D> {
     fn default() -> Self {
-        Self { asked: VecDeque::new(), snapshots: 0 }
+        Self { asked: VecDeque::new(), snapshots: 0, unpublished: None, is_waiting_allowed: true }
     }
 }
 
 impl<D: Disk> Flushes<D> {
     pub(super) fn has_snapshot(&self) -> bool {
-        self.snapshots > 0
+        self.snapshots > 0 || self.unpublished.is_some()
     }
 }
 
 impl<D: Disk> Replica<D> {
+    /// Makes snapshots leave all waiting for the disk to [`Flusher`]s, so that a slow disk holds up no read
+    /// and no ping. Rolling the log and naming the snapshot then take one more [`Output::Flush`] each. This is
+    /// for a driver that flushes on other threads.
+    pub fn flush_in_background(&mut self) {
+        self.flushes.is_waiting_allowed = false;
+    }
+
+    /// Publishes a local snapshot that is complete and durable, once the log is durable up to `through`.
+    fn publish_snapshot(&mut self, file: Finished, through: Zxid) -> Result<(), LogError> {
+        let publishing = Publishing { disk: self.disk.clone(), file, kept: self.config.snapshots_kept };
+        if !self.flushes.is_waiting_allowed {
+            self.flushes.unpublished = Some((through, publishing));
+            return Ok(());
+        }
+        if self.log.flushed_through() < through {
+            self.log.flush()?;
+        }
+        self.snapshot_is_published(publishing.run()?)
+    }
+
+    pub(super) fn ask_for_publishing(&mut self) {
+        let flushed = self.log.flushed_through();
+        if let Some((_, publishing)) = self.flushes.unpublished.take_if(|(through, _)| *through <= flushed) {
+            self.flushes.snapshots += 1;
+            self.flushes.asked.push_back(Work::Publish(publishing));
+            self.outputs.push_back(Output::Flush);
+        }
+    }
+
     pub(super) fn ask_for_flush(&mut self, turn: u32) {
         self.flushes.asked.push_back(Work::Log(turn));
         self.outputs.push_back(Output::Flush);
@@ -105,6 +172,7 @@ impl<D: Disk> Replica<D> {
                 None => self.log_is_flushed(turn).map(|()| None),
             },
             Some(Work::Snapshot(work)) => Ok(Some(Flusher(Job::Snapshot(work)))),
+            Some(Work::Publish(publishing)) => Ok(Some(Flusher(Job::Publish(publishing)))),
             None => Ok(None),
         }
     }
@@ -114,6 +182,10 @@ impl<D: Disk> Replica<D> {
             Done::Log(flushed, turn) => {
                 self.log.flushed(flushed)?;
                 self.log_is_flushed(turn)
+            }
+            Done::Publish(published) => {
+                self.flushes.snapshots -= 1;
+                self.snapshot_is_published(published?)
             }
             Done::Snapshot(file, wanted) => {
                 self.flushes.snapshots -= 1;

@@ -45,6 +45,8 @@ pub(super) struct Leading {
     syncs: VecDeque<(Token, Asker)>,
     last_token: Token,
     outlived_at: Instant,
+    /// When it began to lead.
+    pub(super) since: Instant,
 }
 
 /// The origin of a sync request.
@@ -57,6 +59,10 @@ pub(super) enum Asker {
 }
 
 impl Leading {
+    pub(super) fn pending_syncs(&self) -> usize {
+        self.syncs.len()
+    }
+
     pub(super) fn deadline(&self, database: &Database) -> Option<Instant> {
         let expiry = self.proposer.deadline().filter(|_| self.proposer.closing(database) < CLOSING_MAX);
         expiry.into_iter().chain([self.outlived_at]).min()
@@ -71,12 +77,14 @@ impl<D: Disk> Replica<D> {
         if self.config.voters.len() > 1 {
             self.led = Zxid { epoch, counter: 0 };
         }
+        self.reset_proposal_sizes();
         self.role = Role::Leading(Box::new(Leading {
             proposer: Proposer::new(&self.database, self.config.tick, self.now),
             prepared: Vec::new(),
             next: Zxid { epoch, counter: next },
             syncs: VecDeque::new(),
             last_token: 0,
+            since: self.now,
             outlived_at: self.now + outlived_interval(&self.config),
         }));
     }
@@ -146,6 +154,7 @@ impl<D: Disk> Replica<D> {
         for transaction in prepared {
             let mut bytes = Vec::with_capacity(128);
             transaction.write(&mut bytes);
+            self.metrics.proposals.add(bytes.len());
             self.log.append(transaction.header.zxid.into(), Bytes::from(bytes))?;
             self.logged.push_back(transaction);
         }

@@ -12,12 +12,14 @@
 //! | `links` | streams between a learner and its leader |
 //! | `snapshots` | taking snapshots in slices, sending and receiving them |
 //! | `flushes` | flushing files on other threads |
+//! | `metrics` | counters for the four-letter words |
 
 mod applying;
 mod clients;
 mod flushes;
 mod leading;
 mod links;
+mod metrics;
 mod open;
 mod requests;
 mod sessions;
@@ -46,6 +48,7 @@ use crate::pop_back_if;
 use crate::wire::{read_notification, write_notification};
 
 pub use self::flushes::{Flushed, Flusher};
+pub use self::metrics::{BufferStats, Metrics};
 
 /// A server: the Zab core and the tree, backed by a log and snapshots on disk.
 ///
@@ -94,6 +97,8 @@ pub struct Replica<D: Disk> {
     has_news: bool,
     /// A buffer for response bodies.
     scratch: Vec<u8>,
+    metrics: Metrics,
+    keeps_digests: bool,
     stopped: bool,
 }
 
@@ -122,6 +127,13 @@ impl<D: Disk> Replica<D> {
             replica.expire_sessions();
             replica.continue_snapshot()
         });
+    }
+
+    /// Tells the server that the wall clock reads `time_ms` (milliseconds since 1970) at `now`. This replaces
+    /// [`Config::clock_origin_ms`], so that znodes' times follow a clock that is set or a machine that sleeps.
+    /// Sessions and all other timeouts depend on `now` alone.
+    pub fn set_wall_clock(&mut self, now: Instant, time_ms: i64) {
+        self.config.clock_origin_ms = time_ms.saturating_sub_unsigned(now.0 / 1000);
     }
 
     /// The latest time by which [`Replica::elapse`] must be called.
@@ -239,6 +251,7 @@ impl<D: Disk> Replica<D> {
     fn say(&mut self) -> Result<(), LogError> {
         self.append_prepared()?;
         self.begin_snapshot_if_due()?;
+        self.ask_for_publishing();
         self.send_links()?;
         self.log.write()?;
         self.clients.hand_out(&mut self.outputs);

@@ -10,7 +10,7 @@ use highwater_log::disk::Disk;
 
 use super::clients::Clients;
 use super::flushes::Flushes;
-use super::{Replica, Role, log_sent_bytes};
+use super::{Metrics, Replica, Role, log_sent_bytes};
 use crate::config::{Config, OpenError};
 use crate::files::snapshot::{self, Take, Writer};
 use crate::files::{self, LogSettings, Opened, TransactionLog, epochs};
@@ -56,7 +56,9 @@ impl<D: Disk> Replica<D> {
         epochs::check_myid(&disk, config.id)?;
         files::create(&disk)?;
         let settings = Settings { seed: dice.roll(), ttl_nodes: config.ttl_nodes, rules: tree };
-        let database = match snapshot::latest(&disk, &mut reports)? {
+        let latest = snapshot::latest(&disk, &mut reports)?;
+        files::check_snapshots(&disk, latest)?;
+        let database = match latest {
             Some(zxid) => load(&disk, settings, zxid)?,
             None => begin(&disk, settings)?,
         };
@@ -70,6 +72,9 @@ impl<D: Disk> Replica<D> {
         let reach = log_sent_bytes(&config, snapshot_bytes);
         let (log, Opened { history, reports: found }) = TransactionLog::open(&disk, kept, base, reach)?;
         reports.extend(found);
+        if config.voters.len() == 1 {
+            files::check_reach(&disk, history.last())?;
+        }
         let (accepted, current) = epochs::load(&disk)?;
         // ZooKeeper uses the log's epoch for a missing epoch file. The core does so only if both are missing.
         let last = history.last();
@@ -121,6 +126,8 @@ impl<D: Disk> Replica<D> {
             outputs: reports.into_iter().map(Output::Report).collect(),
             has_news: true,
             scratch: Vec::new(),
+            metrics: Metrics::default(),
+            keeps_digests: false,
             stopped: false,
         };
         replica.set_members();
@@ -145,12 +152,6 @@ fn load<D: Disk>(disk: &D, settings: Settings, zxid: Zxid) -> Result<Database, L
 /// Writes the initial state of a new ensemble as a snapshot, because ZooKeeper will not open a log without
 /// one.
 fn begin<D: Disk>(disk: &D, settings: Settings) -> Result<Database, LogError> {
-    if let Some(first) = files::first_log(disk)? {
-        let expected = "a snapshot that it continues from";
-        let cure = "Restore the latest snapshot.* file, or start this server with an empty directory, so \
-            that it copies everything from the others.";
-        return Err(files::damaged(&first, None, "a log alone", expected, cure));
-    }
     let mut database = Database::new(settings);
     let mut walk = database.begin_snapshot();
     let mut writer = Writer::create(disk, walk.zxid())?;

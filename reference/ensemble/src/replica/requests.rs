@@ -5,6 +5,7 @@ use highwater_core::coordination::{self, authenticate, is_proposed};
 use highwater_jute::codec::Record;
 use highwater_jute::connect::{ReplyHeader, RequestHeader};
 use highwater_jute::quorum::packet;
+use highwater_jute::request::AuthRequest;
 use highwater_jute::{ErrorCode, OpCode, Request};
 use highwater_log::LogError;
 use highwater_log::disk::Disk;
@@ -19,6 +20,9 @@ const BACKLOG_BYTES_MAX: usize = 1 << 20;
 
 /// The maximum total size of a connection's identities. They are sent to the leader with each write.
 const IDENTITY_BYTES_MAX: usize = 64 << 10;
+
+/// A null buffer on the wire.
+const NULL: &[u8] = &[0xff; 4];
 
 impl<D: Disk> Replica<D> {
     /// Whether a client's next frame should be passed in now, given the bytes that the driver has yet to
@@ -61,50 +65,44 @@ impl<D: Disk> Replica<D> {
                 client,
                 format_args!("was disconnected: found the operation {op}, expected a client operation"),
             );
-            self.tell(client, xid, ErrorCode::Unimplemented.number(), true);
+            let error = ErrorCode::Unimplemented.number();
+            self.queue(client, Waiting::Aside { xid, zxid: -1, error, body: &[], is_last: true });
             return Ok(());
         };
         let request = match Request::read(op, &mut &body[..]) {
             Ok(request) => request,
+            Err(error) if matches!(op, OpCode::Auth | OpCode::Sasl) => {
+                self.report_of(client, format_args!("was disconnected: found a malformed {op:?}: {error}"));
+                self.close_client(client);
+                return Ok(());
+            }
             Err(error) => {
                 self.report_of(client, format_args!("sent a malformed {op:?}, which was rejected: {error}"));
-                self.tell(client, xid, ErrorCode::MarshallingError.number(), false);
+                self.tell(client, xid, ErrorCode::MarshallingError);
                 return Ok(());
             }
         };
         match request {
             Request::Auth(auth) => {
-                let identities = authenticate(&auth.scheme, &auth.auth, self.config.super_digest.as_deref());
-                let Some(identities) = identities else {
-                    self.report_of(
-                        client,
-                        format_args!("was disconnected: found no identity of the scheme {:?}", auth.scheme),
-                    );
-                    self.tell(client, xid, ErrorCode::AuthFailed.number(), true);
-                    return Ok(());
-                };
-                if let Some(known) = self.clients.get_mut(client) {
-                    known.identities.retain(|identity| !identities.contains(identity));
-                    known.identities.extend(identities);
-                    let bytes: usize = known.identities.iter().map(|identity| identity.id.len()).sum();
-                    if bytes > IDENTITY_BYTES_MAX {
-                        self.report_of(
-                            client,
-                            format_args!(
-                                "was disconnected: its identities exceed {IDENTITY_BYTES_MAX} bytes"
-                            ),
-                        );
-                        self.tell(client, xid, ErrorCode::AuthFailed.number(), true);
-                        return Ok(());
-                    }
+                let is_null = auth.auth.is_empty() && body.ends_with(NULL);
+                let refusal = self.add_identities(client, &auth, is_null).err();
+                if let Some(reason) = &refusal {
+                    self.metrics.auth_failed += 1;
+                    self.report_of(client, format_args!("was disconnected: {reason}"));
                 }
-                self.tell(client, xid, 0, false);
+                let is_last = refusal.is_some();
+                let error = if is_last { ErrorCode::AuthFailed.number() } else { 0 };
+                self.queue(client, Waiting::Aside { xid, zxid: 0, error, body: &[], is_last });
+            }
+            // A ZooKeeper without SASL answers with no token too. The client gains no identity.
+            Request::Sasl(_) => {
+                self.queue(client, Waiting::Aside { xid, zxid: 0, error: 0, body: NULL, is_last: false });
             }
             // Never forwarded: a real ZooKeeper as leader might change the members, which this server cannot follow.
-            Request::Reconfig(_) => self.tell(client, xid, ErrorCode::ReconfigDisabled.number(), false),
+            Request::Reconfig(_) => self.tell(client, xid, ErrorCode::ReconfigDisabled),
             request if is_proposed(&request) => {
                 if self.clients.waiting() >= self.config.outstanding_max {
-                    self.tell(client, xid, ErrorCode::ThrottledOp.number(), false);
+                    self.tell(client, xid, ErrorCode::ThrottledOp);
                     return Ok(());
                 }
                 self.clients.wait(client, Waiting::Write { xid });
@@ -118,6 +116,7 @@ impl<D: Disk> Replica<D> {
                     _ => self.propose(session, xid, client, request),
                 }
             }
+            _ if self.has_left(client) => self.queue(client, Waiting::Moved),
             Request::Sync(request) => {
                 self.clients.wait(client, Waiting::Sync { xid, request, is_done: false });
                 match &self.role {
@@ -157,9 +156,34 @@ impl<D: Disk> Replica<D> {
         }
     }
 
-    /// Queues a response code behind the client's pending requests.
-    fn tell(&mut self, client: ClientId, xid: i32, error: i32, is_last: bool) {
-        self.clients.wait(client, Waiting::Reply { xid, error, is_last });
+    /// Gives a client the identities that it proves, or says why not.
+    fn add_identities(&mut self, client: ClientId, auth: &AuthRequest, is_null: bool) -> Result<(), String> {
+        let identities = authenticate(&auth.scheme, &auth.auth, self.config.super_digest.as_deref())
+            .filter(|identities| identities.is_empty() || !is_null)
+            .ok_or_else(|| format!("found no identity of the scheme {:?}", auth.scheme))?;
+        let Some(known) = self.clients.get_mut(client) else { return Ok(()) };
+        known.identities.retain(|identity| !identities.contains(identity));
+        known.identities.extend(identities);
+        if known.identities.iter().map(|identity| identity.id.len()).sum::<usize>() > IDENTITY_BYTES_MAX {
+            return Err(format!("its identities exceed {IDENTITY_BYTES_MAX} bytes"));
+        }
+        Ok(())
+    }
+
+    /// Whether the client's session has moved to another server. Only the leader knows.
+    fn has_left(&self, client: ClientId) -> bool {
+        let Role::Leading(leading) = &self.role else { return false };
+        let session = self.clients.session(client);
+        session.is_some_and(|(session, _)| leading.proposer.has_left(session, self.config.id))
+    }
+
+    /// Queues an error behind the client's pending requests.
+    fn tell(&mut self, client: ClientId, xid: i32, error: ErrorCode) {
+        self.queue(client, Waiting::Reply { xid, error });
+    }
+
+    fn queue(&mut self, client: ClientId, what: Waiting) {
+        self.clients.wait(client, what);
         self.advance(client);
     }
 
@@ -222,11 +246,15 @@ impl<D: Disk> Replica<D> {
     pub(super) fn reply(&mut self, client: ClientId, xid: i32, result: Result<(), ErrorCode>, body: &[u8]) {
         let err = result.err().map_or(0, ErrorCode::number);
         let header = ReplyHeader { xid, zxid: self.database.last_zxid().into(), err };
+        self.send_reply(client, header, if err == 0 { body } else { &[] });
+    }
+
+    fn send_reply(&mut self, client: ClientId, header: ReplyHeader, body: &[u8]) {
         let mut head = [0; 16];
         head[..4].copy_from_slice(&header.xid.to_be_bytes());
         head[4..12].copy_from_slice(&header.zxid.to_be_bytes());
         head[12..].copy_from_slice(&header.err.to_be_bytes());
-        self.clients.send(client, 1, &[&head, if err == 0 { body } else { &[] }]);
+        self.clients.send(client, 1, &[&head, body]);
     }
 
     /// Answers the requests at the front of a client's queue that are ready.
@@ -234,17 +262,21 @@ impl<D: Disk> Replica<D> {
         loop {
             let first = self.clients.get(client).and_then(|client| client.line.front());
             match first {
-                Some(Waiting::Read { .. } | Waiting::Reply { .. } | Waiting::Sync { is_done: true, .. }) => {}
-                _ => return,
+                Some(
+                    Waiting::Session { .. } | Waiting::Write { .. } | Waiting::Sync { is_done: false, .. },
+                )
+                | None => return,
+                Some(_) => {}
             }
             match self.clients.next(client) {
                 Some(Waiting::Read { xid, request, .. }) => self.answer_read(client, xid, &request),
                 Some(Waiting::Sync { xid, request, .. }) => {
                     self.answer_read(client, xid, &Request::Sync(request))
                 }
-                Some(Waiting::Reply { xid, error, is_last }) => {
-                    let result = ErrorCode::from_number(error).map_or(Ok(()), Err);
-                    self.reply(client, xid, result, &[]);
+                Some(Waiting::Moved) => return self.close_moved(client),
+                Some(Waiting::Reply { xid, error }) => self.reply(client, xid, Err(error), &[]),
+                Some(Waiting::Aside { xid, zxid, error, body, is_last }) => {
+                    self.send_reply(client, ReplyHeader { xid, zxid, err: error }, body);
                     if is_last {
                         return self.close_client(client);
                     }

@@ -31,8 +31,8 @@ impl<D: Disk> Replica<D> {
             }
         };
         // The client would go back in time on this server (`coordination/session/8`).
-        let (seen, here) = (Zxid::from(request.last_zxid_seen), self.database.last_zxid());
-        if seen > here {
+        let (seen, here) = (Zxid::from(request.last_zxid_seen), self.database.last_zxid().max(self.led));
+        if request.last_zxid_seen > i64::from(here) {
             self.report_of(
                 client,
                 format_args!(
@@ -45,7 +45,7 @@ impl<D: Disk> Replica<D> {
         let (least, most) = (limit(self.config.session_timeout_min), limit(self.config.session_timeout_max));
         let timeout = negotiate(request.timeout, least, most);
         let is_new = request.session_id == 0;
-        let session = if is_new { self.session_ids.next_id() } else { request.session_id };
+        let session = if is_new { self.unused_session_id() } else { request.session_id };
         if !is_new && request.password != password(session) {
             self.report_of(client, format_args!("was rejected: wrong password for session {session:#x}"));
             self.answer_session(client, request.read_only.is_some(), None);
@@ -73,6 +73,16 @@ impl<D: Disk> Replica<D> {
                 self.write_link(link, packet::REVALIDATE, &data, &[]);
             }
             Role::Looking => {}
+        }
+    }
+
+    /// Ids come from the wall clock at startup. If that was set back, the next ones may be in use.
+    fn unused_session_id(&mut self) -> i64 {
+        loop {
+            let session = self.session_ids.next_id();
+            if !self.database.has_session(session) {
+                return session;
+            }
         }
     }
 
@@ -127,6 +137,13 @@ impl<D: Disk> Replica<D> {
             read_only: says_read_only.then_some(false),
         };
         self.clients.send(client, 1, &[&encode(&response)]);
+    }
+
+    /// Disconnects a client whose session has moved, without a response (`coordination/session/6`). The move
+    /// may come from a connect that the client had given up, and connecting again brings the session back.
+    pub(super) fn close_moved(&mut self, client: ClientId) {
+        self.report_of(client, "was disconnected: its session has moved to another server");
+        self.close_client(client);
     }
 
     /// Disconnects a client after sending its queued data.

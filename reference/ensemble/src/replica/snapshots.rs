@@ -7,9 +7,9 @@ use highwater_core::{Instant, Zxid};
 use highwater_log::LogError;
 use highwater_log::disk::Disk;
 
-use super::flushes::{For, SnapshotWork};
+use super::flushes::{For, Published, SnapshotWork};
 use super::{Replica, SLICE_PAUSE};
-use crate::files::snapshot::{self, Finished, Writer};
+use crate::files::snapshot::{Finished, Writer};
 
 /// The string that follows a snapshot on a link.
 const SIGNATURE: &[u8; 14] = b"\0\0\0\x0aBenWasHere";
@@ -108,7 +108,11 @@ impl<D: Disk> Replica<D> {
             return Ok(());
         }
         // Start a new log file, so that the earlier ones can be deleted.
-        self.log.roll()?;
+        if self.flushes.is_waiting_allowed {
+            self.log.roll()?;
+        } else {
+            self.log.begin_roll()?;
+        }
         self.since_snapshot = 0;
         let snapshot = self.database.begin_snapshot();
         let writer = Writer::create(&self.disk, snapshot.zxid())?;
@@ -135,19 +139,12 @@ impl<D: Disk> Replica<D> {
         Ok(())
     }
 
-    /// Publishes a local snapshot that is complete and durable.
-    pub(super) fn publish_snapshot(&mut self, file: Finished, through: Zxid) -> Result<(), LogError> {
-        if self.log.flushed_through() < through {
-            self.log.flush()?;
-        }
-        self.snapshot_bytes = file.publish(&self.disk)?;
-        if let Some(kept) = self.config.snapshots_kept
-            && let Some(oldest) = snapshot::forget(&self.disk, kept.max(1))?
-        {
-            let base = self.zab.forget_through(oldest);
-            self.log.forget_through(base.min(oldest))?;
-        }
-        Ok(())
+    /// Drops the log that only the snapshots just removed had needed.
+    pub(super) fn snapshot_is_published(&mut self, published: Published) -> Result<(), LogError> {
+        self.snapshot_bytes = published.bytes;
+        let Some(oldest) = published.oldest else { return Ok(()) };
+        let base = self.zab.forget_through(oldest);
+        self.log.forget_through(base.min(oldest))
     }
 
     // ---- from the leader ----
@@ -194,6 +191,9 @@ impl<D: Disk> Replica<D> {
         self.snapshot_bytes = file.publish(&disk)?;
         self.log.restart(through)?;
         self.database = database;
+        if self.keeps_digests {
+            self.database.keep_digests();
+        }
         self.logged.clear();
         self.unread = through;
         self.since_snapshot = 0;

@@ -265,7 +265,13 @@ impl World {
         }
         known.seen = Seen::from(applied);
         match Replica::open(known.config.clone(), known.disk.clone(), seed, self.lab.now) {
-            Ok(node) => known.node = Some(node),
+            Ok(mut node) => {
+                // Mostly as the real server does.
+                if seed % 4 != 0 {
+                    node.flush_in_background();
+                }
+                known.node = Some(node);
+            }
             Err(error) if known.is_full => {
                 self.tell(|| format!("s{} does not start: {error}", server + 1));
                 self.lab.schedule_in(300_000, Event::Start(server));

@@ -8,14 +8,13 @@ use highwater_jute::connect::event;
 use highwater_jute::data::perms;
 use highwater_jute::response::{Create2Response, GetDataResponse, MultiResponse, OpResult, PathResponse};
 use highwater_jute::txn::{CloseSessionTxn, CreateTxn, MultiTxn, SetDataTxn};
-use highwater_jute::{Acl, ErrorCode, Record, Response, Stat, Transaction, Txn, TxnHeader};
+use highwater_jute::{Acl, ErrorCode, Response, Stat, Transaction, Txn, TxnHeader};
 
+use super::digest::Digests;
 use super::tree::{NodeId, Owner, Times, Tree};
 use super::watch::{Notice, Watches};
 use super::{Rules, SynchronisedSession};
 use crate::{Token, Zxid};
-
-static CRC: crc::Crc<u32> = crc::Crc::<u32>::new(&crc::CRC_32_ISO_HDLC);
 
 /// Settings that are fixed when a database is created.
 #[derive(Debug, Clone, Copy, Default)]
@@ -57,6 +56,7 @@ pub struct Database {
     /// Sessions and their timeouts, in milliseconds.
     pub(super) sessions: BTreeMap<i64, i32>,
     pub(super) zxid: Zxid,
+    pub(super) digests: Option<Digests>,
 }
 
 impl Database {
@@ -83,6 +83,7 @@ impl Database {
             watches: Watches::new(settings.seed),
             sessions: BTreeMap::new(),
             zxid: Zxid::ZERO,
+            digests: None,
         }
     }
 
@@ -109,7 +110,9 @@ impl Database {
     /// a transaction that is already reflected. No client waits for those.
     pub fn apply(&mut self, transaction: Transaction) -> Result<Response, ErrorCode> {
         let Transaction { header, txn, .. } = transaction;
+        let touched = self.before_digest(&header, &txn);
         let response = self.perform(&header, txn);
+        self.after_digest(header.zxid, &touched);
         self.zxid = self.zxid.max(header.zxid.into());
         response
     }
@@ -238,6 +241,9 @@ impl Database {
         stat.pzxid = stat.pzxid.max(zxid);
         let id = self.tree.find(path).filter(|id| *id != super::tree::ROOT).ok_or(ErrorCode::NoNode)?;
         let acl = self.tree.list(id).clone();
+        if let Some(digests) = self.digests.as_mut().filter(|_| self.tree.node(id).children > 0) {
+            digests.invalidate();
+        }
         self.tree.remove(id, path);
         self.watches.deleted(path, zxid, &acl);
         self.watches.children_changed(above, zxid, self.tree.list(parent));
@@ -339,33 +345,15 @@ impl Database {
         self.watches.iter()
     }
 
-    /// Computes ZooKeeper's tree digest, version 2: the sum of the CRC-32s of all nodes except those under
-    /// `/zookeeper`. This scans the whole tree.
-    pub fn digest(&self) -> i64 {
-        let mut sum = 0_i64;
-        let mut fields = Vec::new();
-        let mut path = Vec::new();
-        for id in self.tree.iter() {
-            let node = self.tree.node(id);
-            path.clear();
-            self.tree.write_path(id, &mut path);
-            if path.starts_with(b"/zookeeper/") {
-                continue;
-            }
-            // The field order differs from a snapshot's.
-            let Times { czxid, mzxid, ctime, mtime, version, cversion, aversion, ephemeral_owner, pzxid } =
-                node.stat;
-            fields.clear();
-            [czxid, mzxid, pzxid, ctime, mtime].iter().for_each(|field| field.write(&mut fields));
-            [version, cversion, aversion].iter().for_each(|field| field.write(&mut fields));
-            ephemeral_owner.write(&mut fields);
-            let mut checksum = CRC.digest();
-            checksum.update(&path);
-            checksum.update(node.data.as_deref().unwrap_or_default());
-            checksum.update(&fields);
-            sum = sum.wrapping_add(i64::from(checksum.finalize()));
-        }
-        sum
+    /// The paths with a data, existence or persistent watch, each with its connection. These are what `wchs`,
+    /// `wchc` and `wchp` report.
+    pub fn data_watches(&self) -> impl Iterator<Item = (Token, &str)> {
+        self.watches.on_data()
+    }
+
+    /// The number of watches as `mntr` reports it: data watches plus child watches. A persistent watch is both.
+    pub fn watch_count(&self) -> usize {
+        self.watches.entries()
     }
 
     /// Returns the empty containers, and the childless TTL nodes that have expired by `time_ms` (milliseconds

@@ -24,6 +24,8 @@ const SLOTS: u64 = 10;
 struct Tracked {
     /// The slot at whose start it expires, unless it is touched first.
     due: u64,
+    /// The bucket that it waits in. An entry in any other is stale.
+    bucket: u64,
     /// The server that its client is connected to, if known.
     via: Option<ServerId>,
     /// Whether it is being closed.
@@ -34,7 +36,7 @@ struct Tracked {
 pub(super) struct Expiry {
     slot_micros: u64,
     sessions: HashMap<i64, Tracked, FixedState>,
-    /// Each session is in exactly one bucket, for its own slot or an earlier one.
+    /// Each session waits in one bucket, for its own slot or an earlier one.
     buckets: BTreeMap<u64, VecDeque<i64>>,
 }
 
@@ -55,17 +57,21 @@ impl Expiry {
 
     pub(super) fn track(&mut self, session: i64, timeout_ms: i32, via: Option<ServerId>, now: Instant) {
         let due = self.due(timeout_ms, now);
-        let tracked = Tracked { due, via, is_closing: false };
-        if self.sessions.insert(session, tracked).is_none() {
-            self.buckets.entry(due).or_default().push_back(session);
-        }
+        self.sessions.insert(session, Tracked { due, bucket: due, via, is_closing: false });
+        self.buckets.entry(due).or_default().push_back(session);
     }
 
-    /// Extends a session. Returns whether it is still live.
+    /// Restarts a session's timeout, which a reconnect may have shortened. Returns whether it is still live.
     pub(super) fn touch(&mut self, session: i64, timeout_ms: i32, now: Instant) -> bool {
         let due = self.due(timeout_ms, now);
         let tracked = self.sessions.get_mut(&session).filter(|tracked| !tracked.is_closing);
-        tracked.map(|tracked| tracked.due = tracked.due.max(due)).is_some()
+        let Some(tracked) = tracked else { return false };
+        tracked.due = due;
+        if due < tracked.bucket {
+            tracked.bucket = due;
+            self.buckets.entry(due).or_default().push_back(session);
+        }
+        true
     }
 
     /// Records that its client has moved to another server.
@@ -109,16 +115,28 @@ impl Expiry {
                 bucket.remove();
                 continue;
             };
-            let Some(tracked) = self.sessions.get_mut(&session) else { continue };
+            let tracked = self.sessions.get_mut(&session).filter(|tracked| tracked.bucket == bucket_slot);
+            let Some(tracked) = tracked else { continue };
             if tracked.due > bucket_slot {
-                let due = tracked.due;
-                self.buckets.entry(due).or_default().push_back(session);
+                tracked.bucket = tracked.due;
+                self.buckets.entry(tracked.due).or_default().push_back(session);
             } else if !tracked.is_closing {
                 tracked.is_closing = true;
                 return Some(session);
             }
         }
         None
+    }
+
+    /// Whether the session's client has since connected to another server than `via`.
+    pub(super) fn has_left(&self, session: i64, via: ServerId) -> bool {
+        self.sessions.get(&session).is_some_and(|tracked| tracked.via.is_some_and(|home| home != via))
+    }
+
+    /// The live sessions, each with the time at which it expires unless it is touched.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (i64, Instant)> {
+        let live = self.sessions.iter().filter(|(_, tracked)| !tracked.is_closing);
+        live.map(|(session, tracked)| (*session, Instant(tracked.due.saturating_mul(self.slot_micros))))
     }
 
     /// When to check next.

@@ -30,8 +30,8 @@
 //! # Not implemented
 //! Quotas, local sessions, membership changes, SASL and X.509. A `check` outside a multi is rejected, because
 //! ZooKeeper writes it to its log and then cannot read it back. ZooKeeper also writes a tree digest with each
-//! snapshot, and ignores it if it is empty. [`Database::digest`] computes the digest on demand instead of
-//! maintaining it.
+//! snapshot, and ignores it if it is empty. [`Database::digest`] computes the digest on demand, and it is
+//! maintained only after [`Database::keep_digests`].
 //!
 //! # Source
 //! Hunt, Konar, Junqueira, Reed: *ZooKeeper: Wait-free coordination for Internet-scale systems* (2010);
@@ -40,6 +40,7 @@
 
 mod acl;
 mod database;
+mod digest;
 mod expiry;
 #[cfg(feature = "flaws")]
 mod flaws;
@@ -57,7 +58,7 @@ pub use acl::allows;
 pub use database::{Counts, Database, Settings};
 #[cfg(feature = "flaws")]
 pub use flaws::FLAWS;
-pub use identity::authenticate;
+pub use identity::{address_identity, authenticate};
 pub use path::is_valid_path;
 pub use proposer::{IncomingRequest, Proposer};
 pub use read::Client;

@@ -473,6 +473,16 @@ impl Proposer {
         goes_on
     }
 
+    /// Whether the session has moved away from the server `via` (`coordination/session/6`).
+    pub fn has_left(&self, session: i64, via: ServerId) -> bool {
+        self.expiry.has_left(session, via)
+    }
+
+    /// The live sessions in no particular order, each with the time at which it expires unless it is touched.
+    pub fn expiries(&self) -> impl Iterator<Item = (i64, Instant)> {
+        self.expiry.iter()
+    }
+
     /// Takes the next expired session, which must be closed by its own transaction, requested on its behalf.
     /// The driver may take any number at a time, interleaved with other requests.
     pub fn expire(&mut self, now: Instant) -> Option<i64> {

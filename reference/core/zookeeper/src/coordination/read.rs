@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use highwater_jute::codec::write_bytes;
 use highwater_jute::connect::event;
 use highwater_jute::data::perms;
-use highwater_jute::request::{MultiRequest, SetWatches2Request};
+use highwater_jute::request::{MultiRequest, SetWatches2Request, watcher};
 use highwater_jute::response::{GetAclResponse, MultiResponse, OpResult, WhoAmIResponse};
 use highwater_jute::{ErrorCode, Id, Record, Request};
 
@@ -105,6 +105,11 @@ impl Database {
                 self.watches.add(client.connection, &request.path, modes);
                 0_i32.write(out);
             }
+            Request::CheckWatches(request) | Request::RemoveWatches(request)
+                if !(watcher::CHILDREN..=watcher::PERSISTENT_RECURSIVE).contains(&request.kind) =>
+            {
+                return Err(ErrorCode::MarshallingError);
+            }
             Request::CheckWatches(request) => {
                 let found = self.watches.has(client.connection, &request.path, request.kind);
                 found.then_some(()).ok_or(ErrorCode::NoWatcher)?;
@@ -118,7 +123,7 @@ impl Database {
                 WhoAmIResponse { clients }.write(out);
             }
             Request::GetEphemerals(request) => {
-                let prefix = if request.path.trim().is_empty() { "/" } else { &request.path };
+                let prefix = if matches!(request.path.trim(), "" | "/") { "/" } else { &request.path };
                 let paths = self.tree.ephemerals(client.session).map(|id| self.tree.path(id));
                 paths.filter(|path| path.starts_with(prefix)).collect::<Vec<_>>().write(out);
             }

@@ -78,7 +78,14 @@ pub(super) struct Watches {
     by_client: BTreeSet<(Token, u32)>,
     /// Number of [`RECURSIVE`] watches. While it is zero, ancestors are not checked.
     recursive: usize,
+    /// The sum of [`tables`] over all watches.
+    entries: usize,
     notices: VecDeque<Notice>,
+}
+
+/// ZooKeeper keeps a table of data watches and one of child watches. Returns how many hold such a watch.
+fn tables(modes: Modes) -> usize {
+    usize::from(modes & !CHILD != 0) + usize::from(modes & (CHILD | PERSISTENT) != 0)
 }
 
 impl Watches {
@@ -90,6 +97,7 @@ impl Watches {
             by_path: BTreeMap::new(),
             by_client: BTreeSet::new(),
             recursive: 0,
+            entries: 0,
             notices: VecDeque::new(),
         }
     }
@@ -102,6 +110,17 @@ impl Watches {
     /// Clients and their watched paths, ordered by client.
     pub(super) fn iter(&self) -> impl Iterator<Item = (Token, &str)> {
         self.by_client.iter().map(|(client, number)| (*client, &*self.paths[*number as usize].path))
+    }
+
+    /// Like [`iter`](Self::iter), without those that only watch for children.
+    pub(super) fn on_data(&self) -> impl Iterator<Item = (Token, &str)> {
+        let watches = self.by_path.iter().filter(|(_, modes)| **modes != CHILD);
+        watches.map(|((number, client), _)| (*client, &*self.paths[*number as usize].path))
+    }
+
+    /// The number of data watches plus the number of child watches.
+    pub(super) fn entries(&self) -> usize {
+        self.entries
     }
 
     pub(super) fn add(&mut self, client: Token, path: &str, modes: Modes) {
@@ -130,6 +149,7 @@ impl Watches {
             self.paths[number as usize].watchers += 1;
         }
         self.recursive += usize::from(modes & !*mine & RECURSIVE != 0);
+        self.entries += tables(*mine | modes) - tables(*mine);
         *mine |= modes;
     }
 
@@ -171,6 +191,7 @@ impl Watches {
     fn clear(&mut self, number: u32, client: Token, modes: Modes) {
         let mine = self.by_path.get_mut(&(number, client)).expect("a watch that was found");
         self.recursive -= usize::from(*mine & modes & RECURSIVE != 0);
+        self.entries -= tables(*mine) - tables(*mine & !modes);
         *mine &= !modes;
         if *mine != 0 {
             return;
