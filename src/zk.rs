@@ -1,25 +1,33 @@
 //! `highwater zk`: a shell for any ZooKeeper. Its commands, flags and output follow `zkCli.sh`.
+//!
+//! A line is parsed before anything connects, so help and usage errors need no server.
+
+mod commands;
+mod line;
+mod session;
+mod shown;
 
 use std::io::{self, BufRead, IsTerminal};
-use std::time::{Duration, UNIX_EPOCH};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
-use clap::{Args, Parser};
-use tokio::runtime::Builder;
-use zookeeper_client::{Acls, Client, CreateMode, Error, Stat};
+use clap::Args;
+use highwater_text::{printable, printable_lines};
 
+use self::line::{Line, Switch};
+use self::session::{Options, Session};
 use crate::input;
 use crate::output::{self, Exit, Failure};
-
-/// How long the service may take to close the session.
-const CLOSING_MAX: Duration = Duration::from_secs(1);
 
 /// The arguments of `zk`.
 #[derive(Debug, Args)]
 pub(crate) struct ZkArguments {
-    /// The servers to connect to
+    /// The servers to connect to, and a path that stands for / (zkCli.sh: -server)
     #[arg(long, value_name = "HOST:PORT,…", default_value = "127.0.0.1:2181")]
     server: String,
-    /// The connection and session timeout
+    /// The connection and session timeout (zkCli.sh: -timeout MILLISECONDS)
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = humantime::parse_duration)]
     timeout: Duration,
     /// The command to run; without one, commands are read from standard input
@@ -27,102 +35,44 @@ pub(crate) struct ZkArguments {
     command: Vec<String>,
 }
 
-/// A line of the shell.
-#[derive(Debug, Parser)]
-#[command(name = "", multicall = true, disable_help_flag = true, max_term_width = 110)]
-enum Line {
-    /// List a node's children
-    Ls {
-        /// Also print the node's stat
-        #[arg(short)]
-        stat: bool,
-        /// List the whole subtree, as paths
-        #[arg(short = 'R')]
-        recursive: bool,
-        path: String,
-    },
-    /// Print a node's data
-    Get {
-        /// Also print the node's stat
-        #[arg(short)]
-        stat: bool,
-        path: String,
-    },
-    /// Create a node
-    Create {
-        /// Sequential: append an increasing number to the name
-        #[arg(short)]
-        sequential: bool,
-        /// Ephemeral: delete the node when this session ends
-        #[arg(short)]
-        ephemeral: bool,
-        path: String,
-        #[arg(default_value = "")]
-        data: String,
-    },
-    /// Set a node's data
-    Set {
-        /// Print the node's new stat
-        #[arg(short)]
-        stat: bool,
-        /// Only if the node has this version
-        #[arg(short)]
-        version: Option<i32>,
-        path: String,
-        data: String,
-    },
-    /// Delete a node that has no children
-    Delete {
-        /// Only if the node has this version
-        #[arg(short)]
-        version: Option<i32>,
-        path: String,
-    },
-    /// Delete a node and its subtree
-    Deleteall { path: String },
-    /// Print a node's stat
-    Stat { path: String },
-    /// Make the connected server catch up with its leader
-    Sync { path: String },
-    /// Leave the shell
-    #[command(alias = "exit")]
-    Quit,
+struct Shell {
+    options: Options,
+    link: Link,
+    /// The lines so far, including the current one.
+    history: Vec<String>,
+    prints_watches: Arc<AtomicBool>,
+}
+
+enum Link {
+    /// No command has needed a server yet.
+    Unused,
+    Open(Session),
+    /// After `close`, or a `connect` that failed.
+    Closed,
+    /// The first connection failed, which ends a script.
+    Unreachable,
 }
 
 pub(crate) fn run(arguments: &ZkArguments) -> Result<Exit, Failure> {
-    let runtime = Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::usage(format!("cannot start the shell: {error}")))?;
-    runtime.block_on(async {
-        let connecting = Client::connector()
-            .with_session_timeout(arguments.timeout)
-            .with_fail_eagerly()
-            .connect(&arguments.server);
-        let connected = tokio::time::timeout(arguments.timeout, connecting).await;
-        let failed = |why: &str| {
-            Failure::failed(format!("{}: {why}. Is it running and serving clients?", arguments.server))
-        };
-        let client =
-            connected.map_err(|_| failed("no response"))?.map_err(|error| failed(&error.to_string()))?;
-        let done = if !arguments.command.is_empty() {
-            execute(&client, &arguments.command).await.map(|_| Exit::Holds)
-        } else if io::stdin().is_terminal() {
-            talk(&client, edited()?).await
-        } else {
-            talk(&client, Box::new(std::iter::from_fn(|| piped().transpose()))).await
-        };
-        close(client).await;
-        done
-    })
-}
-
-/// Closes the session, which deletes its ephemeral nodes. If the service does not respond, the session
-/// expires later.
-async fn close(client: Client) {
-    let mut states = client.state_watcher();
-    drop(client);
-    let closed = async { while !states.changed().await.is_terminated() {} };
-    // There is nothing to do about a timeout.
-    let _ = tokio::time::timeout(CLOSING_MAX, closed).await;
+    let mut options =
+        Options { servers: arguments.server.clone(), timeout: arguments.timeout, read_only: false };
+    let command = line::take_options(&arguments.command, &mut options)?;
+    let mut shell =
+        Shell { options, link: Link::Unused, history: Vec::new(), prints_watches: Arc::new(true.into()) };
+    if !command.is_empty() {
+        shell.history.push(command.join(" "));
+        return shell.execute(command).map(|_| Exit::Holds);
+    }
+    if io::stdin().is_terminal() {
+        shell.session()?;
+        return shell.talk(edited()?);
+    }
+    let exit = shell.talk(Box::new(std::iter::from_fn(|| piped().transpose())))?;
+    // An empty script tests whether the service can be reached.
+    if shell.history.is_empty() {
+        shell.session()?;
+    }
+    Ok(exit)
 }
 
 type Lines = Box<dyn Iterator<Item = io::Result<String>>>;
@@ -148,173 +98,101 @@ fn edited() -> Result<Lines, Failure> {
     })))
 }
 
-/// Runs all lines, reporting failures and continuing. The exit code says whether all succeeded.
-async fn talk(client: &Client, lines: Lines) -> Result<Exit, Failure> {
-    let mut exit = Exit::Holds;
-    for line in lines {
-        let line = line.map_err(|error| Failure::usage(format!("standard input: {error}")))?;
-        let Some(words) = shlex::split(&line) else {
-            output::complain("unclosed quote");
-            exit = Exit::Violated;
-            continue;
-        };
-        if words.is_empty() {
-            continue;
-        }
-        match execute(client, &words).await {
-            Ok(true) => {}
-            Ok(false) => break,
-            Err(failure) => {
-                output::complain(&failure.message);
-                exit = Exit::Violated;
+impl Shell {
+    /// Runs all lines, reporting failures and continuing. The exit code says whether all succeeded.
+    fn talk(&mut self, lines: Lines) -> Result<Exit, Failure> {
+        let mut exit = Exit::Holds;
+        for text in lines {
+            let text = text.map_err(|error| Failure::usage(format!("standard input: {error}")))?;
+            let text = text.trim();
+            if text.is_empty() || text.starts_with('#') {
+                continue;
             }
-        }
-    }
-    Ok(exit)
-}
-
-/// Runs a command. Returns whether the shell should continue.
-async fn execute(client: &Client, words: &[String]) -> Result<bool, Failure> {
-    let line = match Line::try_parse_from(words) {
-        Ok(line) => line,
-        Err(refusal) if refusal.use_stderr() => {
-            return Err(Failure::usage(refusal.to_string().trim_start_matches("error: ").trim_end()));
-        }
-        Err(help) => {
-            output::print(&help.to_string())?;
-            return Ok(true);
-        }
-    };
-    if let Line::Quit = line {
-        return Ok(false);
-    }
-    let path = line.path().to_owned();
-    let text =
-        answer(client, line).await.map_err(|error| Failure::failed(format!("{path}: {}", told(&error))))?;
-    output::print(&text)?;
-    Ok(true)
-}
-
-impl Line {
-    fn path(&self) -> &str {
-        match self {
-            Self::Ls { path, .. }
-            | Self::Get { path, .. }
-            | Self::Create { path, .. }
-            | Self::Set { path, .. }
-            | Self::Delete { path, .. }
-            | Self::Deleteall { path }
-            | Self::Stat { path }
-            | Self::Sync { path } => path,
-            Self::Quit => "",
-        }
-    }
-}
-
-/// Executes a command, and returns its output.
-async fn answer(client: &Client, line: Line) -> Result<String, Error> {
-    let mut text = String::new();
-    match line {
-        Line::Ls { recursive: true, path, .. } => text = below(client, path).await?.join("\n") + "\n",
-        Line::Ls { stat, path, .. } => {
-            let (mut children, numbers) = client.get_children(&path).await?;
-            children.sort();
-            text = format!("[{}]\n", children.join(", "));
-            if stat {
-                text.push_str(&described(&numbers));
-            }
-        }
-        Line::Get { stat, path } => {
-            let (data, numbers) = client.get_data(&path).await?;
-            text = format!("{}\n", String::from_utf8_lossy(&data));
-            if stat {
-                text.push_str(&described(&numbers));
-            }
-        }
-        Line::Create { sequential, ephemeral, path, data } => {
-            let mode = match (ephemeral, sequential) {
-                (false, false) => CreateMode::Persistent,
-                (false, true) => CreateMode::PersistentSequential,
-                (true, false) => CreateMode::Ephemeral,
-                (true, true) => CreateMode::EphemeralSequential,
-            };
-            let options = mode.with_acls(Acls::anyone_all());
-            let (_, sequence) = client.create(&path, data.as_bytes(), &options).await?;
-            let number = if sequential { sequence.to_string() } else { String::new() };
-            text = format!("Created {path}{number}\n");
-        }
-        Line::Set { stat, version, path, data } => {
-            let numbers = client.set_data(&path, data.as_bytes(), version).await?;
-            if stat {
-                text = described(&numbers);
-            }
-        }
-        Line::Delete { version, path } => client.delete(&path, version).await?,
-        Line::Deleteall { path } => {
-            // Children come after their parents, so delete in reverse.
-            for path in below(client, path).await?.iter().rev() {
-                match client.delete(path, None).await {
-                    Err(Error::NoNode) => {}
-                    deleted => deleted?,
+            self.history.push(text.to_owned());
+            match line::split(text).and_then(|words| self.execute(&words)) {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(failure) if matches!(self.link, Link::Unreachable) => return Err(failure),
+                Err(failure) => {
+                    output::complain(&failure.message);
+                    exit = Exit::Violated;
                 }
             }
         }
-        Line::Stat { path } => text = described(&client.check_stat(&path).await?.ok_or(Error::NoNode)?),
-        Line::Sync { path } => client.sync(&path).await?,
-        Line::Quit => {}
+        Ok(exit)
     }
-    Ok(text)
-}
 
-/// A node and all its descendants, parents first.
-async fn below(client: &Client, path: String) -> Result<Vec<String>, Error> {
-    let mut paths = vec![path];
-    let mut next = 0;
-    while let Some(path) = paths.get(next).cloned() {
-        match client.list_children(&path).await {
-            Ok(mut children) => {
-                children.sort();
-                paths.extend(children.iter().map(|child| format!("{}/{child}", path.trim_end_matches('/'))));
+    /// Runs a command. Returns whether the shell should continue.
+    fn execute(&mut self, words: &[String]) -> Result<bool, Failure> {
+        let done = self.run_line(words);
+        done.map_err(|failure| Failure { message: printable_lines(&failure.message).into_owned(), ..failure })
+    }
+
+    fn run_line(&mut self, words: &[String]) -> Result<bool, Failure> {
+        let Some(line) = line::parse(words)? else { return Ok(true) };
+        match line {
+            Line::Quit => return Ok(false),
+            Line::Close => self.link = Link::Closed,
+            Line::Connect { servers } => {
+                self.link = Link::Closed;
+                self.options.servers = servers.unwrap_or_else(|| self.options.servers.clone());
+                self.link = Link::Open(self.connect()?);
             }
-            // The node was deleted in the meantime.
-            Err(Error::NoNode) if next > 0 => {}
-            Err(error) => return Err(error),
+            Line::History => {
+                let lines = self.history.iter().enumerate().skip(self.history.len().saturating_sub(11));
+                let lines: Vec<_> =
+                    lines.map(|(number, line)| format!("{number} - {}\n", printable(line))).collect();
+                output::print(&lines.concat())?;
+            }
+            Line::Redo { number } => {
+                let current = self.history.len() - 1;
+                let text = self.history[..current].get(number).cloned();
+                let text = text.ok_or_else(|| Failure::usage("Command index out of range; see history"))?;
+                let words = line::split(&text)?;
+                if words.first().is_some_and(|word| word == "redo") {
+                    return Err(Failure::usage("No redoing redos"));
+                }
+                self.history[current] = text;
+                return self.run_line(&words);
+            }
+            Line::Printwatches { switch: Some(switch) } => {
+                self.prints_watches.store(switch == Switch::On, Relaxed)
+            }
+            Line::Printwatches { switch: None } => {
+                let switch = if self.prints_watches.load(Relaxed) { "on" } else { "off" };
+                output::print(&format!("printwatches is {switch}\n"))?;
+            }
+            Line::Version => {
+                output::print(concat!(
+                    "ZooKeeper CLI version: 3.9.5-highwater-",
+                    env!("CARGO_PKG_VERSION"),
+                    "\n"
+                ))?;
+            }
+            Line::Remote(command) => commands::run(self.session()?, command)?,
         }
-        next += 1;
+        Ok(true)
     }
-    Ok(paths)
-}
 
-/// Formats a node's stat, with the order and names of `zkCli.sh`.
-fn described(stat: &Stat) -> String {
-    let time = |milliseconds: i64| {
-        let since = Duration::from_millis(u64::try_from(milliseconds).unwrap_or_default());
-        humantime::format_rfc3339_millis(UNIX_EPOCH + since)
-    };
-    let fields = [
-        format!("cZxid = {:#x}", stat.czxid),
-        format!("ctime = {}", time(stat.ctime)),
-        format!("mZxid = {:#x}", stat.mzxid),
-        format!("mtime = {}", time(stat.mtime)),
-        format!("pZxid = {:#x}", stat.pzxid),
-        format!("cversion = {}", stat.cversion),
-        format!("dataVersion = {}", stat.version),
-        format!("aclVersion = {}", stat.aversion),
-        format!("ephemeralOwner = {:#x}", stat.ephemeral_owner),
-        format!("dataLength = {}", stat.data_length),
-        format!("numChildren = {}", stat.num_children),
-    ];
-    fields.join("\n") + "\n"
-}
+    /// The session, which is opened on first use.
+    fn session(&mut self) -> Result<&Session, Failure> {
+        if let Link::Unused = self.link {
+            self.link = Link::Unreachable;
+            self.link = Link::Open(self.connect()?);
+        }
+        match &self.link {
+            Link::Open(session) => Ok(session),
+            _ => Err(Failure::failed("Not connected; use connect".to_owned())),
+        }
+    }
 
-/// Describes an error and what to do about it.
-fn told(error: &Error) -> String {
-    match error {
-        Error::NoNode => "the node or its parent does not exist".to_owned(),
-        Error::NodeExists => "the node already exists".to_owned(),
-        Error::NotEmpty => "the node has children; use deleteall to remove them too".to_owned(),
-        Error::BadVersion => "the version does not match; use stat to see the current one".to_owned(),
-        Error::BadArguments(why) => format!("{why}, expected a path such as /a/b"),
-        other => other.to_string(),
+    fn connect(&self) -> Result<Session, Failure> {
+        let prints = self.prints_watches.clone();
+        Session::open(&self.options, move |event, zxid| {
+            // If the output is broken, the next command reports it.
+            if prints.load(Relaxed) {
+                let _ = output::print(&shown::event(event, zxid));
+            }
+        })
     }
 }

@@ -118,6 +118,72 @@ fn what_fails_in_the_shell_is_told_and_the_next_line_is_read() {
 }
 
 #[test]
+fn help_and_usage_errors_need_no_server() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    listener.set_nonblocking(true).expect("a listener");
+    let address = listener.local_addr().expect("its address").to_string();
+    let zk = |line: &str, lines| {
+        told(&fed(command(&["zk", "--server", &address]).args(line.split_whitespace()), lines))
+    };
+    for (line, lines) in
+        [("create --help", ""), ("create /a -h", ""), ("help create", ""), ("", "create --help\n")]
+    {
+        let (out, _, exit) = zk(line, lines);
+        assert_eq!(exit, Some(0), "{line}");
+        contains(&out, &["Usage: create", "Ephemeral"]);
+    }
+    for (line, said) in [
+        ("fly", "fly"),
+        ("create", "<PATH>"),
+        ("create a", "Path must start with /"),
+        ("create -c -e /a", "cannot be used with"),
+        ("create /a x world:anyone:rx", "Unknown perm type: x"),
+        ("set -b /a !", "Base64"),
+        ("setquota -n 1 /a", "setquota is not supported: "),
+        ("-client-configuration x ls /", "is not supported: "),
+        ("-timeout soon ls /", "milliseconds"),
+    ] {
+        let (_, err, exit) = zk(line, "");
+        assert_eq!(exit, Some(2), "{line}");
+        contains(&err, &[said]);
+    }
+    assert_eq!(listener.accept().expect_err("no connection").kind(), std::io::ErrorKind::WouldBlock);
+}
+
+#[test]
+fn the_shell_escapes_names_and_leaves_data_raw() {
+    let server = Server::start();
+    let lines =
+        "create /a\u{202e} x world:anyone:cdrwa,digest:\x1b[2J:x:r\nls /\ngetAcl /a\u{202e}\nget /\x1b[2J\n";
+    let (out, err, _) = told(&server.zk(&[], lines));
+    contains(&out, &[r"Created /a\u{202e}", r"[a\u{202e}, zookeeper]", r"'digest,'\u{1b}[2J:x"]);
+    contains(&err, &[r"Node does not exist: /\u{1b}[2J"]);
+    assert_eq!(server.zk(&[], "set -b / G1syStL/\nget /\n").stdout, b"\x1b[2J\xd2\xff\n");
+}
+
+#[test]
+fn the_shell_works_below_a_root() {
+    let server = Server::start();
+    let lines =
+        format!("create /r\nconnect {}/r\ncreate -s /\nls -R /\nconnect {0}\nls /r\n", server.address);
+    let (out, err, _) = told(&server.zk(&[], &lines));
+    assert_eq!(out, "Created /r\nCreated /0000000000\n/\n/0000000000\n[0000000000]\n", "{err}");
+}
+
+#[test]
+fn the_shell_keeps_its_identity_and_watches_over_a_reconnect() {
+    let server = Server::start_with(Command::new(HIGHWATER), "jute.maxbuffer=1024\n");
+    // The server closes the connection on a request that is too large.
+    let large = "x".repeat(2000);
+    let lines = format!(
+        "addauth digest ann:x\ncreate -e /a 1 auth::rw\nget -w /a\nset /a {large}\nset /a 2\nget /a\n"
+    );
+    let (out, err, _) = told(&server.zk(&[], &lines));
+    contains(&err, &["ConnectionLoss"]);
+    contains(&out, &["type:NodeDataChanged path:/a", "\n2\n"]);
+}
+
+#[test]
 fn a_server_that_is_told_to_stops_in_good_order() {
     let mut server = Server::start();
     // Waiting for a process closes its input, which would make this one exit for a different reason.
