@@ -5,7 +5,9 @@ import socket
 import subprocess
 import sys
 import time
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 from ports import free_ports
@@ -14,7 +16,7 @@ from ports import free_ports
 QUICK_JAVA = ("java", "-Xms32m", "-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
 
 
-def wait(what, condition, seconds=30):
+def wait(what: str, condition: Callable[[], Any], seconds: float = 30) -> Any:
     """Waits until `condition` returns a true value, and returns that value."""
     deadline = time.monotonic() + seconds
     while True:
@@ -27,9 +29,22 @@ def wait(what, condition, seconds=30):
 
 
 class Ensemble:
-    """Servers 1, 2, …. `kinds` gives "ours" or "zookeeper" for each."""
+    """Servers 1, 2, …. `kinds` gives "ours" or "zookeeper" for each, and `addresses` where some of them listen for clients."""
 
-    def __init__(self, work, kinds, command, lib, tick_ms=500, settings="", java=QUICK_JAVA, observers=()):
+    def __init__(
+        self,
+        work: Path | str,
+        kinds: Sequence[str],
+        command: Sequence[str],
+        lib: Path | str,
+        tick_ms: int = 500,
+        settings: str = "",
+        java: Sequence[str] = QUICK_JAVA,
+        observers: Sequence[int] = (),
+        addresses: Mapping[int, str] | None = None,
+        limits: tuple[int, int] = (20, 6),
+    ) -> None:
+        self.addresses = {server: "127.0.0.1" for server in range(1, len(kinds) + 1)} | dict(addresses or {})
         self.work, self.kinds, self.command, self.lib = Path(work), dict(enumerate(kinds, 1)), command, lib
         self.java = java
         ports = free_ports(3 * len(kinds))
@@ -39,15 +54,15 @@ class Ensemble:
             f"{':observer' if server in observers else ''}\n"
             for server in self.kinds
         )
-        self.processes = {}
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
         for server in self.kinds:
             data = self.work / f"data-{server}"
             data.mkdir(parents=True)
             (data / "myid").write_text(f"{server}\n")
             role = "peerType=observer\n" if server in observers else ""
             (self.work / f"{server}.cfg").write_text(
-                f"dataDir={data}\nclientPort={self.client_ports[server]}\nclientPortAddress=127.0.0.1\n"
-                f"tickTime={tick_ms}\ninitLimit=20\nsyncLimit=6\nmaxClientCnxns=0\n"
+                f"dataDir={data}\nclientPort={self.client_ports[server]}\nclientPortAddress={self.addresses[server]}\n"
+                f"tickTime={tick_ms}\ninitLimit={limits[0]}\nsyncLimit={limits[1]}\nmaxClientCnxns=0\n"
                 f"4lw.commands.whitelist=*\nadmin.enableServer=false\n{settings}{role}{lines}"
             )
 
@@ -55,7 +70,7 @@ class Ensemble:
         """The client connection string."""
         return ",".join(f"127.0.0.1:{self.client_ports[server]}" for server in servers or self.kinds)
 
-    def start(self, *servers):
+    def start(self, *servers: int) -> None:
         for server in servers or self.kinds:
             configuration = str(self.work / f"{server}.cfg")
             main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
@@ -66,13 +81,13 @@ class Ensemble:
             log = open(self.work / f"{server}.txt", "ab")
             self.processes[server] = subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
 
-    def kill(self, *servers, how=signal.SIGKILL):
+    def kill(self, *servers: int, how: int = signal.SIGKILL) -> None:
         for server in servers:
             process = self.processes.pop(server)
             process.send_signal(how)
             process.wait()
 
-    def stop(self):
+    def stop(self) -> None:
         self.kill(*self.processes)
 
     def __enter__(self):
@@ -81,10 +96,10 @@ class Ensemble:
     def __exit__(self, *_):
         self.stop()
 
-    def word(self, server, word, timeout=2):
+    def word(self, server: int, word: str, timeout: float = 2) -> str:
         """Returns the response to a four-letter word, or an empty string if there is none."""
         try:
-            with socket.create_connection(("127.0.0.1", self.client_ports[server]), timeout) as connection:
+            with socket.create_connection((self.addresses[server], self.client_ports[server]), timeout) as connection:
                 connection.sendall(word.encode())
                 answer = b""
                 while part := connection.recv(65536):
@@ -104,7 +119,7 @@ class Ensemble:
         """Returns the leader, if one is serving."""
         return next((server for server in self.processes if self.mode(server) == "leader"), None)
 
-    def serving(self, seconds=40):
+    def serving(self, seconds: float = 40) -> Any:
         """Waits until all running servers are serving, one of them as leader."""
 
         def settled():
