@@ -11,6 +11,7 @@ from collections.abc import Callable
 RECONFIG = "reconfig-uses-no-zxid"
 WRONG_PASSWORD = "wrong-password-closes-nothing"
 HASH = "hash-after-restart"
+SENT = "sent-around-a-close"
 WORD_PACKETS = "word-is-one-packet"
 
 # ZooKeeper's gauges. Its other metrics are counters and summaries of its own threads and queues.
@@ -72,11 +73,17 @@ REWRITES: list[tuple[str, str, Rewrite]] = [
     ("no-last-operation", "cons", both("lop=null", "lop=NA")),
     ("escaped-paths", "wchc wchp", escaped),
 ]
-NAMES = [RECONFIG, WRONG_PASSWORD, HASH, WORD_PACKETS, *(name for name, _, _ in REWRITES)]
+NAMES = [RECONFIG, WRONG_PASSWORD, HASH, SENT, WORD_PACKETS, *(name for name, _, _ in REWRITES)]
 
 
 def ends_alike(ours: list[str], theirs: list[str]) -> bool:
     return all(our == their for our, their in zip(reversed(ours), reversed(theirs), strict=False))
+
+
+def sent_alike(ours: list[str], theirs: list[str]) -> bool:
+    """Whether they differ only in the server's count of packets sent, and by no more than the events of one closed session."""
+    pairs = [[re.fullmatch(r"(?:Sent: |zk_packets_sent\t)(-?\d+)", line) for line in pair] for pair in zip(ours, theirs, strict=False) if pair[0] != pair[1]]
+    return len(ours) == len(theirs) and all(our and their and abs(int(our[1]) - int(their[1])) <= 50 for our, their in pairs)
 
 
 def unordered(word: str, text: str) -> list[str]:

@@ -147,6 +147,9 @@ class Run:
             if word == "hash" and self.done["election"] and differences.ends_alike(ours, theirs):
                 self.allowed[differences.HASH] += 1
                 return
+            if differences.sent_alike(ours, theirs):
+                self.allowed[differences.SENT] += 1
+                return self.word(server, "srst")
             if time.monotonic() > deadline:
                 raise Difference(differing(ours, theirs))
             time.sleep(0.05)
@@ -178,11 +181,11 @@ class Run:
         name = self.connect(session, self.leader)
         assert name
         self.ask(name, ("create", "/expiring", None, OPEN, 1))
-        self.connect(session, self.leader, timeout=1)
+        self.recent.append(f"let session {session} expire")
+        self.on_both(lambda side: side.expire(session, self.leader))
         self.end(session)
         self.done["expiry"] += 1
-        for side in self.sides:
-            side.written()
+        self.word(self.leader, "srst")
         self.connect(session, self.random.randint(1, 3))
 
     def reconfig(self, name: int) -> None:

@@ -5,6 +5,7 @@ Its results name sessions, connections and epochs by the order of their appearan
 
 import re
 import time
+from contextlib import suppress
 from typing import Any
 
 from ensemble import Ensemble, wait
@@ -74,7 +75,7 @@ class Side:
         deadline = time.monotonic() + PATIENCE
         while behind:
             if time.monotonic() > deadline:
-                raise TimeoutError(f"servers {behind} do not reach {self.zxid:#x}")
+                raise TimeoutError(f"servers {behind} in {self.ensemble.work} do not reach {self.zxid:#x}")
             for server in behind:
                 self.barriers[server].send(SYNC)
                 self.syncs[server] += 1
@@ -99,6 +100,21 @@ class Side:
             self.names[granted[2]] = session
             self.written()
         return [*granted[:2], self.names[granted[2]], granted[2] >> 56, granted[3] == self.sessions[session][1], granted[4]]
+
+    def expire(self, session: int, leader: int) -> None:
+        """Resumes a session with the shortest timeout, and stays silent. ZooKeeper's followers report a new session
+        once with its first timeout, so this may take several attempts."""
+        for _ in range(PATIENCE // 4):
+            connection = self.dial(leader)
+            try:
+                if connection.connect(0, 1, *self.sessions[session], False)[1] == 0:
+                    return self.written()
+                connection.socket.settimeout(4)
+                with suppress(TimeoutError):
+                    connection.wait_for_end()
+            finally:
+                connection.close()
+        raise TimeoutError(f"session {session} does not expire in {self.ensemble.work}")
 
     def disconnect(self, name: int) -> None:
         self.connections.pop(name).close()
