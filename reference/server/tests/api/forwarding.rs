@@ -6,13 +6,14 @@ use highwater_wire::ErrorCode;
 use highwater_wire::messages::metadata::request::MetadataRequestTopic;
 use highwater_wire::messages::*;
 
-use crate::harness::{SOON, batch, error, fetch, produce, produced};
+use crate::harness::{batch, error, fetch, produce, produced};
 use crate::support::{Connection, create, creation, delete, newest, places, run, serve_all, topic};
 
 /// Runs a test with a connection to each of three ready nodes, and the controller's index.
 fn with_cluster(test: impl AsyncFnOnce(Vec<Connection>, usize)) {
     run(async {
-        let places = places(3, &SOON);
+        // An election needs two syncs and their threads in turn, within this time.
+        let places = places(3, &[("controller.quorum.election.timeout.ms", "300")]);
         let servers = serve_all(&places).await;
         let mut connections = Vec::new();
         for server in &servers {
