@@ -90,8 +90,7 @@ class Driver(Settler):
             for group in self.ask("DescribeGroups", 5, {"Groups": groups}, node)["Groups"]:
                 if group["Members"]:
                     self.ask("LeaveGroup", 4, group, node)
-            # Kafka 3 cannot delete the group without a name, so this removes its offsets with the topics.
-            answers.append(self.ask("DeleteGroups", 2, {"GroupsNames": [name for name in groups if name or not self.is_kafka_3]}, node))
+            answers.append(self.ask("DeleteGroups", 2, {"GroupsNames": groups}, node))
             if self.cluster.is_kafka:
                 # A refused commit can leave a group in Kafka that ListGroups does not show yet.
                 self.ask("DeleteGroups", 2, {"GroupsNames": GROUPS}, node)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
 from batches import RARE_FLAWS
-from compare import Difference, identity
+from compare import ABSENT, Difference, identity
 from operations import FOR_COORDINATOR, OFFSETS
 from protocol import Message
 from settling import error_codes
@@ -85,7 +85,7 @@ def names_collide(d: Difference) -> bool:
 def vacant_group(d: Difference) -> bool:
     if d.path == "ListGroups.Groups":
         return not d.highwater and all(group["GroupId"] not in d.used_groups for group in d.kafka)
-    group = (d.operation.body | d.kafka_parent)["GroupId"]
+    group = (d.operation.body | d.kafka_parent).get("GroupId", "")
     if d.operation.api == "OffsetCommit":
         unknown = d.kafka == UNKNOWN_MEMBER and d.highwater in (GROUP_NOT_FOUND, ILLEGAL_GENERATION)
     elif d.operation.api == "JoinGroup":
@@ -162,7 +162,7 @@ def batch_with_two_faults(d: Difference) -> bool:
 
 
 def other_features(d: Difference) -> bool:
-    return "metadata.version" not in [identity(one) for features in (d.kafka, d.highwater) for one in features]
+    return ABSENT not in (d.kafka, d.highwater) and "metadata.version" not in map(identity, d.kafka + d.highwater)
 
 
 def invalid_voter(d: Difference) -> bool:
@@ -213,7 +213,7 @@ RULES = [
     Rule("several-faults", [f"{api}.*ErrorCode" for api in FOR_COORDINATOR], codes([INVALID_GROUP_ID, INVALID_SESSION_TIMEOUT], [NOT_COORDINATOR])),
     Rule("several-faults", ["*RaftVoter.ErrorCode"], invalid_voter),
     Rule("several-faults", ["*.ErrorCode", "*.Topics", "*.Results", "*.Responses", "ElectLeaders.ReplicaElectionResults*"], refused_by_standby),
-    Rule("refusal-details", ["DescribeQuorum.Topics.Partitions.*"], lambda d: d.kafka == 0 and d.kafka_parent["ErrorCode"] != NONE),
+    Rule("refusal-details", ["DescribeQuorum.Topics.Partitions.*"], lambda d: d.kafka == 0 and d.kafka_parent.get("ErrorCode", NONE) != NONE),
     Rule("refusal-details", ["JoinGroup.First.MemberId"], lambda d: d.kafka == "" and d.kafka_parent["ErrorCode"] == NOT_COORDINATOR),
     Rule("null-setting", [ALTER_ERROR], lambda d: d.kafka == INVALID_REQUEST and highwater_says(d, "has no value")),
     Rule(
