@@ -99,7 +99,11 @@ fn topics_are_found_by_id_and_by_javas_patterns() {
     contains(&node.run(1, missing), &["TopicId '-EXY6aqzQY-32P5TStzaFg' does not exist"]);
     assert_eq!(node.run(0, &format!("{missing} --if-exists")), "");
     // Options that would be ignored must not lead to a deletion.
-    for wrong in ["topics --delete --topic t --partitions 1", "groups --delete --group g --topic t"] {
+    for wrong in [
+        "topics --delete --topic t --partitions 1",
+        "groups --delete --group g --topic t",
+        "groups --delete --group g --dry-run",
+    ] {
         contains(&node.run(2, wrong), &["cannot be used with"]);
     }
     assert_eq!(node.run(0, "topics --list --topic (?!-).*"), "t\n");

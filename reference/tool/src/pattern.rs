@@ -18,11 +18,10 @@ impl Pattern {
             if letter == ',' && !is_count { '|' } else { letter }
         };
         let pattern: String = bare.chars().map(alternate).collect();
+        let wrong = |error| ToolError::Usage(format!("'{text}' is not a valid regular expression: {error}"));
         // Alone too, or `a)(b` would pass.
-        Regex::new(&pattern)
-            .and_then(|_| Regex::new(&format!("^(?:{pattern})$")))
-            .map(Self)
-            .map_err(|error| ToolError::Usage(format!("'{text}' is not a valid regular expression: {error}")))
+        Regex::new(&pattern).map_err(wrong)?;
+        Regex::new(&format!("^(?:{pattern})$")).map(Self).map_err(wrong)
     }
 
     pub(crate) fn matches(&self, name: &str) -> Result<bool, ToolError> {

@@ -94,7 +94,7 @@ pub struct GroupsArgs {
     #[arg(long, requires = "reset_offsets", conflicts_with = "dry_run")]
     execute: bool,
     /// With --reset-offsets: only show the new offsets
-    #[arg(long, requires = "reset_offsets")]
+    #[arg(long, requires = "reset_offsets", conflicts_with_all = ["delete", "delete_offsets"])]
     dry_run: bool,
     /// With --reset-offsets: print the new offsets as CSV, for --from-file
     #[arg(long, requires = "reset_offsets")]
