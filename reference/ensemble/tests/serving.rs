@@ -512,7 +512,7 @@ fn logged_digests_are_those_of_the_whole_tree() {
         for request in [get("/", false)].iter().chain(&requests) {
             server.send(client, 1, request);
             let database = server.replica.database();
-            if database.last_zxid().counter % 128 == 0 {
+            if database.last_zxid().counter.is_multiple_of(128) {
                 expected.push((database.last_zxid().into(), database.digest()));
             }
         }

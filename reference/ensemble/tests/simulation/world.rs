@@ -267,7 +267,7 @@ impl World {
         match Replica::open(known.config.clone(), known.disk.clone(), seed, self.lab.now) {
             Ok(mut node) => {
                 // Mostly as the real server does.
-                if seed % 4 != 0 {
+                if !seed.is_multiple_of(4) {
                     node.flush_in_background();
                 }
                 known.node = Some(node);
