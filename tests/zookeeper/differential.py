@@ -258,7 +258,7 @@ class Run:
             case "write":
                 self.ask(name, workload.write())
             case "pipeline" if is_home:
-                requests = [random.choice([workload.read, workload.write])() for _ in range(random.choice([2, 3, 8, 30, 100]))]
+                requests = [workload.read() if random.randrange(2) == 0 else workload.write() for _ in range(random.choice([2, 3, 8, 30, 100]))]
                 # Whether ZooKeeper applies an ACL that is still in flight depends on timing.
                 self.ask(name, *(request for request in requests[:-1] if request[0] != "setACL"), requests[-1])
             case "auth":
