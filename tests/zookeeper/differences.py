@@ -12,6 +12,7 @@ RECONFIG = "reconfig-uses-no-zxid"
 WRONG_PASSWORD = "wrong-password-closes-nothing"
 HASH = "hash-after-restart"
 SENT = "sent-around-a-close"
+DATA_SIZE = "data-size-after-restart"
 WORD_PACKETS = "word-is-one-packet"
 
 # ZooKeeper's gauges. Its other metrics are counters and summaries of its own threads and queues.
@@ -73,7 +74,7 @@ REWRITES: list[tuple[str, str, Rewrite]] = [
     ("no-last-operation", "cons", both("lop=null", "lop=NA")),
     ("escaped-paths", "wchc wchp", escaped),
 ]
-NAMES = [RECONFIG, WRONG_PASSWORD, HASH, SENT, WORD_PACKETS, *(name for name, _, _ in REWRITES)]
+NAMES = [RECONFIG, WRONG_PASSWORD, HASH, DATA_SIZE, SENT, WORD_PACKETS, *(name for name, _, _ in REWRITES)]
 
 
 def ends_alike(ours: list[str], theirs: list[str]) -> bool:

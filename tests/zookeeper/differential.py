@@ -142,6 +142,10 @@ class Run:
         deadline = time.monotonic() + 30
         while True:
             ours, theirs = differences.compare(word, *self.on_both(lambda side: side.word(server, asked)), self.allowed)
+            if word == "mntr" and self.done["election"] and ours != theirs:
+                sizes = [[line for line in lines if line.startswith("zk_approximate_data_size")] for lines in (ours, theirs)]
+                self.allowed[differences.DATA_SIZE] += sizes[0] != sizes[1]
+                ours, theirs = ([line for line in lines if line not in size] for lines, size in zip((ours, theirs), sizes, strict=True))
             if ours == theirs:
                 return
             if word == "hash" and self.done["election"] and differences.ends_alike(ours, theirs):
