@@ -76,6 +76,10 @@ impl<D: Disk> Replica<D> {
                 self.close_client(client);
                 return Ok(());
             }
+            Err(_) if self.has_left(client) => {
+                self.queue(client, Waiting::Moved);
+                return Ok(());
+            }
             Err(error) => {
                 self.report_of(client, format_args!("sent a malformed {op:?}, which was rejected: {error}"));
                 self.tell(client, xid, ErrorCode::MarshallingError);
