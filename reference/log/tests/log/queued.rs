@@ -214,3 +214,17 @@ fn nothing_is_carried_out_after_a_failed_sync() {
     assert!(error.contains("t-0/00000000000000000000.log"), "{error}");
     assert!(!disk.has_flushed(NAME) && disk.inner().exists("t-0/00000000000000000000.unsynced"));
 }
+
+/// A power loss took offsets 3 to 5 from the end of a segment that had rolled. Without the marker they would be a gap.
+#[test]
+fn sample_of_an_unsynced_roll_ends_at_the_lost_records() {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/formats/v7/unsynced");
+    let disk = SimulatedDisk::new(1);
+    disk.create_directory(NAME).expect("a directory");
+    for file in std::fs::read_dir(sample).expect("the sample").map(|file| file.expect("a file")) {
+        let path = format!("{NAME}/{}", file.file_name().display());
+        crate::support::write(&disk, &path, &std::fs::read(file.path()).expect("its bytes"));
+    }
+    let (log, _) = Log::open(&disk, NAME, small(), Default::default()).expect("it opens");
+    assert_eq!(crate::support::shape(&all(&log)), [(0, 0, 3)]);
+}

@@ -1,4 +1,4 @@
-//! The broker's flush threads, which sync a segment while the node appends, rolls and truncates.
+//! The broker's disk threads, which sync a segment while the node appends, rolls and truncates.
 
 use highwater_log::disk::{Loss, SimulatedDisk};
 use highwater_log::{Flushed, Log};
