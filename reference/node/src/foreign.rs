@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_core::batch;
-use highwater_core::controller::{TOLERATED_FEATURES, Image, KeptKind, KeptRecords, MetadataRecord, MetadataVersion};
+use highwater_core::controller::{
+    Image, KeptKind, KeptRecords, MetadataRecord, MetadataVersion, TOLERATED_FEATURES,
+};
 use highwater_log::disk::{Disk, read_whole};
 use highwater_log::files::snapshot;
 use highwater_log::{Log, METADATA};

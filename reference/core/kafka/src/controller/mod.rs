@@ -46,7 +46,8 @@
 //!   from, not from the takeover. The broker that is most likely dead thus does not get another full session.
 //! - A broker that has begun to shut down is not unfenced under the same registration.
 //! - An unregistered broker gets BROKER_ID_NOT_REGISTERED, not a stale broker epoch error.
-//! - A replica whose directory is gone gets another when it joins the ISR, without AssignReplicasToDirs.
+//! - A replica whose directory is gone gets another without AssignReplicasToDirs too: when it joins the ISR,
+//!   or when its broker registers, if that stopped cleanly or there is no other replica.
 //! - INELIGIBLE_REPLICA bumps the partition epoch, with an otherwise empty record that is committed before
 //!   the response. A leader that gets this error falls back to the committed ISR. In Kafka a delayed copy of
 //!   its request may still be granted, and the leader then commits without a member until it learns of that
@@ -55,9 +56,7 @@
 //! # Not implemented
 //! - Replica reassignment (KIP-455). Adding and removing replicas in a log written elsewhere are preserved,
 //!   but never completed.
-//! - Directories that fail while their broker is running, and cordoned directories (KIP-858, KIP-1066).
-//!   Heartbeats do not carry them. A replica whose directory is gone gets another when it rejoins the ISR,
-//!   without AssignReplicasToDirs.
+//! - Cordoned directories (KIP-1066).
 //! - Checking feature levels against controller registrations (KIP-919).
 //! - Access control, quotas, SCRAM, delegation tokens, policies. The only features that can be set are
 //!   `metadata.version` and `eligible.leader.replicas.version`.
