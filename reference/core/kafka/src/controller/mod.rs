@@ -58,8 +58,7 @@
 //!   but never completed.
 //! - Cordoned directories (KIP-1066).
 //! - Checking feature levels against controller registrations (KIP-919).
-//! - Access control, quotas, SCRAM, delegation tokens, policies. The only features that can be set are
-//!   `metadata.version` and `eligible.leader.replicas.version`.
+//! - Access control, quotas, SCRAM, delegation tokens, policies.
 //! - Per-broker configuration is stored but does not affect elections. Tiered storage has no configuration.
 //! - As in Kafka, changing min.insync.replicas clears all eligible leader replicas, even for a partition with
 //!   no other candidate.
