@@ -10,6 +10,7 @@ use super::super::{
     Usage,
 };
 use super::check::{Wrong, each_step};
+use super::words::FATES;
 
 /// The keywords that may follow the values of a write, and words that people use for them.
 const KEYWORDS: [&str; 8] =
@@ -55,7 +56,13 @@ pub(super) fn written(step: &Step) -> Vec<String> {
 
 /// Refuses a step of the text form that would write a keyword as a value.
 pub(super) fn no_keyword_written(step: &Step) -> Result<(), String> {
+    let values = written(step);
+    // A step needs one value, so only a further one can be a keyword in disguise. A znode's data is optional.
+    let is_needed = values.len() == 1 && created(step).next().is_none();
     let is_keyword = |value: &&String| {
+        if is_needed {
+            return FATES.contains(&value.as_str());
+        }
         let lower = value.to_lowercase();
         let word = lower.split(['=', ':']).next().unwrap_or_default();
         let bare = word.trim_matches(|letter: char| !letter.is_alphanumeric());
@@ -67,7 +74,7 @@ pub(super) fn no_keyword_written(step: &Step) -> Result<(), String> {
         };
         KEYWORDS.iter().any(is_near) || SHORT_KEYWORDS.contains(&word) || lower.starts_with("//")
     };
-    written(step).iter().find(is_keyword).map_or(Ok(()), |value| {
+    values.iter().find(is_keyword).map_or(Ok(()), |value| {
         Err(format!(
             "found {value:?} as a value, which looks like a keyword that is misspelt or out of place; correct it, or rename the value"
         ))

@@ -79,6 +79,7 @@ fn keyword_is_not_written_as_a_value() {
         refused(&format!("{head}{step}"), "looks like a keyword");
     }
     parse(&format!("{CLUSTER}produce t tails version2 failover total")).expect("ordinary words");
+    parse(&format!("{QUORUM}append n1 failed")).expect("the only value");
 }
 
 #[test]
