@@ -1,8 +1,8 @@
 //! Brokers and partitions as seen by a listener's clients. Shared by several APIs.
 
-use highwater_core::controller::{Endpoint, INTERNAL_TOPICS, Image, PartitionRegistration};
+use highwater_core::controller::{Endpoint, INTERNAL_TOPICS, Image, PartitionRegistration, directory_id};
 use highwater_core::partition::PartitionState;
-use highwater_core::{NodeId, Uuid};
+use highwater_core::NodeId;
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
 use highwater_wire::{ErrorCode, Str};
@@ -81,17 +81,10 @@ pub(super) fn is_offline(
         return true;
     };
     let has_listener = broker.endpoints.iter().any(|endpoint| endpoint.name == listener);
-    let lost = match partition.directories.get(place) {
-        // Kafka's reserved ids, which name no directory: unassigned, migrating or lost.
-        Some(Uuid(reserved @ 0..100)) => *reserved == LOST,
-        Some(directory) => !broker.directories.is_empty() && !broker.directories.contains(directory),
-        None => false,
-    };
+    let lost =
+        partition.directories.get(place).is_some_and(|id| !directory_id::is_online(*id, &broker.directories));
     broker.fenced || !has_listener || lost
 }
-
-/// The directory id of a replica whose directory is gone (KIP-858).
-const LOST: u128 = 1;
 
 /// The replicas that cannot be reached through this listener.
 pub(super) fn offline_replicas(image: &Image, partition: &PartitionRegistration, listener: &str) -> Vec<i32> {

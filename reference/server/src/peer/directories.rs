@@ -1,11 +1,13 @@
-//! Tells Kafka's controller that a replica is in a new log directory, after its disk was replaced (KIP-858).
+//! Tells the controller that a replica is in a new log directory, after its disk was replaced (KIP-858).
 //!
-//! Until then that controller never elects the replica. Ours makes the change itself when the replica rejoins
-//! the ISR. The broker waits for the same moment, so an empty replica never takes the place of a lost one.
+//! Until then the controller never elects the replica. The broker waits until it has rejoined the ISR, or until only an
+//! unclean election could choose it, so an empty replica never takes the place of a lost one unasked.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_core::controller::directory_id;
+use highwater_core::partition::PartitionState;
 use highwater_core::{NodeId, Uuid};
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
@@ -20,10 +22,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The most replicas in one request, as in Kafka.
 const REPLICAS_MAX: usize = 2250;
-
-/// The directory ids of a replica that is not assigned yet, or whose broker does not report directories. Such
-/// a replica may lead.
-const ELECTABLE: [Uuid; 2] = [Uuid(0), Uuid(2)];
 
 /// Runs until the node stops.
 pub(crate) async fn keep_assigned(context: Arc<Context>) {
@@ -62,9 +60,8 @@ fn request(node: &Node<RealDisk>) -> Option<(NodeId, AssignReplicasToDirsRequest
         let state = &partition.state;
         let position = state.replicas.iter().position(|replica| *replica == me);
         let directory = position.and_then(|position| partition.directories.get(position));
-        directory.is_some_and(|old| !ELECTABLE.contains(old) && !registration.directories.contains(old))
-            && state.leader.is_some()
-            && state.isr.contains(&me)
+        directory.is_some_and(|old| !directory_id::is_online(*old, &registration.directories))
+            && may_report(me, state)
     };
     let topics =
         image.hosted_by(me).filter(has_moved).take(REPLICAS_MAX).map(|(topic_id, partition_index)| {
@@ -78,4 +75,38 @@ fn request(node: &Node<RealDisk>) -> Option<(NodeId, AssignReplicasToDirsRequest
     let request =
         AssignReplicasToDirsRequest { broker_id: me.0, broker_epoch: registration.epoch, directories };
     Some((node.active_controller()?, request))
+}
+
+/// Whether a replica on a new disk has caught up, or could lead only by an unclean election.
+fn may_report(me: NodeId, state: &PartitionState) -> bool {
+    match state.leader {
+        Some(_) => state.isr.contains(&me),
+        None => {
+            ![&state.isr, &state.elr, &state.last_known_elr].iter().any(|eligible| eligible.contains(&me))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_core::partition::LeaderRecovery;
+
+    use super::*;
+
+    #[test]
+    fn partition_whose_disks_are_all_replaced_can_have_an_unclean_election() {
+        let (last, other) = (NodeId(1), NodeId(2));
+        let state = PartitionState {
+            replicas: vec![last, other],
+            isr: Vec::new(),
+            elr: Vec::new(),
+            last_known_elr: vec![last],
+            leader: None,
+            leader_epoch: 1,
+            partition_epoch: 2,
+            recovery: LeaderRecovery::Recovered,
+        };
+        assert!(may_report(other, &state));
+        assert!(!may_report(last, &state), "the last leader would be elected unasked");
+    }
 }

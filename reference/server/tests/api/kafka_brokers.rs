@@ -124,7 +124,7 @@ fn replicas_are_assigned_to_directories_and_lose_the_lead_when_theirs_fails() {
             id,
             topics: vec![TopicData { topic_id, partitions: vec![PartitionData { partition_index }] }],
         };
-        let lost = Uuid(1);
+        let lost = Uuid(2);
         let directories = [(0, DISKS[0]), (1, DISKS[1]), (2, lost), (3, DISKS[0])].map(directory).to_vec();
         let mut request = AssignReplicasToDirsRequest { broker_id: 7, broker_epoch: 0, directories };
         assert_eq!(error(ask(&mut connection, &request).await.error_code), ErrorCode::STALE_BROKER_EPOCH);

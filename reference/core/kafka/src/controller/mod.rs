@@ -68,6 +68,7 @@
 
 mod active;
 mod decide;
+pub mod directory_id;
 mod error;
 mod features;
 #[cfg(feature = "flaws")]

@@ -77,15 +77,18 @@ impl Run<'_> {
             (same.is_none() && self.sessions.contains_key(&id), Error::DUPLICATE_BROKER_REGISTRATION),
             (lacks_level, Error::UNSUPPORTED_VERSION),
         ])?;
+        let was_clean = old.as_ref().is_some_and(|old| old.epoch == request.previous_broker_epoch);
         let new = if let Some(same) = same {
             registration(request, same.epoch, same.fenced, same.in_controlled_shutdown)
         } else {
-            let was_clean = old.is_some_and(|old| old.epoch == request.previous_broker_epoch);
             model.remove_from_partitions(id, !was_clean, self.core.image());
             registration(request, self.registered_at, true, false)
         };
         let epoch = new.epoch;
         model.brokers.insert(id, new);
+        if same.is_none() {
+            model.follow_replicas(id, was_clean);
+        }
         self.begin_session(id);
         Ok(Fact::Numbers(epoch, 0))
     }

@@ -205,9 +205,11 @@ impl Model {
             let update = updates.iter().find(|update| update.0 == name);
             update.map_or(self.features.get(name).copied().unwrap_or(0), |update| update.1)
         };
+        let same_records =
+            [30, 23, 17, 15, 14, 13, 11, 8].into_iter().find(|new| *new <= self.version()).unwrap_or(7);
         let is_possible = |(name, level): &(String, i16)| {
             let is_known = match name.as_str() {
-                VERSION => (self.version()..=MetadataVersion::HIGHEST.0).contains(level),
+                VERSION => (same_records..=MetadataVersion::HIGHEST.0).contains(level),
                 name => name == ELR && (0..=1).contains(level),
             };
             is_known && self.brokers.values().all(|broker| supports(&broker.features, name, *level))

@@ -48,8 +48,8 @@ impl Model {
     pub(super) fn new_directory(&self, broker: NodeId) -> Uuid {
         match self.brokers.get(&broker).map(|broker| &broker.directories[..]) {
             Some([only]) => *only,
-            Some([_, _, ..]) => Uuid(0),
-            _ => Uuid(2),
+            Some([_, _, ..]) => Uuid(1),
+            _ => Uuid(0),
         }
     }
 
@@ -59,6 +59,23 @@ impl Model {
         placed.zip(self.brokers.get(&id)).is_some_and(|((_, directory), broker)| {
             directory.0 >= 100 && !broker.directories.is_empty() && !broker.directories.contains(directory)
         })
+    }
+
+    /// A new process keeps the replicas of its lost directories if it stopped cleanly, or if they have no other replica.
+    pub(super) fn follow_replicas(&mut self, id: NodeId, was_clean: bool) {
+        let new = self.new_directory(id);
+        for (topic, index) in self.hosted_by(id) {
+            let has_lost_disk = self.has_lost_disk(topic, index, id);
+            let Some(partition) = self.topics.get_mut(&topic).and_then(|it| it.partitions.get_mut(&index))
+            else {
+                continue;
+            };
+            if has_lost_disk && (was_clean || partition.state.replicas.len() == 1) {
+                let placed = partition.state.replicas.iter().zip(&mut partition.directories);
+                placed.filter(|it| *it.0 == id).for_each(|(_, directory)| *directory = new);
+                partition.state.partition_epoch += 1;
+            }
+        }
     }
 
     /// Returns whether the partition changes.

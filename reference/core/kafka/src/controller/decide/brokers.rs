@@ -3,8 +3,9 @@
 use alloc::format;
 use alloc::vec::Vec;
 
-use super::isr::{Fate, RESERVED_DIRECTORIES};
+use super::isr::Fate;
 use super::{Decision, listed};
+use crate::controller::directory_id;
 use crate::controller::image::BrokerRegistration;
 use crate::controller::message::{BrokerStanding, ControllerError, Heartbeat, RegisterBroker};
 use crate::controller::record::{
@@ -152,7 +153,7 @@ impl Decision<'_> {
             .next();
         let message = if directories.is_empty() {
             format!("broker {id} names no log directory")
-        } else if directories[0].0 < RESERVED_DIRECTORIES {
+        } else if directory_id::is_reserved(directories[0]) {
             format!("broker {id} names the directory id {}, which is reserved", directories[0].0)
         } else if directories.windows(2).any(|pair| pair[0] == pair[1]) {
             format!("broker {id} names a log directory twice")

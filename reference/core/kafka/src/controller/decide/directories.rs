@@ -5,17 +5,14 @@
 use alloc::vec::Vec;
 
 use super::Decision;
-use crate::controller::Controller;
 use crate::controller::message::ControllerError;
 use crate::controller::record::{BrokerRegistrationChangeRecord, PartitionChangeRecord};
+use crate::controller::{Controller, directory_id};
 use crate::partition::PartitionError;
 use crate::{NodeId, Uuid};
 
 use super::isr::Fate;
 use super::partition_change::nothing;
-
-/// Kafka never elects a replica with this directory. Earlier versions wrote it for a broker that had registered none.
-const LOST_DIRECTORY: Uuid = Uuid(2);
 
 impl Controller {
     /// Records the directory of each of a broker's replicas, given as (topic, partition, directory). Returns
@@ -83,7 +80,7 @@ impl Decision<'_> {
             let replicas = &old.state.replicas;
             let Some(at) = replicas.iter().position(|&replica| replica == broker) else { continue };
             let has_moved = !self.has_directory(old, broker) && (was_clean || replicas.len() == 1);
-            let is_lost = old.directories.get(at) == Some(&LOST_DIRECTORY);
+            let is_lost = old.directories.get(at) == Some(&directory_id::LOST);
             if (has_moved || is_lost) && old.state.partition_epoch < i32::MAX {
                 let mut directories = old.directories.clone();
                 directories[at] = new;
@@ -108,8 +105,8 @@ impl Decision<'_> {
             return Ok(());
         }
         let mut directories = old.directories.clone();
-        // A partition from before directories has none, which counts as the id 0.
-        directories.resize(old.state.replicas.len(), Uuid::ZERO);
+        // A partition from before directories has none, which counts as migrating.
+        directories.resize(old.state.replicas.len(), directory_id::MIGRATING);
         directories[position] = directory;
         self.record(PartitionChangeRecord { directories: Some(directories), ..nothing(topic, index) });
         Ok(())

@@ -4,24 +4,13 @@ use alloc::vec::Vec;
 
 use super::partition_change::{ElectionRule, PartitionChange, nothing};
 use super::{Decision, TopicRules};
+use crate::controller::directory_id;
 use crate::controller::image::PartitionRegistration;
 use crate::controller::rules::{Fence, Refusal};
 use crate::partition::{
     AlterPartition, AlterPartitionResult, LeaderRecovery, PartitionError, PartitionState,
 };
 use crate::{NodeId, Uuid};
-
-/// Directory ids below this value denote a state, such as unassigned, rather than a directory (KIP-858).
-pub(super) const RESERVED_DIRECTORIES: u128 = 100;
-
-/// The replica's directory is not known yet.
-const UNASSIGNED_DIRECTORY: Uuid = Uuid(1);
-
-/// The replica was in a directory that has failed.
-const LOST_DIRECTORY: Uuid = Uuid(1);
-
-/// The broker does not report its directories.
-const MIGRATING_DIRECTORY: Uuid = Uuid(0);
 
 /// What is happening to a broker, before the corresponding record is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,17 +79,15 @@ impl Decision<'_> {
         let position = partition.state.replicas.iter().position(|&replica| replica == id);
         let directory = position.and_then(|position| partition.directories.get(position));
         let (Some(directory), Some(broker)) = (directory, self.image.broker(id)) else { return true };
-        broker.directories.is_empty()
-            || directory.0 < RESERVED_DIRECTORIES && *directory != LOST_DIRECTORY
-            || broker.directories.contains(directory)
+        directory_id::is_online(*directory, &broker.directories)
     }
 
     /// The directory of a new replica on this broker, as far as the controller can tell.
     pub(super) fn default_directory(&self, id: NodeId) -> Uuid {
         match self.image.broker(id).map_or(&[][..], |broker| &broker.directories[..]) {
-            [] => MIGRATING_DIRECTORY,
+            [] => directory_id::MIGRATING,
             [only] => *only,
-            _ => UNASSIGNED_DIRECTORY,
+            _ => directory_id::UNASSIGNED,
         }
     }
 
