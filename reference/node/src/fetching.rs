@@ -205,7 +205,9 @@ impl<D: Disk> Broker<D> {
         let id = part.partition;
         let Some(replica) = self.replicas.get_mut(&id) else { return Ok((absent(image, id), false)) };
         let mut fetched = replica.core.fetch(ports.now, reader, &part.fetch);
-        if leaders_only && fetched.error.is_none() && replica.core.role() != Role::Leader {
+        // A consumer that heard OFFSET_OUT_OF_RANGE from a lagging follower would reset its position.
+        let is_from_log = matches!(fetched.error, None | Some(PartitionError::OffsetOutOfRange));
+        if leaders_only && is_from_log && replica.core.role() != Role::Leader {
             fetched = refused(PartitionError::NotLeaderOrFollower, replica.core.leader_epoch());
         }
         let mut bytes = Bytes::new();

@@ -54,6 +54,16 @@ fn each_partition_of_a_fetch_is_answered_with_its_own() {
 }
 
 #[test]
+fn follower_sends_a_consumer_to_the_leader_whatever_its_offset() {
+    let mut cluster = settled();
+    let partitions = cluster.create_topic_with(1, "orders", &[&[2, 1, 3]], &[]);
+    let ClientRequest::Fetch(mut beyond) = fetch(&partitions, 0, 1, 1 << 20) else { panic!("a fetch") };
+    beyond.partitions[0].fetch.offset = 13;
+    let answers = parts(cluster.ask(1, ClientRequest::Fetch(beyond)));
+    assert_eq!(answers[0].answer.error, Some(PartitionError::NotLeaderOrFollower));
+}
+
+#[test]
 fn fetch_waits_until_there_are_as_many_bytes_as_it_wants() {
     let mut cluster = settled();
     let partitions = cluster.create_topic_with(1, "orders", &[&[1, 2, 3], &[1, 3, 2]], &[]);
