@@ -15,7 +15,7 @@ UNKNOWN_SERVER_ERROR, NONE, CORRUPT_MESSAGE, UNKNOWN_TOPIC, TOO_LARGE, INVALID_T
 INVALID_ACKS, ILLEGAL_GENERATION, INCONSISTENT_PROTOCOL, UNKNOWN_MEMBER, INVALID_TIMESTAMP, INVALID_ASSIGNMENT, INVALID_CONFIG = 21, 22, 23, 25, 32, 39, 40
 INVALID_REQUEST, OUT_OF_ORDER, OLD_PRODUCER_EPOCH, GROUP_NOT_FOUND, UNSUPPORTED_COMPRESSION, INVALID_RECORD, UNKNOWN_TOPIC_ID = 42, 45, 47, 69, 76, 87, 100
 
-NOT_COORDINATOR, INVALID_GROUP_ID, INVALID_SESSION_TIMEOUT, NOT_CONTROLLER = 16, 24, 26, 41
+NOT_LEADER, NOT_COORDINATOR, INVALID_GROUP_ID, INVALID_SESSION_TIMEOUT, NOT_CONTROLLER = 6, 16, 24, 26, 41
 
 SUBTRACT = 3
 # On ZooKeeper, a field that is as the current Kafka has it and not as Kafka 3 does. pair.py recognises this one.
@@ -201,12 +201,21 @@ def default_synonym(d: Difference) -> bool:
     return all(synonym["Source"] == 5 for synonym in synonyms)
 
 
+def set_in_other_unit(d: Difference) -> bool:
+    """Broker 1's file has log.retention.hours."""
+    if d.path.endswith("Synonyms"):
+        return not d.kafka and any(synonym["Name"] == "log.retention.hours" for synonym in d.highwater)
+    return (d.layout, d.kafka_parent["Name"], d.kafka, d.highwater) == ("separate", "retention.ms", 5, 4)
+
+
 RULES = [
     Rule("error-text", ["*ErrorMessage"], lambda d: True),
     Rule("refusal-details", ["Produce.*.RecordErrors", "Produce.*.LogStartOffset"], lambda d: d.kafka_parent["ErrorCode"] != NONE and d.highwater in ([], -1)),
     Rule("several-faults", [PRODUCE_ERROR], codes([UNKNOWN_TOPIC, UNKNOWN_TOPIC_ID, UNSUPPORTED_COMPRESSION], [INVALID_ACKS, UNSUPPORTED_COMPRESSION])),
     Rule("several-faults", [PRODUCE_ERROR], batch_with_two_faults),
     Rule("several-faults", [CREATE_ERROR], lambda d: d.kafka != NONE and highwater_says(d, "without a gap|has no value")),
+    Rule("several-faults", [PRODUCE_ERROR], codes([INVALID_RECORD, CORRUPT_MESSAGE, UNSUPPORTED_COMPRESSION], [NOT_LEADER])),
+    Rule("several-faults", [ALTER_ERROR], lambda d: d.kafka in (UNKNOWN_TOPIC, INVALID_TOPIC) and highwater_says(d, "has no value")),
     Rule("several-faults", [ALTER_ERROR], codes([INVALID_CONFIG, INVALID_REQUEST], [UNKNOWN_TOPIC, INVALID_TOPIC])),
     Rule("several-faults", [ALTER_ERROR], lambda d: d.highwater == INVALID_CONFIG and "duplicate config keys" in str(d.kafka_parent["ErrorMessage"])),
     Rule("several-faults", [ALTER_ERROR], lambda d: (d.kafka, d.highwater, identity(d.kafka_parent)) == (INVALID_CONFIG, INVALID_REQUEST, "")),
@@ -218,9 +227,11 @@ RULES = [
     Rule("null-setting", [ALTER_ERROR], lambda d: d.kafka == INVALID_REQUEST and highwater_says(d, "has no value")),
     Rule(
         "repeated-refusal",
-        ["ListOffsets.Topics", "DescribeTopicPartitions.Topics", "CreateTopics.Topics", "CreatePartitions.Results"],
+        ["ListOffsets.Topics", "DescribeTopicPartitions.Topics", "CreateTopics.Topics", "CreatePartitions.Results", "*AlterConfigs.Responses"],
         repeated_refusal,
     ),
+    Rule("repeated-setting", [ALTER_ERROR], lambda d: d.operation.node == "controller" and highwater_says(d, "is named twice"), diverges=True),
+    Rule("empty-election", ["ElectLeaders.ErrorCode"], lambda d: d.operation.body["TopicPartitions"] == [] and d.operation.body["ElectionType"] > 1),
     Rule("repeated-delete", ["DeleteTopics.*"], repeated_delete, diverges=True),
     Rule("kafka-internal-error", ["DescribeGroups.Groups.ErrorCode", "DescribeTopicPartitions.Topics.ErrorCode"], lambda d: d.kafka == UNKNOWN_SERVER_ERROR),
     Rule("kafka-internal-error", ["DescribeTopicPartitions.*"], lambda d: (d.kafka_parent.get("NextCursor") or d.kafka_parent).get("PartitionIndex", 0) < 0),
@@ -238,6 +249,7 @@ RULES = [
     Rule("tolerated-setting", [CREATE_ERROR, ALTER_ERROR], tolerated_setting, diverges=True),
     Rule("spaced-list-item", ["Audit.Topics.Settings.cleanup.policy", "DescribeConfigs.*.Value"], spaced_list_item, diverges=True),
     Rule("default-synonym", ["DescribeConfigs.*.Synonyms*"], default_synonym),
+    Rule("source-in-other-unit", ["DescribeConfigs.*.ConfigSource", "DescribeConfigs.*.Synonyms"], set_in_other_unit),
     Rule("batch-over-segment", [PRODUCE_ERROR], codes([LARGER_THAN_SEGMENT], [NONE]), diverges=True),
     Rule("misleading-batch", [PRODUCE_ERROR, "Produce.Closed"], misleading_batch, diverges=True),
     Rule("segment-boundary", ["Fetch.Responses.Partitions.Records"], segment_boundary),
