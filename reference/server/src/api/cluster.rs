@@ -1,8 +1,8 @@
 //! Brokers and partitions as seen by a listener's clients. Shared by several APIs.
 
+use highwater_core::NodeId;
 use highwater_core::controller::{Endpoint, INTERNAL_TOPICS, Image, PartitionRegistration, directory_id};
 use highwater_core::partition::PartitionState;
-use highwater_core::NodeId;
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
 use highwater_wire::{ErrorCode, Str};
