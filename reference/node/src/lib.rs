@@ -62,7 +62,7 @@
 //!   its fetch sessions save compared with Kafka's.
 //! - A heartbeat or registration times out after half the session timeout, so that the next one still arrives
 //!   in time.
-//! - Replicas that are not in the metadata are deleted without delay, as are segments
+//! - Deleted replicas are removed without delay, as are segments
 //!   (`file.delete.delay.ms`).
 //! - A new replica becomes durable with its first flush, like its records. Kafka writes `partition.metadata`
 //!   synchronously.

@@ -20,3 +20,12 @@ pub fn is_reserved(id: Uuid) -> bool {
 pub fn is_online(id: Uuid, registered: &[Uuid]) -> bool {
     registered.is_empty() || is_reserved(id) && id != LOST || registered.contains(&id)
 }
+
+/// The directory of a new replica on a broker with these directories, as far as the controller can tell.
+pub(super) fn of_new_replica(registered: &[Uuid]) -> Uuid {
+    match registered {
+        [] => MIGRATING,
+        [only] => *only,
+        _ => UNASSIGNED,
+    }
+}

@@ -40,6 +40,8 @@ impl Decision<'_> {
             Some(same) => (same.epoch, same.fenced, same.in_controlled_shutdown),
             None => {
                 self.begin_anew(request.id, was_clean);
+                self.follow_replicas(request.id, &request.directories, was_clean);
+                // The registration must be the last record, or its offset would not be known yet.
                 (self.offset_of_next_record(), true, false)
             }
         };
@@ -61,9 +63,6 @@ impl Decision<'_> {
             directories: request.directories.clone(),
             cordoned_directories: None,
         });
-        if same.is_none() {
-            self.follow_replicas(request.id, was_clean);
-        }
         Ok(epoch)
     }
 

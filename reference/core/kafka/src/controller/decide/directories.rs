@@ -72,15 +72,17 @@ impl Decision<'_> {
     /// Gives a directory of its new registration to each of a broker's replicas whose own is gone, if that cannot cost another
     /// replica its records: the broker still has the data of its clean shutdown, or there is no other replica. The rest get
     /// theirs when they have caught up.
-    pub(super) fn follow_replicas(&mut self, broker: NodeId, was_clean: bool) {
-        let new = self.default_directory(broker);
+    pub(super) fn follow_replicas(&mut self, broker: NodeId, registered: &[Uuid], was_clean: bool) {
+        let new = directory_id::of_new_replica(registered);
         let hosted: Vec<_> = self.image.hosted_by(broker).collect();
         for (topic, index) in hosted {
             let Some(old) = self.image.registration(topic, index) else { continue };
             let replicas = &old.state.replicas;
             let Some(at) = replicas.iter().position(|&replica| replica == broker) else { continue };
-            let has_moved = !self.has_directory(old, broker) && (was_clean || replicas.len() == 1);
-            let is_lost = old.directories.get(at) == Some(&directory_id::LOST);
+            let Some(&directory) = old.directories.get(at) else { continue };
+            let has_moved =
+                !directory_id::is_online(directory, registered) && (was_clean || replicas.len() == 1);
+            let is_lost = directory == directory_id::LOST;
             if (has_moved || is_lost) && old.state.partition_epoch < i32::MAX {
                 let mut directories = old.directories.clone();
                 directories[at] = new;

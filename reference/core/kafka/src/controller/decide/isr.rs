@@ -84,11 +84,7 @@ impl Decision<'_> {
 
     /// The directory of a new replica on this broker, as far as the controller can tell.
     pub(super) fn default_directory(&self, id: NodeId) -> Uuid {
-        match self.image.broker(id).map_or(&[][..], |broker| &broker.directories[..]) {
-            [] => directory_id::MIGRATING,
-            [only] => *only,
-            _ => directory_id::UNASSIGNED,
-        }
+        directory_id::of_new_replica(self.image.broker(id).map_or(&[], |broker| &broker.directories))
     }
 
     /// Handles each leader's ISR change request independently.
