@@ -123,10 +123,10 @@ class Confluent(unittest.TestCase):
         with self.assertRaisesRegex(KafkaException, "transactions are not supported"):
             Producer(BROKER | {"transactional.id": self.topic}).init_transactions(PATIENCE)
 
-    def test_acls_and_scram_are_refused(self) -> None:
+    def test_there_are_no_acls_and_scram_is_refused(self) -> None:
         anything = (admin.ResourceType.ANY, None, admin.ResourcePatternType.ANY, None, None, admin.AclOperation.ANY, admin.AclPermissionType.ANY)
-        with self.assertRaisesRegex(KafkaException, "SECURITY_DISABLED"):
-            self.admin.describe_acls(admin.AclBindingFilter(*anything)).result(PATIENCE)
+        # librdkafka drops the response's SECURITY_DISABLED.
+        self.assertEqual(self.admin.describe_acls(admin.AclBindingFilter(*anything)).result(PATIENCE), [])
         with self.assertRaisesRegex(KafkaException, "not supported"):
             self.admin.describe_user_scram_credentials().result(PATIENCE)
 
