@@ -5,6 +5,7 @@ import java.util.*;
 import org.apache.kafka.clients.admin.*;
 import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.clients.producer.*;
+import org.apache.kafka.common.ElectionType;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.acl.*;
 import org.apache.kafka.common.quota.*;
@@ -28,6 +29,7 @@ public class DirectoryClient {
                     case "more" -> more(admin);
                     case "records" -> records(admin, "read_uncommitted");
                     case "committed" -> records(admin, "read_committed");
+                    case "elect" -> elect(admin);
                     case "offsets" -> offsets(admin);
                     case "security" -> security(admin);
                     case "credentials" -> System.out.println(admin.describeUserScramCredentials().all().get());
@@ -116,6 +118,12 @@ public class DirectoryClient {
     static void offsets(Admin admin) throws Exception {
         var offsets = admin.listConsumerGroupOffsets("readers").partitionsToOffsetAndMetadata().get();
         offsets.forEach((partition, offset) -> System.out.println(partition + " " + offset.offset()));
+    }
+
+    /** Asks for preferred elections, and prints the partitions that still cannot get a leader. */
+    static void elect(Admin admin) throws Exception {
+        admin.electLeaders(ElectionType.PREFERRED, null).partitions().get()
+            .forEach((partition, error) -> error.ifPresent(cause -> System.out.println(partition + " " + cause)));
     }
 
     /** Prints the latest record of each key. */
