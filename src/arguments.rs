@@ -87,8 +87,8 @@ pub(crate) enum Subcommand {
     Replay(ReplayArguments),
     /// Check a recorded trace against the model
     #[cfg(feature = "suite")]
-    #[command(after_help = ADMIT_EXAMPLES)]
-    Admit(AdmitArguments),
+    #[command(alias = "admit", after_help = VALIDATE_EXAMPLES)]
+    Validate(ValidateArguments),
     /// Check your adapter, or serve a target as one
     #[cfg(feature = "suite")]
     Adapter {
@@ -184,6 +184,6 @@ pub(crate) enum SchemaOf {
     Scenario,
     /// The messages between the conformance suite and an adapter
     Adapter,
-    /// What `replay --events` writes and `admit` reads
+    /// What `replay --events` writes and `validate` reads
     Trace,
 }

@@ -31,7 +31,7 @@ const SAFETY: &str = "safety";
 pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
     let planned = plan(arguments)?;
     #[cfg(feature = "full")]
-    if let Some(company) = crate::processes::Company::of(&arguments.sharing)? {
+    if let Some(company) = crate::processes::ProcessGroup::of(&arguments.sharing)? {
         return shared::run(arguments, &planned, company);
     }
     let sinks = Sinks::open(arguments)?;

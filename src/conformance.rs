@@ -12,7 +12,7 @@ use highwater_conformance::explore::{Explored, Part, unfinished};
 use highwater_conformance::play;
 use highwater_conformance::random::{self, Of, Plan};
 use highwater_conformance::report::{CaseReport, Outcome, Report, html, junit, terminal};
-use highwater_conformance::scenario::Demand;
+use highwater_conformance::scenario::RequirementLevel;
 use highwater_conformance::suite::{self, Item, Observer, Options, kill};
 use highwater_conformance::targets::Extension;
 
@@ -268,9 +268,9 @@ fn list(items: &[Item], parts: &[Part]) -> String {
         let needs: Vec<&str> =
             extensions.chain(play::needs(scenario).iter().map(|need| need.word())).collect();
         let demand = match scenario.demand {
-            Demand::Must => "MUST",
-            Demand::Should => "SHOULD",
-            Demand::Varies => "VARIES",
+            RequirementLevel::Must => "MUST",
+            RequirementLevel::Should => "SHOULD",
+            RequirementLevel::Varies => "VARIES",
         };
         let title = format!("{} [{}]", scenario.title, scenario.clauses.join(" "));
         table.add_row([id.clone(), demand.to_owned(), title, needs.join(" "), scenario.kills.join(" ")]);

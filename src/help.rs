@@ -12,7 +12,7 @@ const GROUPS: [(&str, Option<Feature>, &[&str]); 5] = [
     (
         "Implementers: test a system",
         Some(Feature::Suite),
-        &["conformance", "replay", "admit", "adapter", "simulate"],
+        &["conformance", "replay", "validate", "adapter", "simulate"],
     ),
     (
         "Operators: run a cluster",
@@ -53,6 +53,7 @@ pub(crate) fn first_steps() -> String {
 
 /// The feature that `subcommand` needs, if this build lacks it.
 pub(crate) fn missing_feature(subcommand: &str) -> Option<Feature> {
+    let subcommand = if subcommand == "admit" { "validate" } else { subcommand };
     let (_, feature, _) = GROUPS.iter().find(|(_, _, names)| names.contains(&subcommand))?;
     feature.filter(|feature| !feature.is_built())
 }

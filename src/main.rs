@@ -7,8 +7,6 @@ use std::process::ExitCode;
 
 #[cfg(feature = "suite")]
 mod adapter;
-#[cfg(feature = "suite")]
-mod admit;
 mod arguments;
 #[cfg(feature = "full")]
 mod broker;
@@ -46,6 +44,8 @@ mod simulate;
 mod targets;
 #[cfg(feature = "full")]
 mod tool;
+#[cfg(feature = "suite")]
+mod validate;
 #[cfg(feature = "suite")]
 mod witness;
 #[cfg(feature = "full")]
@@ -86,7 +86,7 @@ fn main() -> ExitCode {
         #[cfg(feature = "suite")]
         Subcommand::Replay(arguments) => replay::run(arguments),
         #[cfg(feature = "suite")]
-        Subcommand::Admit(arguments) => admit::run(arguments),
+        Subcommand::Validate(arguments) => validate::run(arguments),
         #[cfg(feature = "suite")]
         Subcommand::Adapter { subcommand } => adapter::run(subcommand),
         #[cfg(feature = "full")]

@@ -12,8 +12,8 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use highwater_dataflow::{Flow, Meeting, meet};
-use highwater_model::check::Charter;
+use highwater_dataflow::{ConnectOptions, Flow, meet};
+use highwater_model::check::SearchParameters;
 
 use crate::arguments::Sharing;
 use crate::output::{self, Failure};
@@ -26,7 +26,7 @@ const HOSTS_MAX: usize = 1024;
 const ENDING_MAX: Duration = Duration::from_secs(15);
 
 /// The processes of a distributed search, before they connect.
-pub(crate) struct Company {
+pub(crate) struct ProcessGroup {
     index: usize,
     addresses: Vec<String>,
     listener: Option<TcpListener>,
@@ -34,7 +34,7 @@ pub(crate) struct Company {
     others: Vec<TcpListener>,
 }
 
-impl Company {
+impl ProcessGroup {
     /// The processes named by the arguments, or `None` if the search is not distributed.
     pub(crate) fn of(sharing: &Sharing) -> Result<Option<Self>, Failure> {
         let listening =
@@ -63,7 +63,7 @@ impl Company {
         Ok(Some(Self { index, addresses, listener: None, others: Vec::new() }))
     }
 
-    /// Parses the argument that [`Company::start_others`] passes to a child process.
+    /// Parses the argument that [`ProcessGroup::start_others`] passes to a child process.
     fn member(text: &str) -> Result<Self, Failure> {
         let wrong =
             || Failure::usage(format!("--member {text}: is only for processes started by `--processes`"));
@@ -84,12 +84,16 @@ impl Company {
     }
 
     /// Starts any child processes, and connects to all peers.
-    pub(crate) fn meet(mut self, sharing: &Sharing, charter: &Charter) -> Result<(Started, Flow), Failure> {
+    pub(crate) fn meet(
+        mut self,
+        sharing: &Sharing,
+        charter: &SearchParameters,
+    ) -> Result<(Started, Flow), Failure> {
         let started = self.start_others()?;
         let given_up = || {
             if searching::interrupted() { Some("interrupted".to_owned()) } else { started.first_ended() }
         };
-        let flow = meet(Meeting {
+        let flow = meet(ConnectOptions {
             index: self.index,
             addresses: &self.addresses,
             listener: self.listener,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use highwater_simulation::report::{Counts, Outcome};
-use highwater_simulation::{Scenario, Shrunk, Sweep, Wishes, kill, pace, run, shrink, sweep};
+use highwater_simulation::{Scenario, ScenarioOptions, Shrunk, Sweep, kill, pace, run, shrink, sweep};
 use serde_json::json;
 
 use crate::arguments::SimulateArguments;
@@ -119,8 +119,8 @@ fn kill_table(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     }
 }
 
-fn wishes(arguments: &SimulateArguments) -> Wishes {
-    Wishes {
+fn wishes(arguments: &SimulateArguments) -> ScenarioOptions {
+    ScenarioOptions {
         nodes: arguments.nodes,
         steps: arguments.steps,
         time_us: arguments.time.map(|time| u64::try_from(time.as_micros()).unwrap_or(u64::MAX)),

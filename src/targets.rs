@@ -3,7 +3,7 @@
 #[cfg(feature = "full")]
 mod network;
 
-use highwater_conformance::suite::{Kind, Registry, Target, Wish};
+use highwater_conformance::suite::{Kind, Registry, Target, TargetRequest};
 use highwater_conformance::targets::exec::{Adapter, Limits};
 use highwater_conformance::targets::{Builder, Extension, Fault};
 
@@ -70,14 +70,14 @@ fn over_kafka(_: Adapter) -> Result<Box<dyn Builder>, String> {
 }
 
 /// The part of the target's name after the colon.
-fn argument(wish: &Wish<'_>, expected: &str) -> Result<String, String> {
+fn argument(wish: &TargetRequest<'_>, expected: &str) -> Result<String, String> {
     let found = wish.argument.filter(|argument| !argument.is_empty());
     found.map(str::to_owned).ok_or_else(|| format!("--target {}: expected {expected}", wish.name))
 }
 
 /// A target that plays one case at a time, and has no flaws.
 fn alone(
-    wish: &Wish<'_>,
+    wish: &TargetRequest<'_>,
     make: impl Fn() -> Result<Box<dyn Builder>, String> + Send + Sync + 'static,
 ) -> Result<Target, String> {
     wish.no_flaw()?;

@@ -42,7 +42,7 @@ use stateright::Model;
 
 use crate::play::{Played, play};
 use crate::scenario::shorthand::{fail, start};
-use crate::scenario::{self, Judge, Kind, Line, Member, Post, Scenario, Step};
+use crate::scenario::{self, Judge, Kind, Line, Member, MessageSelector, Scenario, Step};
 use crate::targets::model::KraftModel;
 
 /// The clauses that the suite checks after each step and that correspond to a property of the model.
@@ -256,13 +256,13 @@ fn member(index: impl Into<usize>) -> Member {
     Member(u8::try_from(index.into() + 1).unwrap_or(u8::MAX))
 }
 
-fn post_of(fields: &Fields) -> Post {
+fn post_of(fields: &Fields) -> MessageSelector {
     let kind = match fields.kind {
         kind::VOTE_GRANTED => Kind::VoteAnswer,
         kind::FETCH => Kind::Position,
         _ => Kind::Records,
     };
-    Post { kind, from: member(fields.from), to: member(fields.to) }
+    MessageSelector { kind, from: member(fields.from), to: member(fields.to) }
 }
 
 fn to(message: Message) -> u8 {
@@ -279,7 +279,8 @@ impl<'a> Translator<'a> {
     fn translate(&mut self, place: usize, taken: &Taken) {
         self.hold_flushes(place);
         let Taken { action, before, .. } = taken;
-        let post = |kind: Kind, from: u8, to: u8| Post { kind, from: member(from), to: member(to) };
+        let post =
+            |kind: Kind, from: u8, to: u8| MessageSelector { kind, from: member(from), to: member(to) };
         match *action {
             Action::FetchTimeout { node }
             | Action::ElectionTimeout { node }
@@ -406,7 +407,7 @@ impl<'a> Translator<'a> {
             });
             if falls == Some(true) {
                 let node = member(index);
-                self.steps.push(Step::Hold(Post { kind: Kind::Flush, from: node, to: node }));
+                self.steps.push(Step::Hold(MessageSelector { kind: Kind::Flush, from: node, to: node }));
             }
         }
     }

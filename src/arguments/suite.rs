@@ -294,22 +294,22 @@ pub(crate) struct ReplayArguments {
     /// Write what happened as one self-contained HTML page
     #[arg(long, value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
-    /// Write the quorum's trace, for `admit`; `-` is standard output
+    /// Write the quorum's trace, for `validate`; `-` is standard output
     #[arg(long, value_name = "FILE")]
     pub(crate) events: Option<PathBuf>,
 }
 
-pub(super) const ADMIT_EXAMPLES: &str = "\
+pub(super) const VALIDATE_EXAMPLES: &str = "\
 Examples:
   highwater replay figure-8.scenario --target reference --events trace.json
-  highwater admit trace.json
-  highwater admit n1.jsonl n2.jsonl n3.jsonl    what brokers wrote to highwater.quorum.trace.file
+  highwater validate trace.json
+  highwater validate n1.jsonl n2.jsonl n3.jsonl    what brokers wrote to highwater.quorum.trace.file
 
 Exit codes: 1 if the model does not allow the trace; 3 if events or fields are missing.";
 
 /// The trace to check, and the model to check it against.
 #[derive(Debug, Args)]
-pub(crate) struct AdmitArguments {
+pub(crate) struct ValidateArguments {
     /// The trace, as `replay --events` writes it, or the JSON Lines of each node; `-` is standard input
     #[arg(value_name = "TRACE", required = true)]
     pub(crate) traces: Vec<PathBuf>,

@@ -8,7 +8,7 @@ use super::terminal::{summary, told};
 use super::{SAFETY, Sinks, checkpoints, run_in, spill};
 use crate::arguments::CheckArguments;
 use crate::output::{self, Exit, Failure};
-use crate::processes::Company;
+use crate::processes::ProcessGroup;
 use crate::progress::Shown;
 use crate::searching;
 
@@ -16,7 +16,7 @@ use crate::searching;
 pub(super) fn run(
     arguments: &CheckArguments,
     planned: &[Box<dyn Planned>],
-    company: Company,
+    company: ProcessGroup,
 ) -> Result<Exit, Failure> {
     let is_member = arguments.sharing.member.is_some();
     let Some(search) = planned.iter().find(|search| search.search() == SAFETY) else {

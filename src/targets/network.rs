@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use highwater_conformance::suite::{Kind, Registry, Target, Wish};
+use highwater_conformance::suite::{Kind, Registry, Target, TargetRequest};
 use highwater_conformance::targets::{Builder, Fault};
 use highwater_conformance_servers::{Launch, Product, Reached, ReachedEnsemble, Started, StartedEnsemble};
 
@@ -75,12 +75,12 @@ pub(super) fn add_to(registry: &mut Registry) {
     ));
 }
 
-fn started(wish: &Wish<'_>, product: Product) -> Result<Target, String> {
+fn started(wish: &TargetRequest<'_>, product: Product) -> Result<Target, String> {
     launched(wish, product.launch().map_err(told)?)
 }
 
 /// A target whose nodes the suite starts. An ensemble's candidates may have a flaw.
-fn launched(wish: &Wish<'_>, launch: Launch) -> Result<Target, String> {
+fn launched(wish: &TargetRequest<'_>, launch: Launch) -> Result<Target, String> {
     let (launch, flaw) = (Arc::new(launch), wish.flaw.map(str::to_owned));
     match &flaw {
         // Report an unknown flaw before anything is played.

@@ -115,7 +115,7 @@ fn witness_of_a_case_about_a_cluster_is_told_and_drawn() {
 
 #[test]
 fn trace_of_a_replay_is_admitted_unless_the_target_has_a_flaw() {
-    let directory = scratch("admit");
+    let directory = scratch("validate");
     let trace = directory.join("trace.json");
     let scenario = concat!(env!("CARGO_MANIFEST_DIR"), "/conformance/cases/KH-01.scenario");
     let replay = |code: i32, more: &[&str]| {
@@ -124,10 +124,10 @@ fn trace_of_a_replay_is_admitted_unless_the_target_has_a_flaw() {
         ends(code, &arguments)
     };
     replay(0, &[]);
-    contains(&ends(0, &["admit", utf8(&trace)]), &["events, model kraft: admitted"]);
+    contains(&ends(0, &["validate", utf8(&trace)]), &["events, model kraft: admitted"]);
     replay(1, &["--flaw", "A01"]);
-    contains(&ends(1, &["admit", utf8(&trace)]), &["refused: event", "found    n1 leader", "possible"]);
-    contains(&ends(2, &["admit", scenario]), &["cannot be read", "specs/trace.schema.json"]);
+    contains(&ends(1, &["validate", utf8(&trace)]), &["refused: event", "found    n1 leader", "possible"]);
+    contains(&ends(2, &["validate", scenario]), &["cannot be read", "specs/trace.schema.json"]);
 }
 
 #[test]

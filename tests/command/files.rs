@@ -23,7 +23,7 @@ fn encodings_and_line_ends_do_not_change_the_verdict() {
     ends(0, &["replay", utf8(&file), "--target", "reference", "--events", utf8(&trace)]);
     for (words, text, verdict) in [
         ("replay --target model", scenario, "1 pass"),
-        ("admit", &fs::read_to_string(trace).unwrap(), "admitted"),
+        ("validate", &fs::read_to_string(trace).unwrap(), "admitted"),
         (
             "conformance --target model --flaw A01 KH-01 --expected-failures",
             "# known\nKH-01 old epoch\n",
@@ -43,7 +43,7 @@ fn files_past_their_limit_are_refused() {
     fs::File::create(&file).unwrap().set_len(1 << 30).unwrap();
     for words in [
         "replay --target model",
-        "admit",
+        "validate",
         "simulate --replay",
         "check kraft --from",
         "check kraft --process 0 --hosts",

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Output;
 
-use highwater_simulation::{Scenario, Wishes};
+use highwater_simulation::{Scenario, ScenarioOptions};
 
 use crate::support::{command, contains, ends, prints, scratch, utf8};
 
@@ -47,7 +47,7 @@ fn virtual_time_ends_the_faults() {
 #[test]
 fn scenario_in_a_file_runs() {
     let path = scratch("scenario").join("seed.json");
-    let wishes = Wishes { steps: Some(200), ..Wishes::default() };
+    let wishes = ScenarioOptions { steps: Some(200), ..ScenarioOptions::default() };
     fs::write(&path, Scenario::from_seed(4, &wishes).to_json()).expect("a file");
     ends(0, &["simulate", "--scenario", utf8(&path)]);
     fs::write(&path, "{}").expect("a file");

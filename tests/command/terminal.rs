@@ -133,7 +133,7 @@ fn names_and_errors_from_outside_are_escaped() {
         "broker NAME",
         "coordination NAME",
         "replay NAME",
-        "admit NAME",
+        "validate NAME",
         "check kraft --json=NAME/NAME",
     ] {
         is_text(line, &offline(line));

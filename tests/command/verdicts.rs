@@ -12,7 +12,7 @@ use crate::support::{contains, ends, scratch, utf8};
 fn a_trace_without_events_is_incomplete() {
     let file = scratch("trace").join("trace.json");
     fs::write(&file, r#"{"quorum": ["n1", "n2", "n3"], "events": []}"#).unwrap();
-    contains(&ends(3, &["admit", utf8(&file)]), &["no events"]);
+    contains(&ends(3, &["validate", utf8(&file)]), &["no events"]);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use highwater_core::batch::batches;
 
-use crate::load::{Fate, Manner, Notes, parse};
+use crate::load::{DeliveryMode, Notes, RecordOutcome, parse};
 
 /// The offset and value of each record of a partition, in log order.
 pub(crate) type Found = Vec<(i64, Vec<u8>)>;
@@ -62,8 +62,8 @@ pub(crate) fn check(notes: &[Notes], logs: &BTreeMap<i32, Found>) -> Result<Summ
             let there = by_number.get(&number);
             match fate {
                 // With acks=1, the leader may have lost it.
-                Fate::Acknowledged(_) if *manner == Manner::Careless => {}
-                Fate::Acknowledged(offset) => {
+                RecordOutcome::Acknowledged(_) if *manner == DeliveryMode::Careless => {}
+                RecordOutcome::Acknowledged(offset) => {
                     summary.acknowledged += 1;
                     match there {
                         None => wrong
@@ -74,8 +74,8 @@ pub(crate) fn check(notes: &[Notes], logs: &BTreeMap<i32, Found>) -> Result<Summ
                         Some(_) => {}
                     }
                 }
-                Fate::Unknown(why) => {
-                    if *manner == Manner::Patient {
+                RecordOutcome::Unknown(why) => {
+                    if *manner == DeliveryMode::Patient {
                         wrong.push(format!(
                             "{writer}: record {number} was given up by who never gives up: {why}"
                         ));
@@ -83,8 +83,8 @@ pub(crate) fn check(notes: &[Notes], logs: &BTreeMap<i32, Found>) -> Result<Summ
                     summary.unknown += 1;
                     summary.unknown_there += usize::from(there.is_some());
                 }
-                Fate::Refused(why) => {
-                    if *manner == Manner::Patient {
+                RecordOutcome::Refused(why) => {
+                    if *manner == DeliveryMode::Patient {
                         wrong.push(format!("{writer}: record {number} was refused: {why}"));
                     }
                     if let Some(there) = there {
@@ -144,9 +144,10 @@ mod tests {
     /// Checks a log against a hasty writer on partition 0. Its records 0 and 1 were acknowledged at offsets 0
     /// and 1, 2 has an unknown outcome, and 3 was rejected.
     fn verdict(log: &[(i64, &str)]) -> Result<Summary, String> {
-        let (unknown, refused) = (Fate::Unknown("silence".to_owned()), Fate::Refused("no leader".to_owned()));
-        let fates = vec![Fate::Acknowledged(0), Fate::Acknowledged(1), unknown, refused];
-        let notes = Notes { writer: "w".to_owned(), partition: 0, manner: Manner::Hasty, fates };
+        let (unknown, refused) =
+            (RecordOutcome::Unknown("silence".to_owned()), RecordOutcome::Refused("no leader".to_owned()));
+        let fates = vec![RecordOutcome::Acknowledged(0), RecordOutcome::Acknowledged(1), unknown, refused];
+        let notes = Notes { writer: "w".to_owned(), partition: 0, manner: DeliveryMode::Hasty, fates };
         let log = log.iter().map(|(offset, value)| (*offset, value.as_bytes().to_vec())).collect();
         check(&[notes], &BTreeMap::from([(0, log)])).map_err(|wrong| wrong.join("; "))
     }

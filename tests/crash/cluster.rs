@@ -81,7 +81,7 @@ pub(crate) struct Leadership {
 }
 
 /// A broker's view of all partitions, in order.
-pub(crate) type Beliefs = Vec<Leadership>;
+pub(crate) type PartitionViews = Vec<Leadership>;
 
 struct Node {
     id: i32,
@@ -354,7 +354,7 @@ impl Nodes {
     }
 
     /// This node's view, or `None` if it does not respond or a partition has no leader.
-    pub(crate) async fn believes(&self, id: i32) -> Option<Beliefs> {
+    pub(crate) async fn believes(&self, id: i32) -> Option<PartitionViews> {
         let topic = MetadataRequestTopic { name: Some(TOPIC.into()), ..Default::default() };
         let request = MetadataRequest { topics: Some(vec![topic]), ..Default::default() };
         let answer = self.connection(id).await?.ask(&request).await.ok()?;
@@ -372,13 +372,13 @@ impl Nodes {
 
     /// The newest view among the awake nodes, provided that all its partition leaders are awake. Nodes that
     /// were cut off have stale views.
-    pub(crate) async fn beliefs(&self) -> Option<Beliefs> {
+    pub(crate) async fn beliefs(&self) -> Option<PartitionViews> {
         let awake = self.awake();
-        let mut newest: Option<Beliefs> = None;
-        let age = |beliefs: &Beliefs| beliefs.iter().map(|partition| partition.epoch).sum::<i32>();
+        let mut newest: Option<PartitionViews> = None;
+        let age = |beliefs: &PartitionViews| beliefs.iter().map(|partition| partition.epoch).sum::<i32>();
         for &id in &awake {
             let beliefs = self.believes(id).await;
-            let is_newer = |all: &Beliefs| newest.as_ref().is_none_or(|newest| age(all) > age(newest));
+            let is_newer = |all: &PartitionViews| newest.as_ref().is_none_or(|newest| age(all) > age(newest));
             if let Some(beliefs) = beliefs.filter(is_newer) {
                 newest = Some(beliefs);
             }

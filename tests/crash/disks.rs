@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crate::cluster::{Nodes, longest_file, on_loopback};
 use crate::ending::end;
-use crate::load::{Load, Manner};
+use crate::load::{DeliveryMode, Load};
 use crate::story::{Story, all_in_sync, leaders, until};
 
 const BOUND: Duration = Duration::from_secs(240);
@@ -44,7 +44,7 @@ fn node_with_a_full_disk_stops_and_catches_up_once_there_is_room() {
             nodes.launch_with(id, &["sh", "-c", "trap '' XFSZ; exec \"$@\"", "sh"]);
         }
         nodes.serve().await;
-        let load = Load::begin(&mut nodes, &[Manner::Patient, Manner::Hasty]).await;
+        let load = Load::begin(&mut nodes, &[DeliveryMode::Patient, DeliveryMode::Hasty]).await;
         load.goes_on(&mut nodes, 50).await;
         let before = leaders(&mut nodes).await;
         let full = before[0].leader;
@@ -73,7 +73,7 @@ fn node_with_a_read_only_disk_stops_and_catches_up_once_it_can_be_written() {
             }
         }
         nodes.serve().await;
-        let load = Load::begin(&mut nodes, &[Manner::Patient, Manner::Hasty]).await;
+        let load = Load::begin(&mut nodes, &[DeliveryMode::Patient, DeliveryMode::Hasty]).await;
         load.goes_on(&mut nodes, 50).await;
         let before = leaders(&mut nodes).await;
         let victim = before[0].leader;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::cluster::{Nodes, PARTITIONS, on_loopback};
 use crate::ending::end;
-use crate::load::{Load, Manner};
+use crate::load::{DeliveryMode, Load};
 use crate::story::{Story, effort, leaders, quorum_leader};
 use crate::traces;
 
@@ -20,13 +20,13 @@ fn leaders_killed_at_random_lose_duplicate_and_reorder_nothing() {
     let bound = Duration::from_secs(120 + 20 * SECONDS * u64::from(effort()));
     Story::tell(bound, async |mut story| {
         let mut nodes = Nodes::serving(on_loopback()).await;
-        let load = Load::begin(&mut nodes, &[Manner::Patient, Manner::Hasty]).await;
+        let load = Load::begin(&mut nodes, &[DeliveryMode::Patient, DeliveryMode::Hasty]).await;
         load.goes_on(&mut nodes, 50).await;
         let (mut kills, mut changes) = (0, 0);
         let lasts = Duration::from_secs(SECONDS * u64::from(effort()));
         while story.elapsed() < lasts || kills < KILLS_MIN * effort() {
             let before = leaders(&mut nodes).await;
-            let which = story.dice.usize(..=before.len());
+            let which = story.rng.usize(..=before.len());
             let victim = match before.get(which) {
                 Some(partition) => partition.leader,
                 None => quorum_leader(&mut nodes).await.0,
@@ -38,7 +38,7 @@ fn leaders_killed_at_random_lose_duplicate_and_reorder_nothing() {
             story.pause(0..2_500).await;
             // Sometimes kill a second node before the first is back. Every acknowledged record is on the
             // third too, or comes back with a restart.
-            if story.dice.u32(..4) == 0 {
+            if story.rng.u32(..4) == 0 {
                 let awake = nodes.awake();
                 let second = story.one_of(&awake);
                 story.say(&format!("kill {second} as well"));

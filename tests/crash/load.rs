@@ -20,7 +20,7 @@ const PACE: Duration = Duration::from_millis(2);
 
 /// The outcome of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum RecordOutcome {
     /// It was acknowledged at this offset, or -1 if the broker already had it and gave no offset.
     Acknowledged(i64),
     /// The outcome is unknown.
@@ -31,7 +31,7 @@ pub(crate) enum Fate {
 
 /// A writer's delivery settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Manner {
+pub(crate) enum DeliveryMode {
     /// Idempotent with acks=all, and never gives up. Every record must be acknowledged.
     Patient,
     /// Idempotent with acks=all, but gives up on a record after a second.
@@ -45,8 +45,8 @@ pub(crate) enum Manner {
 pub(crate) struct Notes {
     pub(crate) writer: String,
     pub(crate) partition: i32,
-    pub(crate) manner: Manner,
-    pub(crate) fates: Vec<Fate>,
+    pub(crate) manner: DeliveryMode,
+    pub(crate) fates: Vec<RecordOutcome>,
 }
 
 /// A record's value, about a hundred bytes long.
@@ -70,7 +70,7 @@ pub(crate) struct Load {
 
 impl Load {
     /// Starts one writer per partition for each of `manners`.
-    pub(crate) async fn begin(nodes: &mut Nodes, manners: &[Manner]) -> Self {
+    pub(crate) async fn begin(nodes: &mut Nodes, manners: &[DeliveryMode]) -> Self {
         let (stop, stopped) = watch::channel(false);
         let acknowledged: Arc<Vec<AtomicU64>> =
             Arc::new((0..PARTITIONS).map(|_| AtomicU64::new(0)).collect());
@@ -112,18 +112,18 @@ impl Load {
     }
 }
 
-fn config(manner: Manner) -> ProducerConfig {
+fn config(manner: DeliveryMode) -> ProducerConfig {
     let usual =
         ProducerConfig { linger: Duration::from_millis(1), create_topics: false, ..Default::default() };
     match manner {
         // Longer than any story.
-        Manner::Patient => ProducerConfig {
+        DeliveryMode::Patient => ProducerConfig {
             delivery_timeout: Duration::from_secs(3_600),
             max_block: Duration::from_secs(3_600),
             ..usual
         },
-        Manner::Hasty => ProducerConfig { delivery_timeout: Duration::from_secs(1), ..usual },
-        Manner::Careless => ProducerConfig {
+        DeliveryMode::Hasty => ProducerConfig { delivery_timeout: Duration::from_secs(1), ..usual },
+        DeliveryMode::Careless => ProducerConfig {
             acks: Acks::Leader,
             idempotence: false,
             retries: 0,
@@ -146,13 +146,13 @@ async fn write(
         while let Some(taken) = taken.recv().await {
             let fate = match taken {
                 Ok(delivery) => match delivery.wait().await {
-                    Ok(written) => Fate::Acknowledged(written.offset),
-                    Err(error) if error.is_in_doubt() => Fate::Unknown(error.to_string()),
-                    Err(error) => Fate::Refused(error.to_string()),
+                    Ok(written) => RecordOutcome::Acknowledged(written.offset),
+                    Err(error) if error.is_in_doubt() => RecordOutcome::Unknown(error.to_string()),
+                    Err(error) => RecordOutcome::Refused(error.to_string()),
                 },
-                Err(error) => Fate::Refused(error.to_string()),
+                Err(error) => RecordOutcome::Refused(error.to_string()),
             };
-            if manner == Manner::Patient && matches!(fate, Fate::Acknowledged(_)) {
+            if manner == DeliveryMode::Patient && matches!(fate, RecordOutcome::Acknowledged(_)) {
                 let count = usize::try_from(partition).ok().and_then(|at| acknowledged.get(at));
                 count.expect("a partition").fetch_add(1, Ordering::SeqCst);
             }

@@ -2,7 +2,7 @@
 //! acknowledged record may be lost, none may be duplicated, and each writer's records must stay in order.
 //!
 //! A story injects faults while writers produce, and then heals them. It checks the writers' responses
-//! against what consumers receive and against each replica's files (`check`). `highwater admit` must accept
+//! against what consumers receive and against each replica's files (`check`). `highwater validate` must accept
 //! the nodes' quorum events (`traces`). A story also fails if too little happened, or if it exceeds its fixed
 //! time limit.
 //!

@@ -15,7 +15,7 @@ use highwater_conformance_servers::network::{Network, address};
 use crate::cluster::{NODES, Nodes, Place, on_loopback};
 use crate::disks::gives_up;
 use crate::ending::end;
-use crate::load::{Load, Manner};
+use crate::load::{DeliveryMode, Load};
 use crate::story::{Story, all_in_sync, effort, leaders, quorum_leader, until};
 
 /// These tests share one network and one set of mounts.
@@ -94,7 +94,7 @@ fn node_whose_file_system_is_full_stops_and_catches_up_once_it_is_larger() {
         let mounted = Mounted::in_memory(&nodes.data(full), 3 << 19);
         nodes.storage();
         nodes.serve().await;
-        let load = Load::begin(&mut nodes, &[Manner::Patient, Manner::Hasty]).await;
+        let load = Load::begin(&mut nodes, &[DeliveryMode::Patient, DeliveryMode::Hasty]).await;
         gives_up(&story, &mut nodes, &load, full, &["No space left on device", "Free up space"]).await;
         story.say("it is started all the same");
         nodes.start(full);
@@ -118,7 +118,7 @@ fn node_whose_file_system_becomes_read_only_stops_and_catches_up_once_it_is_not(
         let mounted = Mounted::in_file(&nodes.data(victim), &file);
         nodes.storage();
         nodes.serve().await;
-        let load = Load::begin(&mut nodes, &[Manner::Patient, Manner::Hasty]).await;
+        let load = Load::begin(&mut nodes, &[DeliveryMode::Patient, DeliveryMode::Hasty]).await;
         load.goes_on(&mut nodes, 50).await;
         // This is what the file system does by itself after an error. Unflushed writes are lost.
         story.say("read-only");
@@ -189,7 +189,9 @@ fn one_way_cut_between_leader_and_follower_takes_the_follower_out_and_loses_noth
     Story::tell(bound(), async |mut story| {
         let network = Network::new(&NODES).expect("a network");
         let mut nodes = cluster(&network).await;
-        let load = Load::begin(&mut nodes, &[Manner::Patient, Manner::Hasty, Manner::Careless]).await;
+        let load =
+            Load::begin(&mut nodes, &[DeliveryMode::Patient, DeliveryMode::Hasty, DeliveryMode::Careless])
+                .await;
         load.goes_on(&mut nodes, 50).await;
         for half in [Half::Deaf, Half::Mute].repeat(usize::try_from(ROUNDS * effort()).expect("few")) {
             // Neither leads the quorum, so the link only carries leader-follower traffic.
@@ -229,7 +231,9 @@ fn half_deaf_or_mute_leader_of_the_quorum_is_replaced_and_nothing_is_lost() {
     Story::tell(bound(), async |story| {
         let network = Network::new(&NODES).expect("a network");
         let mut nodes = cluster(&network).await;
-        let load = Load::begin(&mut nodes, &[Manner::Patient, Manner::Hasty, Manner::Careless]).await;
+        let load =
+            Load::begin(&mut nodes, &[DeliveryMode::Patient, DeliveryMode::Hasty, DeliveryMode::Careless])
+                .await;
         load.goes_on(&mut nodes, 50).await;
         for half in [Half::Deaf, Half::Mute].repeat(usize::try_from(ROUNDS * effort()).expect("few")) {
             let (leader, epoch) = quorum_leader(&mut nodes).await;
@@ -266,7 +270,7 @@ fn links_cut_one_way_at_random_lose_duplicate_and_reorder_nothing() {
     Story::tell(bound(), async |mut story| {
         let network = Network::new(&NODES).expect("a network");
         let mut nodes = cluster(&network).await;
-        let load = Load::begin(&mut nodes, &[Manner::Patient, Manner::Hasty]).await;
+        let load = Load::begin(&mut nodes, &[DeliveryMode::Patient, DeliveryMode::Hasty]).await;
         load.goes_on(&mut nodes, 50).await;
         let (mut rounds, mut cuts, mut changes) = (0, 0, 0);
         while rounds < 6 * ROUNDS * effort() || changes == 0 {
@@ -275,8 +279,8 @@ fn links_cut_one_way_at_random_lose_duplicate_and_reorder_nothing() {
                 .into_iter()
                 .flat_map(|from| others(from).into_iter().map(move |to| (from, to)))
                 .collect();
-            story.dice.shuffle(&mut links);
-            links.truncate(story.dice.usize(1..=4));
+            story.rng.shuffle(&mut links);
+            links.truncate(story.rng.usize(1..=4));
             story.say(&format!("cut {links:?}"));
             for &(from, to) in &links {
                 network.cut(from, to).expect("cut");

@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::time::{Duration, Instant};
 
-use crate::cluster::{Beliefs, Nodes};
+use crate::cluster::{Nodes, PartitionViews};
 
 /// The timeout for every wait. It is enough even on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -16,7 +16,7 @@ pub(crate) fn effort() -> u32 {
 
 /// A story's RNG and start time.
 pub(crate) struct Story {
-    pub(crate) dice: fastrand::Rng,
+    pub(crate) rng: fastrand::Rng,
     began: Instant,
 }
 
@@ -28,7 +28,7 @@ impl Story {
             .map_or_else(|_| fastrand::u64(..), |seed| seed.parse().expect("HIGHWATER_SEED is a number"));
         println!("dice: HIGHWATER_SEED={seed}");
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-        let told = Self { dice: fastrand::Rng::with_seed(seed), began: Instant::now() };
+        let told = Self { rng: fastrand::Rng::with_seed(seed), began: Instant::now() };
         runtime.expect("a runtime").block_on(async {
             let ended = tokio::time::timeout(bound, story(told)).await;
             assert!(ended.is_ok(), "the story did not end within {} s", bound.as_secs());
@@ -47,12 +47,12 @@ impl Story {
 
     /// Picks a random element.
     pub(crate) fn one_of<T: Copy>(&mut self, choice: &[T]) -> T {
-        choice[self.dice.usize(..choice.len())]
+        choice[self.rng.usize(..choice.len())]
     }
 
     /// Sleeps for a random time in this range.
     pub(crate) async fn pause(&mut self, ms: std::ops::Range<u64>) {
-        tokio::time::sleep(Duration::from_millis(self.dice.u64(ms))).await;
+        tokio::time::sleep(Duration::from_millis(self.rng.u64(ms))).await;
     }
 }
 
@@ -79,7 +79,7 @@ pub(crate) async fn all_in_sync(nodes: &mut Nodes) {
 }
 
 /// Waits until every partition has an awake leader, and returns that view.
-pub(crate) async fn leaders(nodes: &mut Nodes) -> Beliefs {
+pub(crate) async fn leaders(nodes: &mut Nodes) -> PartitionViews {
     until(nodes, "all partitions have leaders", async |nodes| nodes.beliefs().await).await
 }
 

@@ -1,4 +1,4 @@
-//! Checks the nodes' quorum events with `highwater admit`.
+//! Checks the nodes' quorum events with `highwater validate`.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -30,7 +30,7 @@ pub(crate) fn assert_admitted(story: &Story, nodes: &Nodes) {
 fn admit(nodes: &Nodes, exit_code: i32) -> String {
     let files = NODES.map(|id| nodes.trace(id));
     let output =
-        Command::new(env!("CARGO_BIN_EXE_highwater")).arg("admit").args(&files).output().expect("it runs");
+        Command::new(env!("CARGO_BIN_EXE_highwater")).arg("validate").args(&files).output().expect("it runs");
     let verdict = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     let traces = files.map(|file| fs::read_to_string(file).expect("a trace"));
     assert_eq!(output.status.code(), Some(exit_code), "{verdict}\n{}", traces.concat());

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::cluster::{Nodes, on_loopback};
 use crate::ending::end;
-use crate::load::{Load, Manner};
+use crate::load::{DeliveryMode, Load};
 use crate::story::{Story, all_in_sync, effort, leaders, quorum_leader, until};
 
 /// The number of rounds per unit of effort.
@@ -20,7 +20,9 @@ fn zombies_that_led_partitions_lose_duplicate_and_reorder_nothing() {
     Story::tell(bound(), async |mut story| {
         let mut nodes = Nodes::serving(on_loopback()).await;
         // A zombie may acknowledge a careless writer's records, and then have to truncate them.
-        let load = Load::begin(&mut nodes, &[Manner::Patient, Manner::Hasty, Manner::Careless]).await;
+        let load =
+            Load::begin(&mut nodes, &[DeliveryMode::Patient, DeliveryMode::Hasty, DeliveryMode::Careless])
+                .await;
         load.goes_on(&mut nodes, 50).await;
         for _ in 0..ROUNDS * effort() {
             let before = leaders(&mut nodes).await;
@@ -49,7 +51,7 @@ fn zombies_that_led_partitions_lose_duplicate_and_reorder_nothing() {
 fn zombie_that_led_the_quorum_follows_and_nothing_is_lost() {
     Story::tell(bound(), async |story| {
         let mut nodes = Nodes::serving(on_loopback()).await;
-        let load = Load::begin(&mut nodes, &[Manner::Patient, Manner::Hasty]).await;
+        let load = Load::begin(&mut nodes, &[DeliveryMode::Patient, DeliveryMode::Hasty]).await;
         load.goes_on(&mut nodes, 50).await;
         for _ in 0..ROUNDS * effort() {
             let (zombie, epoch) = quorum_leader(&mut nodes).await;

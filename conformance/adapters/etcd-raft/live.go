@@ -34,7 +34,7 @@ type packet struct {
 // Group is the live level: nodes that run by their own ticks, in simulated time, over a network that delays, loses and repeats messages.
 type Group struct {
 	settings Settings
-	dice     Dice
+	rng      Rng
 	now      int
 	ids      []uint64
 	stores   map[uint64]*Store
@@ -61,10 +61,10 @@ func newGroup(ids []uint64, seed uint64, production, leaseReads bool) *Group {
 	// The library draws its election timeouts from this reader, and failures must be reproducible. The adapter has no secrets.
 	cryptorand.Reader = source
 	g := &Group{
-		dice: Dice{rand.New(source)}, ids: ids, stores: map[uint64]*Store{}, up: map[uint64]*Replica{}, cuts: map[link]bool{},
+		rng: Rng{rand.New(source)}, ids: ids, stores: map[uint64]*Store{}, up: map[uint64]*Replica{}, cuts: map[link]bool{},
 		network: map[int][]packet{}, arrivals: map[link]int{},
 	}
-	g.settings = drawSettings(g.dice, production || leaseReads)
+	g.settings = drawSettings(g.rng, production || leaseReads)
 	if leaseReads {
 		g.settings.config.ReadOnlyOption = raft.ReadOnlyLeaseBased
 	}
@@ -177,8 +177,8 @@ func (g *Group) propose(r *Replica, request Request) *Failure {
 	if err := r.node.Propose(append([]byte{recordMark}, request.Value...)); err != nil {
 		return refused("%v", err)
 	}
-	if g.dice.oneIn(g.settings.burstRate) {
-		for left := g.dice.IntN(g.settings.config.MaxInflightMsgs + 8); left > 0 && g.burstBudget > 0 && r.node.Propose([]byte("-")) == nil; left-- {
+	if g.rng.oneIn(g.settings.burstRate) {
+		for left := g.rng.IntN(g.settings.config.MaxInflightMsgs + 8); left > 0 && g.burstBudget > 0 && r.node.Propose([]byte("-")) == nil; left-- {
 			g.burstBudget--
 		}
 	}
@@ -219,19 +219,19 @@ func (g *Group) step() {
 	for _, p := range g.network[g.now] {
 		sender, receiver := g.up[p.from], g.up[p.to]
 		status := raft.SnapshotFailure
-		if receiver != nil && !g.cuts[p.link] && !g.dice.oneIn(g.settings.lossRate) {
+		if receiver != nil && !g.cuts[p.link] && !g.rng.oneIn(g.settings.lossRate) {
 			receiver.inbox, status = append(receiver.inbox, p.message), raft.SnapshotFinish
 		}
 		if sender != nil && p.message.GetType() == pb.MsgSnap {
 			sender.node.ReportSnapshot(p.to, status)
-		} else if sender != nil && status == raft.SnapshotFailure && g.dice.oneIn(g.settings.reportRate) {
+		} else if sender != nil && status == raft.SnapshotFailure && g.rng.oneIn(g.settings.reportRate) {
 			sender.node.ReportUnreachable(p.to)
 		}
 	}
 	delete(g.network, g.now)
-	if g.now < g.lastFault+transfersMs && g.dice.oneIn(g.settings.transferRate) {
-		if r := g.up[pick(g.dice, g.ids...)]; r != nil {
-			r.node.TransferLeader(pick(g.dice, g.ids...))
+	if g.now < g.lastFault+transfersMs && g.rng.oneIn(g.settings.transferRate) {
+		if r := g.up[pick(g.rng, g.ids...)]; r != nil {
+			r.node.TransferLeader(pick(g.rng, g.ids...))
 		}
 	}
 	for _, id := range g.ids {
@@ -239,7 +239,7 @@ func (g *Group) step() {
 			before := g.sent
 			r.run()
 			isExposed := g.sent > before && len(r.store.journal)+len(r.appends) > 0
-			if isExposed && g.reboots < rebootsMax && g.dice.oneIn(g.settings.rebootRate) {
+			if isExposed && g.reboots < rebootsMax && g.rng.oneIn(g.settings.rebootRate) {
 				g.reboots++
 				r.store.crash()
 				*r = *startReplica(g, id)
@@ -250,10 +250,10 @@ func (g *Group) step() {
 
 // due returns the completion time of a flush or apply that normally takes at most `usual`.
 func (g *Group) due(usual int) int {
-	if g.dice.oneIn(g.settings.stallRate) && g.now < g.lastFault+hardshipMs {
+	if g.rng.oneIn(g.settings.stallRate) && g.now < g.lastFault+hardshipMs {
 		usual = stallMs
 	}
-	return g.now + g.dice.IntN(usual)
+	return g.now + g.rng.IntN(usual)
 }
 
 func (g *Group) send(from uint64, message *pb.Message) {
@@ -266,15 +266,15 @@ func (g *Group) send(from uint64, message *pb.Message) {
 	post := func(arrival int) {
 		g.network[arrival] = append(g.network[arrival], packet{way, proto.Clone(message).(*pb.Message)})
 	}
-	late := func() int { return g.now + 1 + g.dice.IntN(pick(g.dice, stragglerMs/20, stragglerMs)) }
+	late := func() int { return g.now + 1 + g.rng.IntN(pick(g.rng, stragglerMs/20, stragglerMs)) }
 	// The library needs every read request to be unique.
-	if message.GetType() != pb.MsgReadIndex && g.dice.oneIn(duplicateRate) {
+	if message.GetType() != pb.MsgReadIndex && g.rng.oneIn(duplicateRate) {
 		post(late())
 	}
-	if g.dice.oneIn(stragglerRate) {
+	if g.rng.oneIn(stragglerRate) {
 		post(late())
 		return
 	}
-	g.arrivals[way] = max(g.arrivals[way], g.now+1+g.dice.IntN(g.settings.latency))
+	g.arrivals[way] = max(g.arrivals[way], g.now+1+g.rng.IntN(g.settings.latency))
 	post(g.arrivals[way])
 }

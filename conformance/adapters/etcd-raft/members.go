@@ -42,7 +42,7 @@ func (g *Group) reconfigure(r *Replica, request Request) *Failure {
 		if len(change.Changes) == 0 {
 			return nil
 		}
-		change.Transition = new(pickTransition(g.dice))
+		change.Transition = new(pickTransition(g.rng))
 	} else if r.members.GetAutoLeave() {
 		return nil
 	}
@@ -53,8 +53,8 @@ func (g *Group) reconfigure(r *Replica, request Request) *Failure {
 	return nil
 }
 
-func pickTransition(dice Dice) pb.ConfChangeTransition {
-	return pick(dice, pb.ConfChangeTransitionAuto, pb.ConfChangeTransitionJointImplicit, pb.ConfChangeTransitionJointExplicit)
+func pickTransition(rng Rng) pb.ConfChangeTransition {
+	return pick(rng, pb.ConfChangeTransitionAuto, pb.ConfChangeTransitionJointImplicit, pb.ConfChangeTransitionJointExplicit)
 }
 
 // voters is the answer to `members`: nil in a joint configuration.
@@ -80,7 +80,7 @@ func (r *Replica) shareCommit(request *pb.Message) {
 	if !slices.Contains(r.members.GetLearners(), r.id) || request.GetIndex() >= value(r.store.written.LastIndex()) {
 		return
 	}
-	if last, err := r.store.written.Term(request.GetIndex()); err == nil && last == request.GetLogTerm() && r.group.dice.oneIn(3) {
+	if last, err := r.store.written.Term(request.GetIndex()); err == nil && last == request.GetLogTerm() && r.group.rng.oneIn(3) {
 		commit := min(r.applied, request.GetIndex())
 		r.group.send(r.id, &pb.Message{Type: new(pb.MsgHeartbeat), From: &r.id, To: request.From, Term: &term, Commit: &commit})
 	}

@@ -45,7 +45,7 @@ type Replica struct {
 }
 
 func startReplica(group *Group, id uint64) *Replica {
-	r := &Replica{group: group, id: id, store: group.stores[id], nextTick: group.now + 1 + group.dice.IntN(tickMs)}
+	r := &Replica{group: group, id: id, store: group.stores[id], nextTick: group.now + 1 + group.rng.IntN(tickMs)}
 	r.store.open()
 	r.restore(value(r.store.written.Snapshot()))
 	config := group.settings.config
@@ -85,9 +85,9 @@ func (r *Replica) run() {
 }
 
 func (r *Replica) tick() {
-	dice, settings := r.group.dice, &r.group.settings
+	rng, settings := r.group.rng, &r.group.settings
 	r.node.Tick()
-	if r.leader != r.id || !dice.oneIn(settings.changeRate) || r.members.GetAutoLeave() {
+	if r.leader != r.id || !rng.oneIn(settings.changeRate) || r.members.GetAutoLeave() {
 		return
 	}
 	change := &pb.ConfChangeV2{}
@@ -97,7 +97,7 @@ func (r *Replica) tick() {
 			kind = pb.ConfChangeRemoveNode
 		}
 		change.Changes = []*pb.ConfChangeSingle{{Type: &kind, NodeId: new(uint64(absentLearner))}}
-		change.Transition = new(pickTransition(dice))
+		change.Transition = new(pickTransition(rng))
 	}
 	// A leader may drop a proposal. Another follows.
 	_ = r.node.ProposeConfChange(change)

@@ -8,13 +8,13 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// Dice is a live group's RNG.
-type Dice struct{ *rand.Rand }
+// Rng is a live group's RNG.
+type Rng struct{ *rand.Rand }
 
 // oneIn is never true for 0.
-func (d Dice) oneIn(count int) bool { return count > 0 && d.IntN(count) == 0 }
+func (d Rng) oneIn(count int) bool { return count > 0 && d.IntN(count) == 0 }
 
-func pick[T any](d Dice, choices ...T) T { return choices[d.IntN(len(choices))] }
+func pick[T any](d Rng, choices ...T) T { return choices[d.IntN(len(choices))] }
 
 // Settings are the library's options and the behaviour of disks and network, drawn anew for each live group.
 // Times are upper bounds in milliseconds. Rates are "one in this many", and 0 is never.
@@ -38,7 +38,7 @@ type Settings struct {
 	changeRate int
 }
 
-func drawSettings(d Dice, production bool) Settings {
+func drawSettings(d Rng, production bool) Settings {
 	messageSize := pick[uint64](d, 0, 40, 1<<20)
 	return Settings{
 		config: raft.Config{

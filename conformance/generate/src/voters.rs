@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use highwater_conformance::explore::domain::scenario;
 use highwater_conformance::explore::set::Set;
 use highwater_conformance::explore::voters::{Standing, classes, head};
-use highwater_conformance::scenario::{Fate, Kind, Member, Post, Step, VoterRequest, VoterStep, Who};
+use highwater_conformance::scenario::{
+    ExpectedOutcome, Kind, Member, MessageSelector, Step, VoterRequest, VoterStep, Who,
+};
 use highwater_conformance::targets::voters::Voter;
 use highwater_model::check::Spec;
 use highwater_model::family::{Family, Scale};
@@ -106,11 +108,13 @@ fn steps(nodes: u8, walk: &Walk) -> Vec<Step> {
                     disk: before.outline(follower).has_new_disk.into(),
                 });
                 let (leader, follower) = (member(leader), member(follower));
-                let fetch = Post { kind: Kind::Position, from: follower, to: leader };
-                let response = Post { kind: Kind::Records, from: leader, to: follower };
+                let fetch = MessageSelector { kind: Kind::Position, from: follower, to: leader };
+                let response = MessageSelector { kind: Kind::Records, from: leader, to: follower };
                 match (is_attached, is_listed) {
                     (true, _) => {}
-                    (false, true) => steps.push(Step::Bring(Post { kind: Kind::Announcement, ..response })),
+                    (false, true) => {
+                        steps.push(Step::Bring(MessageSelector { kind: Kind::Announcement, ..response }))
+                    }
                     (false, false) => steps.extend([
                         Step::Expire { node: follower },
                         Step::Bring(fetch),
@@ -131,7 +135,7 @@ fn steps(nodes: u8, walk: &Walk) -> Vec<Step> {
                     Some(VoterRequest {
                         voter: Who::Node(voter.node),
                         at: Some(member(leader)),
-                        fate: Fate::Acknowledged,
+                        fate: ExpectedOutcome::Acknowledged,
                     })
                 };
                 steps.extend(

@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use highwater_conformance::scenario::{Action, Base, Expectation, OfTopic, ProbeStep, Sight, Step, Term};
+use highwater_conformance::scenario::{
+    Action, Base, Expectation, OfTopic, PartitionExpectation, ProbeStep, Step, Term,
+};
 use highwater_conformance::targets::Fault;
 use highwater_conformance::targets::cluster::Election;
 use highwater_conformance::targets::probe::{ProbeRequest, ProbeResponse};
@@ -77,8 +79,10 @@ impl Wire {
         let (mut named, all) = (step.members(), self.members());
         named.sort();
         named.dedup();
-        let is_of_replicas =
-            matches!(step, Step::Expect(Expectation::Topic(OfTopic { sight: Sight::Isr(_), .. })));
+        let is_of_replicas = matches!(
+            step,
+            Step::Expect(Expectation::Topic(OfTopic { sight: PartitionExpectation::Isr(_), .. }))
+        );
         let depends = if named == all {
             is_of_replicas && self.dialect.other_replicas
         } else {
@@ -149,10 +153,12 @@ impl Wire {
     /// Only Kafka's own design reports a follower's log end and high watermark, so this tests whether the
     /// broker does.
     async fn offers_offsets_of_followers(&mut self, topic: &str, of: &OfTopic) -> Result<(), Fault> {
-        let (Some(node), Sight::HighWatermark(_) | Sight::LogEnd(_)) = (of.at, &of.sight) else {
+        let (Some(node), PartitionExpectation::HighWatermark(_) | PartitionExpectation::LogEnd(_)) =
+            (of.at, &of.sight)
+        else {
             return Ok(());
         };
-        let is_end = matches!(of.sight, Sight::LogEnd(_));
+        let is_end = matches!(of.sight, PartitionExpectation::LogEnd(_));
         if self.is_disturbed || self.newest(topic).await?.is_none_or(|view| view.leader == Some(node)) {
             return Ok(());
         }

@@ -9,7 +9,7 @@ use highwater_model::kraft::{Action, Bounds, Kraft, Rules, State};
 use rustc_hash::FxHashSet;
 use stateright::Model;
 
-use super::{Admission, Event, Glimpse, Seen, Trace};
+use super::{Admission, Event, PartialState, Seen, Trace};
 use crate::scenario::{Member, Role, Value};
 use crate::targets::Entry;
 
@@ -71,7 +71,7 @@ fn complete(trace: &Trace) -> Result<(), (usize, String)> {
             return Err((at, because));
         }
         // The model does cover a node that has just restarted on a blank disk, but that node does nothing.
-        if let Seen::Up(Glimpse { role: Some(Role::Observer), epoch: Some(1..), .. }) = event.seen {
+        if let Seen::Up(PartialState { role: Some(Role::Observer), epoch: Some(1..), .. }) = event.seen {
             return Err((at, format!("the model has no observers, and {node} follows as one")));
         }
     }
@@ -209,7 +209,7 @@ impl Follower {
     }
 
     /// Assigns numbers to the values in a log.
-    fn take_note(&mut self, glimpse: &Glimpse) -> Result<(), String> {
+    fn take_note(&mut self, glimpse: &PartialState) -> Result<(), String> {
         if glimpse.epoch.is_some_and(|epoch| epoch > 7) {
             return Err("the model has room for seven epochs".to_owned());
         }
@@ -286,14 +286,14 @@ impl Follower {
         }
     }
 
-    fn glimpse(&self, node: &Node) -> Glimpse {
+    fn glimpse(&self, node: &Node) -> PartialState {
         let entry = |record| {
             let value = usize::from(record_value(record)).checked_sub(1);
             let name =
                 |place: usize| self.values.get(place).cloned().unwrap_or_else(|| format!("record {place}"));
             Entry { epoch: record_epoch(record).into(), value: value.map(name) }
         };
-        Glimpse {
+        PartialState {
             role: Some(match node.role {
                 role::LEADER => Role::Leader,
                 role::FOLLOWER => Role::Follower,

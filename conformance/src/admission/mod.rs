@@ -112,11 +112,11 @@ pub enum Seen {
     /// The node is down.
     Down,
     /// The node restarted and is in this state.
-    Started(Glimpse),
+    Started(PartialState),
     /// The node lost its disk and has a blank one.
     Wiped,
     /// The node is up and in this state.
-    Up(Glimpse),
+    Up(PartialState),
 }
 
 impl Seen {
@@ -134,7 +134,8 @@ impl Seen {
 /// A partial view of a node's state. Omitted fields are unconstrained.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Glimpse {
+#[schemars(rename = "Glimpse")]
+pub struct PartialState {
     /// Its role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
@@ -149,7 +150,7 @@ pub struct Glimpse {
     pub high_watermark: Option<u64>,
 }
 
-impl Glimpse {
+impl PartialState {
     /// Whether both could describe the same node at the same moment.
     fn fits(&self, other: &Self) -> bool {
         fn agree<T: PartialEq>(one: Option<&T>, other: Option<&T>) -> bool {
@@ -162,7 +163,7 @@ impl Glimpse {
     }
 }
 
-impl From<&NodeView> for Glimpse {
+impl From<&NodeView> for PartialState {
     fn from(view: &NodeView) -> Self {
         Self {
             role: Some(view.role),
@@ -244,7 +245,7 @@ impl fmt::Display for Seen {
     }
 }
 
-impl fmt::Display for Glimpse {
+impl fmt::Display for PartialState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let role = self.role.map_or("?", Role::word);
         let number = |number: Option<u64>| number.map_or_else(|| "?".to_owned(), |number| number.to_string());
@@ -343,7 +344,7 @@ impl Recorder {
         for (node, view) in views {
             let before = self.last.insert(*node, view.clone()).unwrap_or_else(|| initial(view.as_ref()));
             match last.get(node) {
-                None if before.as_ref().map(Glimpse::from) == view.as_ref().map(Glimpse::from) => {}
+                None if before.as_ref().map(PartialState::from) == view.as_ref().map(PartialState::from) => {}
                 None => return Err((format!("no event of {node}"), "one of its last step".to_owned())),
                 Some(seen) if seen.fits(view.as_ref()) => {}
                 Some(seen) => {
@@ -373,3 +374,7 @@ impl Recorder {
         self.events.push(event);
     }
 }
+
+// The former name.
+#[doc(hidden)]
+pub use PartialState as Glimpse;

@@ -1,7 +1,7 @@
 //! Checks a [`Trace`] against the unbounded rules in [`stream`].
 
 use super::stream::{self, NodeName, Verdict};
-use super::{Admission, Glimpse, Seen, Trace};
+use super::{Admission, PartialState, Seen, Trace};
 use crate::scenario::{Member, Role};
 
 pub(super) fn admit(trace: &Trace) -> Admission {
@@ -33,7 +33,7 @@ fn document(trace: &Trace) -> stream::Document {
     document
 }
 
-fn state(glimpse: &Glimpse) -> stream::State {
+fn state(glimpse: &PartialState) -> stream::State {
     let mut state = stream::State::default();
     state.role = glimpse.role.map(|role| match role {
         Role::Leader => stream::Role::Leader,

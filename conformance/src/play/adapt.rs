@@ -18,7 +18,7 @@ const IDLE_MAX: usize = 200;
 
 /// Detects when nodes that never go quiet have nothing new to send.
 #[derive(Default)]
-pub(super) struct Lull {
+pub(super) struct IdleDetector {
     views: Option<std::rc::Rc<Views>>,
     idle: usize,
 }
@@ -26,7 +26,7 @@ pub(super) struct Lull {
 impl Player {
     /// Whether each of these messages has had several turns without any effect. Always false for a textbook
     /// design, which must go quiet.
-    pub(super) fn is_lull(&mut self, lull: &mut Lull, messages: &[Envelope]) -> Result<bool, End> {
+    pub(super) fn is_lull(&mut self, lull: &mut IdleDetector, messages: &[Envelope]) -> Result<bool, End> {
         if self.design.is_textbook() {
             return Ok(false);
         }

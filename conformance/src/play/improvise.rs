@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::{Act, End, Failure, Played, Player, Verdict, caught, open, verdict, verdict_in};
-use crate::scenario::{Line, Member, Post, Role, Scenario, Step, VoterStep};
+use crate::scenario::{Line, Member, MessageSelector, Role, Scenario, Step, VoterStep};
 use crate::targets::{Builder, Fault, NodeView};
 
 /// The state between two steps.
@@ -24,7 +24,7 @@ pub struct Situation {
     /// Links that are cut, as (from, to).
     pub cut: BTreeSet<(Member, Member)>,
     /// Messages in flight on working links, without duplicates, oldest first.
-    pub under_way: Vec<Post>,
+    pub under_way: Vec<MessageSelector>,
     /// The view of each quorum node, or `None` if it is down.
     pub views: BTreeMap<Member, Option<NodeView>>,
 }
@@ -102,7 +102,7 @@ fn is_of_many(step: &Step) -> bool {
 }
 
 /// The outcome of trying a step.
-pub(super) enum Went {
+pub(super) enum StepOutcome {
     /// It was taken, in this form.
     As(Step),
     /// It was skipped.
@@ -142,10 +142,10 @@ impl Player {
                 break verdict;
             };
             match self.in_scene(&step, |player| player.take_or_skip(&step)) {
-                Ok(Went::As(as_it_went)) => taken.push(as_it_went),
+                Ok(StepOutcome::As(as_it_went)) => taken.push(as_it_went),
                 // A multi-act step has effects even if it did not reach its goal.
-                Ok(Went::Not(_)) if is_of_many(&step) => taken.push(step),
-                Ok(Went::Not(_)) => {}
+                Ok(StepOutcome::Not(_)) if is_of_many(&step) => taken.push(step),
+                Ok(StepOutcome::Not(_)) => {}
                 Err(end) => {
                     taken.push(step.clone());
                     break verdict(&Line { line: 0, step }, end);
@@ -157,7 +157,7 @@ impl Player {
 
     /// Returns the current situation, without dropping or delivering any message.
     fn situation(&mut self) -> Result<Situation, Fault> {
-        let mut under_way: Vec<Post> = Vec::new();
+        let mut under_way: Vec<MessageSelector> = Vec::new();
         if self.system.messages().is_some() {
             for envelope in self.pending()?.iter() {
                 let post = super::steps::post_of(envelope);
@@ -189,15 +189,15 @@ impl Player {
     }
 
     /// Like `take_and_look`, and records why a step was skipped.
-    pub(super) fn take_or_skip(&mut self, step: &Step) -> Result<Went, End> {
+    pub(super) fn take_or_skip(&mut self, step: &Step) -> Result<StepOutcome, End> {
         let went = self.take_and_look(step)?;
-        if let Went::Not(because) = &went {
+        if let StepOutcome::Not(because) = &went {
             self.acts.push(Act::PassedOver(because.clone()));
         }
         Ok(went)
     }
 
-    pub(super) fn take_and_look(&mut self, step: &Step) -> Result<Went, End> {
+    pub(super) fn take_and_look(&mut self, step: &Step) -> Result<StepOutcome, End> {
         let went = self.take(step);
         let went = self.look_after(went)?;
         self.audit_if_suspect()?;
@@ -206,30 +206,30 @@ impl Player {
     }
 
     /// Takes a step, if possible.
-    fn take(&mut self, step: &Step) -> Result<Went, End> {
+    fn take(&mut self, step: &Step) -> Result<StepOutcome, End> {
         let must_be_up = match step {
             Step::Start { .. } | Step::Wipe { .. } | Step::Cut { .. } | Step::Isolate { .. } => Vec::new(),
             Step::Heal { .. } | Step::Hold(_) | Step::Copy(_) | Step::Expect(_) => Vec::new(),
             other => other.voter_step().map_or_else(|| other.members(), |step| Vec::from_iter(step.at())),
         };
         if let Some(down) = must_be_up.into_iter().find(|node| self.down.contains(node)) {
-            return Ok(Went::Not(format!("{down} is down")));
+            return Ok(StepOutcome::Not(format!("{down} is down")));
         }
         let end = match self.perform(step) {
-            Ok(()) => return Ok(Went::As(step.clone())),
+            Ok(()) => return Ok(StepOutcome::As(step.clone())),
             Err(end) => end,
         };
         match (end, step) {
             // Its timer fired once and everything was delivered, which is exactly what a winning campaign
             // does.
             (End::Wrong { .. }, Step::Campaign { node, loses: true }) => {
-                Ok(Went::As(Step::Campaign { node: *node, loses: false }))
+                Ok(StepOutcome::As(Step::Campaign { node: *node, loses: false }))
             }
             (end @ End::Wrong { .. }, Step::Expect(_)) => Err(end),
             (end @ End::Wrong { .. }, _) if matches!(step.voter_step(), Some(VoterStep::Expect { .. })) => {
                 Err(end)
             }
-            (end, _) => end.reason_to_skip().map(Went::Not),
+            (end, _) => end.reason_to_skip().map(StepOutcome::Not),
         }
     }
 }

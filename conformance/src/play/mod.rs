@@ -48,7 +48,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::admission::{Cause, Event, Recorder};
-use crate::scenario::{About, Judge, Line, Member, Post, Scenario, Step};
+use crate::scenario::{About, Judge, Line, Member, MessageSelector, Scenario, Step};
 use crate::targets::design::Design;
 use crate::targets::probe::{ProbeRequest, ProbeResponse};
 use crate::targets::{Builder, Capability, Envelope, Extension, Fault, NodeView, Setup, System};
@@ -399,9 +399,9 @@ struct Player {
     /// Links that are cut, as (from, to).
     cut: BTreeSet<(Member, Member)>,
     /// The next message matching each of these is held.
-    holding: Vec<Post>,
+    holding: Vec<MessageSelector>,
     /// The next delivered message matching each of these leaves a copy.
-    copying: Vec<Post>,
+    copying: Vec<MessageSelector>,
     /// Ids of the held messages.
     held: BTreeSet<u64>,
     /// Ids of the held messages that have already been delivered once.

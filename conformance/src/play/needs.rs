@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::scenario::{About, Deed, Expectation, Kind, OfTopic, Post, Prospect, Scenario, Sight, Step, Who};
+use crate::scenario::{
+    About, ClientAction, EnsembleExpectation, Expectation, Kind, MessageSelector, OfTopic,
+    PartitionExpectation, Scenario, Step, Who,
+};
 use crate::targets::{Capability, Capability as C};
 
 /// Returns the capabilities that a scenario declares, plus those that its steps require.
@@ -41,10 +44,14 @@ pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
             Step::Forge { .. } => &[C::Forgeries, C::Messages],
             Step::Expect(Expectation::Held(_) | Expectation::NotHeld { .. }) => &[C::LateMessages],
             Step::Expect(Expectation::Voted { .. }) => &[C::Votes],
-            Step::Expect(Expectation::Topic(OfTopic { sight: Sight::Reads(_), at: Some(_), .. })) => {
-                &[C::FollowerReads]
+            Step::Expect(Expectation::Topic(OfTopic {
+                sight: PartitionExpectation::Reads(_),
+                at: Some(_),
+                ..
+            })) => &[C::FollowerReads],
+            Step::Expect(Expectation::Topic(OfTopic { sight: PartitionExpectation::Elr(_), .. })) => {
+                &[C::EligibleLeaders]
             }
-            Step::Expect(Expectation::Topic(OfTopic { sight: Sight::Elr(_), .. })) => &[C::EligibleLeaders],
             // `of_machines` covers these.
             Step::Kill { .. }
             | Step::Crash { .. }
@@ -82,30 +89,34 @@ fn of_machines(step: &Step) -> Option<Capability> {
 /// Adds an ensemble's requirements. Steps that involve only candidates can be played without servers.
 fn of_ensemble(scenario: &Scenario, mut needs: BTreeSet<Capability>) -> BTreeSet<Capability> {
     // Clients that are not candidates need the servers.
-    let elects = scenario.steps.iter().any(|line| matches!(line.step, Step::Client(Deed::Offer { .. })));
+    let elects =
+        scenario.steps.iter().any(|line| matches!(line.step, Step::Client(ClientAction::Offer { .. })));
     let of_clients = if elects { C::Candidates } else { C::Ensemble };
     for line in &scenario.steps {
         let need = match &line.step {
             Step::Kill { node: Who::Client(_) } | Step::Stop { node: Who::Client(_) } => of_clients,
             Step::Isolate { node: Who::Client(_) } | Step::Heal { node: Some(Who::Client(_)) } => C::Lines,
             Step::Cut { .. } | Step::Isolate { .. } => C::Links,
-            Step::Client(Deed::Hold(_) | Deed::Deliver(_) | Deed::Drop(_)) => C::Lines,
-            Step::Hold(Post { kind: Kind::Flush, .. }) => C::Flushes,
+            Step::Client(ClientAction::Hold(_) | ClientAction::Deliver(_) | ClientAction::Drop(_)) => {
+                C::Lines
+            }
+            Step::Hold(MessageSelector { kind: Kind::Flush, .. }) => C::Flushes,
             Step::Hold(_) | Step::Deliver(_) | Step::Drop(_) => C::LateMessages,
             Step::Expect(Expectation::Held(_) | Expectation::NotHeld { .. }) => C::LateMessages,
             Step::Rumour(_) => C::Forgeries,
-            Step::Client(Deed::Expire { .. }) => of_clients,
-            Step::Client(Deed::Offer { .. } | Deed::Resign { .. }) => C::Candidates,
+            Step::Client(ClientAction::Expire { .. }) => of_clients,
+            Step::Client(ClientAction::Offer { .. } | ClientAction::Resign { .. }) => C::Candidates,
             Step::Expect(Expectation::Ensemble(of)) => match of.prospect {
-                Prospect::Leads(_)
-                | Prospect::Waits(_)
-                | Prospect::OneLeads
-                | Prospect::NobodyLeads
-                | Prospect::Woken(_) => C::Candidates,
-                Prospect::Held(_) => C::Lines,
-                Prospect::Accepted(_) | Prospect::Current(_) | Prospect::Elected(_) | Prospect::Looking => {
-                    C::Epochs
-                }
+                EnsembleExpectation::Leads(_)
+                | EnsembleExpectation::Waits(_)
+                | EnsembleExpectation::OneLeads
+                | EnsembleExpectation::NobodyLeads
+                | EnsembleExpectation::Woken(_) => C::Candidates,
+                EnsembleExpectation::Held(_) => C::Lines,
+                EnsembleExpectation::Accepted(_)
+                | EnsembleExpectation::Current(_)
+                | EnsembleExpectation::Elected(_)
+                | EnsembleExpectation::Looking => C::Epochs,
                 _ => C::Ensemble,
             },
             // Healing needs nothing beyond what the earlier cut needed.

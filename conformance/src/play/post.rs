@@ -8,12 +8,12 @@ use std::time::Duration;
 use super::ground::{Grounded, LOOK, met};
 use super::steps::wrong;
 use super::{End, unsupported};
-use crate::scenario::{Post, Step};
+use crate::scenario::{MessageSelector, Step};
 use crate::targets::cluster::HeldMessages;
 use crate::targets::{Capability, Fault};
 
 /// A player on a system whose messages can be held.
-pub(super) trait Postal: Grounded {
+pub(super) trait HoldsMessages: Grounded {
     /// Performs a step on messages. Returns false for any other kind of step.
     fn perform_on_post(&mut self, step: &Step) -> Result<bool, End> {
         match step {
@@ -30,13 +30,13 @@ pub(super) trait Postal: Grounded {
     }
 
     /// Waits until a matching message is held.
-    fn expect_held(&mut self, post: &Post) -> Result<(), End> {
+    fn expect_held(&mut self, post: &MessageSelector) -> Result<(), End> {
         let expected = format!("{post}; add a `hold` or `copy` step before it is sent");
         self.wait(|player| met(player.letters()?.held(post)? > 0, "nothing of the kind held back", &expected))
     }
 
     /// Checks that no matching message is held, now or for the given time.
-    fn expect_not_held(&mut self, post: &Post, for_seconds: Option<u32>) -> Result<(), End> {
+    fn expect_not_held(&mut self, post: &MessageSelector, for_seconds: Option<u32>) -> Result<(), End> {
         let until = self.ground().now()? + Duration::from_secs(for_seconds.unwrap_or(0).into());
         loop {
             let held = self.letters()?.held(post)?;
@@ -53,7 +53,7 @@ pub(super) trait Postal: Grounded {
     }
 
     /// Delivers the oldest matching message.
-    fn deliver(&mut self, post: &Post) -> Result<(), End> {
+    fn deliver(&mut self, post: &MessageSelector) -> Result<(), End> {
         self.expect_held(post)?;
         self.ground().is_up(post.to)?;
         if self.ground().paused.contains(&post.to) {
@@ -70,7 +70,7 @@ pub(super) trait Postal: Grounded {
     }
 }
 
-impl<P: Grounded> Postal for P {}
+impl<P: Grounded> HoldsMessages for P {}
 
 #[cfg(test)]
 mod tests {

@@ -3,7 +3,7 @@
 use super::ground::not_yet;
 use super::steps::{down, wrong};
 use super::{Act, End, Player, ProbeExchange, unsupported};
-use crate::scenario::{Base, Forged, Kind, Member, Post, ProbeStep, Sort, Term};
+use crate::scenario::{Base, Forged, Kind, Member, MessageSelector, ProbeStep, Sort, Term};
 use crate::targets::probe::{ProbeRequest, ProbeResponse, Probes};
 use crate::targets::{Capability, Fault, System};
 
@@ -54,7 +54,7 @@ pub(super) fn mismatch(asked: &ProbeExchange, expected: &ProbeResponse, ask: &Pr
 impl Player {
     /// Answers a fetch with forged records.
     pub(super) fn forge(&mut self, leader: Member, follower: Member, records: &[Forged]) -> Result<(), End> {
-        let fetch = self.find(Post { kind: Kind::Position, from: follower, to: leader })?;
+        let fetch = self.find(MessageSelector { kind: Kind::Position, from: follower, to: leader })?;
         let current = i64::try_from(self.up(follower)?.epoch).unwrap_or(i64::MAX);
         // A correct follower drops records from a later epoch, so it learns nothing from them.
         self.judge.blind |= !self.judge.is_to_leader(fetch.id)

@@ -6,7 +6,7 @@ use super::improvise::at_the_end;
 use super::judge::{StepJudge, Transition};
 use super::steps::post_of;
 use super::{Player, Verdict, caught, open, verdict_in};
-use crate::scenario::{Member, Post, Role, Scenario, Step};
+use crate::scenario::{Member, MessageSelector, Role, Scenario, Step};
 use crate::targets::design::Quirk;
 use crate::targets::{Builder, Envelope};
 
@@ -19,7 +19,7 @@ pub(crate) struct Session {
 /// A message that can be delivered.
 pub(crate) struct InFlight {
     pub(crate) id: u64,
-    pub(crate) post: Post,
+    pub(crate) post: MessageSelector,
     pub(crate) held: bool,
 }
 

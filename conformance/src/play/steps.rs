@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use super::adapt::Lull;
+use super::adapt::IdleDetector;
 use super::judge::Input;
 use super::{Act, End, Player, unsupported};
-use crate::scenario::{Kind, Member, Post, Role, Step, Value, Who};
+use crate::scenario::{Kind, Member, MessageSelector, Role, Step, Value, Who};
 use crate::targets::design::Quirk;
 use crate::targets::{Capability, Entry, Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, Timers};
 
@@ -261,7 +261,7 @@ impl Player {
         Ok(stays)
     }
 
-    pub(super) fn find(&mut self, post: Post) -> Result<Envelope, End> {
+    pub(super) fn find(&mut self, post: MessageSelector) -> Result<Envelope, End> {
         let mut under_way = self.all_under_way()?;
         under_way.sort_by_key(|envelope| !self.held.contains(&envelope.id));
         let found = under_way.iter().find(|envelope| post_of(envelope) == post);
@@ -276,7 +276,7 @@ impl Player {
 
     /// Delivers the latest matching message, prompting a resend if there is none. The messages it overtakes
     /// are lost.
-    fn bring(&mut self, post: Post) -> Result<(), End> {
+    fn bring(&mut self, post: MessageSelector) -> Result<(), End> {
         let is_it = |envelope: &Envelope| post_of(envelope) == post;
         if !self.under_way()?.iter().any(is_it) {
             self.beat(post.from)?;
@@ -293,13 +293,13 @@ impl Player {
     /// Returns the oldest wanted message, unless the wanted messages are only repeating themselves.
     fn next_of(
         &mut self,
-        lull: &mut Lull,
+        lull: &mut IdleDetector,
         wanted: impl Fn(&Envelope) -> bool,
     ) -> Result<Option<Envelope>, End> {
         let mut messages = self.under_way()?;
         messages.retain(wanted);
         if messages.is_empty() || self.is_lull(lull, &messages)? {
-            *lull = Lull::default();
+            *lull = IdleDetector::default();
             return Ok(None);
         }
         Ok(messages.into_iter().next())
@@ -342,7 +342,7 @@ impl Player {
 
     fn replicate(&mut self, leader: Member, follower: Member, until: Option<&Value>) -> Result<(), End> {
         let (mut idle, mut rested, mut before) = (0, None, None);
-        let mut lull = Lull::default();
+        let mut lull = IdleDetector::default();
         for _ in 0..self.exchange_max() {
             let (at, from) = (self.up(follower)?, self.up(leader)?);
             // Only rounds without progress count as idle, since some followers need a beat for every fetch.
@@ -390,7 +390,7 @@ impl Player {
     fn exchange(&mut self, one: Member, other: Member) -> Result<(), End> {
         let is_between =
             |envelope: &Envelope| [(one, other), (other, one)].contains(&(envelope.from, envelope.to));
-        let (mut rested, mut lull) = (None, Lull::default());
+        let (mut rested, mut lull) = (None, IdleDetector::default());
         for _ in 0..self.exchange_max() {
             if let Some(envelope) = self.next_of(&mut lull, is_between)? {
                 self.deliver(envelope)?;
@@ -416,7 +416,7 @@ impl Player {
 
     /// Delivers the follower's position to the leader.
     fn acknowledge(&mut self, leader: Member, follower: Member) -> Result<(), End> {
-        let position = Post { kind: Kind::Position, from: follower, to: leader };
+        let position = MessageSelector { kind: Kind::Position, from: follower, to: leader };
         for _ in 0..PATIENCE {
             let is_it = |envelope: &Envelope| post_of(envelope) == position;
             let mut answers: Vec<Envelope> = self.under_way()?.into_iter().filter(is_it).collect();
@@ -461,7 +461,7 @@ impl Player {
         wanted: impl Fn(&Envelope) -> bool,
         too_many: fn() -> End,
     ) -> Result<(), End> {
-        let mut lull = Lull::default();
+        let mut lull = IdleDetector::default();
         while let Some(envelope) = self.next_of(&mut lull, &wanted)? {
             *left = left.checked_sub(1).ok_or_else(too_many)?;
             self.deliver(envelope)?;
@@ -505,8 +505,8 @@ pub(super) fn log_text(view: &NodeView) -> String {
     format!("{log}, committed below {}", view.committed)
 }
 
-pub(super) fn post_of(envelope: &Envelope) -> Post {
-    Post { kind: envelope.kind, from: envelope.from, to: envelope.to }
+pub(super) fn post_of(envelope: &Envelope) -> MessageSelector {
+    MessageSelector { kind: envelope.kind, from: envelope.from, to: envelope.to }
 }
 
 pub(super) fn wrong(found: impl Into<String>, expected: impl Into<String>) -> End {

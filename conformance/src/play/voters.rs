@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::steps::{of_clusters, wrong};
 use super::{End, Player, Views};
-use crate::scenario::{Fate, Member, Role, VoterRequest, VoterStep};
+use crate::scenario::{ExpectedOutcome, Member, Role, VoterRequest, VoterStep};
 use crate::targets::voters::{VoterView, Voters, set_text};
 use crate::targets::{Fault, System};
 use crate::wording::join;
@@ -42,8 +42,12 @@ impl Player {
         };
         let (voter, system) = (voter.member().ok_or_else(of_clusters)?, voters_of(self.acting())?);
         match (if adds { system.add(at, voter) } else { system.remove(at, voter) }, fate) {
-            (Ok(()), Fate::Refused(_)) => Err(wrong(format!("{at} making the change"), "a refusal")),
-            (Ok(()), _) | (Err(Fault::Refused(_)), Fate::Refused(_) | Fate::Anyhow) => Ok(()),
+            (Ok(()), ExpectedOutcome::Refused(_)) => {
+                Err(wrong(format!("{at} making the change"), "a refusal"))
+            }
+            (Ok(()), _) | (Err(Fault::Refused(_)), ExpectedOutcome::Refused(_) | ExpectedOutcome::Anyhow) => {
+                Ok(())
+            }
             (Err(fault), _) => Err(fault.into()),
         }
     }

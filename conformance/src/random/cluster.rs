@@ -16,7 +16,9 @@ use super::draw::{Pick, one, other_than};
 use crate::explore::cluster::steps::{TOPIC, cut, elect};
 use crate::play::Situation;
 use crate::scenario::shorthand::{isolate, resume, start};
-use crate::scenario::{Expectation, Fate, Member, OfTopic, Produce, Scenario, Sight, Step, Who};
+use crate::scenario::{
+    Expectation, ExpectedOutcome, Member, OfTopic, PartitionExpectation, Produce, Scenario, Step, Who,
+};
 use crate::targets::Capability;
 use crate::targets::cluster::{Acks, Election, Topic};
 
@@ -131,7 +133,7 @@ impl Resolver {
                     format!("x{}", self.records)
                 });
                 let (topic, values) = (TOPIC.to_owned(), values.collect());
-                Step::Produce(Produce { topic, to: None, acks, values, fate: Fate::Anyhow })
+                Step::Produce(Produce { topic, to: None, acks, values, fate: ExpectedOutcome::Anyhow })
             }
             Draw::Mend => {
                 self.mend(at);
@@ -164,7 +166,7 @@ impl Resolver {
         }
         self.more.extend(at.paused.iter().copied().map(resume));
         self.more.extend(at.down.iter().copied().map(start));
-        let sight = Sight::Isr(at.members.clone());
+        let sight = PartitionExpectation::Isr(at.members.clone());
         let of = OfTopic { topic: TOPIC.to_owned(), sight, at: None, for_seconds: None };
         self.more.push_back(Step::Expect(Expectation::Topic(of)));
         self.crashed = false;

@@ -12,7 +12,7 @@ use proptest::prelude::{Just, Strategy, any, prop_oneof};
 use crate::explore::cluster::steps::cut;
 use crate::play::Situation;
 use crate::scenario::shorthand::{fail, isolate, start};
-use crate::scenario::{Kind, Member, Post, Step, Who};
+use crate::scenario::{Kind, Member, MessageSelector, Step, Who};
 use crate::targets::Capability;
 
 /// Maximum number of draws in a schedule.
@@ -154,9 +154,11 @@ impl Resolver {
             }
             if let Some((leader, other, left)) = self.talk.take() {
                 self.talk = (left > 1).then_some((leader, other, left - 1));
-                let between =
-                    |post: &&Post| [(leader, other), (other, leader)].contains(&(post.from, post.to));
-                let is_of_logs = |post: &&Post| matches!(post.kind, Kind::Records | Kind::Position);
+                let between = |post: &&MessageSelector| {
+                    [(leader, other), (other, leader)].contains(&(post.from, post.to))
+                };
+                let is_of_logs =
+                    |post: &&MessageSelector| matches!(post.kind, Kind::Records | Kind::Position);
                 match at.under_way.iter().filter(is_of_logs).find(between) {
                     Some(post) => return Some(Step::Deliver(*post)),
                     // Either side may start: the follower fetches, or the leader pushes.
@@ -255,7 +257,7 @@ impl Resolver {
             Draw::Hold(kind, from, to) => {
                 let (kind, from) = (one(&HELD, kind)?, one(&at.members, from)?);
                 let to = if kind == Kind::Flush { from } else { other_than(from, &at.members, to)? };
-                Step::Hold(Post { kind, from, to })
+                Step::Hold(MessageSelector { kind, from, to })
             }
             Draw::Resign(pick) => Step::Resign { node: one(&leaders, pick)? },
             Draw::Wipe(pick) => Step::Wipe { node: node(pick)?.into() },

@@ -100,22 +100,22 @@ pub(super) fn failures(report: &Report) -> String {
 mod tests {
     use super::super::testing::{case, report};
     use super::*;
-    use crate::scenario::Demand;
+    use crate::scenario::RequirementLevel;
 
     #[test]
     fn lost_data_comes_before_other_violations_and_those_before_the_rest() {
         let failed = |id, violates, clause: Option<&str>| {
-            let mut failed = case(id, Demand::Must, Verdict::Fail, violates);
+            let mut failed = case(id, RequirementLevel::Must, Verdict::Fail, violates);
             failed.failure.as_mut().unwrap().invariant = clause.map(str::to_owned);
             failed
         };
         let report = report(vec![
-            case("A", Demand::Must, Verdict::Inconclusive, false),
+            case("A", RequirementLevel::Must, Verdict::Inconclusive, false),
             failed("B", false, Some("kraft/safety/5")),
             failed("C", true, None),
             failed("D", true, Some("kraft/vote/1")),
             failed("E", true, Some("kraft/safety/5")),
-            case("F", Demand::Must, Verdict::Pass, false),
+            case("F", RequirementLevel::Must, Verdict::Pass, false),
         ]);
         let ids: Vec<&str> = worst_first(&report).iter().map(|case| case.id.as_str()).collect();
         assert_eq!(ids, ["E", "D", "C", "B", "A"]);
@@ -125,7 +125,7 @@ mod tests {
     fn skipped_cases_of_the_profile_are_counted_apart_and_others_not_at_all() {
         let of = |verdict, head: &str| CaseReport {
             scenario: format!("title: t\n{head}\n"),
-            ..case("KH-01", Demand::Must, verdict, false)
+            ..case("KH-01", RequirementLevel::Must, verdict, false)
         };
         let mut cases = vec![
             of(Verdict::Pass, "quorum: n1"),

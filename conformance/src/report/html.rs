@@ -214,14 +214,14 @@ fn diagram(story: &Story, number: usize) -> String {
 mod tests {
     use super::super::testing::{case, report};
     use super::*;
-    use crate::scenario::Demand;
+    use crate::scenario::RequirementLevel;
 
     #[test]
     fn page_has_a_row_a_case_and_a_column_a_target() {
-        let one = report(vec![case("KE-01", Demand::Must, Verdict::Pass, false)]);
+        let one = report(vec![case("KE-01", RequirementLevel::Must, Verdict::Pass, false)]);
         let mut two = report(vec![
-            case("KE-01", Demand::Must, Verdict::Fail, true),
-            case("KH-01", Demand::Should, Verdict::Skip, false),
+            case("KE-01", RequirementLevel::Must, Verdict::Fail, true),
+            case("KH-01", RequirementLevel::Should, Verdict::Skip, false),
         ]);
         two.target = "exec:a <b>".to_owned();
         let page = render(&[one, two]).expect("a page");
@@ -234,7 +234,8 @@ mod tests {
 
     #[test]
     fn page_needs_nothing_from_outside() {
-        let page = render(&[report(vec![case("KE-01", Demand::Must, Verdict::Fail, true)])]).expect("a page");
+        let page = render(&[report(vec![case("KE-01", RequirementLevel::Must, Verdict::Fail, true)])])
+            .expect("a page");
         for outside in ["http:", "https:", "src=", "@import", "url("] {
             let found = page.replace("http://www.w3.org/2000/svg", "");
             assert!(!found.contains(outside), "{outside}");

@@ -70,15 +70,15 @@ fn test_case(case: &CaseReport) -> TestCase {
 mod tests {
     use super::super::testing::{case, report};
     use super::*;
-    use crate::scenario::Demand;
+    use crate::scenario::RequirementLevel;
 
     #[test]
     fn cases_are_test_cases_in_the_suite_of_their_group() {
         let xml = render(&report(vec![
-            case("KE-01", Demand::Must, Verdict::Pass, false),
-            case("KH-01", Demand::Must, Verdict::Fail, true),
-            case("KH-02", Demand::Varies, Verdict::Fail, false),
-            case("KH-03", Demand::Must, Verdict::Inconclusive, false),
+            case("KE-01", RequirementLevel::Must, Verdict::Pass, false),
+            case("KH-01", RequirementLevel::Must, Verdict::Fail, true),
+            case("KH-02", RequirementLevel::Varies, Verdict::Fail, false),
+            case("KH-03", RequirementLevel::Must, Verdict::Inconclusive, false),
         ]))
         .expect("XML");
         assert!(

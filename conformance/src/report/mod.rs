@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 pub use closing::worst_first;
 
 use crate::play;
-use crate::scenario::Demand;
+use crate::scenario::RequirementLevel;
 use crate::wording::prefixed;
 use highwater_model::trace::Story;
 
@@ -148,7 +148,7 @@ pub struct CaseReport {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
     /// The requirement level.
-    pub demand: Demand,
+    pub demand: RequirementLevel,
     /// The verdict.
     pub verdict: Verdict,
     /// Whether it makes the run's outcome a violation.
@@ -235,7 +235,7 @@ impl CaseReport {
             title: title.to_owned(),
             clauses: Vec::new(),
             source: None,
-            demand: Demand::Must,
+            demand: RequirementLevel::Must,
             verdict: Verdict::Inconclusive,
             violates: false,
             because: Some(because.to_owned()),
@@ -256,9 +256,9 @@ impl CaseReport {
     /// The label shown beside its verdict if the case is not a MUST, and otherwise empty.
     pub fn stake(&self) -> &'static str {
         match self.demand {
-            Demand::Must => "",
-            Demand::Should => "should",
-            Demand::Varies => "varies",
+            RequirementLevel::Must => "",
+            RequirementLevel::Should => "should",
+            RequirementLevel::Varies => "varies",
         }
     }
 }
@@ -280,7 +280,7 @@ pub(crate) mod testing {
     use super::*;
 
     /// Builds a case with this id and verdict.
-    pub(crate) fn case(id: &str, demand: Demand, verdict: Verdict, violates: bool) -> CaseReport {
+    pub(crate) fn case(id: &str, demand: RequirementLevel, verdict: Verdict, violates: bool) -> CaseReport {
         let repeat = format!("highwater conformance --target t --seed 1 {id}");
         CaseReport {
             clauses: vec!["kraft/commit/1".to_owned()],
@@ -315,24 +315,24 @@ mod tests {
     #[test]
     fn run_in_which_nothing_was_played_is_incomplete() {
         assert_eq!(report(Vec::new()).outcome, Outcome::Incomplete);
-        let skipped = case("KH-01", Demand::Must, Verdict::Skip, false);
+        let skipped = case("KH-01", RequirementLevel::Must, Verdict::Skip, false);
         assert_eq!(report(vec![skipped.clone(), skipped.clone()]).outcome, Outcome::Incomplete);
-        let passed = case("KH-02", Demand::Must, Verdict::Pass, false);
+        let passed = case("KH-02", RequirementLevel::Must, Verdict::Pass, false);
         assert_eq!(report(vec![skipped, passed]).outcome, Outcome::Holds);
     }
 
     #[test]
     fn violation_counts_more_than_what_could_not_be_told() {
-        let unknown = case("KH-01", Demand::Must, Verdict::Inconclusive, false);
-        let failed = case("KH-02", Demand::Must, Verdict::Fail, true);
-        let passed = case("KH-03", Demand::Must, Verdict::Pass, false);
+        let unknown = case("KH-01", RequirementLevel::Must, Verdict::Inconclusive, false);
+        let failed = case("KH-02", RequirementLevel::Must, Verdict::Fail, true);
+        let passed = case("KH-03", RequirementLevel::Must, Verdict::Pass, false);
         assert_eq!(report(vec![unknown.clone(), passed.clone()]).outcome, Outcome::Incomplete);
         assert_eq!(report(vec![unknown, failed, passed]).outcome, Outcome::Violated);
     }
 
     #[test]
     fn report_reads_as_it_is_written() {
-        let written = report(vec![case("KH-01", Demand::Should, Verdict::Fail, false)]);
+        let written = report(vec![case("KH-01", RequirementLevel::Should, Verdict::Fail, false)]);
         assert_eq!(Report::from_json(&written.json()).expect("a report"), written);
         assert!(Report::from_json("{}").expect_err("no report").contains("is not a conformance report"));
     }

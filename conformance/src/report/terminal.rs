@@ -132,7 +132,7 @@ pub fn failure(case: &CaseReport) -> String {
     }
     if case.verdict == Verdict::Fail && !case.violates {
         let at_stake = match case.demand {
-            crate::scenario::Demand::Should => "a SHOULD: a violation under --strict only",
+            crate::scenario::RequirementLevel::Should => "a SHOULD: a violation under --strict only",
             _ => "nothing: a choice of a version or a configuration",
         };
         line("at stake", at_stake);
@@ -180,7 +180,7 @@ pub fn summary(report: &Report) -> String {
 mod tests {
     use super::super::testing::{case, report};
     use super::*;
-    use crate::scenario::Demand;
+    use crate::scenario::RequirementLevel;
 
     /// Renders the report without colour escapes.
     fn plain(report: &Report) -> String {
@@ -193,10 +193,10 @@ mod tests {
     #[test]
     fn failures_are_told_again_at_the_end_with_the_command_that_repeats_them() {
         let told = plain(&report(vec![
-            case("KE-01", Demand::Must, Verdict::Pass, false),
-            case("KH-01", Demand::Must, Verdict::Fail, true),
-            case("KH-02", Demand::Must, Verdict::Skip, false),
-            case("KH-03", Demand::Should, Verdict::Fail, false),
+            case("KE-01", RequirementLevel::Must, Verdict::Pass, false),
+            case("KH-01", RequirementLevel::Must, Verdict::Fail, true),
+            case("KH-02", RequirementLevel::Must, Verdict::Skip, false),
+            case("KH-03", RequirementLevel::Should, Verdict::Fail, false),
         ]));
         assert_eq!(
             told,
@@ -238,13 +238,13 @@ target t, seed 1: 4 cases: 1 pass, 2 fail (1 tolerated), 1 skip: violated
 
     #[test]
     fn run_in_which_nothing_was_played_says_so() {
-        let told = plain(&report(vec![case("KH-01", Demand::Must, Verdict::Skip, false)]));
+        let told = plain(&report(vec![case("KH-01", RequirementLevel::Must, Verdict::Skip, false)]));
         assert!(told.ends_with("1 case: 1 skip: incomplete: nothing was played\n"), "{told}");
     }
 
     #[test]
     fn hostile_text_stays_text() {
-        let mut hostile = case("KH-01", Demand::Must, Verdict::Fail, true);
+        let mut hostile = case("KH-01", RequirementLevel::Must, Verdict::Fail, true);
         hostile.title = "\u{1b}[2Jgone".to_owned();
         let told = render(&report(vec![hostile]));
         assert!(!told.contains("\u{1b}[2J"), "{told:?}");

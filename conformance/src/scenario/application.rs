@@ -5,7 +5,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Fate, Step, Value, Who};
+use super::{ExpectedOutcome, Step, Value, Who};
 use crate::wording::prefixed;
 
 /// [`Step`] cannot gain variants, so a [`Usage`] is stored as a [`Step::Configure`] with this key and its
@@ -36,7 +36,7 @@ pub enum Action {
         values: Vec<Value>,
         /// The required outcome of each record.
         #[serde(default)]
-        fate: Fate,
+        fate: ExpectedOutcome,
     },
     /// The producer resends these records with the same sequence numbers, as if the responses were lost.
     Retry(Vec<Value>),

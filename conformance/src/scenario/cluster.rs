@@ -89,13 +89,14 @@ pub struct Produce {
     pub values: Vec<Value>,
     /// The required outcome of each record.
     #[serde(default)]
-    pub fate: Fate,
+    pub fate: ExpectedOutcome,
 }
 
 /// The required outcome of sending a record.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Fate {
+#[schemars(rename = "Fate")]
+pub enum ExpectedOutcome {
     /// It is acknowledged. Refused attempts are retried until then.
     #[default]
     Acknowledged,
@@ -117,7 +118,7 @@ pub struct OfTopic {
     /// The topic.
     pub topic: String,
     /// The expected state.
-    pub sight: Sight,
+    pub sight: PartitionExpectation,
     /// Check only this node's view.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Member>,
@@ -129,7 +130,8 @@ pub struct OfTopic {
 /// The expected state of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Sight {
+#[schemars(rename = "Sight")]
+pub enum PartitionExpectation {
     /// This node is the leader.
     Leader(Who),
     /// There is a leader, and it is not this node.

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Base, Content, Fate, Member, Term, Value, Who};
+use super::{Base, Content, ExpectedOutcome, Member, Term, Value, Who};
 use crate::wording::keywords;
 
 /// The name of a client: `c1`, `c2`, …
@@ -34,7 +34,7 @@ impl FromStr for Client {
 /// Something that a client does, or that happens to it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "does", rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Deed {
+pub enum ClientAction {
     /// The client opens a new session. A client that acts without a session opens one first.
     Connect {
         /// The client.
@@ -79,7 +79,7 @@ pub struct Changes {
     pub changes: Vec<Change>,
     /// The required outcome.
     #[serde(default)]
-    pub fate: Fate,
+    pub fate: ExpectedOutcome,
 }
 
 /// A change to one znode.
@@ -182,7 +182,7 @@ impl Call {
 /// A forged election notification, in the name of a server that never sent it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Rumour {
+pub struct ForgedNotification {
     /// The claimed sender.
     pub from: Member,
     /// The receiver.
@@ -202,7 +202,7 @@ pub struct Rumour {
     pub zxid: Option<Term>,
 }
 
-impl Rumour {
+impl ForgedNotification {
     /// Returns its numeric terms, each with its key.
     pub fn terms(&self) -> impl Iterator<Item = (&'static str, &Term)> {
         let terms = [("round", &self.round), ("epoch", &self.epoch), ("zxid", &self.zxid)];
@@ -240,7 +240,7 @@ keywords! {
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct OfEnsemble {
     /// The expected state.
-    pub prospect: Prospect,
+    pub prospect: EnsembleExpectation,
     /// Check only this server's view. Defaults to all running servers that reach a majority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Who>,
@@ -252,7 +252,8 @@ pub struct OfEnsemble {
 /// The expected state of servers, candidates or the tree.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Prospect {
+#[schemars(rename = "Prospect")]
+pub enum EnsembleExpectation {
     /// A server is the leader.
     Leader(Option<Who>),
     /// There is a leader, and it is not this server.
@@ -297,7 +298,7 @@ pub enum Prospect {
     Looking,
 }
 
-impl Deed {
+impl ClientAction {
     /// The client involved.
     pub fn client(&self) -> Client {
         match self {

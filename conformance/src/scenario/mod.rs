@@ -78,18 +78,25 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use application::{Action, Usage};
-pub use cluster::{Fate, OfTopic, Produce, Sight, Who};
-pub use ensemble::{Call, Change, Changes, Client, ClientMessage, Deed, OfEnsemble, Prospect, Rumour, State};
+pub use cluster::{ExpectedOutcome, OfTopic, PartitionExpectation, Produce, Who};
+pub use ensemble::{
+    Call, Change, Changes, Client, ClientAction, ClientMessage, EnsembleExpectation, ForgedNotification,
+    OfEnsemble, State,
+};
 pub use live::LiveStep;
 pub use member::Member;
-pub use post::{Kind, Post};
+pub use post::{Kind, MessageSelector};
 pub use probe::{Base, ProbeStep, Reckon, Sort, Term};
 pub use text::{HEAD, ParseError, VERBS, parse, verbs};
 pub use voters::{VoterRequest, VoterStep};
 
 // The former names.
 #[doc(hidden)]
-pub use {ClientMessage as Letter, ProbeStep as Ask};
+pub use {
+    ClientAction as Deed, ClientMessage as Letter, EnsembleExpectation as Prospect, ExpectedOutcome as Fate,
+    ForgedNotification as Rumour, MessageSelector as Post, PartitionExpectation as Sight, ProbeStep as Ask,
+    RequirementLevel as Demand,
+};
 
 use crate::targets::Extension;
 use crate::targets::cluster::{Election, Topic};
@@ -131,7 +138,8 @@ pub type Value = String;
 /// The requirement level of a scenario.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Demand {
+#[schemars(rename = "Demand")]
+pub enum RequirementLevel {
     /// A system that fails it does not conform.
     #[default]
     Must,
@@ -173,7 +181,7 @@ pub struct Scenario {
     pub source: Option<String>,
     /// The requirement level.
     #[serde(default)]
-    pub demand: Demand,
+    pub demand: RequirementLevel,
     /// The capabilities a target needs beyond those implied by the steps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub needs: Vec<crate::targets::Capability>,
@@ -391,18 +399,18 @@ pub enum Step {
         loses: bool,
     },
     /// Delivers the oldest message of a kind from one node to another. Held messages go first.
-    Deliver(Post),
+    Deliver(MessageSelector),
     /// Delivers the latest message of a kind. If none is in flight, the sender first beats to produce one.
     /// The messages it overtakes are lost.
-    Bring(Post),
+    Bring(MessageSelector),
     /// Drops a message.
-    Drop(Post),
+    Drop(MessageSelector),
     /// Holds back the next message of a kind from one node to another, until a step explicitly delivers or
     /// drops it.
-    Hold(Post),
+    Hold(MessageSelector),
     /// Duplicates the next message of a kind to arrive from one node at another. The copy is held back until
     /// a step explicitly delivers or drops it.
-    Copy(Post),
+    Copy(MessageSelector),
     /// Delivers all messages between two nodes, until nothing changes or only held messages remain. No
     /// election timeout fires.
     Exchange {
@@ -494,9 +502,9 @@ pub enum Step {
         records: Vec<Forged>,
     },
     /// Sends an ensemble server a forged message in another server's name.
-    Rumour(Rumour),
+    Rumour(ForgedNotification),
     /// An action by or on a client of an ensemble.
-    Client(Deed),
+    Client(ClientAction),
     /// Checks an expectation.
     Expect(Expectation),
 }
@@ -597,13 +605,13 @@ pub enum Expectation {
     /// The state of an ensemble.
     Ensemble(OfEnsemble),
     /// A message between cluster nodes or ensemble servers is being held back.
-    Held(Post),
+    Held(MessageSelector),
     /// No message of a kind is held back, now or for the given time. After a `hold`, this means that none was
     /// sent.
     NotHeld {
         /// The message.
         #[serde(flatten)]
-        post: Post,
+        post: MessageSelector,
         /// How long to watch.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         for_seconds: Option<u32>,

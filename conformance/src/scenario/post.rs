@@ -9,7 +9,7 @@ use crate::wording::keywords;
 /// Identifies a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Post {
+pub struct MessageSelector {
     /// Its kind.
     pub kind: Kind,
     /// The sender.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Fate, Member, Step, Who};
+use super::{ExpectedOutcome, Member, Step, Who};
 use crate::wording::prefixed;
 
 /// [`Step`] cannot grow, so a [`VoterStep`] is stored as a [`Step::Configure`] with this key, no topic, and JSON for the value.
@@ -39,7 +39,7 @@ pub struct VoterRequest {
     /// In a quorum, the node that receives the request. A cluster finds its controller itself.
     pub at: Option<Member>,
     /// The expected outcome.
-    pub fate: Fate,
+    pub fate: ExpectedOutcome,
 }
 
 impl From<VoterStep> for Step {

@@ -42,12 +42,12 @@ use std::time::Instant;
 
 pub use known::{Hits, Known};
 pub use profile::Profile;
-pub use registry::{Kind, Registry, Target, Wish, not_built};
+pub use registry::{Kind, Registry, Target, TargetRequest, not_built};
 pub use select::{Expected, Item, about, all, expected_failures, group, select};
 
 use crate::play::{self, Act, Failure, Played, panic_message, play};
 use crate::report::{CaseReport, Outcome, Report, Verdict, quoted, story, terminal};
-use crate::scenario::{Demand, Scenario};
+use crate::scenario::{RequirementLevel, Scenario};
 use crate::targets::Builder;
 use crate::wording::when;
 
@@ -229,9 +229,9 @@ impl Reporter<'_> {
             (play::Verdict::Inconclusive { because }, _) => (Verdict::Inconclusive, Some(because.clone())),
         };
         let at_stake = match scenario.demand {
-            Demand::Must => true,
-            Demand::Should => self.options.strict,
-            Demand::Varies => false,
+            RequirementLevel::Must => true,
+            RequirementLevel::Should => self.options.strict,
+            RequirementLevel::Varies => false,
         };
         let repeat = self.repeat(id);
         let failure = played.verdict.failure().cloned();
@@ -323,3 +323,7 @@ fn caught(
 
 #[cfg(test)]
 mod tests;
+
+// The former name.
+#[doc(hidden)]
+pub use TargetRequest as Wish;

@@ -17,7 +17,7 @@ use crate::wording::prefixed;
 
 /// A requested target.
 #[derive(Debug, Clone, Copy)]
-pub struct Wish<'a> {
+pub struct TargetRequest<'a> {
     /// The full name: `exec:./adapter --fast`.
     pub name: &'a str,
     /// The part after the first colon: `./adapter --fast`.
@@ -26,7 +26,7 @@ pub struct Wish<'a> {
     pub flaw: Option<&'a str>,
 }
 
-impl Wish<'_> {
+impl TargetRequest<'_> {
     /// Rejects a flaw, for kinds that support none.
     ///
     /// # Errors
@@ -55,7 +55,7 @@ impl Wish<'_> {
     }
 }
 
-type Open = Box<dyn Fn(&Wish<'_>) -> Result<Target, String> + Send + Sync>;
+type Open = Box<dyn Fn(&TargetRequest<'_>) -> Result<Target, String> + Send + Sync>;
 type Make = Box<dyn Fn() -> Result<Box<dyn Builder>, String> + Send + Sync>;
 
 /// A kind of target.
@@ -72,7 +72,7 @@ impl Kind {
     pub fn new(
         usage: &'static str,
         summary: &'static str,
-        open: impl Fn(&Wish<'_>) -> Result<Target, String> + Send + Sync + 'static,
+        open: impl Fn(&TargetRequest<'_>) -> Result<Target, String> + Send + Sync + 'static,
     ) -> Self {
         Self { usage, summary, open: Box::new(open) }
     }
@@ -203,7 +203,7 @@ impl Registry {
             let known: Vec<&str> = self.kinds.iter().map(|kind| kind.usage).collect();
             format!("--target {name}: no such target; the targets are {}", known.join(", "))
         })?;
-        (kind.open)(&Wish { name, argument, flaw })
+        (kind.open)(&TargetRequest { name, argument, flaw })
     }
 }
 
@@ -223,6 +223,10 @@ pub fn not_built(id: &str) -> String {
         "the flaw {id} is not in this build; build the flaws in with `cargo build --release --features flaws`"
     )
 }
+
+// The former name.
+#[doc(hidden)]
+pub use TargetRequest as Wish;
 
 #[cfg(test)]
 mod tests {

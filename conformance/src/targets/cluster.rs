@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Fault;
-use crate::scenario::{Member, Post, Step, Value};
+use crate::scenario::{Member, MessageSelector, Step, Value};
 
 /// A topic with one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -210,20 +210,20 @@ pub trait Pauses {
 /// closes the connection.
 pub trait HeldMessages {
     /// Holds back the next matching message until it is delivered or lost.
-    fn hold(&mut self, post: &Post) -> Result<(), Fault>;
+    fn hold(&mut self, post: &MessageSelector) -> Result<(), Fault>;
 
     /// Duplicates the next matching message that arrives, and holds back the copy.
-    fn copy(&mut self, post: &Post) -> Result<(), Fault>;
+    fn copy(&mut self, post: &MessageSelector) -> Result<(), Fault>;
 
     /// Returns the number of matching messages that are held back.
-    fn held(&mut self, post: &Post) -> Result<usize, Fault>;
+    fn held(&mut self, post: &MessageSelector) -> Result<usize, Fault>;
 
     /// Delivers the oldest matching held message. Fails with [`Fault::Refused`] if its receiver is down or
     /// has restarted since sending the request.
-    fn deliver(&mut self, post: &Post) -> Result<(), Fault>;
+    fn deliver(&mut self, post: &MessageSelector) -> Result<(), Fault>;
 
     /// Drops the oldest matching held message.
-    fn lose(&mut self, post: &Post) -> Result<(), Fault>;
+    fn lose(&mut self, post: &MessageSelector) -> Result<(), Fault>;
 }
 
 // The former name.

@@ -156,7 +156,7 @@ pub struct Standing {
 
 /// An interval during which a candidate believed that it led.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Belief {
+pub struct LeadershipInterval {
     /// The candidate.
     pub client: Client,
     /// Its token, which increases with each leader.
@@ -180,7 +180,7 @@ pub trait Candidates {
     fn standing(&mut self, client: Client) -> Result<Standing, Fault>;
 
     /// Returns the intervals during which candidates believed that they led, sorted by start.
-    fn beliefs(&mut self) -> Result<Vec<Belief>, Fault>;
+    fn beliefs(&mut self) -> Result<Vec<LeadershipInterval>, Fault>;
 }
 
 /// The connections between clients and the service.
@@ -203,3 +203,7 @@ pub trait Lines {
     /// Drops the held messages and their connection.
     fn lose(&mut self, letter: ClientMessage) -> Result<(), Fault>;
 }
+
+// The former name.
+#[doc(hidden)]
+pub use LeadershipInterval as Belief;

@@ -12,8 +12,8 @@ use highwater_model::zab::{Action, Bounds, Zab};
 
 use super::search::{Goal, Stages};
 use crate::scenario::{
-    Change, Changes, Client, Deed, Expectation, Fate, Kind, OfEnsemble, Post, Prospect, Role, Scenario, Step,
-    Value, Who,
+    Change, Changes, Client, ClientAction, EnsembleExpectation, Expectation, ExpectedOutcome, Kind,
+    MessageSelector, OfEnsemble, Role, Scenario, Step, Value, Who,
 };
 
 /// The maximum number of transactions in the model.
@@ -97,7 +97,7 @@ impl Way {
 
     /// Returns a packet's kind, learner and leader. At this granularity the model has no notifications or
     /// pings.
-    fn of(post: &Post, index: impl Fn(Who) -> Option<u8>) -> Option<(Self, u8, u8)> {
+    fn of(post: &MessageSelector, index: impl Fn(Who) -> Option<u8>) -> Option<(Self, u8, u8)> {
         let (from, to) = (index(post.from.into())?, index(post.to.into())?);
         let way = match post.kind {
             Kind::FollowerInfo => Self::FollowerInfo,
@@ -376,11 +376,11 @@ impl Planner<'_> {
                 }
             }
             Step::Rumour(_) => return Err("the model's servers do not forge messages".to_owned()),
-            Step::Client(Deed::Connect { client, to: Some(to) }) => {
+            Step::Client(ClientAction::Connect { client, to: Some(to) }) => {
                 _ = self.at.insert(*client, self.server(*to)?)
             }
-            Step::Client(Deed::Connect { client, to: None }) => _ = self.at.remove(client),
-            Step::Client(Deed::Change(changes)) => self.change(changes)?,
+            Step::Client(ClientAction::Connect { client, to: None }) => _ = self.at.remove(client),
+            Step::Client(ClientAction::Change(changes)) => self.change(changes)?,
             Step::Client(_) => return Err(NO_SESSIONS.to_owned()),
             Step::Expect(expectation) => {
                 if let Some(moment) = self.expectation(expectation)? {
@@ -405,10 +405,10 @@ impl Planner<'_> {
 
     fn change(&mut self, changes: &Changes) -> Result<(), String> {
         let is_written = match changes.fate {
-            Fate::Acknowledged => true,
-            Fate::Fails => !self.leaderless,
-            Fate::Refused(_) => false,
-            Fate::Anyhow => return Err("the case leaves open whether it is written".to_owned()),
+            ExpectedOutcome::Acknowledged => true,
+            ExpectedOutcome::Fails => !self.leaderless,
+            ExpectedOutcome::Refused(_) => false,
+            ExpectedOutcome::Anyhow => return Err("the case leaves open whether it is written".to_owned()),
         };
         if !is_written {
             return Ok(());
@@ -428,7 +428,7 @@ impl Planner<'_> {
             self.nodes.entry(change.path().to_owned()).or_default().push((transaction, value));
         }
         let (at, is_acknowledged) =
-            (self.at.get(&changes.client).copied(), changes.fate == Fate::Acknowledged);
+            (self.at.get(&changes.client).copied(), changes.fate == ExpectedOutcome::Acknowledged);
         let leave = Leave { proposes: Some(at), ..self.leave };
         self.stages.push(Stage { leave, moment: Moment::Proposed(self.transactions) }, !is_acknowledged);
         if is_acknowledged {
@@ -465,25 +465,29 @@ impl Planner<'_> {
         let epoch = |epoch: u64| u8::try_from(epoch).map_err(|_| format!("{epoch} epochs are too many"));
         let last = |path: &str| self.nodes.get(path).and_then(|changes| changes.last());
         Ok(match &sight.prospect {
-            Prospect::Leader(who) => {
+            EnsembleExpectation::Leader(who) => {
                 Moment::Leads { server: who.map(|who| self.server(who)).transpose()?, not: false }
             }
-            Prospect::LeaderNot(who) => Moment::Leads { server: Some(self.server(*who)?), not: true },
-            Prospect::Is { path, value } => {
+            EnsembleExpectation::LeaderNot(who) => {
+                Moment::Leads { server: Some(self.server(*who)?), not: true }
+            }
+            EnsembleExpectation::Is { path, value } => {
                 let changes = self.nodes.get(path).into_iter().flatten();
                 let wrote = changes.rev().find(|(_, written)| written.as_ref() == Some(value));
                 let (transaction, _) = wrote.ok_or_else(|| format!("nobody wrote {value} to {path}"))?;
                 Moment::Delivered(at, *transaction, true)
             }
-            Prospect::Missing(path) => match last(path) {
+            EnsembleExpectation::Missing(path) => match last(path) {
                 Some((transaction, written)) => Moment::Delivered(at, *transaction, written.is_none()),
                 None => return Err(format!("nobody wrote to {path}")),
             },
-            Prospect::TreesAgree => Moment::Agree,
-            Prospect::Accepted(accepted) => Moment::Accepted(at, epoch(*accepted)?),
-            Prospect::Current(current) => Moment::Current(at, epoch(*current)?),
-            Prospect::Elected(who) => Moment::Elected(at, self.server(*who)?),
-            Prospect::Looking => Moment::Looking(at.ok_or("the case does not say which server is looking")?),
+            EnsembleExpectation::TreesAgree => Moment::Agree,
+            EnsembleExpectation::Accepted(accepted) => Moment::Accepted(at, epoch(*accepted)?),
+            EnsembleExpectation::Current(current) => Moment::Current(at, epoch(*current)?),
+            EnsembleExpectation::Elected(who) => Moment::Elected(at, self.server(*who)?),
+            EnsembleExpectation::Looking => {
+                Moment::Looking(at.ok_or("the case does not say which server is looking")?)
+            }
             _ => return Err(NO_SESSIONS.to_owned()),
         })
     }

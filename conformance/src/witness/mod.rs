@@ -49,7 +49,7 @@ use highwater_model::trace::{Heading, Story, Storyboard, tell};
 use highwater_model::zab::Zab;
 use stateright::Model;
 
-use crate::scenario::{About, Deed, Scenario, Step};
+use crate::scenario::{About, ClientAction, Scenario, Step};
 
 /// The cases that [should have](is_told_of) a witness but do not, with one `CASE-ID reason` per line.
 pub const UNWITNESSED: &str = include_str!("../../unwitnessed.txt");
@@ -113,7 +113,7 @@ fn story<M: Family + Storyboard>(model: &M, walk: &Walk<M>, id: &str, scenario: 
 /// Whether a case should have a witness: it tests a cluster, or the servers of an ensemble. All others are
 /// played on the target `model`.
 pub fn is_told_of(scenario: &Scenario) -> bool {
-    let is_of_candidates = |step: &Step| matches!(step, Step::Client(Deed::Offer { .. }));
+    let is_of_candidates = |step: &Step| matches!(step, Step::Client(ClientAction::Offer { .. }));
     match scenario.about() {
         About::Quorum => false,
         About::Cluster => true,

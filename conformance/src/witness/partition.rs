@@ -7,7 +7,8 @@ use highwater_model::isr::state::{ALTER, FETCH, NOBODY, NODES_MAX, RECORDS_MAX};
 use highwater_model::isr::{Action, Bounds, Election, Isr, Rules, State};
 
 use crate::scenario::{
-    Content, Expectation, Fate, Kind, Member, OfTopic, Produce, Scenario, Sight, Step, Value, Who,
+    Content, Expectation, ExpectedOutcome, Kind, Member, OfTopic, PartitionExpectation, Produce, Scenario,
+    Step, Value, Who,
 };
 use crate::targets::cluster::{self, Acks};
 
@@ -316,8 +317,10 @@ impl Planner<'_> {
             Step::Expect(Expectation::Topic(sight)) if sight.topic == self.topic.name => {
                 let moment = self.sight(sight)?;
                 match sight.sight {
-                    Sight::NoLeader => self.leaderless = true,
-                    Sight::Leader(_) | Sight::LeaderNot(_) | Sight::Led => self.leaderless = false,
+                    PartitionExpectation::NoLeader => self.leaderless = true,
+                    PartitionExpectation::Leader(_)
+                    | PartitionExpectation::LeaderNot(_)
+                    | PartitionExpectation::Led => self.leaderless = false,
                     _ => {}
                 }
                 self.push(Leave::default(), moment);
@@ -355,7 +358,9 @@ impl Planner<'_> {
     fn produce(&mut self, produce: &Produce) -> Result<(), String> {
         let to = produce.to.and_then(|who| self.who(who));
         for value in &produce.values {
-            if matches!(produce.fate, Fate::Refused(_)) || produce.fate == Fate::Fails && self.leaderless {
+            if matches!(produce.fate, ExpectedOutcome::Refused(_))
+                || produce.fate == ExpectedOutcome::Fails && self.leaderless
+            {
                 self.lost.insert(value.clone());
                 continue;
             }
@@ -363,14 +368,14 @@ impl Planner<'_> {
             if self.values.insert(value.clone(), number).is_some() {
                 return Err(format!("{value} is produced twice"));
             }
-            let awaits_ack =
-                produce.acks == Acks::All && matches!(produce.fate, Fate::Acknowledged | Fate::Fails);
+            let awaits_ack = produce.acks == Acks::All
+                && matches!(produce.fate, ExpectedOutcome::Acknowledged | ExpectedOutcome::Fails);
             let leave = Leave { produces: Some(to), troubled: self.troubled, ..Leave::default() };
             self.stages.push(Stage { leave, moment: Moment::Produced(number + 1) }, !awaits_ack);
             if awaits_ack {
                 self.push(
                     Leave::default(),
-                    Moment::Acknowledged(number + 1, produce.fate == Fate::Acknowledged),
+                    Moment::Acknowledged(number + 1, produce.fate == ExpectedOutcome::Acknowledged),
                 );
             }
         }
@@ -383,18 +388,18 @@ impl Planner<'_> {
         let small =
             |number: u64| u8::try_from(number).map_err(|_| format!("{number} is too many for the model"));
         Ok(match &sight.sight {
-            Sight::Leader(who) => Moment::Leads { node: of(*who)?, not: false },
-            Sight::LeaderNot(who) => Moment::Leads { node: of(*who)?, not: true },
-            Sight::NoLeader => Moment::Led(false),
-            Sight::Led => Moment::Led(true),
-            Sight::Isr(members) => Moment::Isr(self.mask(members)?),
-            Sight::IsrLacks(member) => {
+            PartitionExpectation::Leader(who) => Moment::Leads { node: of(*who)?, not: false },
+            PartitionExpectation::LeaderNot(who) => Moment::Leads { node: of(*who)?, not: true },
+            PartitionExpectation::NoLeader => Moment::Led(false),
+            PartitionExpectation::Led => Moment::Led(true),
+            PartitionExpectation::Isr(members) => Moment::Isr(self.mask(members)?),
+            PartitionExpectation::IsrLacks(member) => {
                 Moment::IsrLacks(self.replica(*member).ok_or_else(|| format!("{member} is no replica"))?)
             }
-            Sight::Elr(members) => Moment::Elr(self.mask(members)?),
-            Sight::HighWatermark(offset) => Moment::HighWatermark(at, small(*offset)?),
-            Sight::LogEnd(offset) => Moment::LogEnd(at, small(*offset)?),
-            Sight::Reads(content) => Moment::Reads(at, self.reading(content)?),
+            PartitionExpectation::Elr(members) => Moment::Elr(self.mask(members)?),
+            PartitionExpectation::HighWatermark(offset) => Moment::HighWatermark(at, small(*offset)?),
+            PartitionExpectation::LogEnd(offset) => Moment::LogEnd(at, small(*offset)?),
+            PartitionExpectation::Reads(content) => Moment::Reads(at, self.reading(content)?),
         })
     }
 

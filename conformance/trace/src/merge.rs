@@ -3,7 +3,7 @@
 //! No clocks are needed. Evidence only grows, so an admissible event stays admissible, and it is always safe
 //! to take any admissible next event. A trace is refused when no file can advance.
 
-use crate::monitor::{Monitor, Objection};
+use crate::monitor::{Monitor, Rejection};
 use crate::{Document, Event, Lines, Role, Seen, Verdict};
 
 /// Checks a trace that is in memory.
@@ -53,9 +53,9 @@ pub fn check_lines(files: Vec<Lines>) -> Result<Verdict, String> {
         }
         // A file that only waits for another is the least likely to be at fault.
         let cause = objections.into_iter().min_by_key(|(_, objection)| match objection {
-            Objection::Broken(rule) if rule.awaits_evidence => 2,
-            Objection::Unknown(_) => 1,
-            Objection::Broken(_) => 0,
+            Rejection::Broken(rule) if rule.awaits_evidence => 2,
+            Rejection::Unknown(_) => 1,
+            Rejection::Broken(_) => 0,
         });
         let Some((index, objection)) = cause else { return Ok(finished(admitted)) };
         let (event, file) = &mut *heads[index];
@@ -107,16 +107,16 @@ fn finished(events: usize) -> Verdict {
     Verdict::Incomplete { admitted: 0, because: "the trace has no events, so nothing was checked".to_owned() }
 }
 
-fn stopped(at: usize, event: &Event, place: Option<String>, objection: Objection) -> Verdict {
+fn stopped(at: usize, event: &Event, place: Option<String>, objection: Rejection) -> Verdict {
     match objection {
-        Objection::Broken(rule) => Verdict::Refused {
+        Rejection::Broken(rule) => Verdict::Refused {
             at,
             event: Box::new(event.clone()),
             place,
             clause: rule.clause,
             rule: rule.demand,
         },
-        Objection::Unknown(what) => {
+        Rejection::Unknown(what) => {
             let place = place.unwrap_or_else(|| format!("event {}", at + 1));
             Verdict::Incomplete { admitted: at, because: format!("{place} {what}") }
         }

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use highwater_search::{Parcel, Peers};
+use highwater_search::{Payload, Peers};
 use timely::WorkerConfig;
 use timely::communication::Hooks;
 use timely::communication::allocator::zero_copy::bytes_exchange::QueueEntry;
@@ -52,23 +52,23 @@ pub struct Flow {
 struct Inbox {
     /// The step currently being received.
     step: u64,
-    parcels: VecDeque<(usize, Parcel)>,
+    payloads: VecDeque<(usize, Payload)>,
     /// Parcels for the next step, from senders that finished this one before we did.
-    early: Vec<(u64, usize, Parcel)>,
-    notices: VecDeque<(usize, Parcel)>,
+    early: Vec<(u64, usize, Payload)>,
+    notices: VecDeque<(usize, Payload)>,
     /// The earliest step for which parcels may still arrive. `None` after the last step.
     open: Option<u64>,
 }
 
 impl Inbox {
     fn take(&mut self, step: u64, packet: Packet) {
-        let Packet { from, is_notice, parcel: Some(parcel), .. } = packet else { return };
+        let Packet { from, is_notice, payload: Some(payload), .. } = packet else { return };
         if is_notice {
-            self.notices.push_back((from, parcel));
+            self.notices.push_back((from, payload));
         } else if step == self.step {
-            self.parcels.push_back((from, parcel));
+            self.payloads.push_back((from, payload));
         } else {
-            self.early.push((step, from, parcel));
+            self.early.push((step, from, payload));
         }
     }
 }
@@ -115,8 +115,8 @@ impl Flow {
         let taken = Rc::clone(&inbox);
         let mut input = Handle::new();
         worker.dataflow::<u64, _, _>(|scope| {
-            let parcels = scope.input_from(&mut input);
-            parcels.sink(DistributorPact(|_| Router), "parcels", move |(input, frontier)| {
+            let payloads = scope.input_from(&mut input);
+            payloads.sink(DistributorPact(|_| Router), "parcels", move |(input, frontier)| {
                 let mut inbox = taken.borrow_mut();
                 input.for_each(|capability, packet| {
                     if let Some(step) = capability.least() {
@@ -136,9 +136,9 @@ impl Flow {
         Some(Lost { process: *process, address: self.addresses[*process].clone(), how: how.clone() })
     }
 
-    fn push(&mut self, to: usize, is_notice: bool, parcel: Parcel) {
+    fn push(&mut self, to: usize, is_notice: bool, payload: Payload) {
         if let Some(input) = &mut self.input {
-            input.send_batch(&mut Packet { from: self.index, to, is_notice, parcel: Some(parcel) });
+            input.send_batch(&mut Packet { from: self.index, to, is_notice, payload: Some(payload) });
         }
     }
 }
@@ -152,12 +152,12 @@ impl Peers for Flow {
         self.addresses.len()
     }
 
-    fn send(&mut self, to: usize, parcel: Parcel) {
-        self.push(to, false, parcel);
+    fn send(&mut self, to: usize, payload: Payload) {
+        self.push(to, false, payload);
     }
 
-    fn receive(&mut self) -> Option<(usize, Parcel)> {
-        self.inbox.borrow_mut().parcels.pop_front()
+    fn receive(&mut self) -> Option<(usize, Payload)> {
+        self.inbox.borrow_mut().payloads.pop_front()
     }
 
     fn close(&mut self) {
@@ -175,19 +175,19 @@ impl Peers for Flow {
     fn next_step(&mut self) {
         let mut inbox = self.inbox.borrow_mut();
         inbox.step += 1;
-        for (step, from, parcel) in std::mem::take(&mut inbox.early) {
-            inbox.take(step, Packet { from, parcel: Some(parcel), ..Packet::default() });
+        for (step, from, payload) in std::mem::take(&mut inbox.early) {
+            inbox.take(step, Packet { from, payload: Some(payload), ..Packet::default() });
         }
     }
 
-    fn notify(&mut self, notice: Parcel) {
+    fn notify(&mut self, notice: Payload) {
         let index = self.index;
         for to in (0..self.count()).filter(|to| *to != index) {
             self.push(to, true, Arc::clone(&notice));
         }
     }
 
-    fn notice(&mut self) -> Option<(usize, Parcel)> {
+    fn notice(&mut self) -> Option<(usize, Payload)> {
         self.inbox.borrow_mut().notices.pop_front()
     }
 

@@ -38,4 +38,8 @@ mod packet;
 
 pub use flow::{Flow, Lost};
 pub use highwater_search::Peers;
-pub use meeting::{Meeting, meet};
+pub use meeting::{ConnectOptions, meet};
+
+// The former name.
+#[doc(hidden)]
+pub use ConnectOptions as Meeting;

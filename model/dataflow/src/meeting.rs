@@ -9,7 +9,7 @@ use std::net::{TcpListener, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use highwater_search::Charter;
+use highwater_search::SearchParameters;
 use serde::{Deserialize, Serialize};
 use socket2::{SockRef, TcpKeepalive};
 
@@ -39,7 +39,7 @@ const GONE_MAX: Duration = Duration::from_secs(1);
 const READY: u8 = b'!';
 
 /// The parameters of [`meet`].
-pub struct Meeting<'a> {
+pub struct ConnectOptions<'a> {
     /// This process's position in `addresses`.
     pub index: usize,
     /// Where each process listens, `HOST:PORT`.
@@ -47,7 +47,7 @@ pub struct Meeting<'a> {
     /// A listener already bound to this process's address. If `None`, one is bound here.
     pub listener: Option<TcpListener>,
     /// The settings that must match in all processes.
-    pub charter: &'a Charter,
+    pub charter: &'a SearchParameters,
     /// How long to wait for missing processes.
     pub patience: Duration,
     /// Called periodically to report which processes are missing.
@@ -60,7 +60,7 @@ pub struct Meeting<'a> {
 #[derive(Debug, Serialize, Deserialize)]
 struct Introduction {
     index: usize,
-    charter: Charter,
+    charter: SearchParameters,
 }
 
 /// Connects this process to all others.
@@ -69,8 +69,8 @@ struct Introduction {
 ///
 /// The message says which processes did not connect, which one runs a different search and how it differs, or
 /// why this process cannot listen.
-pub fn meet(meeting: Meeting<'_>) -> Result<Flow, String> {
-    let Meeting { index, addresses, .. } = meeting;
+pub fn meet(meeting: ConnectOptions<'_>) -> Result<Flow, String> {
+    let ConnectOptions { index, addresses, .. } = meeting;
     let mut charter = meeting.charter.clone();
     charter.add("the number of processes", addresses.len());
     let introduction = Introduction { index, charter };
@@ -84,8 +84,11 @@ pub fn meet(meeting: Meeting<'_>) -> Result<Flow, String> {
         .map_err(|error| format!("cannot set up communication with the other processes: {error}"))
 }
 
-fn connect(meeting: &Meeting<'_>, introduction: &Introduction) -> Result<Vec<Option<TcpStream>>, String> {
-    let Meeting { index, addresses, .. } = *meeting;
+fn connect(
+    meeting: &ConnectOptions<'_>,
+    introduction: &Introduction,
+) -> Result<Vec<Option<TcpStream>>, String> {
+    let ConnectOptions { index, addresses, .. } = *meeting;
     let own = &addresses[index];
     let listen = || match &meeting.listener {
         Some(listener) => listener.try_clone(),
@@ -169,7 +172,7 @@ fn call(address: &str) -> io::Result<TcpStream> {
 /// Exchanges introductions. Returns `None` if the peer is not one of our processes or disconnects, and an
 /// error if it runs a different search.
 fn introduce(
-    meeting: &Meeting<'_>,
+    meeting: &ConnectOptions<'_>,
     mut socket: TcpStream,
     own: &Introduction,
     expected: Option<usize>,
@@ -245,7 +248,11 @@ fn left(process: usize, address: &str) -> String {
 }
 
 /// Waits until every process is connected to every other.
-fn all_ready(meeting: &Meeting<'_>, sockets: &mut [Option<TcpStream>], began: Instant) -> Result<(), String> {
+fn all_ready(
+    meeting: &ConnectOptions<'_>,
+    sockets: &mut [Option<TcpStream>],
+    began: Instant,
+) -> Result<(), String> {
     for (other, socket) in sockets.iter_mut().enumerate() {
         let Some(socket) = socket else { continue };
         socket.write_all(&[READY]).map_err(|_| left(other, &meeting.addresses[other]))?;

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::sync::Arc;
 
-use highwater_search::Parcel;
+use highwater_search::Payload;
 use timely::Accountable;
 use timely::bytes::arc::Bytes;
 use timely::communication::Push;
@@ -18,7 +18,7 @@ pub(crate) struct Packet {
     pub(crate) to: usize,
     /// Whether it is delivered immediately, outside any step.
     pub(crate) is_notice: bool,
-    pub(crate) parcel: Option<Parcel>,
+    pub(crate) payload: Option<Payload>,
 }
 
 /// The header holds sender, kind and length.
@@ -26,13 +26,13 @@ const HEAD_BYTES: usize = 24;
 
 impl Packet {
     fn bytes(&self) -> &[u8] {
-        self.parcel.as_ref().map_or(&[], |parcel| (**parcel).as_ref())
+        self.payload.as_ref().map_or(&[], |payload| (**payload).as_ref())
     }
 }
 
 impl Accountable for Packet {
     fn record_count(&self) -> i64 {
-        i64::from(self.parcel.is_some())
+        i64::from(self.payload.is_some())
     }
 }
 
@@ -44,8 +44,8 @@ impl ContainerBytes for Packet {
             let bytes = head[index * 8..][..8].try_into().expect("eight bytes");
             u64::from_le_bytes(bytes) as usize
         };
-        let parcel = Received(bytes.extract_to(word(2)));
-        Self { from: word(0), to: 0, is_notice: word(1) == 1, parcel: Some(Arc::new(parcel)) }
+        let payload = Received(bytes.extract_to(word(2)));
+        Self { from: word(0), to: 0, is_notice: word(1) == 1, payload: Some(Arc::new(payload)) }
     }
 
     fn length_in_bytes(&self) -> usize {

@@ -5,8 +5,8 @@ use std::io::Write;
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use highwater_dataflow::{Flow, Meeting, meet};
-use highwater_model::check::{Charter, Cut, Options, Peers};
+use highwater_dataflow::{ConnectOptions, Flow, meet};
+use highwater_model::check::{Cut, Options, Peers, SearchParameters};
 use highwater_model::family::{Request, RunReport, RunScale, Searches, Switch, find};
 
 /// Binds `count` free ports.
@@ -21,7 +21,10 @@ fn listen(count: usize) -> (Vec<TcpListener>, Vec<String>) {
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Connects one process per charter and runs `work` in each.
-fn processes<T: Send>(charters: &[Charter], work: impl Fn(Result<Flow, String>) -> T + Sync) -> Vec<T> {
+fn processes<T: Send>(
+    charters: &[SearchParameters],
+    work: impl Fn(Result<Flow, String>) -> T + Sync,
+) -> Vec<T> {
     let (listeners, addresses) = listen(charters.len());
     processes_at(&addresses, listeners, charters, PATIENCE, work)
 }
@@ -29,16 +32,16 @@ fn processes<T: Send>(charters: &[Charter], work: impl Fn(Result<Flow, String>) 
 fn processes_at<T: Send>(
     addresses: &[String],
     listeners: impl IntoIterator<Item = TcpListener>,
-    charters: &[Charter],
+    charters: &[SearchParameters],
     patience: Duration,
     work: impl Fn(Result<Flow, String>) -> T + Sync,
 ) -> Vec<T> {
     let work = &work;
     std::thread::scope(|scope| {
-        let start = |(index, (charter, listener)): (usize, (&'_ Charter, TcpListener))| {
+        let start = |(index, (charter, listener)): (usize, (&'_ SearchParameters, TcpListener))| {
             let charter = charter.clone();
             scope.spawn(move || {
-                work(meet(Meeting {
+                work(meet(ConnectOptions {
                     index,
                     addresses,
                     listener: Some(listener),
@@ -54,8 +57,11 @@ fn processes_at<T: Send>(
     })
 }
 
-fn charter(epochs: u8) -> Charter {
-    Charter(vec![("the model".to_owned(), "kraft".to_owned()), ("--epochs".to_owned(), epochs.to_string())])
+fn charter(epochs: u8) -> SearchParameters {
+    SearchParameters(vec![
+        ("the model".to_owned(), "kraft".to_owned()),
+        ("--epochs".to_owned(), epochs.to_string()),
+    ])
 }
 
 fn run(request: &Request, options: &Options<'_>, peers: Option<&mut dyn Peers>) -> RunReport {

@@ -11,7 +11,7 @@ use bytemuck::Pod;
 
 use super::options::Progress;
 use super::outcome::Cut;
-use super::peers::{Parcel, Peers, Share};
+use super::peers::{Payload, Peers, Share};
 
 /// States in a full parcel.
 pub(crate) const PARCEL_STATES: usize = 1024;
@@ -28,7 +28,7 @@ pub(crate) struct Codec<S> {
     pub(crate) bytes: fn(&[S]) -> &[u8],
     /// Appends the complete states in these bytes.
     pub(crate) append: fn(&[u8], &mut Vec<S>),
-    parcel: fn(Vec<S>) -> Parcel,
+    payload: fn(Vec<S>) -> Payload,
 }
 
 impl<S> Clone for Codec<S> {
@@ -45,7 +45,7 @@ impl<S: Pod + Send + Sync> Codec<S> {
         append: |bytes, states| {
             states.extend(bytes.chunks_exact(size_of::<S>()).map(bytemuck::pod_read_unaligned::<S>));
         },
-        parcel: |states| Arc::new(Packed(states)),
+        payload: |states| Arc::new(Packed(states)),
     };
 }
 
@@ -59,13 +59,13 @@ impl<S: Pod> AsRef<[u8]> for Packed<S> {
 }
 
 /// States bound for another process, with their parents' fingerprints if links are kept.
-pub(crate) struct Departure<S> {
+pub(crate) struct OutgoingStates<S> {
     pub(crate) to: usize,
     pub(crate) states: Vec<S>,
     pub(crate) parents: Vec<u64>,
 }
 
-impl<S> Departure<S> {
+impl<S> OutgoingStates<S> {
     pub(crate) fn new(to: usize) -> Self {
         Self { to, states: Vec::new(), parents: Vec::new() }
     }
@@ -78,17 +78,17 @@ impl<S> Departure<S> {
 }
 
 /// The workers' outbox and inbox for other processes.
-pub(crate) struct Post<S> {
+pub(crate) struct Mailbox<S> {
     /// `None` if the search has neither other processes nor checkpoints.
     pub(crate) codec: Option<Codec<S>>,
-    departures: Mutex<Vec<Departure<S>>>,
-    arrivals: Mutex<Vec<Parcel>>,
+    departures: Mutex<Vec<OutgoingStates<S>>>,
+    arrivals: Mutex<Vec<Payload>>,
     /// The lengths of both lists, so that an empty one can be checked without locking.
     departing: AtomicUsize,
     arrived: AtomicUsize,
 }
 
-impl<S> Post<S> {
+impl<S> Mailbox<S> {
     pub(crate) fn new(codec: Option<Codec<S>>) -> Self {
         Self {
             codec,
@@ -99,7 +99,7 @@ impl<S> Post<S> {
         }
     }
 
-    pub(crate) fn depart(&self, departure: Departure<S>) {
+    pub(crate) fn depart(&self, departure: OutgoingStates<S>) {
         let mut departures = self.departures.lock().expect("no thread panics while it holds this");
         departures.push(departure);
         self.departing.store(departures.len(), Relaxed);
@@ -110,23 +110,23 @@ impl<S> Post<S> {
         self.arrived.load(Relaxed)
     }
 
-    pub(crate) fn take(&self) -> Option<Parcel> {
+    pub(crate) fn take(&self) -> Option<Payload> {
         if self.arrived() == 0 {
             return None;
         }
         let mut arrivals = self.arrivals.lock().expect("no thread panics while it holds this");
-        let parcel = arrivals.pop();
+        let payload = arrivals.pop();
         self.arrived.store(arrivals.len(), Relaxed);
-        parcel
+        payload
     }
 
-    fn arrive(&self, parcel: Parcel) {
+    fn arrive(&self, payload: Payload) {
         let mut arrivals = self.arrivals.lock().expect("no thread panics while it holds this");
-        arrivals.push(parcel);
+        arrivals.push(payload);
         self.arrived.store(arrivals.len(), Relaxed);
     }
 
-    fn departures(&self) -> Vec<Departure<S>> {
+    fn departures(&self) -> Vec<OutgoingStates<S>> {
         if self.departing.load(Relaxed) == 0 {
             return Vec::new();
         }
@@ -145,7 +145,7 @@ impl<S> Post<S> {
 
 /// A process's last progress report.
 #[derive(Debug, Clone, Copy, Default)]
-struct News {
+struct ProgressReport {
     generated: u64,
     unique: u64,
     queue: u64,
@@ -158,7 +158,7 @@ struct News {
 pub(crate) struct Exchange<'a> {
     with: Option<&'a mut dyn Peers>,
     /// Indexed by process.
-    news: Vec<News>,
+    news: Vec<ProgressReport>,
     /// The number of sweeps begun. A search may start a second one after the first was cut.
     sweep: u64,
     /// The cuts that any process has announced, each with its sweep.
@@ -173,7 +173,7 @@ impl<'a> Exchange<'a> {
     }
 
     pub(crate) fn among(peers: &'a mut dyn Peers) -> Self {
-        let news = vec![News::default(); peers.count()];
+        let news = vec![ProgressReport::default(); peers.count()];
         Self { with: Some(peers), news, ..Self::alone() }
     }
 
@@ -199,19 +199,19 @@ impl<'a> Exchange<'a> {
 
     /// Sends the workers' outgoing states and receives incoming ones, waiting up to `patience` for them.
     /// Returns the reason to stop, if any process has announced one.
-    pub(crate) fn tend<S>(&mut self, post: &Post<S>, patience: Duration) -> Option<Cut> {
+    pub(crate) fn tend<S>(&mut self, post: &Mailbox<S>, patience: Duration) -> Option<Cut> {
         let (peers, codec) = (self.with.as_mut()?, post.codec?);
-        for Departure { to, states, parents } in post.departures() {
-            let mut parcel = (codec.parcel)(states);
+        for OutgoingStates { to, states, parents } in post.departures() {
+            let mut payload = (codec.payload)(states);
             if !parents.is_empty() {
-                let linked = [(*parcel).as_ref(), bytemuck::cast_slice(&parents)].concat();
-                parcel = Arc::new(linked);
+                let linked = [(*payload).as_ref(), bytemuck::cast_slice(&parents)].concat();
+                payload = Arc::new(linked);
             }
-            peers.send(to, parcel);
+            peers.send(to, payload);
         }
         peers.turn(patience);
-        while let Some((_, parcel)) = peers.receive() {
-            post.arrive(parcel);
+        while let Some((_, payload)) = peers.receive() {
+            post.arrive(payload);
         }
         self.hear();
         let cut = self.cut();
@@ -235,7 +235,8 @@ impl<'a> Exchange<'a> {
             match *words {
                 [sweep, cut] => self.cuts.extend(Cut::from_code(cut).map(|cut| (sweep, cut))),
                 [generated, unique, queue, next, memory_bytes, sent_bytes] => {
-                    self.news[from] = News { generated, unique, queue, next, memory_bytes, sent_bytes };
+                    self.news[from] =
+                        ProgressReport { generated, unique, queue, next, memory_bytes, sent_bytes };
                 }
                 _ => {}
             }
@@ -250,7 +251,7 @@ impl<'a> Exchange<'a> {
         if let Some(peers) = &mut self.with
             && self.ending.is_none()
         {
-            peers.notify(parcel_of(&[self.sweep, cut.code()]));
+            peers.notify(payload_of(&[self.sweep, cut.code()]));
             self.cuts.push((self.sweep, cut));
             self.ending = Some(Instant::now());
         }
@@ -263,17 +264,17 @@ impl<'a> Exchange<'a> {
     }
 
     /// Sends a parcel that does not hold successors.
-    pub(crate) fn send(&mut self, to: usize, parcel: Parcel) {
+    pub(crate) fn send(&mut self, to: usize, payload: Payload) {
         if let Some(peers) = &mut self.with {
-            peers.send(to, parcel);
+            peers.send(to, payload);
         }
     }
 
     /// Receives parcels sent with [`Exchange::send`], waiting up to `patience` for one.
-    pub(crate) fn receive(&mut self, patience: Duration) -> Vec<Parcel> {
+    pub(crate) fn receive(&mut self, patience: Duration) -> Vec<Payload> {
         let Some(peers) = &mut self.with else { return Vec::new() };
         peers.turn(patience);
-        std::iter::from_fn(|| peers.receive()).map(|(_, parcel)| parcel).collect()
+        std::iter::from_fn(|| peers.receive()).map(|(_, payload)| payload).collect()
     }
 
     /// Declares that this process sends nothing more in this step.
@@ -303,11 +304,11 @@ impl<'a> Exchange<'a> {
     }
 
     /// Like [`Exchange::ask`], but for bytes.
-    pub(crate) fn ask_bytes(&mut self, own: Vec<u8>) -> Option<Vec<Parcel>> {
-        let own: Parcel = Arc::new(own);
+    pub(crate) fn ask_bytes(&mut self, own: Vec<u8>) -> Option<Vec<Payload>> {
+        let own: Payload = Arc::new(own);
         let Some(peers) = &mut self.with else { return Some(vec![own]) };
         let (index, count) = (peers.index(), peers.count());
-        let mut said: Vec<Option<Parcel>> = vec![None; count];
+        let mut said: Vec<Option<Payload>> = vec![None; count];
         for to in (0..count).filter(|to| *to != index) {
             peers.send(to, Arc::clone(&own));
         }
@@ -323,8 +324,8 @@ impl<'a> Exchange<'a> {
             return None;
         }
         let peers = self.with.as_mut()?;
-        while let Some((from, parcel)) = peers.receive() {
-            said[from] = Some(parcel);
+        while let Some((from, payload)) = peers.receive() {
+            said[from] = Some(payload);
         }
         peers.next_step();
         said.into_iter().collect()
@@ -335,9 +336,10 @@ impl<'a> Exchange<'a> {
         let Some(peers) = &mut self.with else { return own };
         let sent_bytes = peers.sent_bytes();
         let Progress { generated, unique, queue, next, memory_bytes, .. } = own;
-        peers.notify(parcel_of(&[generated, unique, queue, next, memory_bytes, sent_bytes]));
-        self.news[peers.index()] = News { generated, unique, queue, next, memory_bytes, sent_bytes };
-        let sum = |part: fn(&News) -> u64| self.news.iter().map(part).sum::<u64>();
+        peers.notify(payload_of(&[generated, unique, queue, next, memory_bytes, sent_bytes]));
+        self.news[peers.index()] =
+            ProgressReport { generated, unique, queue, next, memory_bytes, sent_bytes };
+        let sum = |part: fn(&ProgressReport) -> u64| self.news.iter().map(part).sum::<u64>();
         let unique = sum(|news| news.unique);
         let largest = self.news.iter().map(|news| news.unique).max().unwrap_or(0);
         Progress {
@@ -354,12 +356,12 @@ impl<'a> Exchange<'a> {
     }
 }
 
-fn parcel_of(words: &[u64]) -> Parcel {
+fn payload_of(words: &[u64]) -> Payload {
     Arc::new(bytemuck::cast_slice::<_, u8>(words).to_vec())
 }
 
 /// Reads whole words and ignores any trailing bytes.
-fn words_of(parcel: &Parcel) -> Vec<u64> {
+fn words_of(payload: &Payload) -> Vec<u64> {
     let word = |bytes: &[u8]| u64::from_ne_bytes(bytes.try_into().expect("chunks of eight"));
-    (**parcel).as_ref().chunks_exact(8).map(word).collect()
+    (**payload).as_ref().chunks_exact(8).map(word).collect()
 }

@@ -18,7 +18,7 @@ pub(crate) struct Property {
 
 /// A state that decides a property.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Sighting {
+pub(crate) struct Discovery {
     /// The property's index.
     pub(crate) property: usize,
     pub(crate) fingerprint: u64,
@@ -30,7 +30,7 @@ pub(crate) struct Findings {
     /// The model's properties, then `deadlock`.
     properties: Vec<Property>,
     /// Indexed by property.
-    sightings: Vec<Option<Sighting>>,
+    sightings: Vec<Option<Discovery>>,
 }
 
 impl Findings {
@@ -64,7 +64,7 @@ impl Findings {
             }
             // A deadlock is found when its state is expanded, one level later than other results.
             let level = if property == deadlock { level - 1 } else { level };
-            self.sightings[property] = Some(Sighting { property, fingerprint, level });
+            self.sightings[property] = Some(Discovery { property, fingerprint, level });
             violated |= !self.properties[property].is_witness;
         }
         violated
@@ -81,7 +81,7 @@ impl Findings {
 
     /// The sightings, for a checkpoint.
     pub(crate) fn save(&self) -> Vec<FoundBefore> {
-        let save = |sighting: &Sighting| FoundBefore {
+        let save = |sighting: &Discovery| FoundBefore {
             claim: self.properties[sighting.property].name.to_owned(),
             fingerprint: sighting.fingerprint,
             level: sighting.level,
@@ -94,14 +94,14 @@ impl Findings {
         for FoundBefore { claim, fingerprint, level } in found {
             if let Some(property) = self.position(claim) {
                 self.sightings[property] =
-                    Some(Sighting { property, fingerprint: *fingerprint, level: *level });
+                    Some(Discovery { property, fingerprint: *fingerprint, level: *level });
             }
         }
     }
 
     /// The sightings to show as paths.
-    pub(crate) fn shown(&self, options: &Options<'_>) -> Vec<Sighting> {
-        let wanted = |sighting: &Sighting| {
+    pub(crate) fn shown(&self, options: &Options<'_>) -> Vec<Discovery> {
+        let wanted = |sighting: &Discovery| {
             let property = self.properties[sighting.property];
             !property.is_witness || options.witness == Some(property.name)
         };

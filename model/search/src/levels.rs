@@ -7,9 +7,9 @@ use super::outcome::Cut;
 use super::peers::Share;
 use super::spec::Spec;
 use super::sweep::{Found, Sweep, Totals};
-use super::worker::{Quest, Test};
+use super::worker::{SearchGoal, Test};
 
-/// What to look for in a level: a [`Quest`] that names its tests by index.
+/// What to look for in a level: a [`SearchGoal`] that names its tests by index.
 #[derive(Clone, Copy)]
 pub(crate) enum Goal<'g> {
     Tests(&'g [usize]),
@@ -68,10 +68,10 @@ impl<M: Spec> Levels for Tested<'_, M> {
         let quest = match goal {
             Goal::Tests(open) => {
                 tests = open.iter().map(|&index| Test { ..self.tests[index] }).collect();
-                Quest::Tests(&tests)
+                SearchGoal::Tests(&tests)
             }
-            Goal::Links => Quest::Links,
-            Goal::Parents(children) => Quest::Parents(children),
+            Goal::Links => SearchGoal::Links,
+            Goal::Parents(children) => SearchGoal::Parents(children),
         };
         match self.sweep.level() {
             0 => Some(self.sweep.begin(&quest, exchange)),

@@ -80,7 +80,6 @@
 //!   path always consists of real steps. If a collision breaks its chain, the violation is reported without a
 //!   path.
 
-mod charter;
 mod checkpoint;
 mod edges;
 mod exchange;
@@ -94,6 +93,7 @@ mod limits;
 mod liveness;
 mod options;
 mod outcome;
+mod parameters;
 mod passes;
 mod peers;
 mod rebuild;
@@ -117,19 +117,20 @@ pub mod parts {
     pub use crate::table::{Insertion, SEGMENTS, Table};
 }
 
-pub use charter::{Charter, signature};
 pub use checkpoint::{Checkpoints, Saved};
 pub use fingerprint::fingerprint;
 pub use liveness::liveness;
 pub use options::{Observer, Options, Progress, Stop};
 pub use outcome::{Cut, Fired, Outcome, PropertyOutcome, PropertyVerdict, Verdict, Walk};
-pub use peers::{Parcel, Peers};
+pub use parameters::{SearchParameters, signature};
+pub use peers::{Payload, Peers};
 pub use search::{DEADLOCK, Setting, search, search_in};
 pub use spec::{Predicate, PropertyKind, Spec, SpecProperty, stateright_properties};
 
-// Former names.
+// The former names.
 #[doc(hidden)]
 pub use {
+    Payload as Parcel, SearchParameters as Charter,
     outcome::{PropertyOutcome as ClaimOutcome, PropertyVerdict as ClaimVerdict},
     spec::{PropertyKind as ClaimKind, SpecProperty as Claim},
 };

@@ -1,12 +1,12 @@
 //! The two passes of a safety search: the first decides the properties, the second finds the paths to show.
 
-use super::charter::Charter;
 use super::checkpoint::{self, Checkpoints, Saver, Unloaded};
 use super::exchange::Exchange;
-use super::findings::{Findings, Property, Sighting};
+use super::findings::{Discovery, Findings, Property};
 use super::levels::{Goal, Levels};
 use super::options::Options;
 use super::outcome::{Cut, PropertyVerdict};
+use super::parameters::SearchParameters;
 use super::sweep::Totals;
 use super::worker::NONE;
 
@@ -39,7 +39,7 @@ pub(crate) fn run<'m>(
     start: &dyn Fn(Pass, &mut Exchange<'_>) -> Box<dyn Levels + 'm>,
     mut findings: Findings,
     mut exchange: Exchange<'_>,
-    checkpoints: Option<(Checkpoints<'_>, &Charter)>,
+    checkpoints: Option<(Checkpoints<'_>, &SearchParameters)>,
 ) -> Result<Searched, String> {
     let mut sweep = start(Pass::Verdicts, &mut exchange);
     let process = exchange.share().index;
@@ -93,7 +93,7 @@ pub(crate) fn run<'m>(
 /// The fingerprints on the path to each sighting.
 fn trace(
     sweep: &mut dyn Levels,
-    sightings: &[Sighting],
+    sightings: &[Discovery],
     exchange: &mut Exchange<'_>,
 ) -> Vec<Option<Vec<u64>>> {
     let last = sightings.iter().map(|sighting| sighting.level).max().unwrap_or(1);
@@ -114,7 +114,7 @@ fn trace(
         found = sweep.next(goal, exchange);
     }
     let parents = found.filter(|found| found.cut.is_none() && last > 1).map(|found| found.fingerprints);
-    let mut chain_to = |sighting: &Sighting| {
+    let mut chain_to = |sighting: &Discovery| {
         let mut chain = vec![sighting.fingerprint];
         let mut level = sighting.level;
         if level == last && last > 1 {

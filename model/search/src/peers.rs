@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Bytes sent from one process to another, in any kind of buffer.
-pub type Parcel = Arc<dyn AsRef<[u8]> + Send + Sync>;
+pub type Payload = Arc<dyn AsRef<[u8]> + Send + Sync>;
 
 /// The other processes of a search.
 ///
@@ -26,9 +26,9 @@ pub trait Peers {
     /// The number of processes, including this one.
     fn count(&self) -> usize;
     /// Sends a parcel to another process. Never blocks.
-    fn send(&mut self, to: usize, parcel: Parcel);
+    fn send(&mut self, to: usize, payload: Payload);
     /// The next parcel of this step, and its sender.
-    fn receive(&mut self) -> Option<(usize, Parcel)>;
+    fn receive(&mut self) -> Option<(usize, Payload)>;
     /// Declares that this process sends nothing more in this step.
     fn close(&mut self);
     /// Whether every process has closed this step, and all that was sent in it can be received.
@@ -36,9 +36,9 @@ pub trait Peers {
     /// Advances to the next step.
     fn next_step(&mut self);
     /// Sends a notice to all other processes immediately, whatever step they are in.
-    fn notify(&mut self, notice: Parcel);
+    fn notify(&mut self, notice: Payload);
     /// The next notice, and its sender.
-    fn notice(&mut self) -> Option<(usize, Parcel)>;
+    fn notice(&mut self) -> Option<(usize, Payload)>;
     /// Drives the links, waiting at most this long for input.
     fn turn(&mut self, patience: Duration);
     /// Whether a process was lost. If so, nothing more arrives and no step closes.

@@ -2,7 +2,6 @@
 
 use bytemuck::Pod;
 
-use super::charter::Charter;
 use super::checkpoint::Checkpoints;
 use super::exchange::{Codec, Exchange};
 use super::findings::{Findings, Property};
@@ -10,6 +9,7 @@ use super::levels::{Levels, Tested};
 use super::limits::{Limits, Reporter};
 use super::options::Options;
 use super::outcome::{Fired, Outcome, PropertyOutcome, sum};
+use super::parameters::SearchParameters;
 use super::passes::{self, Decided, Pass};
 use super::peers::Peers;
 use super::rebuild::rebuild;
@@ -32,7 +32,7 @@ pub fn search<M: Spec>(model: &M, options: &Options<'_>) -> Outcome<M> {
 /// A search's environment, in addition to its [`Options`].
 pub struct Setting<'a, 'p> {
     /// Identifies the search; a checkpoint must match it. The processes have already compared theirs.
-    pub charter: &'a Charter,
+    pub charter: &'a SearchParameters,
     /// The processes that share the search. Each of them calls [`search_in`], and gets the same outcome.
     pub peers: Option<&'p mut dyn Peers>,
     /// Where checkpoints go.
@@ -61,7 +61,7 @@ fn run<M: Spec>(
     options: &Options<'_>,
     codec: Option<Codec<M::State>>,
     exchange: Exchange<'_>,
-    checkpoints: Option<(Checkpoints<'_>, &Charter)>,
+    checkpoints: Option<(Checkpoints<'_>, &SearchParameters)>,
 ) -> Result<Outcome<M>, String> {
     let limits = Limits::start(options);
     let (mut properties, mut tests) = (Vec::new(), Vec::new());

@@ -15,7 +15,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use super::exchange::{Codec, Exchange, Post};
+use super::exchange::{Codec, Exchange, Mailbox};
 use super::frontier::Frontier;
 use super::limits::{Limits, Reporter};
 use super::options::{Observer, Options};
@@ -24,7 +24,7 @@ use super::peers::Share;
 use super::spec::Spec;
 use super::spill::Spill;
 use super::table::{Insertion, Table};
-use super::worker::{Attendant, Counts, NONE, Quest, Round, Worker};
+use super::worker::{Counts, Housekeeping, NONE, Round, SearchGoal, Worker};
 
 /// How long an idle process waits for work before it rechecks clocks and flags.
 const PATIENCE: Duration = Duration::from_millis(20);
@@ -38,7 +38,7 @@ pub(crate) struct Sweep<'a, M: Spec> {
     reporter: Reporter<'a>,
     table: Table,
     frontier: Frontier<M::State>,
-    post: Post<M::State>,
+    post: Mailbox<M::State>,
     workers: Vec<Worker<M>>,
     counts: Counts,
     /// The level being computed. The initial states are level 1.
@@ -103,7 +103,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
             reporter,
             table: Table::new(links),
             frontier: Frontier::new(),
-            post: Post::new(codec),
+            post: Mailbox::new(codec),
             workers: (0..options.threads.max(1)).map(|_| Worker::new(kinds, processes, links)).collect(),
             counts: Counts::default(),
             level: 0,
@@ -117,7 +117,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
     }
 
     /// Finds the initial states.
-    pub(crate) fn begin(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_>) -> Found {
+    pub(crate) fn begin(&mut self, quest: &SearchGoal<'_, M>, exchange: &mut Exchange<'_>) -> Found {
         let share = exchange.share();
         let mut generated = 0;
         for state in self.model.init_states() {
@@ -130,7 +130,11 @@ impl<'a, M: Spec> Sweep<'a, M> {
     }
 
     /// Computes the successors of the last level. Returns `None` if that level was empty.
-    pub(crate) fn advance(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_>) -> Option<Found> {
+    pub(crate) fn advance(
+        &mut self,
+        quest: &SearchGoal<'_, M>,
+        exchange: &mut Exchange<'_>,
+    ) -> Option<Found> {
         (self.totals.unique > self.all_before).then(|| self.finish_level(quest, exchange))
     }
 
@@ -243,14 +247,14 @@ impl<'a, M: Spec> Sweep<'a, M> {
         self.counts.unique.load(Relaxed)
     }
 
-    fn finish_level(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_>) -> Found {
+    fn finish_level(&mut self, quest: &SearchGoal<'_, M>, exchange: &mut Exchange<'_>) -> Found {
         self.unique_before = self.unique();
         self.all_before = self.totals.unique;
         self.level += 1;
         let found = match quest {
-            Quest::Tests(tests) => tests.len() + 1,
-            Quest::Links => 0,
-            Quest::Parents(children) => children.len(),
+            SearchGoal::Tests(tests) => tests.len() + 1,
+            SearchGoal::Links => 0,
+            SearchGoal::Parents(children) => children.len(),
         };
         for worker in &mut self.workers {
             worker.found.clear();
@@ -279,7 +283,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
     }
 
     /// Does all the work that this process currently has.
-    fn work(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_>) -> Option<Cut> {
+    fn work(&mut self, quest: &SearchGoal<'_, M>, exchange: &mut Exchange<'_>) -> Option<Cut> {
         let mut cut = None;
         while cut.is_none() {
             let expands = !exchange.is_congested();
@@ -299,7 +303,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
     /// Keeps working until all processes are done with the level, or one of them cuts it short.
     fn work_with_others(
         &mut self,
-        quest: &Quest<'_, M>,
+        quest: &SearchGoal<'_, M>,
         exchange: &mut Exchange<'_>,
         mut cut: Option<Cut>,
     ) -> Option<Cut> {
@@ -365,7 +369,12 @@ impl<'a, M: Spec> Sweep<'a, M> {
     }
 
     /// Runs the workers until there is nothing left to do, the table is full, or a limit is reached.
-    fn round(&mut self, quest: &Quest<'_, M>, exchange: &mut Exchange<'_>, expands: bool) -> Option<Cut> {
+    fn round(
+        &mut self,
+        quest: &SearchGoal<'_, M>,
+        exchange: &mut Exchange<'_>,
+        expands: bool,
+    ) -> Option<Cut> {
         // A thread is only worth starting for at least one chunk or parcel.
         let waiting = self.frontier.waiting() + self.post.arrived();
         let helpers = self.workers.len().min(waiting).saturating_sub(1);
@@ -381,7 +390,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
             frontier: &self.frontier,
             post: &self.post,
             codec: self.post.codec.filter(|_| !exchange.is_alone()),
-            share: if matches!(quest, Quest::Parents(_)) { Share::WHOLE } else { exchange.share() },
+            share: if matches!(quest, SearchGoal::Parents(_)) { Share::WHOLE } else { exchange.share() },
             expands,
             shares: self.table.shares(helpers + 1),
             counts: &self.counts,
@@ -393,7 +402,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
             cut: OnceLock::new(),
         };
         let (own, others) = self.workers.split_first_mut().expect("a worker");
-        let attendant = Attendant { reporter: &mut self.reporter, exchange, batches: 0 };
+        let attendant = Housekeeping { reporter: &mut self.reporter, exchange, batches: 0 };
         if helpers == 0 {
             own.run(&round, Some(attendant));
         } else {

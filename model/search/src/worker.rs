@@ -10,13 +10,13 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use super::exchange::{Codec, Departure, Exchange, PARCEL_STATES, Post};
+use super::exchange::{Codec, Exchange, Mailbox, OutgoingStates, PARCEL_STATES};
 use super::fingerprint::fingerprint;
 use super::frontier::{CHUNK_STATES, Chunk, Frontier};
 use super::limits::{Limits, Reporter};
 use super::options::Progress;
 use super::outcome::Cut;
-use super::peers::{Parcel, Share};
+use super::peers::{Payload, Share};
 use super::spec::{Predicate, Spec};
 use super::table::{Insertion, SEGMENTS, Table};
 
@@ -34,7 +34,7 @@ const REMEMBERED: usize = 1 << 16;
 pub(crate) const NONE: u64 = u64::MAX;
 
 /// What to look for in a level's successors.
-pub(crate) enum Quest<'q, M: Spec> {
+pub(crate) enum SearchGoal<'q, M: Spec> {
     /// States that meet a test. Finds the least fingerprint for each test, followed by the least deadlocked
     /// state of the previous level.
     Tests(&'q [Test<M>]),
@@ -90,10 +90,10 @@ pub(crate) struct Round<'r, M: Spec> {
     /// See [`Observer::represented`](super::Observer::represented).
     pub(crate) represented: Option<&'r AtomicU64>,
     pub(crate) limits: Limits<'r>,
-    pub(crate) quest: &'r Quest<'r, M>,
+    pub(crate) quest: &'r SearchGoal<'r, M>,
     pub(crate) table: &'r Table,
     pub(crate) frontier: &'r Frontier<M::State>,
-    pub(crate) post: &'r Post<M::State>,
+    pub(crate) post: &'r Mailbox<M::State>,
     pub(crate) codec: Option<Codec<M::State>>,
     /// The fingerprints that this process inserts. The rest go to other processes.
     pub(crate) share: Share,
@@ -126,13 +126,13 @@ impl<M: Spec> Round<'_, M> {
 }
 
 /// The extra work that the calling thread does between batches.
-pub(crate) struct Attendant<'t, 'r, 'x> {
+pub(crate) struct Housekeeping<'t, 'r, 'x> {
     pub(crate) reporter: &'t mut Reporter<'r>,
     pub(crate) exchange: &'t mut Exchange<'x>,
     pub(crate) batches: u32,
 }
 
-impl Attendant<'_, '_, '_> {
+impl Housekeeping<'_, '_, '_> {
     fn attend<M: Spec>(&mut self, round: &Round<'_, M>) {
         self.reporter.report_among(self.exchange, false, |elapsed| {
             round.counts.progress(round.level, round.unique_before, round.memory_bytes(), elapsed)
@@ -162,9 +162,9 @@ pub(crate) struct Worker<M: Spec> {
     peeked: Vec<u64>,
     parents: Vec<u64>,
     /// A parcel from another process, and how many of its states were consumed.
-    parcel: Option<(Parcel, usize)>,
+    payload: Option<(Payload, usize)>,
     /// Outgoing states, by process.
-    departures: Vec<Departure<M::State>>,
+    departures: Vec<OutgoingStates<M::State>>,
     /// A direct-mapped cache of recently sent fingerprints. Most successors recur soon, and their owner
     /// already has them.
     remembered: Vec<u64>,
@@ -187,8 +187,8 @@ impl<M: Spec> Worker<M> {
             fingerprints: Vec::new(),
             peeked: Vec::new(),
             parents: Vec::new(),
-            parcel: None,
-            departures: (0..processes).map(Departure::new).collect(),
+            payload: None,
+            departures: (0..processes).map(OutgoingStates::new).collect(),
             remembered: if processes > 1 && !links { vec![0; REMEMBERED] } else { Vec::new() },
             taken: vec![0; SEGMENTS],
             found: Vec::new(),
@@ -199,7 +199,7 @@ impl<M: Spec> Worker<M> {
 
     /// Whether it still holds successors that the table had no room for.
     pub(crate) fn is_busy(&self) -> bool {
-        !self.states.is_empty() || self.parcel.is_some()
+        !self.states.is_empty() || self.payload.is_some()
     }
 
     /// Adds an initial state. Returns false if another process owns it.
@@ -213,7 +213,7 @@ impl<M: Spec> Worker<M> {
         own
     }
 
-    pub(crate) fn run(&mut self, round: &Round<'_, M>, mut attendant: Option<Attendant<'_, '_, '_>>) {
+    pub(crate) fn run(&mut self, round: &Round<'_, M>, mut attendant: Option<Housekeeping<'_, '_, '_>>) {
         loop {
             self.insert_batch(round);
             if let Some(attendant) = &mut attendant {
@@ -231,7 +231,7 @@ impl<M: Spec> Worker<M> {
     }
 
     /// Posts each outgoing batch that has at least `states_min` states.
-    fn dispatch(&mut self, post: &Post<M::State>, states_min: usize) {
+    fn dispatch(&mut self, post: &Mailbox<M::State>, states_min: usize) {
         for departure in &mut self.departures {
             if departure.states.len() >= states_min {
                 post.depart(departure.take());
@@ -275,11 +275,11 @@ impl<M: Spec> Worker<M> {
         let record = size_of::<M::State>() + if self.links { size_of::<u64>() } else { 0 };
         let mut arrived = false;
         while self.states.len() < BATCH {
-            let Some((parcel, taken)) = self.parcel.take().or_else(|| Some((round.post.take()?, 0))) else {
+            let Some((payload, taken)) = self.payload.take().or_else(|| Some((round.post.take()?, 0))) else {
                 break;
             };
             arrived = true;
-            let bytes = (*parcel).as_ref();
+            let bytes = (*payload).as_ref();
             let count = bytes.len() / record;
             let end = count.min(taken + BATCH - self.states.len());
             let before = self.states.len();
@@ -294,7 +294,7 @@ impl<M: Spec> Worker<M> {
                 self.parents.extend(parents.chunks_exact(8).take(end).skip(taken).map(word));
             }
             if end < count {
-                self.parcel = Some((parcel, end));
+                self.payload = Some((payload, end));
             }
         }
         arrived
@@ -322,7 +322,7 @@ impl<M: Spec> Worker<M> {
         self.actions = actions;
         if ends {
             self.terminal += 1;
-            if let Quest::Tests(tests) = round.quest
+            if let SearchGoal::Tests(tests) = round.quest
                 && !model.may_end(state)
             {
                 let deadlock = &mut self.found[tests.len()];
@@ -369,7 +369,7 @@ impl<M: Spec> Worker<M> {
     /// Inserts the batch, or as much of it as there is room for.
     fn insert_batch(&mut self, round: &Round<'_, M>) {
         let mut done = self.fingerprints.len();
-        if let Quest::Parents(children) = round.quest {
+        if let SearchGoal::Parents(children) = round.quest {
             for (fingerprint, parent) in self.fingerprints.iter().zip(&self.parents) {
                 if let Ok(child) = children.binary_search(fingerprint) {
                     self.found[child] = self.found[child].min(*parent);
@@ -419,7 +419,7 @@ impl<M: Spec> Worker<M> {
     fn welcome(&mut self, round: &Round<'_, M>, position: usize) {
         let state = self.states[position];
         let fingerprint = self.fingerprints[position];
-        if let Quest::Tests(tests) = round.quest {
+        if let SearchGoal::Tests(tests) = round.quest {
             for (test, found) in tests.iter().zip(&mut self.found) {
                 if (test.predicate)(round.model, &state) == test.wanted && fingerprint < *found {
                     *found = fingerprint;

@@ -10,8 +10,8 @@ use super::matrix::{self, ControlReport, FlawReport};
 use super::request::{Request, Resolved, Searches, Switch, Usage, find_named, resolve};
 use super::{Family, PropertyReport, RunReport, Scale};
 use crate::check::{
-    self, Charter, Checkpoints, DEADLOCK, Options, Outcome, Peers, PropertyOutcome, PropertyVerdict, Setting,
-    SpecProperty, Stop, Verdict,
+    self, Checkpoints, DEADLOCK, Options, Outcome, Peers, PropertyOutcome, PropertyVerdict, SearchParameters,
+    Setting, SpecProperty, Stop, Verdict,
 };
 use crate::trace::{Heading, Story, tell};
 
@@ -40,7 +40,7 @@ pub trait Planned {
     /// Runs it. The plan sets [`Options::stop`] and [`Options::witness`]; the caller sets the rest.
     fn run(&self, options: &Options<'_>) -> RunReport;
     /// What must match in all processes of the search, and in a checkpoint that it resumes.
-    fn charter(&self, options: &Options<'_>) -> Charter;
+    fn charter(&self, options: &Options<'_>) -> SearchParameters;
     /// Runs it over several processes, with checkpoints, or both. Fails for a liveness search, and for a
     /// checkpoint that is damaged or from another search.
     fn run_in(
@@ -386,8 +386,8 @@ impl<F: Compiled> Planned for Run<F> {
         self.report(&options, &run_search(&self.model, self.kind, &options))
     }
 
-    fn charter(&self, options: &Options<'_>) -> Charter {
-        let mut charter = Charter::default();
+    fn charter(&self, options: &Options<'_>) -> SearchParameters {
+        let mut charter = SearchParameters::default();
         charter.add("the version", env!("CARGO_PKG_VERSION"));
         charter.add("the model", F::NAME);
         charter.add("the search", self.kind.name());

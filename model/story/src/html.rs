@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::layout::{Frame, layout};
-use super::messages::{Fate, Message, Moment, Post};
+use super::messages::{Message, MessageIndex, MessageOutcome, Moment};
 use super::words::{self, Ending, Repeat, clean};
 use super::{Event, Mark, Story, svg};
 
@@ -46,7 +46,7 @@ pub fn render(story: &Story) -> String {
         Ending::Witness => ("witness", "Highwater witness"),
     };
     let diagram = svg::draw(story, &layout(story, &Frame { standalone: false, ..Frame::default() }));
-    let post = Post::of(story);
+    let post = MessageIndex::of(story);
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -151,7 +151,7 @@ fn class_list(classes: &[(bool, &str)]) -> String {
 }
 
 /// One state: the step that led to it, and every lane after that step.
-fn section(story: &Story, post: &Post<'_>, index: usize) -> Markup {
+fn section(story: &Story, post: &MessageIndex<'_>, index: usize) -> Markup {
     let scene = words::scene(story, index);
     let step = index.checked_sub(1).map(|step| &story.steps[step]);
     let before = index.checked_sub(1).map_or(&[][..], |before| &words::scene(story, before).lanes);
@@ -189,7 +189,7 @@ fn section(story: &Story, post: &Post<'_>, index: usize) -> Markup {
 }
 
 /// An event as a list item. A message that ends as soon as it is sent has only one.
-fn event(story: &Story, post: &Post<'_>, moment: Moment, event: &Event) -> Option<Markup> {
+fn event(story: &Story, post: &MessageIndex<'_>, moment: Moment, event: &Event) -> Option<Markup> {
     let name = |lane: &usize| clean(&words::lane_name(story, *lane)).into_owned();
     let (at_once, known) = (post.ends_at_once(moment), post.at(moment));
     let sent = known.map_or_else(String::new, |(message, _)| match message.sent {
@@ -207,7 +207,7 @@ fn event(story: &Story, post: &Post<'_>, moment: Moment, event: &Event) -> Optio
         }
     };
     Some(match event {
-        Event::Send { .. } if at_once == Some(Fate::Lost) => return None,
+        Event::Send { .. } if at_once == Some(MessageOutcome::Lost) => return None,
         Event::Receive { .. } if post.ended_at_once(moment) => return None,
         Event::Send { from, to, text } => {
             let (sign, what) = match at_once {
@@ -249,9 +249,9 @@ fn future(message: &Message<'_>) -> String {
         .ends
         .iter()
         .map(|end| match end.fate {
-            Fate::Received => format!("arrives in step\u{a0}{}", end.at.step),
-            Fate::Again => format!("again in step\u{a0}{}", end.at.step),
-            Fate::Lost => format!("lost in step\u{a0}{}", end.at.step),
+            MessageOutcome::Received => format!("arrives in step\u{a0}{}", end.at.step),
+            MessageOutcome::Again => format!("again in step\u{a0}{}", end.at.step),
+            MessageOutcome::Lost => format!("lost in step\u{a0}{}", end.at.step),
         })
         .collect();
     ends.join(", ")

@@ -38,12 +38,12 @@ pub struct End {
     /// When it happened.
     pub at: Moment,
     /// What happened.
-    pub fate: Fate,
+    pub fate: MessageOutcome,
 }
 
 /// How a message ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum MessageOutcome {
     /// It arrived.
     Received,
     /// It arrived again, as a duplicate.
@@ -54,13 +54,13 @@ pub enum Fate {
 
 /// The messages of a story, and the mapping from events to messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Post<'a> {
+pub struct MessageIndex<'a> {
     /// The messages, in order of first appearance.
     pub messages: Vec<Message<'a>>,
     by_moment: HashMap<Moment, (usize, Option<usize>)>,
 }
 
-impl<'a> Post<'a> {
+impl<'a> MessageIndex<'a> {
     /// Matches the story's deliveries and losses to its sends.
     pub fn of(story: &'a Story) -> Self {
         let mut post = Self { messages: Vec::new(), by_moment: HashMap::new() };
@@ -84,16 +84,16 @@ impl<'a> Post<'a> {
                     continue;
                 }
                 let (message, fate) = match (route.under_way.pop_front(), route.arrived) {
-                    (Some(message), _) if lost => (message, Fate::Lost),
-                    (Some(message), _) => (message, Fate::Received),
+                    (Some(message), _) if lost => (message, MessageOutcome::Lost),
+                    (Some(message), _) => (message, MessageOutcome::Received),
                     (None, Some(message)) if lost => {
                         route.arrived = None;
-                        (message, Fate::Lost)
+                        (message, MessageOutcome::Lost)
                     }
-                    (None, Some(message)) => (message, Fate::Again),
+                    (None, Some(message)) => (message, MessageOutcome::Again),
                     (None, None) => {
                         post.messages.push(Message { from, to, text, sent: None, ends: Vec::new() });
-                        (next, if lost { Fate::Lost } else { Fate::Received })
+                        (next, if lost { MessageOutcome::Lost } else { MessageOutcome::Received })
                     }
                 };
                 if !lost {
@@ -114,14 +114,14 @@ impl<'a> Post<'a> {
         Some((message, end.map(|end| message.ends[end])))
     }
 
-    /// Returns the index of an event's message in [`Post::messages`], and the event's index in that message's
+    /// Returns the index of an event's message in [`MessageIndex::messages`], and the event's index in that message's
     /// `ends`.
     pub fn index(&self, moment: Moment) -> Option<(usize, Option<usize>)> {
         self.by_moment.get(&moment).copied()
     }
 
     /// The fate of the message sent at `moment`, if the very next event ends it.
-    pub fn ends_at_once(&self, moment: Moment) -> Option<Fate> {
+    pub fn ends_at_once(&self, moment: Moment) -> Option<MessageOutcome> {
         let (message, None) = self.at(moment)? else { return None };
         let next = Moment { event: moment.event + 1, ..moment };
         message.ends.first().filter(|end| end.at == next).map(|end| end.fate)
@@ -138,7 +138,7 @@ impl<'a> Post<'a> {
 
     /// Whether an event is the arrival of a duplicate.
     pub fn is_again(&self, moment: Moment) -> bool {
-        self.at(moment).and_then(|(_, end)| end).is_some_and(|end| end.fate == Fate::Again)
+        self.at(moment).and_then(|(_, end)| end).is_some_and(|end| end.fate == MessageOutcome::Again)
     }
 }
 
@@ -150,3 +150,7 @@ struct Route {
     /// The message that a duplicate delivery would repeat.
     arrived: Option<usize>,
 }
+
+// The former names.
+#[doc(hidden)]
+pub use {MessageIndex as Post, MessageOutcome as Fate};

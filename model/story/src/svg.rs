@@ -9,7 +9,7 @@ use super::layout::{
     Align, Area, Arrow, Band, BandKind, Frame, LabelBox, LabelKind, Layout, Point, Rail, RecordBox, TextBox,
     Tone, layout,
 };
-use super::messages::Fate;
+use super::messages::MessageOutcome;
 use super::{LaneKind, Mark, Story, words};
 
 /// Renders the diagram of `story` as a standalone file.
@@ -117,9 +117,9 @@ fn draw_rail(out: &mut String, rail: &Rail) {
 fn draw_arrow(out: &mut String, arrow: &Arrow) {
     let Arrow { from, to, .. } = arrow;
     let (class, fate) = match arrow.fate {
-        Some(Fate::Received) => ("hw-arrow", ""),
-        Some(Fate::Again) => ("hw-arrow hw-again", " (again)"),
-        Some(Fate::Lost) => ("hw-arrow hw-lost", " (lost)"),
+        Some(MessageOutcome::Received) => ("hw-arrow", ""),
+        Some(MessageOutcome::Again) => ("hw-arrow hw-again", " (again)"),
+        Some(MessageOutcome::Lost) => ("hw-arrow hw-lost", " (lost)"),
         None => ("hw-arrow hw-never", " (never delivered)"),
     };
     let ended = arrow.ended.map(|state| format!(" data-ended=\"{state}\"")).unwrap_or_default();
@@ -136,8 +136,8 @@ fn draw_arrow(out: &mut String, arrow: &Arrow) {
     );
     let _ = write!(out, "<circle class=\"hw-tip\" cx=\"{}\" cy=\"{}\" r=\"2.6\"/>", from.x, from.y);
     match arrow.fate {
-        Some(Fate::Received | Fate::Again) => draw_tip(out, *from, *to),
-        Some(Fate::Lost) => draw_cross(out, *to),
+        Some(MessageOutcome::Received | MessageOutcome::Again) => draw_tip(out, *from, *to),
+        Some(MessageOutcome::Lost) => draw_cross(out, *to),
         None => {}
     }
     out.push_str("</g>\n");

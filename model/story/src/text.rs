@@ -16,7 +16,7 @@ use std::fmt::Write as _;
 use anstyle::{AnsiColor, Style};
 
 use super::measure::columns;
-use super::messages::{Fate, Moment, Post};
+use super::messages::{MessageIndex, MessageOutcome, Moment};
 use super::words::{self, Ending, Repeat};
 use super::{Event, LaneView, Mark, Story};
 
@@ -48,7 +48,7 @@ pub fn render(story: &Story, style: &TextStyle) -> String {
     standing(&mut page, story, 4, &story.start.lanes);
     landmark(&mut page, story.start.landmark.as_deref());
 
-    let post = Post::of(story);
+    let post = MessageIndex::of(story);
     let number_width = story.steps.len().to_string().len().max(2);
     let repeat = words::repeats(story);
     for (index, step) in story.steps.iter().enumerate() {
@@ -156,7 +156,7 @@ fn tell_event(
     story: &Story,
     event: &Event,
     after: &[LaneView],
-    post: &Post<'_>,
+    post: &MessageIndex<'_>,
     moment: Moment,
 ) {
     let name = |lane: usize| words::lane_name(story, lane).into_owned();
@@ -166,7 +166,7 @@ fn tell_event(
     };
     match event {
         // The send and its immediate outcome share one line.
-        Event::Send { .. } if post.ends_at_once(moment) == Some(Fate::Lost) => {}
+        Event::Send { .. } if post.ends_at_once(moment) == Some(MessageOutcome::Lost) => {}
         Event::Receive { .. } if post.ended_at_once(moment) => {}
         Event::Send { from, to, text } => {
             let arrow = if post.ends_at_once(moment).is_some() { '⇒' } else { '→' };

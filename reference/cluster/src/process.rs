@@ -16,7 +16,7 @@ const LOOK: Duration = Duration::from_millis(2);
 
 /// An event from a process.
 #[derive(Debug)]
-pub(crate) struct News {
+pub(crate) struct ProcessEvent {
     /// The node's id.
     pub(crate) node: i32,
     /// Which of the node's successive processes this is.
@@ -48,7 +48,7 @@ impl Process {
         file: &Path,
         log: &Path,
         (node, generation): (i32, u64),
-        news: mpsc::UnboundedSender<News>,
+        news: mpsc::UnboundedSender<ProcessEvent>,
     ) -> io::Result<Self> {
         let log = OpenOptions::new().create(true).append(true).open(log)?;
         let mut child = highwater_supervisor::Process::start(
@@ -74,11 +74,11 @@ async fn attend(
     output: Option<ChildStdout>,
     mut signals: mpsc::UnboundedReceiver<Signal>,
     (node, generation): (i32, u64),
-    news: mpsc::UnboundedSender<News>,
+    news: mpsc::UnboundedSender<ProcessEvent>,
 ) {
     let mut lines = output.map(|output| BufReader::new(output).lines());
     // The receiver is gone once the cluster has stopped.
-    let tell = |what| drop(news.send(News { node, generation, what }));
+    let tell = |what| drop(news.send(ProcessEvent { node, generation, what }));
     let ended = loop {
         tokio::select! {
             biased;

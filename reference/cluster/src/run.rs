@@ -16,12 +16,12 @@ use tokio::time::{Instant, sleep_until};
 use crate::arguments::{ClusterArguments, OrderArguments, RunArguments};
 use crate::control::{self, Command, Order};
 use crate::layout::{self, Electorate, EnsembleDoor, Layout, QuorumDoor, Shape, loopback};
-use crate::links::{Links, Talk};
+use crate::links::{Links, TrafficKind};
 use crate::ports::Ports;
-use crate::process::News;
+use crate::process::ProcessEvent;
 use crate::state::Observation;
 use crate::supervisor::{GRACE, Supervisor};
-use crate::view::{self, Action, Live, Pressed};
+use crate::view::{self, Action, Live, TerminalEvent};
 use crate::{ClusterError, status};
 
 /// The default number of nodes.
@@ -195,17 +195,17 @@ pub(crate) async fn open_proxies(
         |port, from, to, behind, talk| ways.push((port, Route { from, to, target: loopback(behind), talk }));
     for QuorumDoor { from, to, port } in layout.quorum_doors.iter().copied() {
         let Some(behind) = layout.node(to).and_then(|node| node.controller) else { continue };
-        route(port, Sender::Node(from), to, behind, Talk::Quorum);
+        route(port, Sender::Node(from), to, behind, TrafficKind::Quorum);
     }
     for EnsembleDoor { from, to, ports } in layout.ensemble_doors.iter().copied() {
         let Some(behind) = layout.node(to).and_then(|node| node.coordination) else { continue };
-        route(ports.client, Sender::Node(from), to, behind.client, Talk::Sessions);
-        route(ports.learners, Sender::Node(from), to, behind.learners, Talk::Ensemble);
-        route(ports.election, Sender::Node(from), to, behind.election, Talk::Ensemble);
+        route(ports.client, Sender::Node(from), to, behind.client, TrafficKind::Sessions);
+        route(ports.learners, Sender::Node(from), to, behind.learners, TrafficKind::Ensemble);
+        route(ports.election, Sender::Node(from), to, behind.election, TrafficKind::Ensemble);
     }
     for node in &layout.nodes {
         if let Some(ports) = node.broker.filter(|ports| ports.told != ports.internal) {
-            route(ports.told, Sender::ClientId, node.id, ports.internal, Talk::Brokers);
+            route(ports.told, Sender::ClientId, node.id, ports.internal, TrafficKind::Brokers);
         }
     }
     let mut proxies = JoinSet::new();
@@ -247,7 +247,7 @@ impl Signals {
 
 /// The inputs of a running cluster.
 struct Inbox {
-    news: mpsc::UnboundedReceiver<News>,
+    news: mpsc::UnboundedReceiver<ProcessEvent>,
     orders: mpsc::Receiver<Order>,
     seen: mpsc::Receiver<Observation>,
     /// Publishes the nodes that can be polled.
@@ -279,7 +279,7 @@ async fn start(
     let (see, seen) = mpsc::channel(1);
     tokio::spawn(crate::watch::watch(layout.clone(), asked, see));
     let mut inbox = Inbox { news, orders, seen, answering, signals };
-    let mut face = Face::new(arguments, &layout, out, err)?;
+    let mut face = UserInterface::new(arguments, &layout, out, err)?;
     supervisor.tell(format!("cluster {} in {}", layout.cluster_id, home.path.display()));
     for node in &layout.nodes {
         supervisor.start(node.id).map_err(ClusterError::Failed)?;
@@ -300,7 +300,7 @@ async fn start(
 async fn live(
     supervisor: &mut Supervisor,
     inbox: &mut Inbox,
-    face: &mut Face<'_>,
+    face: &mut UserInterface<'_>,
 ) -> Result<(), ClusterError> {
     let complaint = sleep_until(Instant::now() + NOBODY_SERVES);
     tokio::pin!(complaint);
@@ -332,7 +332,7 @@ async fn live(
 }
 
 /// Stops brokers, then controllers. Kills nodes that do not stop in time, or all of them on the next signal.
-async fn stop(supervisor: &mut Supervisor, inbox: &mut Inbox, face: &mut Face<'_>, grace: Duration) {
+async fn stop(supervisor: &mut Supervisor, inbox: &mut Inbox, face: &mut UserInterface<'_>, grace: Duration) {
     for brokers in [true, false] {
         for id in supervisor.alive(brokers) {
             // An error means that it is already stopping.
@@ -359,14 +359,14 @@ async fn stop(supervisor: &mut Supervisor, inbox: &mut Inbox, face: &mut Face<'_
 
 /// The user interface: either the live view or, without a terminal, addresses on standard output and events
 /// on standard error.
-struct Face<'a> {
+struct UserInterface<'a> {
     layout: &'a Layout,
     out: &'a mut dyn Write,
     err: &'a mut dyn Write,
-    live: Option<(Live, mpsc::Receiver<Pressed>)>,
+    live: Option<(Live, mpsc::Receiver<TerminalEvent>)>,
 }
 
-impl<'a> Face<'a> {
+impl<'a> UserInterface<'a> {
     fn new(
         arguments: &RunArguments,
         layout: &'a Layout,
@@ -403,7 +403,7 @@ impl<'a> Face<'a> {
     }
 
     /// Waits for the next key press. Never completes without a terminal.
-    async fn pressed(&mut self) -> Pressed {
+    async fn pressed(&mut self) -> TerminalEvent {
         if let Some((_, keys)) = &mut self.live
             && let Some(pressed) = keys.recv().await
         {
@@ -413,8 +413,8 @@ impl<'a> Face<'a> {
     }
 
     /// Handles a key press. Returns whether to quit.
-    fn press(&mut self, pressed: Pressed, supervisor: &mut Supervisor) -> bool {
-        let (Some((live, _)), Pressed::Key(key)) = (&mut self.live, pressed) else { return false };
+    fn press(&mut self, pressed: TerminalEvent, supervisor: &mut Supervisor) -> bool {
+        let (Some((live, _)), TerminalEvent::Key(key)) = (&mut self.live, pressed) else { return false };
         match view::press(key, supervisor.state(), &mut live.choice) {
             Action::Nothing => {}
             Action::Quit => return true,

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use crate::control::{Command, Done, Order};
 use crate::layout::{self, Layout, NodePlan};
 use crate::links::{Link, Links};
-use crate::process::{News, Process, What};
+use crate::process::{Process, ProcessEvent, What};
 use crate::state::{ClusterState, Event, Observation, ProcessState};
 
 /// A node that has not shut down cleanly within this time is killed.
@@ -36,7 +36,7 @@ pub(crate) struct Supervisor {
     began: Instant,
     running: BTreeMap<i32, Running>,
     generations: u64,
-    news: mpsc::UnboundedSender<News>,
+    news: mpsc::UnboundedSender<ProcessEvent>,
     state: ClusterState,
     /// Events that have not been taken yet.
     fresh: Vec<Event>,
@@ -51,7 +51,7 @@ impl Supervisor {
         directory: PathBuf,
         layout: Layout,
         links: Links,
-        news: mpsc::UnboundedSender<News>,
+        news: mpsc::UnboundedSender<ProcessEvent>,
     ) -> Self {
         Self {
             program,
@@ -296,7 +296,7 @@ impl Supervisor {
         let generation = running.generation;
         tokio::spawn(async move {
             sleep(GRACE).await;
-            let _ = news.send(News { node: id, generation, what: What::Overdue });
+            let _ = news.send(ProcessEvent { node: id, generation, what: What::Overdue });
         });
         self.set(id, ProcessState::Stopping);
         self.tell(format!("node {id}: stopping"));
@@ -312,8 +312,8 @@ impl Supervisor {
     }
 
     /// Handles an event from a process.
-    pub(crate) fn hear(&mut self, news: News) {
-        let News { node: id, generation, what } = news;
+    pub(crate) fn hear(&mut self, news: ProcessEvent) {
+        let ProcessEvent { node: id, generation, what } = news;
         if self.running.get(&id).is_none_or(|running| running.generation != generation) {
             return;
         }

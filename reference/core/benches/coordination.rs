@@ -12,7 +12,7 @@ use std::hint::black_box;
 use std::time::Duration;
 
 use highwater_core::coordination::{Client, Database, IncomingRequest, Loader, Proposer, Settings};
-use highwater_core::{Dice, Instant, ServerId, Zxid};
+use highwater_core::{Instant, Rng, ServerId, Zxid};
 use highwater_jute::request::{
     CreateRequest, CreateSessionRequest, DeleteRequest, ReadRequest, SetDataRequest,
 };
@@ -94,9 +94,9 @@ fn main() {
         taken as f64 / 1048576.0
     );
 
-    let mut dice = Dice::new(1);
+    let mut rng = Rng::new(1);
     let count = 200_000;
-    let mut some = || path(dice.below(nodes as u64) as usize);
+    let mut some = || path(rng.below(nodes as u64) as usize);
     let sets: Vec<Request> = (0..count)
         .map(|_| Request::SetData(SetDataRequest { path: some(), data: Some(vec![8; 16]), version: -1 }))
         .collect();

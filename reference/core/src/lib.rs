@@ -37,7 +37,7 @@
 
 #[cfg(feature = "flaws")]
 pub use highwater_core_base::Flaw;
-pub use highwater_core_base::{Dice, Epoch, Instant, NO_EPOCH, NodeId, Offset, ServerId, Token, Uuid, Zxid};
+pub use highwater_core_base::{Epoch, Instant, NO_EPOCH, NodeId, Offset, Rng, ServerId, Token, Uuid, Zxid};
 #[doc(hidden)]
 pub use highwater_core_base::{collect, rules};
 pub use highwater_core_kafka::{
@@ -45,3 +45,7 @@ pub use highwater_core_kafka::{
     producer, quorum,
 };
 pub use highwater_core_zookeeper::{coordination, zab};
+
+// The former name.
+#[doc(hidden)]
+pub use Rng as Dice;

@@ -83,7 +83,7 @@ impl Leadership<'_> {
         let lease = client.session_timeout() * 3 / 4;
         let until = Arc::new(Mutex::new(asked + lease));
         let (end, ended) = watch::channel(None);
-        let keeper = Keeper {
+        let keeper = LeaseRenewer {
             client: client.clone(),
             path: path.to_owned(),
             token,
@@ -132,7 +132,7 @@ fn has_changed(states: &StateWatcher) -> bool {
 }
 
 /// Polls the leader's own offer for as long as it leads.
-struct Keeper {
+struct LeaseRenewer {
     client: Client,
     path: String,
     token: Token,
@@ -141,7 +141,7 @@ struct Keeper {
     rules: Rules,
 }
 
-impl Keeper {
+impl LeaseRenewer {
     async fn keep(self, mut states: StateWatcher, end: watch::Sender<Option<Ended>>) {
         let why = tokio::select! {
             state = states.changed() => match state {

@@ -26,7 +26,7 @@ fn no_damage_panics_or_allocates_beyond_the_input() {
     assert_eq!(allocated(|| decode::<Vec<u8>>(&huge)), 0);
     assert_eq!(allocated(|| decode::<Vec<Acl>>(&huge)), 0);
 
-    let mut dice = fastrand::Rng::with_seed(7);
+    let mut rng = fastrand::Rng::with_seed(7);
     let mut refused = 0;
     for (name, reader, bytes) in samples() {
         let mut check = |bytes: &[u8]| {
@@ -41,10 +41,10 @@ fn no_damage_panics_or_allocates_beyond_the_input() {
         }
         for _ in 0..500 {
             let mut damaged = bytes.clone();
-            for _ in 0..dice.usize(1..4) {
-                let at = dice.usize(..damaged.len());
-                let extreme = [0, 1, 0x7f, 0x80, 0xff][dice.usize(..5)];
-                damaged[at] = if dice.bool() { dice.u8(..) } else { extreme };
+            for _ in 0..rng.usize(1..4) {
+                let at = rng.usize(..damaged.len());
+                let extreme = [0, 1, 0x7f, 0x80, 0xff][rng.usize(..5)];
+                damaged[at] = if rng.bool() { rng.u8(..) } else { extreme };
             }
             check(&damaged);
         }

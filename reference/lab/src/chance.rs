@@ -3,15 +3,15 @@
 //! With a single random sequence, removing one fault derails the whole run, because every later number takes
 //! on a different meaning. So each decision about a message is keyed by its sequence number on its link.
 
-use highwater_core::Dice;
+use highwater_core::Rng;
 
 /// An RNG that depends only on the seed and the key: a stream, a subject within it, and a sequence number.
-pub fn keyed(seed: u64, key: [u64; 3]) -> Dice {
-    let mut state = Dice::new(seed).roll();
+pub fn keyed(seed: u64, key: [u64; 3]) -> Rng {
+    let mut state = Rng::new(seed).roll();
     for part in key {
-        state = Dice::new(state ^ part.wrapping_mul(0xd6e8_feb8_6659_fd93)).roll();
+        state = Rng::new(state ^ part.wrapping_mul(0xd6e8_feb8_6659_fd93)).roll();
     }
-    Dice::new(state)
+    Rng::new(state)
 }
 
 /// Helpers for drawing random values.
@@ -24,7 +24,7 @@ pub trait Draw {
     fn one_of<'a, T>(&mut self, of: &'a [T]) -> &'a T;
 }
 
-impl Draw for Dice {
+impl Draw for Rng {
     fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high.saturating_sub(low) + 1)
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
-use highwater_core::{Dice, Instant};
+use highwater_core::{Instant, Rng};
 
 use crate::{Clock, Queue};
 
@@ -13,7 +13,7 @@ pub struct Lab<Id, E, V = String> {
     /// Virtual time.
     pub now: Instant,
     /// The seeded source of randomness.
-    pub dice: Dice,
+    pub dice: Rng,
     /// Messages in flight, and other events.
     pub queue: Queue<Id, E>,
     /// How long a message takes, in microseconds. Zero by default.
@@ -53,7 +53,7 @@ impl<Id: Copy + Ord, E, V> Lab<Id, E, V> {
     pub fn new(seed: u64) -> Self {
         Self {
             now: Instant(0),
-            dice: Dice::new(seed),
+            dice: Rng::new(seed),
             queue: Queue { entries: VecDeque::new() },
             delay: 0..0,
             loss: 0,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use highwater_core::Dice;
+use highwater_core::Rng;
 
 use crate::Lab;
 use crate::chance::{Draw, keyed};
@@ -41,8 +41,8 @@ pub struct Rates {
 
 impl Rates {
     /// Draws a message's fault, if any.
-    pub fn draw(&self, dice: &mut Dice) -> Option<Fault> {
-        let roll = dice.below(1000) as u32;
+    pub fn draw(&self, rng: &mut Rng) -> Option<Fault> {
+        let roll = rng.below(1000) as u32;
         let mut bound = 0;
         let mut is_within = |rate: u32| {
             bound += rate;
@@ -53,9 +53,9 @@ impl Rates {
         } else if is_within(self.broken) {
             Some(Fault::Broken)
         } else if is_within(self.twice) {
-            Some(Fault::Twice(dice.below(self.late_us)))
+            Some(Fault::Twice(rng.below(self.late_us)))
         } else {
-            is_within(self.late).then(|| Fault::Late(dice.below(self.late_us)))
+            is_within(self.late).then(|| Fault::Late(rng.below(self.late_us)))
         }
     }
 }
@@ -73,7 +73,7 @@ pub enum Faults {
 
 /// What happens to a message, unless its link is cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Fate {
+pub struct Transmission {
     /// Its delay, in microseconds.
     pub delay_us: u64,
     /// Its fault, if any.
@@ -107,29 +107,39 @@ impl Network {
     }
 
     /// Draws a delay, in microseconds.
-    pub fn delay(&self, dice: &mut Dice) -> u64 {
-        dice.between(*self.delay_us.start(), *self.delay_us.end())
+    pub fn delay(&self, rng: &mut Rng) -> u64 {
+        rng.between(*self.delay_us.start(), *self.delay_us.end())
     }
 
     /// Decides the fate of the next message on a link. If faults are drawn, `draw` draws this one; see [`Rates::draw`].
-    pub fn fate(&mut self, from: usize, to: usize, draw: impl FnOnce(&mut Dice) -> Option<Fault>) -> Fate {
+    pub fn fate(
+        &mut self,
+        from: usize,
+        to: usize,
+        draw: impl FnOnce(&mut Rng) -> Option<Fault>,
+    ) -> Transmission {
         let link = from * self.processes + to;
         let id = (from, to, self.sent[link]);
-        let mut dice = keyed(self.seed, [STREAM, link as u64, self.sent[link]]);
+        let mut rng = keyed(self.seed, [STREAM, link as u64, self.sent[link]]);
         self.sent[link] += 1;
-        let delay_us = self.delay(&mut dice);
+        let delay_us = self.delay(&mut rng);
         let fault = match &self.faults {
             Faults::None => None,
-            Faults::Drawn => draw(&mut dice).inspect(|fault| self.drawn.push((id, *fault))),
+            Faults::Drawn => draw(&mut rng).inspect(|fault| self.drawn.push((id, *fault))),
             Faults::Scripted(script) => script.get(&id).copied(),
         };
-        Fate { delay_us, fault }
+        Transmission { delay_us, fault }
     }
 }
 
 impl<Id: Copy + Ord, E, V> Lab<Id, E, V> {
     /// Schedules what a message's fate leads to: its arrivals, or the event `broken` if its connection breaks.
-    pub fn transmit<M: Clone + Into<E>>(&mut self, message: M, fate: Fate, broken: impl FnOnce(&M) -> E) {
+    pub fn transmit<M: Clone + Into<E>>(
+        &mut self,
+        message: M,
+        fate: Transmission,
+        broken: impl FnOnce(&M) -> E,
+    ) {
         match fate.fault {
             None => self.schedule_in(fate.delay_us, message.into()),
             Some(Fault::Lost) => {}
@@ -142,3 +152,7 @@ impl<Id: Copy + Ord, E, V> Lab<Id, E, V> {
         }
     }
 }
+
+// The former name.
+#[doc(hidden)]
+pub use Transmission as Fate;

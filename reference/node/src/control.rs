@@ -13,7 +13,7 @@ use highwater_log::disk::Disk;
 
 use crate::message::PeerRequest;
 use crate::node::Node;
-use crate::ports::{Asked, Caller, Fatal};
+use crate::ports::{Caller, Fatal, RequestContext};
 
 /// A controller core and its pending requests.
 ///
@@ -172,7 +172,7 @@ impl<D: Disk> Node<D> {
             Caller::Register(_) | Caller::Heartbeat(_) => self.config.broker_session_timeout / 2,
             _ => self.config.controller_request_timeout,
         };
-        self.ports.send(to, PeerRequest::Controller(request), Asked::Controller(caller), patience);
+        self.ports.send(to, PeerRequest::Controller(request), RequestContext::Controller(caller), patience);
         Ok(())
     }
 

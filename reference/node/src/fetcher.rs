@@ -31,7 +31,7 @@ pub(crate) struct Turn {
 
 /// A partition's state as sent to its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Told {
+pub(crate) struct SentFetch {
     /// The fetch position.
     pub(crate) fetch: PartitionFetch,
     /// The log start offset.
@@ -54,7 +54,7 @@ struct Fetcher {
     session: FetchSession,
     /// The broker epoch in which the session began.
     broker_epoch: i64,
-    told: BTreeMap<TopicPartition, Told>,
+    told: BTreeMap<TopicPartition, SentFetch>,
     /// Partitions that may have to be sent to the leader again.
     changed: BTreeSet<TopicPartition>,
     /// Partitions that are not fetched until the given time.
@@ -135,7 +135,7 @@ impl Fetchers {
     }
 
     /// Marks a partition as changed if its state differs from what this leader was sent.
-    pub(crate) fn note(&mut self, leader: NodeId, partition: TopicPartition, stands: &Told) {
+    pub(crate) fn note(&mut self, leader: NodeId, partition: TopicPartition, stands: &SentFetch) {
         if let Some(fetcher) = self.by_leader.get_mut(&leader)
             && fetcher.told.get(&partition) != Some(stands)
         {
@@ -202,7 +202,12 @@ impl Fetchers {
 
     /// Records the state to send to the leader for a partition, or `None` if it is not to be fetched. Returns
     /// whether that is a change.
-    pub(crate) fn tell(&mut self, leader: NodeId, partition: TopicPartition, stands: Option<Told>) -> bool {
+    pub(crate) fn tell(
+        &mut self,
+        leader: NodeId,
+        partition: TopicPartition,
+        stands: Option<SentFetch>,
+    ) -> bool {
         let Some(fetcher) = self.by_leader.get_mut(&leader) else { return false };
         match stands {
             Some(stands) => fetcher.told.insert(partition, stands) != Some(stands),
@@ -211,7 +216,7 @@ impl Fetchers {
     }
 
     /// The state last sent to the leader for a partition.
-    pub(crate) fn told(&self, leader: NodeId, partition: TopicPartition) -> Option<Told> {
+    pub(crate) fn told(&self, leader: NodeId, partition: TopicPartition) -> Option<SentFetch> {
         self.by_leader.get(&leader)?.told.get(&partition).copied()
     }
 

@@ -26,7 +26,7 @@ use crate::message::{
 use crate::ports::{Fatal, Ports};
 use crate::ranges::FetchRanges;
 use crate::replica::Replica;
-use crate::waiting::{Asker, Reading};
+use crate::waiting::{Reading, Requester};
 
 /// A leader's response to a follower for one partition, with its record bytes.
 pub(crate) type Answer = (TopicPartition, PartitionFetched, Bytes);
@@ -321,12 +321,12 @@ fn available<D: Disk>(
 /// Answers a fetch.
 fn answer(ports: &mut Ports, reading: &Reading, answers: Vec<FetchedPartition>) {
     match reading.asker {
-        Asker::Peer => {
+        Requester::Peer => {
             let answers = answers.into_iter().map(|part| (part.partition, part.answer, part.records));
             let fetched = ReplicaFetched { session: 0, answers: answers.collect() };
             ports.reply(reading.token, PeerResponse::Fetch(Ok(fetched)));
         }
-        Asker::Client => ports.answer(reading.token, ClientResponse::Fetch(answers)),
+        Requester::Client => ports.answer(reading.token, ClientResponse::Fetch(answers)),
     }
 }
 
@@ -383,7 +383,7 @@ pub(crate) fn of_replica(token: Token, from: NodeId, fetch: &ReplicaFetch) -> (R
     };
     let reading = Reading {
         token,
-        asker: Asker::Peer,
+        asker: Requester::Peer,
         reader: Reader::Replica { id: from, broker_epoch: fetch.broker_epoch },
         leaders_only: true,
         partitions: fetch.partitions.iter().map(part).collect(),
@@ -401,6 +401,6 @@ pub(crate) fn of_client(token: Token, fetch: Fetch) -> (Reading, u32) {
         FetchReader::Debug => (Reader::Debug, false),
     };
     let Fetch { max_wait_ms, min_bytes, max_bytes, partitions, .. } = fetch;
-    let asker = Asker::Client;
+    let asker = Requester::Client;
     (Reading { token, asker, reader, leaders_only, partitions, min_bytes, max_bytes }, max_wait_ms)
 }

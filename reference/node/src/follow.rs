@@ -7,12 +7,12 @@ use highwater_log::records;
 
 use crate::broker::Broker;
 use crate::config::NodeConfig;
-use crate::fetcher::Told;
+use crate::fetcher::SentFetch;
 use crate::fetching::Answer;
 use crate::message::{
     FetchSessionError, PeerRequest, ReplicaFetch, ReplicaFetchPartition, ReplicaFetched, TopicPartition,
 };
-use crate::ports::{Asked, Fatal, Ports};
+use crate::ports::{Fatal, Ports, RequestContext};
 use crate::store;
 
 impl<D: Disk> Broker<D> {
@@ -32,7 +32,7 @@ impl<D: Disk> Broker<D> {
             let stands = self.stands(leader, id, ports.now);
             let is_news = self.fetchers.tell(leader, id, stands);
             match stands {
-                Some(Told { fetch, log_start }) if is_news => {
+                Some(SentFetch { fetch, log_start }) if is_news => {
                     partitions.push(ReplicaFetchPartition { partition: id, fetch, log_start, max_bytes });
                 }
                 None if is_news => forgotten.push(id),
@@ -54,20 +54,20 @@ impl<D: Disk> Broker<D> {
         };
         // The time that the leader may hold the fetch does not count towards the timeout.
         let patience = config.replica_socket_timeout + wait;
-        let correlation = ports.send(leader, PeerRequest::Fetch(request), Asked::Fetch, patience);
+        let correlation = ports.send(leader, PeerRequest::Fetch(request), RequestContext::Fetch, patience);
         self.fetchers.asked(leader, correlation);
     }
 
     /// Returns a partition's state to send to a leader, or `None` if it is paused or not followed from that
     /// leader.
-    fn stands(&mut self, leader: NodeId, id: TopicPartition, now: Instant) -> Option<Told> {
+    fn stands(&mut self, leader: NodeId, id: TopicPartition, now: Instant) -> Option<SentFetch> {
         let replica = self.replicas.get_mut(&id)?;
         if replica.paused.is_some_and(|until| until > now) {
             return None;
         }
         replica.paused = None;
         let (followed, fetch) = replica.core.position().filter(|_| replica.may_fetch())?;
-        (followed == leader).then(|| Told { fetch, log_start: replica.durable_start() })
+        (followed == leader).then(|| SentFetch { fetch, log_start: replica.durable_start() })
     }
 
     /// Handles a leader's fetch response.

@@ -198,7 +198,7 @@ impl<D: Disk> Broker<D> {
     /// Returns an unguessable session id that differs from the follower's current one.
     fn unused_session_id(&self, ports: &mut Ports, follower: NodeId) -> i32 {
         loop {
-            let id = (ports.dice.roll() >> 33) as i32;
+            let id = (ports.rng.roll() >> 33) as i32;
             if id != 0 && self.sessions.id(follower) != Some(id) {
                 return id;
             }

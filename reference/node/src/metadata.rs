@@ -13,7 +13,7 @@ use highwater_quorum::log::{Left, QuorumLog};
 
 use crate::message::{LogId, PeerRequest, PeerResponse};
 use crate::node::Node;
-use crate::ports::{Asked, Fatal};
+use crate::ports::{Fatal, RequestContext};
 use crate::store::Loaded;
 
 /// How many bytes of the log are applied at a time.
@@ -86,7 +86,7 @@ impl<D: Disk> Node<D> {
                     _ => Duration::ZERO,
                 };
                 let patience = self.config.quorum_request_timeout + wait;
-                let asked = Asked::Quorum(request.clone());
+                let asked = RequestContext::Quorum(request.clone());
                 self.ports.send(to, PeerRequest::Quorum(request), asked, patience);
             }
             Left::Reply(token, response, bytes) => {

@@ -21,7 +21,7 @@ use crate::message::{
     ClientRequest, ClientResponse, Input, LogId, Output, PeerRequest, PeerResponse, TopicPartition,
 };
 use crate::metadata::Metadata;
-use crate::ports::{Asked, Caller, Fatal, Ports};
+use crate::ports::{Caller, Fatal, Ports, RequestContext};
 use crate::publish::Publisher;
 use crate::serve;
 use crate::settings::{self, TopicConfigEntry};
@@ -217,7 +217,7 @@ impl<D: Disk> Node<D> {
     fn take_response(&mut self, correlation: u64, response: PeerResponse) -> Result<(), Fatal> {
         let Some(sent) = self.ports.settle(correlation) else { return Ok(()) };
         match (sent.asked, response) {
-            (Asked::Quorum(asked), PeerResponse::Quorum(response, bytes)) => {
+            (RequestContext::Quorum(asked), PeerResponse::Quorum(response, bytes)) => {
                 if let (Some(control), quorum::Response::Fetch(fetched)) = (&mut self.control, &response)
                     && fetched.error.is_none()
                 {
@@ -226,11 +226,11 @@ impl<D: Disk> Node<D> {
                 self.metadata.quorum.answered(self.ports.now, sent.to, asked, response, bytes)?;
                 self.drain_quorum()
             }
-            (Asked::Fetch, PeerResponse::Fetch(response)) => match &mut self.broker {
+            (RequestContext::Fetch, PeerResponse::Fetch(response)) => match &mut self.broker {
                 Some(broker) => broker.fetched(&mut self.ports, &self.config, sent.to, correlation, response),
                 None => Ok(()),
             },
-            (Asked::Controller(caller), PeerResponse::Controller(response)) => {
+            (RequestContext::Controller(caller), PeerResponse::Controller(response)) => {
                 self.controller_answered(caller, Some(response))
             }
             (asked, _) => {
@@ -242,19 +242,19 @@ impl<D: Disk> Node<D> {
         }
     }
 
-    fn unanswered(&mut self, correlation: u64, to: NodeId, asked: Asked) -> Result<(), Fatal> {
+    fn unanswered(&mut self, correlation: u64, to: NodeId, asked: RequestContext) -> Result<(), Fatal> {
         match asked {
-            Asked::Quorum(request) => {
+            RequestContext::Quorum(request) => {
                 self.metadata.quorum.handle(self.ports.now, quorum::Input::Failed { to, request })?;
                 self.drain_quorum()
             }
-            Asked::Fetch => {
+            RequestContext::Fetch => {
                 if let Some(broker) = &mut self.broker {
                     broker.fetch_failed(&mut self.ports, &self.config, to, correlation);
                 }
                 Ok(())
             }
-            Asked::Controller(caller) => self.controller_answered(caller, None),
+            RequestContext::Controller(caller) => self.controller_answered(caller, None),
         }
     }
 

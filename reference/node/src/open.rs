@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use highwater_core::controller::{self, Controller, Image, MetadataVersion};
 use highwater_core::partition::Partition;
 use highwater_core::quorum::{self, ElectionState, Membership, Quorum, SnapshotId};
-use highwater_core::{Dice, Instant, NO_EPOCH, NodeId, Uuid};
+use highwater_core::{Instant, NO_EPOCH, NodeId, Rng, Uuid};
 use highwater_log::disk::Disk;
 use highwater_log::{DataDirectory, METADATA, PartitionDirectory};
 use highwater_quorum::log::{LogSettings, QuorumLog, voter_history};
@@ -49,7 +49,7 @@ pub(crate) fn open<D: Disk>(
     let disk = highwater_log::disk::QueuedDisk::new(disk);
     let store::Opened { mut directory, previous_broker_epoch, election, latest_snapshot } =
         store::open(&config, &disk)?;
-    let mut ports = Ports::new(now, Dice::new(seed));
+    let mut ports = Ports::new(now, Rng::new(seed));
     let opened =
         open_metadata(&config, membership, rules.quorum, &directory, election, latest_snapshot, &mut ports);
     let (metadata, features) = match opened {
@@ -58,13 +58,13 @@ pub(crate) fn open<D: Disk>(
     };
     let control = config.roles.controller.then(|| {
         let (image, applied) = (metadata.image.clone(), metadata.applied);
-        let dice = Dice::new(ports.dice.roll());
+        let rng = Rng::new(ports.rng.roll());
         let core = Controller::open(
             controller_config(&config, features),
             rules.controller,
             image,
             applied,
-            dice,
+            rng,
             now,
         );
         Control::new(core, config.waiting_requests_max)
@@ -85,7 +85,7 @@ pub(crate) fn open<D: Disk>(
         }
         // A broker that lacks records must not stay eligible as a leader.
         let previous_broker_epoch = if lacks_records { -1 } else { previous_broker_epoch };
-        let incarnation = Uuid(u128::from(ports.dice.roll()) << 64 | u128::from(ports.dice.roll()));
+        let incarnation = Uuid(u128::from(ports.rng.roll()) << 64 | u128::from(ports.rng.roll()));
         let lifecycle = Lifecycle::new(&config, incarnation, previous_broker_epoch, &mut ports);
         let mut broker = Broker::new(lifecycle, disk.adopted_directories(), replicas, sorted.waiting);
         broker.offers_kraft_version = offers_kraft_version;
@@ -165,7 +165,7 @@ fn open_metadata<D: Disk>(
         true => foreign::bootstrap_features(directory.disk(), latest.is_none() && log.view().end() == 0)?,
         false => BTreeMap::new(),
     };
-    let dice = Dice::new(ports.dice.roll());
+    let rng = Rng::new(ports.rng.roll());
     let settings = quorum_config(config);
     membership.history = voter_history(directory.disk(), &log, latest).map_err(Fatal::from)?;
     // A static voter is known by its id alone, so its vote moves with the log. Kafka saves no directory with such a vote.
@@ -176,7 +176,7 @@ fn open_metadata<D: Disk>(
         election.voted = election.voted.map(|voted| if voted.id == me.id { me } else { voted });
     }
     let core =
-        Quorum::open_with(settings, membership, rules, election, log.view().clone(), latest, dice, ports.now);
+        Quorum::open_with(settings, membership, rules, election, log.view().clone(), latest, rng, ports.now);
     let core = core.map_err(|error| OpenError { place: METADATA.to_owned(), message: error.to_string() })?;
     let settings = LogSettings {
         fetch_bytes_max: config.quorum_fetch_max_bytes,

@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use highwater_core::controller::ControllerResponse;
-use highwater_core::{Dice, Instant, NodeId, Token, quorum};
+use highwater_core::{Instant, NodeId, Rng, Token, quorum};
 
 use crate::disk_work::Awaiting;
 use crate::message::{ClientResponse, LogId, Output, PeerRequest, PeerResponse};
@@ -29,13 +29,13 @@ pub(crate) struct Sent {
     /// The recipient.
     pub(crate) to: NodeId,
     /// The request's context.
-    pub(crate) asked: Asked,
+    pub(crate) asked: RequestContext,
     deadline: Option<Instant>,
 }
 
 /// The part of a request that is needed to interpret its response.
 #[derive(Debug)]
-pub(crate) enum Asked {
+pub(crate) enum RequestContext {
     /// A quorum request.
     Quorum(quorum::Request),
     /// A partition fetch. The session records what the leader was sent.
@@ -65,7 +65,7 @@ pub(crate) struct Ports {
     /// The current time.
     pub(crate) now: Instant,
     /// The seeded RNG.
-    pub(crate) dice: Dice,
+    pub(crate) rng: Rng,
     /// All timers except those inside the quorum and the controller.
     pub(crate) timers: Timers,
     /// The fetches that may leave records in files, and what they have left there.
@@ -78,12 +78,12 @@ pub(crate) struct Ports {
 }
 
 impl Ports {
-    pub(crate) fn new(now: Instant, mut dice: Dice) -> Self {
+    pub(crate) fn new(now: Instant, mut rng: Rng) -> Self {
         // Each incarnation has its own correlation ids, so late responses to the previous one match nothing.
-        let correlation = dice.roll() >> 16;
+        let correlation = rng.roll() >> 16;
         Self {
             now,
-            dice,
+            rng,
             timers: Timers::default(),
             ranges: BTreeMap::new(),
             awaiting: Awaiting::default(),
@@ -94,7 +94,13 @@ impl Ports {
     }
 
     /// Sends a request that times out after `patience`.
-    pub(crate) fn send(&mut self, to: NodeId, request: PeerRequest, asked: Asked, patience: Duration) -> u64 {
+    pub(crate) fn send(
+        &mut self,
+        to: NodeId,
+        request: PeerRequest,
+        asked: RequestContext,
+        patience: Duration,
+    ) -> u64 {
         self.correlation += 1;
         let correlation = self.correlation;
         let mut deadline = None;

@@ -9,7 +9,7 @@ use highwater_log::disk::{Backlog, Disk};
 use highwater_log::{Flushed, Flusher, Log, LogProducers};
 
 use crate::deletes::FollowerStarts;
-use crate::fetcher::{Fetchers, Told, Turn};
+use crate::fetcher::{Fetchers, SentFetch, Turn};
 use crate::message::{LogId, TopicPartition};
 use crate::ports::{Fatal, Ports};
 use crate::sessions::Sessions;
@@ -149,7 +149,7 @@ impl<D: Disk> Replica<D> {
         let position = self.core.position();
         let leader = position.map(|(leader, _)| leader);
         if let Some((leader, fetch)) = position {
-            fetchers.note(leader, id, &Told { fetch, log_start: self.durable_start() });
+            fetchers.note(leader, id, &SentFetch { fetch, log_start: self.durable_start() });
         }
         if leader != self.turn.map(|turn| turn.leader) {
             if let Some(turn) = self.turn.take() {

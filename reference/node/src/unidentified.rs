@@ -68,7 +68,7 @@ pub(crate) fn set_aside<D: Disk>(
     name: &str,
     ports: &mut Ports,
 ) -> Result<(), Fatal> {
-    let stray = directory.set_aside(name, Uuid(ports.dice.roll().into()))?;
+    let stray = directory.set_aside(name, Uuid(ports.rng.roll().into()))?;
     ports.report(format!(
         "{name} has no topic id in partition.metadata: its records are kept in {stray}, and not served. If no other replica has \
          them, stop the node, copy the topic's partition.metadata into that directory, and rename it back"

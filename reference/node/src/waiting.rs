@@ -11,7 +11,7 @@ use crate::timers::Timer;
 
 /// The sender of a fetch, which determines the response type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Asker {
+pub(crate) enum Requester {
     /// A follower, answered with [`PeerResponse::Fetch`](crate::message::PeerResponse::Fetch).
     Peer,
     /// A consumer, answered with [`ClientResponse::Fetch`](crate::message::ClientResponse::Fetch).
@@ -22,7 +22,7 @@ pub(crate) enum Asker {
 #[derive(Debug)]
 pub(crate) struct Reading {
     pub(crate) token: Token,
-    pub(crate) asker: Asker,
+    pub(crate) asker: Requester,
     pub(crate) reader: Reader,
     /// Whether only leaders may return records.
     pub(crate) leaders_only: bool,
@@ -93,7 +93,7 @@ impl WaitingFetches {
     /// The follower fetches waiting on this partition.
     pub(crate) fn of_followers(&self, id: TopicPartition) -> impl Iterator<Item = Token> {
         let concerned = move |reading: &Reading| {
-            reading.asker == Asker::Peer && reading.partitions.iter().any(|part| part.partition == id)
+            reading.asker == Requester::Peer && reading.partitions.iter().any(|part| part.partition == id)
         };
         self.fetches
             .values()

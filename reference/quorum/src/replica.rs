@@ -8,7 +8,7 @@ use highwater_core::batch::{self, BatchBuilder};
 use highwater_core::quorum::{
     self, ChangeError, Membership, Quorum, ReplicaKey, Request, Rules, SnapshotId, VoterChange, reconfig,
 };
-use highwater_core::{Dice, Epoch, Instant, NO_EPOCH, NodeId, Offset, Token, Uuid};
+use highwater_core::{Epoch, Instant, NO_EPOCH, NodeId, Offset, Rng, Token, Uuid};
 use highwater_log::disk::Disk;
 use highwater_log::files::meta_properties::{self, MetaProperties};
 use highwater_log::files::quorum_state;
@@ -172,8 +172,8 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
             LogConfig { segment_bytes: config.segment_bytes, segment_ms: None, ..LogConfig::default() };
         let (log, recovery) = Log::open(&disk, METADATA, kept, recorded)?;
         let settings = config.of_log();
-        let mut dice = Dice::new(seed);
-        let outstanding = Outstanding::from(dice.roll() >> 16);
+        let mut rng = Rng::new(seed);
+        let outstanding = Outstanding::from(rng.roll() >> 16);
         let view = log.view().clone();
         let core = config.of_core(directory_id);
         let mut membership = Membership::default();
@@ -181,7 +181,7 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         membership.history = voter_history(&disk, &log, latest)?;
         membership.contacts =
             config.voters.iter().map(|voter| voter.id).filter(|id| *id != config.id).collect();
-        let core = Quorum::open_with(core, membership, rules, election, view, latest, dice, now)
+        let core = Quorum::open_with(core, membership, rules, election, view, latest, rng, now)
             .map_err(|error| OpenError { place: METADATA.to_owned(), message: error.to_string() })?;
         let mut replica = Self {
             log: QuorumLog::new(settings, disk, core, log),

@@ -28,7 +28,7 @@ use crate::peer::TcpPeers;
 use crate::runtime::{NodeHandle, NodeTask, spawn};
 use crate::stopping::nobody_answers;
 use crate::translate::{FETCH_OF_KAFKA_3, Speaker};
-use crate::zookeeper::{self, Surroundings, Ways};
+use crate::zookeeper::{self, Dependencies, Ways};
 use crate::{directories, metrics, voters};
 
 /// How long connections may take to drain once the node has stopped.
@@ -445,7 +445,7 @@ async fn open_node(
         .await
         .map_err(|error| StartError(format!("in {directory}: {error}")))?;
     if let (Some((client, (handle, jobs))), Some(zookeeper)) = (agent, &config.zookeeper) {
-        let surroundings = Surroundings {
+        let surroundings = Dependencies {
             config: highwater_zookeeper_mode::Config {
                 node: timeouts.clone(),
                 inter_broker_listener: inter_broker.clone().unwrap_or_default(),

@@ -12,7 +12,7 @@ mod machine;
 use std::time::Duration;
 
 use highwater_simulation::report::Counts;
-use highwater_simulation::{Profile, Wishes, sweep};
+use highwater_simulation::{Profile, ScenarioOptions, sweep};
 use rustix::time::{ClockId, clock_gettime};
 
 /// Seeds per row.
@@ -30,12 +30,12 @@ fn main() {
         "worlds", "seeds", "steps", "events", "CPU s", "events/CPU s"
     );
     for profile in Profile::ALL {
-        row(profile.name(), Wishes { profile: Some(profile), ..Wishes::default() });
+        row(profile.name(), ScenarioOptions { profile: Some(profile), ..ScenarioOptions::default() });
     }
-    row("as in CI", Wishes::default());
+    row("as in CI", ScenarioOptions::default());
 }
 
-fn row(name: &str, wishes: Wishes) {
+fn row(name: &str, wishes: ScenarioOptions) {
     let before = cpu_time();
     let sweep = sweep(1_000_000, SEEDS, 1, &wishes, &|| true).expect("no flaw");
     let seconds = (cpu_time() - before).as_secs_f64();

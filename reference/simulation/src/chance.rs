@@ -1,6 +1,6 @@
 //! The independent streams of random numbers in a world.
 
-use highwater_core::Dice;
+use highwater_core::Rng;
 pub(crate) use highwater_lab::chance::Draw;
 
 /// What random numbers are drawn for. Streams of different purposes are independent. Stream 4 is the network's.
@@ -26,6 +26,6 @@ pub(crate) enum Purpose {
 }
 
 /// An RNG for a purpose and a key.
-pub(crate) fn keyed(seed: u64, purpose: Purpose, which: u64, number: u64) -> Dice {
+pub(crate) fn keyed(seed: u64, purpose: Purpose, which: u64, number: u64) -> Rng {
     highwater_lab::chance::keyed(seed, [purpose as u64, which, number])
 }

@@ -3,7 +3,7 @@
 use crate::numbered::numbered;
 use crate::rules::{UnknownFlaw, flaws};
 use crate::run::sweep;
-use crate::scenario::{Profile, Wishes};
+use crate::scenario::{Profile, ScenarioOptions};
 use crate::shrink::shrink;
 
 /// A flaw that must be caught, with its profile and seed budget.
@@ -125,8 +125,11 @@ fn still_falls(target: Target, text: &str) -> Result<Option<Row>, UnknownFlaw> {
 
 /// Runs up to `count` seeds starting at `from`, until the flaw is caught.
 fn fall(target: Target, from: u64, count: u64, threads: usize) -> Result<Row, UnknownFlaw> {
-    let wishes =
-        Wishes { profile: Some(target.profile), flaw: Some(target.id.to_owned()), ..Wishes::default() };
+    let wishes = ScenarioOptions {
+        profile: Some(target.profile),
+        flaw: Some(target.id.to_owned()),
+        ..ScenarioOptions::default()
+    };
     let sweep = sweep(from, count, threads, &wishes, &|| true)?;
     let name = flaws().find(|(id, _)| *id == target.id).map_or("", |(_, name)| name);
     let killed = sweep.failed.and_then(|(_, outcome)| {

@@ -44,6 +44,10 @@ mod world;
 
 pub use rules::{UnknownFlaw, flaws};
 pub use run::{Sweep, run, sweep};
-pub use scenario::{Profile, Scenario, Wishes};
+pub use scenario::{Profile, Scenario, ScenarioOptions};
 pub use shrink::{Shrunk, shrink};
 pub use violation::{Invariant, Violation};
+
+// The former name.
+#[doc(hidden)]
+pub use ScenarioOptions as Wishes;

@@ -2,7 +2,7 @@
 //! timeouts?
 //!
 //! Safety says nothing about delays. A cluster that takes a minute to elect a leader loses no data, and
-//! neither does one in which everyone retries constantly. So each [`Trouble`] is run in several worlds, and
+//! neither does one in which everyone retries constantly. So each [`FaultScenario`] is run in several worlds, and
 //! the results go in a [`table`]. Time is virtual, so the table is the same on every machine. Any change to a
 //! timeout or a retry rate shows up in it, and has to be deliberate.
 
@@ -13,8 +13,8 @@ use highwater_node::Rules;
 use crate::Violation;
 use crate::numbered::numbered;
 use crate::scenario::{
-    Fault, Happening, Limits, Mischief, MischiefKind, Operation, Rates, SCENARIO_VERSION, Scenario, Script,
-    Shape, Tail, Timing, Topics, What,
+    Fault, Limits, MessageFault, MessageFaultKind, Operation, Rates, SCENARIO_VERSION, Scenario, Script,
+    ScriptEntry, Shape, Tail, Timing, Topics, What,
 };
 use crate::world::{Seen, Standing, World};
 
@@ -32,12 +32,12 @@ const SECOND_US: u64 = 1_000_000;
 
 /// A failure scenario.
 #[derive(Debug, Clone, Copy)]
-pub struct Trouble {
+pub struct FaultScenario {
     /// Its description.
     pub name: &'static str,
     faults: fn(&Standing) -> Vec<Fault>,
     /// The fault applied to every hundredth message, optionally only between controllers.
-    mischief: Option<(MischiefKind, Among)>,
+    mischief: Option<(MessageFaultKind, Among)>,
     controllers: i32,
     /// Changes to Kafka's default timing.
     timing: fn(&mut Timing),
@@ -49,25 +49,25 @@ enum Among {
     All,
 }
 
-const fn trouble(name: &'static str, faults: fn(&Standing) -> Vec<Fault>) -> Trouble {
-    Trouble { name, faults, mischief: None, controllers: 3, timing: |_| {} }
+const fn trouble(name: &'static str, faults: fn(&Standing) -> Vec<Fault>) -> FaultScenario {
+    FaultScenario { name, faults, mischief: None, controllers: 3, timing: |_| {} }
 }
 
-const fn without_pre_votes(faults: fn(&Standing) -> Vec<Fault>) -> Trouble {
-    Trouble {
+const fn without_pre_votes(faults: fn(&Standing) -> Vec<Fault>) -> FaultScenario {
+    FaultScenario {
         timing: |timing| timing.quorum_pre_vote = false,
         ..trouble("the same, without pre-votes", faults)
     }
 }
 
 /// The failure scenarios, in table order.
-pub const TROUBLES: &[Trouble] = &[
+pub const TROUBLES: &[FaultScenario] = &[
     trouble("nothing", |_| Vec::new()),
-    Trouble { controllers: 1, ..trouble("nothing, with a single controller", |_| Vec::new()) },
+    FaultScenario { controllers: 1, ..trouble("nothing, with a single controller", |_| Vec::new()) },
     trouble("the active controller is killed", |it| vec![killed(it.controller, 10)]),
     without_pre_votes(|it| vec![killed(it.controller, 10)]),
     trouble("the active controller shuts down cleanly", |it| vec![stopped(it.controller, 10)]),
-    Trouble {
+    FaultScenario {
         controllers: 5,
         ..trouble(
             "the active one of five controllers shuts down cleanly, and another is paused for 10 s",
@@ -88,8 +88,8 @@ pub const TROUBLES: &[Trouble] = &[
     }),
     trouble("all controllers are killed, and restart after 1 s", all_controllers_killed),
     without_pre_votes(all_controllers_killed),
-    Trouble {
-        mischief: Some((MischiefKind::Lost, Among::Controllers)),
+    FaultScenario {
+        mischief: Some((MessageFaultKind::Lost, Among::Controllers)),
         ..trouble("1% of the messages between controllers are lost", |_| Vec::new())
     },
     trouble("the partition's leader is killed", |it| vec![killed(it.leader, 20)]),
@@ -99,14 +99,14 @@ pub const TROUBLES: &[Trouble] = &[
         let (from, to) = (vec![it.followers[0]], vec![it.leader]);
         vec![Fault::Cut { from, to, both_ways: true, for_us: 40 * SECOND_US }]
     }),
-    Trouble {
+    FaultScenario {
         timing: |timing| timing.replica_lag_time_max = 1_000,
         ..trouble("a follower is paused for 3 s, `replica.lag.time.max.ms` is 1 s", |it| {
             vec![Fault::Pause { node: it.followers[0], for_us: 3 * SECOND_US }]
         })
     },
-    Trouble {
-        mischief: Some((MischiefKind::Broken, Among::All)),
+    FaultScenario {
+        mischief: Some((MessageFaultKind::Broken, Among::All)),
         ..trouble("1% of the messages break their connection", |_| Vec::new())
     },
 ];
@@ -157,7 +157,7 @@ pub fn measure(threads: usize) -> Result<Vec<Row>, (&'static str, Violation)> {
     Ok(rows)
 }
 
-fn play(trouble: &Trouble, seed: u64) -> Result<Seen, Violation> {
+fn play(trouble: &FaultScenario, seed: u64) -> Result<Seen, Violation> {
     let mut shape = shape(trouble.controllers);
     (trouble.timing)(&mut shape.timing);
     let script = Some(Script { happenings: Vec::new(), mischief: mischief(trouble, &shape, seed) });
@@ -165,30 +165,30 @@ fn play(trouble: &Trouble, seed: u64) -> Result<Seen, Violation> {
     let mut world = World::new(scenario, Rules::default(), false);
     world.watch(WRONG_MS * 1_000, |standing| {
         let faults = (trouble.faults)(standing).into_iter().map(What::Fault);
-        let faults = faults.map(|what| Happening { at_us: WRONG_MS * 1_000, what });
-        let mut happenings: Vec<Happening> = faults.chain(operations()).collect();
+        let faults = faults.map(|what| ScriptEntry { at_us: WRONG_MS * 1_000, what });
+        let mut happenings: Vec<ScriptEntry> = faults.chain(operations()).collect();
         happenings.sort_by_key(|happening| happening.at_us);
         happenings
     })
 }
 
 /// Applies the fault to every hundredth message, at a different offset in each world.
-fn mischief(trouble: &Trouble, shape: &Shape, seed: u64) -> Vec<Mischief> {
+fn mischief(trouble: &FaultScenario, shape: &Shape, seed: u64) -> Vec<MessageFault> {
     let Some((kind, among)) = trouble.mischief else { return Vec::new() };
     let nodes =
         || shape.nodes.iter().filter(|node| among == Among::All || node.controller).map(|node| node.id);
     let ways = nodes().flat_map(|from| nodes().map(move |to| (from, to))).filter(|(from, to)| from != to);
     let numbers = (seed * 7 % 100..MESSAGES).step_by(100);
-    ways.flat_map(|(from, to)| numbers.clone().map(move |number| Mischief { from, to, number, kind }))
+    ways.flat_map(|(from, to)| numbers.clone().map(move |number| MessageFault { from, to, number, kind }))
         .collect()
 }
 
 /// One client produces and another consumes.
-fn operations() -> impl Iterator<Item = Happening> {
+fn operations() -> impl Iterator<Item = ScriptEntry> {
     (0..WATCHED_MS).step_by(PRODUCE_MS).flat_map(|at_ms| {
         let produce = Operation::Produce { partition: 0, acks: -1, records: 1 };
         let consume = Operation::Consume { partition: 0, from_start: false };
-        [(0, produce), (1, consume)].map(|(client, wants)| Happening {
+        [(0, produce), (1, consume)].map(|(client, wants)| ScriptEntry {
             at_us: at_ms * 1_000,
             what: What::Operation { client, wants },
         })
@@ -237,6 +237,10 @@ fn spread(mut times_us: Vec<u64>) -> String {
         [.., longest] => format!("{} to {} ms", times_us[times_us.len() / 2] / 1_000, longest / 1_000),
     }
 }
+
+// The former name.
+#[doc(hidden)]
+pub use FaultScenario as Trouble;
 
 #[cfg(test)]
 mod tests {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::numbered::numbered;
 use crate::report::{Counts, Outcome};
 use crate::rules::{UnknownFlaw, rules};
-use crate::scenario::{Scenario, Wishes};
+use crate::scenario::{Scenario, ScenarioOptions};
 use crate::world::World;
 use crate::{Invariant, Violation};
 
@@ -54,7 +54,7 @@ pub fn sweep(
     from: u64,
     count: u64,
     threads: usize,
-    wishes: &Wishes,
+    wishes: &ScenarioOptions,
     go_on: &(dyn Fn() -> bool + Sync),
 ) -> Result<Sweep, UnknownFlaw> {
     rules(wishes.flaw.as_deref())?;

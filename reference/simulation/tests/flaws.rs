@@ -3,12 +3,15 @@
 
 use highwater_simulation::kill::{TARGETS, kill};
 use highwater_simulation::report::Outcome;
-use highwater_simulation::{Profile, Scenario, Sweep, Wishes, run, shrink, sweep};
+use highwater_simulation::{Profile, Scenario, ScenarioOptions, Sweep, run, shrink, sweep};
 
 /// A forgotten vote, which leads to two leaders in one epoch within a few seeds.
 fn planted(threads: usize) -> Sweep {
-    let wishes =
-        Wishes { flaw: Some("A06".to_owned()), profile: Some(Profile::Elections), ..Wishes::default() };
+    let wishes = ScenarioOptions {
+        flaw: Some("A06".to_owned()),
+        profile: Some(Profile::Elections),
+        ..ScenarioOptions::default()
+    };
     sweep(0, 200, threads, &wishes, &|| true).expect("a flaw")
 }
 

@@ -2,15 +2,15 @@
 
 use highwater_simulation::report::Counts;
 use highwater_simulation::scenario::What;
-use highwater_simulation::{Profile, Scenario, UnknownFlaw, Wishes, run, sweep};
+use highwater_simulation::{Profile, Scenario, ScenarioOptions, UnknownFlaw, run, sweep};
 
-fn wishes() -> Wishes {
-    Wishes::default()
+fn wishes() -> ScenarioOptions {
+    ScenarioOptions::default()
 }
 
 /// Runs `count` seeds, which must all pass.
 fn counts(profile: Option<Profile>, from: u64, count: u64) -> Counts {
-    let sweep = sweep(from, count, 2, &Wishes { profile, ..wishes() }, &|| true).expect("no flaw");
+    let sweep = sweep(from, count, 2, &ScenarioOptions { profile, ..wishes() }, &|| true).expect("no flaw");
     let failed = sweep.failed.map(|(seed, outcome)| (seed, outcome.place, outcome.violation));
     assert_eq!((failed, sweep.seeds), (None, count), "{profile:?}");
     sweep.counts
@@ -157,7 +157,7 @@ fn happenings_have_every_kind_of_fault() {
 #[cfg(feature = "flaws")]
 #[test]
 fn unknown_flaw_is_refused_with_those_that_there_are() {
-    let wishes = Wishes { flaw: Some("Z99".to_owned()), ..wishes() };
+    let wishes = ScenarioOptions { flaw: Some("Z99".to_owned()), ..wishes() };
     let refused = sweep(0, 1, 1, &wishes, &|| true).expect_err("no such flaw");
     assert_eq!(refused, UnknownFlaw::Id("Z99".to_owned()));
     assert!(refused.to_string().contains("A01"), "{refused}");

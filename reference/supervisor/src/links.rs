@@ -12,7 +12,7 @@ pub type Link = (i32, i32);
 
 /// The kind of traffic on a link, determined by the destination port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Talk {
+pub enum TrafficKind {
     /// To a controller: votes, the metadata log, heartbeats and broker requests.
     Quorum,
     /// To a broker: replication, and requests from a ZooKeeper-elected controller.
@@ -89,7 +89,7 @@ impl Links {
         Traffic { quorum, brokers, sessions, ensemble }
     }
 
-    pub(crate) fn count(&self, talk: Talk, bytes: usize) {
+    pub(crate) fn count(&self, talk: TrafficKind, bytes: usize) {
         self.bytes[talk as usize].fetch_add(bytes as u64, Relaxed);
     }
 
@@ -117,3 +117,7 @@ impl Links {
 fn touches(cut: &BTreeSet<Link>, node: i32) -> bool {
     cut.iter().any(|&(from, to)| from == node || to == node)
 }
+
+// The former name.
+#[doc(hidden)]
+pub use TrafficKind as Talk;

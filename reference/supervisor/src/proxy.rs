@@ -18,7 +18,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::links::{Link, Links, Talk};
+use crate::links::{Link, Links, TrafficKind};
 use crate::tree::{Tree, sockets};
 
 /// How long a connection is held on a link that stays cut.
@@ -46,7 +46,7 @@ pub struct Route {
     /// The address that it listens on.
     pub target: SocketAddr,
     /// The traffic category for its bytes.
-    pub talk: Talk,
+    pub talk: TrafficKind,
 }
 
 /// How a proxy identifies the node that opened a connection. Connections from anyone else are never cut.
@@ -104,7 +104,7 @@ pub async fn serve(listener: TcpListener, route: Route, links: Links) {
 }
 
 /// One connection through a proxy.
-struct Passage {
+struct ProxiedConnection {
     route: Route,
     links: Links,
     /// The sender's address, and ours.
@@ -112,7 +112,7 @@ struct Passage {
     from: OnceCell<Option<i32>>,
 }
 
-impl Passage {
+impl ProxiedConnection {
     /// The sending node. Finding a socket's owner takes milliseconds, so it is deferred until a cut could
     /// matter.
     async fn sender(&self) -> Option<i32> {
@@ -193,7 +193,7 @@ async fn pass(mut client: TcpStream, route: Route, links: Links) -> io::Result<(
         Sender::Owner(_) => (None, Vec::new()),
     };
     let ends = (client.peer_addr()?, client.local_addr()?);
-    let passage = Passage { route, links, ends, from: OnceCell::new_with(from) };
+    let passage = ProxiedConnection { route, links, ends, from: OnceCell::new_with(from) };
     // A handshake needs both directions.
     passage.open(|from, to| [(from, to), (to, from)]).await?;
     let mut server = passage.connect().await?;
@@ -256,7 +256,7 @@ mod tests {
     async fn proxy(from: Sender, target: SocketAddr, links: &Links) -> io::Result<SocketAddr> {
         let proxy = TcpListener::bind(loopback(0)).await?;
         let address = proxy.local_addr()?;
-        tokio::spawn(serve(proxy, Route { from, to: 2, target, talk: Talk::Brokers }, links.clone()));
+        tokio::spawn(serve(proxy, Route { from, to: 2, target, talk: TrafficKind::Brokers }, links.clone()));
         Ok(address)
     }
 

@@ -51,5 +51,5 @@ mod prelude {
     pub(crate) use super::{Str, Uuid};
     pub(crate) use bytes::Bytes;
     #[cfg(test)]
-    pub(crate) use highwater_core::Dice;
+    pub(crate) use highwater_core::Rng;
 }

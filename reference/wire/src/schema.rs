@@ -124,13 +124,13 @@ macro_rules! structure {
 
         #[cfg(test)]
         impl Sample for $name {
-            fn sample(form: Form, dice: &mut Dice) -> Self {
+            fn sample(form: Form, rng: &mut Rng) -> Self {
                 let mut sampled = Self::default();
                 $(if ($versions).contains(&form.version) {
-                    sampled.$field = Sample::sample($crate::with_null!(form $(, $null)?), dice);
+                    sampled.$field = Sample::sample($crate::with_null!(form $(, $null)?), rng);
                 })*
                 $(if ($tag_versions).contains(&form.version) {
-                    sampled.$tag_field = Sample::sample($crate::with_null!(form $(, $tag_null)?), dice);
+                    sampled.$tag_field = Sample::sample($crate::with_null!(form $(, $tag_null)?), rng);
                 })*
                 sampled
             }

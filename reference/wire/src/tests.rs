@@ -1,7 +1,7 @@
 //! Tests every version of every message against an independent implementation of the protocol.
 
 use bytes::Bytes;
-use highwater_core::Dice;
+use highwater_core::Rng;
 
 use crate::api::{Api, for_each_api, for_each_gone_api};
 use crate::codec::{DecodeError, EncodeError, Form, Input, Output, STRUCTURE_MAX, Wire};
@@ -12,18 +12,18 @@ use crate::{ErrorCode, Message, Str, Uuid};
 
 /// A random value that its form can encode.
 pub(crate) trait Sample: Sized {
-    fn sample(form: Form, dice: &mut Dice) -> Self;
+    fn sample(form: Form, rng: &mut Rng) -> Self;
 }
 
 macro_rules! sample_numbers {
     ($($kind:ty)*) => {
         $(impl Sample for $kind {
-            fn sample(_: Form, dice: &mut Dice) -> Self {
+            fn sample(_: Form, rng: &mut Rng) -> Self {
                 // Small, large and negative values are all common.
-                match dice.below(3) {
-                    0 => dice.below(100) as $kind,
+                match rng.below(3) {
+                    0 => rng.below(100) as $kind,
                     1 => <$kind>::MIN,
-                    _ => dice.roll() as $kind,
+                    _ => rng.roll() as $kind,
                 }
             }
         })*
@@ -33,43 +33,40 @@ macro_rules! sample_numbers {
 sample_numbers!(i8 i16 u16 i32 u32 i64);
 
 impl Sample for bool {
-    fn sample(_: Form, dice: &mut Dice) -> Self {
-        dice.below(2) == 1
+    fn sample(_: Form, rng: &mut Rng) -> Self {
+        rng.below(2) == 1
     }
 }
 
 impl Sample for Uuid {
-    fn sample(_: Form, dice: &mut Dice) -> Self {
-        Uuid(u128::from(dice.roll()) << 64 | u128::from(dice.below(2)))
+    fn sample(_: Form, rng: &mut Rng) -> Self {
+        Uuid(u128::from(rng.roll()) << 64 | u128::from(rng.below(2)))
     }
 }
 
 impl Sample for Str {
-    fn sample(_: Form, dice: &mut Dice) -> Self {
-        let length = if dice.below(8) == 0 { 200 } else { dice.below(6) };
-        (0..length)
-            .map(|_| char::from_u32(dice.below(0x500) as u32).unwrap_or('x'))
-            .collect::<String>()
-            .into()
+    fn sample(_: Form, rng: &mut Rng) -> Self {
+        let length = if rng.below(8) == 0 { 200 } else { rng.below(6) };
+        (0..length).map(|_| char::from_u32(rng.below(0x500) as u32).unwrap_or('x')).collect::<String>().into()
     }
 }
 
 impl Sample for Bytes {
-    fn sample(_: Form, dice: &mut Dice) -> Self {
-        let length = if dice.below(8) == 0 { 5_000 } else { dice.below(20) };
-        (0..length).map(|_| dice.roll() as u8).collect()
+    fn sample(_: Form, rng: &mut Rng) -> Self {
+        let length = if rng.below(8) == 0 { 5_000 } else { rng.below(20) };
+        (0..length).map(|_| rng.roll() as u8).collect()
     }
 }
 
 impl<T: Sample> Sample for Vec<T> {
-    fn sample(form: Form, dice: &mut Dice) -> Self {
-        (0..dice.below(4)).map(|_| T::sample(form, dice)).collect()
+    fn sample(form: Form, rng: &mut Rng) -> Self {
+        (0..rng.below(4)).map(|_| T::sample(form, rng)).collect()
     }
 }
 
 impl<T: Sample> Sample for Option<T> {
-    fn sample(form: Form, dice: &mut Dice) -> Self {
-        if form.nullable && dice.below(4) == 0 { None } else { Some(T::sample(form, dice)) }
+    fn sample(form: Form, rng: &mut Rng) -> Self {
+        if form.nullable && rng.below(4) == 0 { None } else { Some(T::sample(form, rng)) }
     }
 }
 
@@ -79,8 +76,8 @@ fn bytes_of<M: Message>(message: &M, version: i16) -> Bytes {
     out.finish().expect("it was drawn to be sayable").concat().into()
 }
 
-fn sampled<M: Message + Sample>(version: i16, dice: &mut Dice) -> M {
-    M::sample(Form { version, flexible: M::is_flexible(version), nullable: false }, dice)
+fn sampled<M: Message + Sample>(version: i16, rng: &mut Rng) -> M {
+    M::sample(Form { version, flexible: M::is_flexible(version), nullable: false }, rng)
 }
 
 /// Decodes a message with `$library`, and encodes it again.
@@ -104,7 +101,7 @@ fn agrees<M: Message + Sample + PartialEq + std::fmt::Debug>(
 ) {
     for version in M::VERSIONS {
         for seed in 0..40 {
-            let ours: M = sampled(version, &mut Dice::new(seed));
+            let ours: M = sampled(version, &mut Rng::new(seed));
             let bytes = bytes_of(&ours, version);
             assert_eq!(M::decode(version, bytes.clone()).as_ref(), Ok(&ours), "{} v{version}", M::NAME);
             if !theirs_has.contains(&version) {
@@ -178,9 +175,9 @@ fn headers_and_frames_round_trip_in_every_version() {
     macro_rules! check {
         ($api:ident, $request:ident, $response:ident) => {
             for version in Api::$api.versions() {
-                let mut dice = Dice::new(7);
+                let mut rng = Rng::new(7);
                 let (request, response): ($request, $response) =
-                    (sampled(version, &mut dice), sampled(version, &mut dice));
+                    (sampled(version, &mut rng), sampled(version, &mut rng));
                 let frame =
                     Frame::request(&request, version, 42, Some("me".into())).expect("sayable").to_bytes();
                 let (length, rest) = frame.split_at(4);
@@ -210,7 +207,7 @@ fn every_prefix_of_a_message_is_refused_and_none_panics() {
     macro_rules! check {
         ($api:ident, $request:ident, $response:ident) => {
             for version in Api::$api.versions() {
-                let bytes = bytes_of(&sampled::<$request>(version, &mut Dice::new(3)), version);
+                let bytes = bytes_of(&sampled::<$request>(version, &mut Rng::new(3)), version);
                 for end in 0..bytes.len() {
                     assert!(
                         $request::decode(version, bytes.slice(..end)).is_err(),
@@ -234,9 +231,9 @@ fn every_prefix_of_a_message_is_refused_and_none_panics() {
 
 #[test]
 fn bytes_at_random_never_panic() {
-    let mut dice = Dice::new(11);
+    let mut rng = Rng::new(11);
     for _ in 0..300 {
-        let bytes: Bytes = (0..dice.below(200)).map(|_| (dice.roll() >> dice.below(64)) as u8).collect();
+        let bytes: Bytes = (0..rng.below(200)).map(|_| (rng.roll() >> rng.below(64)) as u8).collect();
         macro_rules! check {
             ($api:ident, $request:ident, $response:ident) => {
                 for version in Api::$api.versions() {

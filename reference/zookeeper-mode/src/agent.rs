@@ -7,7 +7,7 @@ use highwater_core::controller::{
     BrokerStanding, ConfigKey, ControllerError, ControllerRequest, ControllerResponse, Heartbeat,
     RegisterBroker,
 };
-use highwater_core::{Dice, Instant, NodeId, Token, Uuid};
+use highwater_core::{Instant, NodeId, Rng, Token, Uuid};
 use highwater_node::NodeConfig;
 use highwater_node::message::MetadataUpdate;
 use highwater_wire::{ErrorCode, Str};
@@ -94,7 +94,7 @@ enum Purpose {
 pub struct Agent {
     config: Config,
     rules: Rules,
-    dice: Dice,
+    rng: Rng,
     now: Instant,
     session: Option<i64>,
     asked: BTreeMap<u64, Purpose>,
@@ -121,7 +121,7 @@ impl Agent {
         Self {
             config,
             rules,
-            dice: Dice::new(seed),
+            rng: Rng::new(seed),
             now,
             session: None,
             asked: BTreeMap::new(),
@@ -320,8 +320,8 @@ impl Agent {
             Ok(Look::Won(win)) => {
                 if self.seat != Seat::Own {
                     self.seat = Seat::Own;
-                    let dice = Dice::new(self.dice.roll());
-                    self.elected = Some(Elected::new(self.rules, win, dice, &mut self.out));
+                    let rng = Rng::new(self.rng.roll());
+                    self.elected = Some(Elected::new(self.rules, win, rng, &mut self.out));
                 }
             }
             Ok(Look::Lost(other)) => {

@@ -15,7 +15,7 @@ use highwater_core::controller::{
     RegisterBrokerRecord, Rules, Timer, TopicRecord,
 };
 use highwater_core::partition::{AlterPartition, AlterPartitionResult, LeaderRecovery, PartitionState};
-use highwater_core::{Dice, Extent, Offset, Uuid};
+use highwater_core::{Extent, Offset, Rng, Uuid};
 
 use crate::numbering::{NOW, id_of};
 
@@ -90,13 +90,13 @@ pub(crate) struct Decided {
 
 /// Settings shared by every controller in a search.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Office {
+pub(crate) struct ControllerConfig {
     pub(crate) replicas: u8,
     pub(crate) min_isr: u8,
     pub(crate) rules: Rules,
 }
 
-impl Office {
+impl ControllerConfig {
     /// Returns the model's initial state: the first replica leads and all replicas are in the ISR.
     pub(crate) fn first(&self) -> Register {
         let all: Vec<_> = (0..self.replicas).map(id_of).collect();
@@ -119,7 +119,7 @@ impl Office {
     /// Starts a controller from `register` and returns its decision on `request`.
     pub(crate) fn decide(&self, register: &Register, request: Request<'_>) -> Decided {
         let image = image(register);
-        let mut controller = Controller::open(self.config(), self.rules, image, START, Dice::new(0), NOW);
+        let mut controller = Controller::open(self.config(), self.rules, image, START, Rng::new(0), NOW);
         controller.lead(NOW, 1, START);
         assert!(controller.poll().is_none(), "what its predecessor left needs nothing: {register:?}");
         let handled = match request {

@@ -58,7 +58,7 @@ use super::controller::{Register, Request};
 use super::message::{Body, CONTROLLER, Message};
 use super::replica::{Event, Log, Replica};
 use super::state::{LED_BY_NOBODY, LED_BY_SOMEBODY, State};
-use super::step::{Action, Course};
+use super::step::{Action, StepRecord};
 use super::{Bounds, PartitionCores};
 use crate::numbering::{index_of, small};
 
@@ -235,7 +235,7 @@ impl PartitionCores {
         &self,
         before: &State,
         action: Action,
-        course: &Course<'_>,
+        course: &StepRecord<'_>,
         state: &State,
         after: &isr::State,
     ) -> Result<(), Refusal> {
@@ -285,7 +285,7 @@ impl PartitionCores {
         &self,
         walk: &mut Walk<'_>,
         message: &Message,
-        course: &Course<'_>,
+        course: &StepRecord<'_>,
         after: &Node,
     ) -> Result<(), Refusal> {
         let to = message.to;

@@ -95,7 +95,7 @@ use stateright::{Model, Property};
 
 use crate::intern::{Interner, Memo};
 use crate::properties::Held;
-use controller::{Office, Register};
+use controller::{ControllerConfig, Register};
 use message::Message;
 use replica::{Group, Replica};
 use step::{Decision, Reaction};
@@ -104,7 +104,7 @@ use step::{Decision, Reaction};
 pub struct PartitionCores {
     bounds: Bounds,
     group: Group,
-    office: Office,
+    office: ControllerConfig,
     isr: Isr,
     model_properties: Vec<Held<Isr>>,
     replicas: Interner<Replica>,
@@ -128,7 +128,11 @@ impl PartitionCores {
             bounds,
             group: Group { min_isr: bounds.min_isr, thrift: bounds.is_thrifty(), rules },
             follows_at_once: bounds.is_thrifty() && rules == Rules::default(),
-            office: Office { replicas: bounds.replicas, min_isr: bounds.min_isr, rules: controller_rules },
+            office: ControllerConfig {
+                replicas: bounds.replicas,
+                min_isr: bounds.min_isr,
+                rules: controller_rules,
+            },
             model_properties: properties::of_model(&isr),
             isr,
             replicas: Interner::new(),

@@ -14,7 +14,7 @@ use crate::properties::{self, Held, Marked, holds};
 
 /// Violations in a step that the model's state cannot record.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Wrongs {
+pub(super) struct StepViolations {
     /// The step matches no model step.
     pub(super) strays: bool,
     /// A leader's high watermark decreased.
@@ -39,7 +39,12 @@ pub(super) fn of_model(isr: &Isr) -> Vec<Held<Isr>> {
 }
 
 /// Returns a bitmask of the model's properties that `picture` violates, combined with `wrongs`.
-pub(super) fn broken(isr: &Isr, properties: &[Held<Isr>], picture: &isr::State, wrongs: Wrongs) -> u16 {
+pub(super) fn broken(
+    isr: &Isr,
+    properties: &[Held<Isr>],
+    picture: &isr::State,
+    wrongs: StepViolations,
+) -> u16 {
     properties::broken(isr, properties, picture)
         | u16::from(wrongs.strays) << STRAYS
         | u16::from(wrongs.high_watermark_back) << HIGH_WATERMARK_BACK

@@ -9,7 +9,7 @@ use highwater_model::isr::state::{
 use super::PartitionCores;
 use super::controller::{Register, Request, Standing};
 use super::message::{Body, CONTROLLER, Message};
-use super::properties::{self, Wrongs};
+use super::properties::{self, StepViolations};
 use super::replica::{Event, Outcome, Replica, len, values_below};
 use super::state::{LED_BY_NOBODY, LED_BY_SOMEBODY, State};
 use crate::numbering::{id_of, index_of};
@@ -73,7 +73,7 @@ pub(crate) struct Decision {
 
 /// A record of what happened in a step.
 #[derive(Default)]
-pub(crate) struct Course<'a> {
+pub(crate) struct StepRecord<'a> {
     /// The replica that acted, and its reaction.
     pub(crate) reaction: Option<(u8, &'a Reaction)>,
     /// The controller's inputs, each with the resulting register.
@@ -286,13 +286,13 @@ impl PartitionCores {
         let wrongs = self.note(before, action, &course, &mut state);
         let picture = self.picture(&state);
         let refines = self.refines(before, action, &course, &state, &picture);
-        let wrongs = Wrongs { strays: refines.is_err(), ..wrongs };
+        let wrongs = StepViolations { strays: refines.is_err(), ..wrongs };
         state.broken = properties::broken(&self.isr, &self.model_properties, &picture, wrongs);
         (state != *before).then_some(state)
     }
 
     /// Applies `action` and its immediate consequences.
-    pub(super) fn run(&self, state: &mut State, action: Action) -> Course<'_> {
+    pub(super) fn run(&self, state: &mut State, action: Action) -> StepRecord<'_> {
         let mut course = self.act(state, action);
         self.tidy(state);
         if self.follows_at_once {
@@ -332,8 +332,8 @@ impl PartitionCores {
             && !state.in_flight().any(is_awaited)
     }
 
-    fn act(&self, state: &mut State, action: Action) -> Course<'_> {
-        let mut course = Course::default();
+    fn act(&self, state: &mut State, action: Action) -> StepRecord<'_> {
+        let mut course = StepRecord::default();
         match action {
             Action::At { replica, event } => {
                 let clean = self.replica(state, replica).clean;
@@ -410,7 +410,7 @@ impl PartitionCores {
     fn tell<'a>(
         &'a self,
         state: &mut State,
-        course: &mut Course<'a>,
+        course: &mut StepRecord<'a>,
         request: Request<'a>,
         message: u64,
     ) -> &'a Decision {
@@ -476,8 +476,14 @@ impl PartitionCores {
     }
 
     /// Updates the history variables. Returns the violations that the model's state cannot record.
-    fn note(&self, before: &State, action: Action, course: &Course<'_>, state: &mut State) -> Wrongs {
-        let mut wrongs = Wrongs::default();
+    fn note(
+        &self,
+        before: &State,
+        action: Action,
+        course: &StepRecord<'_>,
+        state: &mut State,
+    ) -> StepViolations {
+        let mut wrongs = StepViolations::default();
         let stopped = matches!(action, Action::At { event: Event::ShutDown | Event::Crash { .. }, .. });
         for (was, is) in before.replicas.into_iter().zip(state.replicas) {
             if was == is || stopped {

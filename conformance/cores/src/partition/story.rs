@@ -8,7 +8,7 @@ use super::controller::Request;
 use super::message::{CONTROLLER, Message, partition_name, record_name};
 use super::replica::{Event, Replica, len};
 use super::state::State;
-use super::step::{Action, Course};
+use super::step::{Action, StepRecord};
 use crate::numbering::id_of;
 
 impl Storyboard for PartitionCores {
@@ -108,7 +108,7 @@ impl PartitionCores {
         &self,
         before: &State,
         action: Action,
-        course: &Course<'_>,
+        course: &StepRecord<'_>,
         after: &State,
         events: &mut Vec<StoryEvent>,
     ) {

@@ -2,7 +2,7 @@
 
 use highwater_core::batch;
 use highwater_core::quorum::{Config, Effect, Input, Quorum, ReplicaKey, Request, Response, Rules, Timer};
-use highwater_core::{Dice, Epoch, NodeId, Uuid};
+use highwater_core::{Epoch, NodeId, Rng, Uuid};
 use highwater_lab::host::{Host, QuorumHost, QuorumRecord};
 use highwater_model::kraft::state::{Log, record, record_epoch};
 
@@ -112,7 +112,7 @@ impl Group {
         let config = Config { pre_vote: self.pre_vote, fetch_max_wait_ms, ..timeless };
         voter
             .host
-            .open(config, Vec::new(), self.rules, Dice::new(0), NOW)
+            .open(config, Vec::new(), self.rules, Rng::new(0), NOW)
             .expect("a host opens what it saved");
         voter.waiting = None;
     }

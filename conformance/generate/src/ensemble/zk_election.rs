@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use highwater_conformance::explore::ensemble::clients::Candidates;
-use highwater_conformance::scenario::{Call, Client, ClientMessage, Deed, Step, Who};
+use highwater_conformance::scenario::{Call, Client, ClientAction, ClientMessage, Step, Who};
 use highwater_conformance::targets::ensemble::Standing;
 use highwater_model::family::Family;
 use highwater_model::zk_election::{
@@ -81,34 +81,34 @@ impl Election {
         let (offers, crash) = (from.offers[usize::from(client)], vec![Action::Crash { client }]);
         let is_free = offers && own_stall.is_none();
         let choices = [
-            (!offers && has_room, Step::Client(Deed::Offer { client: name }), vec![]),
+            (!offers && has_room, Step::Client(ClientAction::Offer { client: name }), vec![]),
             (
                 is_free,
-                Step::Client(Deed::Resign { client: name }),
+                Step::Client(ClientAction::Resign { client: name }),
                 if phase == Phase::LEADING { vec![Action::Resign { client }] } else { crash.clone() },
             ),
             (is_free && !self.stalls, Step::Stop { node }, crash.clone()),
             (is_free && !self.stalls, Step::Kill { node }, crash),
             (
                 offers && has_room && own_stall.flatten().is_none(),
-                Step::Client(Deed::Expire { client: name }),
+                Step::Client(ClientAction::Expire { client: name }),
                 vec![Action::Disconnect { client }, Action::Expire { client }],
             ),
             (offers && may_stall, Step::Isolate { node }, vec![Action::Disconnect { client }]),
             (own_stall == Some(None), Step::Heal { node: Some(node) }, vec![]),
             (
                 may_stall && phase != Phase::LEADING,
-                Step::Client(Deed::Hold(letter(if offers { Call::Event } else { Call::Exists }))),
+                Step::Client(ClientAction::Hold(letter(if offers { Call::Event } else { Call::Exists }))),
                 vec![],
             ),
             (
                 phase == Phase::LISTED && own_stall == Some(Some(Call::Exists)),
-                Step::Client(Deed::Deliver(letter(Call::Exists))),
+                Step::Client(ClientAction::Deliver(letter(Call::Exists))),
                 vec![],
             ),
             (
                 phase == Phase::WOKEN && own_stall == Some(Some(Call::Event)),
-                Step::Client(Deed::Drop(letter(Call::Event))),
+                Step::Client(ClientAction::Drop(letter(Call::Event))),
                 vec![Action::Disconnect { client }],
             ),
         ];
@@ -140,12 +140,14 @@ impl Graph for Election {
                     .iter()
                     .fold(to.model, |state, action| self.model.next_state(&state, *action).unwrap_or(state));
                 match &step {
-                    Step::Client(Deed::Offer { .. }) => to.offers[usize::from(client)] = true,
-                    Step::Client(Deed::Resign { .. }) | Step::Stop { .. } | Step::Kill { .. } => {
+                    Step::Client(ClientAction::Offer { .. }) => to.offers[usize::from(client)] = true,
+                    Step::Client(ClientAction::Resign { .. }) | Step::Stop { .. } | Step::Kill { .. } => {
                         to.offers[usize::from(client)] = false
                     }
-                    Step::Client(Deed::Expire { .. }) => {}
-                    Step::Client(Deed::Hold(letter)) => to.stalled = Some((client, Some(letter.kind))),
+                    Step::Client(ClientAction::Expire { .. }) => {}
+                    Step::Client(ClientAction::Hold(letter)) => {
+                        to.stalled = Some((client, Some(letter.kind)))
+                    }
                     Step::Isolate { .. } => to.stalled = Some((client, None)),
                     _ => to.stalled = None,
                 }

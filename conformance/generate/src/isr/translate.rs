@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use highwater_conformance::explore::cluster::steps::{cut, elect, produce};
-use highwater_conformance::scenario::{Kind, Member, Post, Step};
+use highwater_conformance::scenario::{Kind, Member, MessageSelector, Step};
 use highwater_conformance::targets::cluster::{Acks, Election};
 use highwater_model::isr::state::{ALTER, DIVERGING, FETCH, NOBODY, RECORDS};
 use highwater_model::isr::{Action, Message};
@@ -59,14 +59,14 @@ impl Script {
         Member(node.min(self.replicas) + 1)
     }
 
-    fn post(&self, message: Message) -> Option<Post> {
+    fn post(&self, message: Message) -> Option<MessageSelector> {
         let kind = match message.kind() {
             FETCH => Kind::Fetch,
             RECORDS | DIVERGING => Kind::FetchAnswer,
             ALTER => Kind::AlterPartition,
             _ => return None,
         };
-        Some(Post { kind, from: self.member(message.from()), to: self.member(message.to()) })
+        Some(MessageSelector { kind, from: self.member(message.from()), to: self.member(message.to()) })
     }
 
     fn phase(&mut self, phase: &[Transition]) {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use highwater_conformance::scenario::{Change, Client as Name};
 use highwater_conformance::targets::Fault;
-use highwater_conformance::targets::ensemble::{Belief, Standing};
+use highwater_conformance::targets::ensemble::{LeadershipInterval, Standing};
 use highwater_election::zookeeper_client::{
     Acls, Client as Session, CreateMode, EnsembleUpdate, Error as Cause, SessionState,
 };
@@ -33,7 +33,7 @@ pub(crate) struct Shared {
     pub(crate) edition: Edition,
     /// The candidates' rules.
     rules: Rules,
-    beliefs: Arc<Mutex<Vec<Belief>>>,
+    beliefs: Arc<Mutex<Vec<LeadershipInterval>>>,
     began: Instant,
 }
 
@@ -44,7 +44,7 @@ impl Shared {
     }
 
     /// The intervals during which clients believed that they led.
-    pub(crate) fn beliefs(&self) -> MutexGuard<'_, Vec<Belief>> {
+    pub(crate) fn beliefs(&self) -> MutexGuard<'_, Vec<LeadershipInterval>> {
         self.beliefs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -212,7 +212,7 @@ impl Actor {
         while let Ok(leadership) = offer.lead().await {
             let token = u64::try_from(leadership.token().0).unwrap_or(0);
             let now = || self.shared.began.elapsed();
-            let belief = Belief { client: self.name, token, from: now(), until: None };
+            let belief = LeadershipInterval { client: self.name, token, from: now(), until: None };
             self.shared.beliefs().push(belief);
             // The belief also ends if the task is aborted.
             scopeguard::defer! {

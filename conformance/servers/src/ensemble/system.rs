@@ -8,7 +8,7 @@ use std::time::Duration;
 use highwater_conformance::scenario::{Change, Client as Name, ClientMessage, Member};
 use highwater_conformance::targets::cluster::{Clock, Links, Pauses};
 use highwater_conformance::targets::ensemble::{
-    Belief, Candidates, Lines, ServerView, Servers, Sessions, Standing, Znode,
+    Candidates, LeadershipInterval, Lines, ServerView, Servers, Sessions, Standing, Znode,
 };
 use highwater_conformance::targets::{Fault, Lifecycle, System};
 use highwater_election::Rules;
@@ -268,7 +268,7 @@ impl Candidates for Ensemble {
         Ok(self.clients.get(&client).map(Client::standing).unwrap_or_default())
     }
 
-    fn beliefs(&mut self) -> Result<Vec<Belief>, Fault> {
+    fn beliefs(&mut self) -> Result<Vec<LeadershipInterval>, Fault> {
         Ok(self.shared.beliefs().clone())
     }
 }

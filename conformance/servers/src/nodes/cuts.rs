@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use highwater_supervisor::links::{Link, Links, Talk};
+use highwater_supervisor::links::{Link, Links, TrafficKind};
 use highwater_supervisor::network::Network;
 use highwater_supervisor::proxy::{Owners, Route, Sender, serve};
 use tokio::net::TcpListener;
@@ -33,18 +33,19 @@ impl Cuts {
         let network = (method == Method::Namespaces).then(|| Network::new(&ids)).transpose()?;
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let (links, owners) = (Links::default(), Owners::default());
-        let open = |listen: (&str, u16),
-                    from: Sender,
-                    to: i32,
-                    (host, port): (&str, u16)|
-         -> io::Result<()> {
-            let target = SocketAddr::new(host.parse::<IpAddr>().map_err(io::Error::other)?, port);
-            let listener = runtime.block_on(TcpListener::bind(listen)).map_err(|error| {
-                io::Error::new(error.kind(), format!("a proxy at {}:{}: {error}", listen.0, listen.1))
-            })?;
-            runtime.spawn(serve(listener, Route { from, to, target, talk: Talk::Brokers }, links.clone()));
-            Ok(())
-        };
+        let open =
+            |listen: (&str, u16), from: Sender, to: i32, (host, port): (&str, u16)| -> io::Result<()> {
+                let target = SocketAddr::new(host.parse::<IpAddr>().map_err(io::Error::other)?, port);
+                let listener = runtime.block_on(TcpListener::bind(listen)).map_err(|error| {
+                    io::Error::new(error.kind(), format!("a proxy at {}:{}: {error}", listen.0, listen.1))
+                })?;
+                runtime.spawn(serve(
+                    listener,
+                    Route { from, to, target, talk: TrafficKind::Brokers },
+                    links.clone(),
+                ));
+                Ok(())
+            };
         for (id, site) in layout.nodes() {
             for (name, &port) in &site.ports {
                 let by_port = site.proxies.get(name).map(|proxy| (site.host.as_str(), *proxy));

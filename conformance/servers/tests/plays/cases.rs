@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use highwater_conformance::case::cases;
 use highwater_conformance::play::{Verdict, play};
-use highwater_conformance::scenario::{About, Demand};
+use highwater_conformance::scenario::{About, RequirementLevel};
 use highwater_conformance::suite;
 use highwater_conformance::targets::Builder;
 
@@ -47,7 +47,7 @@ pub(crate) fn hold(builder: &mut dyn Builder, about: About, expected_failures: &
                 skipped += 1;
                 println!("{} SKIPPED: {because}", case.id);
             }
-            Verdict::Fail(failure) if case.scenario.demand != Demand::Must => {
+            Verdict::Fail(failure) if case.scenario.demand != RequirementLevel::Must => {
                 println!("{} differs, {took:.1} s: {failure}", case.id);
             }
             Verdict::Fail(failure) if expected.contains_key(case.id) => {

@@ -36,7 +36,7 @@ fn merged(trace: &Trace) -> stream::Verdict {
 
 /// Asserts that a sound trace is admitted, whole or with parts omitted, both in its own order and merged.
 fn assert_sound(trace: &Trace) {
-    let without = |omit: fn(u64, &mut Glimpse)| {
+    let without = |omit: fn(u64, &mut PartialState)| {
         let mut partial = trace.clone();
         for event in &mut partial.events {
             if let Seen::Up(glimpse) | Seen::Started(glimpse) = &mut event.seen {

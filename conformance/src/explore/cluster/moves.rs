@@ -7,7 +7,7 @@ use super::class::Role;
 use super::steps::{cut, elect, produce};
 use super::topic::TopicState;
 use crate::scenario::shorthand::{isolate, revive};
-use crate::scenario::{Base, Kind, Member, Post, ProbeStep, Step, Term, Who};
+use crate::scenario::{Base, Kind, Member, MessageSelector, ProbeStep, Step, Term, Who};
 use crate::targets::cluster::{Acks, Election, Topic};
 use crate::targets::probe::{ProbeRequest, ProbeResponse};
 
@@ -155,8 +155,8 @@ impl Moves<'_> {
     /// Holds a message, possibly with its retries, or keeps a copy of it.
     fn catch(&mut self, [request, answer]: [Kind; 2], from: Member, to: Member) -> Vec<Step> {
         let post = match self.rng.u8(..5) {
-            0..3 => Post { kind: request, from, to },
-            _ => Post { kind: answer, from: to, to: from },
+            0..3 => MessageSelector { kind: request, from, to },
+            _ => MessageSelector { kind: answer, from: to, to: from },
         };
         match self.rng.usize(..4) {
             0 => vec![Step::Copy(post)],

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use super::class::{Role, Standing};
 use crate::play::cluster::{Observed, PartitionReport, View};
-use crate::scenario::{Member, Post, Scenario};
+use crate::scenario::{Member, MessageSelector, Scenario};
 use crate::targets::cluster::{PartitionView, Topic};
 
 pub(super) struct TopicState<'a> {
     pub(super) head: &'a Scenario,
     pub(super) topic: &'a Topic,
     pub(super) view: &'a View,
-    pub(super) held: &'a [Post],
+    pub(super) held: &'a [MessageSelector],
     /// The active controller, or any controller if none is active.
     pub(super) controller: Member,
     /// The newest partition state known to any running node.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::scenario::{Change, Changes, Client, Deed, Step, Who};
+use crate::scenario::{Change, Changes, Client, ClientAction, Step, Who};
 use crate::targets::ensemble::Standing;
 
 /// Classifies what happens to candidates.
@@ -19,18 +19,18 @@ impl Candidates {
     pub fn class(&mut self, step: &Step, standings: &BTreeMap<Client, Standing>) -> Option<String> {
         let (hindered, killed) = (self.hindered, self.killed.take());
         let (client, verb) = match step {
-            Step::Client(Deed::Offer { client }) if killed == Some(*client) => {
+            Step::Client(ClientAction::Offer { client }) if killed == Some(*client) => {
                 (client, "offers after a restart")
             }
-            Step::Client(Deed::Offer { client }) => (client, "offers"),
-            Step::Client(Deed::Resign { client }) => (client, "resigns"),
-            Step::Client(Deed::Expire { client }) => (client, "loses its session"),
+            Step::Client(ClientAction::Offer { client }) => (client, "offers"),
+            Step::Client(ClientAction::Resign { client }) => (client, "resigns"),
+            Step::Client(ClientAction::Expire { client }) => (client, "loses its session"),
             Step::Stop { node: Who::Client(client) } => (client, "stops"),
             Step::Kill { node: Who::Client(client) } => (&*self.killed.insert(*client), "is killed"),
             _ => {
                 self.hindered = match step {
                     Step::Isolate { node: Who::Client(client) } => Some((*client, "connection")),
-                    Step::Client(Deed::Hold(letter)) => Some((letter.client, letter.kind.word())),
+                    Step::Client(ClientAction::Hold(letter)) => Some((letter.client, letter.kind.word())),
                     _ => None,
                 };
                 return None;
@@ -64,10 +64,10 @@ impl Brokers {
     /// Classifies a step. `refusal` is empty unless the step is a failed write.
     pub fn class(&mut self, step: &Step, refusal: &str) -> Option<String> {
         let (client, action) = match step {
-            Step::Client(Deed::Expire { client }) if !self.winners.is_empty() => {
+            Step::Client(ClientAction::Expire { client }) if !self.winners.is_empty() => {
                 (client, "loses its session")
             }
-            Step::Client(Deed::Change(Changes { client, changes, .. })) => match changes.first()? {
+            Step::Client(ClientAction::Change(Changes { client, changes, .. })) => match changes.first()? {
                 Change::Create { path, .. } if path == "/controller" => (client, "races"),
                 Change::Create { path, .. } if path.starts_with("/brokers/") => (client, "registers"),
                 Change::Check { path, .. } if path == "/controller_epoch" => (client, "elects a leader"),
@@ -84,7 +84,7 @@ impl Brokers {
             (None, false) => "broker without a controller",
         };
         let session = if self.expired.contains(client) { " in a later session" } else { "" };
-        if matches!(step, Step::Client(Deed::Expire { .. })) {
+        if matches!(step, Step::Client(ClientAction::Expire { .. })) {
             self.expired.insert(*client);
             self.controller.take_if(|controller| controller == client);
         } else if action == "races" && refusal.is_empty() {

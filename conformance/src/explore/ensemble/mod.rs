@@ -10,11 +10,11 @@ mod writes;
 use std::collections::BTreeSet;
 
 use self::clients::{Brokers, Candidates};
-use self::moves::Mover;
+use self::moves::StepGenerator;
 use super::domain::{Domain, Extend, Job, Run};
 use crate::play::ensemble::{Outcome, Schedule};
 use crate::play::{Act, Verdict};
-use crate::scenario::{Judge, Line, Member, Post, Scenario, Step};
+use crate::scenario::{Judge, Line, Member, MessageSelector, Scenario, Step};
 use crate::targets::{Builder, Capability};
 
 type Settings = &'static [(&'static str, &'static str)];
@@ -80,7 +80,7 @@ impl Domain for Ensembles {
         job.before.iter().for_each(|step| walk.take(step.clone()));
         // Candidates rely on timing that server faults can break, so their scenarios are not extended.
         if !job.head.needs.contains(&Capability::Candidates) {
-            let mut mover = Mover::new(&job.head, builder.capabilities(), job.dice);
+            let mut mover = StepGenerator::new(&job.head, builder.capabilities(), job.dice);
             for _ in 0..job.extend.moves(&mut mover.rng) {
                 mover.choose(&walk.schedule, &walk.held).into_iter().for_each(|step| walk.take(step));
             }
@@ -99,7 +99,7 @@ impl Domain for Ensembles {
 struct Walk<'a> {
     head: &'a Scenario,
     schedule: Schedule,
-    held: Vec<Post>,
+    held: Vec<MessageSelector>,
     run: Run,
     /// Sorted ids of the transition classes in `run`.
     seen: Vec<u64>,

@@ -10,8 +10,8 @@ use crate::play::ensemble::Schedule;
 use crate::play::needs;
 use crate::scenario::shorthand::{fail, revive, start};
 use crate::scenario::{
-    Base, Change, Changes, Client, Deed, Expectation, Fate, Kind, Member, Post, Role, Rumour, Scenario,
-    State, Step, Term, Who,
+    Base, Change, Changes, Client, ClientAction, Expectation, ExpectedOutcome, ForgedNotification, Kind,
+    Member, MessageSelector, Role, Scenario, State, Step, Term, Who,
 };
 use crate::targets::Capability;
 use crate::targets::ensemble::tree::Tree;
@@ -62,7 +62,7 @@ const MOVES: [(usize, Move); 17] = [
     (2, |draft| draft.wait()),
 ];
 
-pub(super) struct Mover<'a> {
+pub(super) struct StepGenerator<'a> {
     head: &'a Scenario,
     can: BTreeSet<Capability>,
     pub(super) rng: Rng,
@@ -73,10 +73,10 @@ pub(super) struct Mover<'a> {
 }
 
 fn write(client: Client, changes: Vec<Change>) -> Step {
-    Step::Client(Deed::Change(Changes { client, changes, fate: Fate::Anyhow }))
+    Step::Client(ClientAction::Change(Changes { client, changes, fate: ExpectedOutcome::Anyhow }))
 }
 
-impl<'a> Mover<'a> {
+impl<'a> StepGenerator<'a> {
     pub(super) fn new(head: &'a Scenario, can: BTreeSet<Capability>, dice: u64) -> Self {
         let mut rng = Rng::with_seed(dice);
         let moves =
@@ -89,7 +89,7 @@ impl<'a> Mover<'a> {
     }
 
     /// Picks a move and returns its steps.
-    pub(super) fn choose(&mut self, schedule: &Schedule, held: &[Post]) -> Vec<Step> {
+    pub(super) fn choose(&mut self, schedule: &Schedule, held: &[MessageSelector]) -> Vec<Step> {
         self.guess =
             (schedule.taken.len(), writes::guess(self.guess.1.clone(), &schedule.taken[self.guess.0..]));
         for _ in 0..DRAWS_MAX {
@@ -111,7 +111,7 @@ impl<'a> Mover<'a> {
     }
 
     /// Returns the steps for the exhaustive search to try.
-    pub(super) fn all(&self, schedule: &Schedule, held: &[Post]) -> Vec<Step> {
+    pub(super) fn all(&self, schedule: &Schedule, held: &[MessageSelector]) -> Vec<Step> {
         let mut steps = vec![write(ROAMING, vec![writes::fresh(schedule.taken.len(), false)])];
         steps.extend(held.iter().map(|post| Step::Deliver(*post)));
         for member in &self.head.ensemble {
@@ -128,7 +128,7 @@ impl<'a> Mover<'a> {
 
 /// Builds a message between a leader and a learner, in the direction implied by its kind. A flush belongs to
 /// the learner.
-fn between(kind: Kind, leader: Member, learner: Member) -> Post {
+fn between(kind: Kind, leader: Member, learner: Member) -> MessageSelector {
     let (from, to) = match kind {
         Kind::Flush => (learner, learner),
         Kind::FollowerInfo | Kind::AckEpoch | Kind::AckNewLeader | Kind::Ack | Kind::Request => {
@@ -136,7 +136,7 @@ fn between(kind: Kind, leader: Member, learner: Member) -> Post {
         }
         _ => (leader, learner),
     };
-    Post { kind, from, to }
+    MessageSelector { kind, from, to }
 }
 
 /// A move under construction.
@@ -144,7 +144,7 @@ struct Draft<'a> {
     head: &'a Scenario,
     can: &'a BTreeSet<Capability>,
     schedule: &'a Schedule,
-    held: &'a [Post],
+    held: &'a [MessageSelector],
     tree: &'a Tree,
     rng: Rng,
     steps: Vec<Step>,
@@ -176,21 +176,21 @@ impl Draft<'_> {
         Some(*voters.max_by_key(|(node, zab)| (zab.elected == Some(**node), zab.current, zab.logged))?.0)
     }
 
-    fn hold(&mut self, post: Post) {
+    fn hold(&mut self, post: MessageSelector) {
         if !self.held.contains(&post) && (post.from != post.to || post.kind == Kind::Flush) {
             self.steps.push(Step::Hold(post));
         }
     }
 
     /// Holds the next message of a kind, and then releases the oldest.
-    fn let_one_pass(&mut self, post: Post) {
+    fn let_one_pass(&mut self, post: MessageSelector) {
         self.steps.extend([Step::Hold(post), Step::Deliver(post)]);
     }
 
     /// Returns a server's client, connecting it if necessary.
     fn client(&mut self, server: Member) -> Client {
         let client = Client(server.0);
-        let connect = Step::Client(Deed::Connect { client, to: Some(Who::Node(server)) });
+        let connect = Step::Client(ClientAction::Connect { client, to: Some(Who::Node(server)) });
         let decides = |step: &&Step| {
             **step == connect
                 || matches!(step, Step::Kill { node } | Step::Stop { node } if *node == Who::Client(client))
@@ -259,7 +259,7 @@ impl Draft<'_> {
         let mut clients = vec![self.client(leader), self.any_client()?];
         clients.dedup();
         clients.iter().for_each(|client| self.write(*client, 2));
-        let flushes: Vec<Post> =
+        let flushes: Vec<MessageSelector> =
             self.running().into_iter().map(|node| between(Kind::Flush, node, node)).collect();
         flushes.iter().for_each(|flush| self.hold(*flush));
         for _ in 0..self.rng.u8(2..=4) {
@@ -316,7 +316,7 @@ impl Draft<'_> {
         let next = self.favourite(Some(leader))?;
         let kind = self.rng.choice([Kind::LeaderInfo, Kind::LeaderInfo, Kind::AckEpoch])?;
         let others = self.running().into_iter().filter(|node| ![leader, next].contains(node));
-        let posts: Vec<Post> = others.map(|node| between(kind, next, node)).collect();
+        let posts: Vec<MessageSelector> = others.map(|node| between(kind, next, node)).collect();
         for failing in [leader, next] {
             self.steps.extend(posts.iter().copied().map(Step::Hold));
             self.steps.push(fail(failing, false));
@@ -441,7 +441,7 @@ impl Draft<'_> {
         for _ in 0..self.rng.u8(1..=3) {
             let from = self.rng.choice(self.running())?;
             let to = self.any(|node| node != from)?;
-            self.hold(Post { kind: Kind::Notification, from, to });
+            self.hold(MessageSelector { kind: Kind::Notification, from, to });
         }
         let leader = self.favourite(None)?;
         if self.rng.bool() {
@@ -474,7 +474,15 @@ impl Draft<'_> {
             }
             if !self.one_in(5) {
                 let (round, epoch, zxid) = (round.clone(), epoch.clone(), zxid.clone());
-                self.steps.push(Step::Rumour(Rumour { from, to, state, leader, round, epoch, zxid }));
+                self.steps.push(Step::Rumour(ForgedNotification {
+                    from,
+                    to,
+                    state,
+                    leader,
+                    round,
+                    epoch,
+                    zxid,
+                }));
             }
         }
         Some(())
@@ -489,7 +497,7 @@ impl Draft<'_> {
         self.steps.push(match self.rng.u8(..4) {
             // This step waits for every server.
             0 if is_whole && self.schedule.posts.is_empty() && self.schedule.view.cut.is_empty() => {
-                Step::Client(Deed::Expire { client })
+                Step::Client(ClientAction::Expire { client })
             }
             1 => Step::Kill { node },
             _ => Step::Stop { node },

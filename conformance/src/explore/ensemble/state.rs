@@ -3,9 +3,9 @@
 
 use crate::explore::domain::hash;
 use crate::play::ensemble::Schedule;
-use crate::scenario::{Member, Post, Scenario};
+use crate::scenario::{Member, MessageSelector, Scenario};
 
-pub(super) fn abstracted(head: &Scenario, schedule: &Schedule, held: &[Post]) -> u64 {
+pub(super) fn abstracted(head: &Scenario, schedule: &Schedule, held: &[MessageSelector]) -> u64 {
     let view = &schedule.view;
     let (current, logged) = view.zab.values().map(|zab| (zab.current, zab.logged)).max().unwrap_or_default();
     let of_server = |node: &Member| {

@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 
-use crate::scenario::{Change, Deed, Step, Who};
+use crate::scenario::{Change, ClientAction, Step, Who};
 use crate::targets::ensemble::tree::Tree;
 
 const PATHS: [&str; 6] = ["/a", "/a", "/a", "/a/b", "/a/b", "/e"];
@@ -16,10 +16,10 @@ pub(super) fn fresh(number: usize, ephemeral: bool) -> Change {
 /// Returns the tree after these steps, assuming no write is lost.
 pub(super) fn guess<'a>(tree: Tree, steps: impl IntoIterator<Item = &'a Step>) -> Tree {
     steps.into_iter().fold(tree, |mut tree, step| match step {
-        Step::Client(Deed::Change(write)) => {
+        Step::Client(ClientAction::Change(write)) => {
             tree.after(&write.changes, write.client.0.into(), 0).unwrap_or(tree)
         }
-        Step::Client(Deed::Expire { client }) | Step::Stop { node: Who::Client(client) } => {
+        Step::Client(ClientAction::Expire { client }) | Step::Stop { node: Who::Client(client) } => {
             tree.close(client.0.into(), 0);
             tree
         }

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use fastrand::Rng;
 
 use super::head;
-use super::races::{Challenger, separate};
+use super::races::{RaceGenerator, separate};
 use crate::explore::domain::{Extend, Job, Run, hash};
 use crate::play::Verdict;
 use crate::play::live::Player;
 use crate::scenario::shorthand::{fail, revive};
-use crate::scenario::{Fate, Line, Member, Produce, Scenario, Step, Who};
+use crate::scenario::{ExpectedOutcome, Line, Member, Produce, Scenario, Step, Who};
 use crate::targets::{Builder, Capability, Extension};
 
 /// Enough consecutive records to make a library with a short log compact it.
@@ -39,7 +39,8 @@ pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
         Err(verdict) => return Run::empty(verdict),
     };
     let mut run = Run { committed: true, ..Run::empty(Verdict::Pass) };
-    let mut mover = Mover { rng: Rng::with_seed(job.dice), can: builder.capabilities(), nodes: given.quorum };
+    let mut mover =
+        StepGenerator { rng: Rng::with_seed(job.dice), can: builder.capabilities(), nodes: given.quorum };
     let moves = match job.extend {
         Extend::No => 0,
         Extend::Little => mover.rng.usize(2..=4),
@@ -50,13 +51,15 @@ pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
     let is_gentle = player.is_simulated() && mover.rng.u8(..4) == 0;
     // Not drawn from the mover's RNG, so that the other schedules are the same whether or not a target
     // supports these moves.
-    let is_challenge = job.dice.is_multiple_of(3) && Challenger::applies(&player, &mover.can);
+    let is_challenge = job.dice.is_multiple_of(3) && RaceGenerator::applies(&player, &mover.can);
     let mut play = || {
         take(&mut player, &mut run, job.before.clone())?;
         if is_challenge {
             let mut challenger =
-                Challenger { rng: &mut mover.rng, can: &mover.can, nodes: mover.nodes.clone() };
-            for moves in [Challenger::repair, Challenger::challenge].into_iter().cycle().take(moves / 2 * 2) {
+                RaceGenerator { rng: &mut mover.rng, can: &mover.can, nodes: mover.nodes.clone() };
+            for moves in
+                [RaceGenerator::repair, RaceGenerator::challenge].into_iter().cycle().take(moves / 2 * 2)
+            {
                 let steps = moves(&mut challenger, &player);
                 take(&mut player, &mut run, steps)?;
             }
@@ -93,25 +96,25 @@ fn take(player: &mut Player, run: &mut Run, steps: Vec<Step>) -> Result<(), Verd
     Ok(())
 }
 
-fn propose(count: usize, to: Option<Who>, fate: Fate) -> Step {
+fn propose(count: usize, to: Option<Who>, fate: ExpectedOutcome) -> Step {
     Step::Produce(Produce::proposal(to, vec![String::new(); count], fate))
 }
 
-struct Mover {
+struct StepGenerator {
     rng: Rng,
     can: BTreeSet<Capability>,
     nodes: Vec<Member>,
 }
 
-impl Mover {
+impl StepGenerator {
     /// Returns the client load between two faults. It is often empty, so that faults hit elections and
     /// catch-ups.
     fn load(&mut self) -> Vec<Step> {
         match self.rng.u8(..10) {
             0..3 => Vec::new(),
-            3..6 => vec![propose(self.rng.usize(1..=3), None, Fate::Acknowledged)],
-            6 => vec![propose(BURST, None, Fate::Acknowledged)],
-            7 | 8 => vec![propose(self.rng.usize(1..=4), None, Fate::Anyhow)],
+            3..6 => vec![propose(self.rng.usize(1..=3), None, ExpectedOutcome::Acknowledged)],
+            6 => vec![propose(BURST, None, ExpectedOutcome::Acknowledged)],
+            7 | 8 => vec![propose(self.rng.usize(1..=4), None, ExpectedOutcome::Anyhow)],
             _ => vec![Step::Settle],
         }
     }
@@ -131,7 +134,7 @@ impl Mover {
             _ if self.can.contains(&Capability::Processes) => (self.stop(node), Step::Start { node }),
             _ => return self.load(),
         };
-        let records = propose(self.rng.usize(1..=BURST), None, Fate::Acknowledged);
+        let records = propose(self.rng.usize(1..=BURST), None, ExpectedOutcome::Acknowledged);
         [vec![fault], self.load(), vec![records, repair, Step::Settle]].concat()
     }
 
@@ -142,10 +145,13 @@ impl Mover {
             self.nodes.iter().copied().filter(|node| *node != leader).map(Who::Node).collect();
         let (leader, node) = (Who::Node(leader), others[0]);
         let cuts = others[1..].iter().map(|to| Step::Cut { from: leader, to: *to }).collect();
-        let mut phases = vec![vec![propose(self.rng.usize(1..=3), None, Fate::Acknowledged)], cuts];
-        phases.extend([(); 2].map(|()| vec![propose(self.rng.usize(1..=2), Some(leader), Fate::Anyhow)]));
+        let mut phases =
+            vec![vec![propose(self.rng.usize(1..=3), None, ExpectedOutcome::Acknowledged)], cuts];
+        phases.extend(
+            [(); 2].map(|()| vec![propose(self.rng.usize(1..=2), Some(leader), ExpectedOutcome::Anyhow)]),
+        );
         phases.insert([0, 0, 3][self.rng.usize(..3)], vec![Step::Pause { node }]);
-        let next = propose(1, None, Fate::Acknowledged);
+        let next = propose(1, None, ExpectedOutcome::Acknowledged);
         phases.push(vec![Step::Isolate { node: leader }, next, Step::Resume { node }, Step::Settle]);
         phases.concat()
     }
@@ -170,7 +176,7 @@ impl Mover {
             return self.backlog(leader);
         }
         let (victim, again) = if self.rng.bool() { (Who::Leader, Who::Former) } else { (nodes[0], nodes[0]) };
-        let stranded = propose(self.rng.usize(1..=3), Some(Who::Former), Fate::Anyhow);
+        let stranded = propose(self.rng.usize(1..=3), Some(Who::Former), ExpectedOutcome::Anyhow);
         for _ in 0..20 {
             return match self.rng.u8(..12) {
                 0 | 1 if stops => vec![self.stop(victim)],

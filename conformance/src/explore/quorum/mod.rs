@@ -13,10 +13,10 @@ use super::domain::{Domain, Extend, Job, Run, UNCHECKED, scenario};
 use super::voters;
 use crate::play::{RECOVERY, Session, Verdict};
 use crate::scenario::shorthand::{append, isolate};
-use crate::scenario::{Judge, Kind, Member, Post, Scenario, Step};
+use crate::scenario::{Judge, Kind, Member, MessageSelector, Scenario, Step};
 use crate::targets::{Builder, Capability};
 use coverage::Coverage;
-use moves::{Mover, leads};
+use moves::{StepGenerator, leads};
 
 /// The reference takes a snapshot after this many bytes of log.
 const SNAPSHOTS: &str = "metadata.log.max.record.bytes.between.snapshots";
@@ -131,12 +131,12 @@ impl Play {
         if job.head.is_dynamic() {
             self.move_voters(job)?;
         } else {
-            self.follow(Mover::new(job.dice, job.extend))?;
+            self.follow(StepGenerator::new(job.dice, job.extend))?;
         }
         job.after.iter().try_for_each(|step| self.take(step.clone()))
     }
 
-    fn follow(&mut self, mut mover: Mover) -> Result<(), Verdict> {
+    fn follow(&mut self, mut mover: StepGenerator) -> Result<(), Verdict> {
         while let Some(step) = mover.next(&self.session) {
             self.take(step)?;
         }
@@ -153,7 +153,7 @@ impl Play {
         };
         for _ in 0..moves {
             if rng.u8(..6) == 0 {
-                self.follow(Mover::new(rng.u64(..), Extend::Little))?;
+                self.follow(StepGenerator::new(rng.u64(..), Extend::Little))?;
             } else {
                 voters::next_move(&self.session, &mut rng)
                     .into_iter()
@@ -198,7 +198,7 @@ impl Play {
             Step::Start { node } => node.member().is_some_and(|node| session.is_down(node)),
             // Forging a response from a node that is not the leader would be invalid.
             Step::Forge { leader, follower, .. } => {
-                let fetch = Post { kind: Kind::Position, from: *follower, to: *leader };
+                let fetch = MessageSelector { kind: Kind::Position, from: *follower, to: *leader };
                 let mut fetches = session.in_flight().into_iter().filter(|one| one.post == fetch).peekable();
                 fetches.peek().is_some() && fetches.all(|one| judge.is_to_leader(one.id))
             }

@@ -10,7 +10,7 @@ use fastrand::Rng;
 use crate::explore::domain::Extend;
 use crate::play::Session;
 use crate::scenario::shorthand::{append, fail, isolate, start};
-use crate::scenario::{Base, Forged, Kind, Member, Post, Role, Step, Term, Who};
+use crate::scenario::{Base, Forged, Kind, Member, MessageSelector, Role, Step, Term, Who};
 use crate::targets::Capability;
 
 #[derive(Clone, Copy)]
@@ -99,7 +99,7 @@ enum Planned {
     },
 }
 
-pub(super) struct Mover {
+pub(super) struct StepGenerator {
     rng: Rng,
     moves: u32,
     /// Bitmask of the enabled [`FAULTS`].
@@ -157,13 +157,13 @@ fn electors(at: &Session, node: Member) -> Vec<Member> {
 fn overtake(at: &Session, one: Member, mut followers: Vec<Member>) -> Option<Vec<Step>> {
     let leader = at.judge().state(one)?;
     followers.sort_by_key(|node| at.judge().state(*node).is_some_and(|state| !state.is_prefix_of(leader)));
-    let latest = Post { kind: Kind::Records, from: one, to: followers.pop()? };
+    let latest = MessageSelector { kind: Kind::Records, from: one, to: followers.pop()? };
     let commit =
         followers.into_iter().take(at.members().len() / 2).map(|other| Step::Exchange { one, other });
     Some(commit.chain([Step::Beat { node: one }, Step::Bring(latest)]).collect())
 }
 
-impl Mover {
+impl StepGenerator {
     pub(super) fn new(dice: u64, extend: Extend) -> Self {
         let mut rng = Rng::with_seed(dice);
         let (moves, faults) = match extend {
@@ -292,7 +292,7 @@ impl Mover {
             (Move::Overtake, _) => self.steps(overtake(at, leader?, followers)?),
             (Move::Drop, _) => self.steps([Step::Drop(free?)]),
             (Move::HoldFlush, _) => {
-                self.steps([Step::Hold(Post { kind: Kind::Flush, from: node, to: node })])
+                self.steps([Step::Hold(MessageSelector { kind: Kind::Flush, from: node, to: node })])
             }
             (Move::Restart, _) => {
                 let node =
@@ -311,8 +311,8 @@ impl Mover {
                 for _ in 0..3 {
                     self.steps([Step::Expire { node: from }]);
                     for to in others(from).filter(|to| Some(*to) != leader).take(half) {
-                        let answer = Post { kind: Kind::VoteAnswer, from: to, to: from };
-                        self.steps([Post { kind: Kind::Vote, from, to }, answer].map(Step::Bring));
+                        let answer = MessageSelector { kind: Kind::VoteAnswer, from: to, to: from };
+                        self.steps([MessageSelector { kind: Kind::Vote, from, to }, answer].map(Step::Bring));
                     }
                 }
                 if at.judge().can(Capability::Processes) && self.rng.bool() {
@@ -364,7 +364,7 @@ impl Mover {
             }
             self.steps([Step::Exchange { one, other }]);
             if self.copies > 0 {
-                let last = Post { kind: Kind::Position, from: other, to: one };
+                let last = MessageSelector { kind: Kind::Position, from: other, to: one };
                 self.steps([Step::Copy(last), Step::Exchange { one, other }]);
             }
         }
@@ -394,7 +394,7 @@ impl Mover {
     fn talk(&mut self, at: &Session, (one, other): (Member, Member), votes: bool, left: u8) {
         let flying = at.in_flight();
         let next = flying.iter().find(|message| {
-            let Post { kind, from, to } = message.post;
+            let MessageSelector { kind, from, to } = message.post;
             !message.held
                 && (from == one || from == other)
                 && (to == one || to == other)

@@ -8,13 +8,13 @@ use fastrand::Rng;
 use crate::explore::cluster::steps::cut;
 use crate::play::live::Player;
 use crate::scenario::shorthand::{isolate, restart, revive};
-use crate::scenario::{Fate, LiveStep, Member, Produce, Step, Who};
+use crate::scenario::{ExpectedOutcome, LiveStep, Member, Produce, Step, Who};
 use crate::targets::{Capability, Extension};
 
 /// Longer than any election timeout that `specs/adapter.md` recommends.
 const ELECTION_MS: u16 = 500;
 
-pub(super) struct Challenger<'a> {
+pub(super) struct RaceGenerator<'a> {
     pub(super) rng: &'a mut Rng,
     pub(super) can: &'a BTreeSet<Capability>,
     pub(super) nodes: Vec<Member>,
@@ -35,7 +35,7 @@ pub(super) fn separate(some: &[Member], others: &[Member]) -> Vec<Step> {
     pairs.flat_map(|(one, other)| [cut(one, other), cut(other, one)]).collect()
 }
 
-impl Challenger<'_> {
+impl RaceGenerator<'_> {
     /// Whether these schedules have something to test.
     pub(super) fn applies(at: &Player, can: &BTreeSet<Capability>) -> bool {
         let has_leases = at.is_simulated() && at.declares(Extension::LinearizableReads);
@@ -72,7 +72,8 @@ impl Challenger<'_> {
         if steps.contains(&Step::Pause { node: Who::Node(others[0]) }) {
             steps.push(Step::Resume { node: Who::Node(others[0]) });
         }
-        let stranded = Produce::proposal(Some(Who::Node(leader)), vec![String::new()], Fate::Anyhow);
+        let stranded =
+            Produce::proposal(Some(Who::Node(leader)), vec![String::new()], ExpectedOutcome::Anyhow);
         steps.extend([race(ELECTION_MS), Step::Produce(stranded)]);
         steps
     }
@@ -111,7 +112,11 @@ impl Challenger<'_> {
                     at.voters()?.iter().copied().filter(|voter| *voter != leader).collect();
                 voters.extend(voters.is_empty().then_some(rival));
                 let request = vec![reconfigure(leader, voters), Step::Pause { node }, self.moment()];
-                let last = Step::Produce(Produce::proposal(Some(node), vec![String::new()], Fate::Anyhow));
+                let last = Step::Produce(Produce::proposal(
+                    Some(node),
+                    vec![String::new()],
+                    ExpectedOutcome::Anyhow,
+                ));
                 let silence = others.iter().map(|other| cut(leader, *other)).collect();
                 [request, silence, vec![Step::Resume { node }, last]].concat()
             }

@@ -6,7 +6,9 @@ use fastrand::Rng;
 use crate::play::Session;
 use crate::play::judge::{Membership, Seen};
 use crate::scenario::shorthand::{append, isolate, restart, start};
-use crate::scenario::{Fate, Kind, Member, Post, Role, Step, VoterRequest, VoterStep, Who};
+use crate::scenario::{
+    ExpectedOutcome, Kind, Member, MessageSelector, Role, Step, VoterRequest, VoterStep, Who,
+};
 
 /// Returns the steps of one move. The move does nothing if it has no node to act on.
 pub(in crate::explore) fn next_move(at: &Session, rng: &mut Rng) -> Vec<Step> {
@@ -14,7 +16,7 @@ pub(in crate::explore) fn next_move(at: &Session, rng: &mut Rng) -> Vec<Step> {
     rng.shuffle(&mut up);
     let up = up.into_iter().filter_map(|node| Node::of(at, node)).collect();
     let steps = down.into_iter().map(start).collect();
-    let mut mover = Mover { rng, has_pre_vote: at.judge().has_pre_vote(), up, steps };
+    let mut mover = StepGenerator { rng, has_pre_vote: at.judge().has_pre_vote(), up, steps };
     mover.choose();
     mover.steps
 }
@@ -41,7 +43,7 @@ impl<'a> Node<'a> {
     }
 }
 
-struct Mover<'a> {
+struct StepGenerator<'a> {
     rng: &'a mut Rng,
     has_pre_vote: bool,
     /// The running nodes, in random order.
@@ -49,7 +51,7 @@ struct Mover<'a> {
     steps: Vec<Step>,
 }
 
-impl<'a> Mover<'a> {
+impl<'a> StepGenerator<'a> {
     fn choose(&mut self) -> Option<()> {
         let any = self.up.first()?.name;
         // Usually pick the latest leader, but a deposed one is worth trying too.
@@ -122,7 +124,7 @@ impl<'a> Mover<'a> {
 
     /// Plays one fetch, which acknowledges the records from the previous one.
     fn fetch_once(&mut self, leader: Node<'_>, follower: Member) {
-        let post = |kind, from, to| Step::Bring(Post { kind, from, to });
+        let post = |kind, from, to| Step::Bring(MessageSelector { kind, from, to });
         self.steps.push(post(Kind::Position, follower, leader.name));
         self.steps.extend(self.rng.bool().then(|| post(Kind::Records, leader.name, follower)));
     }
@@ -137,7 +139,8 @@ impl<'a> Mover<'a> {
                 _ => self.catch_up(leader, other),
             }
         }
-        let request = VoterRequest { voter: Who::Node(node), at: Some(leader.name), fate: Fate::Anyhow };
+        let request =
+            VoterRequest { voter: Who::Node(node), at: Some(leader.name), fate: ExpectedOutcome::Anyhow };
         self.steps.push(if adds { VoterStep::Add(request) } else { VoterStep::Remove(request) }.into());
     }
 }

@@ -2,9 +2,9 @@
 
 use super::{Player, REQUEST};
 use crate::play::ground::{Grounded, met, not_yet, retried};
-use crate::play::post::Postal;
+use crate::play::post::HoldsMessages;
 use crate::play::{Act, End};
-use crate::scenario::{Content, Expectation, Member, Sight, Who};
+use crate::scenario::{Content, Expectation, Member, PartitionExpectation, Who};
 use crate::targets::cluster::PartitionView;
 use crate::wording::{names, names_or, prefixed, when};
 
@@ -16,8 +16,12 @@ impl Player {
         match expectation {
             Expectation::Topic(of) => {
                 let sight = match &of.sight {
-                    Sight::Leader(who) => Sight::Leader(Who::Node(self.resolve(*who)?)),
-                    Sight::LeaderNot(who) => Sight::LeaderNot(Who::Node(self.resolve(*who)?)),
+                    PartitionExpectation::Leader(who) => {
+                        PartitionExpectation::Leader(Who::Node(self.resolve(*who)?))
+                    }
+                    PartitionExpectation::LeaderNot(who) => {
+                        PartitionExpectation::LeaderNot(Who::Node(self.resolve(*who)?))
+                    }
                     other => other.clone(),
                 };
                 self.wait_and_watch(of.for_seconds, |player| player.look_at(&of.topic, &sight, of.at))
@@ -38,9 +42,14 @@ impl Player {
     }
 
     /// Checks a partition once.
-    pub(super) fn look_at(&mut self, topic: &str, sight: &Sight, at: Option<Member>) -> Result<(), End> {
+    pub(super) fn look_at(
+        &mut self,
+        topic: &str,
+        sight: &PartitionExpectation,
+        at: Option<Member>,
+    ) -> Result<(), End> {
         match sight {
-            Sight::Reads(content) => {
+            PartitionExpectation::Reads(content) => {
                 self.consume(topic, at)?;
                 let values = self.history.last_read(topic);
                 let (at, read) = (prefixed(" at ", at), names_or(&values, "nothing"));
@@ -51,8 +60,10 @@ impl Player {
                 };
                 met(content.holds(&values), format!("a consumer of {topic}{at} that reads {read}"), expected)
             }
-            Sight::HighWatermark(offset) => self.look_at_replica(topic, "high watermark", *offset, at),
-            Sight::LogEnd(offset) => self.look_at_replica(topic, "log end", *offset, at),
+            PartitionExpectation::HighWatermark(offset) => {
+                self.look_at_replica(topic, "high watermark", *offset, at)
+            }
+            PartitionExpectation::LogEnd(offset) => self.look_at_replica(topic, "log end", *offset, at),
             _ => {
                 let nodes = self.ground.one_or_in_touch(at);
                 if nodes.is_empty() {
@@ -105,19 +116,23 @@ impl Player {
         Ok(newest.and_then(|view| view.leader))
     }
 
-    fn is_like(&self, view: &PartitionView, sight: &Sight) -> bool {
+    fn is_like(&self, view: &PartitionView, sight: &PartitionExpectation) -> bool {
         let same = |one: &[Member], other: &[Member]| {
             one.len() == other.len() && one.iter().all(|node| other.contains(node))
         };
         match sight {
-            Sight::Leader(who) => view.leader.is_some() && view.leader == who.member(),
-            Sight::LeaderNot(who) => view.leader.is_some() && view.leader != who.member(),
-            Sight::NoLeader => view.leader.is_none(),
-            Sight::Led => view.leader.is_some_and(|leader| self.ground.in_touch().contains(&leader)),
-            Sight::Isr(nodes) => same(&view.isr, nodes),
-            Sight::IsrLacks(node) => !view.isr.contains(node),
-            Sight::Elr(nodes) => same(&view.elr, nodes),
-            Sight::Reads(_) | Sight::HighWatermark(_) | Sight::LogEnd(_) => false,
+            PartitionExpectation::Leader(who) => view.leader.is_some() && view.leader == who.member(),
+            PartitionExpectation::LeaderNot(who) => view.leader.is_some() && view.leader != who.member(),
+            PartitionExpectation::NoLeader => view.leader.is_none(),
+            PartitionExpectation::Led => {
+                view.leader.is_some_and(|leader| self.ground.in_touch().contains(&leader))
+            }
+            PartitionExpectation::Isr(nodes) => same(&view.isr, nodes),
+            PartitionExpectation::IsrLacks(node) => !view.isr.contains(node),
+            PartitionExpectation::Elr(nodes) => same(&view.elr, nodes),
+            PartitionExpectation::Reads(_)
+            | PartitionExpectation::HighWatermark(_)
+            | PartitionExpectation::LogEnd(_) => false,
         }
     }
 

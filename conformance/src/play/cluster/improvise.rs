@@ -2,9 +2,9 @@
 
 use super::{IN_THE_END, Player, View, creations};
 use crate::play::ground::Grounded;
-use crate::play::improvise::{Improvised, Situation, Went};
+use crate::play::improvise::{Improvised, Situation, StepOutcome};
 use crate::play::{Act, End, Played, Verdict, caught, verdict};
-use crate::scenario::{Line, Post, Scenario, Step};
+use crate::scenario::{Line, MessageSelector, Scenario, Step};
 use crate::targets::probe::ProbeRequest;
 use crate::targets::{Builder, Fault, System};
 
@@ -40,7 +40,7 @@ pub(in crate::play) fn improvise(
 pub(crate) struct Observed<'a> {
     pub(crate) view: &'a View,
     /// The held messages.
-    pub(crate) held: &'a [Post],
+    pub(crate) held: &'a [MessageSelector],
     /// The transition classes that the target reports for the last step.
     pub(crate) transitions: &'a [String],
 }
@@ -147,8 +147,8 @@ impl Player {
     /// the verdict if the run is over.
     fn take_and_close(&mut self, line: &Line, went: &mut Option<Step>) -> Option<Verdict> {
         let result = self.take(&line.step).map(|taken| match taken {
-            Went::As(step) => *went = Some(step),
-            Went::Not(because) => self.ground.acts.push(Act::PassedOver(because)),
+            StepOutcome::As(step) => *went = Some(step),
+            StepOutcome::Not(because) => self.ground.acts.push(Act::PassedOver(because)),
         });
         let result = result.and_then(|()| Ok(self.ground.system.self_check()?));
         self.close(line, result).or_else(|| self.audit_and_close(line))
@@ -170,7 +170,7 @@ impl Player {
         self.close(line, audited.map(drop))
     }
 
-    fn take(&mut self, step: &Step) -> Result<Went, End> {
+    fn take(&mut self, step: &Step) -> Result<StepOutcome, End> {
         if let Step::Elect { topic, election, .. } = step {
             // Try only once, since waiting for an election that no replica can win takes a long time.
             let refused = match self.partitions()?.elect(topic, *election) {
@@ -179,9 +179,9 @@ impl Player {
                     let name = why.split(|c: char| !c.is_ascii_uppercase() && c != '_').next();
                     name.filter(|name| !name.is_empty()).map(str::to_owned)
                 }
-                Err(fault) => return End::from(fault).reason_to_skip().map(Went::Not),
+                Err(fault) => return End::from(fault).reason_to_skip().map(StepOutcome::Not),
             };
-            return Ok(Went::As(Step::Elect { topic: topic.clone(), election: *election, refused }));
+            return Ok(StepOutcome::As(Step::Elect { topic: topic.clone(), election: *election, refused }));
         }
         let performed = match step {
             // Also only once, since a deletion that timed out has taken effect at the leader.
@@ -191,12 +191,12 @@ impl Player {
             _ => self.perform(step),
         };
         match performed {
-            Ok(()) => Ok(Went::As(step.clone())),
+            Ok(()) => Ok(StepOutcome::As(step.clone())),
             Err(end @ End::Wrong { .. }) if matches!(step, Step::Expect(_)) => Err(end),
             Err(end @ End::Wrong { .. }) if step.usage().is_some_and(|usage| usage.is_expectation()) => {
                 Err(end)
             }
-            Err(end) => end.reason_to_skip().map(Went::Not),
+            Err(end) => end.reason_to_skip().map(StepOutcome::Not),
         }
     }
 }

@@ -33,7 +33,7 @@ use serde::{Deserialize, Serialize};
 use super::ground::{Ground, Grounded, polled};
 use super::steps::wrong;
 use super::{End, Played, Verdict, unsupported, verdict};
-use crate::scenario::{Line, Member, Post, Scenario, Sight, Step, Who};
+use crate::scenario::{Line, Member, MessageSelector, PartitionExpectation, Scenario, Step, Who};
 use crate::targets::cluster::{Clients, PartitionView, Partitions, ReplicaView, Topic};
 use crate::targets::{Capability, Fault, System};
 use history::History;
@@ -117,7 +117,7 @@ struct Player {
     /// Nodes whose process has ever stopped.
     restarted: BTreeSet<Member>,
     /// The kinds of message that a step has asked to hold or copy.
-    watched: Vec<Post>,
+    watched: Vec<MessageSelector>,
     audit: audit::Audit,
     memory: application::Memory,
     /// Whether the target has reported a violation itself.
@@ -234,7 +234,7 @@ impl Player {
             if !self.history.knows(&topic.name) || topic.name.starts_with("__") {
                 continue;
             }
-            if polled(self.look_at(&topic.name, &Sight::Led, None))?.is_err() {
+            if polled(self.look_at(&topic.name, &PartitionExpectation::Led, None))?.is_err() {
                 self.mend()?;
             }
             let read = self.wait(|player| {

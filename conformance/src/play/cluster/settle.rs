@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::Player;
 use crate::play::End;
 use crate::play::ground::{Grounded, met};
-use crate::play::post::Postal;
-use crate::scenario::{Expectation, Member, OfTopic, Post, Sight, Step};
+use crate::play::post::HoldsMessages;
+use crate::scenario::{Expectation, Member, MessageSelector, OfTopic, PartitionExpectation, Step};
 use crate::targets::Fault;
 use crate::targets::cluster::{PartitionView, Topic};
 
@@ -43,7 +43,7 @@ impl Player {
     }
 
     /// Returns one entry for each held message.
-    pub(super) fn held(&mut self) -> Result<Vec<Post>, End> {
+    pub(super) fn held(&mut self) -> Result<Vec<MessageSelector>, End> {
         let mut held = Vec::new();
         for post in self.watched.clone() {
             held.extend(std::iter::repeat_n(post, self.letters()?.held(&post)?));
@@ -64,8 +64,12 @@ impl Player {
 
     /// False for a broker that places replicas itself.
     pub(super) fn can_have_isr(&mut self, topic: &str, isr: &[Member]) -> Result<bool, End> {
-        let of =
-            OfTopic { topic: topic.to_owned(), sight: Sight::Isr(isr.to_vec()), at: None, for_seconds: None };
+        let of = OfTopic {
+            topic: topic.to_owned(),
+            sight: PartitionExpectation::Isr(isr.to_vec()),
+            at: None,
+            for_seconds: None,
+        };
         match self.partitions()?.offers(&Step::Expect(Expectation::Topic(of))) {
             Err(Fault::Unsupported(_)) => Ok(false),
             offered => Ok(offered.map(|()| true)?),
@@ -73,7 +77,7 @@ impl Player {
     }
 
     fn has_converged(&mut self, topic: &Topic) -> Result<(), End> {
-        self.look_at(&topic.name, &Sight::Isr(topic.replicas.clone()), None)?;
+        self.look_at(&topic.name, &PartitionExpectation::Isr(topic.replicas.clone()), None)?;
         let (leader, mut offsets) = (self.leader_now(&topic.name)?, Vec::new());
         for node in &topic.replicas {
             let replica = self.partitions()?.replica(*node, &topic.name)?.unwrap_or_default();

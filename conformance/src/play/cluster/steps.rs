@@ -3,10 +3,10 @@
 use super::history::{Outcome, Produced};
 use super::{Player, REQUEST};
 use crate::play::ground::{Grounded, met, not_yet, retried};
-use crate::play::post::Postal;
+use crate::play::post::HoldsMessages;
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
-use crate::scenario::{Fate, Member, Produce, Sight, Step, Value};
+use crate::scenario::{ExpectedOutcome, Member, PartitionExpectation, Produce, Step, Value};
 use crate::targets::Fault;
 use crate::targets::cluster::{Partitions, Topic};
 
@@ -74,12 +74,12 @@ impl Player {
         let running = self.ground.in_touch();
         let in_sync: Vec<Member> =
             topic.replicas.iter().filter(|node| running.contains(node)).copied().collect();
-        self.wait(|player| player.look_at(&topic.name, &Sight::Led, None))?;
+        self.wait(|player| player.look_at(&topic.name, &PartitionExpectation::Led, None))?;
         // If the broker places replicas itself, that matters only to steps that name them.
         if !self.can_have_isr(&topic.name, &in_sync)? {
             return Ok(());
         }
-        let sight = Sight::Isr(in_sync);
+        let sight = PartitionExpectation::Isr(in_sync);
         self.wait(|player| player.look_at(&topic.name, &sight, None))
     }
 
@@ -112,7 +112,7 @@ impl Player {
         let to = produce.to.map(|who| self.resolve(who)).transpose()?;
         produce.values.iter().try_for_each(|value| match &produce.fate {
             // A record that was not accepted can be resent.
-            Fate::Acknowledged => self.wait(|player| {
+            ExpectedOutcome::Acknowledged => self.wait(|player| {
                 let (outcome, told) = player.send(produce, to, value)?;
                 let is_misdirected = told.starts_with("NOT_LEADER_OR_FOLLOWER");
                 match outcome {
@@ -125,12 +125,12 @@ impl Player {
                     }
                 }
             }),
-            Fate::Anyhow => self.send(produce, to, value).map(drop),
-            Fate::Fails => match self.send(produce, to, value)? {
+            ExpectedOutcome::Anyhow => self.send(produce, to, value).map(drop),
+            ExpectedOutcome::Fails => match self.send(produce, to, value)? {
                 (Outcome::Refused | Outcome::InDoubt, _) => Ok(()),
                 (outcome, _) => Err(wrong(format!("{value} {outcome}"), "no acknowledgement")),
             },
-            Fate::Refused(name) => match (self.send(produce, to, value)?, name) {
+            ExpectedOutcome::Refused(name) => match (self.send(produce, to, value)?, name) {
                 ((Outcome::Refused, _), None) => Ok(()),
                 ((Outcome::Refused | Outcome::InDoubt, told), Some(name))
                     if told.starts_with(name.as_str()) =>

@@ -5,7 +5,7 @@ use crate::play::End;
 use crate::play::ground::{Grounded, not_yet, retried};
 use crate::play::steps::wrong;
 use crate::play::voters::{mismatch, voters_of};
-use crate::scenario::{Fate, Member, VoterRequest, VoterStep};
+use crate::scenario::{ExpectedOutcome, Member, VoterRequest, VoterStep};
 use crate::targets::Fault;
 
 impl Player {
@@ -30,7 +30,7 @@ impl Player {
             if adds { ("added", "DUPLICATE_VOTER") } else { ("removed", "VOTER_NOT_FOUND") };
         let mut is_in_doubt = false;
         let expected = match fate {
-            Fate::Refused(name) => name.as_deref().unwrap_or("a refusal").to_owned(),
+            ExpectedOutcome::Refused(name) => name.as_deref().unwrap_or("a refusal").to_owned(),
             _ => format!("{voter} to be {verb}"),
         };
         self.wait(|player| {
@@ -39,13 +39,17 @@ impl Player {
             let response = if adds { system.add(at, voter) } else { system.remove(at, voter) };
             is_in_doubt |= matches!(response, Err(Fault::InDoubt(_)));
             let is_as_required = match (&response, fate) {
-                (Ok(()), Fate::Refused(_)) => return Err(wrong(format!("{voter} {verb}"), &expected)),
-                (Err(Fault::Refused(_) | Fault::InDoubt(_)), Fate::Anyhow) => true,
-                (Err(Fault::Refused(_)), Fate::Refused(None)) => true,
-                (Err(Fault::Refused(why) | Fault::InDoubt(why)), Fate::Refused(Some(name))) => {
+                (Ok(()), ExpectedOutcome::Refused(_)) => {
+                    return Err(wrong(format!("{voter} {verb}"), &expected));
+                }
+                (Err(Fault::Refused(_) | Fault::InDoubt(_)), ExpectedOutcome::Anyhow) => true,
+                (Err(Fault::Refused(_)), ExpectedOutcome::Refused(None)) => true,
+                (Err(Fault::Refused(why) | Fault::InDoubt(why)), ExpectedOutcome::Refused(Some(name))) => {
                     why.starts_with(name)
                 }
-                (Err(Fault::Refused(why)), Fate::Acknowledged) => is_in_doubt && why.starts_with(repeated),
+                (Err(Fault::Refused(why)), ExpectedOutcome::Acknowledged) => {
+                    is_in_doubt && why.starts_with(repeated)
+                }
                 _ => false,
             };
             if is_as_required { Ok(()) } else { retried(response, "", &expected) }

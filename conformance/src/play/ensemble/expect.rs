@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use super::Player;
 use crate::play::End;
 use crate::play::ground::{Grounded, met, not_yet, retried};
-use crate::play::post::Postal;
+use crate::play::post::HoldsMessages;
 use crate::play::steps::wrong;
-use crate::scenario::{Client, Expectation, Member, OfEnsemble, Prospect, Role, Who};
+use crate::scenario::{Client, EnsembleExpectation, Expectation, Member, OfEnsemble, Role, Who};
 use crate::targets::ensemble::{ZabView, Znode};
 use crate::wording::{names, names_or, when};
 
@@ -21,9 +21,15 @@ impl Player {
             Expectation::Ensemble(OfEnsemble { prospect, at, for_seconds }) => {
                 let at = at.map(|at| self.resolve(at)).transpose()?;
                 let prospect = match prospect {
-                    Prospect::Elected(who) => Prospect::Elected(Who::Node(self.resolve(*who)?)),
-                    Prospect::Leader(Some(who)) => Prospect::Leader(Some(Who::Node(self.resolve(*who)?))),
-                    Prospect::LeaderNot(who) => Prospect::LeaderNot(Who::Node(self.resolve(*who)?)),
+                    EnsembleExpectation::Elected(who) => {
+                        EnsembleExpectation::Elected(Who::Node(self.resolve(*who)?))
+                    }
+                    EnsembleExpectation::Leader(Some(who)) => {
+                        EnsembleExpectation::Leader(Some(Who::Node(self.resolve(*who)?)))
+                    }
+                    EnsembleExpectation::LeaderNot(who) => {
+                        EnsembleExpectation::LeaderNot(Who::Node(self.resolve(*who)?))
+                    }
                     other => other.clone(),
                 };
                 self.wait_and_watch(*for_seconds, |player| player.look_for(&prospect, at))
@@ -63,33 +69,40 @@ impl Player {
         Ok(self.servers()?.server(node)?.map_or(Role::Unattached, |view| view.role))
     }
 
-    fn look_for(&mut self, prospect: &Prospect, at: Option<Member>) -> Result<(), End> {
+    fn look_for(&mut self, prospect: &EnsembleExpectation, at: Option<Member>) -> Result<(), End> {
         match prospect {
-            Prospect::Leader(who) => {
+            EnsembleExpectation::Leader(who) => {
                 let (found, node) = (self.agreed_leader()?, who.and_then(Who::member));
                 met(node.is_none_or(|node| node == found), format!("{found} leader"), names(node))
             }
-            Prospect::LeaderNot(who) => {
+            EnsembleExpectation::LeaderNot(who) => {
                 let found = self.agreed_leader()?;
                 met(who.member() != Some(found), format!("{found} leader"), format!("another than {who}"))
             }
-            Prospect::Leads(client) => self.stands(*client, true),
-            Prospect::Waits(client) => self.stands(*client, false),
-            Prospect::OneLeads => self.one_leads(),
-            Prospect::NobodyLeads => self.standings()?.iter().try_for_each(|(client, standing)| {
-                met(standing.leads.is_none(), format!("{client}, which leads"), "nobody to lead")
-            }),
-            Prospect::Held(letter) => self.is_held(*letter),
-            Prospect::Woken(clients) => self.woken(clients),
-            Prospect::TreesAgree => self.agreed_tree().map(drop),
-            Prospect::Accepted(_) | Prospect::Current(_) | Prospect::Elected(_) | Prospect::Looking => {
+            EnsembleExpectation::Leads(client) => self.stands(*client, true),
+            EnsembleExpectation::Waits(client) => self.stands(*client, false),
+            EnsembleExpectation::OneLeads => self.one_leads(),
+            EnsembleExpectation::NobodyLeads => {
+                self.standings()?.iter().try_for_each(|(client, standing)| {
+                    met(standing.leads.is_none(), format!("{client}, which leads"), "nobody to lead")
+                })
+            }
+            EnsembleExpectation::Held(letter) => self.is_held(*letter),
+            EnsembleExpectation::Woken(clients) => self.woken(clients),
+            EnsembleExpectation::TreesAgree => self.agreed_tree().map(drop),
+            EnsembleExpectation::Accepted(_)
+            | EnsembleExpectation::Current(_)
+            | EnsembleExpectation::Elected(_)
+            | EnsembleExpectation::Looking => {
                 self.ground.one_or_in_touch(at).into_iter().try_for_each(|node| {
                     self.ground.is_up(node)?;
                     let silent = || not_yet(format!("{node}, which does not respond"), prospect.to_string());
                     is_in(node, self.servers()?.zab(node)?.ok_or_else(silent)?, prospect)
                 })
             }
-            Prospect::Is { path, .. } | Prospect::Missing(path) | Prospect::Children { path, .. } => {
+            EnsembleExpectation::Is { path, .. }
+            | EnsembleExpectation::Missing(path)
+            | EnsembleExpectation::Children { path, .. } => {
                 let mut nodes = self.ground.one_or_in_touch(at).into_iter();
                 nodes.try_for_each(|node| is_like(node, path, self.znode(node, path)?.as_ref(), prospect))
             }
@@ -182,32 +195,39 @@ impl Player {
 }
 
 /// Checks that a server is at the expected stage of joining a leader.
-fn is_in(node: Member, zab: ZabView, prospect: &Prospect) -> Result<(), End> {
+fn is_in(node: Member, zab: ZabView, prospect: &EnsembleExpectation) -> Result<(), End> {
     let elected = || {
         zab.elected.map_or_else(|| format!("{node} looking"), |leader| format!("{leader} elected at {node}"))
     };
     let (holds, found) = match prospect {
-        Prospect::Accepted(epoch) => {
+        EnsembleExpectation::Accepted(epoch) => {
             (zab.accepted == *epoch, format!("accepted-epoch {} at {node}", zab.accepted))
         }
-        Prospect::Current(epoch) => {
+        EnsembleExpectation::Current(epoch) => {
             (zab.current == *epoch, format!("current-epoch {} at {node}", zab.current))
         }
-        Prospect::Elected(who) => (zab.elected.is_some() && zab.elected == who.member(), elected()),
+        EnsembleExpectation::Elected(who) => {
+            (zab.elected.is_some() && zab.elected == who.member(), elected())
+        }
         _ => (zab.elected.is_none(), elected()),
     };
     met(holds, found, prospect.to_string())
 }
 
-fn is_like(node: Member, path: &str, znode: Option<&Znode>, prospect: &Prospect) -> Result<(), End> {
+fn is_like(
+    node: Member,
+    path: &str,
+    znode: Option<&Znode>,
+    prospect: &EnsembleExpectation,
+) -> Result<(), End> {
     let holds = match (prospect, znode) {
-        (Prospect::Is { value, .. }, Some(znode)) => znode.value == *value,
-        (Prospect::Missing(_), znode) => znode.is_none(),
-        (Prospect::Children { content, .. }, Some(znode)) => content.holds(&znode.children),
+        (EnsembleExpectation::Is { value, .. }, Some(znode)) => znode.value == *value,
+        (EnsembleExpectation::Missing(_), znode) => znode.is_none(),
+        (EnsembleExpectation::Children { content, .. }, Some(znode)) => content.holds(&znode.children),
         _ => false,
     };
     let found = match (prospect, znode) {
-        (Prospect::Children { .. }, Some(znode)) => {
+        (EnsembleExpectation::Children { .. }, Some(znode)) => {
             format!("{path} with the children {} at {node}", znode.children.join(" "))
         }
         _ => format!("{path} {} at {node}", znode_text(znode)),

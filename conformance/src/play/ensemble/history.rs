@@ -21,7 +21,7 @@ use super::View;
 use super::expect::znode_text;
 use crate::play::invariant::{Broken, broken};
 use crate::scenario::{Change, Client, Member, Role, Value};
-use crate::targets::ensemble::{Belief, Znode};
+use crate::targets::ensemble::{LeadershipInterval, Znode};
 
 /// A client's write request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -173,7 +173,7 @@ impl History {
     }
 
     /// Notes that the service is about to forcibly expire a client's session.
-    pub(super) fn expires(&mut self, client: Client, beliefs: &[Belief]) {
+    pub(super) fn expires(&mut self, client: Client, beliefs: &[LeadershipInterval]) {
         let own = beliefs.iter().filter(|belief| belief.client == client && belief.until.is_none());
         self.expired.extend(own.map(|belief| (client, belief.token)));
     }
@@ -182,8 +182,8 @@ impl History {
     ///
     /// # Errors
     /// The first violated invariant.
-    pub fn believed(&self, beliefs: &[Belief]) -> Result<(), Broken> {
-        let is_expired = |belief: &Belief| self.expired.contains(&(belief.client, belief.token));
+    pub fn believed(&self, beliefs: &[LeadershipInterval]) -> Result<(), Broken> {
+        let is_expired = |belief: &LeadershipInterval| self.expired.contains(&(belief.client, belief.token));
         for (place, later) in beliefs.iter().enumerate() {
             for earlier in &beliefs[..place] {
                 // A client cut off for the expiry may reconnect to its session just before it ends, and still

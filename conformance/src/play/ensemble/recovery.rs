@@ -5,9 +5,9 @@ use super::schedule::{Schedule, remove_one};
 use super::{Outcome, REQUEST};
 use crate::play::ground::{Grounded, LOOK};
 use crate::play::invariant::Broken;
-use crate::play::post::Postal;
+use crate::play::post::HoldsMessages;
 use crate::play::{Act, End};
-use crate::scenario::{Change, Changes, Client, Deed, Fate, Step};
+use crate::scenario::{Change, Changes, Client, ClientAction, ExpectedOutcome, Step};
 
 /// The client that makes the final write.
 const LAST: Client = Client(99);
@@ -82,8 +82,8 @@ impl Schedule {
         *attempts += 1;
         let (path, value) = (format!("/recovered-{attempts}"), String::new());
         let changes = vec![Change::Create { path, value, ephemeral: false, sequential: false }];
-        let write = Changes { client: LAST, changes, fate: Fate::Anyhow };
-        self.player.perform(&Step::Client(Deed::Change(write)))?;
+        let write = Changes { client: LAST, changes, fate: ExpectedOutcome::Anyhow };
+        self.player.perform(&Step::Client(ClientAction::Change(write)))?;
         self.player.patience = self.player.patience.map(|patience| REQUEST.min(patience * 2));
         Ok(match self.player.ground.acts.last() {
             Some(Act::Changed(changed)) if !matches!(changed.outcome, Outcome::Acknowledged { .. }) => {

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use super::{Player, View};
 use crate::play::ground::Grounded;
-use crate::play::post::Postal;
+use crate::play::post::HoldsMessages;
 use crate::play::{Act, BEGINNING, End, Improvised, Played, Verdict, caught, open, verdict};
 use crate::scenario::{
-    Client, ClientMessage, Deed, Expectation, Kind, Line, Member, Post, Role, Scenario, Step, Who,
+    Client, ClientAction, ClientMessage, Expectation, Kind, Line, Member, MessageSelector, Role, Scenario,
+    Step, Who,
 };
 use crate::targets::ensemble::{Peer, Transition};
 use crate::targets::{Builder, Fault, System};
@@ -32,7 +33,7 @@ pub(crate) struct Schedule {
     pub(super) isolated: BTreeSet<Client>,
     pub(super) letters: Vec<ClientMessage>,
     /// Messages named by `hold` and not yet released. Some may have been lost with their connection.
-    pub(crate) posts: Vec<Post>,
+    pub(crate) posts: Vec<MessageSelector>,
     /// The view after the last step.
     pub(crate) view: View,
     /// The acts of the last step.
@@ -172,17 +173,21 @@ impl Schedule {
             Step::Wipe { node } if !node.member().is_some_and(|node| self.observers.contains(&node)) => {
                 "Zab is not safe if a voter loses its disk"
             }
-            Step::Drop(Post { kind: Kind::Flush, .. }) => "a flush is lost only with its machine",
+            Step::Drop(MessageSelector { kind: Kind::Flush, .. }) => "a flush is lost only with its machine",
             Step::Deliver(post) | Step::Drop(post) if !self.posts.contains(post) => {
                 "no such message was held"
             }
-            Step::Client(Deed::Deliver(letter) | Deed::Drop(letter)) if !self.letters.contains(letter) => {
+            Step::Client(ClientAction::Deliver(letter) | ClientAction::Drop(letter))
+                if !self.letters.contains(letter) =>
+            {
                 "no such message was held"
             }
-            Step::Client(Deed::Offer { client } | Deed::Connect { client, .. }) if is_candidate(client) => {
+            Step::Client(ClientAction::Offer { client } | ClientAction::Connect { client, .. })
+                if is_candidate(client) =>
+            {
                 "it is a candidate already"
             }
-            Step::Client(Deed::Resign { client }) if !is_candidate(client) || is_hindered(client) => {
+            Step::Client(ClientAction::Resign { client }) if !is_candidate(client) || is_hindered(client) => {
                 "it is not a candidate that reaches the service"
             }
             _ => return None,
@@ -194,7 +199,7 @@ impl Schedule {
         match step {
             // A server never pings itself, so this only lets time pass.
             Step::Expect(Expectation::NotHeld {
-                post: Post { kind: Kind::Ping, from, to },
+                post: MessageSelector { kind: Kind::Ping, from, to },
                 for_seconds: Some(seconds),
             }) if from == to => {
                 return Ok(self.player.ground.clock()?.pass(Duration::from_secs((*seconds).into()))?);
@@ -208,9 +213,9 @@ impl Schedule {
                 .peer(post.from)
                 .zip(self.peer(post.to))
                 .map(|(from, to)| Transition::of_packet(post.kind, &from, &to)),
-            Step::Rumour(rumour) => self
-                .peer(rumour.to)
-                .map(|to| Transition::of_notice(&super::steps::notice(rumour, &to.zab), &to)),
+            Step::Rumour(notification) => self
+                .peer(notification.to)
+                .map(|to| Transition::of_notice(&super::steps::notice(notification, &to.zab), &to)),
             _ => None,
         };
         let within = std::mem::replace(&mut self.player.ground.within, patience);
@@ -221,8 +226,10 @@ impl Schedule {
         match step {
             Step::Hold(post) => self.posts.push(*post),
             Step::Deliver(post) | Step::Drop(post) => remove_one(&mut self.posts, post),
-            Step::Client(Deed::Hold(letter)) => self.letters.push(*letter),
-            Step::Client(Deed::Deliver(letter) | Deed::Drop(letter)) => remove_one(&mut self.letters, letter),
+            Step::Client(ClientAction::Hold(letter)) => self.letters.push(*letter),
+            Step::Client(ClientAction::Deliver(letter) | ClientAction::Drop(letter)) => {
+                remove_one(&mut self.letters, letter)
+            }
             Step::Isolate { node: Who::Client(client) } => _ = self.isolated.insert(*client),
             Step::Heal { node: Some(Who::Client(client)) } => _ = self.isolated.remove(client),
             _ => {}
@@ -237,12 +244,12 @@ impl Schedule {
                 | Step::Cut { .. }
                 | Step::Isolate { .. }
                 | Step::Kill { node: Who::Client(_) }
-                | Step::Client(Deed::Hold(_) | Deed::Change(_))
+                | Step::Client(ClientAction::Hold(_) | ClientAction::Change(_))
         );
         if is_instant { Ok(()) } else { Ok(self.player.ground.clock()?.pass(pause)?) }
     }
 
-    fn await_held(&mut self, post: &Post) -> Result<(), End> {
+    fn await_held(&mut self, post: &MessageSelector) -> Result<(), End> {
         let (pause, mut pauses) = (self.pace().1, 0);
         while pauses < PAUSES_MAX && self.player.letters()?.held(post)? == 0 {
             self.player.ground().clock()?.pass(pause)?;
@@ -252,14 +259,14 @@ impl Schedule {
     }
 
     /// Returns the currently held messages. If the target cannot report them, the run fails.
-    pub(crate) fn held(&mut self) -> Vec<Post> {
+    pub(crate) fn held(&mut self) -> Vec<MessageSelector> {
         self.try_held().unwrap_or_else(|fault| {
             self.phase("looking for held messages", |_| Err(fault.into()));
             Vec::new()
         })
     }
 
-    pub(super) fn try_held(&mut self) -> Result<Vec<Post>, Fault> {
+    pub(super) fn try_held(&mut self) -> Result<Vec<MessageSelector>, Fault> {
         let mut held = Vec::new();
         for post in &self.posts {
             if !held.contains(post) && self.player.letters()?.held(post)? > 0 {

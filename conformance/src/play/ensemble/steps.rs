@@ -3,23 +3,25 @@
 use super::history::{Changed, Outcome};
 use super::{Player, REQUEST};
 use crate::play::ground::{Grounded, LOOK, met};
-use crate::play::post::Postal;
+use crate::play::post::HoldsMessages;
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
-use crate::scenario::{Base, Changes, Client, ClientMessage, Deed, Fate, Rumour, Step, Term, Who};
+use crate::scenario::{
+    Base, Changes, Client, ClientAction, ClientMessage, ExpectedOutcome, ForgedNotification, Step, Term, Who,
+};
 use crate::targets::Fault;
 use crate::targets::ensemble::{Notice, ZabView};
 
 /// Builds a forged notification, with numbers relative to its receiver's.
-pub(super) fn notice(rumour: &Rumour, own: &ZabView) -> Notice {
-    let &Rumour { from, to, state, leader, .. } = rumour;
+pub(super) fn notice(notification: &ForgedNotification, own: &ZabView) -> Notice {
+    let &ForgedNotification { from, to, state, leader, .. } = notification;
     let number = |term: &Option<Term>, current: u64| match term {
         None => current,
         Some(Term { base: Base::Current, plus }) => current.saturating_add_signed(*plus),
         Some(Term { plus, .. }) => u64::try_from(*plus).unwrap_or(0),
     };
-    let round = number(&rumour.round, own.round);
-    let (epoch, zxid) = (number(&rumour.epoch, own.current), number(&rumour.zxid, own.logged));
+    let round = number(&notification.round, own.round);
+    let (epoch, zxid) = (number(&notification.epoch, own.current), number(&notification.zxid, own.logged));
     Notice { from, to, state, leader, round, epoch, zxid }
 }
 
@@ -34,8 +36,9 @@ impl Player {
         self.epochs.before(step);
         self.oracle.is_calm &= matches!(
             step,
-            Step::Client(Deed::Connect { .. } | Deed::Change(_) | Deed::Expire { .. })
-                | Step::Kill { node: Who::Client(_) }
+            Step::Client(
+                ClientAction::Connect { .. } | ClientAction::Change(_) | ClientAction::Expire { .. }
+            ) | Step::Kill { node: Who::Client(_) }
                 | Step::Stop { node: Who::Client(_) }
         );
         match step {
@@ -53,7 +56,7 @@ impl Player {
             }
             Step::Isolate { node: Who::Client(client) } => Ok(self.lines()?.isolate(*client)?),
             Step::Heal { node: Some(Who::Client(client)) } => Ok(self.lines()?.heal(*client)?),
-            Step::Rumour(rumour) => self.spread(rumour),
+            Step::Rumour(notification) => self.spread(notification),
             Step::Client(deed) => self.client(deed),
             step if self.perform_on_ground(step)? || self.perform_on_post(step)? => Ok(()),
             _ => Err(wrong("a step of others", "one of ensembles")),
@@ -61,28 +64,28 @@ impl Player {
     }
 
     /// Sends a server a forged notification, with numbers relative to its own.
-    fn spread(&mut self, rumour: &Rumour) -> Result<(), End> {
-        let to = rumour.to;
+    fn spread(&mut self, notification: &ForgedNotification) -> Result<(), End> {
+        let to = notification.to;
         self.ground.is_up(to)?;
         let silent = || wrong(format!("{to}, which does not respond"), "a server that takes messages");
         let own = self.servers()?.zab(to)?.ok_or_else(silent)?;
-        Ok(self.servers()?.notify(&notice(rumour, &own))?)
+        Ok(self.servers()?.notify(&notice(notification, &own))?)
     }
 
-    fn client(&mut self, deed: &Deed) -> Result<(), End> {
+    fn client(&mut self, deed: &ClientAction) -> Result<(), End> {
         let within = self.ground.within;
         match deed {
-            Deed::Connect { client, to } => {
+            ClientAction::Connect { client, to } => {
                 let to = to.map(|to| self.resolve(to)).transpose()?;
                 self.oracle.leaves(*client, false);
                 Ok(self.sessions()?.connect(*client, to, within)?)
             }
-            Deed::Offer { client } => self.offer(*client),
-            Deed::Resign { client } => {
+            ClientAction::Offer { client } => self.offer(*client),
+            ClientAction::Resign { client } => {
                 self.candidates.remove(client);
                 Ok(self.candidates()?.resign(*client, within)?)
             }
-            Deed::Expire { client } => {
+            ClientAction::Expire { client } => {
                 if let Some(candidates) = self.ground.system.candidates() {
                     self.history.expires(*client, &candidates.beliefs()?);
                 }
@@ -94,13 +97,13 @@ impl Player {
                 }
                 Ok(expired?)
             }
-            Deed::Change(changes) => self.change(changes),
-            Deed::Hold(letter) => Ok(self.lines()?.hold(*letter)?),
-            Deed::Deliver(letter) => {
+            ClientAction::Change(changes) => self.change(changes),
+            ClientAction::Hold(letter) => Ok(self.lines()?.hold(*letter)?),
+            ClientAction::Deliver(letter) => {
                 self.wait(|player| player.is_held(*letter))?;
                 Ok(self.lines()?.deliver(*letter)?)
             }
-            Deed::Drop(letter) => {
+            ClientAction::Drop(letter) => {
                 self.wait(|player| player.is_held(*letter))?;
                 Ok(self.lines()?.lose(*letter)?)
             }
@@ -141,8 +144,8 @@ impl Player {
     fn change(&mut self, changes: &Changes) -> Result<(), End> {
         let Changes { client, changes, fate } = changes;
         let within = match fate {
-            Fate::Acknowledged if self.patience.is_none() => self.ground.within,
-            Fate::Anyhow => self.patience.unwrap_or(REQUEST),
+            ExpectedOutcome::Acknowledged if self.patience.is_none() => self.ground.within,
+            ExpectedOutcome::Anyhow => self.patience.unwrap_or(REQUEST),
             _ => REQUEST,
         };
         let (outcome, told) = match self.servers()?.change(*client, changes, within) {
@@ -156,11 +159,11 @@ impl Player {
         self.ground.acts.push(Act::Changed(changed));
         judged?;
         let is_as_said = match (fate, outcome) {
-            (Fate::Anyhow, _)
-            | (Fate::Acknowledged, Outcome::Acknowledged { .. })
-            | (Fate::Fails, Outcome::Refused | Outcome::InDoubt)
-            | (Fate::Refused(None), Outcome::Refused) => true,
-            (Fate::Refused(Some(name)), Outcome::Refused) => told.starts_with(name.as_str()),
+            (ExpectedOutcome::Anyhow, _)
+            | (ExpectedOutcome::Acknowledged, Outcome::Acknowledged { .. })
+            | (ExpectedOutcome::Fails, Outcome::Refused | Outcome::InDoubt)
+            | (ExpectedOutcome::Refused(None), Outcome::Refused) => true,
+            (ExpectedOutcome::Refused(Some(name)), Outcome::Refused) => told.starts_with(name.as_str()),
             _ => false,
         };
         if is_as_said {
@@ -170,10 +173,10 @@ impl Player {
             return Ok(self.ground.clock()?.pass(LOOK / if overlaps { 100 } else { 10 })?);
         }
         let expected = match fate {
-            Fate::Refused(Some(name)) => name,
-            Fate::Refused(None) => "a refusal",
-            Fate::Fails => "no acknowledgement",
-            Fate::Acknowledged | Fate::Anyhow => "its acknowledgement",
+            ExpectedOutcome::Refused(Some(name)) => name,
+            ExpectedOutcome::Refused(None) => "a refusal",
+            ExpectedOutcome::Fails => "no acknowledgement",
+            ExpectedOutcome::Acknowledged | ExpectedOutcome::Anyhow => "its acknowledgement",
         };
         Err(wrong(format!("it {outcome} {told}").trim_end().to_owned(), expected))
     }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::history::{Changed, History, Outcome};
 use super::{Epochs, Oracle, ServerView, View, ZabView};
 use crate::play::play;
-use crate::scenario::{Change, Changes, Client, Deed, Fate, Member, Role, Step, parse};
-use crate::targets::ensemble::{Belief, Znode};
+use crate::scenario::{Change, Changes, Client, ClientAction, ExpectedOutcome, Member, Role, Step, parse};
+use crate::targets::ensemble::{LeadershipInterval, Znode};
 use crate::targets::reference::Reference;
 
 fn set(history: &mut History, value: &str, outcome: Outcome) -> Result<(), &'static str> {
@@ -58,14 +58,15 @@ fn epoch_with_two_leaders_and_server_that_goes_back_are_refused() {
 
 #[test]
 fn two_candidates_lead_at_once_only_after_the_first_was_expired() {
-    let belief = |client: u8, token: u64, from: u64, until: Option<u64>| Belief {
+    let belief = |client: u8, token: u64, from: u64, until: Option<u64>| LeadershipInterval {
         client: Client(client),
         token,
         from: Duration::from_secs(from),
         until: until.map(Duration::from_secs),
     };
-    let believed =
-        |history: &History, beliefs: &[Belief]| history.believed(beliefs).map_err(|broken| broken.invariant);
+    let believed = |history: &History, beliefs: &[LeadershipInterval]| {
+        history.believed(beliefs).map_err(|broken| broken.invariant)
+    };
     let mut history = History::default();
     assert_eq!(believed(&history, &[belief(1, 5, 0, Some(3)), belief(2, 7, 3, None)]), Ok(()));
     let overlap = [belief(1, 5, 0, Some(4)), belief(2, 7, 3, None)];
@@ -158,13 +159,13 @@ fn same_seed_is_the_same_play() {
 fn oracle(is_calm: bool, steps: &str, end: &[&str]) -> Option<&'static str> {
     let mut oracle = Oracle::new(is_calm);
     for line in parse(&format!("title: t\nensemble: n1\n{steps}")).expect("it parses").steps {
-        let Step::Client(Deed::Change(Changes { client, changes, fate })) = line.step else {
+        let Step::Client(ClientAction::Change(Changes { client, changes, fate })) = line.step else {
             oracle.leaves(Client(1), false);
             continue;
         };
         let (outcome, told) = match fate {
-            Fate::Acknowledged => (Outcome::Acknowledged { zxid: 1 }, None),
-            Fate::Refused(name) => (Outcome::Refused, name),
+            ExpectedOutcome::Acknowledged => (Outcome::Acknowledged { zxid: 1 }, None),
+            ExpectedOutcome::Refused(name) => (Outcome::Refused, name),
             _ => (Outcome::InDoubt, None),
         };
         if let Err(broken) =

@@ -19,7 +19,7 @@ use std::rc::Rc;
 use super::Views;
 use super::invariant::{Broken, broken};
 use super::steps::{log_text, post_of};
-use crate::scenario::{Kind, Member, Post, Role};
+use crate::scenario::{Kind, Member, MessageSelector, Role};
 use crate::targets::design::Design;
 use crate::targets::voters::VoterView;
 use crate::targets::{Capability, Entry, Envelope, NodeView};
@@ -105,7 +105,7 @@ impl Seen {
 /// What is known about a message.
 #[derive(Debug, Clone)]
 pub(crate) struct Stamp {
-    pub(crate) post: Post,
+    pub(crate) post: MessageSelector,
     /// The sender's state when the message appeared.
     pub(crate) sender: Rc<Seen>,
     /// Whether it is a pre-vote request or response.
@@ -301,7 +301,7 @@ impl StepJudge {
         let kept = self.stamps.get_mut(&id)?;
         let mut stamp = kept.clone();
         kept.duplicate = true;
-        let Post { kind, from, to } = stamp.post;
+        let MessageSelector { kind, from, to } = stamp.post;
         let place = |state: &Seen| (state.epoch, state.role, state.log_end());
         stamp.late = place(self.state(from)?) != place(&stamp.sender);
         let node = self.nodes.get_mut(&to)?;

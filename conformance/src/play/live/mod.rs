@@ -20,7 +20,9 @@ use super::improvise::{AT_THE_END, at_the_end};
 use super::invariant::Broken;
 use super::steps::wrong;
 use super::{Act, BEGINNING, End, Played, Verdict, caught, open, verdict, verdict_in};
-use crate::scenario::{Fate, Judge, Line, LiveStep, Member, Produce, Role, Scenario, Step, Value, Who};
+use crate::scenario::{
+    ExpectedOutcome, Judge, Line, LiveStep, Member, Produce, Role, Scenario, Step, Value, Who,
+};
 use crate::targets::live::{Live, Status};
 use crate::targets::{Builder, Capability, Entry, Extension, Fault, NodeView};
 use crate::wording::{join, names, prefixed};
@@ -304,7 +306,7 @@ impl Player {
 
     fn propose(&mut self, Produce { to, values, fate, .. }: &Produce) -> Result<(), End> {
         let majority = self.majority();
-        if let (None, Fate::Acknowledged) = (to, fate) {
+        if let (None, ExpectedOutcome::Acknowledged) = (to, fate) {
             let nodes = majority.ok_or_else(|| wrong("no connected majority", "one to commit"))?;
             for name in values {
                 self.commit(&nodes, name)?;
@@ -317,17 +319,17 @@ impl Player {
         };
         let node = self.running_node(who)?;
         let within = match fate {
-            Fate::Acknowledged => self.ground.within,
-            Fate::Anyhow if majority.is_some_and(|nodes| nodes.contains(&node)) => BRIEF_CALL,
-            Fate::Anyhow => HOPELESS_CALL,
-            Fate::Fails | Fate::Refused(_) => CALL / 2,
+            ExpectedOutcome::Acknowledged => self.ground.within,
+            ExpectedOutcome::Anyhow if majority.is_some_and(|nodes| nodes.contains(&node)) => BRIEF_CALL,
+            ExpectedOutcome::Anyhow => HOPELESS_CALL,
+            ExpectedOutcome::Fails | ExpectedOutcome::Refused(_) => CALL / 2,
         };
         for name in values {
             match (self.attempt(node, name, within)?, fate) {
-                (Some(value), Fate::Fails | Fate::Refused(_)) => {
+                (Some(value), ExpectedOutcome::Fails | ExpectedOutcome::Refused(_)) => {
                     return Err(wrong(format!("{node} acknowledging {value}"), "no acknowledgement"));
                 }
-                (None, Fate::Acknowledged) => {
+                (None, ExpectedOutcome::Acknowledged) => {
                     return Err(wrong(self.last_error.clone().unwrap_or_default(), "an acknowledgement"));
                 }
                 _ => {}

@@ -14,7 +14,7 @@ use crate::targets::Extension;
 use crate::targets::live::Timing;
 
 /// A leader whose term every node is in.
-struct Reign {
+struct StableLeader {
     leader: Member,
     term: u64,
     followers: Vec<Member>,
@@ -49,7 +49,7 @@ impl Player {
     }
 
     /// Must be called after `settle`. The followers are rotated so that each takes every role in some run.
-    fn reign(&mut self) -> Result<Reign, End> {
+    fn reign(&mut self) -> Result<StableLeader, End> {
         let leader = self.await_leader()?;
         let Some(term) = self.term(leader) else {
             let found = format!("no term in the status of {leader}");
@@ -59,7 +59,7 @@ impl Player {
         followers.retain(|node| *node != leader);
         let turn = term as usize % followers.len().max(1);
         followers.rotate_left(turn);
-        Ok(Reign { leader, term, followers })
+        Ok(StableLeader { leader, term, followers })
     }
 
     fn term(&self, node: Member) -> Option<u64> {
@@ -77,7 +77,7 @@ impl Player {
     /// Lets every election timer fire twice, which must not depose the leader.
     fn outlasts(
         &mut self,
-        reign: &Reign,
+        reign: &StableLeader,
         timing: &Timing,
         clause: &'static str,
         when: &str,
@@ -91,7 +91,7 @@ impl Player {
 
     /// Checks that the leader stays, first without faults and then with a bare majority. A transfer to an
     /// isolated node must time out.
-    fn keeps_leader(&mut self, reign: &Reign, timing: &Timing) -> Result<(), End> {
+    fn keeps_leader(&mut self, reign: &StableLeader, timing: &Timing) -> Result<(), End> {
         self.outlasts(reign, timing, "live/leader/2", "without any fault")?;
         let (near, far) = reign.followers.split_at(self.ground.members.len() / 2);
         let Some(absent) = far.first() else { return Ok(()) };
@@ -109,7 +109,7 @@ impl Player {
     }
 
     /// A follower with a complete log is cut off from the leader and asks the others for votes.
-    fn shields_leader(&mut self, reign: &Reign, timing: &Timing) -> Result<(), End> {
+    fn shields_leader(&mut self, reign: &StableLeader, timing: &Timing) -> Result<(), End> {
         let ([rival, _, ..], true) = (&reign.followers[..], timing.sticky) else { return Ok(()) };
         self.ground.separate(&[reign.leader], &[*rival])?;
         let when = format!("with only the link between {} and {rival} cut", reign.leader);
@@ -118,7 +118,7 @@ impl Player {
 
     /// Transfers leadership while a third node misses the election. That node learns of the new term while it
     /// may still hold a lease for the old leader.
-    fn hands_over(&mut self, reign: &Reign, timing: &Timing) -> Result<(), End> {
+    fn hands_over(&mut self, reign: &StableLeader, timing: &Timing) -> Result<(), End> {
         let transfers = self.extensions.contains(&Extension::LeaderTransfer);
         let (Some(&heir), true) = (reign.followers.first(), transfers) else { return Ok(()) };
         let bystander = reign.followers.get(1).copied();
@@ -143,7 +143,7 @@ impl Player {
 
     /// Leaves the leader one follower short of a majority. If it need not step down, it is sent a read once
     /// the others have moved on.
-    fn steps_down(&mut self, reign: &Reign, timing: &Timing) -> Result<(), End> {
+    fn steps_down(&mut self, reign: &StableLeader, timing: &Timing) -> Result<(), End> {
         let Some(kept) = (self.ground.members.len() / 2).checked_sub(1) else { return Ok(()) };
         let (near, far) = reign.followers.split_at(kept);
         self.ground.separate(far, &[near, &[reign.leader]].concat())?;

@@ -11,7 +11,9 @@ use super::cluster::fates;
 use super::{Draft, bracketed, lane_of, lane_view, note};
 use crate::play::ensemble::{Outcome, View};
 use crate::play::{Act, Played};
-use crate::scenario::{Client, Expectation, Member, OfEnsemble, Prospect, Role, Scenario, Step as Does, Who};
+use crate::scenario::{
+    Client, EnsembleExpectation, Expectation, Member, OfEnsemble, Role, Scenario, Step as Does, Who,
+};
 
 /// Returns the clients that a scenario names, sorted by name.
 pub(super) fn clients(scenario: &Scenario) -> Vec<Client> {
@@ -27,7 +29,7 @@ fn client_of(step: &Does) -> Option<Client> {
         | Does::Isolate { node: Who::Client(client) }
         | Does::Heal { node: Some(Who::Client(client)) }
         | Does::Expect(Expectation::Ensemble(OfEnsemble {
-            prospect: Prospect::Leads(client) | Prospect::Waits(client),
+            prospect: EnsembleExpectation::Leads(client) | EnsembleExpectation::Waits(client),
             ..
         })) => Some(*client),
         _ => None,

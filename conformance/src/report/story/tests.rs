@@ -56,7 +56,7 @@ fn scenario_that_passes_is_told_as_a_witness() {
 #[test]
 fn every_message_that_arrives_was_sent_before() {
     let story = told("model", None, FIGURE_8);
-    let post = highwater_model::trace::messages::Post::of(&story);
+    let post = highwater_model::trace::messages::MessageIndex::of(&story);
     for message in &post.messages {
         assert!(message.sent.is_some(), "{message:?}");
     }

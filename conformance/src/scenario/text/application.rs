@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::super::{Action, Fate, Scenario, Step, Usage, Who};
+use super::super::{Action, ExpectedOutcome, Scenario, Step, Usage, Who};
 use super::check::{Wrong, each_step};
 use super::words::Words;
 
@@ -62,7 +62,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
             Action::Send { values, .. } | Action::Retry(values) if values.is_empty() => {
                 return Err("found no record, expected at least one value".to_owned());
             }
-            Action::Send { fate: Fate::Refused(_), .. } => {
+            Action::Send { fate: ExpectedOutcome::Refused(_), .. } => {
                 return Err("found refused, expected fails or anyhow".to_owned());
             }
             Action::Send { values, .. } => sent.extend(values.iter().map(with_topic)),

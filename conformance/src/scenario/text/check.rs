@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::super::{
-    About, Action, Base, Deed, Expectation, Forged, Line, Member, OfEnsemble, Post, ProbeStep, Prospect,
-    Scenario, Sight, Step, Usage, Who,
+    About, Action, Base, ClientAction, EnsembleExpectation, Expectation, Forged, Line, Member,
+    MessageSelector, OfEnsemble, PartitionExpectation, ProbeStep, Scenario, Step, Usage, Who,
 };
 use super::ParseError;
 use crate::targets::cluster::Topic;
@@ -157,8 +157,8 @@ fn ensemble(scenario: &Scenario) -> Result<(), Wrong> {
                 "found \"{step}\", expected an ensemble step; or list the nodes with quorum: or cluster:"
             ));
         }
-        if let Step::Rumour(rumour) = step {
-            rumour.check()?;
+        if let Step::Rumour(notification) = step {
+            notification.check()?;
         }
         let fits = |who: &Who| match who {
             Who::Node(_) | Who::Leader | Who::Former => true,
@@ -260,7 +260,7 @@ impl Step {
             }
             Self::Create(topic) => topic.replicas.clone(),
             Self::Ask(ask) => ask.node.member().into_iter().chain(ask.question.members()).collect(),
-            Self::Rumour(rumour) => vec![rumour.from, rumour.to, rumour.leader],
+            Self::Rumour(notification) => vec![notification.from, notification.to, notification.leader],
             Self::Client(deed) => deed.member().into_iter().collect(),
             Self::Expect(expectation) => expectation.members(),
             _ => self.who().into_iter().filter_map(Who::member).collect(),
@@ -288,7 +288,7 @@ impl Step {
                     .unwrap_or_default(),
             },
             Self::Ask(ask) => vec![ask.node],
-            Self::Client(Deed::Connect { to: Some(to), .. }) => vec![*to],
+            Self::Client(ClientAction::Connect { to: Some(to), .. }) => vec![*to],
             Self::Expect(Expectation::Ensemble(of)) => of.who(),
             _ => Vec::new(),
         }
@@ -307,7 +307,7 @@ impl Step {
     }
 
     /// The message that the step refers to, if any.
-    fn post(&self) -> Option<&Post> {
+    fn post(&self) -> Option<&MessageSelector> {
         match self {
             Self::Deliver(post)
             | Self::Bring(post)
@@ -427,15 +427,15 @@ impl OfEnsemble {
     /// The servers that the expectation names.
     fn who(&self) -> Vec<Who> {
         let named = match &self.prospect {
-            Prospect::Leader(who) => *who,
-            Prospect::LeaderNot(who) | Prospect::Elected(who) => Some(*who),
+            EnsembleExpectation::Leader(who) => *who,
+            EnsembleExpectation::LeaderNot(who) | EnsembleExpectation::Elected(who) => Some(*who),
             _ => None,
         };
         self.at.into_iter().chain(named).collect()
     }
 }
 
-impl Sight {
+impl PartitionExpectation {
     fn members(&self) -> Vec<Member> {
         match self {
             Self::Leader(who) | Self::LeaderNot(who) => who.member().into_iter().collect(),

@@ -1,6 +1,6 @@
 //! Parsing of cluster steps.
 
-use super::super::{About, Expectation, OfTopic, Produce, Sight, Step, Who};
+use super::super::{About, Expectation, OfTopic, PartitionExpectation, Produce, Step, Who};
 use super::words::{FATES, Words};
 use crate::targets::cluster::{Acks, Election, Topic};
 
@@ -99,19 +99,19 @@ pub(super) fn how_long(words: &mut Words<'_>) -> Result<Option<u32>, String> {
     words.flag("for").then(|| seconds(words.word("a duration")?)).transpose()
 }
 
-fn sight(words: &mut Words<'_>) -> Result<Sight, String> {
+fn sight(words: &mut Words<'_>) -> Result<PartitionExpectation, String> {
     const ENDS: [&str; 2] = ["at", "for"];
     Ok(match words.word("a condition on the topic")? {
-        "leader" if words.flag("not") => Sight::LeaderNot(words.who()?),
-        "leader" => Sight::Leader(words.who()?),
-        "no" => words.exactly("leader").map(|()| Sight::NoLeader)?,
-        "led" => Sight::Led,
-        "isr" if words.flag("lacks") => Sight::IsrLacks(words.node()?),
-        "isr" => Sight::Isr(words.nodes(&ENDS)?),
-        "elr" => Sight::Elr(words.nodes(&ENDS)?),
-        "reads" => Sight::Reads(words.content(&ENDS)?),
-        "high-watermark" => Sight::HighWatermark(words.number("an offset")?),
-        "log-end" => Sight::LogEnd(words.number("an offset")?),
+        "leader" if words.flag("not") => PartitionExpectation::LeaderNot(words.who()?),
+        "leader" => PartitionExpectation::Leader(words.who()?),
+        "no" => words.exactly("leader").map(|()| PartitionExpectation::NoLeader)?,
+        "led" => PartitionExpectation::Led,
+        "isr" if words.flag("lacks") => PartitionExpectation::IsrLacks(words.node()?),
+        "isr" => PartitionExpectation::Isr(words.nodes(&ENDS)?),
+        "elr" => PartitionExpectation::Elr(words.nodes(&ENDS)?),
+        "reads" => PartitionExpectation::Reads(words.content(&ENDS)?),
+        "high-watermark" => PartitionExpectation::HighWatermark(words.number("an offset")?),
+        "log-end" => PartitionExpectation::LogEnd(words.number("an offset")?),
         other => {
             return Err(format!(
                 "found {other:?}, expected leader, no leader, led, isr, elr, reads, high-watermark, log-end, served, offsets, committed or assigned"

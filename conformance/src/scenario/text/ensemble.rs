@@ -3,8 +3,8 @@
 use std::fmt;
 
 use super::super::{
-    About, Call, Change, Changes, ClientMessage, Deed, Expectation, Kind, OfEnsemble, Prospect, Rumour,
-    State, Step,
+    About, Call, Change, Changes, ClientAction, ClientMessage, EnsembleExpectation, Expectation,
+    ForgedNotification, Kind, OfEnsemble, State, Step,
 };
 use super::cluster;
 use super::words::{FATES, Words};
@@ -19,14 +19,18 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, St
     let deed = match verb {
         "connect" => {
             let client = words.client()?;
-            Deed::Connect { client, to: words.flag("to").then(|| words.who()).transpose()? }
+            ClientAction::Connect { client, to: words.flag("to").then(|| words.who()).transpose()? }
         }
-        "offer" => Deed::Offer { client: words.client()? },
-        "resign" => Deed::Resign { client: words.client()? },
-        "expire" => Deed::Expire { client: words.client()? },
+        "offer" => ClientAction::Offer { client: words.client()? },
+        "resign" => ClientAction::Resign { client: words.client()? },
+        "expire" => ClientAction::Expire { client: words.client()? },
         "create" | "set" | "delete" => {
             let client = words.client()?;
-            Deed::Change(Changes { client, changes: vec![change(verb, words)?], fate: words.fate(&FATES) })
+            ClientAction::Change(Changes {
+                client,
+                changes: vec![change(verb, words)?],
+                fate: words.fate(&FATES),
+            })
         }
         "multi" => {
             let client = words.client()?;
@@ -34,14 +38,14 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, St
             while changes.is_empty() || words.flag(AND) {
                 changes.push(change(words.word("create, set, delete or check")?, words)?);
             }
-            Deed::Change(Changes { client, changes, fate: words.fate(&FATES) })
+            ClientAction::Change(Changes { client, changes, fate: words.fate(&FATES) })
         }
         // Messages between servers are parsed as in a cluster.
         "hold" | "deliver" | "drop" if is_post(words) => return Ok(None),
-        "hold" => Deed::Hold(letter(words)?),
-        "deliver" => Deed::Deliver(letter(words)?),
-        "drop" => Deed::Drop(letter(words)?),
-        "forge" => return rumour(words).map(|rumour| Some(Step::Rumour(rumour))),
+        "hold" => ClientAction::Hold(letter(words)?),
+        "deliver" => ClientAction::Deliver(letter(words)?),
+        "drop" => ClientAction::Drop(letter(words)?),
+        "forge" => return notification(words).map(|notification| Some(Step::Rumour(notification))),
         "expect" => return expectation(words).map(|expectation| Some(Step::Expect(expectation))),
         _ => return Ok(None),
     };
@@ -87,7 +91,7 @@ fn path(path: &str) -> Result<String, String> {
 }
 
 /// `notification NODE -> NODE looking for NODE`, or `following NODE`, or `leading NODE`, `[round=N] [epoch=N] [zxid=N]`.
-fn rumour(words: &mut Words<'_>) -> Result<Rumour, String> {
+fn notification(words: &mut Words<'_>) -> Result<ForgedNotification, String> {
     words.exactly(Kind::Notification.word())?;
     let (from, to) = words.arrow()?;
     let state =
@@ -95,18 +99,19 @@ fn rumour(words: &mut Words<'_>) -> Result<Rumour, String> {
     if state == State::Looking {
         words.exactly("for")?;
     }
-    let mut rumour = Rumour { from, to, state, leader: words.node()?, round: None, epoch: None, zxid: None };
+    let mut notification =
+        ForgedNotification { from, to, state, leader: words.node()?, round: None, epoch: None, zxid: None };
     while let Some(word) = words.maybe() {
         let (key, term) = word.split_once('=').unwrap_or((word, ""));
         let place = match key {
-            "round" => &mut rumour.round,
-            "epoch" => &mut rumour.epoch,
-            "zxid" => &mut rumour.zxid,
+            "round" => &mut notification.round,
+            "epoch" => &mut notification.epoch,
+            "zxid" => &mut notification.zxid,
             _ => return Err(format!("found {word:?}, expected round=N, epoch=N or zxid=N")),
         };
         *place = Some(term.parse()?);
     }
-    Ok(rumour)
+    Ok(notification)
 }
 
 /// Whether the next word is the kind of a message between servers.
@@ -135,30 +140,30 @@ fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {
         word if word.starts_with('/') => {
             let path = path(word)?;
             match words.word("is, missing or children")? {
-                "is" => Prospect::Is { path, value: words.word("the node's data")?.to_owned() },
-                "missing" => Prospect::Missing(path),
-                "children" => Prospect::Children { path, content: words.content(&ENDS)? },
+                "is" => EnsembleExpectation::Is { path, value: words.word("the node's data")?.to_owned() },
+                "missing" => EnsembleExpectation::Missing(path),
+                "children" => EnsembleExpectation::Children { path, content: words.content(&ENDS)? },
                 other => return Err(format!("found {other:?}, expected is, missing or children")),
             }
         }
-        "trees" => words.exactly("agree").map(|()| Prospect::TreesAgree)?,
-        "one" => words.exactly("leads").map(|()| Prospect::OneLeads)?,
-        "nobody" => words.exactly("leads").map(|()| Prospect::NobodyLeads)?,
+        "trees" => words.exactly("agree").map(|()| EnsembleExpectation::TreesAgree)?,
+        "one" => words.exactly("leads").map(|()| EnsembleExpectation::OneLeads)?,
+        "nobody" => words.exactly("leads").map(|()| EnsembleExpectation::NobodyLeads)?,
         "not" => return cluster::not_held(words, About::Ensemble),
         "held" if is_post(words) => return super::steps::post(words, About::Ensemble).map(Expectation::Held),
-        "held" => Prospect::Held(letter(words)?),
-        "accepted-epoch" => Prospect::Accepted(words.number("an epoch number")?),
-        "current-epoch" => Prospect::Current(words.number("an epoch number")?),
-        "elected" => Prospect::Elected(words.who()?),
-        "looking" => Prospect::Looking,
-        "woken" => Prospect::Woken(words.nodes(&ENDS)?),
-        "leader" if words.flag("not") => Prospect::LeaderNot(words.who()?),
-        "leader" if words.peek().is_none_or(|word| ENDS.contains(&word)) => Prospect::Leader(None),
-        "leader" => Prospect::Leader(Some(words.who()?)),
+        "held" => EnsembleExpectation::Held(letter(words)?),
+        "accepted-epoch" => EnsembleExpectation::Accepted(words.number("an epoch number")?),
+        "current-epoch" => EnsembleExpectation::Current(words.number("an epoch number")?),
+        "elected" => EnsembleExpectation::Elected(words.who()?),
+        "looking" => EnsembleExpectation::Looking,
+        "woken" => EnsembleExpectation::Woken(words.nodes(&ENDS)?),
+        "leader" if words.flag("not") => EnsembleExpectation::LeaderNot(words.who()?),
+        "leader" if words.peek().is_none_or(|word| ENDS.contains(&word)) => EnsembleExpectation::Leader(None),
+        "leader" => EnsembleExpectation::Leader(Some(words.who()?)),
         word if word.starts_with('c') => {
             let client = word.parse()?;
             let leads = words.choice("leads or waits", &[("leads", true), ("waits", false)])?;
-            if leads { Prospect::Leads(client) } else { Prospect::Waits(client) }
+            if leads { EnsembleExpectation::Leads(client) } else { EnsembleExpectation::Waits(client) }
         }
         _ => {
             *words = start;
@@ -169,7 +174,7 @@ fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {
     Ok(Expectation::Ensemble(OfEnsemble { prospect, at, for_seconds: cluster::how_long(words)? }))
 }
 
-impl fmt::Display for Deed {
+impl fmt::Display for ClientAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Connect { client, to } => write!(f, "connect {client}{}", prefixed(" to ", to)),
@@ -184,7 +189,7 @@ impl fmt::Display for Deed {
     }
 }
 
-impl fmt::Display for Rumour {
+impl fmt::Display for ForgedNotification {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { from, to, state, leader, .. } = self;
         let looks_for = if *state == State::Looking { " for" } else { "" };
@@ -236,7 +241,7 @@ impl fmt::Display for OfEnsemble {
     }
 }
 
-impl fmt::Display for Prospect {
+impl fmt::Display for EnsembleExpectation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Leader(who) => write!(f, "leader{}", prefixed(" ", who)),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
-use super::super::{Demand, Judge, Member, Scenario};
+use super::super::{Judge, Member, RequirementLevel, Scenario};
 use super::cluster;
 use super::words::Words;
 use crate::targets::{Capability, Extension};
@@ -30,8 +30,11 @@ pub const HEAD: [&str; 17] = [
 ];
 
 const JUDGES: [(&str, Judge); 2] = [("steps", Judge::Steps), ("invariants", Judge::Invariants)];
-const DEMANDS: [(&str, Demand); 3] =
-    [("must", Demand::Must), ("should", Demand::Should), ("varies", Demand::Varies)];
+const DEMANDS: [(&str, RequirementLevel); 3] = [
+    ("must", RequirementLevel::Must),
+    ("should", RequirementLevel::Should),
+    ("varies", RequirementLevel::Varies),
+];
 
 /// The keys whose lines add up.
 const LISTS: [&str; 6] = ["clauses", "kills", "needs", "loses", "topic", "config"];

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::super::{Fate, LiveStep, Produce, Scenario, Step, Who};
+use super::super::{ExpectedOutcome, LiveStep, Produce, Scenario, Step, Who};
 use super::check::{Wrong, each_step};
 use super::words::Words;
 use crate::targets::cluster::Acks;
 
 impl Produce {
     /// The step `propose`: records for a live library, which has no topics.
-    pub fn proposal(to: Option<Who>, values: Vec<String>, fate: Fate) -> Self {
+    pub fn proposal(to: Option<Who>, values: Vec<String>, fate: ExpectedOutcome) -> Self {
         Self { topic: String::new(), to, acks: Acks::All, values, fate }
     }
 }

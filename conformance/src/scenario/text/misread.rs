@@ -6,8 +6,8 @@
 use std::collections::{BTreeSet, HashMap};
 
 use super::super::{
-    Action, Change, Content, Deed, Expectation, Member, OfEnsemble, OfTopic, Prospect, Scenario, Sight, Step,
-    Usage,
+    Action, Change, ClientAction, Content, EnsembleExpectation, Expectation, Member, OfEnsemble, OfTopic,
+    PartitionExpectation, Scenario, Step, Usage,
 };
 use super::check::{Wrong, each_step};
 use super::words::FATES;
@@ -48,7 +48,7 @@ pub(super) fn written(step: &Step) -> Vec<String> {
         (Step::Append { value, .. }, _) => vec![value.clone()],
         (Step::Forge { records, .. }, _) => records.iter().map(|record| record.value.clone()).collect(),
         (Step::Produce(produce), _) => produce.values.clone(),
-        (Step::Client(Deed::Change(changes)), _) => changes.changes.iter().filter_map(data).collect(),
+        (Step::Client(ClientAction::Change(changes)), _) => changes.changes.iter().filter_map(data).collect(),
         (_, Some(Usage { action: Action::Send { values, .. }, .. })) => values,
         _ => Vec::new(),
     }
@@ -108,11 +108,14 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
         let (content, names) = match expectation {
             Expectation::Log { content, .. }
             | Expectation::Committed { content, .. }
-            | Expectation::Topic(OfTopic { sight: Sight::Reads(content), .. }) => (content, &records),
-            Expectation::Ensemble(OfEnsemble { prospect: Prospect::Children { content, .. }, .. }) => {
-                (content, &children)
+            | Expectation::Topic(OfTopic { sight: PartitionExpectation::Reads(content), .. }) => {
+                (content, &records)
             }
-            Expectation::Ensemble(OfEnsemble { prospect: Prospect::Missing(path), .. }) => {
+            Expectation::Ensemble(OfEnsemble {
+                prospect: EnsembleExpectation::Children { content, .. },
+                ..
+            }) => (content, &children),
+            Expectation::Ensemble(OfEnsemble { prospect: EnsembleExpectation::Missing(path), .. }) => {
                 return paths.check(path, "/");
             }
             _ => return Ok(()),
@@ -129,7 +132,8 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
 
 /// The paths of the znodes that a step creates.
 fn created(step: &Step) -> impl Iterator<Item = &str> {
-    let changes = if let Step::Client(Deed::Change(changes)) = step { &changes.changes[..] } else { &[] };
+    let changes =
+        if let Step::Client(ClientAction::Change(changes)) = step { &changes.changes[..] } else { &[] };
     changes
         .iter()
         .filter_map(|change| if let Change::Create { path, .. } = change { Some(&**path) } else { None })

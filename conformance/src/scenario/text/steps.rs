@@ -1,6 +1,6 @@
 //! Parsing of steps.
 
-use super::super::{About, Expectation, Forged, Kind, Post, Role, Step, Who};
+use super::super::{About, Expectation, Forged, Kind, MessageSelector, Role, Step, Who};
 use super::words::Words;
 use super::{application, cluster, ensemble, misread, probe, voters};
 
@@ -211,7 +211,7 @@ fn forged(word: &str) -> Result<Forged, String> {
 }
 
 /// `KIND NODE -> NODE`.
-pub(super) fn post(words: &mut Words<'_>, about: About) -> Result<Post, String> {
+pub(super) fn post(words: &mut Words<'_>, about: About) -> Result<MessageSelector, String> {
     let word = words.word("a message kind")?;
     let kinds = || Kind::ALL.into_iter().filter(|kind| kind.is_of(about));
     let kind = kinds().find(|kind| kind.word() == word).ok_or_else(|| {
@@ -219,7 +219,7 @@ pub(super) fn post(words: &mut Words<'_>, about: About) -> Result<Post, String> 
         format!("found {word:?}, expected a message kind: {}", known.join(", "))
     })?;
     let (from, to) = words.arrow()?;
-    Ok(Post { kind, from, to })
+    Ok(MessageSelector { kind, from, to })
 }
 
 pub(super) fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {

@@ -1,6 +1,6 @@
 //! Parsing of voter changes and snapshots.
 
-use super::super::{About, Fate, Scenario, Step, VoterRequest, VoterStep};
+use super::super::{About, ExpectedOutcome, Scenario, Step, VoterRequest, VoterStep};
 use super::check::{Wrong, each_step, known};
 use super::words::Words;
 
@@ -51,10 +51,10 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
                 "no node to ask in a cluster, which finds its controller itself"
             }
             VoterStep::Add(request) | VoterStep::Remove(request) => match request.fate {
-                Fate::Refused(Some(_)) if is_quorum => {
+                ExpectedOutcome::Refused(Some(_)) if is_quorum => {
                     "refused without a name, since only a cluster has Kafka's errors"
                 }
-                Fate::Fails => "refused or anyhow",
+                ExpectedOutcome::Fails => "refused or anyhow",
                 _ => return Ok(()),
             },
             VoterStep::Expect { .. } => return Ok(()),

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use super::super::{Client, Content, Fate, Member, Who};
+use super::super::{Client, Content, ExpectedOutcome, Member, Who};
 
 /// The keywords that introduce a required outcome.
 pub(super) const FATES: [&str; 3] = ["fails", "refused", "anyhow"];
@@ -67,17 +67,17 @@ impl<'a> Words<'a> {
     }
 
     /// Parses the required outcome, if the next word is one of `allowed`: `fails`, `refused [NAME]` or `anyhow`.
-    pub(super) fn fate(&mut self, allowed: &[&str]) -> Fate {
+    pub(super) fn fate(&mut self, allowed: &[&str]) -> ExpectedOutcome {
         match allowed.iter().copied().find(|word| self.flag(word)) {
-            None => Fate::Acknowledged,
-            Some("fails") => Fate::Fails,
-            Some("anyhow") => Fate::Anyhow,
-            Some(_) => Fate::Refused(self.maybe().map(str::to_owned)),
+            None => ExpectedOutcome::Acknowledged,
+            Some("fails") => ExpectedOutcome::Fails,
+            Some("anyhow") => ExpectedOutcome::Anyhow,
+            Some(_) => ExpectedOutcome::Refused(self.maybe().map(str::to_owned)),
         }
     }
 
     /// Parses at least one value, and then their [`fate`](Self::fate).
-    pub(super) fn records(&mut self, allowed: &[&str]) -> Result<(Vec<String>, Fate), String> {
+    pub(super) fn records(&mut self, allowed: &[&str]) -> Result<(Vec<String>, ExpectedOutcome), String> {
         let values = self.values(allowed);
         if values.is_empty() {
             return Err("found no record, expected at least one value".to_owned());

@@ -3,7 +3,8 @@
 use std::fmt;
 
 use super::super::{
-    About, Content, Demand, Expectation, Fate, OfTopic, Post, Produce, Scenario, Sight, Step,
+    About, Content, Expectation, ExpectedOutcome, MessageSelector, OfTopic, PartitionExpectation, Produce,
+    RequirementLevel, Scenario, Step,
 };
 use crate::targets::Extension;
 use crate::targets::cluster::{Acks, Election, Topic};
@@ -14,9 +15,9 @@ impl fmt::Display for Scenario {
         let extensions = self.extensions().into_iter().map(Extension::word);
         let needs: Vec<&str> = extensions.chain(self.needs.iter().map(|need| need.word())).collect();
         let demand = match self.demand {
-            Demand::Must => None,
-            Demand::Should => Some("should"),
-            Demand::Varies => Some("varies"),
+            RequirementLevel::Must => None,
+            RequirementLevel::Should => Some("should"),
+            RequirementLevel::Varies => Some("varies"),
         };
         let kind = match self.about() {
             About::Quorum => "quorum",
@@ -101,14 +102,14 @@ impl fmt::Display for Step {
                 write!(f, "forge {leader} -> {follower}")?;
                 records.iter().try_for_each(|record| write!(f, " {}@{}", record.value, record.epoch))
             }
-            Self::Rumour(rumour) => write!(f, "forge {rumour}"),
+            Self::Rumour(notification) => write!(f, "forge {notification}"),
             Self::Client(deed) => write!(f, "{deed}"),
             Self::Expect(expectation) => write!(f, "expect {expectation}"),
         }
     }
 }
 
-impl fmt::Display for Post {
+impl fmt::Display for MessageSelector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {} -> {}", self.kind.word(), self.from, self.to)
     }
@@ -144,7 +145,7 @@ impl fmt::Display for OfTopic {
     }
 }
 
-impl fmt::Display for Sight {
+impl fmt::Display for PartitionExpectation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Leader(who) => write!(f, "leader {who}"),
@@ -182,7 +183,7 @@ impl fmt::Display for Produce {
 }
 
 /// Writes a leading space unless the output is empty.
-impl fmt::Display for Fate {
+impl fmt::Display for ExpectedOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Acknowledged => Ok(()),

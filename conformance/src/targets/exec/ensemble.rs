@@ -11,7 +11,7 @@ use super::protocol::{Act, json, missing};
 use super::{Remote, millis};
 use crate::scenario::{Change, Client, ClientMessage, Member};
 use crate::targets::ensemble::{
-    Belief, Candidates, Lines, Notice, ServerView, Servers, Sessions, Standing, ZabView, Znode,
+    Candidates, LeadershipInterval, Lines, Notice, ServerView, Servers, Sessions, Standing, ZabView, Znode,
 };
 use crate::targets::{Capability, Fault, System};
 
@@ -90,7 +90,7 @@ pub enum EnsembleAct {
         /// The client.
         client: Client,
     },
-    /// Returns the intervals during which candidates believed that they led, as a list of [`Reign`]s sorted
+    /// Returns the intervals during which candidates believed that they led, as a list of [`ReportedLeadership`]s sorted
     /// by start.
     Beliefs,
     /// Blocks all traffic between a client and the service.
@@ -117,7 +117,8 @@ pub enum EnsembleAct {
 /// all candidates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Reign {
+#[schemars(rename = "Reign")]
+pub struct ReportedLeadership {
     /// The candidate.
     pub client: Client,
     /// Its token, which increases with each leader.
@@ -129,15 +130,15 @@ pub struct Reign {
     pub until_us: Option<u64>,
 }
 
-impl From<Belief> for Reign {
-    fn from(Belief { client, token, from, until }: Belief) -> Self {
+impl From<LeadershipInterval> for ReportedLeadership {
+    fn from(LeadershipInterval { client, token, from, until }: LeadershipInterval) -> Self {
         let micros = |time: Duration| time.as_micros() as u64;
         Self { client, token, from_us: micros(from), until_us: until.map(micros) }
     }
 }
 
-impl From<Reign> for Belief {
-    fn from(Reign { client, token, from_us, until_us }: Reign) -> Self {
+impl From<ReportedLeadership> for LeadershipInterval {
+    fn from(ReportedLeadership { client, token, from_us, until_us }: ReportedLeadership) -> Self {
         let (from, until) = (Duration::from_micros(from_us), until_us.map(Duration::from_micros));
         Self { client, token, from, until }
     }
@@ -206,7 +207,7 @@ impl EnsembleAct {
             Self::Standing { client } => json(system.candidates().ok_or_else(missing)?.standing(client)),
             Self::Beliefs => {
                 let beliefs = system.candidates().ok_or_else(missing)?.beliefs()?;
-                json(Ok(beliefs.into_iter().map(Reign::from).collect::<Vec<_>>()))
+                json(Ok(beliefs.into_iter().map(ReportedLeadership::from).collect::<Vec<_>>()))
             }
             Self::Isolate { client } => json(system.lines().ok_or_else(missing)?.isolate(client)),
             Self::Rejoin { client } => json(system.lines().ok_or_else(missing)?.heal(client)),
@@ -254,9 +255,9 @@ impl Candidates for Remote {
         fn standing(client: Client) -> Standing = EnsembleAct::Standing { client };
     }
 
-    fn beliefs(&mut self) -> Result<Vec<Belief>, Fault> {
-        let reigns: Vec<Reign> = self.ask(EnsembleAct::Beliefs)?;
-        Ok(reigns.into_iter().map(Belief::from).collect())
+    fn beliefs(&mut self) -> Result<Vec<LeadershipInterval>, Fault> {
+        let reigns: Vec<ReportedLeadership> = self.ask(EnsembleAct::Beliefs)?;
+        Ok(reigns.into_iter().map(LeadershipInterval::from).collect())
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 
 use super::protocol::{Act, json, missing};
 use super::{Remote, millis};
-use crate::scenario::{Member, Post};
+use crate::scenario::{Member, MessageSelector};
 use crate::targets::cluster::{Clock, HeldMessages, Links, Pauses};
 use crate::targets::{Capability, Fault, System};
 
@@ -49,15 +49,15 @@ pub enum GroundAct {
         node: Member,
     },
     /// Holds back the next matching message.
-    Hold(Post),
+    Hold(MessageSelector),
     /// Duplicates the next matching message that arrives, and holds back the copy.
-    Copy(Post),
+    Copy(MessageSelector),
     /// Returns the number of matching messages that are held back.
-    Held(Post),
+    Held(MessageSelector),
     /// Delivers the oldest matching held message.
-    Release(Post),
+    Release(MessageSelector),
     /// Drops the oldest matching held message.
-    Discard(Post),
+    Discard(MessageSelector),
 }
 
 impl GroundAct {
@@ -104,7 +104,7 @@ impl GroundAct {
             Self::Release(post) | Self::Discard(post) => {
                 let letters = system.letters().ok_or_else(missing)?;
                 if letters.held(&post)? == 0 {
-                    let Post { kind, from, to } = post;
+                    let MessageSelector { kind, from, to } = post;
                     let why = format!("no {} from {from} to {to} is held back", kind.word());
                     return Err(Fault::Refused(why));
                 }
@@ -159,10 +159,10 @@ impl Pauses for Remote {
 
 impl HeldMessages for Remote {
     requests! {
-        fn hold(post: &Post) = GroundAct::Hold(*post);
-        fn copy(post: &Post) = GroundAct::Copy(*post);
-        fn held(post: &Post) -> usize = GroundAct::Held(*post);
-        fn deliver(post: &Post) = GroundAct::Release(*post);
-        fn lose(post: &Post) = GroundAct::Discard(*post);
+        fn hold(post: &MessageSelector) = GroundAct::Hold(*post);
+        fn copy(post: &MessageSelector) = GroundAct::Copy(*post);
+        fn held(post: &MessageSelector) -> usize = GroundAct::Held(*post);
+        fn deliver(post: &MessageSelector) = GroundAct::Release(*post);
+        fn lose(post: &MessageSelector) = GroundAct::Discard(*post);
     }
 }

@@ -56,13 +56,13 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
-pub use check::{Finding, Judgement, Report, check};
+pub use check::{Finding, Report, Validity, check};
 pub use cluster::ClusterAct;
-pub use ensemble::{EnsembleAct, Reign};
+pub use ensemble::{EnsembleAct, ReportedLeadership};
 use extension::{Call, take_design, take_extensions};
 pub use ground::GroundAct;
 pub use live::LiveAct;
-use process::{Exchange, Offence, Process, lock, shown};
+use process::{Exchange, MisbehaviourKind, Process, lock, shown};
 pub use process::{Limits, Misbehaviour, end_all};
 use protocol::{Act, Error, ErrorKind, Hello, VERSION};
 pub use serve::serve;
@@ -113,7 +113,7 @@ struct Session {
     /// The number of systems built. Only the last one still exists.
     systems: u64,
     /// How the previous process misbehaved, and at which act.
-    earlier: Option<(Offence, &'static str)>,
+    earlier: Option<(MisbehaviourKind, &'static str)>,
 }
 
 impl Session {
@@ -268,12 +268,12 @@ impl Builder for Adapter {
         // A single exit may be a library assertion that only this case reaches.
         let is_general = act.starts_with("build") || session.earlier == Some((offence, act));
         match offence {
-            Offence::Noise => {
+            MisbehaviourKind::Noise => {
                 Some("the adapter writes something other than responses to standard output".to_owned())
             }
-            Offence::Silence => Some(format!("the adapter does not respond to `{act}` in time")),
-            Offence::Form => Some(format!("the adapter's response to `{act}` has the wrong form")),
-            Offence::Exit => is_general.then(|| format!("the adapter exits at `{act}`")),
+            MisbehaviourKind::Silence => Some(format!("the adapter does not respond to `{act}` in time")),
+            MisbehaviourKind::Form => Some(format!("the adapter's response to `{act}` has the wrong form")),
+            MisbehaviourKind::Exit => is_general.then(|| format!("the adapter exits at `{act}`")),
         }
     }
 }
@@ -412,3 +412,7 @@ impl Events for Remote {
         fn events() -> Vec<Event> = Act::Events;
     }
 }
+
+// The former names.
+#[doc(hidden)]
+pub use {ReportedLeadership as Reign, Validity as Judgement};

@@ -125,7 +125,7 @@ fn kill_group(group: i32) {
 
 /// The kinds of misbehaviour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Offence {
+pub(super) enum MisbehaviourKind {
     /// Output that is not a response.
     Noise,
     /// No response in time.
@@ -136,7 +136,7 @@ pub(super) enum Offence {
     Form,
 }
 
-impl Offence {
+impl MisbehaviourKind {
     fn cure(self) -> &'static str {
         match self {
             Self::Noise => {
@@ -156,7 +156,7 @@ pub(super) struct Process {
     child: Child,
     limits: Limits,
     requests: Option<Sender<Vec<u8>>>,
-    heard: Receiver<Heard>,
+    heard: Receiver<ReadOutcome>,
     errors: Arc<Errors>,
     last: u64,
     /// Why it gets no more requests.
@@ -164,7 +164,7 @@ pub(super) struct Process {
     /// The name of the last act.
     act: &'static str,
     /// The kind of its misbehaviour.
-    offence: Offence,
+    offence: MisbehaviourKind,
 }
 
 impl Process {
@@ -199,7 +199,7 @@ impl Process {
             last: 0,
             ended: None,
             act: "",
-            offence: Offence::Form,
+            offence: MisbehaviourKind::Form,
         };
         lock(&GROUPS).insert(process.group());
         let (Some(mut stdin), Some(stdout), Some(stderr)) = (stdin, stdout, stderr) else {
@@ -229,7 +229,7 @@ impl Process {
     }
 
     /// How it misbehaved, and at which act.
-    pub(super) fn offence(&self) -> Option<(Offence, &'static str)> {
+    pub(super) fn offence(&self) -> Option<(MisbehaviourKind, &'static str)> {
         self.ended.as_ref().map(|_| (self.offence, self.act))
     }
 
@@ -251,33 +251,33 @@ impl Process {
             .map_err(|error| self.misbehaves("", format!("{error}"), "a request that can be written"))?;
         match self.heard.try_recv() {
             Err(TryRecvError::Empty) => {}
-            Ok(Heard::Closed(None)) | Err(TryRecvError::Disconnected) => return Err(self.closed(&sent)),
+            Ok(ReadOutcome::Closed(None)) | Err(TryRecvError::Disconnected) => return Err(self.closed(&sent)),
             Ok(heard) => {
                 let came = format!("{} before anything was asked", self.describe(heard));
                 let expected = "a response to each request, and nothing else";
-                return Err(self.offends(Offence::Noise, &sent, came, expected));
+                return Err(self.offends(MisbehaviourKind::Noise, &sent, came, expected));
             }
         }
         let request = format!("{sent}\n").into_bytes();
         // If the writer thread is gone, no response comes, and that gets reported.
         let _ = self.requests.as_ref().map(|requests| requests.send(request));
         match self.heard.recv_timeout(within) {
-            Ok(Heard::Line(line)) => match read_answer(&line, id) {
+            Ok(ReadOutcome::Line(line)) => match read_answer(&line, id) {
                 Ok(answer) => Ok(Exchange { sent, line, answer }),
                 Err(expected) => {
                     let is_answer = line.parse::<Json>().is_ok_and(|json| json["id"] == id);
-                    let offence = if is_answer { Offence::Form } else { Offence::Noise };
+                    let offence = if is_answer { MisbehaviourKind::Form } else { MisbehaviourKind::Noise };
                     Err(self.offends(offence, &sent, shown(&line), &expected))
                 }
             },
-            Ok(Heard::Closed(None)) | Err(RecvTimeoutError::Disconnected) => Err(self.closed(&sent)),
+            Ok(ReadOutcome::Closed(None)) | Err(RecvTimeoutError::Disconnected) => Err(self.closed(&sent)),
             Ok(heard) => {
                 let came = self.describe(heard);
-                Err(self.offends(Offence::Noise, &sent, came, "a response, in one line"))
+                Err(self.offends(MisbehaviourKind::Noise, &sent, came, "a response, in one line"))
             }
             Err(RecvTimeoutError::Timeout) => {
                 let expected = format!("a response within {within:?}");
-                Err(self.offends(Offence::Silence, &sent, "nothing".to_owned(), &expected))
+                Err(self.offends(MisbehaviourKind::Silence, &sent, "nothing".to_owned(), &expected))
             }
         }
     }
@@ -295,7 +295,13 @@ impl Process {
         self.child.wait().map(|status| (exchange, status)).map_err(|_| ended)
     }
 
-    fn offends(&mut self, offence: Offence, sent: &str, came: String, expected: &str) -> Misbehaviour {
+    fn offends(
+        &mut self,
+        offence: MisbehaviourKind,
+        sent: &str,
+        came: String,
+        expected: &str,
+    ) -> Misbehaviour {
         self.offence = offence;
         self.misbehaves(sent, came, &format!("{expected}{}", offence.cure()))
     }
@@ -325,7 +331,7 @@ impl Process {
             Ok(status) if by_itself => format!("the end of the adapter ({status})"),
             _ => "the end of its standard output, from a process that still ran".to_owned(),
         };
-        self.offends(Offence::Exit, sent, came, "a response")
+        self.offends(MisbehaviourKind::Exit, sent, came, "a response")
     }
 
     /// Whether the process exits by itself within `time`. It is not reaped, so its pid is not recycled.
@@ -352,16 +358,16 @@ impl Process {
         }
     }
 
-    fn describe(&mut self, heard: Heard) -> String {
+    fn describe(&mut self, heard: ReadOutcome) -> String {
         match heard {
-            Heard::Line(line) => shown(&line),
-            Heard::Bytes(line) => format!("a line that is not UTF-8, {}", shown(&line)),
-            Heard::Unfinished(line) => format!("a line without its end, {}", shown(&line)),
-            Heard::TooLong(line) => {
+            ReadOutcome::Line(line) => shown(&line),
+            ReadOutcome::Bytes(line) => format!("a line that is not UTF-8, {}", shown(&line)),
+            ReadOutcome::Unfinished(line) => format!("a line without its end, {}", shown(&line)),
+            ReadOutcome::TooLong(line) => {
                 format!("a line of more than {} bytes, {}", self.limits.line_bytes_max, shown(&line))
             }
-            Heard::Closed(None) => "the end of its standard output".to_owned(),
-            Heard::Closed(Some(error)) => format!("that its standard output cannot be read, {error}"),
+            ReadOutcome::Closed(None) => "the end of its standard output".to_owned(),
+            ReadOutcome::Closed(Some(error)) => format!("that its standard output cannot be read, {error}"),
         }
     }
 }
@@ -377,7 +383,7 @@ impl Drop for Process {
 }
 
 /// The result of reading a line from standard output.
-enum Heard {
+enum ReadOutcome {
     Line(String),
     /// The displayable part of a line that is not UTF-8.
     Bytes(String),
@@ -389,7 +395,7 @@ enum Heard {
 
 /// Reads and forwards lines until one is invalid or the output ends. The receiver is gone once the process is
 /// killed.
-fn hear(from: impl Read, bytes_max: usize, to: &SyncSender<Heard>) {
+fn hear(from: impl Read, bytes_max: usize, to: &SyncSender<ReadOutcome>) {
     let mut from = BufReader::new(from);
     loop {
         let mut line = Vec::new();
@@ -399,13 +405,13 @@ fn hear(from: impl Read, bytes_max: usize, to: &SyncSender<Heard>) {
         let text =
             |line: &[u8]| String::from_utf8_lossy(&line[..line.len().min(EXCERPT_MAX * 4)]).into_owned();
         let (heard, is_last) = match result {
-            Err(error) => (Heard::Closed(Some(error.to_string())), true),
-            Ok(0) => (Heard::Closed(None), true),
-            Ok(_) if !is_whole && line.len() > bytes_max => (Heard::TooLong(text(&line)), true),
-            Ok(_) if !is_whole => (Heard::Unfinished(text(&line)), true),
+            Err(error) => (ReadOutcome::Closed(Some(error.to_string())), true),
+            Ok(0) => (ReadOutcome::Closed(None), true),
+            Ok(_) if !is_whole && line.len() > bytes_max => (ReadOutcome::TooLong(text(&line)), true),
+            Ok(_) if !is_whole => (ReadOutcome::Unfinished(text(&line)), true),
             Ok(_) => match String::from_utf8(line) {
-                Ok(line) => (Heard::Line(line), false),
-                Err(error) => (Heard::Bytes(text(error.as_bytes())), true),
+                Ok(line) => (ReadOutcome::Line(line), false),
+                Err(error) => (ReadOutcome::Bytes(text(error.as_bytes())), true),
             },
         };
         if to.send(heard).is_err() || is_last {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::extension::{AnyOutcome, Call, Declared};
-use super::{ClusterAct, EnsembleAct, GroundAct, Reign};
+use super::{ClusterAct, EnsembleAct, GroundAct, ReportedLeadership};
 use crate::admission::Event;
 use crate::scenario::{Member, Value};
 use crate::targets::cluster::{PartitionView, ReplicaView};
@@ -268,7 +268,7 @@ pub enum Outcome {
     /// For `standing`.
     Standing(Standing),
     /// For `beliefs`.
-    Beliefs(Vec<Reign>),
+    Beliefs(Vec<ReportedLeadership>),
     /// For `ask`.
     Asked(probe::ProbeResponse),
     /// For `replica`.
@@ -361,7 +361,7 @@ pub(super) fn read_answer(line: &str, id: u64) -> Result<Result<Json, Error>, St
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::{Client, Kind, Post, Role};
+    use crate::scenario::{Client, Kind, MessageSelector, Role};
 
     #[test]
     fn every_request_reads_as_it_is_written() {
@@ -391,7 +391,7 @@ mod tests {
             Act::Forge { message: 3, records: vec![("x".to_owned(), 2)] },
             Act::Events,
             GroundAct::Pass { ms: 100 }.into(),
-            GroundAct::Release(Post { kind: Kind::Fetch, from: node, to: Member(2) }).into(),
+            GroundAct::Release(MessageSelector { kind: Kind::Fetch, from: node, to: Member(2) }).into(),
             ClusterAct::Consume { node: None, topic: "t".to_owned(), within_ms: 5 }.into(),
             ClusterAct::Ask { node, question: probe::ProbeRequest::Metadata { topic: "t".to_owned() } }
                 .into(),

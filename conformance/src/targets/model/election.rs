@@ -23,7 +23,7 @@ use stateright::Model;
 
 use crate::scenario::{Client, Member};
 use crate::targets::cluster::Clock;
-use crate::targets::ensemble::{Belief, Candidates, Sessions, Standing};
+use crate::targets::ensemble::{Candidates, LeadershipInterval, Sessions, Standing};
 use crate::targets::{Builder, Capability, Fault, Setup, System};
 
 /// The maximum number of actions before the model must settle.
@@ -86,7 +86,7 @@ struct Driven {
     /// The candidates that should have an offer.
     wants: BTreeSet<u8>,
     events: BTreeMap<u8, u64>,
-    beliefs: Vec<Belief>,
+    beliefs: Vec<LeadershipInterval>,
     now: Duration,
 }
 
@@ -136,7 +136,12 @@ impl Driven {
             match (open, token) {
                 (Some(belief), token) if token != Some(belief.token) => belief.until = Some(self.now),
                 (None, Some(token)) => {
-                    self.beliefs.push(Belief { client: *name, token, from: self.now, until: None });
+                    self.beliefs.push(LeadershipInterval {
+                        client: *name,
+                        token,
+                        from: self.now,
+                        until: None,
+                    });
                 }
                 _ => {}
             }
@@ -253,7 +258,7 @@ impl Candidates for Driven {
         })
     }
 
-    fn beliefs(&mut self) -> Result<Vec<Belief>, Fault> {
+    fn beliefs(&mut self) -> Result<Vec<LeadershipInterval>, Fault> {
         Ok(self.beliefs.clone())
     }
 }

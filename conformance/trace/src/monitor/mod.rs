@@ -14,19 +14,19 @@ use crate::rule::Rule;
 use crate::{Document, Event, NodeName, Position, Role, Seen, State};
 
 /// Why an event is not admitted.
-pub(crate) enum Objection {
+pub(crate) enum Rejection {
     Broken(&'static Rule),
     /// The trace has too little information.
     Unknown(String),
 }
 
-impl Objection {
+impl Rejection {
     pub(crate) fn awaits_evidence(&self) -> bool {
         matches!(self, Self::Broken(rule) if rule.awaits_evidence)
     }
 }
 
-impl From<&'static Rule> for Objection {
+impl From<&'static Rule> for Rejection {
     fn from(rule: &'static Rule) -> Self {
         Self::Broken(rule)
     }
@@ -58,12 +58,12 @@ const BLANK: Node = Node {
 };
 
 impl Node {
-    fn check_number(&self, event: &Event) -> Result<(), Objection> {
+    fn check_number(&self, event: &Event) -> Result<(), Rejection> {
         let (name, number, expected) = (event.node, event.number, self.number + 1);
         if number == expected || number == 1 && matches!(event.seen, Seen::Started(_)) {
             return Ok(());
         }
-        Err(Objection::Unknown(format!(
+        Err(Rejection::Unknown(format!(
             "is event {number} of {name}, expected {expected}: an event is missing"
         )))
     }
@@ -146,9 +146,9 @@ impl Monitor {
         }
     }
 
-    pub(crate) fn take(&mut self, event: &Event) -> Result<(), Objection> {
+    pub(crate) fn take(&mut self, event: &Event) -> Result<(), Rejection> {
         let Event { node: name, number, .. } = *event;
-        let unknown = |what| Err(Objection::Unknown(what));
+        let unknown = |what| Err(Rejection::Unknown(what));
         let (before, started) = (self.node(name), matches!(event.seen, Seen::Started(_)));
         before.check_number(event)?;
         if self.unwatched.contains(&name) {
@@ -179,14 +179,14 @@ impl Monitor {
     }
 
     /// Checks only the number of an event after a refusal. A gap there may hide the missing evidence.
-    pub(crate) fn skip(&mut self, event: &Event) -> Result<(), Objection> {
+    pub(crate) fn skip(&mut self, event: &Event) -> Result<(), Rejection> {
         let node = self.nodes.entry(event.node).or_insert(BLANK);
         node.check_number(event)?;
         node.number = event.number;
         Ok(())
     }
 
-    fn check(&mut self, step: &Step<'_>) -> Result<Node, Objection> {
+    fn check(&mut self, step: &Step<'_>) -> Result<Node, Rejection> {
         self.check_epoch(step)?;
         self.check_vote(step)?;
         let leads = self.check_role(step)?;

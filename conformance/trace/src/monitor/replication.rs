@@ -1,18 +1,18 @@
 //! Where records come from, and when they may be removed.
 
-use super::{Monitor, Objection, Step};
+use super::{Monitor, Rejection, Step};
 use crate::rule::{self, Checked, require};
 
 impl Monitor {
     /// Checks that every record was appended at that offset by the leader of its epoch.
-    pub(super) fn check_records(&mut self, step: &Step<'_>, leads: bool) -> Result<(), Objection> {
+    pub(super) fn check_records(&mut self, step: &Step<'_>, leads: bool) -> Result<(), Rejection> {
         let mut log = step.state.after.unwrap_or_default();
         if !self.logs.knows(log) {
             require(
                 self.appends_unseen(log.epoch) || leads && log.epoch == step.after.epoch,
                 &rule::FROM_LEADER,
             )?;
-            return Err(Objection::Unknown("continues a log whose records no event has listed".to_owned()));
+            return Err(Rejection::Unknown("continues a log whose records no event has listed".to_owned()));
         }
         for entry in step.state.log.iter().flatten() {
             require(entry.epoch <= step.after.epoch, &rule::FROM_LEADER)?;

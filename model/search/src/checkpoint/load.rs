@@ -96,7 +96,7 @@ pub(crate) fn load(
         let files = manifest.files.iter().zip(&readers).filter(|(file, _)| file.holds == holds);
         let own: Vec<&manifest::File> =
             files.filter(|(_, reader)| **reader == exchange.share().index).map(|(file, _)| file).collect();
-        let mut dealer = Dealer { directory, sweep, exchange, waiting: 0, cut: None };
+        let mut dealer = Distributor { directory, sweep, exchange, waiting: 0, cut: None };
         let read = own.into_iter().try_for_each(|file| dealer.read(file));
         dealer.finish();
         let cut = dealer.cut;
@@ -162,7 +162,7 @@ fn agree_on_cut(exchange: &mut Exchange<'_>, own: Option<Cut>) -> Result<(), Unl
 }
 
 /// Reads files and sends each record to the process that owns it.
-struct Dealer<'d, 's, 'x> {
+struct Distributor<'d, 's, 'x> {
     directory: &'d Path,
     sweep: &'s mut dyn Levels,
     exchange: &'s mut Exchange<'x>,
@@ -172,7 +172,7 @@ struct Dealer<'d, 's, 'x> {
     cut: Option<Cut>,
 }
 
-impl Dealer<'_, '_, '_> {
+impl Distributor<'_, '_, '_> {
     fn read(&mut self, file: &manifest::File) -> Result<(), String> {
         let path = self.directory.join(&file.name);
         let refuse = |error: std::io::Error| format!("{}: cannot be read: {error}", path.display());
@@ -240,8 +240,8 @@ impl Dealer<'_, '_, '_> {
     }
 
     fn receive(&mut self, patience: Duration) {
-        for parcel in self.exchange.receive(patience) {
-            let bytes: &[u8] = (*parcel).as_ref();
+        for payload in self.exchange.receive(patience) {
+            let bytes: &[u8] = (*payload).as_ref();
             let Some((kind, records)) = bytes.split_first_chunk::<8>() else { continue };
             let holds = if u64::from_le_bytes(*kind) == 0 { Holds::Visited } else { Holds::Waiting };
             self.take(holds, records);

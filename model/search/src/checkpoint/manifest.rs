@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::super::charter::Charter;
+use super::super::parameters::SearchParameters;
 use super::super::sweep::Totals;
 
 /// The version of the file format described in the module docs.
@@ -16,7 +16,7 @@ const SUM: &str = "crc32c ";
 #[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
 pub(super) struct Manifest {
     pub(super) format: u32,
-    pub(super) charter: Charter,
+    pub(super) charter: SearchParameters,
     /// The last completed level.
     pub(super) level: u32,
     pub(super) totals: Totals,
@@ -54,7 +54,7 @@ pub(super) enum Holds {
 
 impl Manifest {
     pub(super) fn new(
-        charter: &Charter,
+        charter: &SearchParameters,
         level: u32,
         totals: &Totals,
         found: Vec<FoundBefore>,

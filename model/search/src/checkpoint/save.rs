@@ -5,13 +5,13 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use super::super::charter::Charter;
 use super::super::exchange::Exchange;
 use super::super::levels::Levels;
 use super::super::options::Observer;
+use super::super::parameters::SearchParameters;
 use super::manifest::{self, FoundBefore, Holds, Manifest};
 use super::{Checkpoints, Saved};
-use crate::Parcel;
+use crate::Payload;
 
 /// The size of the write buffer.
 const BUFFER_BYTES: usize = 1 << 20;
@@ -19,7 +19,7 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// Writes one process's part of a search's checkpoints.
 pub(crate) struct Saver<'a> {
     checkpoints: Checkpoints<'a>,
-    charter: &'a Charter,
+    charter: &'a SearchParameters,
     observer: Option<&'a dyn Observer>,
     process: usize,
     saved: Instant,
@@ -36,7 +36,7 @@ pub(crate) struct Saver<'a> {
 impl<'a> Saver<'a> {
     pub(crate) fn new(
         checkpoints: Checkpoints<'a>,
-        charter: &'a Charter,
+        charter: &'a SearchParameters,
         observer: Option<&'a dyn Observer>,
         process: usize,
     ) -> Self {
@@ -54,7 +54,7 @@ impl<'a> Saver<'a> {
     }
 
     /// The checkpoint settings and the charter.
-    pub(super) fn terms(&self) -> (Checkpoints<'a>, &'a Charter) {
+    pub(super) fn terms(&self) -> (Checkpoints<'a>, &'a SearchParameters) {
         (self.checkpoints, self.charter)
     }
 
@@ -180,9 +180,9 @@ impl<'a> Saver<'a> {
 }
 
 /// The files that the processes report having written.
-fn files_of(said: &[Parcel]) -> Vec<manifest::File> {
+fn files_of(said: &[Payload]) -> Vec<manifest::File> {
     let files =
-        |said: &Parcel| serde_json::from_slice::<Vec<manifest::File>>((**said).as_ref()).unwrap_or_default();
+        |said: &Payload| serde_json::from_slice::<Vec<manifest::File>>((**said).as_ref()).unwrap_or_default();
     said.iter().flat_map(files).collect()
 }
 

@@ -3,8 +3,8 @@
 use std::collections::HashSet;
 
 use super::random::Random;
-use crate::charter::Words;
 use crate::fingerprint::fingerprint;
+use crate::parameters::Words;
 
 const STATES: usize = 24usize.pow(4);
 

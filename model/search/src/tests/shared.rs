@@ -15,16 +15,16 @@ use tempfile::TempDir;
 use super::models::{Counters, Puzzle};
 use super::{FULL, transcript, verdict};
 use crate::{
-    Charter, Checkpoints, Cut, Observer, Options, Outcome, Parcel, Peers, Progress, PropertyVerdict, Saved,
-    Setting, Spec, Stop, Verdict, search, search_in,
+    Checkpoints, Cut, Observer, Options, Outcome, Payload, Peers, Progress, PropertyVerdict, Saved,
+    SearchParameters, Setting, Spec, Stop, Verdict, search, search_in,
 };
 
 /// State shared by all processes.
 #[derive(Default)]
 struct Room {
     /// Each process's queue of (step, sender, parcel).
-    mail: Vec<Mutex<VecDeque<(u64, usize, Parcel)>>>,
-    notices: Vec<Mutex<VecDeque<(usize, Parcel)>>>,
+    mail: Vec<Mutex<VecDeque<(u64, usize, Payload)>>>,
+    notices: Vec<Mutex<VecDeque<(usize, Payload)>>>,
     /// Steps that each process has closed.
     closed: Vec<AtomicU64>,
     broken: AtomicBool,
@@ -58,15 +58,15 @@ impl Peers for Seat {
         self.room.mail.len()
     }
 
-    fn send(&mut self, to: usize, parcel: Parcel) {
+    fn send(&mut self, to: usize, payload: Payload) {
         let step = self.room.closed[self.index].load(SeqCst);
-        self.room.mail[to].lock().unwrap().push_back((step, self.index, parcel));
+        self.room.mail[to].lock().unwrap().push_back((step, self.index, payload));
     }
 
-    fn receive(&mut self) -> Option<(usize, Parcel)> {
+    fn receive(&mut self) -> Option<(usize, Payload)> {
         let mut mail = self.room.mail[self.index].lock().unwrap();
         let position = mail.iter().position(|(step, _, _)| *step == self.step)?;
-        mail.remove(position).map(|(_, from, parcel)| (from, parcel))
+        mail.remove(position).map(|(_, from, payload)| (from, payload))
     }
 
     fn close(&mut self) {
@@ -81,13 +81,13 @@ impl Peers for Seat {
         self.step += 1;
     }
 
-    fn notify(&mut self, notice: Parcel) {
+    fn notify(&mut self, notice: Payload) {
         for to in (0..self.count()).filter(|to| *to != self.index) {
             self.room.notices[to].lock().unwrap().push_back((self.index, Arc::clone(&notice)));
         }
     }
 
-    fn notice(&mut self) -> Option<(usize, Parcel)> {
+    fn notice(&mut self) -> Option<(usize, Payload)> {
         self.room.notices[self.index].lock().unwrap().pop_front()
     }
 
@@ -118,7 +118,7 @@ pub(super) fn shared<M: Spec<State: Pod>>(
 where
     M::Action: Send,
 {
-    let charter = Charter(vec![("the model".to_owned(), "the same".to_owned())]);
+    let charter = SearchParameters(vec![("the model".to_owned(), "the same".to_owned())]);
     let run = |mut seat: Seat| {
         let setting = Setting { charter: &charter, peers: Some(&mut seat), checkpoints };
         search_in(model, options, setting)
@@ -308,7 +308,7 @@ fn checkpoint_that_does_not_fit_into_memory_is_incomplete_and_stays() {
 fn checkpoint_of_another_search_is_refused_and_one_in_the_way_too() {
     let directory = scratch();
     interrupted(directory.path(), 1);
-    let charter = Charter(vec![("the model".to_owned(), "another".to_owned())]);
+    let charter = SearchParameters(vec![("the model".to_owned(), "another".to_owned())]);
     let refusal = |resume| {
         let checkpoints = Some(Checkpoints { resume, ..every_level(directory.path()) });
         let setting = Setting { charter: &charter, peers: None, checkpoints };

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use crc32c::Crc32cWriter;
 use highwater_search::parts::NOWHERE;
-use highwater_search::{Charter, fingerprint};
+use highwater_search::{SearchParameters, fingerprint};
 use serde::{Deserialize, Serialize};
 
 use super::ledger::{Ledger, Tally};
@@ -30,7 +30,7 @@ const FORMAT: u32 = 1;
 #[derive(Serialize, Deserialize)]
 struct Head {
     format: u32,
-    charter: Charter,
+    charter: SearchParameters,
     starts: u32,
     tally: Tally,
 }
@@ -38,7 +38,7 @@ struct Head {
 /// The checkpoint file of one search.
 pub(super) struct Store {
     path: PathBuf,
-    charter: Charter,
+    charter: SearchParameters,
     resume: bool,
     every: Duration,
     saved: Instant,
@@ -53,7 +53,7 @@ impl Store {
         };
         fs::create_dir_all(directory)
             .map_err(|error| format!("{}: cannot be created: {error}", directory.display()))?;
-        let mut charter = Charter::default();
+        let mut charter = SearchParameters::default();
         charter.add("the model", &settings.name);
         let properties = task.properties.iter().map(|property| (property.name, &property.expectation));
         charter.add("the list of properties", format!("{:?}", properties.collect::<Vec<_>>()));

@@ -22,7 +22,7 @@ mod rows;
 mod sendings;
 
 pub use super::measure::Font;
-use super::messages::Fate;
+use super::messages::MessageOutcome;
 use super::{LaneKind, Mark, Story};
 
 /// Options for a diagram.
@@ -156,7 +156,7 @@ pub struct Arrow {
     /// The end point. For an undelivered message, this is where the stub fades out.
     pub to: Point,
     /// How the message ended, or `None` if it was never delivered.
-    pub fate: Option<Fate>,
+    pub fate: Option<MessageOutcome>,
     /// The state after the step that sent it, or 0 if it was in flight at the start.
     pub sent: usize,
     /// The state after the step in which it ended.

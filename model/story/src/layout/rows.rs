@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use super::super::messages::{Fate, Moment, Post};
+use super::super::messages::{MessageIndex, MessageOutcome, Moment};
 use super::super::words::{self, Ending, Repeat};
 use super::super::{Event, LaneView, Mark, Scene, Step, Story};
 use super::cells::{Column, NOTE, SMALL, STRONG};
@@ -31,7 +31,7 @@ const FAR: usize = 3;
 /// Lays out a story row by row.
 pub(super) struct Builder<'a> {
     pub(super) story: &'a Story,
-    pub(super) post: Post<'a>,
+    pub(super) post: MessageIndex<'a>,
     frame: Frame,
     pub(super) out: Layout,
     pub(super) columns: Vec<Column>,
@@ -48,7 +48,7 @@ pub(super) struct Builder<'a> {
 
 impl<'a> Builder<'a> {
     pub(super) fn new(story: &'a Story, frame: &Frame) -> Self {
-        let post = Post::of(story);
+        let post = MessageIndex::of(story);
         let count = i32::try_from(story.lanes.len().max(1)).unwrap_or(1).min(1000);
         let scenes = std::iter::once(&story.start).chain(story.steps.iter().map(|step| &step.scene));
         let logs = scenes.flat_map(|scene| scene.lanes.iter().filter_map(|view| view.log.as_ref()));
@@ -276,18 +276,20 @@ impl<'a> Builder<'a> {
             let lane = self.columns[to].centre;
             let far = number - sent >= FAR || message.sent.is_none();
             let mut label = match (fate, far) {
-                (Fate::Received, false) => String::new(),
-                (Fate::Received, true) | (Fate::Again, _) => first_word(message.text).to_string(),
-                (Fate::Lost, false) => "lost".to_string(),
-                (Fate::Lost, true) => format!("{} lost", first_word(message.text)),
+                (MessageOutcome::Received, false) => String::new(),
+                (MessageOutcome::Received, true) | (MessageOutcome::Again, _) => {
+                    first_word(message.text).to_string()
+                }
+                (MessageOutcome::Lost, false) => "lost".to_string(),
+                (MessageOutcome::Lost, true) => format!("{} lost", first_word(message.text)),
             };
-            if fate == Fate::Again {
+            if fate == MessageOutcome::Again {
                 label.push_str(" again");
             }
             let below = stack.entry(gap(to, from)).or_default();
             let y = self.y + 3 + *below;
             *below += if label.is_empty() { BARE } else { LABELLED };
-            let (tip, edge, tone) = if fate == Fate::Lost {
+            let (tip, edge, tone) = if fate == MessageOutcome::Lost {
                 let x = lane + inward * self.pitch * 45 / 100;
                 (Point { x, y: y + 4 }, x - inward * 10, Tone::Lost)
             } else {
@@ -296,7 +298,7 @@ impl<'a> Builder<'a> {
             self.tips[index][place] = tip;
             // A lost message's label goes between the cross and the lane. Other labels run outwards from the
             // lane.
-            let outward = if fate == Fate::Lost { -inward } else { inward };
+            let outward = if fate == MessageOutcome::Lost { -inward } else { inward };
             let room = self.pitch * 45 / 100 - 16;
             if let Some(text) = SMALL.wrap(&words::clean(&label), room, 1).pop() {
                 let x = if outward > 0 { edge } else { edge - room };
@@ -488,7 +490,7 @@ impl<'a> Builder<'a> {
             (records.iter().any(|record| record.cut), "Struck-out record: truncated in this step."),
             (rails.iter().any(|rail| rail.leads.is_some()), "Thick lane: leader."),
             (rails.iter().any(|rail| !rail.up), "Dashed lane: down."),
-            (fates(Some(Fate::Again)), "Dashed arrow: delivered again."),
+            (fates(Some(MessageOutcome::Again)), "Dashed arrow: delivered again."),
             (fates(None), "Dotted stub: not delivered."),
         ];
         let text: Vec<&str> = parts.iter().filter(|part| part.0).map(|part| part.1).collect();

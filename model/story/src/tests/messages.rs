@@ -2,13 +2,13 @@
 
 use super::samples;
 use crate::Event;
-use crate::messages::{Fate, Moment, Post};
+use crate::messages::{MessageIndex, MessageOutcome, Moment};
 
-fn fates(events: &[&str]) -> Vec<Vec<Fate>> {
+fn fates(events: &[&str]) -> Vec<Vec<MessageOutcome>> {
     let mut story = samples::no_step();
     let step = samples::one_step().steps.remove(0);
     story.steps = vec![crate::Step { events: events.iter().map(|kind| event(kind)).collect(), ..step }];
-    Post::of(&story)
+    MessageIndex::of(&story)
         .messages
         .iter()
         .map(|message| message.ends.iter().map(|end| end.fate).collect())
@@ -28,28 +28,28 @@ fn event(kind: &str) -> Event {
 
 #[test]
 fn message_delivered_once_is_received() {
-    assert_eq!(fates(&["send", "receive"]), [[Fate::Received]]);
+    assert_eq!(fates(&["send", "receive"]), [[MessageOutcome::Received]]);
 }
 
 #[test]
 fn message_delivered_twice_is_a_duplicate() {
-    assert_eq!(fates(&["send", "receive", "receive"]), [[Fate::Received, Fate::Again]]);
+    assert_eq!(fates(&["send", "receive", "receive"]), [[MessageOutcome::Received, MessageOutcome::Again]]);
 }
 
 #[test]
 fn message_lost_after_arrival_loses_what_was_left_of_it() {
-    assert_eq!(fates(&["send", "receive", "lose"]), [[Fate::Received, Fate::Lost]]);
+    assert_eq!(fates(&["send", "receive", "lose"]), [[MessageOutcome::Received, MessageOutcome::Lost]]);
 }
 
 #[test]
 fn messages_of_one_text_end_oldest_first() {
-    let expected = [vec![Fate::Lost], vec![Fate::Received, Fate::Again]];
+    let expected = [vec![MessageOutcome::Lost], vec![MessageOutcome::Received, MessageOutcome::Again]];
     assert_eq!(fates(&["send", "send", "lose", "receive", "receive"]), expected);
 }
 
 #[test]
 fn loss_of_a_second_message_does_not_forget_the_first() {
-    let expected = [vec![Fate::Received, Fate::Again], vec![Fate::Lost]];
+    let expected = [vec![MessageOutcome::Received, MessageOutcome::Again], vec![MessageOutcome::Lost]];
     assert_eq!(fates(&["send", "send", "receive", "lose", "receive"]), expected);
 }
 
@@ -57,23 +57,23 @@ fn loss_of_a_second_message_does_not_forget_the_first() {
 fn message_never_sent_was_in_flight_at_the_start() {
     let mut story = samples::witness();
     story.steps[0].events.truncate(1);
-    let post = Post::of(&story);
+    let post = MessageIndex::of(&story);
     assert_eq!(post.messages[0].sent, None);
     assert_eq!(post.messages[0].ends.len(), 1);
 }
 
 #[test]
 fn message_the_other_way_is_another_message() {
-    assert_eq!(fates(&["send", "back"]), [vec![], vec![Fate::Received]]);
+    assert_eq!(fates(&["send", "back"]), [vec![], vec![MessageOutcome::Received]]);
 }
 
 #[test]
 fn message_that_ends_with_the_next_event_ends_at_once() {
     let mut story = samples::one_step();
     story.steps[0].events = vec![event("send"), event("receive"), event("receive")];
-    let post = Post::of(&story);
+    let post = MessageIndex::of(&story);
     let at = |event| Moment { step: 1, event };
-    assert_eq!(post.ends_at_once(at(0)), Some(Fate::Received));
+    assert_eq!(post.ends_at_once(at(0)), Some(MessageOutcome::Received));
     assert!(post.ended_at_once(at(1)));
     assert!(!post.ended_at_once(at(2)), "the duplicate has to be told by itself");
 }

@@ -80,9 +80,9 @@ fn arrows_run_downwards_one_for_each_end() {
     let story = samples::figure_8();
     let arrows = layout(&story, &Frame::default()).arrows;
     let fates = |fate| arrows.iter().filter(|arrow| arrow.fate == fate).count();
-    use crate::messages::Fate;
-    assert_eq!(fates(Some(Fate::Again)), 1, "one duplicate");
-    assert_eq!(fates(Some(Fate::Lost)), 2, "two losses");
+    use crate::messages::MessageOutcome;
+    assert_eq!(fates(Some(MessageOutcome::Again)), 1, "one duplicate");
+    assert_eq!(fates(Some(MessageOutcome::Lost)), 2, "two losses");
     assert_eq!(fates(None), 4, "four messages are never delivered");
 }
 

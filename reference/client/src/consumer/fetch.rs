@@ -57,13 +57,13 @@ pub(super) struct Records {
 
 /// A partition and the offset to fetch it from.
 #[derive(Debug, Clone)]
-pub(super) struct Want {
+pub(super) struct FetchPosition {
     pub(super) partition: TopicPartition,
     pub(super) offset: i64,
     pub(super) leader: Leader,
 }
 
-struct Landed {
+struct CompletedFetch {
     broker: i32,
     fetched: Vec<Fetched>,
 }
@@ -73,7 +73,7 @@ pub(super) struct Fetcher {
     cluster: Cluster,
     config: ConsumerConfig,
     pub(super) read_committed: bool,
-    requests: JoinSet<Landed>,
+    requests: JoinSet<CompletedFetch>,
     /// The partitions with a fetch in flight, by broker.
     asked: BTreeMap<i32, BTreeSet<TopicPartition>>,
 }
@@ -84,8 +84,8 @@ impl Fetcher {
     }
 
     /// Sends fetches to the leaders that have none in flight.
-    pub(super) fn ask(&mut self, wants: Vec<Want>) {
-        let mut by_leader: BTreeMap<i32, Vec<Want>> = BTreeMap::new();
+    pub(super) fn ask(&mut self, wants: Vec<FetchPosition>) {
+        let mut by_leader: BTreeMap<i32, Vec<FetchPosition>> = BTreeMap::new();
         for want in wants {
             let broker = want.leader.broker;
             let is_asked = self.asked.values().any(|asked| asked.contains(&want.partition));
@@ -102,7 +102,7 @@ impl Fetcher {
                     Ok(fetched) => fetched,
                     Err(error) => wants.into_iter().map(|want| failed(want, error.clone())).collect(),
                 };
-                Landed { broker, fetched }
+                CompletedFetch { broker, fetched }
             });
         }
     }
@@ -124,8 +124,8 @@ impl Fetcher {
         fetched
     }
 
-    fn landed(&mut self, landed: Option<Landed>) -> Vec<Fetched> {
-        let Some(Landed { broker, fetched }) = landed else {
+    fn landed(&mut self, landed: Option<CompletedFetch>) -> Vec<Fetched> {
+        let Some(CompletedFetch { broker, fetched }) = landed else {
             // A task failed and its broker is unknown, so reset them all.
             self.requests.abort_all();
             self.asked.clear();
@@ -136,7 +136,7 @@ impl Fetcher {
     }
 }
 
-fn failed(want: Want, error: ClientError) -> Fetched {
+fn failed(want: FetchPosition, error: ClientError) -> Fetched {
     Fetched { partition: want.partition, from: want.offset, result: Err(error) }
 }
 
@@ -145,7 +145,7 @@ async fn fetch(
     config: &ConsumerConfig,
     read_committed: bool,
     broker: i32,
-    wants: &[Want],
+    wants: &[FetchPosition],
 ) -> Result<Vec<Fetched>, ClientError> {
     let view = cluster.view();
     let id = |topic: &Str| view.topics.get(topic).map_or(Uuid::ZERO, |topic| topic.id);
@@ -191,7 +191,7 @@ async fn fetch(
 fn taken(
     answer: FetchResponse,
     names: &BTreeMap<Uuid, Str>,
-    wants: &[Want],
+    wants: &[FetchPosition],
     decompressed_bytes_max: usize,
 ) -> Vec<Fetched> {
     let mut answers: BTreeMap<TopicPartition, PartitionData> = BTreeMap::new();
@@ -323,7 +323,7 @@ fn take(
 }
 
 /// How to handle a fetch error.
-pub(super) enum Cure {
+pub(super) enum FetchErrorAction {
     /// Refresh the metadata and retry.
     Refresh,
     /// Reset the position.
@@ -332,11 +332,11 @@ pub(super) enum Cure {
     Tell,
 }
 
-pub(super) fn cure(error: &ClientError) -> Cure {
+pub(super) fn cure(error: &ClientError) -> FetchErrorAction {
     match error.code() {
-        Some(ErrorCode::OFFSET_OUT_OF_RANGE) => Cure::Reset,
-        Some(_) | None if error.is_retriable() => Cure::Refresh,
-        _ => Cure::Tell,
+        Some(ErrorCode::OFFSET_OUT_OF_RANGE) => FetchErrorAction::Reset,
+        Some(_) | None if error.is_retriable() => FetchErrorAction::Refresh,
+        _ => FetchErrorAction::Tell,
     }
 }
 

@@ -36,7 +36,7 @@ use crate::cluster::{Cluster, TopicPartition};
 use crate::error::ClientError;
 pub use config::{ConsumerConfig, OffsetReset};
 pub use fetch::ConsumedRecord;
-use fetch::{Cure, Fetched, Fetcher, PAUSE, Want, cure};
+use fetch::{FetchErrorAction, FetchPosition, Fetched, Fetcher, PAUSE, cure};
 use group::{Group, Joined, Membership};
 
 /// Offsets by partition.
@@ -68,9 +68,9 @@ const TOPIC_NAME_MAX: usize = 249;
 const MISSING_TOPIC_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A no-op listener.
-struct Deaf;
+struct NoOpListener;
 
-impl RebalanceListener for Deaf {}
+impl RebalanceListener for NoOpListener {}
 
 /// The state of an assigned partition.
 #[derive(Debug, Default)]
@@ -141,7 +141,7 @@ impl Consumer {
             membership: None,
             topics: Vec::new(),
             counts: None,
-            listener: Box::new(Deaf),
+            listener: Box::new(NoOpListener),
             readings: BTreeMap::new(),
             turn: 0,
             reset_age: None,
@@ -160,7 +160,7 @@ impl Consumer {
     /// # Errors
     /// [`ClientError::Invalid`] if there is no group, or partitions were assigned manually.
     pub fn subscribe(&mut self, topics: Vec<Str>) -> Result<(), ClientError> {
-        self.subscribe_with(topics, Box::new(Deaf))
+        self.subscribe_with(topics, Box::new(NoOpListener))
     }
 
     /// Like [`Consumer::subscribe`], and notifies `listener` of rebalances.
@@ -521,9 +521,9 @@ impl Consumer {
                 Err(error) => {
                     reading.not_before = Some(Instant::now() + PAUSE);
                     match cure(&error) {
-                        Cure::Refresh => stale.push(fetched.partition.topic.clone()),
-                        Cure::Reset => reset.push(fetched.partition.clone()),
-                        Cure::Tell => told = Some(error),
+                        FetchErrorAction::Refresh => stale.push(fetched.partition.topic.clone()),
+                        FetchErrorAction::Reset => reset.push(fetched.partition.clone()),
+                        FetchErrorAction::Tell => told = Some(error),
                     }
                 }
             }
@@ -569,7 +569,7 @@ impl Consumer {
     }
 
     /// The positions to fetch from, for partitions with no buffered records.
-    fn wants(&self) -> Vec<Want> {
+    fn wants(&self) -> Vec<FetchPosition> {
         let now = Instant::now();
         let view = self.cluster.view();
         let wants = self.readings.iter().filter_map(|(partition, reading)| {
@@ -578,7 +578,7 @@ impl Consumer {
                 return None;
             }
             let leader = view.leader(partition)?;
-            Some(Want { partition: partition.clone(), offset: reading.position?, leader })
+            Some(FetchPosition { partition: partition.clone(), offset: reading.position?, leader })
         });
         wants.collect()
     }

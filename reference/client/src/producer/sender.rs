@@ -21,7 +21,7 @@ use crate::error::{ClientError, check};
 const BY_NAME: i16 = 12;
 
 /// A completed request, with its broker, batches and response.
-struct Landed {
+struct CompletedRequest {
     broker: i32,
     batches: Vec<Closed>,
     answer: Result<Answered, ClientError>,
@@ -35,7 +35,7 @@ enum Answered {
 
 /// Runs until the producer is closed and empty, or dropped.
 pub(super) async fn run(shared: Weak<Shared>) {
-    let mut requests: JoinSet<Landed> = JoinSet::new();
+    let mut requests: JoinSet<CompletedRequest> = JoinSet::new();
     let mut under_way: HashMap<i32, usize> = HashMap::new();
     loop {
         let Some(shared) = shared.upgrade() else { return };
@@ -62,7 +62,7 @@ pub(super) async fn run(shared: Weak<Shared>) {
 /// Sends everything that is ready. Returns whether the producer has finished.
 async fn step(
     shared: &Arc<Shared>,
-    requests: &mut JoinSet<Landed>,
+    requests: &mut JoinSet<CompletedRequest>,
     under_way: &mut HashMap<i32, usize>,
 ) -> bool {
     while let Some(landed) = requests.try_join_next() {
@@ -147,18 +147,18 @@ async fn dispatch(
     shared: &Arc<Shared>,
     broker: i32,
     batches: Vec<Closed>,
-    requests: &mut JoinSet<Landed>,
+    requests: &mut JoinSet<CompletedRequest>,
     under_way: &mut HashMap<i32, usize>,
 ) {
     match submit(shared, broker, &batches).await {
-        Ok(None) => hear(shared, Landed { broker, batches, answer: Ok(Answered::Sent) }, under_way),
+        Ok(None) => hear(shared, CompletedRequest { broker, batches, answer: Ok(Answered::Sent) }, under_way),
         Ok(Some((answer, names))) => {
             requests.spawn(async move {
                 let answer = answer.wait().await.map(|answer| Answered::Answer(answer, names));
-                Landed { broker, batches, answer }
+                CompletedRequest { broker, batches, answer }
             });
         }
-        Err(error) => hear(shared, Landed { broker, batches, answer: Err(error) }, under_way),
+        Err(error) => hear(shared, CompletedRequest { broker, batches, answer: Err(error) }, under_way),
     }
 }
 
@@ -202,8 +202,8 @@ async fn submit(shared: &Shared, broker: i32, batches: &[Closed]) -> Result<Subm
 }
 
 /// Handles the outcome of each batch in a request.
-fn hear(shared: &Arc<Shared>, landed: Landed, under_way: &mut HashMap<i32, usize>) {
-    let Landed { broker, batches, answer } = landed;
+fn hear(shared: &Arc<Shared>, landed: CompletedRequest, under_way: &mut HashMap<i32, usize>) {
+    let CompletedRequest { broker, batches, answer } = landed;
     if let Some(count) = under_way.get_mut(&broker) {
         *count = count.saturating_sub(1);
     }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::arguments::CompareArguments;
 use super::journal::{self, Entry, What};
-use super::report::{Case, Death, Mode, Pause, PauseCase, Report};
+use super::report::{Case, ControllerFailover, Mode, Pause, PauseCase, Report};
 use super::stage::{Stage, failed};
 use crate::ClusterError;
 use crate::control::Command;
@@ -160,7 +160,7 @@ impl<'a> Measure<'a> {
         mode: Mode,
         partitions: u32,
         tell: &mut dyn FnMut(&str),
-    ) -> Result<Death, ClusterError> {
+    ) -> Result<ControllerFailover, ClusterError> {
         for _ in 0..TRIES {
             if let Some(death) = self.death(mode, partitions).await? {
                 return Ok(death);
@@ -176,7 +176,11 @@ impl<'a> Measure<'a> {
     }
 
     /// Kills the controller, which leads every partition. Returns `None` if the logs do not record its death.
-    async fn death(&mut self, mode: Mode, partitions: u32) -> Result<Option<Death>, ClusterError> {
+    async fn death(
+        &mut self,
+        mode: Mode,
+        partitions: u32,
+    ) -> Result<Option<ControllerFailover>, ClusterError> {
         let stage = self.start(mode, 0).await?;
         let brokers = stage.brokers();
         let victim = stage.controller("there is a controller", &brokers).await?;
@@ -225,7 +229,7 @@ impl<'a> Measure<'a> {
             .first(&entries, |what| what == What::Elected)
             .zip(killed.first(&entries, |what| what == What::Gone(victim)));
         stage.end().await;
-        Ok(times.map(|(controller_ms, session_over_ms)| Death {
+        Ok(times.map(|(controller_ms, session_over_ms)| ControllerFailover {
             controller_ms,
             session_over_ms,
             first_leader_ms: killed.to(first.unwrap_or(last)),

@@ -35,7 +35,7 @@ use std::path::Path;
 
 pub use arguments::CompareArguments;
 pub use plot::svg;
-pub use report::{Case, Death, Mode, Pause, PauseCase, Report};
+pub use report::{Case, ControllerFailover, Mode, Pause, PauseCase, Report};
 pub use table::text;
 
 use crate::ClusterError;
@@ -52,3 +52,7 @@ pub fn run(
 ) -> Result<Report, ClusterError> {
     crate::run::block_on(Measure::new(arguments, program)?.run(tell))
 }
+
+// The former name.
+#[doc(hidden)]
+pub use ControllerFailover as Death;

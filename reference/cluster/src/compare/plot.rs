@@ -7,7 +7,7 @@
 
 use std::fmt::Write as _;
 
-use super::report::{Case, Death, Mode, Report};
+use super::report::{Case, ControllerFailover, Mode, Report};
 use super::table::{size, time};
 
 const WIDTH: f64 = 900.0;
@@ -30,9 +30,9 @@ const PANELS: [Panel; 2] = [
 /// What a panel shows.
 struct Figure {
     title: &'static str,
-    of: fn(&Death) -> f64,
+    of: fn(&ControllerFailover) -> f64,
     /// An optional second line, drawn dotted.
-    first: Option<fn(&Death) -> f64>,
+    first: Option<fn(&ControllerFailover) -> f64>,
     told: fn(f64) -> String,
     /// Smaller values are drawn at this minimum.
     least: f64,
@@ -41,14 +41,14 @@ struct Figure {
 const FIGURES: [Figure; 2] = [
     Figure {
         title: "time until the last partition has a new leader",
-        of: Death::work_ms,
-        first: Some(Death::first_work_ms),
+        of: ControllerFailover::work_ms,
+        first: Some(ControllerFailover::first_work_ms),
         told: time,
         least: 1.0,
     },
     Figure {
         title: "bytes sent between processes in that time",
-        of: Death::moved,
+        of: ControllerFailover::moved,
         first: None,
         told: |bytes| size(bytes as u64),
         least: 1_000.0,
@@ -120,8 +120,8 @@ fn description(report: &Report) -> String {
         format!(
             "{mode} with {partitions} partitions: last leader elected {} after session expiry, {} \
              transferred.",
-            time(case.median(Death::work_ms)),
-            size(case.median(Death::moved) as u64)
+            time(case.median(ControllerFailover::work_ms)),
+            size(case.median(ControllerFailover::moved) as u64)
         )
     });
     cases.collect::<Vec<_>>().join(" ")
@@ -181,7 +181,7 @@ fn axis(values: impl Iterator<Item = f64>, begin: f64, end: f64) -> Axis {
 
 fn draw(out: &mut String, panel: Panel, figure: &Figure, report: &Report) {
     let Panel { left, right, top, bottom } = panel;
-    let value = |of: fn(&Death) -> f64, death: &Death| of(death).max(figure.least);
+    let value = |of: fn(&ControllerFailover) -> f64, death: &ControllerFailover| of(death).max(figure.least);
     let all = report.deaths.iter().flat_map(|case| {
         let lines = [Some(figure.of), figure.first].into_iter().flatten();
         lines.flat_map(move |of| case.rounds.iter().map(move |death| value(of, death)))
@@ -205,7 +205,7 @@ fn draw(out: &mut String, panel: Panel, figure: &Figure, report: &Report) {
     text(out, ((left + right) / 2.0, bottom + 38.0), 12, "middle", "hw-muted", "partitions");
     for mode in Mode::ALL {
         let cases: Vec<&Case> = report.deaths.iter().filter(|case| case.mode == mode).collect();
-        let place = |case: &Case, of: fn(&Death) -> f64| {
+        let place = |case: &Case, of: fn(&ControllerFailover) -> f64| {
             (across.at(f64::from(case.partitions)), up.at(case.median(|death| value(of, death))))
         };
         for (of, kind) in [(figure.first, " hw-first"), (Some(figure.of), "")] {

@@ -55,13 +55,13 @@ pub struct Case {
     /// The number of partitions, all led by the controller.
     pub partitions: u32,
     /// All rounds, of which there is at least one.
-    pub rounds: Vec<Death>,
+    pub rounds: Vec<ControllerFailover>,
 }
 
 impl Case {
     /// The median of a figure over all rounds. Pass a difference as its own figure, since its median is not
     /// the difference of two medians.
-    pub fn median(&self, figure: impl Fn(&Death) -> f64) -> f64 {
+    pub fn median(&self, figure: impl Fn(&ControllerFailover) -> f64) -> f64 {
         let mut figures: Vec<f64> = self.rounds.iter().map(figure).collect();
         figures.sort_by(f64::total_cmp);
         figures[figures.len() / 2]
@@ -71,7 +71,7 @@ impl Case {
 /// The recovery from the death of a controller that led every partition. Times are in milliseconds since the
 /// kill.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub struct Death {
+pub struct ControllerFailover {
     /// When a new controller was elected, according to the log of the quorum or ensemble.
     pub controller_ms: f64,
     /// When the dead broker's session expired, according to the same log.
@@ -86,7 +86,7 @@ pub struct Death {
     pub bytes: Traffic,
 }
 
-impl Death {
+impl ControllerFailover {
     /// The recovery time that no timeout explains. It starts once the session has expired and, with a quorum,
     /// there is a controller to notice.
     pub fn work_ms(&self) -> f64 {

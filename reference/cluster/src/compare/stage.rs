@@ -17,7 +17,7 @@ use crate::control::{Command, Done, Order, submit};
 use crate::layout::{self, Layout, NodePlan, Shape, loopback};
 use crate::links::Links;
 use crate::ports::Ports;
-use crate::process::News;
+use crate::process::ProcessEvent;
 use crate::run::open_proxies;
 use crate::state::ProcessState;
 use crate::supervisor::Supervisor;
@@ -195,7 +195,7 @@ impl Stage {
 /// Runs commands until every sender is dropped, then kills all nodes.
 async fn keep(
     mut supervisor: Supervisor,
-    mut news: mpsc::UnboundedReceiver<News>,
+    mut news: mpsc::UnboundedReceiver<ProcessEvent>,
     mut orders: mpsc::Receiver<Order>,
 ) {
     loop {

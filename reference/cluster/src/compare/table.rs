@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use comfy_table::{CellAlignment, Table, presets};
 
-use super::report::{Case, Death, Mode, Pause, PauseCase, Report};
+use super::report::{Case, ControllerFailover, Mode, Pause, PauseCase, Report};
 
 /// Formats the whole report.
 pub fn text(report: &Report) -> String {
@@ -110,9 +110,9 @@ fn death_row(case: &Case) -> Vec<String> {
         time(case.median(|death| death.controller_ms)),
         time(case.median(|death| death.first_leader_ms)),
         time(case.median(|death| death.last_leader_ms)),
-        time(case.median(Death::first_work_ms)),
-        time(case.median(Death::work_ms)),
-        size(case.median(Death::moved) as u64),
+        time(case.median(ControllerFailover::first_work_ms)),
+        time(case.median(ControllerFailover::work_ms)),
+        size(case.median(ControllerFailover::moved) as u64),
     ]
 }
 

@@ -12,7 +12,7 @@ use crate::state::ClusterState;
 
 /// An input event from the terminal.
 #[derive(Debug)]
-pub(crate) enum Pressed {
+pub(crate) enum TerminalEvent {
     Key(KeyEvent),
     /// The view must be redrawn, for example after a resize.
     Redraw,
@@ -43,13 +43,13 @@ impl Drop for Live {
 }
 
 /// Reads keys on a separate thread, until the receiver is dropped or the input ends.
-pub(crate) fn keys() -> mpsc::Receiver<Pressed> {
+pub(crate) fn keys() -> mpsc::Receiver<TerminalEvent> {
     let (sender, receiver) = mpsc::channel(16);
     thread::spawn(move || {
         while let Ok(event) = event::read() {
             let pressed = match event {
-                Event::Key(key) if key.kind == KeyEventKind::Press => Pressed::Key(key),
-                Event::Resize(..) => Pressed::Redraw,
+                Event::Key(key) if key.kind == KeyEventKind::Press => TerminalEvent::Key(key),
+                Event::Resize(..) => TerminalEvent::Redraw,
                 _ => continue,
             };
             if sender.blocking_send(pressed).is_err() {

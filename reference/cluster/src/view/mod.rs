@@ -13,7 +13,7 @@ use crate::state::{
     ClusterState, NodeState, PartitionState, ProcessState, QuorumState, ReplicaState, listed,
 };
 pub use keys::{Action, press};
-pub(crate) use live::{Live, Pressed, keys};
+pub(crate) use live::{Live, TerminalEvent, keys};
 
 /// The number of event lines shown.
 const EVENT_LINES: u16 = 6;

@@ -76,7 +76,7 @@ pub(crate) struct Last {
 
 /// A pending request.
 #[derive(Debug)]
-struct Asked {
+struct PendingRequest {
     at: Instant,
     bytes: usize,
     /// `None` if it is unknown, or resumes a session.
@@ -86,7 +86,7 @@ struct Asked {
 #[derive(Debug, Default)]
 struct State {
     known: Known,
-    asked: VecDeque<Asked>,
+    asked: VecDeque<PendingRequest>,
     /// Whether its first frame, the ConnectRequest, has arrived.
     has_begun: bool,
     /// When a request last arrived or was answered.
@@ -166,7 +166,7 @@ impl Client {
                 let request = ConnectRequest::read(&mut &frame[..]);
                 request.is_ok_and(|request| request.session_id == 0).then_some(OpCode::CreateSession)
             };
-            state.asked.push_back(Asked { at: Instant::now(), bytes, op });
+            state.asked.push_back(PendingRequest { at: Instant::now(), bytes, op });
             state.asked_bytes += bytes;
             state.known.received += 1;
             Poll::Ready(())

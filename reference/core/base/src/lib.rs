@@ -8,4 +8,8 @@ mod types;
 
 #[cfg(feature = "flaws")]
 pub use rules::Flaw;
-pub use types::{Dice, Epoch, Instant, NO_EPOCH, NodeId, Offset, ServerId, Token, Uuid, Zxid};
+pub use types::{Epoch, Instant, NO_EPOCH, NodeId, Offset, Rng, ServerId, Token, Uuid, Zxid};
+
+// The former name.
+#[doc(hidden)]
+pub use Rng as Dice;

@@ -103,11 +103,11 @@ impl Uuid {
 
 /// An injected RNG for the jitter of election timeouts: SplitMix64, seeded by the driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Dice {
+pub struct Rng {
     state: u64,
 }
 
-impl Dice {
+impl Rng {
     /// Creates an RNG. The same seed always gives the same sequence.
     pub const fn new(seed: u64) -> Self {
         Self { state: seed }

@@ -17,7 +17,7 @@ use highwater_core::controller::{
     Timer,
 };
 use highwater_core::partition::{AlterPartition, LeaderRecovery};
-use highwater_core::{Dice, Extent, Instant, NodeId, Offset};
+use highwater_core::{Extent, Instant, NodeId, Offset, Rng};
 
 use crate::requests::{CLUSTER, alter_partition, broker_epoch};
 use crate::world::config;
@@ -244,7 +244,7 @@ fn decide(image: &Image, base: Offset, ask: impl FnOnce(&mut Controller)) -> Vec
     let now = Instant::default();
     // Its epoch starts with one record, so that its decisions land at the same offsets as Kafka's.
     let mut controller =
-        Controller::open(config, Rules::default(), image.clone(), base - 1, Dice::new(1), now);
+        Controller::open(config, Rules::default(), image.clone(), base - 1, Rng::new(1), now);
     controller.lead(now, 1, base - 1);
     ask(&mut controller);
     let mut decided = Vec::new();

@@ -13,5 +13,5 @@ pub mod quorum;
 
 #[cfg(feature = "flaws")]
 use highwater_core_base::Flaw;
-use highwater_core_base::{Dice, Epoch, Instant, NO_EPOCH, NodeId, Offset, Token, Uuid, collect, rules};
+use highwater_core_base::{Epoch, Instant, NO_EPOCH, NodeId, Offset, Rng, Token, Uuid, collect, rules};
 pub use log_view::{EpochCache, EpochEnd, EpochStart, Extent, LogView, OutOfOrder};

@@ -4,7 +4,7 @@ use highwater_core::controller::{
     BeginTransactionRecord, Config, Controller, ControllerError, ControllerRequest, ControllerResponse,
     Effect, Image, PartitionRecord, Rules, Timer,
 };
-use highwater_core::{Dice, Instant, NodeId};
+use highwater_core::{Instant, NodeId, Rng};
 
 use crate::controller::image::{TOPIC, partition, topic};
 use crate::controller::requests::{create_topic, nodes, placed_topic, registration};
@@ -16,7 +16,7 @@ const NOW: Instant = Instant(0);
 fn standby() -> (Controller, World) {
     let world = World::with_brokers(config(), Rules::default(), 3);
     let image = world.image().clone();
-    (Controller::open(config(), Rules::default(), image, world.end(), Dice::new(5), NOW), world)
+    (Controller::open(config(), Rules::default(), image, world.end(), Rng::new(5), NOW), world)
 }
 
 fn create() -> ControllerRequest {
@@ -74,7 +74,7 @@ fn takeover_of_several_batches_aborts_an_open_transaction_first() {
     let config = Config { records_per_batch_max: 2, ..config_with_elr() };
     let mut image = Image::default();
     image.apply(&BeginTransactionRecord { name: None }.into()).expect("a first transaction");
-    let mut controller = Controller::open(config, Rules::default(), image.clone(), 1, Dice::new(5), NOW);
+    let mut controller = Controller::open(config, Rules::default(), image.clone(), 1, Rng::new(5), NOW);
     controller.lead(NOW, 2, 1);
     let mut batches = 0;
     while let Some(Effect::Append { records, .. }) = controller.poll() {
@@ -128,7 +128,7 @@ fn batch_that_is_applied_is_passed_over() {
 #[test]
 fn record_that_does_not_fit_is_an_error() {
     let (_, world) = standby();
-    let mut controller = Controller::open(config(), Rules::default(), Image::default(), 0, Dice::new(5), NOW);
+    let mut controller = Controller::open(config(), Rules::default(), Image::default(), 0, Rng::new(5), NOW);
     let last = world.log.last().expect("a log");
     assert!(controller.replay(NOW, last.end, last.epoch, &last.records).is_err());
 }
@@ -152,7 +152,7 @@ fn partition_without_epochs_left_stays_as_it_is() {
     image.apply(&topic()).expect("a topic");
     let partition = PartitionRecord { isr: nodes(&[1, 2]), partition_epoch: i32::MAX, ..partition() };
     image.apply(&partition.into()).expect("a partition");
-    let mut controller = Controller::open(config(), Rules::default(), image, 50, Dice::new(5), NOW);
+    let mut controller = Controller::open(config(), Rules::default(), image, 50, Rng::new(5), NOW);
     controller.lead(NOW, 2, 50);
     controller.expire(NOW, Timer::Session(NodeId(1)));
     assert!(controller.image().broker(NodeId(1)).is_some_and(|broker| broker.fenced));

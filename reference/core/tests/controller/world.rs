@@ -8,7 +8,7 @@ use highwater_core::controller::{
     Config, Controller, ControllerRequest, ControllerResponse, Effect, Heartbeat, Image, MetadataRecord,
     MetadataVersion, Rules, Timer,
 };
-use highwater_core::{Dice, Epoch, Extent, Instant, NodeId, Offset, Token};
+use highwater_core::{Epoch, Extent, Instant, NodeId, Offset, Rng, Token};
 
 use super::requests::{CLUSTER, broker_epoch, registration};
 
@@ -81,7 +81,7 @@ pub(crate) fn config_with_elr() -> Config {
 impl World {
     pub(crate) fn new(config: Config, rules: Rules) -> Self {
         let open = |seed| {
-            Controller::open(config.clone(), rules, Image::default(), 0, Dice::new(seed), Instant::default())
+            Controller::open(config.clone(), rules, Image::default(), 0, Rng::new(seed), Instant::default())
         };
         let controllers = vec![open(1), open(2)];
         Self {
@@ -196,9 +196,9 @@ impl World {
         }
         let (image, applied) = if from_snapshot { self.snapshot() } else { (Image::default(), 0) };
         self.seed += 1;
-        let dice = Dice::new(self.seed);
+        let rng = Rng::new(self.seed);
         self.controllers[controller] =
-            Controller::open(self.config.clone(), self.rules, image, applied, dice, self.now);
+            Controller::open(self.config.clone(), self.rules, image, applied, rng, self.now);
         self.settle();
     }
 

@@ -1,24 +1,24 @@
 //! Random requests over a small set of paths, so that they conflict.
 
-use highwater_core::Dice;
+use highwater_core::Rng;
 use highwater_core::coordination::authenticate;
 use highwater_jute::data::perms;
 use highwater_jute::request::*;
 use highwater_jute::{Acl, CreateMode, Id, Request};
 
 pub(crate) struct Requests {
-    pub(crate) dice: Dice,
+    pub(crate) rng: Rng,
     /// Whether to include requests that no well-behaved client sends.
     pub(crate) hostile: bool,
 }
 
 impl Requests {
     pub(crate) fn new(seed: u64, hostile: bool) -> Self {
-        Self { dice: Dice::new(seed), hostile }
+        Self { rng: Rng::new(seed), hostile }
     }
 
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        self.dice.below(bound)
+        self.rng.below(bound)
     }
 
     fn pick<T: Clone>(&mut self, from: &[T]) -> T {

@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_core::Dice;
+use highwater_core::Rng;
 use highwater_core::group::{
     Config, GroupError, GroupRequest, GroupResponse, Heartbeat, JoinGroup, LeaveGroup, LeavingMember,
     OffsetDelete, OffsetFetch, OffsetFetchTopic, SyncGroup,
@@ -497,10 +497,10 @@ fn settling(choices: &[u32]) -> String {
 /// Guards against vacuous properties by listing the events that a few hundred runs must cover.
 #[test]
 fn random_runs_come_by_everything() {
-    let mut dice = Dice::new(1);
+    let mut rng = Rng::new(1);
     let mut story = String::new();
     for _ in 0..300 {
-        let choices: Vec<u32> = (0..250).map(|_| dice.roll() as u32).collect();
+        let choices: Vec<u32> = (0..250).map(|_| rng.roll() as u32).collect();
         story += &super::random::story(&choices);
     }
     let wanted = [

@@ -8,7 +8,7 @@ use highwater_core::group::{
     OffsetCommit, OffsetCommitPartition, OffsetCommitTopic,
 };
 use highwater_core::partition::PartitionError;
-use highwater_core::{Dice, Instant, Token};
+use highwater_core::{Instant, Rng, Token};
 use highwater_lab::Story;
 
 use crate::group::tell::{self, Names};
@@ -51,7 +51,7 @@ impl World {
     pub(crate) fn new(config: Config) -> Self {
         let now = Instant(0);
         let mut world = Self {
-            core: Groups::open(config.clone(), Dice::new(0), now),
+            core: Groups::open(config.clone(), Rng::new(0), now),
             now,
             log: Vec::new(),
             committed: 0,
@@ -176,7 +176,7 @@ impl World {
 
     /// A new leading coordinator, loaded only from the log.
     pub(crate) fn fresh(&self) -> Result<(Groups, Loaded), LoadError> {
-        let mut core = Groups::open(self.config.clone(), Dice::new(self.epoch as u64), self.now);
+        let mut core = Groups::open(self.config.clone(), Rng::new(self.epoch as u64), self.now);
         core.set_clock(self.now, DAY_ONE + self.now.0 as i64 / 1000);
         core.begin_load(self.now);
         let loaded = core.load(self.log.iter().map(|(key, value)| (Some(&key[..]), value.as_deref())))?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use highwater_core::Dice;
+use highwater_core::Rng;
 use highwater_core::partition::{FLAWS, Rules};
 use highwater_lab::transcript::play;
 
@@ -77,9 +77,9 @@ fn random_runs_find_most_flaws() {
     for (id, replicas, min_isr, unclean_elections, seeds) in RUNS.iter().copied() {
         let limits = Limits { unclean_elections, ..Limits::new(replicas, min_isr, broken_by(id)) };
         let found = (0..seeds).find(|seed| {
-            let mut dice = Dice::new(*seed);
-            let taste = dice.roll() as u32;
-            let choices: Vec<u32> = (0..160).map(|_| dice.roll() as u32).collect();
+            let mut rng = Rng::new(*seed);
+            let taste = rng.roll() as u32;
+            let choices: Vec<u32> = (0..160).map(|_| rng.roll() as u32).collect();
             run(&limits, taste, &choices).is_err()
         });
         assert!(found.is_some(), "{id} is not found within {seeds} seeds");

@@ -5,7 +5,7 @@ use highwater_core::quorum::{
     Config, Effect, ElectionState, FetchRequest, Input, Quorum, ReplicaKey, Request, Response, RoleName,
     Rules, Timer, VoteResponse,
 };
-use highwater_core::{Dice, EpochCache, EpochStart, Instant, LogView, NO_EPOCH, NodeId, Offset, Uuid};
+use highwater_core::{EpochCache, EpochStart, Instant, LogView, NO_EPOCH, NodeId, Offset, Rng, Uuid};
 use proptest::prelude::*;
 
 const NOW: Instant = Instant(0);
@@ -39,7 +39,7 @@ fn leader(voters: usize, records: Offset) -> Quorum {
     let log = LogView::recovered(0, records, NO_EPOCH, epochs).expect("records of one epoch");
     let saved = ElectionState { epoch: 1, leader: None, voted: None };
     let mut quorum =
-        Quorum::open(config, Rules::default(), saved, log, None, Dice::new(0), NOW).expect("in order");
+        Quorum::open(config, Rules::default(), saved, log, None, Rng::new(0), NOW).expect("in order");
     quorum.expire(NOW, Timer::Election);
     while let Some(effect) = quorum.poll() {
         if let Effect::Send { to, request: request @ Request::Vote(_) } = effect {

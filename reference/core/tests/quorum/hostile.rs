@@ -7,7 +7,7 @@ use highwater_core::quorum::{
     FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, Input, Quorum, QuorumError,
     ReplicaKey, Request, Response, Rules, SnapshotId, Timer, VoteRequest, VoteResponse,
 };
-use highwater_core::{Dice, Epoch, EpochEnd, Extent, Instant, LogView, NodeId, Offset, Uuid};
+use highwater_core::{Epoch, EpochEnd, Extent, Instant, LogView, NodeId, Offset, Rng, Uuid};
 use proptest::prelude::*;
 
 #[derive(Debug, Clone)]
@@ -355,7 +355,7 @@ proptest! {
         let config = if timed { Config::new(key(me), voters) } else { Config::timeless(key(me), voters) };
         let config = Config { pre_vote, ..config };
         let (saved, log, now) = (ElectionState::default(), LogView::default(), Instant(0));
-        let quorum = Quorum::open(config, Rules::default(), saved, log, None, Dice::new(1), now).expect("blank");
+        let quorum = Quorum::open(config, Rules::default(), saved, log, None, Rng::new(1), now).expect("blank");
         let mut lone = Lone {
             quorum,
             now,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use highwater_core::quorum::{Config, Quorum, Rules};
-use highwater_core::{Dice, NodeId};
+use highwater_core::{NodeId, Rng};
 use highwater_lab::{Cluster, Driver};
 
 use crate::quorum::world::{World, cluster};
@@ -13,7 +13,7 @@ fn lossy(seed: u64, pre_vote: bool) -> World {
     let mut world = cluster(Rules::default(), 3, 0, |config| {
         *config = Config { pre_vote, ..Config::new(config.me, config.voters.clone()) };
     });
-    (world.lab.dice, world.lab.delay, world.lab.loss) = (Dice::new(seed), 1_000..30_000, 1);
+    (world.lab.dice, world.lab.delay, world.lab.loss) = (Rng::new(seed), 1_000..30_000, 1);
     world
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use highwater_core::quorum::{
     Config, Effect, ElectionState, OpenError, Quorum, ReplicaKey, RoleName, Rules, SnapshotId, Timer,
 };
-use highwater_core::{Dice, EpochCache, EpochStart, Instant, LogView, NO_EPOCH, NodeId, Uuid};
+use highwater_core::{EpochCache, EpochStart, Instant, LogView, NO_EPOCH, NodeId, Rng, Uuid};
 
 const NOW: Instant = Instant(0);
 
@@ -23,7 +23,7 @@ fn open(
     log: LogView,
     snapshot: Option<SnapshotId>,
 ) -> Result<Quorum, OpenError> {
-    Quorum::open(config, Rules::default(), saved, log, snapshot, Dice::new(1), NOW)
+    Quorum::open(config, Rules::default(), saved, log, snapshot, Rng::new(1), NOW)
 }
 
 fn open_saved(saved: ElectionState) -> Result<Quorum, OpenError> {
@@ -181,8 +181,8 @@ fn campaigns_within(millis: u64, first_election_timeout_max: Option<Duration>, p
     let campaigns = |seed: &u64| {
         let voters = vec![key(1), key(2), key(3)];
         let config = Config { first_election_timeout_max, pre_vote, ..Config::new(key(1), voters) };
-        let (saved, log, dice) = (ElectionState::default(), LogView::default(), Dice::new(*seed));
-        let mut quorum = Quorum::open(config, Rules::default(), saved, log, None, dice, NOW).unwrap();
+        let (saved, log, rng) = (ElectionState::default(), LogView::default(), Rng::new(*seed));
+        let mut quorum = Quorum::open(config, Rules::default(), saved, log, None, rng, NOW).unwrap();
         quorum.elapse(NOW + Duration::from_millis(millis));
         quorum.role() != RoleName::Unattached
     };

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use highwater_core::Dice;
 use highwater_core::NodeId;
+use highwater_core::Rng;
 use highwater_core::quorum::{Config, Input, Quorum, Rules, Timer};
 use highwater_lab::{Cluster, Driver};
 
@@ -66,40 +66,40 @@ pub(crate) fn wander(
     steps: u32,
     wipes: bool,
 ) -> Result<World, (u32, Violation)> {
-    let mut dice = Dice::new(seed);
-    let pre_vote = dice.below(3) == 0;
-    let timed = dice.below(2) == 0;
+    let mut rng = Rng::new(seed);
+    let pre_vote = rng.below(3) == 0;
+    let timed = rng.below(2) == 0;
     let mut world = cluster(rules, voters, observers, |config| {
         if timed {
             *config = Config::new(config.me, config.voters.clone());
         }
         config.pre_vote = pre_vote;
     });
-    world.batch = 1 + dice.below(3) as usize;
+    world.batch = 1 + rng.below(3) as usize;
     for member in world.members.values_mut() {
-        member.slow_disk = dice.below(2) == 0;
+        member.slow_disk = rng.below(2) == 0;
     }
-    let wipes = wipes && dice.below(8) == 0;
+    let wipes = wipes && rng.below(8) == 0;
     for step in 0..steps {
-        take_step(&mut world, &mut dice, voters + observers, wipes);
+        take_step(&mut world, &mut rng, voters + observers, wipes);
         world.check().map_err(|violation| (step, violation))?;
     }
     Ok(world)
 }
 
-fn take_step(world: &mut World, dice: &mut Dice, nodes: i32, wipes: bool) {
-    let id = NodeId(1 + dice.below(nodes as u64) as i32);
+fn take_step(world: &mut World, rng: &mut Rng, nodes: i32, wipes: bool) {
+    let id = NodeId(1 + rng.below(nodes as u64) as i32);
     let messages = world.lab.queue.len();
-    let index = if messages == 0 { 0 } else { dice.below(messages as u64) as usize };
+    let index = if messages == 0 { 0 } else { rng.below(messages as u64) as usize };
     let up = world.core(id).is_some();
-    match dice.below(100) {
+    match rng.below(100) {
         0..70 if messages > 0 => world.deliver(index),
         70..72 if messages > 0 => world.duplicate(index),
         72..76 if messages > 0 => world.lose(index, index.is_multiple_of(2)),
         76..82 if up => {
             let timers: Vec<Timer> = world.core(id).expect("it is up").timers().collect();
             if !timers.is_empty() {
-                let timer = timers[dice.below(timers.len() as u64) as usize];
+                let timer = timers[rng.below(timers.len() as u64) as usize];
                 world.expire(id, timer);
             }
         }
@@ -113,7 +113,7 @@ fn take_step(world: &mut World, dice: &mut Dice, nodes: i32, wipes: bool) {
         99 if !up && wipes => world.wipe(id),
         99 if up => {
             let high_watermark = world.core(id).and_then(|quorum| quorum.high_watermark()).unwrap_or(0);
-            if high_watermark > 0 && dice.below(2) == 0 {
+            if high_watermark > 0 && rng.below(2) == 0 {
                 world.take_snapshot(id, high_watermark);
                 world.forget_before(id, high_watermark);
             }

@@ -8,7 +8,7 @@ use highwater_core::quorum::{
     VoteRequest, VoteResponse,
 };
 use highwater_core::{
-    Dice, Epoch, EpochCache, EpochEnd, EpochStart, Extent, Instant, LogView, NO_EPOCH, NodeId, Offset, Uuid,
+    Epoch, EpochCache, EpochEnd, EpochStart, Extent, Instant, LogView, NO_EPOCH, NodeId, Offset, Rng, Uuid,
 };
 
 const NOW: Instant = Instant(0);
@@ -28,7 +28,7 @@ fn open(voters: i32, saved: ElectionState, log: LogView) -> Quorum {
 
 fn open_under(rules: Rules, voters: i32, saved: ElectionState, log: LogView) -> Quorum {
     let config = Config { pre_vote: false, ..Config::timeless(key(1), (1..=voters).map(key).collect()) };
-    Quorum::open(config, rules, saved, log, None, Dice::new(1), NOW).expect("in order")
+    Quorum::open(config, rules, saved, log, None, Rng::new(1), NOW).expect("in order")
 }
 
 /// A sole voter that leads epoch 1, with its whole log flushed and committed.
@@ -85,7 +85,7 @@ fn candidate(change: impl Fn(&mut Config)) -> Quorum {
     change(&mut config);
     let (saved, log) = (ElectionState::default(), LogView::default());
     let mut quorum =
-        Quorum::open(config, Rules::default(), saved, log, None, Dice::new(1), NOW).expect("in order");
+        Quorum::open(config, Rules::default(), saved, log, None, Rng::new(1), NOW).expect("in order");
     quorum.expire(NOW, Timer::Election);
     quorum
 }
@@ -323,7 +323,7 @@ fn fetch_is_held_for_less_than_its_follower_waits() {
         config.fetch_timeout = milliseconds(fetch_timeout);
         config.request_timeout = milliseconds(request_timeout);
         let saved = ElectionState { epoch: 2, leader: Some(NodeId(2)), voted: None };
-        let opened = Quorum::open(config, Rules::default(), saved, log(3, 1), None, Dice::new(1), NOW);
+        let opened = Quorum::open(config, Rules::default(), saved, log(3, 1), None, Rng::new(1), NOW);
         let mut quorum = opened.expect("in order");
         quorum.expire(NOW, Timer::Retry);
         assert_eq!(asked(&mut quorum).max_wait_ms, asked_to_hold);

@@ -12,7 +12,7 @@ use highwater_core::quorum::{
     ChangeError, Config, Effect, Input, Quorum, ReplicaKey, Request, Response, RoleName, Rules, Timer,
     VoterChange,
 };
-use highwater_core::{Dice, Epoch, NodeId, Offset, Token, Uuid};
+use highwater_core::{Epoch, NodeId, Offset, Rng, Token, Uuid};
 use highwater_lab::host::{QuorumHost, QuorumRecord};
 use highwater_lab::invariant::commits_agree;
 use highwater_lab::{Cluster, Driver, Lab};
@@ -123,8 +123,8 @@ impl World {
         node.host.crash(kept);
         let contacts = (0..NODES).filter(|other| *other != at).map(|other| NodeId(other as i32)).collect();
         let config = Config { pre_vote: self.pre_vote, ..Config::new(node.key, Vec::new()) };
-        let dice = Dice::new(self.lab.dice.roll());
-        if let Err(error) = node.host.open(config, contacts, Rules::default(), dice, self.lab.now) {
+        let rng = Rng::new(self.lab.dice.roll());
+        if let Err(error) = node.host.open(config, contacts, Rules::default(), rng, self.lab.now) {
             panic!("seed {}: {error}", self.seed);
         }
         node.sets = node.host.voter_sets().count();

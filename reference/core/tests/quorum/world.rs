@@ -6,7 +6,7 @@ use highwater_core::batch::Voter;
 use highwater_core::quorum::{
     Config, Effect, Input, OpenError, Quorum, ReplicaKey, Request, Response, RoleName, Rules, Timer,
 };
-use highwater_core::{Dice, Epoch, NodeId, Offset, Token, Uuid};
+use highwater_core::{Epoch, NodeId, Offset, Rng, Token, Uuid};
 use highwater_lab::host::{QuorumHost, QuorumRecord};
 use highwater_lab::invariant::{commits_agree, logs_match, on_majority, rival_leader};
 use highwater_lab::{Cluster, Lab};
@@ -95,8 +95,8 @@ impl World {
 
     pub(crate) fn start(&mut self, id: NodeId) -> Result<(), OpenError> {
         let member = self.members.get_mut(&id).expect("a member");
-        let dice = Dice::new(id.0.unsigned_abs().into());
-        let quorum = member.host.open(member.config.clone(), Vec::new(), self.rules, dice, self.lab.now)?;
+        let rng = Rng::new(id.0.unsigned_abs().into());
+        let quorum = member.host.open(member.config.clone(), Vec::new(), self.rules, rng, self.lab.now)?;
         self.lab.story.tell(|| format!("{id} starts as {}", show::role(quorum)));
         self.lab.start(id);
         self.carry_out(id, &[]);

@@ -3,7 +3,7 @@
 use highwater_core::zab::{
     Config, Effect, Epochs, Input, Link, Notification, Packet, Rules, Run, Saved, ServerState, Vote, Zab,
 };
-use highwater_core::{Dice, Instant, ServerId, Zxid};
+use highwater_core::{Instant, Rng, ServerId, Zxid};
 
 use crate::zab::random::TIMERS;
 
@@ -19,12 +19,12 @@ struct Seen {
 #[test]
 fn any_input_is_survived() {
     for seed in 0..4000 {
-        let mut dice = Dice::new(seed);
-        let participants = [1, 2, 3, 5][dice.below(4) as usize];
+        let mut rng = Rng::new(seed);
+        let participants = [1, 2, 3, 5][rng.below(4) as usize];
         let mut config = Config::new(ServerId(1), (1..=participants).map(ServerId).collect());
         config.observers = vec![ServerId(9)];
-        config.counter_max = if dice.below(2) == 0 { 5 } else { u32::MAX - 1 };
-        if dice.below(5) == 0 {
+        config.counter_max = if rng.below(2) == 0 { 5 } else { u32::MAX - 1 };
+        if rng.below(5) == 0 {
             config.me = ServerId(9);
         }
         let mut now = Instant(0);
@@ -38,15 +38,15 @@ fn any_input_is_survived() {
         };
         look(&mut zab, &mut seen);
         for _ in 0..200 {
-            now.0 += dice.below(1_000_000);
-            take_step(&mut zab, &mut dice, &mut seen, now);
+            now.0 += rng.below(1_000_000);
+            take_step(&mut zab, &mut rng, &mut seen, now);
             look(&mut zab, &mut seen);
         }
     }
 }
 
-fn take_step(zab: &mut Zab, dice: &mut Dice, seen: &mut Seen, now: Instant) {
-    match dice.below(20) {
+fn take_step(zab: &mut Zab, rng: &mut Rng, seen: &mut Seen, now: Instant) {
+    match rng.below(20) {
         0..4 => {
             let notification = Notification {
                 state: [
@@ -54,21 +54,21 @@ fn take_step(zab: &mut Zab, dice: &mut Dice, seen: &mut Seen, now: Instant) {
                     ServerState::Following,
                     ServerState::Leading,
                     ServerState::Observing,
-                ][dice.below(4) as usize],
-                vote: (dice.below(9) > 0).then(|| Vote {
-                    epoch: number(dice, zab.epochs().current),
-                    zxid: zxid(zab, dice),
-                    leader: server(dice),
+                ][rng.below(4) as usize],
+                vote: (rng.below(9) > 0).then(|| Vote {
+                    epoch: number(rng, zab.epochs().current),
+                    zxid: zxid(zab, rng),
+                    leader: server(rng),
                 }),
-                round: if dice.below(20) == 0 {
+                round: if rng.below(20) == 0 {
                     u64::MAX
                 } else {
-                    zab.round().saturating_add(dice.below(3)).saturating_sub(1)
+                    zab.round().saturating_add(rng.below(3)).saturating_sub(1)
                 },
             };
-            zab.handle(now, Input::Notification { from: server(dice), notification });
+            zab.handle(now, Input::Notification { from: server(rng), notification });
         }
-        4 => zab.expire(now, TIMERS[dice.below(6) as usize]),
+        4 => zab.expire(now, TIMERS[rng.below(6) as usize]),
         5 => zab.elapse(now),
         6 if !seen.flushes.is_empty() => {
             let (through, turn) = seen.flushes.remove(0);
@@ -76,30 +76,30 @@ fn take_step(zab: &mut Zab, dice: &mut Dice, seen: &mut Seen, now: Instant) {
         }
         7 if !seen.calls.is_empty() => {
             let to = seen.calls.remove(0);
-            if dice.below(6) == 0 {
+            if rng.below(6) == 0 {
                 return zab.handle(now, Input::Refused { to });
             }
-            let link = Link(100 + dice.roll() % 1000);
+            let link = Link(100 + rng.roll() % 1000);
             seen.links.push(link);
             zab.handle(now, Input::Connected { link, to });
         }
         8 => {
-            let _ = zab.append(now, 1 + dice.below(3) as u32);
+            let _ = zab.append(now, 1 + rng.below(3) as u32);
         }
-        9 => match dice.below(12) {
+        9 => match rng.below(12) {
             0 => zab.handle(now, Input::Resign),
-            1 => zab.handle(now, Input::Broken { link: link(dice, seen) }),
-            2 => zab.handle(now, Input::Heard { link: link(dice, seen) }),
-            3 => zab.handle(now, Input::Sync { token: dice.roll() }),
-            4 => zab.handle(now, Input::Connected { link: Link(7), to: server(dice) }),
-            7 => zab.handle(now, Input::Unreachable { server: server(dice) }),
-            5 => zab.handle(now, Input::Refused { to: server(dice) }),
+            1 => zab.handle(now, Input::Broken { link: link(rng, seen) }),
+            2 => zab.handle(now, Input::Heard { link: link(rng, seen) }),
+            3 => zab.handle(now, Input::Sync { token: rng.roll() }),
+            4 => zab.handle(now, Input::Connected { link: Link(7), to: server(rng) }),
+            7 => zab.handle(now, Input::Unreachable { server: server(rng) }),
+            5 => zab.handle(now, Input::Refused { to: server(rng) }),
             6 => {
-                zab.forget_through(zxid(zab, dice));
+                zab.forget_through(zxid(zab, rng));
             }
             _ => {}
         },
-        _ => zab.handle(now, Input::Packet { link: link(dice, seen), packet: packet(zab, dice) }),
+        _ => zab.handle(now, Input::Packet { link: link(rng, seen), packet: packet(zab, rng) }),
     }
 }
 
@@ -135,53 +135,53 @@ fn look(zab: &mut Zab, seen: &mut Seen) {
     assert!(history.flushed() <= history.last(), "{zab:?}");
 }
 
-fn server(dice: &mut Dice) -> ServerId {
-    ServerId([1, 2, 3, 4, 5, 9, 0, 255][dice.below(8) as usize])
+fn server(rng: &mut Rng) -> ServerId {
+    ServerId([1, 2, 3, 4, 5, 9, 0, 255][rng.below(8) as usize])
 }
 
-fn link(dice: &mut Dice, seen: &Seen) -> Link {
+fn link(rng: &mut Rng, seen: &Seen) -> Link {
     match seen.links.last() {
-        Some(&link) if dice.below(3) > 0 => link,
-        _ => Link(dice.below(4)),
+        Some(&link) if rng.below(3) > 0 => link,
+        _ => Link(rng.below(4)),
     }
 }
 
 /// Returns a number that is usually close to `near`, the plausible value.
-fn number(dice: &mut Dice, near: u32) -> u32 {
-    match dice.below(30) {
+fn number(rng: &mut Rng, near: u32) -> u32 {
+    match rng.below(30) {
         0 => u32::MAX,
         1 => i32::MAX as u32,
-        _ => near.saturating_add(dice.below(3) as u32).saturating_sub(1),
+        _ => near.saturating_add(rng.below(3) as u32).saturating_sub(1),
     }
 }
 
-fn zxid(zab: &Zab, dice: &mut Dice) -> Zxid {
+fn zxid(zab: &Zab, rng: &mut Rng) -> Zxid {
     let last = zab.history().last();
-    Zxid { epoch: number(dice, last.epoch), counter: number(dice, last.counter) }
+    Zxid { epoch: number(rng, last.epoch), counter: number(rng, last.counter) }
 }
 
-fn run(zab: &Zab, dice: &mut Dice) -> Run {
+fn run(zab: &Zab, rng: &mut Rng) -> Run {
     let last = zab.history().last();
-    let epoch = number(dice, last.epoch);
-    let first = if dice.below(2) == 0 { 1 } else { number(dice, last.counter).saturating_add(1) };
-    Run { epoch, first, last: number(dice, first) }
+    let epoch = number(rng, last.epoch);
+    let first = if rng.below(2) == 0 { 1 } else { number(rng, last.counter).saturating_add(1) };
+    Run { epoch, first, last: number(rng, first) }
 }
 
-fn packet(zab: &Zab, dice: &mut Dice) -> Packet {
-    let epoch = number(dice, zab.epochs().accepted);
-    match dice.below(14) {
-        0 => Packet::LearnerInfo { from: server(dice), observer: dice.below(4) == 0, accepted: epoch },
+fn packet(zab: &Zab, rng: &mut Rng) -> Packet {
+    let epoch = number(rng, zab.epochs().accepted);
+    match rng.below(14) {
+        0 => Packet::LearnerInfo { from: server(rng), observer: rng.below(4) == 0, accepted: epoch },
         1 | 2 => Packet::LeaderInfo { epoch },
-        3 => Packet::AckEpoch { current: (dice.below(4) > 0).then_some(epoch), last: zxid(zab, dice) },
-        4 => Packet::Diff { through: zxid(zab, dice) },
-        5 => Packet::Truncate { through: zxid(zab, dice) },
-        6 => Packet::Snapshot { through: zxid(zab, dice) },
-        7 => Packet::Proposals(run(zab, dice)),
-        8 => Packet::Commits(run(zab, dice)),
-        9 => Packet::Informs(run(zab, dice)),
+        3 => Packet::AckEpoch { current: (rng.below(4) > 0).then_some(epoch), last: zxid(zab, rng) },
+        4 => Packet::Diff { through: zxid(zab, rng) },
+        5 => Packet::Truncate { through: zxid(zab, rng) },
+        6 => Packet::Snapshot { through: zxid(zab, rng) },
+        7 => Packet::Proposals(run(zab, rng)),
+        8 => Packet::Commits(run(zab, rng)),
+        9 => Packet::Informs(run(zab, rng)),
         10 => Packet::NewLeader { epoch },
         11 => Packet::AckNewLeader { epoch },
-        12 => Packet::Acks(run(zab, dice)),
-        _ => [Packet::UpToDate, Packet::Ping { last: zxid(zab, dice) }][dice.below(2) as usize],
+        12 => Packet::Acks(run(zab, rng)),
+        _ => [Packet::UpToDate, Packet::Ping { last: zxid(zab, rng) }][rng.below(2) as usize],
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use highwater_core::zab::{Input, Rules, Timer, Zab};
-use highwater_core::{Dice, ServerId};
+use highwater_core::{Rng, ServerId};
 use highwater_lab::{Cluster, Driver};
 
 use crate::zab::world::{Violation, World, ensemble, leader};
@@ -71,8 +71,8 @@ pub(crate) fn wander(
     observers: u8,
     steps: u32,
 ) -> Result<World, (u32, Violation)> {
-    let mut dice = Dice::new(seed);
-    let few_counters = dice.below(4) == 0;
+    let mut rng = Rng::new(seed);
+    let few_counters = rng.below(4) == 0;
     let mut world = ensemble(rules, participants, observers, |config| {
         if few_counters {
             config.counter_max = 3;
@@ -80,22 +80,22 @@ pub(crate) fn wander(
     });
     let ids: Vec<ServerId> = world.members.keys().copied().collect();
     for id in ids {
-        world.member(id).slow_disk = dice.below(2) == 0;
+        world.member(id).slow_disk = rng.below(2) == 0;
         world.start(id).expect("a blank disk is in order");
     }
     for step in 0..steps {
-        take_step(&mut world, &mut dice, participants + observers);
+        take_step(&mut world, &mut rng, participants + observers);
         world.check().map_err(|violation| (step, violation))?;
     }
     Ok(world)
 }
 
-fn take_step(world: &mut World, dice: &mut Dice, servers: u8) {
-    let id = ServerId(1 + dice.below(u64::from(servers)) as u8);
+fn take_step(world: &mut World, rng: &mut Rng, servers: u8) {
+    let id = ServerId(1 + rng.below(u64::from(servers)) as u8);
     let next: Vec<usize> = (0..world.lab.queue.len()).filter(|&index| world.is_ready(index)).collect();
-    let index = if next.is_empty() { None } else { Some(next[dice.below(next.len() as u64) as usize]) };
+    let index = if next.is_empty() { None } else { Some(next[rng.below(next.len() as u64) as usize]) };
     let up = world.core(id).is_some();
-    match (dice.below(1000), index) {
+    match (rng.below(1000), index) {
         (0..800, Some(index)) => world.deliver(index),
         (800..815, Some(index)) => world.lose(index),
         (815..860, _) if up => {
@@ -103,9 +103,9 @@ fn take_step(world: &mut World, dice: &mut Dice, servers: u8) {
                 .into_iter()
                 .filter(|&timer| world.core(id).is_some_and(|zab| zab.runs_out(timer).is_some()));
             let running: Vec<Timer> = running.collect();
-            let timer = running[dice.below(running.len() as u64) as usize];
+            let timer = running[rng.below(running.len() as u64) as usize];
             // These timeouts fire rarely.
-            if !matches!(timer, Timer::Silence | Timer::Establish) || dice.below(8) == 0 {
+            if !matches!(timer, Timer::Silence | Timer::Establish) || rng.below(8) == 0 {
                 world.expire(id, timer);
             }
         }
@@ -119,7 +119,7 @@ fn take_step(world: &mut World, dice: &mut Dice, servers: u8) {
         (990..993, _) => {
             let links = world.open_links();
             if !links.is_empty() {
-                world.cut(links[dice.below(links.len() as u64) as usize]);
+                world.cut(links[rng.below(links.len() as u64) as usize]);
             }
         }
         (993..995, _) => {

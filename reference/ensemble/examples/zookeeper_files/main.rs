@@ -9,7 +9,7 @@ use std::error::Error;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::{Duration, Instant as Clock, SystemTime, UNIX_EPOCH};
 
-use highwater_core::Dice;
+use highwater_core::Rng;
 use highwater_ensemble::{ClientId, Config, Input, Instant, Mode, Output, Replica};
 use highwater_jute::connect::{ConnectRequest, RequestHeader};
 use highwater_jute::request::{CreateRequest, DeleteRequest, MultiRequest, SetDataRequest};
@@ -79,10 +79,10 @@ impl Server {
         self.handle(Input::ClientOpened { client: CLIENT, address: IpAddr::V4(Ipv4Addr::LOCALHOST) })?;
         let connect = ConnectRequest { timeout: 30_000, password: vec![0; 16], ..ConnectRequest::default() };
         self.handle(Input::ClientFrame { client: CLIENT, frame: encode(&connect).into() })?;
-        let mut dice = Dice::new(seed);
+        let mut rng = Rng::new(seed);
         for number in 0..count {
             let mut frame = encode(&RequestHeader { xid: number as i32 + 1, op: 0 });
-            let request = change(&mut dice);
+            let request = change(&mut rng);
             frame[4..8].copy_from_slice(&request.op().number().to_be_bytes());
             request.write(&mut frame);
             self.handle(Input::ClientFrame { client: CLIENT, frame: frame.into() })?;
@@ -100,14 +100,14 @@ impl Server {
 }
 
 /// Returns a random change to a small tree. Some are rejected.
-fn change(dice: &mut Dice) -> Request {
-    let path = |dice: &mut Dice| match dice.below(3) {
-        0 => format!("/a{}", dice.below(9)),
-        1 => format!("/a{}/b{}", dice.below(9), dice.below(9)),
-        _ => format!("/a{}/b{}/c{}", dice.below(9), dice.below(9), dice.below(9)),
+fn change(rng: &mut Rng) -> Request {
+    let path = |rng: &mut Rng| match rng.below(3) {
+        0 => format!("/a{}", rng.below(9)),
+        1 => format!("/a{}/b{}", rng.below(9), rng.below(9)),
+        _ => format!("/a{}/b{}/c{}", rng.below(9), rng.below(9), rng.below(9)),
     };
-    let data = Some(vec![b'x'; dice.below(300) as usize]);
-    match dice.below(10) {
+    let data = Some(vec![b'x'; rng.below(300) as usize]);
+    match rng.below(10) {
         0..=4 => {
             let modes = [
                 CreateMode::Persistent,
@@ -116,15 +116,15 @@ fn change(dice: &mut Dice) -> Request {
                 CreateMode::PersistentSequential,
                 CreateMode::EphemeralSequential,
             ];
-            let flags = modes[dice.below(5) as usize].flags();
-            Request::Create(CreateRequest { path: path(dice), data, acl: Acl::open(), flags })
+            let flags = modes[rng.below(5) as usize].flags();
+            Request::Create(CreateRequest { path: path(rng), data, acl: Acl::open(), flags })
         }
-        5..=7 => Request::SetData(SetDataRequest { path: path(dice), data, version: -1 }),
-        8 => Request::Delete(DeleteRequest { path: path(dice), version: -1 }),
+        5..=7 => Request::SetData(SetDataRequest { path: path(rng), data, version: -1 }),
+        8 => Request::Delete(DeleteRequest { path: path(rng), version: -1 }),
         _ => {
             let ops = vec![
-                Request::SetData(SetDataRequest { path: path(dice), data, version: -1 }),
-                Request::Delete(DeleteRequest { path: path(dice), version: -1 }),
+                Request::SetData(SetDataRequest { path: path(rng), data, version: -1 }),
+                Request::Delete(DeleteRequest { path: path(rng), version: -1 }),
             ];
             Request::Multi(MultiRequest { ops })
         }

@@ -1,7 +1,7 @@
 //! Tests of the files under data loss and corruption.
 
 use bytes::Bytes;
-use highwater_core::{Dice, Zxid};
+use highwater_core::{Rng, Zxid};
 use highwater_log::disk::{Disk, File, Loss, SimulatedDisk};
 
 use super::scan::{HEADER, write_entry};
@@ -245,7 +245,7 @@ fn file_that_zookeeper_left_torn_is_read_like_one_that_ends_there() {
 #[test]
 fn log_keeps_what_was_flushed_whatever_is_lost() {
     for seed in 0..400 {
-        let mut dice = Dice::new(seed);
+        let mut rng = Rng::new(seed);
         let disk = SimulatedDisk::new(seed);
         create(&disk).unwrap();
         let settings = LogSettings { preallocated: if seed % 2 == 0 { 0 } else { 300 }, ..SETTINGS };
@@ -265,8 +265,8 @@ fn log_keeps_what_was_flushed_whatever_is_lost() {
             }
             assert_eq!(found, appended, "seed {seed}");
             flushed = kept;
-            for _ in 0..dice.below(30) {
-                match dice.below(12) {
+            for _ in 0..rng.below(30) {
+                match rng.below(12) {
                     0 => {
                         log.flush().unwrap();
                         flushed = appended.len();
@@ -276,7 +276,7 @@ fn log_keeps_what_was_flushed_whatever_is_lost() {
                         flushed = appended.len();
                     }
                     2 => {
-                        appended.truncate(dice.below(appended.len() as u64 + 1) as usize);
+                        appended.truncate(rng.below(appended.len() as u64 + 1) as usize);
                         log.truncate(appended.last().map_or(Zxid::ZERO, |(zxid, _)| *zxid)).unwrap();
                         flushed = appended.len();
                     }
@@ -284,13 +284,13 @@ fn log_keeps_what_was_flushed_whatever_is_lost() {
                     _ => {
                         let last = log.last();
                         // Zxids are reused after a truncation.
-                        let next = if last.epoch == 0 || dice.below(9) == 0 {
+                        let next = if last.epoch == 0 || rng.below(9) == 0 {
                             zxid(last.epoch + 1, 1)
                         } else {
                             zxid(last.epoch, last.counter + 1)
                         };
-                        let most = if dice.below(5) == 0 { 1500 } else { 40 };
-                        let length = dice.below(most) as usize;
+                        let most = if rng.below(5) == 0 { 1500 } else { 40 };
+                        let length = rng.below(most) as usize;
                         log.append(next, transaction(next, length)).unwrap();
                         appended.push((next, length));
                     }
@@ -298,7 +298,7 @@ fn log_keeps_what_was_flushed_whatever_is_lost() {
             }
             let losses = [Loss::Nothing, Loss::Everything, Loss::Tail, Loss::Sectors, Loss::Any];
             drop(log);
-            disk.crash(losses[dice.below(5) as usize]);
+            disk.crash(losses[rng.below(5) as usize]);
         }
     }
 }

@@ -42,7 +42,7 @@ pub(super) struct Leading {
     /// The zxid of the next transaction.
     next: Zxid,
     /// Pending syncs, each waiting for all proposals made before it.
-    syncs: VecDeque<(Token, Asker)>,
+    syncs: VecDeque<(Token, Requester)>,
     last_token: Token,
     outlived_at: Instant,
     /// When it began to lead.
@@ -51,7 +51,7 @@ pub(super) struct Leading {
 
 /// The origin of a sync request.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Asker {
+pub(super) enum Requester {
     /// A client of this server.
     Client(ClientId),
     /// A learner, on behalf of one of its clients.
@@ -117,7 +117,7 @@ impl<D: Disk> Replica<D> {
     ) -> Result<(), LogError> {
         let Some(via) = self.links.get(&link).and_then(|link| link.server) else { return Ok(()) };
         if op == OpCode::Sync.number() {
-            return self.sync(Asker::Learner(link));
+            return self.sync(Requester::Learner(link));
         }
         let request = OpCode::from_number(op).and_then(|op| Request::read(op, &mut &body[..]).ok());
         match request.filter(is_proposed) {
@@ -182,7 +182,7 @@ impl<D: Disk> Replica<D> {
     }
 
     /// Starts a sync, which completes when all proposals so far are committed.
-    pub(super) fn sync(&mut self, asker: Asker) -> Result<(), LogError> {
+    pub(super) fn sync(&mut self, asker: Requester) -> Result<(), LogError> {
         self.append_prepared()?;
         let Role::Leading(leading) = &mut self.role else { return Ok(()) };
         leading.last_token += 1;
@@ -196,8 +196,8 @@ impl<D: Disk> Replica<D> {
     pub(super) fn synced(&mut self, token: Token) {
         let Role::Leading(leading) = &mut self.role else { return };
         match pop_front_if(&mut leading.syncs, |(asked, _)| *asked == token) {
-            Some((_, Asker::Client(client))) => self.client_synced(client),
-            Some((_, Asker::Learner(link))) => self.write_link(link, packet::SYNC, &[], &[]),
+            Some((_, Requester::Client(client))) => self.client_synced(client),
+            Some((_, Requester::Learner(link))) => self.write_link(link, packet::SYNC, &[], &[]),
             None => {}
         }
     }

@@ -17,7 +17,7 @@ use highwater_log::disk::Disk;
 use super::snapshots::{Receiving, Sending};
 use super::{Replica, Role};
 use crate::message::{ClientId, LinkId, Output};
-use crate::wire::{Heard, LearnerNames, Stream, read_packet, write_data, write_packet};
+use crate::wire::{LearnerNames, ReceivedPacket, Stream, read_packet, write_data, write_packet};
 
 /// How many bytes to send before waiting for the link to drain.
 const SEND_BYTES: usize = 1 << 20;
@@ -234,7 +234,7 @@ impl<D: Disk> Replica<D> {
                 Ok(heard) => heard,
                 Err(found) => return self.refuse_link(link, &found),
             };
-            if let Heard::Zab(packet, data) = &heard {
+            if let ReceivedPacket::Zab(packet, data) = &heard {
                 if let Packet::LearnerInfo { from, .. } = packet {
                     state.server = Some(*from);
                 }
@@ -268,18 +268,18 @@ impl<D: Disk> Replica<D> {
                 self.hand_over(link, before, std::mem::take(&mut carried))?;
             }
             match heard {
-                Heard::Zab(packet, _) => run = Some(packet),
+                ReceivedPacket::Zab(packet, _) => run = Some(packet),
                 other => self.take_other(link, other)?,
             }
         }
         run.map_or(Ok(()), |run| self.hand_over(link, run, carried))
     }
 
-    fn take_other(&mut self, link: Link, heard: Heard) -> Result<(), LogError> {
+    fn take_other(&mut self, link: Link, heard: ReceivedPacket) -> Result<(), LogError> {
         match heard {
-            Heard::Zab(packet, _) => return self.hand_over(link, packet, []),
-            Heard::Snapshot(zxid) => return self.begin_receiving(link, zxid),
-            Heard::Touched(packet, sessions) => {
+            ReceivedPacket::Zab(packet, _) => return self.hand_over(link, packet, []),
+            ReceivedPacket::Snapshot(zxid) => return self.begin_receiving(link, zxid),
+            ReceivedPacket::Touched(packet, sessions) => {
                 if let Role::Leading(leading) = &mut self.role {
                     for SessionTimeout { session_id, timeout } in sessions {
                         leading.proposer.touch(session_id, timeout, self.now);
@@ -287,11 +287,11 @@ impl<D: Disk> Replica<D> {
                 }
                 return self.hand_over(link, packet, []);
             }
-            Heard::Request { session, cxid, op, body, identities } => {
+            ReceivedPacket::Request { session, cxid, op, body, identities } => {
                 self.take_forwarded(link, session, cxid, op, &body, &identities)?;
             }
-            Heard::Revalidate(data) => self.revalidate(link, &data),
-            Heard::Synced => {
+            ReceivedPacket::Revalidate(data) => self.revalidate(link, &data),
+            ReceivedPacket::Synced => {
                 let client = self.links.get_mut(&link).and_then(|link| link.syncs.pop_front());
                 if let Some(client) = client {
                     self.client_synced(client);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use highwater_core::coordination::{Database, Loader, Rules as TreeRules, SessionIds, Settings};
 use highwater_core::zab::{self, Epochs, Rules, Saved, Zab};
-use highwater_core::{Dice, Instant, Zxid};
+use highwater_core::{Instant, Rng, Zxid};
 use highwater_log::LogError;
 use highwater_log::disk::Disk;
 
@@ -52,10 +52,10 @@ impl<D: Disk> Replica<D> {
         now: Instant,
     ) -> Result<Self, OpenError> {
         let mut reports = Vec::new();
-        let mut dice = Dice::new(seed);
+        let mut rng = Rng::new(seed);
         epochs::check_myid(&disk, config.id)?;
         files::create(&disk)?;
-        let settings = Settings { seed: dice.roll(), ttl_nodes: config.ttl_nodes, rules: tree };
+        let settings = Settings { seed: rng.roll(), ttl_nodes: config.ttl_nodes, rules: tree };
         let latest = snapshot::latest(&disk, &mut reports)?;
         files::check_snapshots(&disk, latest)?;
         let database = match latest {
@@ -99,7 +99,7 @@ impl<D: Disk> Replica<D> {
         let origin_ms = config.clock_origin_ms.saturating_add_unsigned(now.0 / 1000);
         // Servers that started together should not all take snapshots at once.
         let every = config.snapshot_every.max(2);
-        let snapshot_after = every / 2 + dice.below(u64::from(every / 2)) as u32;
+        let snapshot_after = every / 2 + rng.below(u64::from(every / 2)) as u32;
         let mut replica = Self {
             members_version: members_version(&config.members),
             session_ids: SessionIds::new(config.id, origin_ms),

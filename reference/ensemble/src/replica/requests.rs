@@ -11,7 +11,7 @@ use highwater_log::LogError;
 use highwater_log::disk::Disk;
 
 use super::clients::{Client, Waiting};
-use super::leading::Asker;
+use super::leading::Requester;
 use super::{Replica, Role};
 use crate::message::ClientId;
 
@@ -132,7 +132,7 @@ impl<D: Disk> Replica<D> {
                         }
                         self.forward(link, session, xid, op, body, client);
                     }
-                    _ => self.sync(Asker::Client(client))?,
+                    _ => self.sync(Requester::Client(client))?,
                 }
             }
             request => {

@@ -27,7 +27,7 @@ pub(crate) struct LearnerNames<'a> {
 
 /// A packet received on a link.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Heard {
+pub(crate) enum ReceivedPacket {
     /// A packet for the Zab core. Each proposal is a run of one, and comes with its transaction.
     Zab(Packet, Option<Bytes>),
     /// A snapshot follows.
@@ -43,7 +43,7 @@ pub(crate) enum Heard {
 }
 
 /// Parses a packet, or explains why it is invalid.
-pub(crate) fn read(raw: Raw, from_learner: bool) -> Result<Heard, String> {
+pub(crate) fn read(raw: Raw, from_learner: bool) -> Result<ReceivedPacket, String> {
     let Raw { kind, zxid, data, identities } = raw;
     let unfit = |what: &str| format!("a packet of kind {kind} whose {what}");
     let one =
@@ -62,9 +62,9 @@ pub(crate) fn read(raw: Raw, from_learner: bool) -> Result<Heard, String> {
         }
         packet::DIFF => Packet::Diff { through: zxid },
         packet::TRUNC => Packet::Truncate { through: zxid },
-        packet::SNAP => return Ok(Heard::Snapshot(zxid)),
-        packet::PROPOSAL => return Ok(Heard::Zab(Packet::Proposals(one()?), Some(data))),
-        packet::INFORM => return Ok(Heard::Zab(Packet::Informs(one()?), Some(data))),
+        packet::SNAP => return Ok(ReceivedPacket::Snapshot(zxid)),
+        packet::PROPOSAL => return Ok(ReceivedPacket::Zab(Packet::Proposals(one()?), Some(data))),
+        packet::INFORM => return Ok(ReceivedPacket::Zab(Packet::Informs(one()?), Some(data))),
         packet::COMMIT => Packet::Commits(one()?),
         packet::NEW_LEADER => Packet::NewLeader { epoch: zxid.epoch },
         packet::UP_TO_DATE => Packet::UpToDate,
@@ -77,7 +77,7 @@ pub(crate) fn read(raw: Raw, from_learner: bool) -> Result<Heard, String> {
                 sessions
                     .push(SessionTimeout::read(&mut rest).map_err(|_| unfit("session list is truncated"))?);
             }
-            return Ok(Heard::Touched(Packet::Ping { last: zxid }, sessions));
+            return Ok(ReceivedPacket::Touched(Packet::Ping { last: zxid }, sessions));
         }
         packet::PING => Packet::Ping { last: zxid },
         packet::REQUEST => {
@@ -86,13 +86,13 @@ pub(crate) fn read(raw: Raw, from_learner: bool) -> Result<Heard, String> {
             let (Ok(session), Ok(cxid), Ok(op)) = (session, cxid, op) else {
                 return Err(unfit("request has no header"));
             };
-            return Ok(Heard::Request { session, cxid, op, body: data.slice(16..), identities });
+            return Ok(ReceivedPacket::Request { session, cxid, op, body: data.slice(16..), identities });
         }
-        packet::REVALIDATE => return Ok(Heard::Revalidate(data)),
-        packet::SYNC => return Ok(Heard::Synced),
+        packet::REVALIDATE => return Ok(ReceivedPacket::Revalidate(data)),
+        packet::SYNC => return Ok(ReceivedPacket::Synced),
         _ => return Err(unfit("meaning is unknown: adding and removing servers is not supported")),
     };
-    Ok(Heard::Zab(packet, None))
+    Ok(ReceivedPacket::Zab(packet, None))
 }
 
 /// Appends a packet that carries no transactions.

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use highwater_core::Dice;
+use highwater_core::Rng;
 use highwater_ensemble::Zxid;
 use highwater_jute::codec::Record;
 use highwater_jute::connect::{ConnectRequest, ConnectResponse, ReplyHeader, RequestHeader, xid};
@@ -30,7 +30,7 @@ pub(crate) struct Client {
     received: Vec<u8>,
     last_seen: i64,
     next_xid: i32,
-    under_way: VecDeque<(i32, Asked)>,
+    under_way: VecDeque<(i32, PendingRequest)>,
     /// The last number that it sent, and the last that was acknowledged.
     sent: u64,
     acknowledged: u64,
@@ -39,7 +39,7 @@ pub(crate) struct Client {
 }
 
 #[derive(Debug, Clone)]
-enum Asked {
+enum PendingRequest {
     Write(u64),
     ReadOwn,
     Other,
@@ -77,7 +77,7 @@ impl Client {
     }
 
     /// Returns its next request, if it may send one.
-    pub(crate) fn ask(&mut self, dice: &mut Dice, clients: usize) -> Option<Vec<u8>> {
+    pub(crate) fn ask(&mut self, rng: &mut Rng, clients: usize) -> Option<Vec<u8>> {
         if !self.is_connected || self.under_way.len() >= PIPELINE {
             return None;
         }
@@ -87,27 +87,27 @@ impl Client {
             Request::Create(CreateRequest { path, data, acl: Acl::open(), flags: flags.flags() })
         };
         let read = |path: String| ReadRequest { path, watch: false };
-        let other = path(dice.below(clients as u64) as usize);
-        let (request, asked) = match dice.below(16) {
+        let other = path(rng.below(clients as u64) as usize);
+        let (request, asked) = match rng.below(16) {
             0 => (create(own, CreateMode::Persistent), None),
             1..=5 => {
                 self.sent += 1;
                 let data = Some(self.sent.to_string().into_bytes());
                 let set = Request::SetData(SetDataRequest { path: own, data, version: -1 });
-                (set, Some(Asked::Write(self.sent)))
+                (set, Some(PendingRequest::Write(self.sent)))
             }
-            6..=8 => (Request::GetData(read(own)), Some(Asked::ReadOwn)),
-            9 => (create(format!("/gone-{}-{}", self.number, dice.below(4)), CreateMode::Ephemeral), None),
+            6..=8 => (Request::GetData(read(own)), Some(PendingRequest::ReadOwn)),
+            9 => (create(format!("/gone-{}-{}", self.number, rng.below(4)), CreateMode::Ephemeral), None),
             10 => (create("/line-".to_owned(), CreateMode::EphemeralSequential), None),
             11 => {
-                let path = format!("/gone-{}-{}", self.number, dice.below(4));
+                let path = format!("/gone-{}-{}", self.number, rng.below(4));
                 (Request::Delete(DeleteRequest { path, version: -1 }), None)
             }
             12 => (Request::GetData(ReadRequest { watch: true, ..read(other) }), None),
             13 => (Request::Sync(PathRequest { path: "/".to_owned() }), None),
             14 => {
                 let ops = vec![
-                    create(format!("/gone-{}-{}", self.number, dice.below(4)), CreateMode::Ephemeral),
+                    create(format!("/gone-{}-{}", self.number, rng.below(4)), CreateMode::Ephemeral),
                     Request::Delete(DeleteRequest { path: other, version: 1_000_000 }),
                 ];
                 (Request::Multi(MultiRequest { ops }), None)
@@ -120,7 +120,7 @@ impl Client {
             self.next_xid += 1;
             self.next_xid
         };
-        self.under_way.push_back((number, asked.unwrap_or(Asked::Other)));
+        self.under_way.push_back((number, asked.unwrap_or(PendingRequest::Other)));
         let mut frame = encode(&RequestHeader { xid: number, op: request.op().number() });
         request.write(&mut frame);
         Some(frame)
@@ -179,13 +179,13 @@ impl Client {
         if !matches!(error, None | Some(NoNode | NodeExists | BadVersion | SessionExpired | SessionMoved)) {
             return Err(format!("its request {number} is refused: {error:?}"));
         }
-        self.answers += u64::from(matches!(asked, Asked::Write(_)) && error.is_none());
+        self.answers += u64::from(matches!(asked, PendingRequest::Write(_)) && error.is_none());
         match (asked, error) {
-            (Asked::Write(written), None) => {
+            (PendingRequest::Write(written), None) => {
                 self.acknowledged = written;
                 checks.acknowledge(header.zxid.into());
             }
-            (Asked::ReadOwn, None) => {
+            (PendingRequest::ReadOwn, None) => {
                 let Ok(Response::GetData(read)) = Response::read(OpCode::GetData, &mut frame) else {
                     return Err("data that cannot be read".to_owned());
                 };
@@ -196,10 +196,10 @@ impl Client {
                     return Err(format!("it reads {value}; it was told of {least}, and has sent {most}"));
                 }
             }
-            (Asked::ReadOwn, Some(NoNode)) if self.acknowledged > 0 => {
+            (PendingRequest::ReadOwn, Some(NoNode)) if self.acknowledged > 0 => {
                 return Err("its node is gone".to_owned());
             }
-            (Asked::Other | Asked::ReadOwn | Asked::Write(_), _) => {}
+            (PendingRequest::Other | PendingRequest::ReadOwn | PendingRequest::Write(_), _) => {}
         }
         Ok(())
     }

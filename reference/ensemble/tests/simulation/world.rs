@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_core::Dice;
+use highwater_core::Rng;
 use highwater_ensemble::{
     ClientId, Config, Flusher, Input, Instant, LinkId, Mode, Output, Replica, ServerId,
 };
@@ -130,9 +130,9 @@ impl Driver for World {
 
 impl World {
     pub(crate) fn new(seed: u64) -> Self {
-        let mut dice = Dice::new(seed.wrapping_mul(0x9e37_79b9).wrapping_add(seed));
-        let count = if dice.below(3) == 0 { 5 } else { 3 };
-        let observers = u8::from(dice.below(4) == 0);
+        let mut rng = Rng::new(seed.wrapping_mul(0x9e37_79b9).wrapping_add(seed));
+        let count = if rng.below(3) == 0 { 5 } else { 3 };
+        let observers = u8::from(rng.below(4) == 0);
         let members: Vec<u8> = (1..=count + observers).collect();
         let servers = members.iter().map(|id| {
             let tick = Duration::from_millis(100);
@@ -141,35 +141,35 @@ impl World {
             config.members =
                 members.iter().map(|id| format!("server.{id}=h{id}:2888:3888\n")).collect::<String>()
                     + "version=0";
-            config.snapshot_every = 4 + dice.below(200) as u32;
-            config.snapshots_kept = (dice.below(2) == 0).then_some(2);
-            config.snapshot_slice = 1 << (5 + dice.below(8));
-            config.recent_max = 1 + dice.below(50) as usize;
-            config.log_sent_permille = [None, Some(0), Some(330), Some(3000)][dice.below(4) as usize];
-            config.log_preallocated = if dice.below(2) == 0 { 0 } else { 700 };
+            config.snapshot_every = 4 + rng.below(200) as u32;
+            config.snapshots_kept = (rng.below(2) == 0).then_some(2);
+            config.snapshot_slice = 1 << (5 + rng.below(8));
+            config.recent_max = 1 + rng.below(50) as usize;
+            config.log_sent_permille = [None, Some(0), Some(330), Some(3000)][rng.below(4) as usize];
+            config.log_preallocated = if rng.below(2) == 0 { 0 } else { 700 };
             config.clock_origin_ms = 1_700_000_000_000;
             config
         });
         let configs: Vec<Config> = servers.collect();
-        let clients = 2 + dice.below(4) as usize;
-        let mut world = Self::calm(dice, configs, clients);
+        let clients = 2 + rng.below(4) as usize;
+        let mut world = Self::calm(rng, configs, clients);
         world.lab.schedule_in(600_000, Event::Fault);
         world
     }
 
     /// A world without faults.
-    pub(crate) fn calm(mut dice: Dice, configs: Vec<Config>, clients: usize) -> Self {
+    pub(crate) fn calm(mut rng: Rng, configs: Vec<Config>, clients: usize) -> Self {
         let size = configs.len();
         let server = |config| Server {
             config,
-            disk: SimulatedDisk::new(dice.roll()),
+            disk: SimulatedDisk::new(rng.roll()),
             node: None,
             seen: Seen::default(),
             is_full: false,
         };
         let servers: Vec<Server> = configs.into_iter().map(server).collect();
         let mut world = Self {
-            lab: Lab::new(dice.roll()),
+            lab: Lab::new(rng.roll()),
             servers,
             connections: Vec::new(),
             client_connections: BTreeMap::new(),

@@ -4,7 +4,7 @@ use highwater_core::batch::Voter;
 use highwater_core::quorum::{
     Config, Effect, ElectionState, Input, Membership, OpenError, Quorum, Request, Response, Rules, SnapshotId,
 };
-use highwater_core::{Dice, Epoch, Extent, Instant, LogView, NO_EPOCH, NodeId, Offset};
+use highwater_core::{Epoch, Extent, Instant, LogView, NO_EPOCH, NodeId, Offset, Rng};
 
 use super::{Host, index, read_extents};
 use crate::{Log, log_view};
@@ -69,7 +69,7 @@ impl<R: QuorumRecord> QuorumHost<R> {
         config: Config,
         contacts: Vec<NodeId>,
         rules: Rules,
-        dice: Dice,
+        rng: Rng,
         now: Instant,
     ) -> Result<&Quorum, OpenError> {
         let in_snapshot = self.voters_below(self.start).map(|voters| (self.start - 1, voters));
@@ -79,7 +79,7 @@ impl<R: QuorumRecord> QuorumHost<R> {
         membership.contacts = contacts;
         let snapshot = self.snapshot.as_ref().map(|(id, _)| *id);
         let core =
-            Quorum::open_with(config, membership, rules, self.election, self.view(), snapshot, dice, now)?;
+            Quorum::open_with(config, membership, rules, self.election, self.view(), snapshot, rng, now)?;
         Ok(self.core.insert(core))
     }
 

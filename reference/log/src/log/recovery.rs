@@ -123,7 +123,7 @@ pub(super) fn open<D: Disk>(
     }
     let saved_epochs = epochs::load(disk, directory)?;
     let mut found = Vec::with_capacity(names.bases.len());
-    let mut looker = Looker {
+    let mut looker = SegmentScanner {
         disk,
         directory,
         config: &config,
@@ -232,7 +232,7 @@ impl Names {
 }
 
 /// Inspects segments without changing anything.
-struct Looker<'a, D: Disk> {
+struct SegmentScanner<'a, D: Disk> {
     disk: &'a D,
     directory: &'a str,
     config: &'a LogConfig,
@@ -241,7 +241,7 @@ struct Looker<'a, D: Disk> {
     recovery: &'a mut Recovery,
 }
 
-impl<D: Disk> Looker<'_, D> {
+impl<D: Disk> SegmentScanner<'_, D> {
     fn segment(&mut self, bases: &[Offset], index: usize, epoch: Epoch) -> Result<Found<D>, LogError> {
         let base = bases[index];
         let next_base = bases.get(index + 1).copied();

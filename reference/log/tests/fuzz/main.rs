@@ -19,7 +19,7 @@ mod support;
 mod memory;
 mod targets;
 
-use highwater_core::Dice;
+use highwater_core::Rng;
 
 /// A decoder under test.
 pub(crate) struct Target {
@@ -46,9 +46,9 @@ fn decoders_take_any_bytes() {
         for input in &known {
             memory::limited(target.name, input, target.run);
         }
-        let mut dice = Dice::new(seed(target.name));
+        let mut rng = Rng::new(seed(target.name));
         for _ in 0..INPUTS.saturating_mul(support::effort()) {
-            let input = mutated(&known, &mut dice);
+            let input = mutated(&known, &mut rng);
             memory::limited(target.name, &input, target.run);
         }
     }
@@ -69,38 +69,38 @@ fn corpus(name: &str) -> Vec<Vec<u8>> {
 }
 
 /// Returns a mutation of the known inputs.
-fn mutated(known: &[Vec<u8>], dice: &mut Dice) -> Vec<u8> {
-    let pick = |dice: &mut Dice| known[dice.below(known.len() as u64) as usize].clone();
-    let mut input = pick(dice);
-    for _ in 0..=dice.below(4) {
-        let at = dice.below(input.len() as u64 + 1) as usize;
-        match dice.below(8) {
-            0 if at < input.len() => input[at] ^= 1 << dice.below(8),
-            1 if at < input.len() => input[at] = dice.roll() as u8,
+fn mutated(known: &[Vec<u8>], rng: &mut Rng) -> Vec<u8> {
+    let pick = |rng: &mut Rng| known[rng.below(known.len() as u64) as usize].clone();
+    let mut input = pick(rng);
+    for _ in 0..=rng.below(4) {
+        let at = rng.below(input.len() as u64 + 1) as usize;
+        match rng.below(8) {
+            0 if at < input.len() => input[at] ^= 1 << rng.below(8),
+            1 if at < input.len() => input[at] = rng.roll() as u8,
             2 => input.truncate(at),
-            3 => input.splice(at..at, (0..dice.below(9)).map(|_| 0xff)).for_each(drop),
+            3 => input.splice(at..at, (0..rng.below(9)).map(|_| 0xff)).for_each(drop),
             4 => {
-                let other = pick(dice);
-                let from = dice.below(other.len() as u64 + 1) as usize;
+                let other = pick(rng);
+                let from = rng.below(other.len() as u64 + 1) as usize;
                 input.splice(at.., other[from..].iter().copied()).for_each(drop);
             }
             5 | 6 => {
                 // Overwrite a number of random width with an extreme value.
-                let value = EXTREMES[dice.below(EXTREMES.len() as u64) as usize].to_be_bytes();
-                let width = [1, 2, 4, 8][dice.below(4) as usize];
+                let value = EXTREMES[rng.below(EXTREMES.len() as u64) as usize].to_be_bytes();
+                let width = [1, 2, 4, 8][rng.below(4) as usize];
                 let end = (at + width).min(input.len());
                 let bytes = &value[8 - width..];
                 input[at..end].copy_from_slice(&bytes[..end - at]);
             }
             _ => {
-                let end = at + dice.below((input.len() - at) as u64 + 1).min(64) as usize;
+                let end = at + rng.below((input.len() - at) as u64 + 1).min(64) as usize;
                 let copy = input[at..end].to_vec();
                 input.splice(at..at, copy).for_each(drop);
             }
         }
     }
     // Checksums would reject nearly everything, so fix them in half of the inputs.
-    if dice.below(2) == 0 {
+    if rng.below(2) == 0 {
         resealed(&mut input);
     }
     input

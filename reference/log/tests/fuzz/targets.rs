@@ -12,7 +12,7 @@ use highwater_core::group::assign::{
 use highwater_core::group::{self, Decoded, GroupRecord, GroupRequest, Groups};
 use highwater_core::producer::{Producers, Snapshot};
 use highwater_core::quorum::{ElectionState, ReplicaKey, SnapshotId};
-use highwater_core::{Dice, EpochCache, EpochStart, Instant, NodeId, Offset, Uuid};
+use highwater_core::{EpochCache, EpochStart, Instant, NodeId, Offset, Rng, Uuid};
 use highwater_log::disk::SimulatedDisk;
 use highwater_log::files::meta_properties::{self, MetaProperties};
 use highwater_log::files::offsets::{self, OffsetMap};
@@ -395,7 +395,7 @@ fn run_group(input: &[u8]) {
         assert_eq!(same, record);
     }
     // A coordinator must be able to load the record and keep running.
-    let mut groups = Groups::open(group::Config::default(), Dice::new(1), Instant(0));
+    let mut groups = Groups::open(group::Config::default(), Rng::new(1), Instant(0));
     if groups.load([(Some(key), value), (Some(key), value)]).is_ok() {
         groups.lead(Instant(0), 1);
         groups.handle(Instant(0), 1, GroupRequest::List(group::ListGroups::default()));

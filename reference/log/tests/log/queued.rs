@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use highwater_core::batch::{BatchBuilder, Codec, batches};
 use highwater_core::producer::Producers;
-use highwater_core::{Dice, Epoch, Offset, Uuid};
+use highwater_core::{Epoch, Offset, Rng, Uuid};
 use highwater_log::disk::{Backlog, Disk, DiskWork, Failure, Loss, Operation, QueuedDisk, SimulatedDisk};
 use highwater_log::{Compaction, Compression, DataDirectory, Flushed, Log, LogConfig, LogProducers};
 
@@ -27,7 +27,7 @@ impl Compression for NoCodecs {
 }
 
 struct Replica {
-    dice: Dice,
+    rng: Rng,
     disk: Queued,
     directory: DataDirectory<Queued>,
     log: Log<Queued>,
@@ -42,7 +42,7 @@ struct Replica {
 }
 
 impl Replica {
-    fn open(inner: &SimulatedDisk, dice: Dice, epoch: Epoch) -> Self {
+    fn open(inner: &SimulatedDisk, rng: Rng, epoch: Epoch) -> Self {
         let disk = QueuedDisk::new(inner.clone());
         let mut directory = data_directory(&disk);
         directory.create("t", 0, Uuid(7)).expect("created");
@@ -51,18 +51,7 @@ impl Replica {
         let (producers, _) = LogProducers::open(&log, false).expect("loaded");
         disk.start();
         let (kept, durable) = (kept_in(&log), log.view().flushed());
-        Self {
-            dice,
-            disk,
-            directory,
-            log,
-            producers,
-            works: Vec::new(),
-            flushing: None,
-            epoch,
-            kept,
-            durable,
-        }
+        Self { rng, disk, directory, log, producers, works: Vec::new(), flushing: None, epoch, kept, durable }
     }
 
     /// Carries out one queued operation. Returns whether there was any work.
@@ -71,7 +60,7 @@ impl Replica {
         if self.works.is_empty() {
             return false;
         }
-        let index = self.dice.below(self.works.len() as u64) as usize;
+        let index = self.rng.below(self.works.len() as u64) as usize;
         if !self.works[index].step() {
             self.disk.worked(&self.works.swap_remove(index));
         }
@@ -95,15 +84,15 @@ impl Replica {
 
     fn change(&mut self) {
         let (start, end) = (self.log.view().start(), self.log.view().end());
-        let within = start + self.dice.below((end - start) as u64 + 1) as i64;
-        match self.dice.below(40) {
+        let within = start + self.rng.below((end - start) as u64 + 1) as i64;
+        match self.rng.below(40) {
             0 => {
                 let end = self.log.truncate(within.max(end - 8)).expect("truncated");
                 self.producers.truncated(&self.log).expect("noted");
                 self.kept.retain(|offset, _| *offset < end);
                 (self.durable, self.epoch) = (self.durable.min(end), self.epoch + 1);
             }
-            1 if self.dice.below(4) == 0 => {
+            1 if self.rng.below(4) == 0 => {
                 self.producers.restarting(&self.log).expect("noted");
                 self.log.restart(end + 3, self.epoch).expect("restarted");
                 self.producers.restarted(&self.log);
@@ -142,24 +131,24 @@ fn crash_between_any_two_queued_operations_loses_no_flushed_record_and_leaves_no
     let mut marked = 0;
     for seed in 0..150 * u64::from(effort()) {
         let inner = SimulatedDisk::new(seed);
-        let mut replica = Replica::open(&inner, Dice::new(seed), 0);
+        let mut replica = Replica::open(&inner, Rng::new(seed), 0);
         for _ in 0..4 {
-            let pace = [2, 8, 60][replica.dice.below(3) as usize];
-            for _ in 0..replica.dice.below(120) {
+            let pace = [2, 8, 60][replica.rng.below(3) as usize];
+            for _ in 0..replica.rng.below(120) {
                 let before = inner.slow_operations();
                 replica.change();
                 assert_eq!(inner.slow_operations(), before, "seed {seed}: the caller waited for the disk");
-                for _ in 0..replica.dice.below(pace) {
+                for _ in 0..replica.rng.below(pace) {
                     replica.work();
                 }
             }
             assert_eq!(kept_in(&replica.log), replica.kept, "seed {seed}");
             marked += usize::from(inner.files().keys().any(|path| path.ends_with(".unsynced")));
-            let loss = [Loss::Nothing, Loss::Any, Loss::Tail][replica.dice.below(3) as usize];
+            let loss = [Loss::Nothing, Loss::Any, Loss::Tail][replica.rng.below(3) as usize];
             let loses_nothing = loss == Loss::Nothing && replica.log.backlog() != Backlog::Held;
             let durable = if loses_nothing { Offset::MAX } else { replica.durable };
             inner.crash(loss);
-            let next = Replica::open(&inner, Dice::new(replica.dice.roll()), replica.epoch + 1);
+            let next = Replica::open(&inner, Rng::new(replica.rng.roll()), replica.epoch + 1);
             for (offset, epoch) in replica.kept.range(..durable) {
                 assert_eq!(next.kept.get(offset), Some(epoch), "seed {seed}, {loss:?}, offset {offset}");
             }

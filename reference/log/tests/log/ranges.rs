@@ -4,7 +4,7 @@ use std::io::{self, Read};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 
-use highwater_core::{Dice, Offset};
+use highwater_core::{Offset, Rng};
 use highwater_log::disk::{Disk, RealDisk, SimulatedDisk};
 use highwater_log::{FileRange, Log, LogConfig, Records, records};
 
@@ -13,10 +13,10 @@ use crate::support::{Directory, batch, open};
 /// A log of several segments, with batches of 100 bytes to 200 kB.
 fn filled<D: Disk>(disk: &D, index_interval_bytes: u32) -> Log<D> {
     let config = LogConfig { segment_bytes: 1 << 20, index_interval_bytes, ..LogConfig::default() };
-    let (mut log, mut dice) = (open(disk, config).0, Dice::new(1));
+    let (mut log, mut rng) = (open(disk, config).0, Rng::new(1));
     for _ in 0..200 {
-        let size = [10, 300, 5_000, 50_000][dice.below(4) as usize];
-        log.append(&batch(log.view().end(), 1, 1 + dice.below(4) as usize, size)).unwrap();
+        let size = [10, 300, 5_000, 50_000][rng.below(4) as usize];
+        log.append(&batch(log.view().end(), 1, 1 + rng.below(4) as usize, size)).unwrap();
     }
     log
 }
@@ -45,10 +45,10 @@ fn first_range<D: Disk>(log: &Log<D>) -> Option<FileRange> {
 fn range_holds_what_a_read_returns() {
     for index_interval_bytes in [0, 4096, u32::MAX] {
         let directory = Directory::new();
-        let (log, mut dice, mut ranges) = (filled(&directory.disk(), index_interval_bytes), Dice::new(2), 0);
+        let (log, mut rng, mut ranges) = (filled(&directory.disk(), index_interval_bytes), Rng::new(2), 0);
         for _ in 0..300 {
-            let from = dice.below(log.view().end() as u64) as Offset;
-            let (limit, bytes_max) = (from + dice.below(60) as Offset, dice.below(1 << 19) as usize);
+            let from = rng.below(log.view().end() as u64) as Offset;
+            let (limit, bytes_max) = (from + rng.below(60) as Offset, rng.below(1 << 19) as usize);
             let read = log.read(from, limit, bytes_max).unwrap();
             let got = match log.read_or_range(from, limit, bytes_max).unwrap() {
                 Records::Bytes(bytes) => bytes.to_vec(),

@@ -12,7 +12,7 @@ use highwater_log::Flusher;
 use highwater_log::disk::Disk;
 use tokio::sync::oneshot;
 
-use super::{Event, Mail, Read, Transport};
+use super::{Event, Read, Transport, TransportEvent};
 use crate::machine::StateMachine;
 use crate::message::{Committed, Input, Output, ProposeError, VoterError};
 use crate::replica::Replica;
@@ -113,15 +113,15 @@ impl<D: Disk, S: StateMachine, T: Transport> Driver<D, S, T> {
     fn take(&mut self, event: Event<S>) {
         let now = self.now();
         match event {
-            Event::Mail(Mail::Request { request, reply }) => {
+            Event::Mail(TransportEvent::Request { request, reply }) => {
                 let token = self.token();
                 self.replies.insert(token, reply);
                 self.replica.handle(now, Input::Request { token, request });
             }
-            Event::Mail(Mail::Response { correlation, response, bytes }) => {
+            Event::Mail(TransportEvent::Response { correlation, response, bytes }) => {
                 self.replica.handle(now, Input::Response { correlation, response, bytes });
             }
-            Event::Mail(Mail::Failed { correlation }) => {
+            Event::Mail(TransportEvent::Failed { correlation }) => {
                 self.replica.handle(now, Input::Failed { correlation })
             }
             Event::Propose { record, reply } => {

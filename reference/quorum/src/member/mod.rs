@@ -45,7 +45,7 @@ pub trait Transport: Send + 'static {
 /// Where a transport delivers a member's incoming messages.
 #[derive(Clone)]
 pub struct Inbox {
-    put: Arc<dyn Fn(Mail) -> Result<(), Stopped> + Send + Sync>,
+    put: Arc<dyn Fn(TransportEvent) -> Result<(), Stopped> + Send + Sync>,
 }
 
 impl fmt::Debug for Inbox {
@@ -67,7 +67,7 @@ impl fmt::Display for Stopped {
 impl std::error::Error for Stopped {}
 
 /// A message from the transport.
-enum Mail {
+enum TransportEvent {
     Request { request: Request, reply: oneshot::Sender<(Response, Bytes)> },
     Response { correlation: u64, response: Response, bytes: Bytes },
     Failed { correlation: u64 },
@@ -80,7 +80,7 @@ impl Inbox {
     /// If the member has stopped.
     pub async fn serve(&self, request: Request) -> Result<(Response, Bytes), Stopped> {
         let (reply, answer) = oneshot::channel();
-        (self.put)(Mail::Request { request, reply })?;
+        (self.put)(TransportEvent::Request { request, reply })?;
         answer.await.map_err(|_| Stopped)
     }
 
@@ -89,7 +89,7 @@ impl Inbox {
     /// # Errors
     /// If the member has stopped.
     pub fn answered(&self, correlation: u64, response: Response, bytes: Bytes) -> Result<(), Stopped> {
-        (self.put)(Mail::Response { correlation, response, bytes })
+        (self.put)(TransportEvent::Response { correlation, response, bytes })
     }
 
     /// Reports that a request will get no response.
@@ -97,7 +97,7 @@ impl Inbox {
     /// # Errors
     /// If the member has stopped.
     pub fn failed(&self, correlation: u64) -> Result<(), Stopped> {
-        (self.put)(Mail::Failed { correlation })
+        (self.put)(TransportEvent::Failed { correlation })
     }
 }
 
@@ -106,7 +106,7 @@ type Read<S> = Box<dyn FnOnce(Result<&S, ProposeError>) + Send>;
 
 /// An input to the member's thread.
 enum Event<S: StateMachine> {
-    Mail(Mail),
+    Mail(TransportEvent),
     Propose { record: Bytes, reply: oneshot::Sender<Result<Committed<S::Answer>, ProposeError>> },
     Read(Read<S>),
     Look(Look<S>),

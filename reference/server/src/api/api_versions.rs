@@ -15,7 +15,7 @@ use highwater_wire::messages::api_versions::response::{
 };
 use highwater_wire::{Api, ErrorCode, Str};
 
-use super::{Begun, Client, Context, ListenerKind, decode, is_served, ready};
+use super::{Client, Context, ListenerKind, ResponseAction, decode, is_served, ready};
 
 /// The first version in which clients identify their software and receive features.
 const SOFTWARE_SINCE: i16 = 3;
@@ -38,7 +38,7 @@ pub(super) async fn begin(
     client: &mut Client,
     header: &RequestHeader,
     body: Bytes,
-) -> Result<Begun, Begun> {
+) -> Result<ResponseAction, ResponseAction> {
     let request: ApiVersionsRequest = decode(header, body)?;
     if header.version < SOFTWARE_SINCE {
         let response = ApiVersionsResponse { api_keys: served(client.kind), ..Default::default() };
@@ -70,13 +70,13 @@ pub(super) async fn begin(
 }
 
 /// Tells a client that used an unknown version which versions are supported.
-pub(super) fn unsupported(kind: ListenerKind, correlation: i32) -> Begun {
+pub(super) fn unsupported(kind: ListenerKind, correlation: i32) -> ResponseAction {
     let api_keys = served(kind).into_iter().filter(|api| api.api_key == Api::ApiVersions.key()).collect();
     let error_code = ErrorCode::UNSUPPORTED_VERSION.0;
     let response = ApiVersionsResponse { error_code, api_keys, ..Default::default() };
     match Frame::response::<ApiVersionsRequest>(&response, 0, correlation) {
-        Ok(frame) => Begun::Ready(frame),
-        Err(error) => Begun::Close(format!("the ApiVersions response has {error}")),
+        Ok(frame) => ResponseAction::Ready(frame),
+        Err(error) => ResponseAction::Close(format!("the ApiVersions response has {error}")),
     }
 }
 

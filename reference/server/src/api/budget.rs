@@ -8,7 +8,7 @@ use std::hash::Hash;
 
 use highwater_wire::Api;
 
-use super::Begun;
+use super::ResponseAction;
 
 /// The maximum memory for a request's partitions, including their names.
 const BYTES_MAX: usize = 128 << 20;
@@ -21,11 +21,14 @@ const REPEATS_MAX: usize = 100;
 
 /// Rejects a request with too many partitions. `topics` yields the length of the names copied per partition,
 /// and the partition count.
-pub(super) fn partitions(api: Api, topics: impl Iterator<Item = (usize, usize)>) -> Result<(), Begun> {
+pub(super) fn partitions(
+    api: Api,
+    topics: impl Iterator<Item = (usize, usize)>,
+) -> Result<(), ResponseAction> {
     let sizes = topics.map(|(names, count)| (names + PARTITION_BYTES).saturating_mul(count));
     match sizes.fold(0, usize::saturating_add) {
         ..=BYTES_MAX => Ok(()),
-        bytes => Err(Begun::Close(format!(
+        bytes => Err(ResponseAction::Close(format!(
             "the partitions of {} take {bytes} bytes with their names, more than {BYTES_MAX}; split the request",
             api.name()
         ))),
@@ -33,12 +36,18 @@ pub(super) fn partitions(api: Api, topics: impl Iterator<Item = (usize, usize)>)
 }
 
 /// Rejects a request that names the same groups or partitions over and over.
-pub(super) fn repeats<K: Eq + Hash>(api: Api, entries: impl Iterator<Item = K> + Clone) -> Result<(), Begun> {
+pub(super) fn repeats<K: Eq + Hash>(
+    api: Api,
+    entries: impl Iterator<Item = K> + Clone,
+) -> Result<(), ResponseAction> {
     let mut seen = HashSet::new();
     if entries.clone().count() <= REPEATS_MAX
         || entries.filter_map(|entry| seen.replace(entry)).nth(REPEATS_MAX).is_none()
     {
         return Ok(());
     }
-    Err(Begun::Close(format!("{} repeats more than {REPEATS_MAX} entries; list each once", api.name())))
+    Err(ResponseAction::Close(format!(
+        "{} repeats more than {REPEATS_MAX} entries; list each once",
+        api.name()
+    )))
 }

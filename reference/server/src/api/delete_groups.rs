@@ -8,10 +8,10 @@ use highwater_wire::messages::delete_groups::response::DeletableGroupResult;
 use highwater_wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 
 use super::groups::{ask_each, code, other};
-use super::{Begun, Call, Handled};
+use super::{Call, Handled, ResponseAction};
 
 /// Sends the request to each group's coordinator.
-pub(super) async fn begin(call: Call<'_>, request: DeleteGroupsRequest) -> Handled<Begun> {
+pub(super) async fn begin(call: Call<'_>, request: DeleteGroupsRequest) -> Handled<ResponseAction> {
     let replies = ask_each(call.context, &request.groups_names, GroupRequest::Delete).await;
     call.defer::<DeleteGroupsRequest>(async move {
         let mut deleted = BTreeMap::new();

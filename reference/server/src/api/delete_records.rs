@@ -8,7 +8,7 @@ use highwater_wire::messages::delete_records::response::{
 use highwater_wire::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
-use super::{Begun, Call, Handled, WRONG_TYPE};
+use super::{Call, Handled, ResponseAction, WRONG_TYPE};
 
 /// The requested offset that means the high watermark.
 const HIGH_WATERMARK: Offset = -1;
@@ -35,7 +35,7 @@ pub(super) async fn respond(call: Call<'_>, request: DeleteRecordsRequest) -> Ha
     let timeout_ms = request.timeout_ms.max(0).unsigned_abs();
     let asked = ClientRequest::DeleteRecords(DeleteRecords { timeout_ms, partitions: asked });
     let ClientResponse::DeleteRecords(results) = call.context.node.ask(asked).await? else {
-        return Err(Begun::Close(WRONG_TYPE.to_owned()));
+        return Err(ResponseAction::Close(WRONG_TYPE.to_owned()));
     };
     let mut results = results.into_iter().map(|(_, result)| result);
     let topics = request.topics.iter().zip(ids).map(|(topic, id)| {

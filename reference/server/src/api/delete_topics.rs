@@ -13,7 +13,7 @@ use super::{Call, Context, Handled, controller};
 use crate::translate::{rejection, topics};
 
 /// A requested topic, with its name and id where known.
-struct Asked {
+struct RequestedTopic {
     reference: Result<TopicReference, ControllerError>,
     name: Option<Str>,
     id: Uuid,
@@ -51,7 +51,7 @@ pub(super) async fn respond(call: Call<'_>, request: DeleteTopicsRequest) -> Han
 }
 
 /// The requested topics, in request order.
-async fn asked(context: &Context, request: DeleteTopicsRequest) -> Handled<Vec<Asked>> {
+async fn asked(context: &Context, request: DeleteTopicsRequest) -> Handled<Vec<RequestedTopic>> {
     let named = |name: Str| DeleteTopicState { name: Some(name), topic_id: Uuid::ZERO };
     let states: Vec<_> =
         request.topics.into_iter().chain(request.topic_names.into_iter().map(named)).collect();
@@ -64,7 +64,7 @@ async fn asked(context: &Context, request: DeleteTopicsRequest) -> Handled<Vec<A
                 Ok(TopicReference::Id(id)) => (image.topic(*id).map(|topic| topic.name.as_str().into()), *id),
                 Err(_) => (state.name, state.topic_id),
             };
-            Asked { reference, name, id }
+            RequestedTopic { reference, name, id }
         });
         known.collect()
     });
@@ -72,7 +72,7 @@ async fn asked(context: &Context, request: DeleteTopicsRequest) -> Handled<Vec<A
 }
 
 /// Rejects every occurrence of a topic after the first.
-fn refuse_repeated(asked: &mut [Asked]) {
+fn refuse_repeated(asked: &mut [RequestedTopic]) {
     let mut seen = HashSet::new();
     for asked in asked.iter_mut().filter(|asked| asked.id != Uuid::ZERO) {
         if !seen.insert(asked.id) {

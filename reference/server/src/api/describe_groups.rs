@@ -8,13 +8,13 @@ use highwater_wire::messages::describe_groups::response::{DescribedGroup, Descri
 use highwater_wire::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 
 use super::groups::{ask_each, bytes, code, other, text};
-use super::{Begun, Call, Handled, budget, cluster};
+use super::{Call, Handled, ResponseAction, budget, cluster};
 
 /// The first version in which a missing group is an error (KIP-1043).
 const MISSING_IS_ERROR_SINCE: i16 = 6;
 
 /// Sends the request to each group's coordinator.
-pub(super) async fn begin(call: Call<'_>, request: DescribeGroupsRequest) -> Handled<Begun> {
+pub(super) async fn begin(call: Call<'_>, request: DescribeGroupsRequest) -> Handled<ResponseAction> {
     budget::repeats(call.header.api, request.groups.iter())?;
     let replies = ask_each(call.context, &request.groups, GroupRequest::Describe).await;
     let version = call.header.version;

@@ -16,7 +16,7 @@ use highwater_wire::messages::{
 };
 use highwater_wire::{Api, ErrorCode, Message};
 
-use super::{Begun, Client, Context, ListenerKind, RequestOutcome, extension, unsupported};
+use super::{Client, Context, ListenerKind, RequestOutcome, ResponseAction, extension, unsupported};
 
 const KIND: ListenerKind = ListenerKind::Controller;
 
@@ -81,12 +81,12 @@ async fn active_epoch(context: &Context) -> Option<Epoch> {
 
 /// Waits for the response. On UNSUPPORTED_VERSION the broker closes the client's connection, as this node
 /// would have.
-async fn finish(begun: Begun) -> Result<Frame, ErrorCode> {
+async fn finish(begun: ResponseAction) -> Result<Frame, ErrorCode> {
     let outcome = match begun {
-        Begun::Ready(frame) => return Ok(frame),
-        Begun::Later(later) => later.await,
-        Begun::Silent => RequestOutcome::Silent,
-        Begun::Close(why) => RequestOutcome::Close(why),
+        ResponseAction::Ready(frame) => return Ok(frame),
+        ResponseAction::Later(later) => later.await,
+        ResponseAction::Silent => RequestOutcome::Silent,
+        ResponseAction::Close(why) => RequestOutcome::Close(why),
     };
     match outcome {
         RequestOutcome::Frame(frame) => Ok(frame),

@@ -11,7 +11,9 @@ use highwater_wire::messages::{
 };
 use highwater_wire::{Message, extension};
 
-use super::{Begun, Context, ListenerKind, RequestOutcome, assign_replicas_to_dirs, envelope, raft_voters};
+use super::{
+    Context, ListenerKind, RequestOutcome, ResponseAction, assign_replicas_to_dirs, envelope, raft_voters,
+};
 
 /// A broker listener serves the first two.
 static APIS: [(i16, RangeInclusive<i16>); 6] = [
@@ -44,8 +46,8 @@ pub(super) fn begin(
     key: i16,
     version: i16,
     frame: Bytes,
-) -> Begun {
-    Begun::Later(Box::pin(async move {
+) -> ResponseAction {
+    ResponseAction::Later(Box::pin(async move {
         match respond(&context, kind, key, version, frame).await {
             Ok(frame) => RequestOutcome::Frame(frame),
             Err(why) => RequestOutcome::Close(format!("API {key} v{version}: {why}")),

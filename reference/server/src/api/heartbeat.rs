@@ -4,10 +4,10 @@ use highwater_core::group::{GroupRequest, GroupResponse, Heartbeat};
 use highwater_wire::messages::{HeartbeatRequest, HeartbeatResponse};
 
 use super::groups::{ask, code, other, owned};
-use super::{Begun, Call, Handled};
+use super::{Call, Handled, ResponseAction};
 
 /// Hands the request to the group's coordinator.
-pub(super) async fn begin(call: Call<'_>, request: HeartbeatRequest) -> Handled<Begun> {
+pub(super) async fn begin(call: Call<'_>, request: HeartbeatRequest) -> Handled<ResponseAction> {
     let heartbeat = Heartbeat {
         group_id: request.group_id.to_string(),
         generation_id: request.generation_id,

@@ -5,7 +5,7 @@ use highwater_wire::messages::join_group::response::JoinGroupResponseMember;
 use highwater_wire::messages::{JoinGroupRequest, JoinGroupResponse};
 
 use super::groups::{ask, bytes, code, other, owned, text};
-use super::{Begun, Call, Handled};
+use super::{Call, Handled, ResponseAction};
 
 /// The first version with a separate rebalance timeout.
 const REBALANCE_TIMEOUT_SINCE: i16 = 1;
@@ -17,7 +17,7 @@ const NO_PROTOCOL_SINCE: i16 = 7;
 const SKIPPING_SINCE: i16 = 9;
 
 /// Hands the request to the group's coordinator, which answers when all members have joined.
-pub(super) async fn begin(call: Call<'_>, request: JoinGroupRequest) -> Handled<Begun> {
+pub(super) async fn begin(call: Call<'_>, request: JoinGroupRequest) -> Handled<ResponseAction> {
     let version = call.header.version;
     let protocol = |protocol: &highwater_wire::messages::join_group::request::JoinGroupRequestProtocol| {
         (protocol.name.to_string(), protocol.metadata.as_ref().into())

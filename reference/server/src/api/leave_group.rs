@@ -5,13 +5,13 @@ use highwater_wire::messages::leave_group::response::MemberResponse;
 use highwater_wire::messages::{LeaveGroupRequest, LeaveGroupResponse};
 
 use super::groups::{ask, code, other, owned, text};
-use super::{Begun, Call, Handled};
+use super::{Call, Handled, ResponseAction};
 
 /// The first version in which several members can leave at once.
 const SEVERAL_SINCE: i16 = 3;
 
 /// Hands the request to the group's coordinator.
-pub(super) async fn begin(call: Call<'_>, request: LeaveGroupRequest) -> Handled<Begun> {
+pub(super) async fn begin(call: Call<'_>, request: LeaveGroupRequest) -> Handled<ResponseAction> {
     let version = call.header.version;
     let members = if version < SEVERAL_SINCE {
         vec![LeavingMember { member_id: request.member_id.to_string(), ..Default::default() }]

@@ -6,13 +6,13 @@ use highwater_wire::messages::list_groups::response::ListedGroup;
 use highwater_wire::messages::{ListGroupsRequest, ListGroupsResponse};
 
 use super::groups::{code, other};
-use super::{Begun, Call, Handled};
+use super::{Call, Handled, ResponseAction};
 
 /// The type of all groups here.
 const CLASSIC: &str = "classic";
 
 /// Queries all coordinators on this broker.
-pub(super) async fn begin(call: Call<'_>, request: ListGroupsRequest) -> Handled<Begun> {
+pub(super) async fn begin(call: Call<'_>, request: ListGroupsRequest) -> Handled<ResponseAction> {
     let strings = |filter: &[Str]| filter.iter().map(ToString::to_string).collect::<Vec<_>>();
     let list = ListGroups {
         states_filter: strings(&request.states_filter),

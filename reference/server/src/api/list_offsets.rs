@@ -18,7 +18,7 @@ use highwater_wire::messages::list_offsets::response::{
 use highwater_wire::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
-use super::{Begun, Call, Context, Handled, WRONG_TYPE};
+use super::{Call, Context, Handled, ResponseAction, WRONG_TYPE};
 use crate::runtime::Stopped;
 
 /// The replica ids of clients, and of tools that may query any replica.
@@ -37,7 +37,7 @@ const EARLIEST_PENDING_UPLOAD: (i64, i16) = (-6, 11);
 const NOT_AVAILABLE_SINCE: i16 = 5;
 
 /// The query for a partition.
-enum Asked {
+enum Lookup {
     /// The node looks it up.
     Node(OffsetAt),
     /// There is no such offset, since nothing is stored remotely.
@@ -46,7 +46,7 @@ enum Asked {
     Refused(ErrorCode),
 }
 
-impl Asked {
+impl Lookup {
     /// The query for the node. Even if there is no offset to find, the node checks partition, leader and
     /// epoch.
     fn query(&self) -> Option<OffsetAt> {
@@ -88,7 +88,7 @@ pub(super) async fn respond(call: Call<'_>, request: ListOffsetsRequest) -> Hand
     };
     let asked = ClientRequest::ListOffsets(ListOffsets { reader, partitions: queries });
     let ClientResponse::ListOffsets(mut found) = call.context.node.ask(asked).await? else {
-        return Err(Begun::Close(WRONG_TYPE.to_owned()));
+        return Err(ResponseAction::Close(WRONG_TYPE.to_owned()));
     };
     for ((partition, found), at) in found.iter_mut().zip(ats) {
         if let Ok(Some(found)) = found {
@@ -103,8 +103,8 @@ pub(super) async fn respond(call: Call<'_>, request: ListOffsetsRequest) -> Hand
                 ..Default::default()
             };
             match parts.next() {
-                Some(asked @ (Asked::Node(_) | Asked::Nothing)) => match found.next() {
-                    Some(Ok(Some(found))) if matches!(asked, Asked::Node(_)) => {
+                Some(asked @ (Lookup::Node(_) | Lookup::Nothing)) => match found.next() {
+                    Some(Ok(Some(found))) if matches!(asked, Lookup::Node(_)) => {
                         answer.timestamp = found.timestamp;
                         answer.offset = found.offset;
                         answer.leader_epoch = found.leader_epoch;
@@ -113,7 +113,7 @@ pub(super) async fn respond(call: Call<'_>, request: ListOffsetsRequest) -> Hand
                     Some(Err(error)) => answer.error_code = error_code(call, &topic.name, error).0,
                     None => answer.error_code = ErrorCode::UNKNOWN_SERVER_ERROR.0,
                 },
-                Some(Asked::Refused(error)) => answer.error_code = error.0,
+                Some(Lookup::Refused(error)) => answer.error_code = error.0,
                 None => {}
             }
             answer
@@ -123,25 +123,27 @@ pub(super) async fn respond(call: Call<'_>, request: ListOffsetsRequest) -> Hand
     Ok(ListOffsetsResponse { topics: topics.collect(), ..Default::default() })
 }
 
-fn asked(version: i16, partition: &ListOffsetsPartition, topic: Uuid, is_repeated: bool) -> Asked {
+fn asked(version: i16, partition: &ListOffsetsPartition, topic: Uuid, is_repeated: bool) -> Lookup {
     if is_repeated {
-        return Asked::Refused(ErrorCode::INVALID_REQUEST);
+        return Lookup::Refused(ErrorCode::INVALID_REQUEST);
     }
     let named = [MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD];
     let timestamp = partition.timestamp;
     if timestamp < EARLIEST && !named.iter().any(|&(named, since)| timestamp == named && version >= since) {
-        return Asked::Refused(ErrorCode::UNSUPPORTED_VERSION);
+        return Lookup::Refused(ErrorCode::UNSUPPORTED_VERSION);
     }
     if topic == Uuid::ZERO {
-        return Asked::Refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        return Lookup::Refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     }
     match timestamp {
-        LATEST => Asked::Node(OffsetAt::Latest),
-        EARLIEST => Asked::Node(OffsetAt::Earliest),
-        timestamp if timestamp == EARLIEST_LOCAL.0 => Asked::Node(OffsetAt::Earliest),
-        timestamp if timestamp == MAX_TIMESTAMP.0 => Asked::Node(OffsetAt::MaxTimestamp),
-        timestamp if timestamp == LATEST_TIERED.0 || timestamp == EARLIEST_PENDING_UPLOAD.0 => Asked::Nothing,
-        timestamp => Asked::Node(OffsetAt::Timestamp(timestamp)),
+        LATEST => Lookup::Node(OffsetAt::Latest),
+        EARLIEST => Lookup::Node(OffsetAt::Earliest),
+        timestamp if timestamp == EARLIEST_LOCAL.0 => Lookup::Node(OffsetAt::Earliest),
+        timestamp if timestamp == MAX_TIMESTAMP.0 => Lookup::Node(OffsetAt::MaxTimestamp),
+        timestamp if timestamp == LATEST_TIERED.0 || timestamp == EARLIEST_PENDING_UPLOAD.0 => {
+            Lookup::Nothing
+        }
+        timestamp => Lookup::Node(OffsetAt::Timestamp(timestamp)),
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A connection calls [`begin`] for each request in arrival order, and sends the responses in that order.
 //! Most APIs respond within the call. Those that may wait a long time (Produce, Fetch, the group APIs) hand
-//! their request to the node and respond [later](Begun::Later), so that the connection can keep reading.
+//! their request to the node and respond [later](ResponseAction::Later), so that the connection can keep reading.
 //!
 //! Requests that only the controller can decide are forwarded to it, and awaited for up to the
 //! request's timeout. Cluster state is read between two steps of the node.
@@ -195,10 +195,10 @@ pub struct Client {
 pub type Later = Pin<Box<dyn Future<Output = RequestOutcome> + Send>>;
 
 /// A handler's result. `Err` ends the request early.
-pub(crate) type Handled<T> = Result<T, Begun>;
+pub(crate) type Handled<T> = Result<T, ResponseAction>;
 
 /// A running handler.
-type Handler<'a> = Pin<Box<dyn Future<Output = Handled<Begun>> + Send + 'a>>;
+type Handler<'a> = Pin<Box<dyn Future<Output = Handled<ResponseAction>> + Send + 'a>>;
 
 /// What a handler knows besides the request's body.
 #[derive(Clone, Copy)]
@@ -212,7 +212,7 @@ impl<'a> Call<'a> {
     /// Decodes the body for a handler that decides how it is answered.
     fn begin<R: Request, F>(self, body: Bytes, handler: fn(Self, R) -> F) -> Handler<'a>
     where
-        F: Future<Output = Handled<Begun>> + Send + 'a,
+        F: Future<Output = Handled<ResponseAction>> + Send + 'a,
     {
         match decode(self.header, body) {
             Ok(request) => Box::pin(handler(self, request)),
@@ -229,13 +229,13 @@ impl<'a> Call<'a> {
         Box::pin(async move { ready::<R>(self.header, &response?.await?) })
     }
 
-    /// Responds [later](Begun::Later), with the result of this future.
+    /// Responds [later](ResponseAction::Later), with the result of this future.
     pub(crate) fn defer<R: Request>(
         self,
         response: impl Future<Output = Result<R::Response, RequestOutcome>> + Send + 'static,
-    ) -> Handled<Begun> {
+    ) -> Handled<ResponseAction> {
         let (version, correlation) = (self.header.version, self.header.correlation);
-        Ok(Begun::Later(Box::pin(async move {
+        Ok(ResponseAction::Later(Box::pin(async move {
             match response.await {
                 Ok(response) => frame::<R>(&response, version, correlation)
                     .map_or_else(RequestOutcome::Close, RequestOutcome::Frame),
@@ -261,9 +261,9 @@ pub enum RequestOutcome {
     Stopped,
 }
 
-// The former name.
+// The former names.
 #[doc(hidden)]
-pub use RequestOutcome as Answer;
+pub use {RequestOutcome as Answer, ResponseAction as Begun};
 
 impl From<Stopped> for RequestOutcome {
     fn from(_: Stopped) -> Self {
@@ -272,7 +272,7 @@ impl From<Stopped> for RequestOutcome {
 }
 
 /// How a request is answered.
-pub enum Begun {
+pub enum ResponseAction {
     /// With this frame.
     Ready(Frame),
     /// With this future's result, in request order. It is dropped if the connection ends first.
@@ -283,7 +283,7 @@ pub enum Begun {
     Close(String),
 }
 
-impl fmt::Debug for Begun {
+impl fmt::Debug for ResponseAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Ready(frame) => f.debug_tuple("Ready").field(frame).finish(),
@@ -294,7 +294,7 @@ impl fmt::Debug for Begun {
     }
 }
 
-impl From<Stopped> for Begun {
+impl From<Stopped> for ResponseAction {
     fn from(stopped: Stopped) -> Self {
         Self::Close(stopped.to_string())
     }
@@ -308,7 +308,7 @@ impl Client {
 }
 
 /// Starts handling the request in a frame (without its length prefix).
-pub async fn answer(context: &Arc<Context>, client: &mut Client, frame: Bytes) -> Begun {
+pub async fn answer(context: &Arc<Context>, client: &mut Client, frame: Bytes) -> ResponseAction {
     answer_with(context, client, frame, None).await
 }
 
@@ -318,7 +318,7 @@ pub(crate) async fn answer_with(
     client: &mut Client,
     frame: Bytes,
     files: Option<&Files>,
-) -> Begun {
+) -> ResponseAction {
     match RequestHeader::decode(frame.clone()) {
         Ok((header, body)) => begin_with(context, client, header, body, files).await,
         Err(HeaderError::UnknownVersion { api: Api::ApiVersions, correlation, .. }) => {
@@ -329,14 +329,19 @@ pub(crate) async fn answer_with(
         }
         Err(error @ HeaderError::UnknownApi { key, version }) => {
             unsupported::refuse(client.kind, key, version, &frame)
-                .unwrap_or_else(|| Begun::Close(error.to_string()))
+                .unwrap_or_else(|| ResponseAction::Close(error.to_string()))
         }
-        Err(error) => Begun::Close(error.to_string()),
+        Err(error) => ResponseAction::Close(error.to_string()),
     }
 }
 
 /// Starts handling a request.
-pub async fn begin(context: &Arc<Context>, client: &mut Client, header: RequestHeader, body: Bytes) -> Begun {
+pub async fn begin(
+    context: &Arc<Context>,
+    client: &mut Client,
+    header: RequestHeader,
+    body: Bytes,
+) -> ResponseAction {
     begin_with(context, client, header, body, None).await
 }
 
@@ -346,9 +351,9 @@ async fn begin_with(
     header: RequestHeader,
     body: Bytes,
     files: Option<&Files>,
-) -> Begun {
+) -> ResponseAction {
     if !is_served(client.kind, header.api) {
-        return Begun::Close(format!(
+        return ResponseAction::Close(format!(
             "{} is not served on the listener {}",
             header.api.name(),
             client.listener
@@ -388,7 +393,7 @@ async fn begin_with(
 }
 
 /// Dispatches a Fetch, whose meaning depends on the listener.
-async fn fetch(call: Call<'_>, body: Bytes, files: Option<&Files>) -> Handled<Begun> {
+async fn fetch(call: Call<'_>, body: Bytes, files: Option<&Files>) -> Handled<ResponseAction> {
     if call.client.kind == ListenerKind::Controller {
         return serve::quorum(call, body).await;
     }
@@ -453,7 +458,7 @@ pub fn is_served(kind: ListenerKind, api: Api) -> bool {
 /// Decodes a request, or closes its connection.
 pub(crate) fn decode<R: Request>(header: &RequestHeader, body: Bytes) -> Handled<R> {
     R::decode_lenient(header.version, body)
-        .map_err(|error| Begun::Close(format!("{} v{} {error}", header.api.name(), header.version)))
+        .map_err(|error| ResponseAction::Close(format!("{} v{} {error}", header.api.name(), header.version)))
 }
 
 /// Encodes a response frame. An error is the reason to close the connection.
@@ -463,8 +468,10 @@ fn frame<R: Request>(response: &R::Response, version: i16, correlation: i32) -> 
 }
 
 /// Responds immediately.
-pub(crate) fn ready<R: Request>(header: &RequestHeader, response: &R::Response) -> Handled<Begun> {
-    frame::<R>(response, header.version, header.correlation).map(Begun::Ready).map_err(Begun::Close)
+pub(crate) fn ready<R: Request>(header: &RequestHeader, response: &R::Response) -> Handled<ResponseAction> {
+    frame::<R>(response, header.version, header.correlation)
+        .map(ResponseAction::Ready)
+        .map_err(ResponseAction::Close)
 }
 
 /// Encodes a deferred response.

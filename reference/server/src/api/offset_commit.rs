@@ -11,7 +11,7 @@ use highwater_wire::messages::{OffsetCommitRequest, OffsetCommitResponse};
 use highwater_wire::{ErrorCode, Uuid};
 
 use super::groups::{self, FoundTopic, NamedTopic, ask, code, other, owned};
-use super::{Begun, Call, Handled, ready};
+use super::{Call, Handled, ResponseAction, ready};
 
 /// The first version that reports a missing group as such.
 const MISSING_IS_ERROR_SINCE: i16 = 9;
@@ -19,7 +19,7 @@ const MISSING_IS_ERROR_SINCE: i16 = 9;
 const IDS_SINCE: i16 = 10;
 
 /// Hands the offsets of existing partitions to the group's coordinator.
-pub(super) async fn begin(call: Call<'_>, request: OffsetCommitRequest) -> Handled<Begun> {
+pub(super) async fn begin(call: Call<'_>, request: OffsetCommitRequest) -> Handled<ResponseAction> {
     let uses_ids = call.header.version >= IDS_SINCE;
     let named = request.topics.iter().map(|topic| NamedTopic {
         name: topic.name.clone(),

@@ -8,10 +8,10 @@ use highwater_wire::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use highwater_wire::{ErrorCode, Uuid};
 
 use super::groups::{self, NamedTopic, ask, code, other};
-use super::{Begun, Call, Handled};
+use super::{Call, Handled, ResponseAction};
 
 /// Asks the group's coordinator to delete the offsets of existing partitions.
-pub(super) async fn begin(call: Call<'_>, request: OffsetDeleteRequest) -> Handled<Begun> {
+pub(super) async fn begin(call: Call<'_>, request: OffsetDeleteRequest) -> Handled<ResponseAction> {
     let named = request.topics.iter().map(|topic| NamedTopic {
         name: topic.name.clone(),
         id: Uuid::ZERO,

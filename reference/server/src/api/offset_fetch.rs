@@ -17,7 +17,7 @@ use highwater_wire::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::groups::{self, NamedTopic, ask, code, other};
-use super::{Begun, Call, Context, Handled, budget};
+use super::{Call, Context, Handled, ResponseAction, budget};
 use crate::group::Reply;
 use crate::runtime::Stopped;
 
@@ -37,7 +37,7 @@ struct Open {
 }
 
 /// Sends the request to each group's coordinator.
-pub(super) async fn begin(call: Call<'_>, request: OffsetFetchRequest) -> Handled<Begun> {
+pub(super) async fn begin(call: Call<'_>, request: OffsetFetchRequest) -> Handled<ResponseAction> {
     let version = call.header.version;
     let require_stable = request.require_stable;
     call.context.state.coordinators.forget_deleted_topics().await?;

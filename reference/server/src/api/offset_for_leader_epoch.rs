@@ -8,7 +8,7 @@ use highwater_wire::messages::offset_for_leader_epoch::response::{
 use highwater_wire::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
-use super::{Begun, Call, Handled, WRONG_TYPE};
+use super::{Call, Handled, ResponseAction, WRONG_TYPE};
 
 /// Answers OffsetForLeaderEpoch.
 pub(super) async fn respond(
@@ -27,7 +27,7 @@ pub(super) async fn respond(
     });
     let asked = ClientRequest::OffsetsForLeaderEpoch(queries.collect());
     let ClientResponse::OffsetsForLeaderEpoch(ends) = call.context.node.ask(asked).await? else {
-        return Err(Begun::Close(WRONG_TYPE.to_owned()));
+        return Err(ResponseAction::Close(WRONG_TYPE.to_owned()));
     };
     let mut ends = ends.into_iter().map(|(_, end)| end);
     let topics = request.topics.iter().zip(ids).map(|(topic, id)| {

@@ -23,7 +23,7 @@ use highwater_wire::messages::{ProduceRequest, ProduceResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
 
 use super::find_coordinator::NO_TRANSACTIONS;
-use super::{Begun, Client, Context, Later, RequestOutcome, answered, decode, ready};
+use super::{Client, Context, Later, RequestOutcome, ResponseAction, answered, decode, ready};
 use super::{WRONG_TYPE, cluster};
 use crate::metrics::Metrics;
 use crate::runtime::Pending;
@@ -87,7 +87,7 @@ pub(super) async fn begin(
     client: &Client,
     header: &RequestHeader,
     body: Bytes,
-) -> Result<Begun, Begun> {
+) -> Result<ResponseAction, ResponseAction> {
     let request: ProduceRequest = decode(header, body)?;
     if request.transactional_id.is_some() {
         let error = ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
@@ -132,10 +132,14 @@ pub(super) async fn begin(
     let (context, listener) = (context.clone(), client.listener.clone());
     let open = Open { context, header: header.clone(), listener, acks, topics };
     let later: Later = Box::pin(open.answer(pending));
-    Ok(Begun::Later(later))
+    Ok(ResponseAction::Later(later))
 }
 
-async fn topic_ids(context: &Context, version: i16, topics: &[TopicProduceData]) -> Result<Vec<Uuid>, Begun> {
+async fn topic_ids(
+    context: &Context,
+    version: i16,
+    topics: &[TopicProduceData],
+) -> Result<Vec<Uuid>, ResponseAction> {
     if version >= IDS_SINCE {
         return Ok(topics.iter().map(|topic| topic.topic_id).collect());
     }
@@ -169,9 +173,9 @@ fn refuse(
     request: &ProduceRequest,
     error: ErrorCode,
     message: &'static str,
-) -> Result<Begun, Begun> {
+) -> Result<ResponseAction, ResponseAction> {
     if request.acks == 0 {
-        return Err(Begun::Close(format!("rejected a producer with acks=0: {message}")));
+        return Err(ResponseAction::Close(format!("rejected a producer with acks=0: {message}")));
     }
     let topics = request.topic_data.iter().map(|topic| TopicProduceResponse {
         name: topic.name.clone(),

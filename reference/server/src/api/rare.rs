@@ -14,10 +14,10 @@ use highwater_wire::messages::{
 };
 
 use super::{
-    Begun, Call, Client, Context, Handler, ListenerKind, api_versions, delete_groups, delete_records,
-    describe_cluster, describe_configs, describe_groups, describe_log_dirs, describe_producers,
-    describe_quorum, describe_topic_partitions, find_coordinator, forwarded, init_producer_id, leave_group,
-    list_groups, list_partition_reassignments, offset_delete, zookeeper,
+    Call, Client, Context, Handler, ListenerKind, ResponseAction, api_versions, delete_groups,
+    delete_records, describe_cluster, describe_configs, describe_groups, describe_log_dirs,
+    describe_producers, describe_quorum, describe_topic_partitions, find_coordinator, forwarded,
+    init_producer_id, leave_group, list_groups, list_partition_reassignments, offset_delete, zookeeper,
 };
 use crate::peer::serve;
 
@@ -25,7 +25,7 @@ use crate::peer::serve;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Rare {
     pub(super) begin: for<'a> fn(&'a Arc<Context>, &'a mut Client, &'a RequestHeader, Bytes) -> Handler<'a>,
-    pub(super) extension: fn(Arc<Context>, ListenerKind, i16, i16, Bytes) -> Begun,
+    pub(super) extension: fn(Arc<Context>, ListenerKind, i16, i16, Bytes) -> ResponseAction,
 }
 
 impl Rare {
@@ -52,7 +52,7 @@ fn begin<'a>(
         Api::CreatePartitions => call.respond(body, forwarded::respond::<CreatePartitionsRequest>),
         Api::DeleteTopics => Box::pin(async move {
             let begun = call.respond(body, forwarded::respond::<DeleteTopicsRequest>).await;
-            context.state.coordinators.forget_deleted_topics().await.map_err(Begun::from).and(begun)
+            context.state.coordinators.forget_deleted_topics().await.map_err(ResponseAction::from).and(begun)
         }),
         Api::DeleteRecords => call.respond(body, delete_records::respond),
         Api::InitProducerId => call.respond(body, init_producer_id::respond),

@@ -12,7 +12,7 @@ use highwater_node::Node;
 use highwater_wire::Api;
 use tokio::time::Instant;
 
-use super::{Begun, Context, Handled, ListenerKind, controller};
+use super::{Context, Handled, ListenerKind, ResponseAction, controller};
 
 /// How long Metadata waits, which any other broker could answer. Other requests wait for `request.timeout.ms`.
 const METADATA_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -49,7 +49,9 @@ pub(super) async fn wait(context: &Context, api: Api) -> Handled<()> {
     let patience =
         if api == Api::Metadata { METADATA_WAIT_MAX } else { context.config.limits.request_timeout };
     if !controller::until(context, Instant::now() + patience, is_ready).await? {
-        return Err(Begun::Close("this broker is starting, and has not joined the cluster yet".to_owned()));
+        return Err(ResponseAction::Close(
+            "this broker is starting, and has not joined the cluster yet".to_owned(),
+        ));
     }
     context.state.started.0.store(true, Ordering::Relaxed);
     Ok(())

@@ -4,14 +4,14 @@ use highwater_core::group::{GroupError, GroupRequest, GroupResponse, SyncGroup};
 use highwater_wire::messages::{SyncGroupRequest, SyncGroupResponse};
 
 use super::groups::{ask, bytes, code, other, owned, text};
-use super::{Begun, Call, Handled};
+use super::{Call, Handled, ResponseAction};
 use crate::group::Reply;
 
 /// The first version in which members state the protocol they believe the group uses (KIP-559).
 const PROTOCOL_SINCE: i16 = 5;
 
 /// Hands the request to the group's coordinator, which answers once the leader has sent the assignment.
-pub(super) async fn begin(call: Call<'_>, request: SyncGroupRequest) -> Handled<Begun> {
+pub(super) async fn begin(call: Call<'_>, request: SyncGroupRequest) -> Handled<ResponseAction> {
     let names_protocol = request.protocol_type.is_some() && request.protocol_name.is_some();
     let assignments = request.assignments.iter();
     let sync = GroupRequest::Sync(SyncGroup {

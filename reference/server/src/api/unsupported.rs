@@ -11,7 +11,7 @@ use highwater_wire::codec::{Form, Output, Wire};
 use highwater_wire::frame::Frame;
 use highwater_wire::{ErrorCode, Str};
 
-use super::{Begun, ListenerKind, acls};
+use super::{ListenerKind, ResponseAction, acls};
 
 /// An API whose requests all get the same error.
 pub(super) struct Unsupported {
@@ -41,17 +41,17 @@ pub(super) fn apis(kind: ListenerKind) -> &'static [Unsupported] {
 }
 
 /// The refusal of the request in `frame`, if it is for one of these APIs.
-pub(super) fn refuse(kind: ListenerKind, key: i16, version: i16, frame: &Bytes) -> Option<Begun> {
+pub(super) fn refuse(kind: ListenerKind, key: i16, version: i16, frame: &Bytes) -> Option<ResponseAction> {
     let api = apis(kind).iter().find(|api| api.key == key && api.versions.contains(&version))?;
     let correlation = frame.get(4..8)?;
     let mut out = Output::frame();
     out.put(correlation);
     if let Err(reason) = (api.refusal)(version, frame, &mut out) {
-        return Some(Begun::Close(reason));
+        return Some(ResponseAction::Close(reason));
     }
     Some(match out.finish_frame() {
-        Ok(pieces) => Begun::Ready(Frame { pieces }),
-        Err(error) => Begun::Close(format!("the error response for API {key} has {error}")),
+        Ok(pieces) => ResponseAction::Ready(Frame { pieces }),
+        Err(error) => ResponseAction::Close(format!("the error response for API {key} has {error}")),
     })
 }
 

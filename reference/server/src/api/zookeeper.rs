@@ -11,12 +11,15 @@ use highwater_wire::messages::{
 };
 use highwater_zookeeper_mode::Order;
 
-use super::{Begun, Call, Context, Handled};
+use super::{Call, Context, Handled, ResponseAction};
 use crate::runtime::Stopped;
 use crate::zookeeper::Handle;
 
 fn agent(context: &Context) -> Handled<&Handle> {
-    context.zookeeper.as_ref().ok_or_else(|| Begun::Close("this cluster runs in KRaft mode".to_owned()))
+    context
+        .zookeeper
+        .as_ref()
+        .ok_or_else(|| ResponseAction::Close("this cluster runs in KRaft mode".to_owned()))
 }
 
 async fn obey(context: &Context, order: Order) -> Handled<ErrorCode> {

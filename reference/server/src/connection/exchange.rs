@@ -19,7 +19,7 @@ use tokio::time::{Instant, Sleep, sleep_until, timeout};
 use super::memory::{MemoryPool, SILENCE_MAX};
 use super::{Files, Outgoing};
 use super::{IDLE_QUEUE, PIPELINE_MAX, Stage, UNWRITTEN_MAX, WRITE_TIMEOUT};
-use crate::api::{self, Begun, Client, Context, Later, RequestOutcome};
+use crate::api::{self, Client, Context, Later, RequestOutcome, ResponseAction};
 use crate::runtime::Stopped;
 
 /// The maximum number of buffers per vectored write.
@@ -67,18 +67,18 @@ impl End {
 /// A response's slot in the queue.
 enum Slot {
     Ready(Vec<Bytes>),
-    Later(Later, Asked),
+    Later(Later, RequestTiming),
 }
 
 /// A request's details, for the metrics.
 #[derive(Clone, Copy)]
-struct Asked {
+struct RequestTiming {
     /// The key of the API.
     key: i16,
     at: Instant,
 }
 
-impl Asked {
+impl RequestTiming {
     /// Reads them from a frame, which may be malformed.
     fn by(frame: &Bytes) -> Self {
         let key = frame.first_chunk().map_or(-1, |key| i16::from_be_bytes(*key));
@@ -213,15 +213,15 @@ async fn read(
                 }
             };
             answers.room().await;
-            let asked = Asked::by(&frame);
+            let asked = RequestTiming::by(&frame);
             match api::answer_with(context, client, frame, Some(&answers.files)).await {
-                Begun::Ready(frame) => {
+                ResponseAction::Ready(frame) => {
                     asked.answered(context);
                     answers.push(Slot::Ready(frame.pieces));
                 }
-                Begun::Later(later) => answers.push(Slot::Later(later, asked)),
-                Begun::Silent => asked.answered(context),
-                Begun::Close(reason) => return End::because(reason),
+                ResponseAction::Later(later) => answers.push(Slot::Later(later, asked)),
+                ResponseAction::Silent => asked.answered(context),
+                ResponseAction::Close(reason) => return End::because(reason),
             }
             reserved = None;
         }

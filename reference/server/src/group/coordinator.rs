@@ -7,7 +7,7 @@ use std::time::Duration;
 use highwater_core::batch::BatchBuilder;
 use highwater_core::group::{Config, Effect, GroupRecord, GroupRequest, GroupResponse, Groups, Loaded};
 use highwater_core::partition::{Acks, PartitionError};
-use highwater_core::{Dice, Instant, Offset, Token};
+use highwater_core::{Instant, Offset, Rng, Token};
 use highwater_node::message::{ClientRequest, ClientResponse, Produce};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
@@ -89,8 +89,8 @@ impl Coordinator {
         origin: Clock,
     ) -> Self {
         let now = runtime::now(origin.into_std());
-        let dice = Dice::new(seed());
-        let mut core = Groups::open(config, dice, now);
+        let rng = Rng::new(seed());
+        let mut core = Groups::open(config, rng, now);
         core.set_clock(now, wall_ms());
         Self {
             partition,

@@ -94,7 +94,7 @@ impl Coordinators {
     /// Starts the coordinators on the current runtime.
     pub(crate) fn start(node: &NodeHandle, config: &ServerConfig) -> Self {
         let (leads, routes) = (node.leads(), Arc::new(Routes::default()));
-        let keeper = Keeper {
+        let keeper = CoordinatorManager {
             node: node.clone(),
             leads: leads.clone(),
             routes: routes.clone(),
@@ -141,7 +141,7 @@ impl Coordinators {
 }
 
 /// Starts coordinators for the partitions this broker leads, and checks for deleted topics.
-struct Keeper {
+struct CoordinatorManager {
     node: NodeHandle,
     leads: watch::Receiver<Leads>,
     routes: Arc<Routes>,
@@ -150,7 +150,7 @@ struct Keeper {
     origin: Instant,
 }
 
-impl Keeper {
+impl CoordinatorManager {
     /// Runs until the node stops.
     async fn run(mut self, mut asked: mpsc::Receiver<oneshot::Sender<()>>) {
         let mut ticks = interval(TOPICS_INTERVAL);

@@ -91,13 +91,13 @@ impl Lane {
 
 /// How long a request may go unanswered before its connection is dropped.
 #[derive(Debug, Clone, Copy)]
-struct Patience {
+struct RequestTimeouts {
     quorum: Duration,
     replica: Duration,
     controller: Duration,
 }
 
-impl Patience {
+impl RequestTimeouts {
     /// The timeout for a request, which is at least the node's own.
     fn with(self, request: &PeerRequest) -> Duration {
         match request {
@@ -121,7 +121,7 @@ struct Shared {
     /// The listener at which brokers reach each other.
     inter_broker: Option<String>,
     connection_setup_timeout: Duration,
-    patience: Patience,
+    patience: RequestTimeouts,
 }
 
 /// A request queued for a lane.
@@ -152,7 +152,7 @@ impl TcpPeers {
         connection_setup_timeout: Duration,
         running: mpsc::Sender<()>,
     ) -> Self {
-        let patience = Patience {
+        let patience = RequestTimeouts {
             quorum: config.quorum_request_timeout,
             replica: config.replica_socket_timeout,
             controller: config.controller_request_timeout,

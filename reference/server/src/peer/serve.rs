@@ -16,19 +16,19 @@ use highwater_wire::messages::{
     FetchRequest, FetchResponse,
 };
 
-use crate::api::{Begun, Call, Handled, RequestOutcome, WRONG_TYPE, ready};
+use crate::api::{Call, Handled, RequestOutcome, ResponseAction, WRONG_TYPE, ready};
 use crate::translate::{brokers, fetch};
 
 // ---- the quorum ----
 
 /// `Vote`, `BeginQuorumEpoch`, `EndQuorumEpoch`, `FetchSnapshot`, and `Fetch` of the metadata log.
-pub(crate) async fn quorum(call: Call<'_>, body: Bytes) -> Handled<Begun> {
+pub(crate) async fn quorum(call: Call<'_>, body: Bytes) -> Handled<ResponseAction> {
     let Call { context, header, .. } = call;
     let mut announced = Vec::new();
     let asked = kafka::asked_located(header, body, &context.cluster_id, &mut announced);
-    let request = match asked.map_err(|error| Begun::Close(error.to_string()))? {
+    let request = match asked.map_err(|error| ResponseAction::Close(error.to_string()))? {
         DecodedRequest::Request(request) => request,
-        DecodedRequest::Refused(frame) => return Ok(Begun::Ready(frame)),
+        DecodedRequest::Refused(frame) => return Ok(ResponseAction::Ready(frame)),
     };
     let controllers = context.node.controllers.clone();
     if let Request::BeginQuorumEpoch(BeginQuorumEpochRequest { epoch, leader, .. })
@@ -39,7 +39,7 @@ pub(crate) async fn quorum(call: Call<'_>, body: Bytes) -> Handled<Begun> {
     }
     let pending = context.node.submit_of_peer(sender(&request), PeerRequest::Quorum(request)).await?;
     let header = header.clone();
-    Ok(Begun::Later(Box::pin(async move {
+    Ok(ResponseAction::Later(Box::pin(async move {
         match pending.await {
             Ok(PeerResponse::Quorum(mut response, bytes)) => {
                 if let Response::Fetch(fetched) = &mut response {
@@ -72,7 +72,7 @@ fn sender(request: &Request) -> NodeId {
 // ---- Fetch ----
 
 /// A follower's `Fetch`.
-pub(crate) async fn fetch_as_leader(call: Call<'_>, request: FetchRequest) -> Handled<Begun> {
+pub(crate) async fn fetch_as_leader(call: Call<'_>, request: FetchRequest) -> Handled<ResponseAction> {
     let refuse = |error: ErrorCode| {
         ready::<FetchRequest>(call.header, &FetchResponse { error_code: error.0, ..Default::default() })
     };
@@ -122,7 +122,7 @@ async fn ask_controller<R: highwater_wire::Request>(
     from: NodeId,
     request: ControllerRequest,
     translate: impl FnOnce(&ControllerResponse) -> R::Response + Send + 'static,
-) -> Handled<Begun> {
+) -> Handled<ResponseAction> {
     let pending = call.context.node.submit_of_peer(from, PeerRequest::Controller(request)).await?;
     call.defer::<R>(async move {
         match pending.await? {
@@ -136,14 +136,17 @@ async fn ask_controller<R: highwater_wire::Request>(
 pub(crate) async fn broker_registration(
     call: Call<'_>,
     request: BrokerRegistrationRequest,
-) -> Handled<Begun> {
+) -> Handled<ResponseAction> {
     let asked = brokers::register_asked(request);
     let (from, asked) = (asked.id, ControllerRequest::RegisterBroker(asked));
     ask_controller::<BrokerRegistrationRequest>(call, from, asked, brokers::register_answer).await
 }
 
 /// `BrokerHeartbeat`.
-pub(crate) async fn broker_heartbeat(call: Call<'_>, request: BrokerHeartbeatRequest) -> Handled<Begun> {
+pub(crate) async fn broker_heartbeat(
+    call: Call<'_>,
+    request: BrokerHeartbeatRequest,
+) -> Handled<ResponseAction> {
     let asked = brokers::heartbeat_asked(&request);
     if !request.offline_log_dirs.is_empty() {
         // The response to the heartbeat follows once this is committed.
@@ -155,7 +158,10 @@ pub(crate) async fn broker_heartbeat(call: Call<'_>, request: BrokerHeartbeatReq
 }
 
 /// `AlterPartition`.
-pub(crate) async fn alter_partition(call: Call<'_>, request: AlterPartitionRequest) -> Handled<Begun> {
+pub(crate) async fn alter_partition(
+    call: Call<'_>,
+    request: AlterPartitionRequest,
+) -> Handled<ResponseAction> {
     let from = NodeId(request.broker_id);
     let Ok(asked) = brokers::alter_partitions_asked(request) else {
         let error_code = ErrorCode::INVALID_REQUEST.0;
@@ -170,7 +176,7 @@ pub(crate) async fn alter_partition(call: Call<'_>, request: AlterPartitionReque
 pub(crate) async fn allocate_producer_ids(
     call: Call<'_>,
     request: AllocateProducerIdsRequest,
-) -> Handled<Begun> {
+) -> Handled<ResponseAction> {
     let (broker, broker_epoch) = (NodeId(request.broker_id), request.broker_epoch);
     let asked = ControllerRequest::AllocateProducerIds { broker, broker_epoch };
     ask_controller::<AllocateProducerIdsRequest>(call, broker, asked, brokers::allocate_answer).await

@@ -1,4 +1,4 @@
-//! Writes the node's quorum events for `highwater admit`, in the JSON Lines of `specs/traces.md`.
+//! Writes the node's quorum events for `highwater validate`, in the JSON Lines of `specs/traces.md`.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};

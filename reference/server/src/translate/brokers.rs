@@ -21,7 +21,7 @@ use super::quorum::{leader, leader_id};
 use super::{Untranslatable, accepted, codes, partition_error, untranslatable};
 
 /// A broker's requested change to one partition.
-pub(crate) type Asked = (Uuid, i32, AlterPartition);
+pub(crate) type RequestedChange = (Uuid, i32, AlterPartition);
 
 // ---- BrokerRegistration ----
 
@@ -171,12 +171,12 @@ pub(crate) fn unregistered(response: &UnregisterBrokerResponse) -> ControllerRes
 // ---- AlterPartition ----
 
 /// The newest broker epoch among the changes, which is the only one that can still be valid.
-fn newest_epoch(asked: &[Asked]) -> i64 {
+fn newest_epoch(asked: &[RequestedChange]) -> i64 {
     asked.iter().map(|(_, _, ask)| ask.broker_epoch).max().unwrap_or(-1)
 }
 
 /// Builds the wire request.
-pub(crate) fn alter_partitions(asked: &[Asked]) -> AlterPartitionRequest {
+pub(crate) fn alter_partitions(asked: &[RequestedChange]) -> AlterPartitionRequest {
     use alter_partition::request::{BrokerState, PartitionData, TopicData};
     let broker_epoch = newest_epoch(asked);
     let mut topics: Vec<TopicData> = Vec::new();
@@ -200,7 +200,9 @@ pub(crate) fn alter_partitions(asked: &[Asked]) -> AlterPartitionRequest {
 }
 
 /// Parses the wire request.
-pub(crate) fn alter_partitions_asked(request: AlterPartitionRequest) -> Result<Vec<Asked>, Untranslatable> {
+pub(crate) fn alter_partitions_asked(
+    request: AlterPartitionRequest,
+) -> Result<Vec<RequestedChange>, Untranslatable> {
     let (broker, broker_epoch) = (NodeId(request.broker_id), request.broker_epoch);
     let mut asked = Vec::new();
     for topic in request.topics {
@@ -264,7 +266,7 @@ pub(crate) fn alter_partitions_answer(answer: &ControllerResponse) -> AlterParti
 
 /// Parses the wire response into request order. It carries no replicas or ELR, so those stay empty.
 pub(crate) fn altered(
-    asked: &[Asked],
+    asked: &[RequestedChange],
     response: AlterPartitionResponse,
 ) -> Result<ControllerResponse, Untranslatable> {
     if let Err(error) = accepted(response.error_code) {

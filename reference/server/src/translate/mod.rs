@@ -66,7 +66,7 @@ pub(crate) fn encode(
     speaker: &Speaker,
     correlation: i32,
 ) -> Result<Frame, Untranslatable> {
-    let asking = Asking { speaker, correlation };
+    let asking = RequestEncoder { speaker, correlation };
     match request {
         PeerRequest::Quorum(request) => kafka::encode(request, &speaker.quorum, correlation),
         PeerRequest::Fetch(fetch) => {
@@ -90,7 +90,10 @@ pub(crate) fn decode(request: &PeerRequest, frame: Bytes) -> Result<PeerResponse
     })
 }
 
-fn encode_for_controller(request: &ControllerRequest, asking: &Asking<'_>) -> Result<Frame, Untranslatable> {
+fn encode_for_controller(
+    request: &ControllerRequest,
+    asking: &RequestEncoder<'_>,
+) -> Result<Frame, Untranslatable> {
     let timeout_ms = asking.speaker.timeout_ms;
     match request {
         ControllerRequest::RegisterBroker(register) => asking.frame(&brokers::register(register)),
@@ -159,12 +162,12 @@ fn decode_of_controller(
 }
 
 /// A request being encoded.
-struct Asking<'a> {
+struct RequestEncoder<'a> {
     speaker: &'a Speaker,
     correlation: i32,
 }
 
-impl Asking<'_> {
+impl RequestEncoder<'_> {
     /// Encodes a request in its newest version.
     fn frame<R: Request>(&self, request: &R) -> Result<Frame, Untranslatable> {
         self.frame_in(*R::VERSIONS.end(), request)

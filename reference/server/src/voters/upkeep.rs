@@ -24,7 +24,7 @@ use crate::zookeeper::random_uuid;
 
 /// A request that is due.
 #[derive(Clone, Copy, PartialEq)]
-enum Chore {
+enum DueRequest {
     /// With `controller.quorum.auto.join.enable`: remove the voter that has this node's id and a lost directory.
     Remove(ReplicaKey),
     /// With that setting: become a voter.
@@ -49,7 +49,7 @@ pub(crate) async fn keep_up(context: Arc<Context>) {
         let Ok((pause, due)) = look.await else { return };
         if let Some((leader, chore)) = due {
             match (ask(&context, leader, chore, incarnation).await, chore) {
-                (Ok(()), Chore::Update(_, epoch)) => updated = Some(epoch),
+                (Ok(()), DueRequest::Update(_, epoch)) => updated = Some(epoch),
                 (Err(error), _) => {
                     let why = format!("{} {}", ErrorCode(error.code), error.message);
                     if why != told {
@@ -73,7 +73,7 @@ fn due(
     node: &Node<RealDisk>,
     incarnation: Uuid,
     updated: Option<Epoch>,
-) -> Option<(NodeId, Chore)> {
+) -> Option<(NodeId, DueRequest)> {
     let (quorum, registered) = (node.quorum(), node.image().controllers());
     let (me, leader, epoch) = (quorum.config().me, quorum.leader()?, quorum.epoch());
     let is_outdated = match quorum.recorded_voters() {
@@ -88,17 +88,17 @@ fn due(
         None => registered.contains_key(&leader) && leader != me.id,
     };
     let chore = if quorum.is_voter() && is_outdated && updated != Some(epoch) {
-        Chore::Update(me, epoch)
+        DueRequest::Update(me, epoch)
     } else if !registered.is_empty()
         && registered.get(&me.id).is_none_or(|known| known.incarnation != incarnation)
     {
-        Chore::Register
+        DueRequest::Register
     } else if !quorum.is_voter()
         && leader != me.id
         && context.config.joins_by_itself()
         && node.kraft_version() > 0
     {
-        quorum.voters().key(me.id).map_or(Chore::Join(me), Chore::Remove)
+        quorum.voters().key(me.id).map_or(DueRequest::Join(me), DueRequest::Remove)
     } else {
         return None;
     };
@@ -108,7 +108,7 @@ fn due(
 async fn ask(
     context: &Context,
     leader: NodeId,
-    chore: Chore,
+    chore: DueRequest,
     incarnation: Uuid,
 ) -> Result<(), ControllerError> {
     let (cluster_id, patience) =
@@ -116,13 +116,13 @@ async fn ask(
     let own = context.node.controllers.own.iter();
     let own = own.map(|each| (Str::from(each.name.as_str()), Str::from(each.host.as_str()), each.port));
     match chore {
-        Chore::Remove(key) => {
+        DueRequest::Remove(key) => {
             let request =
                 RemoveRaftVoterRequest { cluster_id, voter_id: key.id.0, voter_directory_id: key.directory };
             let response = ask_extension(context, leader, &request, 0, patience).await?;
             outcome(response.error_code, response.error_message)
         }
-        Chore::Join(key) => {
+        DueRequest::Join(key) => {
             let request = AddRaftVoterRequest {
                 cluster_id,
                 timeout_ms: i32::try_from(patience.as_millis()).unwrap_or(i32::MAX),
@@ -136,7 +136,7 @@ async fn ask(
             let response = ask_extension(context, leader, &request, 0, patience).await?;
             outcome(response.error_code, response.error_message)
         }
-        Chore::Update(key, current_leader_epoch) => {
+        DueRequest::Update(key, current_leader_epoch) => {
             use update_raft_voter::request::{KRaftVersionFeature, Listener};
             let request = UpdateRaftVoterRequest {
                 cluster_id,
@@ -151,7 +151,7 @@ async fn ask(
             };
             outcome(ask_extension(context, leader, &request, 0, patience).await?.error_code, None)
         }
-        Chore::Register => {
+        DueRequest::Register => {
             use controller_registration::request::{Feature, Listener};
             let feature = |(name, min_supported_version, max_supported_version)| Feature {
                 name: Str::from_static(name),

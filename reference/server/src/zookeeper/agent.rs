@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep_until;
 use zookeeper_client::Client;
 
-use super::orders::{self, Orders};
+use super::orders::{self, ControllerChannelManager};
 use super::{Handle, Job, client, open};
 use crate::config::ZooKeeper;
 use crate::peer::TcpPeers;
@@ -28,7 +28,7 @@ const RETRY: Duration = Duration::from_millis(200);
 const LEAVE_MAX: Duration = Duration::from_secs(1);
 
 /// An agent's dependencies.
-pub(crate) struct Surroundings {
+pub(crate) struct Dependencies {
     pub(crate) config: Config,
     pub(crate) zookeeper: ZooKeeper,
     /// The session that the server started with.
@@ -43,10 +43,10 @@ pub(crate) struct Surroundings {
 }
 
 /// Starts the agent of a node.
-pub(crate) fn start(surroundings: Surroundings, handle: &Handle, jobs: mpsc::UnboundedReceiver<Job>) {
-    let Surroundings { config, zookeeper, client, origin, node, peers, .. } = surroundings;
+pub(crate) fn start(surroundings: Dependencies, handle: &Handle, jobs: mpsc::UnboundedReceiver<Job>) {
+    let Dependencies { config, zookeeper, client, origin, node, peers, .. } = surroundings;
     let (setup, answer) = (surroundings.connection_setup_timeout, surroundings.request_timeout);
-    let patience = orders::Patience { setup, answer };
+    let patience = orders::RequestTimeouts { setup, answer };
     let me = config.node.node_id;
     let (asked, answers) = mpsc::unbounded_channel();
     highwater_net::spawn(wait_for_answers(answers, handle.jobs.clone()));
@@ -60,7 +60,7 @@ pub(crate) fn start(surroundings: Surroundings, handle: &Handle, jobs: mpsc::Unb
         peers,
         jobs: handle.jobs.clone(),
         client: None,
-        orders: Orders::new(me, patience),
+        orders: ControllerChannelManager::new(me, patience),
         patience,
         obeyed: HashMap::new(),
         stopping: HashMap::new(),
@@ -79,9 +79,9 @@ struct Driver {
     jobs: mpsc::UnboundedSender<Job>,
     client: Option<Client>,
     /// Feeds the task that awaits ZooKeeper's responses.
-    asked: mpsc::UnboundedSender<(u64, client::Asked)>,
-    orders: Orders,
-    patience: orders::Patience,
+    asked: mpsc::UnboundedSender<(u64, client::PendingResponse)>,
+    orders: ControllerChannelManager,
+    patience: orders::RequestTimeouts,
     /// Controller requests awaiting a response.
     obeyed: HashMap<Token, oneshot::Sender<ErrorCode>>,
     /// Controlled shutdown requests awaiting a response.
@@ -91,7 +91,7 @@ struct Driver {
 
 /// Forwards ZooKeeper's responses in request order, so that an older state is never mistaken for a newer one.
 async fn wait_for_answers(
-    mut asked: mpsc::UnboundedReceiver<(u64, client::Asked)>,
+    mut asked: mpsc::UnboundedReceiver<(u64, client::PendingResponse)>,
     jobs: mpsc::UnboundedSender<Job>,
 ) {
     while let Some((number, asked)) = asked.recv().await {

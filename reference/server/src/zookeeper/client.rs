@@ -9,12 +9,13 @@ use zookeeper_client::{Acls, Client, CreateMode, Error, MultiWriteError};
 use super::Job;
 
 /// A pending response.
-pub(super) type Asked = Pin<Box<dyn Future<Output = ZkResponse> + Send>>;
+pub(super) type PendingResponse = Pin<Box<dyn Future<Output = ZkResponse> + Send>>;
 
 /// Starts a request. It has been sent by the time this returns.
-pub(super) async fn ask(client: &Client, ask: ZkRequest) -> Asked {
+pub(super) async fn ask(client: &Client, ask: ZkRequest) -> PendingResponse {
     let client = client.clone();
-    let mut asked: Asked = Box::pin(async move { perform(&client, ask).await.unwrap_or(ZkResponse::Lost) });
+    let mut asked: PendingResponse =
+        Box::pin(async move { perform(&client, ask).await.unwrap_or(ZkResponse::Lost) });
     // The library sends a request when it is first polled.
     let first = std::future::poll_fn(|context| std::task::Poll::Ready(asked.as_mut().poll(context))).await;
     match first {

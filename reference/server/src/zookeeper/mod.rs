@@ -32,7 +32,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, oneshot};
 use zookeeper_client::{Acls, Client, CreateMode, Error};
 
-pub(crate) use agent::{Surroundings, start};
+pub(crate) use agent::{Dependencies, start};
 
 use crate::config::ZooKeeper;
 use crate::peer::TcpPeers;

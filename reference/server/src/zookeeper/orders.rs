@@ -29,7 +29,7 @@ const RESPONSE_MAX: u32 = 64 << 20;
 
 /// The timeouts for another broker.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Patience {
+pub(super) struct RequestTimeouts {
     /// For accepting a connection.
     pub(super) setup: Duration,
     /// For responding.
@@ -44,14 +44,14 @@ struct Lane {
 }
 
 /// The request queues for all brokers.
-pub(super) struct Orders {
+pub(super) struct ControllerChannelManager {
     me: NodeId,
-    patience: Patience,
+    patience: RequestTimeouts,
     lanes: HashMap<NodeId, Lane>,
 }
 
-impl Orders {
-    pub(super) fn new(me: NodeId, patience: Patience) -> Self {
+impl ControllerChannelManager {
+    pub(super) fn new(me: NodeId, patience: RequestTimeouts) -> Self {
         Self { me, patience, lanes: HashMap::new() }
     }
 
@@ -81,7 +81,7 @@ impl Orders {
     }
 }
 
-impl Drop for Orders {
+impl Drop for ControllerChannelManager {
     fn drop(&mut self) {
         self.forget_all();
     }
@@ -91,7 +91,7 @@ async fn tell(
     me: NodeId,
     to: NodeId,
     mut orders: mpsc::UnboundedReceiver<(Address, Order)>,
-    patience: Patience,
+    patience: RequestTimeouts,
 ) {
     let mut connection = None;
     while let Some((address, order)) = orders.recv().await {
@@ -120,7 +120,7 @@ async fn deliver(
     address: &Address,
     order: &Order,
     me: NodeId,
-    patience: Patience,
+    patience: RequestTimeouts,
 ) -> Result<ErrorCode, String> {
     let connection = match connection {
         Some(connection) => connection,
@@ -142,7 +142,7 @@ pub(super) async fn ask_once<R: Request>(
     address: &Address,
     request: &R,
     me: NodeId,
-    patience: Patience,
+    patience: RequestTimeouts,
 ) -> Result<R::Response, String> {
     Connection::open(address, me, patience).await?.ask(request).await
 }
@@ -155,7 +155,7 @@ struct Connection {
 }
 
 impl Connection {
-    async fn open((host, port): &Address, me: NodeId, patience: Patience) -> Result<Self, String> {
+    async fn open((host, port): &Address, me: NodeId, patience: RequestTimeouts) -> Result<Self, String> {
         let told = |error: io::Error| format!("connecting to {host}:{port}: {error}");
         let connecting = timeout(patience.setup, TcpStream::connect((host.as_str(), *port))).await;
         let stream =

@@ -196,10 +196,10 @@ fn random_requests_end_their_connections_only() {
     with_server(&[], async |server| {
         let broker = address(server, "PLAINTEXT");
         let controller = address(server, "CONTROLLER");
-        let mut dice = highwater_core::Dice::new(1);
+        let mut rng = highwater_core::Rng::new(1);
         for api in Api::ALL {
             for version in api.versions() {
-                let body: Vec<u8> = (0..dice.below(60)).map(|_| dice.below(6) as u8).collect();
+                let body: Vec<u8> = (0..rng.below(60)).map(|_| rng.below(6) as u8).collect();
                 let request = framed(&[header(api.key(), version), body].concat());
                 for address in [broker, controller] {
                     let mut connection = Connection::open(address).await;

@@ -3,11 +3,11 @@
 //! Each seed enables a random subset of the faults, at random intensity (swarm testing). A world where
 //! everything breaks all the time shows little except that nothing works.
 
-use highwater_core::Dice;
+use highwater_core::Rng;
 use serde::{Deserialize, Serialize};
 
-use super::Wishes;
-use super::happening::{Fault, Happening, Operation, Tail, What};
+use super::ScenarioOptions;
+use super::happening::{Fault, Operation, ScriptEntry, Tail, What};
 use super::rates::rates;
 use super::shape::{Disk, Limits, Network, NodeSetup, Rates, Shape, Timing, Topics, bound_us, plenty};
 use crate::chance::{Draw, Purpose, keyed};
@@ -90,9 +90,9 @@ impl Shape {
 }
 
 /// Draws the world for a seed.
-pub(super) fn shape(seed: u64, wishes: &Wishes) -> Shape {
-    let mut dice = keyed(seed, Purpose::Shape, 0, 0);
-    let drawn = match dice.below(100) {
+pub(super) fn shape(seed: u64, wishes: &ScenarioOptions) -> Shape {
+    let mut rng = keyed(seed, Purpose::Shape, 0, 0);
+    let drawn = match rng.below(100) {
         0..35 => Profile::Mixed,
         35 => Profile::Calm,
         36..40 => Profile::Stale,
@@ -105,12 +105,12 @@ pub(super) fn shape(seed: u64, wishes: &Wishes) -> Shape {
         _ => Profile::Retries,
     };
     let profile = wishes.profile.unwrap_or(drawn);
-    let nodes = nodes(&mut dice, profile, wishes.nodes);
+    let nodes = nodes(&mut rng, profile, wishes.nodes);
     let brokers = nodes.iter().filter(|node| node.broker).count() as u64;
-    let topics = topics(&mut dice, profile, brokers);
+    let topics = topics(&mut rng, profile, brokers);
     // If the network or disk is slower than the timeouts, the cluster never converges.
-    let slow = !matches!(profile, Profile::Elections | Profile::Stale | Profile::Calm) && dice.permille(200);
-    let timing = timing(&mut dice, profile, slow);
+    let slow = !matches!(profile, Profile::Elections | Profile::Stale | Profile::Calm) && rng.permille(200);
+    let timing = timing(&mut rng, profile, slow);
     let is_imperfect = wishes.profile.is_none()
         && profile != Profile::Calm
         && keyed(seed, Purpose::Machine, 0, 0).permille(IMPERFECT_PERMILLE);
@@ -128,118 +128,117 @@ pub(super) fn shape(seed: u64, wishes: &Wishes) -> Shape {
             answer_us: (profile == Profile::Calm).then_some(ANSWER_US),
         },
         loss_is_legal: matches!(profile, Profile::Lossy | Profile::Unclean),
-        rates: rates(&mut dice, profile),
+        rates: rates(&mut rng, profile),
     }
 }
 
-fn nodes(dice: &mut Dice, profile: Profile, count: Option<u8>) -> Vec<NodeSetup> {
+fn nodes(rng: &mut Rng, profile: Profile, count: Option<u8>) -> Vec<NodeSetup> {
     let drawn = match profile {
         Profile::Elections => 3,
         Profile::Stale => 4,
         Profile::Tails | Profile::Replicas | Profile::Leaders | Profile::Unclean | Profile::Retries => {
-            dice.between(3, 4)
+            rng.between(3, 4)
         }
-        Profile::Mixed | Profile::Lossy | Profile::Calm => dice.between(3, 5),
+        Profile::Mixed | Profile::Lossy | Profile::Calm => rng.between(3, 5),
     };
     let count = count.map_or(drawn, u64::from);
     // A leader that is also the controller sends requests to itself, and those are never delayed.
     let alone = profile == Profile::Stale;
-    let apart = alone || count > 3 && dice.permille(500);
-    let five_voters = dice.permille(250);
+    let apart = alone || count > 3 && rng.permille(500);
+    let five_voters = rng.permille(250);
     let voters = match count {
         0..3 => count,
         _ if alone => 1,
         5 if five_voters && !apart => 5,
         _ => 3,
     };
-    let skewed = dice.permille(500);
+    let skewed = rng.permille(500);
     (1..=count)
         .map(|id| NodeSetup {
             id: id as i32,
             controller: id <= voters,
             broker: !apart || id > voters || count <= voters,
-            clock_offset_us: if skewed { dice.below(1_000_000) } else { 0 },
-            clock_drift_ppm: if skewed { dice.below(100_001) as i32 - 50_000 } else { 0 },
+            clock_offset_us: if skewed { rng.below(1_000_000) } else { 0 },
+            clock_drift_ppm: if skewed { rng.below(100_001) as i32 - 50_000 } else { 0 },
         })
         .collect()
 }
 
-fn topics(dice: &mut Dice, profile: Profile, brokers: u64) -> Topics {
+fn topics(rng: &mut Rng, profile: Profile, brokers: u64) -> Topics {
     let replicas = brokers.min(match profile {
-        Profile::Tails | Profile::Unclean => dice.between(2, 3),
+        Profile::Tails | Profile::Unclean => rng.between(2, 3),
         Profile::Replicas | Profile::Leaders | Profile::Stale | Profile::Retries => 3,
-        _ => dice.between(1, 3),
+        _ => rng.between(1, 3),
     });
     let min_isr = match replicas {
         0 | 1 => 1,
         2 if profile == Profile::Tails => 2,
         _ if matches!(profile, Profile::Stale | Profile::Retries) => 2,
-        replicas => dice.between(1, replicas.min(2)),
+        replicas => rng.between(1, replicas.min(2)),
     };
     Topics {
         count: match profile {
             Profile::Leaders | Profile::Unclean | Profile::Stale => 1,
-            _ => dice.between(1, 2) as u32,
+            _ => rng.between(1, 2) as u32,
         },
         partitions: match profile {
-            Profile::Mixed | Profile::Lossy => dice.between(1, 3) as u32,
+            Profile::Mixed | Profile::Lossy => rng.between(1, 3) as u32,
             _ => 1,
         },
         replication_factor: replicas as i16,
         min_insync_replicas: min_isr as usize,
-        unclean: profile == Profile::Unclean || profile == Profile::Lossy && dice.permille(600),
+        unclean: profile == Profile::Unclean || profile == Profile::Lossy && rng.permille(600),
         eligible_leader_replicas: matches!(profile, Profile::Tails | Profile::Stale | Profile::Retries)
-            || profile != Profile::Unclean && dice.permille(700),
-        flush_every: if dice.permille(300) { Some(dice.between(1, 10)) } else { None },
+            || profile != Profile::Unclean && rng.permille(700),
+        flush_every: if rng.permille(300) { Some(rng.between(1, 10)) } else { None },
     }
 }
 
-fn timing(dice: &mut Dice, profile: Profile, slow: bool) -> Timing {
+fn timing(rng: &mut Rng, profile: Profile, slow: bool) -> Timing {
     let hasty = profile == Profile::Elections;
-    let quorum =
-        if hasty { dice.between(20, 60) } else { dice.between(80, 300) } + if slow { 200 } else { 0 };
+    let quorum = if hasty { rng.between(20, 60) } else { rng.between(80, 300) } + if slow { 200 } else { 0 };
     // Short sessions make leaders change often.
     let brief = !slow
         && (matches!(profile, Profile::Leaders | Profile::Unclean | Profile::Stale | Profile::Retries)
-            || profile == Profile::Tails && dice.permille(500));
+            || profile == Profile::Tails && rng.permille(500));
     let session =
-        if brief { dice.between(60, 160) } else { dice.between(200, 900) } + if slow { 600 } else { 0 };
-    let lag = if brief { dice.between(30, 120) } else { dice.between(60, 500) } + if slow { 200 } else { 0 };
+        if brief { rng.between(60, 160) } else { rng.between(200, 900) } + if slow { 600 } else { 0 };
+    let lag = if brief { rng.between(30, 120) } else { rng.between(60, 500) } + if slow { 200 } else { 0 };
     // Delayed requests must not time out before they have become stale.
-    let patience = if profile == Profile::Stale { session * dice.between(1, 4) } else { 0 };
+    let patience = if profile == Profile::Stale { session * rng.between(1, 4) } else { 0 };
     let drawn = Timing {
         quorum_election_timeout: quorum,
-        quorum_fetch_timeout: quorum * dice.between(1, 2),
+        quorum_fetch_timeout: quorum * rng.between(1, 2),
         quorum_election_backoff_max: quorum,
         quorum_request_timeout: quorum,
-        quorum_retry_backoff: dice.between(2, 20),
+        quorum_retry_backoff: rng.between(2, 20),
         quorum_fetch_wait_max: quorum / 3,
-        quorum_pre_vote: !hasty && dice.permille(700),
+        quorum_pre_vote: !hasty && rng.permille(700),
         broker_session_timeout: session,
         broker_heartbeat_interval: session / 5,
         controller_request_timeout: (session / 2).max(60) + patience,
-        controlled_shutdown_timeout: dice.between(200, 2_000),
+        controlled_shutdown_timeout: rng.between(200, 2_000),
         replica_lag_time_max: lag,
-        replica_fetch_wait_max: dice.between(10, 50),
-        replica_fetch_backoff: dice.between(2, 30),
-        replica_socket_timeout: dice.between(80, 200) + if slow { 100 } else { patience },
-        high_watermark_checkpoint_interval: dice.between(50, 1_000),
-        client_timeout: dice.between(100, 1_000),
-        metadata_snapshot_bytes: if dice.permille(300) { dice.between(400, 4_000) } else { 20 << 20 },
+        replica_fetch_wait_max: rng.between(10, 50),
+        replica_fetch_backoff: rng.between(2, 30),
+        replica_socket_timeout: rng.between(80, 200) + if slow { 100 } else { patience },
+        high_watermark_checkpoint_interval: rng.between(50, 1_000),
+        client_timeout: rng.between(100, 1_000),
+        metadata_snapshot_bytes: if rng.permille(300) { rng.between(400, 4_000) } else { 20 << 20 },
         // A follower that fetches batch by batch gets an old epoch's records before the leader's own.
-        quorum_fetch_max_bytes: if hasty && dice.permille(700) {
-            dice.between(1, 400) as u32
+        quorum_fetch_max_bytes: if hasty && rng.permille(700) {
+            rng.between(1, 400) as u32
         } else {
             plenty()
         },
     };
-    if profile == Profile::Calm { patient(dice, drawn) } else { drawn }
+    if profile == Profile::Calm { patient(rng, drawn) } else { drawn }
 }
 
 /// Timing with waits so long that a missed wakeup is noticed, and timeouts so long that idle nodes are not
 /// declared dead.
-fn patient(dice: &mut Dice, drawn: Timing) -> Timing {
-    let wait = dice.between(150, 250);
+fn patient(rng: &mut Rng, drawn: Timing) -> Timing {
+    let wait = rng.between(150, 250);
     Timing {
         quorum_election_timeout: 3 * wait,
         quorum_fetch_timeout: 2 * wait,
@@ -272,7 +271,7 @@ struct Stream {
     kind: Kind,
     every_us: u64,
     next_us: u64,
-    dice: Dice,
+    rng: Rng,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -332,8 +331,8 @@ impl Drawing {
             .enumerate()
             .filter(|(_, (_, every_ms))| *every_ms > 0)
             .map(|(index, (kind, every_ms))| {
-                let dice = keyed(seed, Purpose::Faults, index as u64, 0);
-                let mut stream = Stream { kind, every_us: every_ms * 1000, next_us: 0, dice };
+                let rng = keyed(seed, Purpose::Faults, index as u64, 0);
+                let mut stream = Stream { kind, every_us: every_ms * 1000, next_us: 0, rng };
                 stream.advance();
                 stream
             })
@@ -343,60 +342,58 @@ impl Drawing {
         Self { streams, nodes, brokers, rates }
     }
 
-    fn what(&self, kind: Kind, dice: &mut Dice) -> What {
+    fn what(&self, kind: Kind, rng: &mut Rng) -> What {
         let rates = &self.rates;
-        let node = *dice.one_of(&self.nodes);
-        let broker = if self.brokers.is_empty() { node } else { *dice.one_of(&self.brokers) };
-        let down_us = dice.below(bound_us(rates.down_ms_max));
-        let name = |dice: &mut Dice| dice.below(NAMES) as u32;
+        let node = *rng.one_of(&self.nodes);
+        let broker = if self.brokers.is_empty() { node } else { *rng.one_of(&self.brokers) };
+        let down_us = rng.below(bound_us(rates.down_ms_max));
+        let name = |rng: &mut Rng| rng.below(NAMES) as u32;
         // The client for admin operations is numbered after all the others.
         let admin = |wants: Operation| What::Operation { client: rates.clients, wants };
         match kind {
             Kind::Cut | Kind::OneWayCut => {
-                let (from, to) = self.sides(dice);
-                let for_us = dice.below(bound_us(rates.cut_ms_max));
+                let (from, to) = self.sides(rng);
+                let for_us = rng.below(bound_us(rates.cut_ms_max));
                 What::Fault(Fault::Cut { from, to, both_ways: kind == Kind::Cut, for_us })
             }
             Kind::Crash => What::Fault(Fault::Crash { node, tail: Tail::Kept, down_us }),
             Kind::PowerLoss => What::Fault(Fault::Crash { node, tail: Tail::Lost, down_us }),
             Kind::ShutDown => What::Fault(Fault::ShutDown { node, down_us }),
             Kind::Pause => {
-                What::Fault(Fault::Pause { node, for_us: dice.below(bound_us(rates.pause_ms_max)) })
+                What::Fault(Fault::Pause { node, for_us: rng.below(bound_us(rates.pause_ms_max)) })
             }
-            Kind::Jump => What::Fault(Fault::Jump { node, by_us: dice.below(bound_us(rates.jump_ms_max)) }),
+            Kind::Jump => What::Fault(Fault::Jump { node, by_us: rng.below(bound_us(rates.jump_ms_max)) }),
             Kind::DiskFull => What::Fault(Fault::DiskFull { node: broker, for_us: down_us }),
             Kind::FlushFails => What::Fault(Fault::FlushFails { node, down_us }),
             Kind::ReadFails => What::Fault(Fault::ReadFails { node, down_us }),
             Kind::Wipe => What::Fault(Fault::Wipe { node, down_us }),
             Kind::Produce(client) => {
-                let acks =
-                    if dice.permille(rates.weak_acks_permille) { *dice.one_of(&[1, 1, 0]) } else { -1 };
-                let (partition, records) = (name(dice), dice.between(1, 4) as u32);
+                let acks = if rng.permille(rates.weak_acks_permille) { *rng.one_of(&[1, 1, 0]) } else { -1 };
+                let (partition, records) = (name(rng), rng.between(1, 4) as u32);
                 What::Operation { client, wants: Operation::Produce { partition, acks, records } }
             }
             Kind::Consume(client) => {
-                let wants = Operation::Consume { partition: name(dice), from_start: dice.permille(100) };
+                let wants = Operation::Consume { partition: name(rng), from_start: rng.permille(100) };
                 What::Operation { client, wants }
             }
-            Kind::CreateTopic => admin(Operation::CreateTopic { partitions: dice.between(1, 2) as u32 }),
-            Kind::DeleteTopic => admin(Operation::DeleteTopic { topic: name(dice) }),
-            Kind::GrowTopic => admin(Operation::GrowTopic { topic: name(dice) }),
-            Kind::Elect => admin(Operation::Elect { partition: name(dice), unclean: false }),
-            Kind::Unclean => admin(Operation::Elect { partition: name(dice), unclean: true }),
-            Kind::Configure => admin(Operation::Configure {
-                topic: name(dice),
-                retention_ms: dice.between(1, 1 << 40) << 20,
-            }),
+            Kind::CreateTopic => admin(Operation::CreateTopic { partitions: rng.between(1, 2) as u32 }),
+            Kind::DeleteTopic => admin(Operation::DeleteTopic { topic: name(rng) }),
+            Kind::GrowTopic => admin(Operation::GrowTopic { topic: name(rng) }),
+            Kind::Elect => admin(Operation::Elect { partition: name(rng), unclean: false }),
+            Kind::Unclean => admin(Operation::Elect { partition: name(rng), unclean: true }),
+            Kind::Configure => {
+                admin(Operation::Configure { topic: name(rng), retention_ms: rng.between(1, 1 << 40) << 20 })
+            }
         }
     }
 
     /// Picks the two sides of a cut: usually one node against the rest, otherwise any split.
-    fn sides(&self, dice: &mut Dice) -> (Vec<i32>, Vec<i32>) {
-        let chosen = *dice.one_of(&self.nodes);
-        let alone = dice.permille(500);
-        let pair = dice.permille(400);
-        let other = *dice.one_of(&self.nodes);
-        let mask = dice.roll();
+    fn sides(&self, rng: &mut Rng) -> (Vec<i32>, Vec<i32>) {
+        let chosen = *rng.one_of(&self.nodes);
+        let alone = rng.permille(500);
+        let pair = rng.permille(400);
+        let other = *rng.one_of(&self.nodes);
+        let mask = rng.roll();
         let (mut from, mut to) = (Vec::new(), Vec::new());
         for (index, &node) in self.nodes.iter().enumerate() {
             if node == chosen || !alone && !pair && mask >> index & 1 == 1 {
@@ -410,23 +407,23 @@ impl Drawing {
 }
 
 impl Iterator for Drawing {
-    type Item = Happening;
+    type Item = ScriptEntry;
 
-    fn next(&mut self) -> Option<Happening> {
+    fn next(&mut self) -> Option<ScriptEntry> {
         let (index, _) =
             self.streams.iter().enumerate().min_by_key(|(index, stream)| (stream.next_us, *index))?;
         let stream = &self.streams[index];
-        let (at_us, kind, mut dice) = (stream.next_us, stream.kind, stream.dice);
-        let what = self.what(kind, &mut dice);
-        self.streams[index].dice = dice;
+        let (at_us, kind, mut rng) = (stream.next_us, stream.kind, stream.rng);
+        let what = self.what(kind, &mut rng);
+        self.streams[index].rng = rng;
         self.streams[index].advance();
-        Some(Happening { at_us, what })
+        Some(ScriptEntry { at_us, what })
     }
 }
 
 impl Stream {
     /// Schedules the next event, between zero and twice the mean interval after the last.
     fn advance(&mut self) {
-        self.next_us += 1 + self.dice.below(self.every_us * 2);
+        self.next_us += 1 + self.rng.below(self.every_us * 2);
     }
 }

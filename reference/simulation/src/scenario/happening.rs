@@ -8,7 +8,7 @@ use crate::named::named;
 /// A fault or operation, and when it happens.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Happening {
+pub struct ScriptEntry {
     /// The virtual time, in microseconds.
     pub at_us: u64,
     /// The fault or operation.
@@ -170,7 +170,7 @@ pub enum Operation {
 /// A fault that affects one message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Mischief {
+pub struct MessageFault {
     /// The sender.
     pub from: i32,
     /// The receiver.
@@ -178,13 +178,13 @@ pub struct Mischief {
     /// The message's index among all messages from this sender to this receiver, starting at 0.
     pub number: u64,
     /// What happens to the message.
-    pub kind: MischiefKind,
+    pub kind: MessageFaultKind,
 }
 
 /// The kinds of message fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", rename_all_fields = "snake_case")]
-pub enum MischiefKind {
+pub enum MessageFaultKind {
     /// The message is lost silently.
     Lost,
     /// The message is lost and its connection breaks. The sender of the request is notified.
@@ -258,7 +258,7 @@ named! {
     }
 }
 
-impl MischiefKind {
+impl MessageFaultKind {
     /// A fault of the lab's network, as a scenario stores it.
     pub(crate) fn of(fault: network::Fault) -> Self {
         match fault {

@@ -11,7 +11,7 @@ mod shape;
 
 pub(crate) use draw::Drawing;
 pub use draw::Profile;
-pub use happening::{Fault, FaultKind, Happening, Mischief, MischiefKind, Operation, Tail, What};
+pub use happening::{Fault, FaultKind, MessageFault, MessageFaultKind, Operation, ScriptEntry, Tail, What};
 pub(crate) use shape::bound_us;
 pub use shape::{Disk, Limits, Network, NodeSetup, Rates, Shape, Timing, Topics};
 
@@ -43,14 +43,14 @@ pub struct Scenario {
 #[serde(deny_unknown_fields)]
 pub struct Script {
     /// Faults and operations, in time order.
-    pub happenings: Vec<Happening>,
+    pub happenings: Vec<ScriptEntry>,
     /// Message faults.
-    pub mischief: Vec<Mischief>,
+    pub mischief: Vec<MessageFault>,
 }
 
 /// Options for the scenarios drawn from seeds.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Wishes {
+pub struct ScenarioOptions {
     /// The number of nodes. Random if unset.
     pub nodes: Option<u8>,
     /// The number of steps in the fault phase.
@@ -65,7 +65,7 @@ pub struct Wishes {
 
 impl Scenario {
     /// Draws a scenario from a seed.
-    pub fn from_seed(seed: u64, wishes: &Wishes) -> Self {
+    pub fn from_seed(seed: u64, wishes: &ScenarioOptions) -> Self {
         let shape = draw::shape(seed, wishes);
         Self { version: SCENARIO_VERSION, seed, flaw: wishes.flaw.clone(), shape, script: None }
     }
@@ -100,3 +100,10 @@ impl Scenario {
         text
     }
 }
+
+// The former names.
+#[doc(hidden)]
+pub use {
+    MessageFault as Mischief, MessageFaultKind as MischiefKind, ScenarioOptions as Wishes,
+    ScriptEntry as Happening,
+};

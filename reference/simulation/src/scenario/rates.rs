@@ -1,23 +1,23 @@
 //! Draws the fault rates for each kind of world.
 
-use highwater_core::Dice;
+use highwater_core::Rng;
 
 use super::draw::Profile;
 use super::shape::Rates;
 use crate::chance::Draw;
 
 /// Returns a value between `low` and `high` in `permille` of 1,000 worlds, and 0 in the rest.
-fn on(dice: &mut Dice, permille: u32, low: u64, high: u64) -> u64 {
-    let drawn = dice.between(low, high);
-    if dice.permille(permille) { drawn } else { 0 }
+fn on(rng: &mut Rng, permille: u32, low: u64, high: u64) -> u64 {
+    let drawn = rng.between(low, high);
+    if rng.permille(permille) { drawn } else { 0 }
 }
 
 /// Draws the rates of faults and client operations for a profile.
-pub(super) fn rates(dice: &mut Dice, profile: Profile) -> Rates {
+pub(super) fn rates(rng: &mut Rng, profile: Profile) -> Rates {
     if profile == Profile::Stale {
-        return stale(dice);
+        return stale(rng);
     }
-    let mut on = |permille: u32, low: u64, high: u64| on(dice, permille, low, high);
+    let mut on = |permille: u32, low: u64, high: u64| on(rng, permille, low, high);
     match profile {
         Profile::Elections => Rates {
             lost_permille: on(800, 10, 250) as u32,
@@ -171,9 +171,9 @@ pub(super) fn rates(dice: &mut Dice, profile: Profile) -> Rates {
 
 /// Either leaders change while fetches are delayed across elections, or brokers come and go while an
 /// `AlterPartition` request is delayed by a session.
-fn stale(dice: &mut Dice) -> Rates {
-    let fetches = dice.permille(600);
-    let mut on = |permille: u32, low: u64, high: u64| on(dice, permille, low, high);
+fn stale(rng: &mut Rng) -> Rates {
+    let fetches = rng.permille(600);
+    let mut on = |permille: u32, low: u64, high: u64| on(rng, permille, low, high);
     let common = Rates {
         lost_permille: on(300, 2, 50) as u32,
         late_fetch_permille: on(1000, 50, 500) as u32,

@@ -7,7 +7,7 @@ use highwater_core::Epoch;
 use highwater_core::batch;
 use highwater_node::message::ClientResponse;
 
-use super::client::Wants;
+use super::client::ClientGoal;
 use super::{Part, World};
 use crate::Invariant;
 use crate::ledger::METADATA;
@@ -30,7 +30,7 @@ impl World {
         &self,
         client: u32,
         mut since_us: u64,
-        wants: &Wants,
+        wants: &ClientGoal,
         response: &ClientResponse,
     ) -> Check {
         let Some(patience_us) = self.patience_us() else { return Ok(()) };
@@ -38,7 +38,7 @@ impl World {
             return Ok(());
         }
         match (wants, response) {
-            (Wants::Records { log, from }, ClientResponse::Fetch(answers)) => {
+            (ClientGoal::Records { log, from }, ClientResponse::Fetch(answers)) => {
                 if let Some(error) = answers.iter().find_map(|answer| answer.answer.error) {
                     return refused(client, &format!("records of {}", self.ledger.name(*log)), &error);
                 }
@@ -49,7 +49,7 @@ impl World {
                 let Some(first) = new.next() else { return Ok(()) };
                 since_us = since_us.max(u64::try_from(first.base_timestamp).unwrap_or(0) * 1_000);
             }
-            (Wants::Append { log, .. }, ClientResponse::Produce(answers)) => {
+            (ClientGoal::Append { log, .. }, ClientResponse::Produce(answers)) => {
                 if let Some(refusal) = answers.iter().find_map(|(_, result)| result.as_ref().err()) {
                     let wanted = format!("to append to {}", self.ledger.name(*log));
                     return refused(client, &wanted, &refusal.error);

@@ -10,7 +10,7 @@ use highwater_core::controller::{
     TopicReference,
 };
 use highwater_core::partition::{Acks, PartitionFetch};
-use highwater_core::{Dice, Epoch, NO_EPOCH, NodeId, Offset};
+use highwater_core::{Epoch, NO_EPOCH, NodeId, Offset, Rng};
 use highwater_node::message::{
     ClientRequest, ClientResponse, ClusterView, Fetch, FetchPartition, FetchReader, FetchedPartition,
     Produce, TopicPartition,
@@ -41,7 +41,7 @@ pub(super) struct Client {
     pub(super) view: Option<ClusterView>,
     waiting: VecDeque<Operation>,
     /// The request in flight.
-    asking: Option<Asking>,
+    asking: Option<InFlightRequest>,
     /// Counts requests.
     pub(super) number: u64,
     /// Its read positions.
@@ -51,14 +51,14 @@ pub(super) struct Client {
 }
 
 #[derive(Debug)]
-struct Asking {
+struct InFlightRequest {
     number: u64,
     since_us: u64,
-    wants: Wants,
+    wants: ClientGoal,
 }
 
 #[derive(Debug)]
-pub(super) enum Wants {
+pub(super) enum ClientGoal {
     /// Metadata, needed for this operation.
     View(Operation),
     /// Metadata, needed to retry the batch in flight.
@@ -114,7 +114,7 @@ impl World {
     }
 
     /// An RNG for one of the decisions that a client makes between two requests.
-    pub(super) fn dice_of(&self, index: usize, decision: u64) -> Dice {
+    pub(super) fn rng_of(&self, index: usize, decision: u64) -> Rng {
         let Client { id, number, .. } = self.clients[index];
         keyed(self.scenario.seed, Purpose::Clients, decision << 32 | u64::from(id), number)
     }
@@ -139,13 +139,13 @@ impl World {
                     continue;
                 }
                 let Some(node) = self.any_broker(index) else { return };
-                self.ask(index, node, ClientRequest::Metadata, Wants::ViewAgain);
+                self.ask(index, node, ClientRequest::Metadata, ClientGoal::ViewAgain);
                 return;
             }
             let Some(wants) = self.clients[index].waiting.pop_front() else { return };
             if self.clients[index].view.is_none() {
                 let Some(node) = self.any_broker(index) else { return };
-                self.ask(index, node, ClientRequest::Metadata, Wants::View(wants));
+                self.ask(index, node, ClientRequest::Metadata, ClientGoal::View(wants));
             } else {
                 self.begin(index, wants);
             }
@@ -156,15 +156,15 @@ impl World {
     fn any_broker(&mut self, index: usize) -> Option<usize> {
         let brokers: Vec<usize> =
             (0..self.nodes.len()).filter(|&node| self.scenario.shape.nodes[node].broker).collect();
-        (!brokers.is_empty()).then(|| *self.dice_of(index, 1).one_of(&brokers))
+        (!brokers.is_empty()).then(|| *self.rng_of(index, 1).one_of(&brokers))
     }
 
-    pub(super) fn ask(&mut self, index: usize, node: usize, request: ClientRequest, wants: Wants) {
+    pub(super) fn ask(&mut self, index: usize, node: usize, request: ClientRequest, wants: ClientGoal) {
         let client = &mut self.clients[index];
         client.number += 1;
         let (id, number) = (client.id, client.number);
-        let waits = !matches!(wants, Wants::Append { acks: 0, .. });
-        client.asking = waits.then_some(Asking { number, since_us: self.lab.now.0, wants });
+        let waits = !matches!(wants, ClientGoal::Append { acks: 0, .. });
+        client.asking = waits.then_some(InFlightRequest { number, since_us: self.lab.now.0, wants });
         self.send_client(id, number, Event::Asked { to: node, client: id, number, request: request.into() });
         if waits {
             let patience = self.scenario.shape.timing.client_timeout * 1_000;
@@ -181,7 +181,7 @@ impl World {
                 if let Some(request) = self.administrate(index, other)
                     && let Some(node) = self.any_broker(index)
                 {
-                    self.ask(index, node, ClientRequest::Controller(request), Wants::Change);
+                    self.ask(index, node, ClientRequest::Controller(request), ClientGoal::Change);
                 }
             }
         }
@@ -229,7 +229,7 @@ impl World {
         };
         let request =
             self.produce_request(acks_asked, partition, encode(batch, records, self.wall_ms(), None));
-        self.ask(index, leader, request, Wants::Append { batch, log, acks });
+        self.ask(index, leader, request, ClientGoal::Append { batch, log, acks });
     }
 
     fn consume(&mut self, index: usize, partition: u32, from_start: bool) {
@@ -247,7 +247,7 @@ impl World {
         let max_wait_ms = if calm { self.scenario.shape.timing.client_timeout as u32 / 2 } else { 20 };
         let fetch = Fetch { reader, max_wait_ms, min_bytes: 1, max_bytes: FETCH_BYTES, partitions };
         let request = ClientRequest::Fetch(fetch);
-        self.ask(index, leader, request, Wants::Records { log, from });
+        self.ask(index, leader, request, ClientGoal::Records { log, from });
     }
 
     fn administrate(&mut self, index: usize, wants: Operation) -> Option<ControllerRequest> {
@@ -310,7 +310,7 @@ impl World {
         }
         let asking = self.clients[client as usize].asking.as_ref().filter(|asking| asking.number == number);
         match (asking.map(|asking| &asking.wants), response) {
-            (Some(&Wants::Append { batch, log, acks }), ClientResponse::Produce(answers)) => {
+            (Some(&ClientGoal::Append { batch, log, acks }), ClientResponse::Produce(answers)) => {
                 let [(_, Ok(produced))] = answers.as_slice() else { return Ok(()) };
                 let epoch = self.ledger.replica(node, log).map_or(-1, |replica| replica.epoch);
                 self.history.answered_by(batch, epoch);
@@ -319,7 +319,7 @@ impl World {
                 }
                 invariant::acknowledged(&mut self.ledger, node, log, produced.base)
             }
-            (Some(&Wants::Records { log, .. }), ClientResponse::Fetch(answers)) => {
+            (Some(&ClientGoal::Records { log, .. }), ClientResponse::Fetch(answers)) => {
                 self.gives(node, log, answers)
             }
             _ => Ok(()),
@@ -352,12 +352,12 @@ impl World {
         let (now_us, since_us) = (self.lab.now.0, asking.since_us);
         self.expect_prompt(client, asking.since_us, &asking.wants, &response)?;
         match (asking.wants, response) {
-            (Wants::View(operation), ClientResponse::Metadata(view)) => {
+            (ClientGoal::View(operation), ClientResponse::Metadata(view)) => {
                 self.clients[index].view = Some(view);
                 self.begin(index, operation);
             }
-            (Wants::ViewAgain, ClientResponse::Metadata(view)) => self.clients[index].view = Some(view),
-            (Wants::Append { batch, log, .. }, ClientResponse::Produce(answers)) => {
+            (ClientGoal::ViewAgain, ClientResponse::Metadata(view)) => self.clients[index].view = Some(view),
+            (ClientGoal::Append { batch, log, .. }, ClientResponse::Produce(answers)) => {
                 for (_, result) in answers {
                     match result {
                         Ok(produced) => {
@@ -378,12 +378,12 @@ impl World {
                     }
                 }
             }
-            (Wants::Records { log, from }, ClientResponse::Fetch(answers)) => {
+            (ClientGoal::Records { log, from }, ClientResponse::Fetch(answers)) => {
                 for answer in answers {
                     self.consumed(index, log, from, &answer)?;
                 }
             }
-            (Wants::Change, _) => self.clients[index].view = None,
+            (ClientGoal::Change, _) => self.clients[index].view = None,
             _ => {}
         }
         self.go_on(index);

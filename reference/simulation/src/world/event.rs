@@ -6,7 +6,7 @@ use highwater_node::Flusher;
 use highwater_node::message::{ClientRequest, ClientResponse, LogId, PeerRequest, PeerResponse};
 
 use super::World;
-use crate::scenario::Happening;
+use crate::scenario::ScriptEntry;
 
 /// An event. Nodes are named by index; a life is one incarnation of a node.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub(crate) enum Event {
     /// A node that should have stopped by now is killed.
     Killed { node: usize, life: u32, down_us: u64 },
     /// A fault or operation of the scenario.
-    Happens(Box<Happening>),
+    Happens(Box<ScriptEntry>),
     /// Checks whether the cluster has formed or settled.
     Look,
 }

@@ -21,7 +21,7 @@ const LAST_WORDS_US: u64 = 50_000;
 
 /// The client for requests from outside. It may have any number in flight.
 #[derive(Debug, Default)]
-pub(super) struct Guest {
+pub(super) struct ExternalClient {
     number: u64,
     /// The logs of its fetches and of its produce requests with `acks=all`, whose responses are checked.
     checked: FxHashMap<u64, LogIndex>,

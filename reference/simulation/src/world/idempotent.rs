@@ -12,7 +12,7 @@ use highwater_core::partition::{Acks, PartitionError};
 use highwater_node::message::TopicPartition;
 use rustc_hash::FxHashMap;
 
-use super::client::{Client, Wants, encode};
+use super::client::{Client, ClientGoal, encode};
 use super::event::Event;
 use super::{Part, World};
 use crate::chance::Draw;
@@ -111,12 +111,12 @@ impl World {
         open.attempts += 1;
         let (batch, log, partition, records) = (open.batch, open.log, open.partition, open.records.clone());
         let request = self.produce_request(Acks::All, partition, records);
-        self.ask(index, leader, request.clone(), Wants::Append { batch, log, acks: -1 });
-        let (rates, mut dice) = (&self.scenario.shape.rates, self.dice_of(index, 2));
-        if dice.permille(rates.copies_permille) {
+        self.ask(index, leader, request.clone(), ClientGoal::Append { batch, log, acks: -1 });
+        let (rates, mut rng) = (&self.scenario.shape.rates, self.rng_of(index, 2));
+        if rng.permille(rates.copies_permille) {
             let Client { id: client, number, .. } = self.clients[index];
             let copy = Event::Asked { to: leader, client, number, request: request.into() };
-            self.lab.schedule_in(dice.below(bound_us(rates.copies_ms_max)), copy);
+            self.lab.schedule_in(rng.below(bound_us(rates.copies_ms_max)), copy);
         }
     }
 
@@ -161,11 +161,11 @@ impl World {
     /// Handles a failed attempt. The retry comes with the client's next operation, or at once if faults have ended.
     pub(super) fn rest(&mut self, index: usize) {
         let settling = self.part == Part::Settling;
-        let mut dice = self.dice_of(index, 3);
+        let mut rng = self.rng_of(index, 3);
         let Some(producer) = &mut self.clients[index].producer else { return };
         let Some(open) = &mut producer.open else { return };
         open.rests = !settling;
-        if !settling && dice.permille(GIVES_UP_PERMILLE) {
+        if !settling && rng.permille(GIVES_UP_PERMILLE) {
             producer.bump();
         }
     }

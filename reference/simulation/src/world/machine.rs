@@ -47,8 +47,8 @@ impl World {
 
     /// A node's wall clock.
     pub(super) fn wall_ms_of(&self, index: usize) -> i64 {
-        let mut dice = keyed(self.scenario.seed, Purpose::Clock, index as u64, self.lab.now.0 / SET_EVERY_US);
-        self.wall_ms() + dice.between(0, 2 * SKEW_MS_MAX) as i64 - SKEW_MS_MAX as i64
+        let mut rng = keyed(self.scenario.seed, Purpose::Clock, index as u64, self.lab.now.0 / SET_EVERY_US);
+        self.wall_ms() + rng.between(0, 2 * SKEW_MS_MAX) as i64 - SKEW_MS_MAX as i64
     }
 
     /// Sets up a node that has just opened.
@@ -90,14 +90,14 @@ impl World {
         let (seed, disk, life) = (self.scenario.seed, &self.scenario.shape.disk, self.lab.incarnation(index));
         let running = &mut self.nodes[index];
         running.flushes += 1;
-        let mut dice = keyed(seed, Purpose::Stall, index as u64 | u64::from(life) << 16, running.flushes);
+        let mut rng = keyed(seed, Purpose::Stall, index as u64 | u64::from(life) << 16, running.flushes);
         let stalls = keyed(seed, Purpose::Machine, 1, index as u64).below(20);
-        let micros = if self.part == Part::Faults && dice.below(2_000) < stalls {
+        let micros = if self.part == Part::Faults && rng.below(2_000) < stalls {
             *self.counts.faults.entry("stalled disk").or_default() += 1;
-            dice.between(disk.flush_us_max.min(STALL_US_MAX), STALL_US_MAX)
+            rng.between(disk.flush_us_max.min(STALL_US_MAX), STALL_US_MAX)
         } else {
             // A flush is three events, and the replacement of a file is seven.
-            dice.between(disk.flush_us_min, disk.flush_us_max) / 5
+            rng.between(disk.flush_us_min, disk.flush_us_max) / 5
         };
         self.lab.schedule_in(micros, Event::Works { node: index, life, work });
     }

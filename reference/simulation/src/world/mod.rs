@@ -32,7 +32,7 @@ use highwater_node::Rules;
 use crate::history::History;
 use crate::ledger::Ledger;
 use crate::report::{Counts, Outcome, Place};
-use crate::scenario::{Drawing, Happening, Scenario, Script};
+use crate::scenario::{Drawing, Scenario, Script, ScriptEntry};
 use crate::violation::Check;
 use crate::{Invariant, Violation};
 
@@ -66,7 +66,7 @@ pub(crate) struct World {
     history: History,
     source: Peekable<Source>,
     /// The faults and operations so far, for the script.
-    done: Vec<Happening>,
+    done: Vec<ScriptEntry>,
     /// The ledger has applied the committed metadata below this offset.
     applied: Offset,
     settling: settle::Settling,
@@ -74,7 +74,7 @@ pub(crate) struct World {
     /// Whether unclean elections are allowed.
     pub(crate) unclean_allowed: bool,
     /// The client of a stage.
-    guest: guest::Guest,
+    guest: guest::ExternalClient,
     /// Held messages between nodes.
     pub(crate) holds: Holds<Way, Message>,
     /// Latency measurements, if requested.
@@ -91,7 +91,7 @@ enum Part {
 }
 
 /// The faults and operations to come, in time order.
-type Source = Box<dyn Iterator<Item = Happening> + Send + Sync + UnwindSafe + RefUnwindSafe>;
+type Source = Box<dyn Iterator<Item = ScriptEntry> + Send + Sync + UnwindSafe + RefUnwindSafe>;
 
 /// Timers are events here (`set_timer`), so that they keep their order among the other events of an instant.
 impl Driver for World {
@@ -155,7 +155,7 @@ impl World {
             settling: settle::Settling::default(),
             counts: Counts { worlds: 1, ..Counts::default() },
             unclean_allowed: shape.topics.unclean || shape.loss_is_legal,
-            guest: guest::Guest::default(),
+            guest: guest::ExternalClient::default(),
             holds: Holds::default(),
             watch: None,
             monitored: None,
@@ -205,7 +205,7 @@ impl World {
     }
 
     /// The scenario's next fault or operation, unless a queued event is earlier.
-    fn next_happening(&mut self) -> Option<(u64, Happening)> {
+    fn next_happening(&mut self) -> Option<(u64, ScriptEntry)> {
         if self.part != Part::Faults {
             return None;
         }

@@ -3,7 +3,7 @@
 //! A message is held at the point of arrival, so it survives any later fault of its sender, receiver or link. A response
 //! belongs to the connection of its request, which ends with the process that sent the request.
 
-use highwater_core::Dice;
+use highwater_core::Rng;
 use highwater_core::controller::{ControllerRequest, ControllerResponse};
 use highwater_core::quorum::{Request, Response};
 use highwater_lab::network::{self, Faults};
@@ -13,7 +13,7 @@ use super::World;
 use super::event::{Body, Event, Message};
 use crate::Violation;
 use crate::chance::{Draw, Purpose, keyed};
-use crate::scenario::{Mischief, MischiefKind, Rates, bound_us};
+use crate::scenario::{MessageFault, MessageFaultKind, Rates, bound_us};
 
 /// The kind of a message between nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -59,8 +59,9 @@ pub(crate) type Way = (MessageKind, usize, usize);
 impl World {
     /// Enables message faults, and restarts message numbering.
     pub(super) fn begin_message_faults(&mut self) {
-        let entry =
-            |it: &Mischief| Some(((self.index(it.from)?, self.index(it.to)?, it.number), it.kind.fault().0));
+        let entry = |it: &MessageFault| {
+            Some(((self.index(it.from)?, self.index(it.to)?, it.number), it.kind.fault().0))
+        };
         self.network.faults = match &self.scenario.script {
             None => Faults::Drawn,
             Some(script) => Faults::Scripted(script.mischief.iter().filter_map(entry).collect()),
@@ -69,13 +70,13 @@ impl World {
     }
 
     /// The message faults drawn so far.
-    pub(super) fn drawn_mischief(&self) -> Vec<Mischief> {
+    pub(super) fn drawn_mischief(&self) -> Vec<MessageFault> {
         let id = |node: usize| self.ledger.ids[node].0;
-        let mischief = |&((from, to, number), fault)| Mischief {
+        let mischief = |&((from, to, number), fault)| MessageFault {
             from: id(from),
             to: id(to),
             number,
-            kind: MischiefKind::of(fault),
+            kind: MessageFaultKind::of(fault),
         };
         self.network.drawn.iter().map(mischief).collect()
     }
@@ -83,10 +84,9 @@ impl World {
     /// Sends a message on the network.
     pub(super) fn send(&mut self, message: Message) {
         let rates = &self.scenario.shape.rates;
-        let fate =
-            self.network.fate(message.from, message.to, |dice| draw_fault(dice, rates, message.kind()));
+        let fate = self.network.fate(message.from, message.to, |rng| draw_fault(rng, rates, message.kind()));
         if let Some(fault) = fate.fault {
-            self.counts.fault(MischiefKind::of(fault).fault().1);
+            self.counts.fault(MessageFaultKind::of(fault).fault().1);
         }
         if self.lab.reaches(message.from, message.to) {
             self.lab.transmit(message, fate, Message::failure);
@@ -96,8 +96,8 @@ impl World {
     /// Sends a client's message, or one to a client. These are only lost if the node goes down.
     pub(super) fn send_client(&mut self, client: u32, number: u64, event: Event) {
         let number = number * 2 + u64::from(matches!(event, Event::Answered { .. }));
-        let mut dice = keyed(self.scenario.seed, Purpose::Clients, client.into(), number);
-        self.lab.schedule_in(self.network.delay(&mut dice), event);
+        let mut rng = keyed(self.scenario.seed, Purpose::Clients, client.into(), number);
+        self.lab.schedule_in(self.network.delay(&mut rng), event);
     }
 
     /// Adds or removes one cut on each link from these nodes to those, and optionally back.
@@ -137,7 +137,7 @@ impl World {
 }
 
 /// Draws a message's fault, if any: a general one, or one specific to its kind.
-fn draw_fault(dice: &mut Dice, rates: &Rates, kind: Option<MessageKind>) -> Option<network::Fault> {
+fn draw_fault(rng: &mut Rng, rates: &Rates, kind: Option<MessageKind>) -> Option<network::Fault> {
     let general = network::Rates {
         lost: rates.lost_permille,
         broken: rates.broken_permille,
@@ -145,13 +145,13 @@ fn draw_fault(dice: &mut Dice, rates: &Rates, kind: Option<MessageKind>) -> Opti
         late: rates.late_permille,
         late_us: bound_us(rates.late_ms_max),
     };
-    general.draw(dice).or_else(|| {
+    general.draw(rng).or_else(|| {
         let (permille, ms_max) = match kind? {
             MessageKind::Fetch => (rates.late_fetch_permille, rates.late_fetch_ms_max),
             MessageKind::AlterPartition => (rates.late_alter_permille, rates.late_alter_ms_max),
             _ => return None,
         };
-        dice.permille(permille).then(|| network::Fault::Late(dice.below(bound_us(ms_max))))
+        rng.permille(permille).then(|| network::Fault::Late(rng.below(bound_us(ms_max))))
     })
 }
 

@@ -229,7 +229,7 @@ impl World {
         let (running, life) = (&mut self.nodes[index], self.lab.incarnation(index));
         running.disk_fails = false;
         running.leaving = None;
-        let dice = keyed(self.scenario.seed, Purpose::Node, index as u64, life.into()).roll();
+        let rng = keyed(self.scenario.seed, Purpose::Node, index as u64, life.into()).roll();
         let refused = |what: &str, error: String| {
             let found = format!("n{} cannot {what}: {error}", running.config.node_id.0);
             Violation::new(Invariant::Stop, found, "a node that can restart from its own disk")
@@ -242,7 +242,7 @@ impl World {
         }
         let (now, mut config) = (self.lab.time_of(index), running.config.clone());
         wall_ms.into_iter().for_each(|wall_ms| config.set_clock(now, wall_ms));
-        let opened = Node::open(config, self.rules, running.disk.clone(), dice, now);
+        let opened = Node::open(config, self.rules, running.disk.clone(), rng, now);
         running.node = Some(opened.map_err(|error| refused("start", error.to_string()))?);
         self.counts.restarts += u64::from(life > 1);
         self.power_on(index);
@@ -340,10 +340,10 @@ impl World {
             Output::Flush(log) => {
                 running.flushes += 1;
                 let (disk, which) = (&self.scenario.shape.disk, index as u64 | u64::from(life) << 16);
-                let mut dice = keyed(self.scenario.seed, Purpose::Disk, which, running.flushes);
-                let micros = dice.between(disk.flush_us_min, disk.flush_us_max);
+                let mut rng = keyed(self.scenario.seed, Purpose::Disk, which, running.flushes);
+                let micros = rng.between(disk.flush_us_min, disk.flush_us_max);
                 // Half of the flushes run inside a step of the node, and half in the background.
-                let elsewhere = dice.between(0, 1) == 1;
+                let elsewhere = rng.between(0, 1) == 1;
                 let flusher = running.node.as_mut().filter(|_| elsewhere).and_then(|node| node.flusher(log));
                 if elsewhere && flusher.is_none() {
                     // The log was already flushed, and the node has just noticed.

@@ -3,7 +3,7 @@
 use super::{Part, Source, World};
 use crate::Violation;
 use crate::ledger::METADATA;
-use crate::scenario::Happening;
+use crate::scenario::ScriptEntry;
 
 /// The roles once the cluster has formed, by `node.id`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,7 +76,7 @@ impl World {
     pub(crate) fn watch(
         &mut self,
         wrong_us: u64,
-        happens: impl FnOnce(&Standing) -> Vec<Happening>,
+        happens: impl FnOnce(&Standing) -> Vec<ScriptEntry>,
     ) -> Result<Seen, Violation> {
         self.form()?;
         let source: Source = Box::new(happens(&self.standing()).into_iter());

@@ -14,9 +14,9 @@ use super::command::{Outcome, Shell};
 use crate::{ExitKind, ToolError};
 
 /// The line editor's callbacks.
-struct Assistant(Shell);
+struct EditorHelper(Shell);
 
-impl Completer for Assistant {
+impl Completer for EditorHelper {
     type Candidate = String;
 
     fn complete(
@@ -29,15 +29,15 @@ impl Completer for Assistant {
     }
 }
 
-impl Hinter for Assistant {
+impl Hinter for EditorHelper {
     type Hint = String;
 }
 
-impl Highlighter for Assistant {}
+impl Highlighter for EditorHelper {}
 
-impl Validator for Assistant {}
+impl Validator for EditorHelper {}
 
-impl Helper for Assistant {}
+impl Helper for EditorHelper {}
 
 /// Reads lines from the terminal until end of input or `exit`.
 pub(super) fn run(shell: Shell, out: &mut dyn Write) -> Result<ExitKind, ToolError> {
@@ -46,8 +46,8 @@ pub(super) fn run(shell: Shell, out: &mut dyn Write) -> Result<ExitKind, ToolErr
             "the terminal: {error}. Pass commands on standard input, or after the options."
         ))
     };
-    let mut editor: Editor<Assistant, DefaultHistory> = Editor::new().map_err(broken)?;
-    editor.set_helper(Some(Assistant(shell)));
+    let mut editor: Editor<EditorHelper, DefaultHistory> = Editor::new().map_err(broken)?;
+    editor.set_helper(Some(EditorHelper(shell)));
     writeln!(out, "[ Highwater Metadata Shell ]")?;
     loop {
         out.flush()?;
@@ -59,7 +59,7 @@ pub(super) fn run(shell: Shell, out: &mut dyn Write) -> Result<ExitKind, ToolErr
         };
         // Run the line even if it cannot be added to the history.
         let _ = editor.add_history_entry(line.as_str());
-        let Some(Assistant(shell)) = editor.helper_mut() else { return Ok(ExitKind::Success) };
+        let Some(EditorHelper(shell)) = editor.helper_mut() else { return Ok(ExitKind::Success) };
         shell.width = terminal_size::terminal_size().map(|(width, _)| usize::from(width.0));
         if shell.run_line(&line, out)? == Outcome::Exit {
             return Ok(ExitKind::Success);

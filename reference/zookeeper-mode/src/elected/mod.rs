@@ -26,7 +26,7 @@ use highwater_core::controller::{
     self, ConfigKey, Controller, ControllerError, ControllerRequest, ControllerResponse, Effect as Decided,
     Heartbeat, Image, MetadataRecord, NO_LEADER, PartitionRecord, PartitionRegistration, TopicReference,
 };
-use highwater_core::{Dice, Epoch, Extent, Instant, NodeId, Offset, Token, Uuid};
+use highwater_core::{Epoch, Extent, Instant, NodeId, Offset, Rng, Token, Uuid};
 use highwater_wire::ErrorCode;
 
 use crate::agent::{Config, Out};
@@ -35,7 +35,7 @@ use crate::message::{Effect, Op, StillLed, Watched, ZkRequest, ZkResponse};
 use crate::rules::{EpochSource, Rules, StaleVersion, TreeFence};
 use crate::tree;
 use restore::{Restore, Restored};
-use tell::{Changes, Teller};
+use tell::{Changes, RequestBuilder};
 use write::{Notes, Writer, transactions};
 
 /// The delay before the tree is reloaded after a failure.
@@ -58,7 +58,7 @@ pub(crate) struct Live {
 
 /// The sender of a request that is waiting for the core.
 #[derive(Debug, Clone, Copy)]
-enum Asker {
+enum Requester {
     /// An external sender, which the driver identifies by this token.
     Outside(Token),
     /// A broker in controlled shutdown. Without a token, it is this broker.
@@ -72,7 +72,7 @@ enum Asker {
 pub(crate) struct Elected {
     rules: Rules,
     win: Win,
-    dice: Dice,
+    rng: Rng,
     state: State,
     retry_at: Option<Instant>,
     /// In the flawed protocol, the request that rereads the epoch.
@@ -106,7 +106,7 @@ struct Active {
     decided: Offset,
     writing: Option<Writing>,
     changes: Changes,
-    waiting: BTreeMap<Token, Asker>,
+    waiting: BTreeMap<Token, Requester>,
     next_token: Token,
     /// Reads in flight, each with the number of writes issued before it.
     reading: BTreeMap<u64, (Watched, u64)>,
@@ -144,9 +144,9 @@ pub(crate) fn registration(
 }
 
 impl Elected {
-    pub(crate) fn new(rules: Rules, win: Win, dice: Dice, out: &mut Out) -> Self {
+    pub(crate) fn new(rules: Rules, win: Win, rng: Rng, out: &mut Out) -> Self {
         let state = State::Restoring(Box::new(Restore::begin(out)));
-        Self { rules, win, dice, state, retry_at: None, adopting: None }
+        Self { rules, win, rng, state, retry_at: None, adopting: None }
     }
 
     /// The epoch that it won.
@@ -209,7 +209,7 @@ impl Elected {
             return Ok(());
         }
         match &mut self.state {
-            State::Restoring(restore) => match restore.take(number, answer, &mut self.dice, out) {
+            State::Restoring(restore) => match restore.take(number, answer, &mut self.rng, out) {
                 Ok(None) => {}
                 Ok(Some(restored)) => self.begin(now, restored, config, out),
                 Err(why) => self.restore_again(now, &why, out),
@@ -235,8 +235,8 @@ impl Elected {
     fn begin(&mut self, now: Instant, restored: Restored, config: &Config, out: &mut Out) {
         let Restored { image, live, gone, notes, repairs, deletions, waits_for_brokers } = restored;
         let settings = controller_config(config);
-        let dice = Dice::new(self.dice.roll());
-        let mut core = Controller::open(settings, controller::Rules::default(), image.clone(), 0, dice, now);
+        let rng = Rng::new(self.rng.roll());
+        let mut core = Controller::open(settings, controller::Rules::default(), image.clone(), 0, rng, now);
         core.lead(now, Epoch::from(self.win.epoch), 0);
         core.committed(now, 1);
         let mut active = Active {
@@ -262,7 +262,7 @@ impl Elected {
             active.image.topics().len()
         ));
         for broker in gone {
-            active.ask(now, Asker::Nobody, ControllerRequest::UnregisterBroker(broker));
+            active.ask(now, Requester::Nobody, ControllerRequest::UnregisterBroker(broker));
         }
         active.delete(now, deletions);
         self.state = State::Active(Box::new(active));
@@ -378,7 +378,7 @@ impl Elected {
             return;
         }
         if let State::Active(active) = &mut self.state {
-            active.ask(now, Asker::Outside(token), request);
+            active.ask(now, Requester::Outside(token), request);
         }
         self.pump(now, config, out);
     }
@@ -407,7 +407,7 @@ impl Elected {
             want_fence: false,
             want_shut_down: true,
         };
-        active.ask(now, Asker::Stopping(token, broker), ControllerRequest::Heartbeat(heartbeat));
+        active.ask(now, Requester::Stopping(token, broker), ControllerRequest::Heartbeat(heartbeat));
         self.pump(now, config, out);
     }
 
@@ -446,7 +446,7 @@ impl Active {
         self.writing.is_none() && self.queue.is_empty()
     }
 
-    fn ask(&mut self, now: Instant, asker: Asker, request: ControllerRequest) {
+    fn ask(&mut self, now: Instant, asker: Requester, request: ControllerRequest) {
         let token = self.next_token;
         self.next_token += 1;
         self.waiting.insert(token, asker);
@@ -464,13 +464,13 @@ impl Active {
                     self.queue.push_back(records);
                 }
                 Decided::Reply { token, response } => match self.waiting.remove(&token) {
-                    Some(Asker::Outside(token)) => {
+                    Some(Requester::Outside(token)) => {
                         out.push(Effect::Reply { token, response: Some(response) });
                     }
-                    Some(Asker::Stopping(token, broker)) => {
+                    Some(Requester::Stopping(token, broker)) => {
                         out.still_led(token, self.still_led(broker, &response));
                     }
-                    Some(Asker::Nobody) | None => {}
+                    Some(Requester::Nobody) | None => {}
                 },
             }
         }
@@ -508,7 +508,7 @@ impl Active {
         let changes = std::mem::take(&mut self.changes);
         if changes.any() {
             let (me, listener) = (config.node.node_id, config.inter_broker_listener.as_str());
-            let teller = Teller { image: &self.image, live: &self.live, me, epoch, listener };
+            let teller = RequestBuilder { image: &self.image, live: &self.live, me, epoch, listener };
             for (to, order) in teller.orders(&changes) {
                 if to == me {
                     out.own_orders.push_back(order);
@@ -593,7 +593,7 @@ impl Active {
         for id in went {
             self.changes.brokers = true;
             out.push(Effect::Forget(id));
-            self.ask(now, Asker::Nobody, ControllerRequest::UnregisterBroker(id));
+            self.ask(now, Requester::Nobody, ControllerRequest::UnregisterBroker(id));
         }
         let came: Vec<(NodeId, Live)> = self
             .live
@@ -615,7 +615,7 @@ impl Active {
             if self.core.image().topic_id(&name).is_some() {
                 self.notes.deletions.insert(name.clone());
                 let topics = vec![TopicReference::Name(name)];
-                self.ask(now, Asker::Nobody, ControllerRequest::DeleteTopics(topics));
+                self.ask(now, Requester::Nobody, ControllerRequest::DeleteTopics(topics));
             } else {
                 self.notes.deletions.remove(&name);
                 self.repairs.push(Op::Delete { path: tree::deletion(&name) });

@@ -18,7 +18,7 @@ use highwater_core::controller::{
     PartitionRegistration, ProducerIdsRecord, RegisterBrokerRecord, TopicRecord,
 };
 use highwater_core::partition::{LeaderRecovery, PartitionState};
-use highwater_core::{Dice, NodeId, Uuid};
+use highwater_core::{NodeId, Rng, Uuid};
 
 use super::write::Notes;
 use super::{Live, registration};
@@ -97,7 +97,7 @@ impl Restore {
         &mut self,
         number: u64,
         answer: ZkResponse,
-        dice: &mut Dice,
+        rng: &mut Rng,
         out: &mut Out,
     ) -> Result<Option<Restored>, String> {
         if !self.asked.remove(&number) {
@@ -121,11 +121,11 @@ impl Restore {
         let Some(ZkResponse::Nodes(nodes)) = got.into_iter().next() else { return Err(unexpected()) };
         if !self.missing.is_empty() {
             let there: Vec<bool> = nodes.iter().map(Option::is_some).collect();
-            return restored(found, &self.missing, &there, dice).map(Some);
+            return restored(found, &self.missing, &there, rng).map(Some);
         }
         self.missing = found.take_states(nodes)?;
         if self.missing.is_empty() {
-            return restored(found, &[], &[], dice).map(Some);
+            return restored(found, &[], &[], rng).map(Some);
         }
         let above = |(name, index): &Named| [tree::partitions(name), tree::partition(name, *index)];
         self.asked.insert(out.ask(ZkRequest::Get(self.missing.iter().flat_map(above).collect())));
@@ -216,7 +216,7 @@ impl Found {
 }
 
 /// Assembles the restored state. For each missing state, `there` says whether its two parent znodes exist.
-fn restored(found: Found, missing: &[Named], there: &[bool], dice: &mut Dice) -> Result<Restored, String> {
+fn restored(found: Found, missing: &[Named], there: &[bool], rng: &mut Rng) -> Result<Restored, String> {
     let Found { brokers, topics, configs, next_producer_id, deletions, notes } = found;
     let mut image = Image::default();
     let mut apply = |record: MetadataRecord| image.apply(&record).map_err(|error| error.to_string());
@@ -226,7 +226,7 @@ fn restored(found: Found, missing: &[Named], there: &[bool], dice: &mut Dice) ->
     let mut records: Vec<MetadataRecord> = Vec::new();
     for (name, Topic { id, partitions }) in topics {
         let is_doomed = deletions.contains(&name);
-        let new_id = || Uuid(u128::from(dice.roll()) << 64 | u128::from(dice.roll()));
+        let new_id = || Uuid(u128::from(rng.roll()) << 64 | u128::from(rng.roll()));
         let topic = id.unwrap_or_else(new_id);
         records.push(TopicRecord { name: name.clone(), topic }.into());
         let mut registrations = Vec::new();

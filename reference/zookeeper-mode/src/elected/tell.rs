@@ -43,7 +43,7 @@ pub(crate) struct Changes {
 }
 
 /// Builds the requests to brokers.
-pub(crate) struct Teller<'a> {
+pub(crate) struct RequestBuilder<'a> {
     pub(crate) image: &'a Image,
     pub(crate) live: &'a BTreeMap<NodeId, Live>,
     pub(crate) me: NodeId,
@@ -74,7 +74,7 @@ fn by_topic<T>(partitions: impl Iterator<Item = ((Uuid, i32), T)>) -> Vec<(Uuid,
     topics
 }
 
-impl Teller<'_> {
+impl RequestBuilder<'_> {
     /// The requests for each broker, in order.
     pub(crate) fn orders(&self, changes: &Changes) -> Vec<(NodeId, Order)> {
         let mut orders = Vec::new();

@@ -11,7 +11,7 @@ use raft::eraftpb::{
 };
 use raft::{GetEntriesContext, RawNode};
 
-use super::settings::Dice;
+use super::settings::Rng;
 use crate::disk::Disk;
 
 /// Proposes a change to `members`, the configuration the leader has applied. The library must drop it if
@@ -22,24 +22,24 @@ pub fn propose(
     members: &ConfState,
     all: &[u64],
     restores: bool,
-    dice: &mut Dice,
+    rng: &mut Rng,
 ) -> Option<raft::Result<()>> {
     if !members.voters_outgoing.is_empty() {
         return leave_joint(leader, members);
     }
-    let voter = dice.pick(&members.voters);
+    let voter = rng.pick(&members.voters);
     let changes = match all.iter().copied().find(|id| !members.voters.contains(id)) {
         None if restores => return None,
         None => vec![(AddLearnerNode, voter)],
         Some(other) if !members.learners.contains(&other) => vec![(AddLearnerNode, other)],
         Some(learner) if restores => vec![(AddNode, learner)],
-        Some(learner) => match dice.below(5) {
+        Some(learner) => match rng.below(5) {
             0 if learner != leader.raft.id => vec![(RemoveNode, learner)],
             0..=2 => vec![(AddNode, learner)],
             _ => vec![(AddNode, learner), (AddLearnerNode, voter)],
         },
     };
-    Some(submit(leader, changes, dice))
+    Some(submit(leader, changes, rng))
 }
 
 /// Proposes the next change towards `voters`, with all other nodes as learners. Returns `None` if there is
@@ -49,7 +49,7 @@ pub fn towards(
     members: &ConfState,
     all: &[u64],
     voters: &[u64],
-    dice: &mut Dice,
+    rng: &mut Rng,
 ) -> Option<raft::Result<()>> {
     if !members.voters_outgoing.is_empty() {
         return leave_joint(leader, members);
@@ -59,7 +59,7 @@ pub fn towards(
         false => (!members.learners.contains(id)).then_some((AddLearnerNode, *id)),
     };
     let changes: Vec<_> = all.iter().filter_map(change).collect();
-    (!changes.is_empty()).then(|| submit(leader, changes, dice))
+    (!changes.is_empty()).then(|| submit(leader, changes, rng))
 }
 
 fn leave_joint(leader: &mut RawNode<Disk>, members: &ConfState) -> Option<raft::Result<()>> {
@@ -69,17 +69,17 @@ fn leave_joint(leader: &mut RawNode<Disk>, members: &ConfState) -> Option<raft::
 fn submit(
     leader: &mut RawNode<Disk>,
     changes: Vec<(ConfChangeType, u64)>,
-    dice: &mut Dice,
+    rng: &mut Rng,
 ) -> raft::Result<()> {
     if let [(change_type, node_id)] = changes[..]
-        && dice.one_in(2)
+        && rng.one_in(2)
     {
         let change = ConfChange { change_type, node_id, ..Default::default() };
         return leader.propose_conf_change(Vec::new(), change);
     }
     let single = |(change_type, node_id)| ConfChangeSingle { change_type, node_id, ..Default::default() };
     let change = ConfChangeV2 {
-        transition: dice.pick(&[
+        transition: rng.pick(&[
             ConfChangeTransition::Auto,
             ConfChangeTransition::Implicit,
             ConfChangeTransition::Explicit,

@@ -14,7 +14,7 @@ use serde_json::{Value as Json, json};
 use crate::disk::Disk;
 use crate::protocol::{Failure, Request, broken, id_of, in_doubt, refused, unsupported};
 use replica::{RECORD, Replica, TICK_MS};
-use settings::{Dice, Settings};
+use settings::{Rng, Settings};
 
 const STRAGGLER_MS: u64 = 500;
 /// How long after a fault leadership transfers may happen.
@@ -29,7 +29,7 @@ const READ_RETRY_MS: u64 = 40;
 
 pub struct Group {
     settings: Settings,
-    dice: Dice,
+    rng: Rng,
     now: u64,
     ids: Vec<u64>,
     up: BTreeMap<u64, Replica>,
@@ -53,15 +53,15 @@ pub struct Group {
 impl Group {
     pub fn build(request: &Request, production: bool, lease_reads: bool) -> Result<Self, Failure> {
         let ids = request.quorum.iter().map(|name| id_of(name)).collect::<Result<Vec<u64>, Failure>>()?;
-        let mut dice = Dice(request.seed);
-        let mut settings = Settings::draw(&mut dice, ids.len(), production || lease_reads);
+        let mut rng = Rng(request.seed);
+        let mut settings = Settings::draw(&mut rng, ids.len(), production || lease_reads);
         if lease_reads {
             settings.config.read_only_option = ReadOnlyOption::LeaseBased;
         }
         let mut group = Self {
             burst_budget: 40 + 2 * settings.config.max_inflight_msgs as u64,
             settings,
-            dice,
+            rng,
             now: 0,
             up: BTreeMap::new(),
             down: ids.iter().map(|id| (*id, Disk::new(ids.clone()))).collect(),
@@ -125,7 +125,7 @@ impl Group {
         let replica = self.up.get_mut(&id).filter(|replica| replica.node.raft.state == StateRole::Leader);
         let replica = replica.ok_or_else(|| refused(format!("n{id} does not lead")))?;
         let proposed =
-            membership::towards(&mut replica.node, &replica.members, &self.ids, &voters, &mut self.dice);
+            membership::towards(&mut replica.node, &replica.members, &self.ids, &voters, &mut self.rng);
         self.run(id);
         proposed.unwrap_or(Ok(())).map_err(|error| refused(error.to_string()))
     }
@@ -148,7 +148,7 @@ impl Group {
 
     fn start(&mut self, id: u64) -> Result<(), Failure> {
         let disk = self.down.remove(&id).ok_or_else(|| refused(format!("n{id} is not down")))?;
-        let replica = Replica::start(id, disk, self.now, &self.settings, &mut self.dice).map_err(broken)?;
+        let replica = Replica::start(id, disk, self.now, &self.settings, &mut self.rng).map_err(broken)?;
         self.up.insert(id, replica);
         Ok(())
     }
@@ -169,17 +169,17 @@ impl Group {
 
     fn propose(&mut self, id: u64, value: &str, within_ms: u64) -> Result<(), Failure> {
         let window = self.settings.config.max_inflight_msgs as u64;
-        let burst = if self.dice.one_in(self.settings.burst_rate) { self.dice.below(window + 8) } else { 0 };
+        let burst = if self.rng.one_in(self.settings.burst_rate) { self.rng.below(window + 8) } else { 0 };
         let burst = burst.min(self.burst_budget);
         let replica = self.replica(id)?;
         if !replica.leads || replica.node.raft.state != StateRole::Leader {
             return Err(refused(format!("n{id} does not lead")));
         }
         let before = replica.records.len();
-        let entrance = if self.dice.one_in(self.settings.forward_rate) { self.follower_of(id) } else { id };
+        let entrance = if self.rng.one_in(self.settings.forward_rate) { self.follower_of(id) } else { id };
         let mut submit = |node: u64, data: &[u8]| {
             let replica = self.up.get_mut(&node).expect("a node that is up");
-            replica.node.propose(Vec::new(), self.settings.padded(data, &mut self.dice))
+            replica.node.propose(Vec::new(), self.settings.padded(data, &mut self.rng))
         };
         submit(entrance, &[&[RECORD], value.as_bytes()].concat())
             .map_err(|error| refused(error.to_string()))?;
@@ -250,7 +250,7 @@ impl Group {
         while let Some(next) = self.network.first_entry().filter(|next| next.key().0 <= self.now) {
             let (from, message) = next.remove();
             let (to, is_snapshot) = (message.to, message.msg_type == MessageType::MsgSnapshot);
-            let is_lost = self.cuts.contains(&(from, to)) || self.dice.one_in(self.settings.loss_rate);
+            let is_lost = self.cuts.contains(&(from, to)) || self.rng.one_in(self.settings.loss_rate);
             let arrives =
                 self.up.get_mut(&to).filter(|_| !is_lost).map(|one| one.inbox.push(message)).is_some();
             let Some(sender) = self.up.get_mut(&from) else { continue };
@@ -259,15 +259,15 @@ impl Group {
                     to,
                     if arrives { SnapshotStatus::Finish } else { SnapshotStatus::Failure },
                 );
-            } else if !arrives && self.dice.one_in(self.settings.report_rate) {
+            } else if !arrives && self.rng.one_in(self.settings.report_rate) {
                 sender.node.report_unreachable(to);
             }
         }
         if self.now < self.last_fault + TRANSFERS_MS
-            && self.dice.one_in(self.settings.transfer_rate)
-            && let Some(replica) = self.up.get_mut(&self.dice.pick(&self.ids))
+            && self.rng.one_in(self.settings.transfer_rate)
+            && let Some(replica) = self.up.get_mut(&self.rng.pick(&self.ids))
         {
-            replica.node.transfer_leader(self.dice.pick(&self.ids));
+            replica.node.transfer_leader(self.rng.pick(&self.ids));
         }
         for place in 0..self.ids.len() {
             if self.up.get(&self.ids[place]).is_some_and(|replica| replica.is_due(self.now)) {
@@ -278,9 +278,9 @@ impl Group {
 
     fn run(&mut self, id: u64) {
         let Some(replica) = self.up.get_mut(&id).filter(|replica| !replica.is_paused) else { return };
-        let messages = replica.run(self.now, &self.ids, &self.settings, &mut self.dice);
+        let messages = replica.run(self.now, &self.ids, &self.settings, &mut self.rng);
         let is_exposed = !messages.is_empty() && replica.node.store().is_dirty();
-        if is_exposed && self.reboots_left > 0 && self.dice.one_in(self.settings.reboot_rate) {
+        if is_exposed && self.reboots_left > 0 && self.rng.one_in(self.settings.reboot_rate) {
             self.reboots_left -= 1;
             self.end(id, true).and_then(|()| self.start(id)).expect("a node that starts on its own storage");
         }
@@ -297,22 +297,22 @@ impl Group {
             let rate = |usual: u64| if is_snapshot { usual.min(2) } else { usual };
             // The library requires unique read requests, and would append a duplicated proposal twice.
             if !matches!(message.msg_type, MessageType::MsgReadIndex | MessageType::MsgPropose)
-                && self.dice.one_in(rate(self.settings.duplicate_rate))
+                && self.rng.one_in(rate(self.settings.duplicate_rate))
             {
                 self.send(id, message.clone(), true);
             }
-            let straggles = self.dice.one_in(rate(self.settings.straggler_rate));
+            let straggles = self.rng.one_in(rate(self.settings.straggler_rate));
             self.send(id, message, straggles);
         }
     }
 
     fn send(&mut self, from: u64, message: Message, straggles: bool) {
         let arrival = if straggles {
-            let longest = self.dice.pick(&[STRAGGLER_MS / 20, STRAGGLER_MS]);
-            self.now + 1 + self.dice.below(longest)
+            let longest = self.rng.pick(&[STRAGGLER_MS / 20, STRAGGLER_MS]);
+            self.now + 1 + self.rng.below(longest)
         } else {
             let last = self.arrivals.entry((from, message.to)).or_default();
-            *last = (self.now + 1 + self.dice.below(self.settings.latency)).max(*last);
+            *last = (self.now + 1 + self.rng.below(self.settings.latency)).max(*last);
             *last
         };
         self.count += 1;

@@ -9,7 +9,7 @@ use raft::{Config, INVALID_ID, RawNode, ReadState, StateRole};
 use slog::{Discard, Logger, o};
 
 use super::membership;
-use super::settings::{Dice, Settings};
+use super::settings::{Rng, Settings};
 use crate::disk::{Disk, Write};
 
 /// First byte of entries that carry a record from the suite. The state machine ignores other entries.
@@ -51,7 +51,7 @@ impl Replica {
         mut disk: Disk,
         now: u64,
         settings: &Settings,
-        dice: &mut Dice,
+        rng: &mut Rng,
     ) -> raft::Result<Self> {
         // The library assumes that everything it finds in storage is durable.
         disk.flush(u64::MAX);
@@ -72,17 +72,17 @@ impl Replica {
             members: ConfState::default(),
             flushes: VecDeque::new(),
             committed: VecDeque::new(),
-            next_tick: now + 1 + dice.below(TICK_MS),
+            next_tick: now + 1 + rng.below(TICK_MS),
             next_ready: now,
             timeout: 0,
         };
-        replica.draw_timeout(dice);
+        replica.draw_timeout(rng);
         replica.restore(&snapshot);
         Ok(replica)
     }
 
     /// Does the work that is due, and returns the messages to send.
-    pub fn run(&mut self, now: u64, all: &[u64], settings: &Settings, dice: &mut Dice) -> Vec<Message> {
+    pub fn run(&mut self, now: u64, all: &[u64], settings: &Settings, rng: &mut Rng) -> Vec<Message> {
         let mut sent = Vec::new();
         for message in std::mem::take(&mut self.inbox) {
             if message.msg_type == MessageType::MsgTimeoutNow && self.must_not_campaign() {
@@ -97,7 +97,7 @@ impl Replica {
         if now >= self.next_tick {
             self.next_tick = now + TICK_MS;
             if !self.must_not_campaign() {
-                self.tick(all, settings, dice);
+                self.tick(all, settings, rng);
             }
         }
         if matches!(self.node.raft.state, StateRole::PreCandidate | StateRole::Candidate) {
@@ -109,11 +109,11 @@ impl Replica {
             return sent;
         }
         if settings.ready_time > 0 && self.node.has_ready() {
-            self.next_ready = now + settings.duration(settings.ready_time, dice);
+            self.next_ready = now + settings.duration(settings.ready_time, rng);
         }
         loop {
             while self.node.has_ready() {
-                self.handle_ready(now, settings, dice, &mut sent);
+                self.handle_ready(now, settings, rng, &mut sent);
             }
             if self.committed.front().is_none_or(|(due, _)| *due > now) {
                 return sent;
@@ -158,28 +158,28 @@ impl Replica {
         membership::count(&self.node, self.applied, self.node.raft.raft_log.last_index())
     }
 
-    fn draw_timeout(&mut self, dice: &mut Dice) {
+    fn draw_timeout(&mut self, rng: &mut Rng) {
         let least = self.node.raft.election_timeout();
-        self.timeout = least + dice.below(least as u64) as usize;
+        self.timeout = least + rng.below(least as u64) as usize;
     }
 
-    fn tick(&mut self, all: &[u64], settings: &Settings, dice: &mut Dice) {
+    fn tick(&mut self, all: &[u64], settings: &Settings, rng: &mut Rng) {
         let allowed = settings.config.min_election_tick()..settings.config.max_election_tick();
         let drawn = self.node.raft.randomized_election_timeout();
         assert!(allowed.contains(&drawn), "an election timeout of {drawn} ticks, outside {allowed:?}");
         self.node.raft.set_randomized_election_timeout(self.timeout);
         if self.node.tick() {
-            self.draw_timeout(dice);
+            self.draw_timeout(rng);
         }
-        if self.leads && dice.one_in(settings.resize_rate) {
+        if self.leads && rng.one_in(settings.resize_rate) {
             let window = settings.config.max_inflight_msgs;
-            let size = 1 + dice.below(2 * window as u64) as usize;
-            self.node.raft.adjust_max_inflight_msgs(dice.pick(all), size);
-            if dice.one_in(4) {
+            let size = 1 + rng.below(2 * window as u64) as usize;
+            self.node.raft.adjust_max_inflight_msgs(rng.pick(all), size);
+            if rng.one_in(4) {
                 self.node.raft.maybe_free_inflight_buffers();
             }
         }
-        if self.node.raft.state == StateRole::Leader && dice.one_in(settings.change_rate) {
+        if self.node.raft.state == StateRole::Leader && rng.one_in(settings.change_rate) {
             let pending = self.pending_changes();
             // A change rejected by the uncommitted-bytes limit counts as pending until the next entry is
             // applied.
@@ -187,7 +187,7 @@ impl Replica {
                 self.applied == self.node.raft.raft_log.last_index() && !self.node.raft.has_pending_conf();
             let restores = settings.is_steady || settings.relents;
             // The leader may drop this proposal. Another one will follow.
-            let proposed = membership::propose(&mut self.node, &self.members, all, restores, dice);
+            let proposed = membership::propose(&mut self.node, &self.members, all, restores, rng);
             if is_idle && proposed == Some(Ok(())) {
                 assert_eq!(
                     self.pending_changes(),
@@ -202,7 +202,7 @@ impl Replica {
         }
     }
 
-    fn handle_ready(&mut self, now: u64, settings: &Settings, dice: &mut Dice, sent: &mut Vec<Message>) {
+    fn handle_ready(&mut self, now: u64, settings: &Settings, rng: &mut Rng, sent: &mut Vec<Message>) {
         let mut ready = self.node.ready();
         self.leads = ready.ss().map_or(self.leads, |soft| soft.raft_state == StateRole::Leader);
         self.term = ready.hs().map_or(self.term, |hard| hard.term);
@@ -230,7 +230,7 @@ impl Replica {
         let mut committed = ready.take_committed_entries();
         let sync = ready.must_sync().then_some(last_write);
         messages.extend(ready.take_persisted_messages());
-        if settings.flush_time == 0 || dice.one_in(settings.sync_rate) {
+        if settings.flush_time == 0 || rng.one_in(settings.sync_rate) {
             // `advance_append` reports the earlier `Ready`s as persisted too.
             self.persist(u64::MAX, sent);
             self.node.mut_store().flush(sync.unwrap_or(0));
@@ -242,7 +242,7 @@ impl Replica {
             sent.extend(light.take_messages());
             committed.extend(light.take_committed_entries());
         } else {
-            let due = now + sync.map_or(0, |_| settings.duration(settings.flush_time, dice));
+            let due = now + sync.map_or(0, |_| settings.duration(settings.flush_time, rng));
             self.flushes.push_back(Flush { due, ready: ready.number(), sync, messages });
             self.node.advance_append_async(ready);
             // The library must not be ticked between receiving and applying a snapshot, so wait for the disk.
@@ -252,7 +252,7 @@ impl Replica {
             self.node.advance_apply_to(self.applied);
         }
         if !committed.is_empty() {
-            let due = now + settings.duration(settings.apply_time, dice);
+            let due = now + settings.duration(settings.apply_time, rng);
             self.committed.extend(committed.into_iter().map(|entry| (due, entry)));
         }
     }

@@ -5,9 +5,9 @@ use raft::{Config, NO_LIMIT};
 const STALL_MS: u64 = 400;
 
 /// SplitMix64.
-pub struct Dice(pub u64);
+pub struct Rng(pub u64);
 
-impl Dice {
+impl Rng {
     pub fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -71,9 +71,9 @@ pub struct Settings {
 
 impl Settings {
     /// Picks the duration of a flush or apply that normally takes at most `usual`.
-    pub fn duration(&self, usual: u64, dice: &mut Dice) -> u64 {
-        let most = if dice.one_in(self.stall_rate) && !self.relents { STALL_MS } else { usual };
-        dice.below(most + 1)
+    pub fn duration(&self, usual: u64, rng: &mut Rng) -> u64 {
+        let most = if rng.one_in(self.stall_rate) && !self.relents { STALL_MS } else { usual };
+        rng.below(most + 1)
     }
 
     /// Stops all faults and delays. Membership changes continue until all nodes are voters again.
@@ -85,58 +85,58 @@ impl Settings {
         (self.forward_rate, self.burst_rate, self.transfer_rate) = (0, 0, 0);
     }
 
-    pub fn padded(&self, data: &[u8], dice: &mut Dice) -> Vec<u8> {
+    pub fn padded(&self, data: &[u8], rng: &mut Rng) -> Vec<u8> {
         let (least, most) = self.padding;
-        let count = least + if dice.one_in(2) { 0 } else { dice.below(most - least + 1) };
+        let count = least + if rng.one_in(2) { 0 } else { rng.below(most - least + 1) };
         [data, &vec![0; count as usize]].concat()
     }
 
-    pub fn draw(dice: &mut Dice, nodes: usize, production: bool) -> Self {
+    pub fn draw(rng: &mut Rng, nodes: usize, production: bool) -> Self {
         // The suite expects any majority of nodes to make progress. With four nodes, such a majority includes
         // a majority of any three voters.
-        let change_rate = if nodes == 4 { dice.pick(&[0, 4, 10, 25]) } else { 0 };
-        let max_size_per_msg = dice.pick(&[0, 40, 100, 1 << 20]);
+        let change_rate = if nodes == 4 { rng.pick(&[0, 4, 10, 25]) } else { 0 };
+        let max_size_per_msg = rng.pick(&[0, 40, 100, 1 << 20]);
         let config = Config {
             election_tick: 10,
-            heartbeat_tick: dice.pick(&[1, 2, 3]),
+            heartbeat_tick: rng.pick(&[1, 2, 3]),
             // Without these two options, nodes that disagree on membership may never learn each other's
             // terms.
-            pre_vote: dice.one_in(2) || production || change_rate > 0,
-            check_quorum: dice.one_in(2) || production || change_rate > 0,
+            pre_vote: rng.one_in(2) || production || change_rate > 0,
+            check_quorum: rng.one_in(2) || production || change_rate > 0,
             max_size_per_msg,
-            max_inflight_msgs: dice.pick(&[1, 2, 3, 5, 16, 256]),
-            max_uncommitted_size: dice.pick(&[
+            max_inflight_msgs: rng.pick(&[1, 2, 3, 5, 16, 256]),
+            max_uncommitted_size: rng.pick(&[
                 NO_LIMIT,
                 NO_LIMIT,
                 max_size_per_msg + 8,
                 max_size_per_msg + 30,
             ]),
-            max_committed_size_per_ready: dice.pick(&[NO_LIMIT, 0, 40, 100]),
-            skip_bcast_commit: dice.one_in(3),
-            batch_append: dice.one_in(3),
+            max_committed_size_per_ready: rng.pick(&[NO_LIMIT, 0, 40, 100]),
+            skip_bcast_commit: rng.one_in(3),
+            batch_append: rng.one_in(3),
             ..Config::default()
         };
         Self {
             config,
-            latency: dice.pick(&[1, 3, 10]),
-            loss_rate: dice.pick(&[0, 0, 100, 20]),
-            duplicate_rate: dice.pick(&[0, 20]),
-            straggler_rate: dice.pick(&[0, 0, 100, 20]),
-            report_rate: dice.pick(&[0, 0, 1, 5]),
-            flush_time: dice.pick(&[0, 3, 15]),
-            sync_rate: dice.pick(&[0, 0, 4]),
-            ready_time: dice.pick(&[0, 0, 4, 12]),
-            apply_time: dice.pick(&[0, 0, 5, 30]),
-            stall_rate: dice.pick(&[0, 0, 15, 60]),
-            reboot_rate: dice.pick(&[0, 0, 10, 50]),
-            slow_read_rate: dice.pick(&[0, 0, 7]),
-            snapshot_interval: dice.pick(&[3, 8, 30, u64::MAX]),
-            trailing: dice.pick(&[0, 2, 10]),
-            padding: dice.pick(&[(0, 0), (0, 20), (0, 90), (50, 60)]),
-            forward_rate: dice.pick(&[0, 0, 0, 3, 1]),
-            burst_rate: dice.pick(&[0, 3, 10]),
-            transfer_rate: dice.pick(&[0, 0, 50, 300]),
-            resize_rate: dice.pick(&[0, 0, 1, 3]),
+            latency: rng.pick(&[1, 3, 10]),
+            loss_rate: rng.pick(&[0, 0, 100, 20]),
+            duplicate_rate: rng.pick(&[0, 20]),
+            straggler_rate: rng.pick(&[0, 0, 100, 20]),
+            report_rate: rng.pick(&[0, 0, 1, 5]),
+            flush_time: rng.pick(&[0, 3, 15]),
+            sync_rate: rng.pick(&[0, 0, 4]),
+            ready_time: rng.pick(&[0, 0, 4, 12]),
+            apply_time: rng.pick(&[0, 0, 5, 30]),
+            stall_rate: rng.pick(&[0, 0, 15, 60]),
+            reboot_rate: rng.pick(&[0, 0, 10, 50]),
+            slow_read_rate: rng.pick(&[0, 0, 7]),
+            snapshot_interval: rng.pick(&[3, 8, 30, u64::MAX]),
+            trailing: rng.pick(&[0, 2, 10]),
+            padding: rng.pick(&[(0, 0), (0, 20), (0, 90), (50, 60)]),
+            forward_rate: rng.pick(&[0, 0, 0, 3, 1]),
+            burst_rate: rng.pick(&[0, 3, 10]),
+            transfer_rate: rng.pick(&[0, 0, 50, 300]),
+            resize_rate: rng.pick(&[0, 0, 1, 3]),
             change_rate,
             is_steady: false,
             relents: false,

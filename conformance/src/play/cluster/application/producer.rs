@@ -7,7 +7,7 @@ use crate::play::cluster::{Outcome, Player, Produced, REQUEST};
 use crate::play::ground::{Grounded, not_yet, polled};
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
-use crate::scenario::{Fate, Member, Value};
+use crate::scenario::{ExpectedOutcome, Member, Value};
 use crate::targets::Fault;
 use crate::targets::cluster::Acks;
 use crate::targets::cluster::application::Sequence;
@@ -39,7 +39,7 @@ impl Player {
         topic: &str,
         to: Option<Member>,
         value: &Value,
-        fate: &Fate,
+        fate: &ExpectedOutcome,
     ) -> Result<(), End> {
         if !self.memory.producers.contains_key(topic) {
             let first = self.wait(|player| {
@@ -58,12 +58,14 @@ impl Player {
         let batch = Batch { value: value.clone(), is_acknowledged: false, offset: None, after };
         self.producer(topic)?.batches.push(batch);
         match fate {
-            Fate::Acknowledged => self.wait(|player| player.attempt(topic, to, value, REQUEST)),
-            Fate::Anyhow => polled(self.attempt(topic, to, value, ONE_TRY)).map(drop),
-            Fate::Fails | Fate::Refused(_) => match polled(self.attempt(topic, to, value, ONE_TRY))? {
-                Ok(()) => Err(wrong(format!("{value} acknowledged"), "no acknowledgement")),
-                Err(_) => Ok(()),
-            },
+            ExpectedOutcome::Acknowledged => self.wait(|player| player.attempt(topic, to, value, REQUEST)),
+            ExpectedOutcome::Anyhow => polled(self.attempt(topic, to, value, ONE_TRY)).map(drop),
+            ExpectedOutcome::Fails | ExpectedOutcome::Refused(_) => {
+                match polled(self.attempt(topic, to, value, ONE_TRY))? {
+                    Ok(()) => Err(wrong(format!("{value} acknowledged"), "no acknowledgement")),
+                    Err(_) => Ok(()),
+                }
+            }
         }
     }
 

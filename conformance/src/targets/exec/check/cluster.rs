@@ -1,7 +1,7 @@
 //! The adapter checks for a cluster of brokers, in order.
 
 use super::{ALL, Inspector, ONE, Tried, WITHIN_MS};
-use crate::scenario::{Kind, Member, Post};
+use crate::scenario::{Kind, Member, MessageSelector};
 use crate::targets::cluster::{Acks, PartitionView, ReplicaView, Topic};
 use crate::targets::probe::{Landmark, ProbeRequest, ProbeResponse};
 use crate::targets::{Capability as C, Extension, Setup};
@@ -94,7 +94,7 @@ impl Inspector {
         }
         if self.has(C::LateMessages) {
             self.part = "late-messages: a fetch is held back";
-            let post = Post { kind: Kind::Fetch, from: follower, to: leader };
+            let post = MessageSelector { kind: Kind::Fetch, from: follower, to: leader };
             self.done(GroundAct::Hold(post))?;
             self.wait(GroundAct::Held(post), "1, as soon as it fetches", |held: &u64| *held == 1)?;
             self.done(GroundAct::Release(post))?;

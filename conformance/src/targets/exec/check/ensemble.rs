@@ -1,7 +1,7 @@
 //! The adapter checks for a coordination service and its clients, in order.
 
 use super::super::protocol::Act;
-use super::super::{EnsembleAct, Reign};
+use super::super::{EnsembleAct, ReportedLeadership};
 use super::{ALL, Inspector, LOOKS_MAX, ONE, Tried, WITHIN_MS, others};
 use crate::scenario::{Change, Client, Member, Role};
 use crate::targets::ensemble::{ServerView, Standing, ZabView, Znode};
@@ -124,7 +124,7 @@ impl Inspector {
         self.wait(EnsembleAct::Standing { client: SECOND }, "that it offers, and waits", waits)?;
         self.done(EnsembleAct::Withdraw { client: FIRST, within_ms: WITHIN_MS })?;
         self.wait(EnsembleAct::Standing { client: SECOND }, "it to lead: the former leader resigned", leads)?;
-        let in_turn = |reigns: &Vec<Reign>| {
+        let in_turn = |reigns: &Vec<ReportedLeadership>| {
             reigns.iter().map(|reign| reign.client).eq([FIRST, SECOND])
                 && reigns.is_sorted_by(|one, next| one.until_us.is_some_and(|until| until <= next.from_us))
         };

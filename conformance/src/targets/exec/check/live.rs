@@ -161,7 +161,7 @@ impl Inspector {
                     ),
                 }
             }
-            if self.report.findings[so_far..].iter().any(|one| one.judgement != super::Judgement::Sense) {
+            if self.report.findings[so_far..].iter().any(|one| one.judgement != super::Validity::Sense) {
                 return Ok(None);
             }
         }

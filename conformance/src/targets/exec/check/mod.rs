@@ -69,13 +69,13 @@ pub struct Finding {
     /// The line received.
     pub came: String,
     /// Whether the response is valid.
-    pub judgement: Judgement,
+    pub judgement: Validity,
 }
 
 /// Whether a response is valid.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Judgement {
+pub enum Validity {
     /// Valid.
     Sense,
     /// Invalid. Holds what was expected.
@@ -97,7 +97,7 @@ impl Report {
 
     /// The findings with an invalid response.
     pub fn wrong(&self) -> impl Iterator<Item = &Finding> {
-        self.findings.iter().filter(|finding| finding.judgement != Judgement::Sense)
+        self.findings.iter().filter(|finding| finding.judgement != Validity::Sense)
     }
 }
 
@@ -139,8 +139,8 @@ impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { part, sent, came, judgement } = self;
         match judgement {
-            Judgement::Sense => write!(f, "  ok     {sent}\n         {came}"),
-            Judgement::Nonsense(expected) => {
+            Validity::Sense => write!(f, "  ok     {sent}\n         {came}"),
+            Validity::Nonsense(expected) => {
                 write!(f, "  WRONG  {sent}\n         {came}\n         expected {expected} ({part})")
             }
         }
@@ -252,17 +252,15 @@ impl Inspector {
     }
 
     fn record(&mut self, sent: String, came: String) {
-        self.report.findings.push(Finding { part: self.part, sent, came, judgement: Judgement::Sense });
+        self.report.findings.push(Finding { part: self.part, sent, came, judgement: Validity::Sense });
     }
 
     /// Unless `is_so`, marks the last response as wrong and records what was expected.
     fn judge(&mut self, is_so: bool, expected: impl Into<String>) {
         if let Some(last) = self.report.findings.last_mut().filter(|_| !is_so) {
-            last.judgement = match std::mem::replace(&mut last.judgement, Judgement::Sense) {
-                Judgement::Sense => Judgement::Nonsense(expected.into()),
-                Judgement::Nonsense(earlier) => {
-                    Judgement::Nonsense(format!("{earlier}; {}", expected.into()))
-                }
+            last.judgement = match std::mem::replace(&mut last.judgement, Validity::Sense) {
+                Validity::Sense => Validity::Nonsense(expected.into()),
+                Validity::Nonsense(earlier) => Validity::Nonsense(format!("{earlier}; {}", expected.into())),
             };
         }
     }

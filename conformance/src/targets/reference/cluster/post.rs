@@ -3,12 +3,12 @@
 use highwater_simulation::stage::{Delivery, MessageKind};
 
 use super::{Cluster, violated};
-use crate::scenario::{Kind, Post};
+use crate::scenario::{Kind, MessageSelector};
 use crate::targets::Fault;
 use crate::targets::cluster::HeldMessages;
 
 /// Converts a message's kind, sender and receiver to the stage's types.
-fn way(post: &Post) -> Result<(MessageKind, i32, i32), Fault> {
+fn way(post: &MessageSelector) -> Result<(MessageKind, i32, i32), Fault> {
     let letter = match post.kind {
         Kind::Fetch => MessageKind::Fetch,
         Kind::FetchAnswer => MessageKind::FetchAnswer,
@@ -27,29 +27,29 @@ fn way(post: &Post) -> Result<(MessageKind, i32, i32), Fault> {
     Ok((letter, post.from.0.into(), post.to.0.into()))
 }
 
-fn none(post: &Post) -> Fault {
+fn none(post: &MessageSelector) -> Fault {
     Fault::Broken(format!("no {post} is being held"))
 }
 
 impl HeldMessages for Cluster {
-    fn hold(&mut self, post: &Post) -> Result<(), Fault> {
+    fn hold(&mut self, post: &MessageSelector) -> Result<(), Fault> {
         let (letter, from, to) = way(post)?;
         self.stage.hold(letter, from, to);
         Ok(())
     }
 
-    fn copy(&mut self, post: &Post) -> Result<(), Fault> {
+    fn copy(&mut self, post: &MessageSelector) -> Result<(), Fault> {
         let (letter, from, to) = way(post)?;
         self.stage.copy(letter, from, to);
         Ok(())
     }
 
-    fn held(&mut self, post: &Post) -> Result<usize, Fault> {
+    fn held(&mut self, post: &MessageSelector) -> Result<usize, Fault> {
         let (letter, from, to) = way(post)?;
         Ok(self.stage.kept(letter, from, to))
     }
 
-    fn deliver(&mut self, post: &Post) -> Result<(), Fault> {
+    fn deliver(&mut self, post: &MessageSelector) -> Result<(), Fault> {
         let (letter, from, to) = way(post)?;
         match self.stage.deliver(letter, from, to).map_err(violated)? {
             Delivery::Arrived => Ok(()),
@@ -61,7 +61,7 @@ impl HeldMessages for Cluster {
         }
     }
 
-    fn lose(&mut self, post: &Post) -> Result<(), Fault> {
+    fn lose(&mut self, post: &MessageSelector) -> Result<(), Fault> {
         let (letter, from, to) = way(post)?;
         if self.stage.lose(letter, from, to) { Ok(()) } else { Err(none(post)) }
     }

@@ -119,9 +119,9 @@ impl Stage {
     /// Changes znodes in one request.
     pub(super) fn change(&mut self, name: Name, changes: &[Change], within: Duration) -> Result<u64, Fault> {
         // Varies the requests around the write.
-        let dice = fastrand::Rng::with_seed(self.lab.now.0).u8(..18);
-        let variant = dice % 6;
-        if self.clients.audits && dice < 6 {
+        let rng = fastrand::Rng::with_seed(self.lab.now.0).u8(..18);
+        let variant = rng % 6;
+        if self.clients.audits && rng < 6 {
             self.move_on(name);
         }
         self.wait_for_session(name, within)?;

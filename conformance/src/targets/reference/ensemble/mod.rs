@@ -29,7 +29,7 @@ use highwater_log::disk::Loss;
 
 use self::stage::{Rules, Stage};
 use super::trial::Trials;
-use crate::scenario::{Change, Client, Member, Post, Role};
+use crate::scenario::{Change, Client, Member, MessageSelector, Role};
 use crate::targets::cluster::{Clock, HeldMessages, Links, Pauses};
 use crate::targets::ensemble::{Notice, ServerView, Servers, Sessions, Transition, ZabView, Znode};
 use crate::targets::{Builder, Capability, Fault, Lifecycle, Setup, System};
@@ -230,29 +230,29 @@ impl Pauses for Ensemble {
 }
 
 impl HeldMessages for Ensemble {
-    fn hold(&mut self, post: &Post) -> Result<(), Fault> {
+    fn hold(&mut self, post: &MessageSelector) -> Result<(), Fault> {
         self.stage.network.hold(post);
         Ok(())
     }
 
-    fn copy(&mut self, post: &Post) -> Result<(), Fault> {
+    fn copy(&mut self, post: &MessageSelector) -> Result<(), Fault> {
         Err(Fault::Unsupported(format!("a copy of {post}: a connection delivers each message once")))
     }
 
-    fn held(&mut self, post: &Post) -> Result<usize, Fault> {
+    fn held(&mut self, post: &MessageSelector) -> Result<usize, Fault> {
         Ok(self.stage.network.held(post))
     }
 
-    fn deliver(&mut self, post: &Post) -> Result<(), Fault> {
+    fn deliver(&mut self, post: &MessageSelector) -> Result<(), Fault> {
         if self.stage.deliver_held(post)? { Ok(()) } else { Err(none(post)) }
     }
 
-    fn lose(&mut self, post: &Post) -> Result<(), Fault> {
+    fn lose(&mut self, post: &MessageSelector) -> Result<(), Fault> {
         if self.stage.lose_held(post)? { Ok(()) } else { Err(none(post)) }
     }
 }
 
-fn none(post: &Post) -> Fault {
+fn none(post: &MessageSelector) -> Fault {
     Fault::Broken(format!("no {post} is being held"))
 }
 

@@ -13,7 +13,7 @@ use highwater_jute::codec::Record;
 use highwater_jute::quorum::{QuorumPacket, packet};
 use highwater_log::disk::SimulatedDisk;
 
-use crate::scenario::{Kind, Member, Post};
+use crate::scenario::{Kind, Member, MessageSelector};
 
 /// The size of the signature that follows a snapshot on a stream: a string of ten letters.
 const SIGNATURE: usize = 14;
@@ -69,7 +69,7 @@ pub(super) struct Network {
     lines: BTreeMap<Way, Line>,
     connections: BTreeMap<u64, [End; 2]>,
     /// The next message that matches each of these is held back.
-    holding: Vec<Post>,
+    holding: Vec<MessageSelector>,
     /// The latest notification from each server to each server that is down.
     kept: BTreeMap<(Member, Member), Bytes>,
     last_number: u64,
@@ -181,7 +181,7 @@ impl Network {
         let is_cut = cuts.contains(&(from, to));
         if !is_cut
             && !self.lines.contains_key(&way)
-            && !self.holding.contains(&Post { kind: piece.kind, from, to })
+            && !self.holding.contains(&MessageSelector { kind: piece.kind, from, to })
         {
             return Some(piece);
         }
@@ -201,7 +201,7 @@ impl Network {
             return None;
         }
         let kind = line.waiting.front()?.kind;
-        let wanted = self.holding.iter().position(|post| *post == Post { kind, from, to });
+        let wanted = self.holding.iter().position(|post| *post == MessageSelector { kind, from, to });
         if let Some(place) = wanted {
             self.holding.remove(place);
             line.is_held = true;
@@ -229,12 +229,12 @@ impl Network {
 
     // ---- held messages ----
 
-    pub(super) fn hold(&mut self, post: &Post) {
+    pub(super) fn hold(&mut self, post: &MessageSelector) {
         self.holding.push(*post);
     }
 
     /// The channels on which a matching message is held back.
-    fn held_ways(&self, post: &Post) -> Vec<Way> {
+    fn held_ways(&self, post: &MessageSelector) -> Vec<Way> {
         let is_it = |(way, line): (&Way, &Line)| {
             let kind = line.waiting.front().filter(|_| line.is_held)?.kind;
             let is_so = kind == post.kind && self.ends_of(*way) == Some((post.from, post.to));
@@ -248,12 +248,12 @@ impl Network {
         self.lines.values().all(|line| !line.is_held)
     }
 
-    pub(super) fn held(&self, post: &Post) -> usize {
+    pub(super) fn held(&self, post: &MessageSelector) -> usize {
         self.held_ways(post).len()
     }
 
     /// Removes the oldest matching held message from its queue, and returns it with its channel.
-    pub(super) fn release(&mut self, post: &Post) -> Option<(Way, Piece)> {
+    pub(super) fn release(&mut self, post: &MessageSelector) -> Option<(Way, Piece)> {
         let way = *self.held_ways(post).first()?;
         let line = self.lines.get_mut(&way)?;
         line.is_held = false;

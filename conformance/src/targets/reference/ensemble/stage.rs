@@ -10,7 +10,7 @@ use highwater_log::disk::{Loss, SimulatedDisk};
 use super::clients::Clients;
 use super::monitor::{Monitor, Sent, view};
 use super::network::{Load, Network, Piece, Way};
-use crate::scenario::{Kind, Member, Post, State};
+use crate::scenario::{Kind, Member, MessageSelector, State};
 use crate::targets::Fault;
 use crate::targets::ensemble::Notice;
 
@@ -455,7 +455,7 @@ impl Stage {
     }
 
     /// Delivers a held message. Returns whether there was one.
-    pub(super) fn deliver_held(&mut self, post: &Post) -> Result<bool, Fault> {
+    pub(super) fn deliver_held(&mut self, post: &MessageSelector) -> Result<bool, Fault> {
         let Some((way, piece)) = self.network.release(post) else { return Ok(false) };
         self.hand_over(way, piece)?;
         self.go_on(way)?;
@@ -463,7 +463,7 @@ impl Stage {
     }
 
     /// Drops a held message, and its connection if it has one. Returns whether there was one.
-    pub(super) fn lose_held(&mut self, post: &Post) -> Result<bool, Fault> {
+    pub(super) fn lose_held(&mut self, post: &MessageSelector) -> Result<bool, Fault> {
         let Some((way, _)) = self.network.release(post) else { return Ok(false) };
         self.dials = 0;
         for (node, life, link) in self.network.sever(way) {

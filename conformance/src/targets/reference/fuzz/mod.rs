@@ -22,7 +22,7 @@ mod zab;
 use std::fmt;
 use std::time::Duration;
 
-use highwater_core::{Dice, Instant};
+use highwater_core::{Instant, Rng};
 
 /// How many inputs one run gives a core.
 const STEPS: usize = 250;
@@ -63,10 +63,10 @@ impl Cores {
             "zab" => Some(zab::run(self.zab, chance)),
             _ => None,
         };
-        let mut chance = Chance { dice: Dice::new(seed), steps: 0, trail: None };
+        let mut chance = Chance { rng: Rng::new(seed), steps: 0, trail: None };
         Some(run(&mut chance)?.map_err(|violation| {
             // Formatting costs more than a step, so the inputs are recorded only in a second run.
-            let mut again = Chance { dice: Dice::new(seed), steps: 0, trail: Some(Vec::new()) };
+            let mut again = Chance { rng: Rng::new(seed), steps: 0, trail: Some(Vec::new()) };
             run(&mut again);
             let trail = again.trail.unwrap_or_default();
             format!("{violation}\n{}", trail[trail.len().saturating_sub(SHOWN)..].join("\n"))
@@ -75,11 +75,11 @@ impl Cores {
 }
 
 /// The error is the violated clause and what was found: `CLAUSE: FOUND`.
-type Judged<T = ()> = Result<T, String>;
+type CheckResult<T = ()> = Result<T, String>;
 
 /// The RNG and step count of one run.
 struct Chance {
-    dice: Dice,
+    rng: Rng,
     steps: usize,
     trail: Option<Vec<String>>,
 }
@@ -97,12 +97,12 @@ impl Chance {
     }
 
     fn below(&mut self, bound: usize) -> usize {
-        self.dice.below(bound as u64) as usize
+        self.rng.below(bound as u64) as usize
     }
 
     /// A random number from `least` to `most`, inclusive.
     fn between(&mut self, least: i64, most: i64) -> i64 {
-        least + self.dice.below((most - least + 1).max(1) as u64) as i64
+        least + self.rng.below((most - least + 1).max(1) as u64) as i64
     }
 
     fn one_in(&mut self, times: usize) -> bool {
@@ -138,7 +138,7 @@ impl Wait {
     }
 
     /// Moves `now` to the core's deadline and returns true, or to the end of the wait and returns false.
-    fn advance(&mut self, now: &mut Instant, deadline: Option<Instant>) -> Judged<bool> {
+    fn advance(&mut self, now: &mut Instant, deadline: Option<Instant>) -> CheckResult<bool> {
         let Some(due) = deadline.filter(|due| *due <= self.until) else {
             *now = self.until;
             return Ok(false);

@@ -9,7 +9,7 @@ use highwater_core::controller::{
     TopicReference,
 };
 use highwater_core::partition::PartitionState;
-use highwater_core::{Dice, Epoch, Instant, NodeId, Uuid};
+use highwater_core::{Epoch, Instant, NodeId, Rng, Uuid};
 
 use super::{Check, TOKEN, pick};
 use crate::targets::reference::oracle::{is_active, new_topic};
@@ -19,7 +19,7 @@ const TWIN: &str = "a copy of the controller";
 const SILENCE: Duration = Duration::from_secs(3600);
 
 /// A copy of the controller, and the broker under trial.
-struct Twin<'a> {
+struct CoreCopy<'a> {
     core: Controller,
     cluster: &'a str,
     now: Instant,
@@ -29,29 +29,29 @@ struct Twin<'a> {
     standby: Image,
 }
 
-pub(super) fn run(core: &Controller, cluster: &str, now: Instant, dice: &mut Dice) -> Check {
+pub(super) fn run(core: &Controller, cluster: &str, now: Instant, rng: &mut Rng) -> Check {
     let brokers: Vec<_> = core.image().brokers().iter().collect();
     if brokers.is_empty() {
         return Ok(());
     }
-    let (id, broker) = pick(dice, &brokers);
+    let (id, broker) = pick(rng, &brokers);
     let (standby, broker) = (core.image().clone(), broker.clone());
-    let mut twin = Twin { core: core.clone(), cluster, now, id: *id, broker, standby };
-    twin.commit()?;
-    let trials: [fn(&mut Twin<'_>, &mut Dice) -> Check; 8] =
+    let mut copy = CoreCopy { core: core.clone(), cluster, now, id: *id, broker, standby };
+    copy.commit()?;
+    let trials: [fn(&mut CoreCopy<'_>, &mut Rng) -> Check; 8] =
         [registers, registers, hears_heartbeats, removes_brokers, elects, creates, allocates, takes_over];
-    pick(dice, &trials)(&mut twin, dice)?;
-    twin.commit()?;
+    pick(rng, &trials)(&mut copy, rng)?;
+    copy.commit()?;
     demand!(
-        twin.standby == *twin.core.image(),
+        copy.standby == *copy.core.image(),
         "kraft/safety/6",
         "a standby to reach the same metadata",
         "{TWIN} with metadata that does not follow from its records"
     );
     let mut restored = Image::default();
-    apply(&mut restored, &twin.standby.records())?;
+    apply(&mut restored, &copy.standby.records())?;
     demand!(
-        restored == twin.standby,
+        restored == copy.standby,
         "kraft/snapshot/2",
         "the same metadata",
         "a snapshot of {TWIN} that restores to different metadata"
@@ -68,7 +68,7 @@ fn apply(image: &mut Image, records: &[MetadataRecord]) -> Check {
     Ok(())
 }
 
-impl Twin<'_> {
+impl CoreCopy<'_> {
     fn drain(&mut self) -> Result<Option<Response>, String> {
         let mut answer = None;
         while let Some(effect) = self.core.poll() {
@@ -174,25 +174,25 @@ impl Twin<'_> {
     }
 }
 
-fn registers(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
-    let (id, old) = (twin.id, twin.broker.epoch);
-    twin.end_all_sessions()?;
-    let eligible = |twin: &Twin<'_>| twin.partitions().iter().filter(|it| it.elr.contains(&id)).count();
-    let (before, stated) = (eligible(twin), pick(dice, &[-1, old - 1, old, old + 1]));
-    let epoch = twin.register(1, stated)?.unwrap_or(-1);
+fn registers(copy: &mut CoreCopy<'_>, rng: &mut Rng) -> Check {
+    let (id, old) = (copy.id, copy.broker.epoch);
+    copy.end_all_sessions()?;
+    let eligible = |copy: &CoreCopy<'_>| copy.partitions().iter().filter(|it| it.elr.contains(&id)).count();
+    let (before, stated) = (eligible(copy), pick(rng, &[-1, old - 1, old, old + 1]));
+    let epoch = copy.register(1, stated)?.unwrap_or(-1);
     demand!(
-        epoch == twin.core.applied() - 1,
+        epoch == copy.core.applied() - 1,
         "isr/broker/1",
         "the offset of its registration",
         "{TWIN} giving a new process of {id} broker epoch {epoch}"
     );
     demand!(
-        eligible(twin) == if stated == old { before } else { 0 },
+        eligible(copy) == if stated == old { before } else { 0 },
         "isr/elr/2",
         "only a clean shutdown of that epoch to keep its place in the ELR",
         "{TWIN} misjudging {id}, registered under epoch {old}, which reports a clean shutdown of {stated}"
     );
-    let fair = twin.beat(epoch);
+    let fair = copy.beat(epoch);
     for (beat, defect) in [
         (Heartbeat { broker_epoch: old, ..fair }, "of its former process"),
         (
@@ -201,23 +201,23 @@ fn registers(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
         ),
         (Heartbeat { want_fence: true, ..fair }, "that asks to stay fenced"),
     ] {
-        twin.ask(Request::Heartbeat(beat))?;
+        copy.ask(Request::Heartbeat(beat))?;
         demand!(
-            !twin.is_active(id),
+            !copy.is_active(id),
             "isr/broker/3",
             "it to stay fenced",
             "{TWIN} unfencing {id} on a heartbeat {defect}"
         );
     }
-    twin.ask(Request::Heartbeat(fair))?;
+    copy.ask(Request::Heartbeat(fair))?;
     demand!(
-        twin.register(2, epoch)?.is_none(),
+        copy.register(2, epoch)?.is_none(),
         "isr/broker/1",
         "a refusal",
         "{TWIN} registering a second process of {id} while the first is alive"
     );
     demand!(
-        twin.register(1, stated)? == Some(epoch) && twin.is_active(id),
+        copy.register(1, stated)? == Some(epoch) && copy.is_active(id),
         "isr/broker/3",
         "it to keep its epoch and stay unfenced",
         "{TWIN} treating a repeated registration of {id} as a restart"
@@ -225,22 +225,22 @@ fn registers(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
     Ok(())
 }
 
-fn hears_heartbeats(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
-    let (id, fair, want_fence) = (twin.id, twin.beat(twin.broker.epoch), dice.below(2) == 0);
+fn hears_heartbeats(copy: &mut CoreCopy<'_>, rng: &mut Rng) -> Check {
+    let (id, fair, want_fence) = (copy.id, copy.beat(copy.broker.epoch), rng.below(2) == 0);
     let leaving = Heartbeat { want_fence, want_shut_down: !want_fence, ..fair };
     for broker_epoch in [fair.broker_epoch - 1, fair.broker_epoch + 1] {
-        let before = twin.core.clone();
-        twin.ask(Request::Heartbeat(Heartbeat { broker_epoch, ..leaving }))?;
+        let before = copy.core.clone();
+        copy.ask(Request::Heartbeat(Heartbeat { broker_epoch, ..leaving }))?;
         demand!(
-            twin.core == before,
+            copy.core == before,
             "isr/broker/3",
             "it to change nothing",
             "{TWIN} counting a heartbeat of {id} under another broker epoch"
         );
     }
-    twin.ask(Request::Heartbeat(leaving))?;
+    copy.ask(Request::Heartbeat(leaving))?;
     demand!(
-        !twin.is_active(id) && !twin.is_in_sync(),
+        !copy.is_active(id) && !copy.is_in_sync(),
         "isr/safety/10",
         "it to leave every ISR",
         "{TWIN} keeping {id}, which asks to leave"
@@ -248,29 +248,29 @@ fn hears_heartbeats(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
     Ok(())
 }
 
-fn removes_brokers(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
-    let id = twin.id;
-    twin.ask(Request::UnregisterBroker(id))?;
+fn removes_brokers(copy: &mut CoreCopy<'_>, rng: &mut Rng) -> Check {
+    let id = copy.id;
+    copy.ask(Request::UnregisterBroker(id))?;
     demand!(
-        twin.core.image().broker(id).is_none() && !twin.is_in_sync(),
+        copy.core.image().broker(id).is_none() && !copy.is_in_sync(),
         "isr/safety/10",
         "it to be removed, and in no ISR",
         "{TWIN} keeping {id}, which was unregistered"
     );
-    twin.end_all_sessions()?;
-    let Some((name, topic)) = twin.standby.topic_names().iter().next().map(|(name, id)| (name.clone(), *id))
+    copy.end_all_sessions()?;
+    let Some((name, topic)) = copy.standby.topic_names().iter().next().map(|(name, id)| (name.clone(), *id))
     else {
         return Ok(());
     };
     let set = |operation| vec![ConfigChange { key: MIN_ISR.to_owned(), operation }];
     let operation =
-        if dice.below(2) == 0 { ConfigOperation::Delete } else { ConfigOperation::Set("1".to_owned()) };
-    let is_lower = twin.standby.topic_config(&name, MIN_ISR) != Some("1");
-    twin.ask(Request::AlterConfigs {
+        if rng.below(2) == 0 { ConfigOperation::Delete } else { ConfigOperation::Set("1".to_owned()) };
+    let is_lower = copy.standby.topic_config(&name, MIN_ISR) != Some("1");
+    copy.ask(Request::AlterConfigs {
         changes: vec![(ConfigResource::Topic(name), set(operation))],
         validate_only: false,
     })?;
-    let is_empty = twin.standby.partition(topic, 0).is_none_or(|it| it.elr.is_empty());
+    let is_empty = copy.standby.partition(topic, 0).is_none_or(|it| it.elr.is_empty());
     demand!(
         is_empty || !is_lower,
         "isr/elr/3",
@@ -280,14 +280,14 @@ fn removes_brokers(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
     Ok(())
 }
 
-fn elects(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
-    let before = twin.partitions();
-    if dice.below(2) == 0 && twin.core.timers().any(|timer| timer == Timer::Rebalance) {
-        twin.core.expire(twin.now, Timer::Rebalance);
+fn elects(copy: &mut CoreCopy<'_>, rng: &mut Rng) -> Check {
+    let before = copy.partitions();
+    if rng.below(2) == 0 && copy.core.timers().any(|timer| timer == Timer::Rebalance) {
+        copy.core.expire(copy.now, Timer::Rebalance);
     } else {
-        twin.ask(Request::ElectLeaders { kind: ElectionKind::Preferred, partitions: None })?;
+        copy.ask(Request::ElectLeaders { kind: ElectionKind::Preferred, partitions: None })?;
     }
-    for (old, new) in before.iter().zip(twin.partitions()) {
+    for (old, new) in before.iter().zip(copy.partitions()) {
         let expected = old.replicas.first().copied().filter(|first| old.isr.contains(first)).or(old.leader);
         demand!(
             new.leader == expected && (new.leader == old.leader || new.leader_epoch > old.leader_epoch),
@@ -299,26 +299,26 @@ fn elects(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
     Ok(())
 }
 
-fn creates(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
+fn creates(copy: &mut CoreCopy<'_>, rng: &mut Rng) -> Check {
     const NAME: &str = "on-trial";
-    if !twin.is_active(twin.id) {
+    if !copy.is_active(copy.id) {
         return Ok(());
     }
-    let usable = twin.standby.brokers().values().filter(|it| !it.in_controlled_shutdown).count();
-    let factor = 1 + dice.below(usable as u64) as usize;
+    let usable = copy.standby.brokers().values().filter(|it| !it.in_controlled_shutdown).count();
+    let factor = 1 + rng.below(usable as u64) as usize;
     let configs = vec![(MIN_ISR.to_owned(), "1".to_owned())];
     let topic = NewTopic { configs, ..new_topic(NAME.to_owned(), 2, factor as i16) };
     for validate_only in [true, false] {
-        twin.ask(Request::CreateTopics { topics: vec![topic.clone()], validate_only })?;
+        copy.ask(Request::CreateTopics { topics: vec![topic.clone()], validate_only })?;
     }
     let more = MorePartitions { name: NAME.to_owned(), count: 3, assignments: Vec::new() };
-    twin.ask(Request::CreatePartitions { topics: vec![more], validate_only: false })?;
+    copy.ask(Request::CreatePartitions { topics: vec![more], validate_only: false })?;
     for index in 0..3 {
-        let state = twin.standby.topic_id(NAME).and_then(|id| twin.standby.partition(id, index));
+        let state = copy.standby.topic_id(NAME).and_then(|id| copy.standby.partition(id, index));
         let is_sound = state.is_some_and(|PartitionState { replicas, isr, leader, .. }| {
             replicas.len() == factor
                 && (0..factor).all(|at| !replicas[..at].contains(&replicas[at]))
-                && replicas.iter().all(|id| isr.contains(id) == twin.is_active(*id))
+                && replicas.iter().all(|id| isr.contains(id) == copy.is_active(*id))
                 && leader.is_some_and(|leader| isr.contains(&leader))
         });
         demand!(
@@ -328,14 +328,14 @@ fn creates(twin: &mut Twin<'_>, dice: &mut Dice) -> Check {
             "{TWIN} misplacing a new partition of {factor} replicas"
         );
     }
-    twin.ask(Request::DeleteTopics(vec![TopicReference::Name(NAME.to_owned())])).map(drop)
+    copy.ask(Request::DeleteTopics(vec![TopicReference::Name(NAME.to_owned())])).map(drop)
 }
 
-fn allocates(twin: &mut Twin<'_>, _: &mut Dice) -> Check {
+fn allocates(copy: &mut CoreCopy<'_>, _: &mut Rng) -> Check {
     let mut free = 0;
     for _ in 0..2 {
-        let block = match twin
-            .ask(Request::AllocateProducerIds { broker: twin.id, broker_epoch: twin.broker.epoch })?
+        let block = match copy
+            .ask(Request::AllocateProducerIds { broker: copy.id, broker_epoch: copy.broker.epoch })?
         {
             Some(Response::AllocateProducerIds(Ok((first, count)))) => first..first + i64::from(count),
             _ => 0..0,
@@ -354,29 +354,29 @@ fn allocates(twin: &mut Twin<'_>, _: &mut Dice) -> Check {
 }
 
 /// The controller is re-elected after another one has left a transaction unfinished.
-fn takes_over(twin: &mut Twin<'_>, _: &mut Dice) -> Check {
-    twin.core.unlead(twin.now);
-    let (start, used) = (twin.core.applied(), twin.standby.next_producer_id());
-    twin.core.lead(twin.now, Epoch::MAX, start + 2);
-    let block = ProducerIdsRecord { broker: twin.id, broker_epoch: twin.broker.epoch, next: used + 1 };
+fn takes_over(copy: &mut CoreCopy<'_>, _: &mut Rng) -> Check {
+    copy.core.unlead(copy.now);
+    let (start, used) = (copy.core.applied(), copy.standby.next_producer_id());
+    copy.core.lead(copy.now, Epoch::MAX, start + 2);
+    let block = ProducerIdsRecord { broker: copy.id, broker_epoch: copy.broker.epoch, next: used + 1 };
     for (end, records) in
         [(start + 1, [BeginTransactionRecord { name: None }.into()]), (start + 2, [block.into()])]
     {
         demand!(
-            !twin.core.is_active(),
+            !copy.core.is_active(),
             "kraft/activation/1",
             "it to wait",
             "{TWIN} deciding before it has applied all earlier records"
         );
-        apply(&mut twin.standby, &records)?;
-        twin.core.replay(twin.now, end, Epoch::MAX - 1, &records).map_err(|error| error.to_string())?;
+        apply(&mut copy.standby, &records)?;
+        copy.core.replay(copy.now, end, Epoch::MAX - 1, &records).map_err(|error| error.to_string())?;
     }
-    let image = twin.core.image();
+    let image = copy.core.image();
     demand!(
         !image.is_in_transaction() && image.next_producer_id() == used,
         "kraft/activation/1",
         "it to be aborted",
         "{TWIN} keeping its predecessor's unfinished transaction"
     );
-    twin.end_all_sessions()
+    copy.end_all_sessions()
 }

@@ -21,7 +21,7 @@ use highwater_core::coordination::Database;
 use highwater_core::partition::Partition;
 use highwater_core::quorum::Quorum;
 use highwater_core::zab::Zab;
-use highwater_core::{Dice, Instant, Token};
+use highwater_core::{Instant, Rng, Token};
 use highwater_log::disk::SimulatedDisk;
 use highwater_node::Node;
 use highwater_node::message::TopicPartition;
@@ -40,12 +40,12 @@ pub(super) struct Trials {
 
 impl Trials {
     /// Returns an RNG seeded only by the state, for one in `sparse` new states.
-    fn dice(&mut self, state: &[i64], sparse: u64) -> Option<Dice> {
+    fn rng(&mut self, state: &[i64], sparse: u64) -> Option<Rng> {
         let mut hash = 0;
         for part in state {
-            hash = Dice::new(hash ^ *part as u64).roll();
+            hash = Rng::new(hash ^ *part as u64).roll();
         }
-        (hash.is_multiple_of(sparse) && self.seen.insert(hash)).then(|| Dice::new(hash))
+        (hash.is_multiple_of(sparse) && self.seen.insert(hash)).then(|| Rng::new(hash))
     }
 
     pub(super) fn quorum(&mut self, core: &Quorum, now: Instant) -> Check {
@@ -60,7 +60,7 @@ impl Trials {
             log.end(),
             log.last_epoch().into(),
         ];
-        self.dice(&state, 2).map_or(Ok(()), |mut dice| quorum::run(core, now, &mut dice))
+        self.rng(&state, 2).map_or(Ok(()), |mut rng| quorum::run(core, now, &mut rng))
     }
 
     pub(super) fn node(&mut self, node: &Node<SimulatedDisk>, now: Instant) -> Check {
@@ -80,11 +80,11 @@ impl Trials {
         let (log, config) = (core.log(), core.config());
         let state =
             [config.broker_epoch, core.state().partition_epoch.into(), log.end(), log.last_epoch().into()];
-        let Some(mut dice) = self.dice(&state, 1) else { return Ok(()) };
+        let Some(mut rng) = self.rng(&state, 1) else { return Ok(()) };
         producers::match_log(node, id, log)?;
-        match dice.below(32) {
-            0 => producers::run(node, id, &mut dice),
-            1..12 => partition::run(core, now, &mut dice),
+        match rng.below(32) {
+            0 => producers::run(node, id, &mut rng),
+            1..12 => partition::run(core, now, &mut rng),
             _ => Ok(()),
         }
     }
@@ -97,18 +97,18 @@ impl Trials {
         state.extend(
             core.image().brokers().values().map(|broker| 2 * broker.epoch + i64::from(broker.fenced)),
         );
-        self.dice(&state, 4).map_or(Ok(()), |mut dice| controller::run(core, cluster, now, &mut dice))
+        self.rng(&state, 4).map_or(Ok(()), |mut rng| controller::run(core, cluster, now, &mut rng))
     }
 
     pub(super) fn server(&mut self, core: &Zab, database: &Database, now: Instant) -> Check {
         let place = i64::from(core.config().me.0) << 8 | core.config().participants.len() as i64;
         let state = [place, core.role() as i64, core.epochs().accepted.into(), core.history().last().into()];
-        let Some(mut dice) = self.dice(&state, 5) else { return Ok(()) };
-        if dice.below(3) == 0 { tree::run(database, &mut dice) } else { zab::run(core, now, &mut dice) }
+        let Some(mut rng) = self.rng(&state, 5) else { return Ok(()) };
+        if rng.below(3) == 0 { tree::run(database, &mut rng) } else { zab::run(core, now, &mut rng) }
     }
 }
 
 /// Picks a random item. `items` must not be empty.
-fn pick<T: Copy>(dice: &mut Dice, items: &[T]) -> T {
-    items[dice.below(items.len() as u64) as usize]
+fn pick<T: Copy>(rng: &mut Rng, items: &[T]) -> T {
+    items[rng.below(items.len() as u64) as usize]
 }

@@ -7,7 +7,7 @@ use highwater_core::partition::{
     Acks, AlterPartition, Effect, LeaderRecovery, Partition, PartitionError, PartitionFetch,
     PartitionFetched, PartitionState, Reader, Role,
 };
-use highwater_core::{Dice, EpochEnd, Extent, Instant, NodeId, Offset};
+use highwater_core::{EpochEnd, Extent, Instant, NodeId, Offset, Rng};
 
 use super::{Check, TOKEN, pick};
 use crate::targets::reference::oracle::{epoch_before, fetched};
@@ -19,33 +19,33 @@ const PATIENCE: Duration = Duration::from_secs(3600);
 
 /// A copy of a replica, and another replica of its partition.
 #[derive(Clone)]
-struct Twin {
+struct CoreCopy {
     core: Partition,
     now: Instant,
     peer: NodeId,
 }
 
-pub(super) fn run(core: &Partition, now: Instant, dice: &mut Dice) -> Check {
+pub(super) fn run(core: &Partition, now: Instant, rng: &mut Rng) -> Check {
     let mut peers = core.state().replicas.clone();
     peers.retain(|id| *id != core.config().me);
     if peers.is_empty() || core.role() == Role::Unassigned {
         return Ok(());
     }
-    let mut twin = Twin { core: core.clone(), now, peer: pick(dice, &peers) };
-    twin.core.set_brokers(&[(twin.peer, INCARNATION, true)]);
-    twin.core.set_min_isr(now, 1);
-    let trials: [fn(Twin) -> Check; 6] =
+    let mut copy = CoreCopy { core: core.clone(), now, peer: pick(rng, &peers) };
+    copy.core.set_brokers(&[(copy.peer, INCARNATION, true)]);
+    copy.core.set_min_isr(now, 1);
+    let trials: [fn(CoreCopy) -> Check; 6] =
         [ignores_stale_answers, takes_answers, acknowledges, expands, keeps_proposals, shrinks];
-    pick(dice, &trials)(twin)
+    pick(rng, &trials)(copy)
 }
 
-impl fmt::Display for Twin {
+impl fmt::Display for CoreCopy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "a copy of {}", self.me())
     }
 }
 
-impl Twin {
+impl CoreCopy {
     fn me(&self) -> NodeId {
         self.core.config().me
     }
@@ -113,70 +113,70 @@ impl Twin {
     }
 }
 
-fn ignores_stale_answers(mut twin: Twin) -> Check {
-    twin.lead()?;
-    twin.elect(&[twin.peer, twin.me()]);
-    let (asked, old) = (twin.position(twin.end()), twin.core.state().clone());
+fn ignores_stale_answers(mut copy: CoreCopy) -> Check {
+    copy.lead()?;
+    copy.elect(&[copy.peer, copy.me()]);
+    let (asked, old) = (copy.position(copy.end()), copy.core.state().clone());
     let diverging = Some(EpochEnd { epoch: asked.last_epoch, end: asked.offset - 3 });
     let (cut, before) =
-        (PartitionFetched { diverging, ..twin.answer() }, (twin.end(), twin.core.high_watermark()));
+        (PartitionFetched { diverging, ..copy.answer() }, (copy.end(), copy.core.high_watermark()));
     for other in [
         PartitionFetch { offset: asked.offset + 1, ..asked },
         PartitionFetch { last_epoch: asked.last_epoch - 1, ..asked },
     ] {
         demand!(
-            twin.after(other, &cut) == before,
+            copy.after(other, &cut) == before,
             "isr/truncate/2",
             "it to be dropped",
-            "{twin} accepting the response to a fetch from another position"
+            "{copy} accepting the response to a fetch from another position"
         );
     }
-    let refusal = PartitionFetched { error: Some(PartitionError::NotLeaderOrFollower), ..twin.answer() };
+    let refusal = PartitionFetched { error: Some(PartitionError::NotLeaderOrFollower), ..copy.answer() };
     demand!(
-        twin.after(asked, &refusal) == before,
+        copy.after(asked, &refusal) == before,
         "isr/read/2",
         "it to stay unchanged",
-        "{twin} adopting the high watermark of an error response"
+        "{copy} adopting the high watermark of an error response"
     );
-    for isr in [[twin.peer, twin.me()], [twin.me(), twin.peer]] {
-        twin.elect(&isr);
+    for isr in [[copy.peer, copy.me()], [copy.me(), copy.peer]] {
+        copy.elect(&isr);
         demand!(
-            twin.after(asked, &cut) == before,
+            copy.after(asked, &cut) == before,
             "isr/fetch/2",
             "it to be dropped",
-            "{twin} accepting a response from an earlier leader epoch"
+            "{copy} accepting a response from an earlier leader epoch"
         );
     }
-    twin.core.assign(twin.now, &old);
+    copy.core.assign(copy.now, &old);
     demand!(
-        twin.core.role() == Role::Leader,
+        copy.core.role() == Role::Leader,
         "isr/elect/1",
         "leader epochs that increase",
-        "{twin} going back to older metadata"
+        "{copy} going back to older metadata"
     );
     Ok(())
 }
 
-fn takes_answers(mut twin: Twin) -> Check {
-    twin.lead()?;
-    let (shared, epoch) = (twin.end(), twin.core.leader_epoch());
-    twin.lead()?;
-    twin.elect(&[twin.peer, twin.me()]);
-    let (asked, end, committed) = (twin.position(twin.end()), twin.end(), twin.core.high_watermark());
+fn takes_answers(mut copy: CoreCopy) -> Check {
+    copy.lead()?;
+    let (shared, epoch) = (copy.end(), copy.core.leader_epoch());
+    copy.lead()?;
+    copy.elect(&[copy.peer, copy.me()]);
+    let (asked, end, committed) = (copy.position(copy.end()), copy.end(), copy.core.high_watermark());
     for theirs in [shared - 3, shared + 2, end + 1] {
-        let answer = PartitionFetched { diverging: Some(EpochEnd { epoch, end: theirs }), ..twin.answer() };
-        let (cut, high_watermark) = twin.after(asked, &answer);
+        let answer = PartitionFetched { diverging: Some(EpochEnd { epoch, end: theirs }), ..copy.answer() };
+        let (cut, high_watermark) = copy.after(asked, &answer);
         demand!(
             cut == shared.min(theirs),
             "isr/truncate/2",
             "the smaller end offset",
-            "{twin} truncating to {cut}, where an epoch ends at {shared} and the leader's at {theirs}"
+            "{copy} truncating to {cut}, where an epoch ends at {shared} and the leader's at {theirs}"
         );
         demand!(
             high_watermark <= committed,
             "isr/read/2",
             "it to stay unchanged",
-            "{twin} adopting the high watermark of a diverging response"
+            "{copy} adopting the high watermark of a diverging response"
         );
     }
     for (epoch, base, expected) in [
@@ -185,19 +185,19 @@ fn takes_answers(mut twin: Twin) -> Check {
         (asked.leader_epoch + 1, end, end),
     ] {
         let answer =
-            PartitionFetched { records: vec![Extent { epoch, base, end: base + 3 }], ..twin.answer() };
-        let (found, high_watermark) = twin.after(asked, &answer);
+            PartitionFetched { records: vec![Extent { epoch, base, end: base + 3 }], ..copy.answer() };
+        let (found, high_watermark) = copy.after(asked, &answer);
         demand!(
             found == expected,
             "isr/safety/6",
             "only the next records, from no later epoch than its own",
-            "{twin} going from log end {end} to {found} on a batch at {base}@{epoch}"
+            "{copy} going from log end {end} to {found} on a batch at {base}@{epoch}"
         );
         demand!(
             high_watermark <= found,
             "isr/read/2",
             "a high watermark within its log",
-            "{twin} committing records that it lacks"
+            "{copy} committing records that it lacks"
         );
     }
     Ok(())
@@ -205,90 +205,90 @@ fn takes_answers(mut twin: Twin) -> Check {
 
 /// A batch and its retry are acknowledged once the whole batch is committed, and not when the leadership
 /// ends.
-fn acknowledges(mut twin: Twin) -> Check {
-    twin.lead()?;
-    let end = twin.end();
-    twin.produce()?;
-    let repeated = twin.core.repeat(TOKEN, Acks::All, (end - 3, end), twin.now + PATIENCE);
-    twin.is_fetched(end - 1);
+fn acknowledges(mut copy: CoreCopy) -> Check {
+    copy.lead()?;
+    let end = copy.end();
+    copy.produce()?;
+    let repeated = copy.core.repeat(TOKEN, Acks::All, (end - 3, end), copy.now + PATIENCE);
+    copy.is_fetched(end - 1);
     demand!(
-        twin.acknowledged() == 0,
+        copy.acknowledged() == 0,
         "isr/produce/1",
         "it to wait",
-        "{twin} acknowledging a batch, or its retry, before its last record is committed"
+        "{copy} acknowledging a batch, or its retry, before its last record is committed"
     );
-    twin.is_fetched(end);
-    let count = twin.acknowledged();
+    copy.is_fetched(end);
+    let count = copy.acknowledged();
     demand!(
         repeated.is_ok() && count == 2,
         "isr/produce/1",
         "two: the batch and its retry",
-        "{twin} sending {count} acknowledgements when one batch is committed"
+        "{copy} sending {count} acknowledgements when one batch is committed"
     );
-    let mut late = twin.clone();
+    let mut late = copy.clone();
     late.core.forget_before(end + 1);
     demand!(
         late.core.log().start() <= end,
         "isr/truncate/5",
         "only committed records to be deleted",
-        "{twin} deleting beyond its high watermark"
+        "{copy} deleting beyond its high watermark"
     );
-    late.core.elapse(twin.now + PATIENCE);
-    twin.elect(&[twin.peer]);
+    late.core.elapse(copy.now + PATIENCE);
+    copy.elect(&[copy.peer]);
     demand!(
-        twin.acknowledged() + late.acknowledged() == 0,
+        copy.acknowledged() + late.acknowledged() == 0,
         "isr/produce/1",
         "an error",
-        "{twin} acknowledging an uncommitted batch when the request times out or its leadership ends"
+        "{copy} acknowledging an uncommitted batch when the request times out or its leadership ends"
     );
     Ok(())
 }
 
-fn expands(mut twin: Twin) -> Check {
-    twin.lead()?;
-    twin.core.set_min_isr(twin.now, 2);
-    twin.elect(&[twin.me()]);
-    let end = twin.end();
-    let mut ahead = twin.clone();
-    ahead.core.set_min_isr(twin.now, 1);
+fn expands(mut copy: CoreCopy) -> Check {
+    copy.lead()?;
+    copy.core.set_min_isr(copy.now, 2);
+    copy.elect(&[copy.me()]);
+    let end = copy.end();
+    let mut ahead = copy.clone();
+    ahead.core.set_min_isr(copy.now, 1);
     ahead.produce()?;
     for (leader, offset, (incarnation, active), clause, defect) in [
-        (&twin, end - 1, (INCARNATION, true), "isr/isr/1", "short of the epoch's start"),
+        (&copy, end - 1, (INCARNATION, true), "isr/isr/1", "short of the epoch's start"),
         (&ahead, end + 2, (INCARNATION, true), "isr/isr/1", "short of the high watermark"),
-        (&twin, end, (INCARNATION + 1, true), "isr/fetch/3", "that has restarted since its fetch"),
-        (&twin, end, (INCARNATION, false), "isr/isr/4", "that is fenced"),
+        (&copy, end, (INCARNATION + 1, true), "isr/fetch/3", "that has restarted since its fetch"),
+        (&copy, end, (INCARNATION, false), "isr/isr/4", "that is fenced"),
     ] {
         let mut after = leader.clone();
-        after.core.set_brokers(&[(twin.peer, incarnation, active)]);
+        after.core.set_brokers(&[(copy.peer, incarnation, active)]);
         after.is_fetched(offset);
         demand!(
             after.core.proposal().is_none(),
             clause,
             "it to stay outside the ISR",
-            "{twin} proposing a follower {defect}"
+            "{copy} proposing a follower {defect}"
         );
     }
-    twin.is_fetched(end);
+    copy.is_fetched(end);
     demand!(
-        twin.core.high_watermark() < end,
+        copy.core.high_watermark() < end,
         "isr/commit/2",
         "only the committed ISR to count",
-        "{twin} reaching min.insync.replicas by counting a proposed member"
+        "{copy} reaching min.insync.replicas by counting a proposed member"
     );
     Ok(())
 }
 
 /// A proposed member counts as long as the controller may have accepted it.
-fn keeps_proposals(mut twin: Twin) -> Check {
-    twin.elect(&[twin.me()]);
-    twin.produce()?;
-    twin.is_fetched(twin.end());
-    let (Some(open), state) = (twin.core.proposal().cloned(), twin.core.state().clone()) else {
+fn keeps_proposals(mut copy: CoreCopy) -> Check {
+    copy.elect(&[copy.me()]);
+    copy.produce()?;
+    copy.is_fetched(copy.end());
+    let (Some(open), state) = (copy.core.proposal().cloned(), copy.core.state().clone()) else {
         return Ok(());
     };
     let earlier = AlterPartition { partition_epoch: open.partition_epoch - 1, ..open.clone() };
     // Otherwise it would wait for the follower anyway.
-    twin.now = twin.now + 2 * twin.core.config().replica_lag_max;
+    copy.now = copy.now + 2 * copy.core.config().replica_lag_max;
     for (asked, result, what) in [
         (&open, None, "a lost response"),
         (&open, Some(Err(PartitionError::RequestTimedOut)), "REQUEST_TIMED_OUT"),
@@ -298,65 +298,65 @@ fn keeps_proposals(mut twin: Twin) -> Check {
         (&earlier, Some(Err(PartitionError::IneligibleReplica)), "the rejection of an earlier proposal"),
         (&earlier, Some(Ok(state.clone())), "the grant of an earlier proposal"),
     ] {
-        let mut after = twin.clone();
-        after.core.altered(twin.now, asked, result);
-        after.core.assign(twin.now, &state);
+        let mut after = copy.clone();
+        after.core.altered(copy.now, asked, result);
+        after.core.assign(copy.now, &state);
         after.produce()?;
         demand!(
-            after.core.high_watermark() <= twin.end(),
+            after.core.high_watermark() <= copy.end(),
             "isr/safety/7",
             "it to count while the proposal may be granted",
-            "{twin} committing without a proposed member after {what} and unchanged metadata"
+            "{copy} committing without a proposed member after {what} and unchanged metadata"
         );
     }
     let granted = PartitionState {
-        isr: vec![twin.me(), twin.peer],
+        isr: vec![copy.me(), copy.peer],
         partition_epoch: state.partition_epoch + 1,
         ..state.clone()
     };
-    twin.core.altered(twin.now, &open, Some(Ok(granted)));
-    twin.core.assign(twin.now, &state);
+    copy.core.altered(copy.now, &open, Some(Ok(granted)));
+    copy.core.assign(copy.now, &state);
     demand!(
-        twin.core.maximal_isr().contains(&twin.peer),
+        copy.core.maximal_isr().contains(&copy.peer),
         "isr/safety/7",
         "the newest ISR",
-        "{twin} undoing a grant because of older metadata"
+        "{copy} undoing a grant because of older metadata"
     );
     Ok(())
 }
 
 /// A follower that is always one fetch behind stays in the ISR. One that fetches without progress is dropped,
 /// but counts until the controller grants that.
-fn shrinks(mut twin: Twin) -> Check {
-    twin.lead()?;
-    let mut reached = twin.end();
+fn shrinks(mut copy: CoreCopy) -> Check {
+    copy.lead()?;
+    let mut reached = copy.end();
     for round in 0..10 {
         let keeps_up = round < 5;
         if keeps_up {
-            reached = twin.end();
+            reached = copy.end();
         }
-        twin.produce()?;
-        twin.is_fetched(reached);
-        twin.now = twin.now + twin.core.config().replica_lag_max / 3;
-        twin.core.elapse(twin.now);
+        copy.produce()?;
+        copy.is_fetched(reached);
+        copy.now = copy.now + copy.core.config().replica_lag_max / 3;
+        copy.core.elapse(copy.now);
         demand!(
-            !keeps_up || twin.core.proposal().is_none(),
+            !keeps_up || copy.core.proposal().is_none(),
             "isr/isr/5",
             "it to stay unchanged",
-            "{twin} dropping a follower that keeps up with steady writes"
+            "{copy} dropping a follower that keeps up with steady writes"
         );
     }
     demand!(
-        twin.core.proposal().is_some(),
+        copy.core.proposal().is_some(),
         "isr/isr/5",
         "a proposal to drop it",
-        "{twin} keeping a follower that fetches without progress"
+        "{copy} keeping a follower that fetches without progress"
     );
     demand!(
-        twin.core.high_watermark() <= reached,
+        copy.core.high_watermark() <= reached,
         "isr/commit/1",
         "it to count until the grant",
-        "{twin} committing without a follower that it proposes to drop"
+        "{copy} committing without a follower that it proposes to drop"
     );
     Ok(())
 }

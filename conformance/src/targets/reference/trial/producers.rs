@@ -2,7 +2,7 @@
 
 use highwater_core::batch::{BatchBuilder, BatchHeader};
 use highwater_core::producer::{Producers, Snapshot, Verdict};
-use highwater_core::{Dice, LogView};
+use highwater_core::{LogView, Rng};
 use highwater_log::disk::SimulatedDisk;
 use highwater_node::Node;
 use highwater_node::message::{LogId, TopicPartition};
@@ -59,16 +59,16 @@ fn after(sequence: i32, records: i32) -> i32 {
 }
 
 /// One producer writes in two epochs, with retries, gaps and stale epochs in between.
-pub(super) fn run(node: &Node<SimulatedDisk>, id: TopicPartition, dice: &mut Dice) -> Check {
+pub(super) fn run(node: &Node<SimulatedDisk>, id: TopicPartition, rng: &mut Rng) -> Check {
     let (Some(mut state), me) = (node.producers(id).cloned(), node.id()) else { return Ok(()) };
     let mut builder = BatchBuilder::new(0, 0).producer(PRODUCER, 0, 0);
     builder.record(0, None, None);
     let mut batch = BatchHeader::parse(&builder.build()).map_err(|error| error.to_string())?;
-    for (epoch, first) in [(1, pick(dice, &[0, i32::MAX - 3])), (2, 0)] {
+    for (epoch, first) in [(1, pick(rng, &[0, i32::MAX - 3])), (2, 0)] {
         (batch.producer_epoch, batch.base_sequence) = (epoch, first);
         let mut sent = Vec::new();
         for _ in 0..=WINDOW {
-            (batch.base_offset, batch.last_offset_delta) = (state.end(), dice.below(2) as i32);
+            (batch.base_offset, batch.last_offset_delta) = (state.end(), rng.below(2) as i32);
             demand!(
                 state.check([batch]) == Ok(Verdict::Append),
                 CLAUSE,
@@ -78,7 +78,7 @@ pub(super) fn run(node: &Node<SimulatedDisk>, id: TopicPartition, dice: &mut Dic
             );
             state.append_batch(&batch, &[]);
             sent.push(batch);
-            if dice.below(8) == 0 {
+            if rng.below(8) == 0 {
                 let snapshot =
                     Snapshot::decode(&state.snapshot().encode()).map_err(|error| error.to_string())?;
                 // A snapshot keeps only the last batch.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use highwater_core::coordination::{Client, Database, IncomingRequest, Loader, Proposer, Settings};
-use highwater_core::{Dice, Instant, ServerId, Token, Zxid};
+use highwater_core::{Instant, Rng, ServerId, Token, Zxid};
 use highwater_jute::connect::event::{NODE_CHILDREN_CHANGED, NODE_CREATED, NODE_DATA_CHANGED, NODE_DELETED};
 use highwater_jute::data::perms;
 use highwater_jute::request::{
@@ -23,24 +23,24 @@ const PATHS: [&str; 4] = ["/a", "/a/b", "/a/b/c", "/e"];
 const TICK: Duration = Duration::from_secs(1);
 const TIMEOUT_MS: i32 = 4000;
 
-struct Twin {
+struct CoreCopy {
     database: Database,
     proposer: Proposer,
     log: Vec<Transaction>,
 }
 
-pub(super) fn run(database: &Database, dice: &mut Dice) -> Check {
-    let mut twin = Twin {
+pub(super) fn run(database: &Database, rng: &mut Rng) -> Check {
+    let mut copy = CoreCopy {
         database: database.clone(),
         proposer: Proposer::new(database, TICK, Instant(0)),
         log: Vec::new(),
     };
-    twin.commit(Request::CreateSession(CreateSessionRequest { timeout: TIMEOUT_MS }));
-    let trials: [fn(Twin, &mut Dice) -> Check; 4] = [snapshots, watches, expires, permits];
-    pick(dice, &trials)(twin, dice)
+    copy.commit(Request::CreateSession(CreateSessionRequest { timeout: TIMEOUT_MS }));
+    let trials: [fn(CoreCopy, &mut Rng) -> Check; 4] = [snapshots, watches, expires, permits];
+    pick(rng, &trials)(copy, rng)
 }
 
-impl Twin {
+impl CoreCopy {
     /// Returns whether the request succeeds.
     fn commit(&mut self, request: Request) -> bool {
         let last = self.database.last_zxid();
@@ -53,11 +53,11 @@ impl Twin {
     }
 
     /// A random write. Returns its event and path if it succeeds.
-    fn write(&mut self, dice: &mut Dice) -> Option<(i32, &'static str)> {
+    fn write(&mut self, rng: &mut Rng) -> Option<(i32, &'static str)> {
         let (event, node) =
-            (pick(dice, &[NODE_CREATED, NODE_CREATED, NODE_DELETED, NODE_DATA_CHANGED]), pick(dice, &PATHS));
+            (pick(rng, &[NODE_CREATED, NODE_CREATED, NODE_DELETED, NODE_DATA_CHANGED]), pick(rng, &PATHS));
         let (path, data) = (node.to_owned(), Some(vec![self.log.len() as u8]));
-        let mode = if dice.below(4) == 0 { CreateMode::Ephemeral } else { CreateMode::Persistent };
+        let mode = if rng.below(4) == 0 { CreateMode::Ephemeral } else { CreateMode::Persistent };
         let request = match event {
             NODE_CREATED => {
                 Request::Create(CreateRequest { path, data, acl: Acl::open(), flags: mode.flags() })
@@ -69,20 +69,20 @@ impl Twin {
     }
 }
 
-fn snapshots(mut twin: Twin, dice: &mut Dice) -> Check {
-    (0..6).for_each(|_| _ = twin.write(dice));
-    let (mut snapshot, mut bytes, begun) = (twin.database.begin_snapshot(), Vec::new(), twin.log.len());
-    while twin.database.write_snapshot(&mut snapshot, 1, &mut bytes) {
-        (0..dice.below(6)).for_each(|_| _ = twin.write(dice));
+fn snapshots(mut copy: CoreCopy, rng: &mut Rng) -> Check {
+    (0..6).for_each(|_| _ = copy.write(rng));
+    let (mut snapshot, mut bytes, begun) = (copy.database.begin_snapshot(), Vec::new(), copy.log.len());
+    while copy.database.write_snapshot(&mut snapshot, 1, &mut bytes) {
+        (0..rng.below(6)).for_each(|_| _ = copy.write(rng));
     }
-    if dice.below(2) == 0 {
-        twin.commit(Request::CloseSession(()));
+    if rng.below(2) == 0 {
+        copy.commit(Request::CloseSession(()));
     }
     let mut loader = Loader::new(Settings::default());
     loader.read(&bytes).map_err(|error| format!("in {TWIN}, {error} (coordination/snapshot/1)"))?;
     let is_same = loader.finish(snapshot.zxid()).is_some_and(|mut restored| {
-        twin.log.drain(begun..).for_each(|transaction| restored.catch_up(transaction));
-        restored.digest() == twin.database.digest() && restored.sessions().eq(twin.database.sessions())
+        copy.log.drain(begun..).for_each(|transaction| restored.catch_up(transaction));
+        restored.digest() == copy.database.digest() && restored.sessions().eq(copy.database.sessions())
     });
     demand!(
         is_same,
@@ -121,25 +121,25 @@ impl Watch {
     }
 }
 
-fn watches(mut twin: Twin, dice: &mut Dice) -> Check {
+fn watches(mut copy: CoreCopy, rng: &mut Rng) -> Check {
     let mut set = Vec::new();
     for _ in 0..24 {
-        let kinds = if dice.below(8) == 0 {
+        let kinds = if rng.below(8) == 0 {
             [Watch::Persistent, Watch::Recursive]
         } else {
             [Watch::Data, Watch::Children]
         };
-        let (watch, watched) = (pick(dice, &kinds), pick(dice, &PATHS));
-        if twin.database.read(&CLIENT, &watch.request(watched.to_owned()), &mut Vec::new()).is_ok()
+        let (watch, watched) = (pick(rng, &kinds), pick(rng, &PATHS));
+        if copy.database.read(&CLIENT, &watch.request(watched.to_owned()), &mut Vec::new()).is_ok()
             || watch == Watch::Data
         {
             set.push((watch, watched));
         }
-        if dice.below(12) == 0 {
-            twin.database.disconnect(CLIENT.connection);
+        if rng.below(12) == 0 {
+            copy.database.disconnect(CLIENT.connection);
             set.clear();
         }
-        let Some((event, path)) = twin.write(dice) else { continue };
+        let Some((event, path)) = copy.write(rng) else { continue };
         let mut due = vec![(event, path.to_owned())];
         due.extend((event != NODE_DATA_CHANGED).then(|| (NODE_CHILDREN_CHANGED, split(path).0.to_owned())));
         due.retain(|(event, path)| {
@@ -150,7 +150,7 @@ fn watches(mut twin: Twin, dice: &mut Dice) -> Check {
             is_watched
         });
         let mut sent = Vec::new();
-        while let Some(notice) = twin.database.poll_notice() {
+        while let Some(notice) = copy.database.poll_notice() {
             let own = notice.clients.iter().filter(|it| **it == CLIENT.connection);
             sent.extend(own.map(|_| (notice.kind, notice.path.clone())));
         }
@@ -168,16 +168,16 @@ fn watches(mut twin: Twin, dice: &mut Dice) -> Check {
 }
 
 /// A session lasts for its timeout after it is opened, heard from, or taken over by a new leader.
-fn expires(mut twin: Twin, dice: &mut Dice) -> Check {
-    let mut heard = Instant(dice.below(3_000_000));
-    match dice.below(4) {
+fn expires(mut copy: CoreCopy, rng: &mut Rng) -> Check {
+    let mut heard = Instant(rng.below(3_000_000));
+    match rng.below(4) {
         0 => heard = Instant(0),
-        1 => _ = twin.proposer.touch(CLIENT.session, TIMEOUT_MS, heard),
-        2 => _ = twin.proposer.adopt(CLIENT.session, TIMEOUT_MS, ServerId(2), heard),
-        _ => twin.proposer = Proposer::new(&twin.database, TICK, heard),
+        1 => _ = copy.proposer.touch(CLIENT.session, TIMEOUT_MS, heard),
+        2 => _ = copy.proposer.adopt(CLIENT.session, TIMEOUT_MS, ServerId(2), heard),
+        _ => copy.proposer = Proposer::new(&copy.database, TICK, heard),
     }
     let end = heard + Duration::from_millis(TIMEOUT_MS as u64);
-    let mut ends_by = |now| std::iter::from_fn(|| twin.proposer.expire(now)).any(|id| id == CLIENT.session);
+    let mut ends_by = |now| std::iter::from_fn(|| copy.proposer.expire(now)).any(|id| id == CLIENT.session);
     demand!(
         !ends_by(Instant(end.0 - 1)),
         "coordination/session/4",
@@ -190,20 +190,20 @@ fn expires(mut twin: Twin, dice: &mut Dice) -> Check {
         "it to end",
         "{TWIN} keeping a session a tick after its timeout"
     );
-    let revived = twin.proposer.adopt(CLIENT.session, TIMEOUT_MS, ServerId(1), end + TICK);
+    let revived = copy.proposer.adopt(CLIENT.session, TIMEOUT_MS, ServerId(1), end + TICK);
     demand!(!revived, "coordination/session/5", "a refusal", "{TWIN} resuming a session that has expired");
     Ok(())
 }
 
 /// A znode's ACL lacks one permission, which must block exactly the requests that need it.
-fn permits(mut twin: Twin, dice: &mut Dice) -> Check {
+fn permits(mut copy: CoreCopy, rng: &mut Rng) -> Check {
     let path = |below: &str| format!("/on-trial{below}");
     let create =
         |below| Request::Create(CreateRequest { path: path(below), data: None, acl: Acl::open(), flags: 0 });
     let allow = |allowed| {
         Request::SetAcl(SetAclRequest { path: path(""), acl: vec![Acl::world(allowed)], version: -1 })
     };
-    let lacks = pick(dice, &[perms::READ, perms::WRITE, perms::CREATE, perms::DELETE, perms::ADMIN]);
+    let lacks = pick(rng, &[perms::READ, perms::WRITE, perms::CREATE, perms::DELETE, perms::ADMIN]);
     for (request, needs, name) in [
         (create(""), 0, "create"),
         (create("/old"), 0, "create"),
@@ -219,8 +219,8 @@ fn permits(mut twin: Twin, dice: &mut Dice) -> Check {
         (allow(perms::ALL), perms::ADMIN, "setACL"),
     ] {
         let granted = match needs {
-            perms::READ => twin.database.read(&CLIENT, &request, &mut Vec::new()).is_ok(),
-            _ => twin.commit(request),
+            perms::READ => copy.database.read(&CLIENT, &request, &mut Vec::new()).is_ok(),
+            _ => copy.commit(request),
         };
         demand!(
             granted == (needs != lacks),

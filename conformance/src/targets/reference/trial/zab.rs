@@ -5,7 +5,7 @@ use std::fmt;
 use highwater_core::zab::{
     Effect, Input, Link, Notification, Packet, RoleName, Run, ServerState, Timer, Vote, Zab,
 };
-use highwater_core::{Dice, Instant, ServerId, Zxid};
+use highwater_core::{Instant, Rng, ServerId, Zxid};
 
 use super::{Check, pick};
 
@@ -14,7 +14,7 @@ const STRANGER: ServerId = ServerId(200);
 
 /// A copy of a server, and the effects of its last input.
 #[derive(Clone)]
-struct Twin {
+struct CoreCopy {
     core: Zab,
     now: Instant,
     effects: Vec<Effect>,
@@ -24,7 +24,7 @@ struct Twin {
     peers: Vec<ServerId>,
 }
 
-pub(super) fn run(core: &Zab, now: Instant, dice: &mut Dice) -> Check {
+pub(super) fn run(core: &Zab, now: Instant, rng: &mut Rng) -> Check {
     let (config, history) = (core.config(), core.history());
     let mut peers = config.participants.clone();
     peers.retain(|id| *id != config.me);
@@ -37,24 +37,24 @@ pub(super) fn run(core: &Zab, now: Instant, dice: &mut Dice) -> Check {
         return Ok(());
     }
     peers.truncate(config.participants.len() / 2);
-    let mut twin = Twin { core: core.clone(), now, effects: Vec::new(), flush: None, peers };
-    twin.give(Input::Resign);
-    let trials: [fn(Twin) -> Check; 6] =
+    let mut copy = CoreCopy { core: core.clone(), now, effects: Vec::new(), flush: None, peers };
+    copy.give(Input::Resign);
+    let trials: [fn(CoreCopy) -> Check; 6] =
         [ignores_outsiders, gives_up, joins, follows, establishes, broadcasts];
-    pick(dice, &trials)(twin)
+    pick(rng, &trials)(copy)
 }
 
 fn link(peer: ServerId) -> Link {
     Link(u64::MAX - u64::from(peer.0))
 }
 
-impl fmt::Display for Twin {
+impl fmt::Display for CoreCopy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "a copy of n{}", self.core.config().me.0)
     }
 }
 
-impl Twin {
+impl CoreCopy {
     fn drain(&mut self) {
         self.effects.clear();
         while let Some(effect) = self.core.poll() {
@@ -125,33 +125,33 @@ impl Twin {
     }
 }
 
-fn ignores_outsiders(mut twin: Twin) -> Check {
-    for outsider in twin.core.config().observers.iter().copied().chain([STRANGER]) {
-        let mut after = twin.clone();
-        after.vote(&twin.peers, outsider);
+fn ignores_outsiders(mut copy: CoreCopy) -> Check {
+    for outsider in copy.core.config().observers.iter().copied().chain([STRANGER]) {
+        let mut after = copy.clone();
+        after.vote(&copy.peers, outsider);
         demand!(
             after.core.leader().is_none(),
             "zab/vote/11",
             "only voters to be elected",
-            "{twin} electing n{}",
+            "{copy} electing n{}",
             outsider.0
         );
     }
-    twin.vote(&[&twin.minority()[..], &[STRANGER]].concat(), twin.core.config().me);
+    copy.vote(&[&copy.minority()[..], &[STRANGER]].concat(), copy.core.config().me);
     demand!(
-        twin.core.leader().is_none(),
+        copy.core.leader().is_none(),
         "zab/vote/7",
         "a quorum of voters",
-        "{twin} elected by repeated votes or by outsiders"
+        "{copy} elected by repeated votes or by outsiders"
     );
     Ok(())
 }
 
-fn gives_up(twin: Twin) -> Check {
-    let from = twin.peers[0];
-    for leader in [twin.core.config().me, from] {
-        let mut after = twin.clone();
-        after.vote(&twin.peers, leader);
+fn gives_up(copy: CoreCopy) -> Check {
+    let from = copy.peers[0];
+    for leader in [copy.core.config().me, from] {
+        let mut after = copy.clone();
+        after.vote(&copy.peers, leader);
         let notification =
             Notification { state: ServerState::Looking, vote: None, round: after.core.round() + 1 };
         after.give(Input::Notification { from, notification });
@@ -159,40 +159,40 @@ fn gives_up(twin: Twin) -> Check {
             after.core.leader().is_none(),
             "zab/discovery/9",
             "it to look for a leader again",
-            "{twin} waiting for n{}, which is in another round",
+            "{copy} waiting for n{}, which is in another round",
             from.0
         );
     }
     Ok(())
 }
 
-fn joins(mut twin: Twin) -> Check {
-    let (leader, accepted, last) = (twin.connect(), twin.core.epochs().accepted, twin.core.history().last());
-    let again = twin.after(&leader, Packet::LeaderInfo { epoch: accepted });
+fn joins(mut copy: CoreCopy) -> Check {
+    let (leader, accepted, last) = (copy.connect(), copy.core.epochs().accepted, copy.core.history().last());
+    let again = copy.after(&leader, Packet::LeaderInfo { epoch: accepted });
     demand!(
         !again.sends(|it| matches!(it, Packet::AckEpoch { current: Some(_), .. })),
         "zab/discovery/4",
         "only the first to count",
-        "{twin} acknowledging epoch {accepted} twice"
+        "{copy} acknowledging epoch {accepted} twice"
     );
-    let older = twin.after(&leader, Packet::LeaderInfo { epoch: accepted.saturating_sub(1) });
+    let older = copy.after(&leader, Packet::LeaderInfo { epoch: accepted.saturating_sub(1) });
     demand!(
         !older.sends(|_| true),
         "zab/discovery/4",
         "it to leave",
-        "{twin} acknowledging an epoch before {accepted}"
+        "{copy} acknowledging an epoch before {accepted}"
     );
     let epoch = accepted + 1;
-    twin.hear(&leader, Packet::LeaderInfo { epoch });
+    copy.hear(&leader, Packet::LeaderInfo { epoch });
     demand!(
-        matches!(twin.effects[..], [Effect::SaveAccepted { .. }, ..]),
+        matches!(copy.effects[..], [Effect::SaveAccepted { .. }, ..]),
         "zab/discovery/4",
         "it to be stored first",
-        "{twin} acknowledging an epoch before it stores it"
+        "{copy} acknowledging an epoch before it stores it"
     );
-    let committed = twin.core.committed();
+    let committed = copy.core.committed();
     if committed.counter > 1 {
-        let cut = twin.after(
+        let cut = copy.after(
             &leader,
             Packet::Truncate { through: Zxid { counter: committed.counter - 1, ..committed } },
         );
@@ -200,7 +200,7 @@ fn joins(mut twin: Twin) -> Check {
             cut.core.history().last() == last,
             "zab/safety/3",
             "it to leave",
-            "{twin} truncating what it has delivered"
+            "{copy} truncating what it has delivered"
         );
     }
     for (next, early, name) in [
@@ -212,19 +212,19 @@ fn joins(mut twin: Twin) -> Check {
         ),
         (None, Packet::UpToDate, "UPTODATE before NEWLEADER"),
     ] {
-        next.into_iter().for_each(|packet| twin.hear(&leader, packet));
+        next.into_iter().for_each(|packet| copy.hear(&leader, packet));
         demand!(
-            twin.after(&leader, early).core.role() == RoleName::Looking,
+            copy.after(&leader, early).core.role() == RoleName::Looking,
             "zab/broadcast/8",
             "it to leave",
-            "{twin} taking {name}"
+            "{copy} taking {name}"
         );
     }
     Ok(())
 }
 
-fn follows(mut twin: Twin) -> Check {
-    let (leader, epoch, last) = (twin.connect(), twin.core.epochs().accepted + 1, twin.core.history().last());
+fn follows(mut copy: CoreCopy) -> Check {
+    let (leader, epoch, last) = (copy.connect(), copy.core.epochs().accepted + 1, copy.core.history().last());
     let one = |counter| Run::one(Zxid { epoch, counter });
     for packet in [
         Packet::LeaderInfo { epoch },
@@ -233,10 +233,10 @@ fn follows(mut twin: Twin) -> Check {
         Packet::UpToDate,
         Packet::Proposals(one(1)),
     ] {
-        twin.hear(&leader, packet);
+        copy.hear(&leader, packet);
     }
     // It may insist on a snapshot.
-    if twin.core.role() != RoleName::Following {
+    if copy.core.role() != RoleName::Following {
         return Ok(());
     }
     for (packet, name) in [
@@ -246,55 +246,55 @@ fn follows(mut twin: Twin) -> Check {
         (Packet::Truncate { through: last }, "TRUNC while it serves"),
     ] {
         demand!(
-            twin.after(&leader, packet).core.role() == RoleName::Looking,
+            copy.after(&leader, packet).core.role() == RoleName::Looking,
             "zab/broadcast/8",
             "it to leave",
-            "{twin} taking {name}"
+            "{copy} taking {name}"
         );
     }
     // It rejoins and gets the same proposal again, while the flush of the truncated one is still in progress.
-    let stale = twin.flush.take();
-    twin.give(Input::Resign);
-    twin.connect();
+    let stale = copy.flush.take();
+    copy.give(Input::Resign);
+    copy.connect();
     for packet in [
         Packet::LeaderInfo { epoch },
         Packet::Truncate { through: last },
         Packet::Proposals(one(1)),
         Packet::NewLeader { epoch },
     ] {
-        twin.hear(&leader, packet);
+        copy.hear(&leader, packet);
     }
-    twin.flush = stale;
-    twin.end_flush();
+    copy.flush = stale;
+    copy.end_flush();
     demand!(
-        !twin.sends(|it| matches!(it, Packet::Acks(_))),
+        !copy.sends(|it| matches!(it, Packet::Acks(_))),
         "zab/broadcast/3",
         "a new flush",
-        "{twin} acknowledging a proposal based on a flush from before a truncation"
+        "{copy} acknowledging a proposal based on a flush from before a truncation"
     );
     Ok(())
 }
 
-fn establishes(mut twin: Twin) -> Check {
+fn establishes(mut copy: CoreCopy) -> Check {
     let (peers, minority, own, last) =
-        (twin.peers.clone(), twin.minority(), twin.core.epochs(), twin.core.history().last());
-    twin.vote(&peers, twin.core.config().me);
-    let mut few = twin.clone();
+        (copy.peers.clone(), copy.minority(), copy.core.epochs(), copy.core.history().last());
+    copy.vote(&peers, copy.core.config().me);
+    let mut few = copy.clone();
     few.introduce(&[&minority[peers.len() - 1..], &[STRANGER]].concat(), own.accepted);
     demand!(
         few.core.epochs() == own,
         "zab/discovery/1",
         "a quorum of voters",
-        "{twin} proposing an epoch to a minority"
+        "{copy} proposing an epoch to a minority"
     );
-    twin.introduce(&peers[..1], own.accepted + 2);
-    twin.introduce(&minority[peers.len() - 1..], own.accepted);
-    let epoch = twin.core.epochs().accepted;
+    copy.introduce(&peers[..1], own.accepted + 2);
+    copy.introduce(&minority[peers.len() - 1..], own.accepted);
+    let epoch = copy.core.epochs().accepted;
     demand!(
         epoch > own.accepted + 2,
         "zab/discovery/2",
         "a later one",
-        "{twin} proposing epoch {epoch} to a learner that has accepted {}",
+        "{copy} proposing epoch {epoch} to a learner that has accepted {}",
         own.accepted + 2
     );
     let promise = |current, last| Packet::AckEpoch { current, last };
@@ -310,72 +310,73 @@ fn establishes(mut twin: Twin) -> Check {
         ),
     ] {
         demand!(
-            twin.after(from, packet).core.epochs().current == own.current,
+            copy.after(from, packet).core.epochs().current == own.current,
             "zab/discovery/5",
             "a quorum of first-time acknowledgements from voters that are not ahead",
-            "{twin} entering its epoch with {whom}"
+            "{copy} entering its epoch with {whom}"
         );
     }
-    twin.hear(&[&peers[..], &twin.core.config().observers].concat(), fair);
+    copy.hear(&[&peers[..], &copy.core.config().observers].concat(), fair);
     for (from, epoch, whom) in [(&minority, epoch, "by a minority"), (&peers, epoch - 1, "for another epoch")]
     {
         demand!(
-            twin.after(from, Packet::AckNewLeader { epoch }).core.established().is_none(),
+            copy.after(from, Packet::AckNewLeader { epoch }).core.established().is_none(),
             "zab/sync/13",
             "a quorum for its epoch",
-            "{twin} serving once NEWLEADER is acknowledged {whom}"
+            "{copy} serving once NEWLEADER is acknowledged {whom}"
         );
     }
     Ok(())
 }
 
-fn broadcasts(mut twin: Twin) -> Check {
-    let (peers, own, last) = (twin.peers.clone(), twin.core.epochs(), twin.core.history().last());
-    let learners = [&peers[..], &twin.core.config().observers].concat();
-    twin.vote(&peers, twin.core.config().me);
-    twin.introduce(&learners, own.accepted);
-    twin.hear(&learners, Packet::AckEpoch { current: Some(own.current), last });
-    twin.hear(&learners, Packet::AckNewLeader { epoch: twin.core.epochs().accepted });
-    let Ok(run) = twin.core.append(twin.now, 2) else {
-        return Err(format!("{twin} does not lead after a handshake with a quorum (zab/sync/13)"));
+fn broadcasts(mut copy: CoreCopy) -> Check {
+    let (peers, own, last) = (copy.peers.clone(), copy.core.epochs(), copy.core.history().last());
+    let learners = [&peers[..], &copy.core.config().observers].concat();
+    copy.vote(&peers, copy.core.config().me);
+    copy.introduce(&learners, own.accepted);
+    copy.hear(&learners, Packet::AckEpoch { current: Some(own.current), last });
+    copy.hear(&learners, Packet::AckNewLeader { epoch: copy.core.epochs().accepted });
+    let Ok(run) = copy.core.append(copy.now, 2) else {
+        return Err(format!("{copy} does not lead after a handshake with a quorum (zab/sync/13)"));
     };
-    let is_synced = |twin: &Twin| twin.effects.iter().any(|effect| matches!(effect, Effect::Synced { .. }));
-    twin.give(Input::Sync { token: 0 });
-    let synced_at_once = is_synced(&twin);
-    twin.end_flush();
+    let is_synced =
+        |copy: &CoreCopy| copy.effects.iter().any(|effect| matches!(effect, Effect::Synced { .. }));
+    copy.give(Input::Sync { token: 0 });
+    let synced_at_once = is_synced(&copy);
+    copy.end_flush();
     for (from, acked, what) in [
-        (&twin.minority(), run, "from a minority"),
+        (&copy.minority(), run, "from a minority"),
         (&peers, Run { last: run.last + 1, ..run }, "beyond its log"),
     ] {
         demand!(
-            twin.after(from, Packet::Acks(acked)).core.committed() == last,
+            copy.after(from, Packet::Acks(acked)).core.committed() == last,
             "zab/broadcast/4",
             "them not to count",
-            "{twin} committing based on acknowledgements {what}"
+            "{copy} committing based on acknowledgements {what}"
         );
     }
-    twin.hear(&peers, Packet::Acks(run));
+    copy.hear(&peers, Packet::Acks(run));
     demand!(
-        synced_at_once || is_synced(&twin),
+        synced_at_once || is_synced(&copy),
         "coordination/session/12",
         "a response",
-        "{twin} leaving a sync waiting when everything is committed"
+        "{copy} leaving a sync waiting when everything is committed"
     );
-    for _ in 0..2 * twin.core.config().sync_limit + 3 {
-        twin.core.expire(twin.now, Timer::Beat);
-        twin.hear(&learners, Packet::Ping { last });
+    for _ in 0..2 * copy.core.config().sync_limit + 3 {
+        copy.core.expire(copy.now, Timer::Beat);
+        copy.hear(&learners, Packet::Ping { last });
     }
     demand!(
-        twin.core.learners().count() == learners.len(),
+        copy.core.learners().count() == learners.len(),
         "zab/broadcast/6",
         "it to stay",
-        "{twin} dropping a learner that responds to pings and has no outstanding acknowledgements"
+        "{copy} dropping a learner that responds to pings and has no outstanding acknowledgements"
     );
     demand!(
-        twin.core.append(twin.now, u32::MAX - 1).is_err() && twin.core.established().is_none(),
+        copy.core.append(copy.now, u32::MAX - 1).is_err() && copy.core.established().is_none(),
         "zab/broadcast/2",
         "it to step down",
-        "{twin} still leading after its counter is exhausted"
+        "{copy} still leading after its counter is exhausted"
     );
     Ok(())
 }

@@ -103,7 +103,7 @@ pub use topic_config::{
     UNCLEAN_ELECTION, topic_config_key, topic_config_of_broker,
 };
 
-use crate::{Dice, Epoch, Extent, Instant, NodeId, Offset, Token};
+use crate::{Epoch, Extent, Instant, NodeId, Offset, Rng, Token};
 
 /// Controller settings.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -174,7 +174,7 @@ pub struct Controller {
     image: Image,
     applied: Offset,
     high_watermark: Offset,
-    dice: Dice,
+    rng: Rng,
     role: Role,
     /// The last quorum leader that this node followed, and when it was last heard from.
     former: Option<(NodeId, Instant)>,
@@ -188,11 +188,11 @@ impl Controller {
         rules: Rules,
         image: Image,
         applied: Offset,
-        dice: Dice,
+        rng: Rng,
         _now: Instant,
     ) -> Self {
         let (role, effects) = (Role::Standby, VecDeque::new());
-        Self { config, rules, image, applied, high_watermark: applied, dice, role, former: None, effects }
+        Self { config, rules, image, applied, high_watermark: applied, rng, role, former: None, effects }
     }
 
     /// Replaces the applied state with a snapshot. An active controller ignores it.
@@ -430,7 +430,7 @@ impl Controller {
             config: &self.config,
             rules: self.rules,
             image: &mut self.image,
-            dice: &mut self.dice,
+            rng: &mut self.rng,
             next: active.next,
             records: Vec::new(),
             journal: Vec::new(),

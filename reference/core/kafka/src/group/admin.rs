@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::desk::{Desk, Then, Write};
+use super::context::{CoordinatorContext, Then, Write};
 use super::message::{
     Blob, DescribedGroup, DescribedMember, GroupError, GroupResponse, ListGroups, ListGroupsResponse,
     ListedGroup,
@@ -45,12 +45,12 @@ pub(super) fn list(groups: &BTreeMap<Arc<str>, Group>, request: &ListGroups) -> 
 /// Handles DeleteGroups. All groups that can be deleted are deleted in one write.
 pub(super) fn delete(
     groups: &mut BTreeMap<Arc<str>, Group>,
-    desk: &mut Desk,
+    context: &mut CoordinatorContext,
     now: Instant,
     token: Token,
     ids: Vec<String>,
 ) {
-    let number = desk.next_write();
+    let number = context.next_write();
     let (mut records, mut offsets, mut deletes, mut results) = (vec![], vec![], vec![], vec![]);
     for id in ids {
         let error = match groups.get_mut(id.as_str()) {
@@ -71,9 +71,9 @@ pub(super) fn delete(
     }
     let response = GroupResponse::Delete(results);
     if records.is_empty() {
-        desk.reply(token, response);
+        context.reply(token, response);
     } else {
-        desk.append(now, records, Write { offsets, deletes, then: Then::Reply { token, response } });
+        context.append(now, records, Write { offsets, deletes, then: Then::Reply { token, response } });
     }
 }
 

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec;
 use core::time::Duration;
 
-use super::desk::{Desk, Replaced, Then, Write};
+use super::context::{CoordinatorContext, Replaced, Then, Write};
 use super::message::{
     Blob, GroupError, GroupResponse, Heartbeat, JoinGroup, JoinGroupResponse, LeaveGroup, LeaveGroupResponse,
     LeavingMember, LeftMember, SyncGroup, SyncGroupResponse,
@@ -20,61 +20,67 @@ const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl Group {
     /// JoinGroup.
-    pub(super) fn join(&mut self, desk: &mut Desk, now: Instant, token: Token, request: JoinGroup) {
+    pub(super) fn join(
+        &mut self,
+        context: &mut CoordinatorContext,
+        now: Instant,
+        token: Token,
+        request: JoinGroup,
+    ) {
         let refused =
             |error, member_id: &str| GroupResponse::Join(JoinGroupResponse::refused(error, member_id));
         let member_id = request.member_id.clone();
         if let State::Dead { write } = self.state {
-            desk.delete_again(now, &self.id, write);
-            return desk.reply(token, refused(GroupError::CoordinatorNotAvailable, &member_id));
+            context.delete_again(now, &self.id, write);
+            return context.reply(token, refused(GroupError::CoordinatorNotAvailable, &member_id));
         }
         let instance = request.group_instance_id.as_deref();
         let place =
             instance.filter(|_| member_id.is_empty()).and_then(|instance| self.static_member(instance));
-        if !self.has_room(desk, place.unwrap_or(&member_id)) {
-            self.remove(desk, &member_id);
-            desk.reply(token, refused(GroupError::GroupMaxSizeReached, ""));
-            self.complete_if_joined(desk, now);
+        if !self.has_room(context, place.unwrap_or(&member_id)) {
+            self.remove(context, &member_id);
+            context.reply(token, refused(GroupError::GroupMaxSizeReached, ""));
+            self.complete_if_joined(context, now);
             return;
         }
         if !self.supports(&request.protocol_type, &request.protocols) {
-            return desk.reply(token, refused(GroupError::InconsistentGroupProtocol, &member_id));
+            return context.reply(token, refused(GroupError::InconsistentGroupProtocol, &member_id));
         }
         if member_id.is_empty() {
-            return self.join_first(desk, now, token, request);
+            return self.join_first(context, now, token, request);
         }
         if self.pending.contains_key(&member_id) && request.group_instance_id.is_none() {
-            return self.join_as(desk, now, token, member_id, request);
+            return self.join_as(context, now, token, member_id, request);
         }
         if let Err(error) = self.check_member(&member_id, request.group_instance_id.as_deref()) {
-            return desk.reply(token, refused(error, &member_id));
+            return context.reply(token, refused(error, &member_id));
         }
         let is_same =
             self.members.get(&member_id).is_some_and(|member| member.protocols == request.protocols);
         match self.state {
             // The response was lost, so send the result of the join again.
             State::CompletingRebalance(_) if is_same => {
-                desk.reply(token, GroupResponse::Join(self.joined(&member_id)));
+                context.reply(token, GroupResponse::Join(self.joined(&member_id)));
             }
             // A follower either lost the response or is rejoining needlessly, and can fetch its assignment
             // again. The leader may be rejoining in order to reassign.
             State::Stable(_) if is_same && !self.is_leader(&member_id) => {
-                desk.reply(token, GroupResponse::Join(self.joined(&member_id)));
+                context.reply(token, GroupResponse::Join(self.joined(&member_id)));
             }
             State::PreparingRebalance(_) | State::CompletingRebalance(_) | State::Stable(_) => {
                 let timeouts = (request.rebalance_timeout_ms, request.session_timeout_ms);
-                self.update(desk, &member_id, request.protocols, timeouts, Some(token));
-                self.rebalance(desk, now);
+                self.update(context, &member_id, request.protocols, timeouts, Some(token));
+                self.rebalance(context, now);
             }
             State::Empty | State::Dead { .. } => {
-                desk.reply(token, refused(GroupError::UnknownMemberId, &member_id));
+                context.reply(token, refused(GroupError::UnknownMemberId, &member_id));
             }
         }
     }
 
     /// Whether there is room for this member to join or rejoin (`group.max.size`).
-    fn has_room(&self, desk: &Desk, member_id: &str) -> bool {
-        let limit = desk.config.group_max_size;
+    fn has_room(&self, context: &CoordinatorContext, member_id: &str) -> bool {
+        let limit = context.config.group_max_size;
         match self.state {
             State::Empty | State::Dead { .. } => true,
             State::PreparingRebalance(_) => {
@@ -92,24 +98,37 @@ impl Group {
     }
 
     /// Handles a join without a member id.
-    fn join_first(&mut self, desk: &mut Desk, now: Instant, token: Token, request: JoinGroup) {
+    fn join_first(
+        &mut self,
+        context: &mut CoordinatorContext,
+        now: Instant,
+        token: Token,
+        request: JoinGroup,
+    ) {
         let name = request.group_instance_id.as_ref().unwrap_or(&request.client_id);
-        let new = desk.member_id(name);
+        let new = context.member_id(name);
         let instance = request.group_instance_id.as_deref();
         if let Some(old) = instance.and_then(|instance| self.static_member(instance)) {
             let old = String::from(old);
-            self.join_in_place_of(desk, now, token, &old, new, request);
+            self.join_in_place_of(context, now, token, &old, new, request);
         } else if instance.is_none() && request.requires_known_member_id {
             self.pending.insert(new.clone(), now + millis(request.session_timeout_ms));
             let response = JoinGroupResponse::refused(GroupError::MemberIdRequired, &new);
-            desk.reply(token, GroupResponse::Join(response));
+            context.reply(token, GroupResponse::Join(response));
         } else {
-            self.join_as(desk, now, token, new, request);
+            self.join_as(context, now, token, new, request);
         }
     }
 
     /// Adds a new member.
-    fn join_as(&mut self, desk: &mut Desk, now: Instant, token: Token, id: String, request: JoinGroup) {
+    fn join_as(
+        &mut self,
+        context: &mut CoordinatorContext,
+        now: Instant,
+        token: Token,
+        id: String,
+        request: JoinGroup,
+    ) {
         if let State::PreparingRebalance(Preparing { initial: Some(initial), .. }) = &mut self.state {
             let Initial { member_added, .. } = initial;
             *member_added = true;
@@ -119,14 +138,14 @@ impl Group {
         member.joining = Some(token);
         member.expires = Some(now + NEW_MEMBER_JOIN_TIMEOUT);
         self.add(id, &protocol_type, member);
-        self.rebalance(desk, now);
+        self.rebalance(context, now);
     }
 
     /// Handles the join of a static member's new process (KIP-345). If the group is stable and the join
     /// changes nothing, it replaces the old process without a rebalance once that is in the log.
     fn join_in_place_of(
         &mut self,
-        desk: &mut Desk,
+        context: &mut CoordinatorContext,
         now: Instant,
         token: Token,
         old: &str,
@@ -135,10 +154,10 @@ impl Group {
     ) {
         let old_leader = self.leader.clone().unwrap_or_default();
         let instance = request.group_instance_id.unwrap_or_default();
-        self.replace(desk, &instance, old, new.clone());
+        self.replace(context, &instance, old, new.clone());
         self.keep_session(now, &new);
         let timeouts = (request.rebalance_timeout_ms, request.session_timeout_ms);
-        self.update(desk, &new, request.protocols, timeouts, Some(token));
+        self.update(context, &new, request.protocols, timeouts, Some(token));
         match self.state {
             State::Stable(_) if self.select_protocol() == self.protocol => {
                 let record = self.record(|_, member| member.assignment.clone());
@@ -150,12 +169,12 @@ impl Group {
                     skips: request.supports_skipping_assignment,
                 };
                 let then = Then::Replaced(replaced);
-                desk.append(now, vec![record], Write { then, ..Write::default() });
+                context.append(now, vec![record], Write { then, ..Write::default() });
             }
             // The leader may already have the old member id and would assign to it, so all members must
             // rejoin.
             State::Stable(_) | State::CompletingRebalance(_) | State::PreparingRebalance(_) => {
-                self.rebalance(desk, now);
+                self.rebalance(context, now);
             }
             State::Empty | State::Dead { .. } => {}
         }
@@ -164,7 +183,7 @@ impl Group {
     /// Handles the outcome of the write that replaces a static member.
     pub(super) fn replaced(
         &mut self,
-        desk: &mut Desk,
+        context: &mut CoordinatorContext,
         now: Instant,
         replaced: Replaced,
         error: Option<GroupError>,
@@ -179,7 +198,7 @@ impl Group {
         if error.is_some() {
             // The log no longer matches the state in memory. The next generation fixes that, and the new
             // process waits for it.
-            self.prepare(desk, now);
+            self.prepare(context, now);
             return;
         }
         new.joining = None;
@@ -192,13 +211,19 @@ impl Group {
             response.leader = replaced.old_leader;
             response.members.clear();
         }
-        desk.reply(token, GroupResponse::Join(response));
+        context.reply(token, GroupResponse::Join(response));
     }
 
     /// SyncGroup.
-    pub(super) fn sync(&mut self, desk: &mut Desk, now: Instant, token: Token, request: SyncGroup) {
+    pub(super) fn sync(
+        &mut self,
+        context: &mut CoordinatorContext,
+        now: Instant,
+        token: Token,
+        request: SyncGroup,
+    ) {
         if let Err(error) = self.check_sync(&request) {
-            return desk.reply(token, GroupResponse::Sync(SyncGroupResponse::refused(error)));
+            return context.reply(token, GroupResponse::Sync(SyncGroupResponse::refused(error)));
         }
         let is_leader = self.is_leader(&request.member_id);
         let Some(member) = self.members.get_mut(&request.member_id) else { return };
@@ -207,13 +232,13 @@ impl Group {
                 unsynced.remove(&request.member_id);
                 if let Some(earlier) = member.syncing.replace(token) {
                     let response = SyncGroupResponse::refused(GroupError::RebalanceInProgress);
-                    desk.reply(earlier, GroupResponse::Sync(response));
+                    context.reply(earlier, GroupResponse::Sync(response));
                 }
                 // A leader resends assignments only because the response to its first request was lost. The
                 // first set is already being written, and stands.
                 if is_leader && storing.is_none() {
-                    *storing = Some(desk.next_write());
-                    self.store(desk, now, request);
+                    *storing = Some(context.next_write());
+                    self.store(context, now, request);
                 }
             }
             State::Stable(Stable { unsynced, .. }) => {
@@ -225,7 +250,7 @@ impl Group {
                     protocol_name: self.protocol.clone(),
                     assignment: member.assignment.clone(),
                 };
-                desk.reply(token, GroupResponse::Sync(response));
+                context.reply(token, GroupResponse::Sync(response));
             }
             State::Empty | State::PreparingRebalance(_) | State::Dead { .. } => {}
         }
@@ -257,19 +282,19 @@ impl Group {
 
     /// Writes the assignments. Members see them only once they are in the log. Otherwise a new coordinator
     /// could give the same partitions to other members in the same generation.
-    fn store(&mut self, desk: &mut Desk, now: Instant, request: SyncGroup) {
+    fn store(&mut self, context: &mut CoordinatorContext, now: Instant, request: SyncGroup) {
         let mut assignments: BTreeMap<String, Blob> = request.assignments.into_iter().collect_tree();
         assignments.retain(|id, _| self.members.contains_key(id));
         let record = self.record(|id, _| assignments.get(id).cloned().unwrap_or_else(|| Blob::from([])));
         self.logged = true;
         let then = Then::Assign { group: (*self.id).into(), generation: self.generation, assignments };
-        desk.append(now, vec![record], Write { then, ..Write::default() });
+        context.append(now, vec![record], Write { then, ..Write::default() });
     }
 
     /// Handles the outcome of writing a generation's assignments.
     pub(super) fn assigned(
         &mut self,
-        desk: &mut Desk,
+        context: &mut CoordinatorContext,
         now: Instant,
         write: u64,
         generation: i32,
@@ -283,8 +308,8 @@ impl Group {
             return;
         }
         if let Some(error) = error {
-            self.take_assignments_back(desk, now, error);
-            self.rebalance(desk, now);
+            self.take_assignments_back(context, now, error);
+            self.rebalance(context, now);
             return;
         }
         let stable = Stable { unsynced: core::mem::take(unsynced), deadline: *deadline };
@@ -297,11 +322,11 @@ impl Group {
                     protocol_name: self.protocol.clone(),
                     assignment: member.assignment.clone(),
                 };
-                desk.reply(token, GroupResponse::Sync(response));
+                context.reply(token, GroupResponse::Sync(response));
                 member.heard(now);
             }
         }
-        self.enter(State::Stable(stable), desk.wall(now));
+        self.enter(State::Stable(stable), context.wall(now));
     }
 
     /// Handles Heartbeat and returns the error, if any.
@@ -332,11 +357,17 @@ impl Group {
     }
 
     /// LeaveGroup.
-    pub(super) fn leave(&mut self, desk: &mut Desk, now: Instant, token: Token, request: LeaveGroup) {
+    pub(super) fn leave(
+        &mut self,
+        context: &mut CoordinatorContext,
+        now: Instant,
+        token: Token,
+        request: LeaveGroup,
+    ) {
         if let State::Dead { .. } = self.state {
             let error = Some(GroupError::CoordinatorNotAvailable);
             let response = LeaveGroupResponse { error, members: vec![] };
-            return desk.reply(token, GroupResponse::Leave(response));
+            return context.reply(token, GroupResponse::Leave(response));
         }
         let mut members = vec![];
         let mut is_smaller = false;
@@ -345,20 +376,20 @@ impl Group {
             let error = found.as_ref().err().copied();
             if let Ok(id) = found {
                 is_smaller |= self.members.contains_key(&id);
-                self.remove(desk, &id);
+                self.remove(context, &id);
             }
             members.push(LeftMember { member_id, group_instance_id, error });
         }
         let response = GroupResponse::Leave(LeaveGroupResponse { error: None, members });
         let emptied = match self.state {
-            State::PreparingRebalance(_) => self.complete_if_joined(desk, now),
-            State::Stable(_) | State::CompletingRebalance(_) if is_smaller => self.prepare(desk, now),
+            State::PreparingRebalance(_) => self.complete_if_joined(context, now),
+            State::Stable(_) | State::CompletingRebalance(_) if is_smaller => self.prepare(context, now),
             _ => None,
         };
         // The last member to leave gets its response once the log records that the group is empty.
-        match emptied.and_then(|write| desk.writes.get_mut(&write)) {
+        match emptied.and_then(|write| context.writes.get_mut(&write)) {
             Some(write) => write.then = Then::Reply { token, response },
-            None => desk.reply(token, response),
+            None => context.reply(token, response),
         }
     }
 

@@ -98,7 +98,7 @@
 
 mod admin;
 pub mod assign;
-mod desk;
+mod context;
 mod membership;
 mod message;
 mod offsets;
@@ -116,7 +116,7 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
-use desk::{Desk, Then};
+use context::{CoordinatorContext, Then};
 pub use message::*;
 pub use partition::partition_of;
 pub use record::{
@@ -124,7 +124,7 @@ pub use record::{
 };
 use state::{Group, State};
 
-use crate::{Dice, Epoch, Instant, Token};
+use crate::{Epoch, Instant, Rng, Token};
 
 /// The longest string that a record can hold, in bytes.
 const STRING_MAX: usize = i16::MAX as usize;
@@ -228,7 +228,7 @@ enum Role {
 /// The groups of one partition of `__consumer_offsets`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Groups {
-    desk: Desk,
+    context: CoordinatorContext,
     role: Role,
     groups: BTreeMap<Arc<str>, Group>,
     /// Timer queue with each group's `wake` time.
@@ -240,9 +240,9 @@ pub struct Groups {
 impl Groups {
     /// Creates an empty coordinator in standby. The RNG generates member ids, so no two coordinators may
     /// share a seed.
-    pub fn open(config: Config, dice: Dice, now: Instant) -> Self {
+    pub fn open(config: Config, rng: Rng, now: Instant) -> Self {
         Self {
-            desk: Desk::new(config, dice, now),
+            context: CoordinatorContext::new(config, rng, now),
             role: Role::Standby,
             groups: BTreeMap::new(),
             wakes: BTreeSet::new(),
@@ -253,12 +253,12 @@ impl Groups {
     /// Sets the wall-clock time, in milliseconds since 1970. Call it at the start and then periodically.
     /// Between calls the clock is assumed to advance with the driver's time.
     pub fn set_clock(&mut self, now: Instant, millis: i64) {
-        self.desk.clock = (now, millis);
+        self.context.clock = (now, millis);
     }
 
     /// Replaces the configuration. Deadlines that are already set do not change.
     pub fn set_config(&mut self, config: Config) {
-        self.desk.config = config;
+        self.context.config = config;
     }
 
     /// Call when this broker becomes the partition's leader and starts reading its log. Clients are told to
@@ -325,13 +325,13 @@ impl Groups {
     /// `epoch`.
     pub fn lead(&mut self, now: Instant, epoch: Epoch) {
         self.role =
-            Role::Leading { epoch, retention: now + self.desk.config.offsets_retention_check_interval };
+            Role::Leading { epoch, retention: now + self.context.config.offsets_retention_check_interval };
         let ids: Vec<Arc<str>> = self.groups.keys().cloned().collect();
         for id in ids {
             if let Some(group) = self.groups.get_mut(&id) {
                 group.start_sessions(now);
-                if group.members.len() > self.desk.config.group_max_size {
-                    group.prepare(&mut self.desk, now);
+                if group.members.len() > self.context.config.group_max_size {
+                    group.prepare(&mut self.context, now);
                 }
                 self.settle(&id);
             }
@@ -343,26 +343,26 @@ impl Groups {
     pub fn unlead(&mut self, _now: Instant) {
         self.role = Role::Standby;
         self.wakes.clear();
-        let desk = &mut self.desk;
-        desk.effects.retain(|effect| matches!(effect, Effect::Reply { .. }));
+        let context = &mut self.context;
+        context.effects.retain(|effect| matches!(effect, Effect::Reply { .. }));
         let error = GroupError::NotCoordinator;
         for (id, member) in core::mem::take(&mut self.groups).into_values().flat_map(|group| group.members) {
             if let Some(token) = member.joining {
-                desk.reply(token, GroupResponse::Join(JoinGroupResponse::refused(error, &id)));
+                context.reply(token, GroupResponse::Join(JoinGroupResponse::refused(error, &id)));
             }
             if let Some(token) = member.syncing {
-                desk.reply(token, GroupResponse::Sync(SyncGroupResponse::refused(error)));
+                context.reply(token, GroupResponse::Sync(SyncGroupResponse::refused(error)));
             }
         }
-        desk.doubtful.clear();
-        for write in core::mem::take(&mut desk.writes).into_values() {
+        context.doubtful.clear();
+        for write in core::mem::take(&mut context.writes).into_values() {
             // The other kinds of write belong to members, which were answered above.
             if let Then::Reply { token, response } = write.then {
-                desk.reply(token, response.refused(error));
+                context.reply(token, response.refused(error));
             }
         }
         for (_, token, request) in core::mem::take(&mut self.fetches) {
-            desk.reply(token, GroupRequest::OffsetFetch(request).refused(error));
+            context.reply(token, GroupRequest::OffsetFetch(request).refused(error));
         }
     }
 
@@ -393,14 +393,14 @@ impl Groups {
     pub fn forget_topic(&mut self, now: Instant, name: &str) {
         if self.is_leading() {
             for group in self.groups.values_mut().filter(|group| !matches!(group.state, State::Dead { .. })) {
-                group.forget_topic(&mut self.desk, now, name);
+                group.forget_topic(&mut self.context, now, name);
             }
         }
     }
 
     /// Returns the next effect.
     pub fn poll(&mut self) -> Option<Effect> {
-        self.desk.effects.pop_front()
+        self.context.effects.pop_front()
     }
 
     /// The latest time by which [`Groups::elapse`] must be called.
@@ -415,9 +415,9 @@ impl Groups {
         let Role::Leading { retention, .. } = &mut self.role else { return };
         let is_due = *retention <= now;
         if is_due {
-            *retention = now + self.desk.config.offsets_retention_check_interval;
+            *retention = now + self.context.config.offsets_retention_check_interval;
             for group in self.groups.values_mut() {
-                group.retain(&mut self.desk, now);
+                group.retain(&mut self.context, now);
             }
             self.delete_doubtful(now);
         }
@@ -430,7 +430,7 @@ impl Groups {
                 if let Some(wake) = group.wake.take() {
                     self.wakes.remove(&(wake, id.clone()));
                 }
-                group.elapse(&mut self.desk, now);
+                group.elapse(&mut self.context, now);
                 self.settle(&id);
             }
         }

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::desk::{Desk, Then, Write};
+use super::context::{CoordinatorContext, Then, Write};
 use super::message::{
     GroupError, GroupResponse, OffsetCommit, OffsetCommitResponseTopic, OffsetDelete, OffsetDeleteResponse,
     OffsetFetch, OffsetFetchResponse, OffsetFetchResponsePartition, OffsetFetchResponseTopic,
@@ -157,23 +157,29 @@ pub(super) fn fetch(group: Option<&Group>, request: &OffsetFetch) -> GroupRespon
 
 impl Group {
     /// OffsetCommit.
-    pub(super) fn commit(&mut self, desk: &mut Desk, now: Instant, token: Token, request: OffsetCommit) {
+    pub(super) fn commit(
+        &mut self,
+        context: &mut CoordinatorContext,
+        now: Instant,
+        token: Token,
+        request: OffsetCommit,
+    ) {
         if let State::Dead { write } = self.state {
-            desk.delete_again(now, &self.id, write);
+            context.delete_again(now, &self.id, write);
         }
         if let Err(error) = self.check_commit(&request) {
             let response = request.answered(Some(error));
-            return desk.reply(token, GroupResponse::OffsetCommit(response));
+            return context.reply(token, GroupResponse::OffsetCommit(response));
         }
         if let State::Stable(_) | State::PreparingRebalance(_) = self.state {
             self.keep_session(now, &request.member_id);
         }
-        let commit_timestamp = desk.wall(now);
+        let commit_timestamp = context.wall(now);
         let expire_timestamp = match request.retention_time_ms {
             -1 => -1,
             retention => commit_timestamp.saturating_add(retention),
         };
-        let number = desk.next_write();
+        let number = context.next_write();
         let (mut records, mut keys, mut topics) = (vec![], vec![], vec![]);
         for topic in request.topics {
             let mut partitions = vec![];
@@ -181,7 +187,7 @@ impl Group {
                 let metadata = partition.committed_metadata.unwrap_or_default();
                 // Kafka measures strings in UTF-16 units.
                 let size = metadata.encode_utf16().count();
-                let error = if size > desk.config.offset_metadata_max {
+                let error = if size > context.config.offset_metadata_max {
                     Some(GroupError::OffsetMetadataTooLarge)
                 } else if topic.name.len() > STRING_MAX {
                     Some(GroupError::UnknownTopicOrPartition)
@@ -211,7 +217,7 @@ impl Group {
             }
             topics.push(OffsetCommitResponseTopic { name: topic.name, topic_id: topic.topic_id, partitions });
         }
-        finish(desk, now, token, GroupResponse::OffsetCommit(topics), records, keys);
+        finish(context, now, token, GroupResponse::OffsetCommit(topics), records, keys);
     }
 
     fn check_commit(&self, request: &OffsetCommit) -> Result<(), GroupError> {
@@ -242,7 +248,7 @@ impl Group {
     /// OffsetDelete (KIP-496).
     pub(super) fn delete_offsets(
         &mut self,
-        desk: &mut Desk,
+        context: &mut CoordinatorContext,
         now: Instant,
         token: Token,
         request: OffsetDelete,
@@ -256,7 +262,7 @@ impl Group {
         };
         if error.is_some() {
             let response = OffsetDeleteResponse { error, topics: vec![] };
-            return desk.reply(token, GroupResponse::OffsetDelete(response));
+            return context.reply(token, GroupResponse::OffsetDelete(response));
         }
         let mut keys = vec![];
         let mut topics = vec![];
@@ -272,9 +278,9 @@ impl Group {
             }
             topics.push((name, indexes.into_iter().map(|index| (index, error)).collect()));
         }
-        let records = self.bury(desk.next_write(), &keys);
+        let records = self.bury(context.next_write(), &keys);
         let response = OffsetDeleteResponse { error: None, topics };
-        finish(desk, now, token, GroupResponse::OffsetDelete(response), records, keys);
+        finish(context, now, token, GroupResponse::OffsetDelete(response), records, keys);
     }
 
     fn key(&self, topic: &str, partition: i32) -> OffsetCommitKey {
@@ -302,28 +308,28 @@ impl Group {
     }
 
     /// Deletes the offsets of a deleted topic.
-    pub(super) fn forget_topic(&mut self, desk: &mut Desk, now: Instant, name: &str) {
+    pub(super) fn forget_topic(&mut self, context: &mut CoordinatorContext, now: Instant, name: &str) {
         let keys: Vec<OffsetCommitKey> = self
             .offsets
             .keys()
             .filter(|(topic, _)| *topic == name)
             .map(|(topic, partition)| self.key(topic, partition))
             .collect();
-        self.expire_offsets(desk, now, &keys);
+        self.expire_offsets(context, now, &keys);
     }
 
     /// Deletes these offsets in batches of the maximum size.
-    fn expire_offsets(&mut self, desk: &mut Desk, now: Instant, keys: &[OffsetCommitKey]) {
-        for keys in keys.chunks(desk.config.records_per_write_max.max(1)) {
-            let records = self.bury(desk.next_write(), keys);
-            desk.append(now, records, Write { offsets: keys.to_vec(), ..Write::default() });
+    fn expire_offsets(&mut self, context: &mut CoordinatorContext, now: Instant, keys: &[OffsetCommitKey]) {
+        for keys in keys.chunks(context.config.records_per_write_max.max(1)) {
+            let records = self.bury(context.next_write(), keys);
+            context.append(now, records, Write { offsets: keys.to_vec(), ..Write::default() });
         }
     }
 
     /// Deletes expired offsets (KIP-211), and the group itself if none remain.
-    pub(super) fn retain(&mut self, desk: &mut Desk, now: Instant) {
-        let wall = desk.wall(now);
-        let retention = i64::try_from(desk.config.offsets_retention.as_millis()).unwrap_or(i64::MAX);
+    pub(super) fn retain(&mut self, context: &mut CoordinatorContext, now: Instant) {
+        let wall = context.wall(now);
+        let retention = i64::try_from(context.config.offsets_retention.as_millis()).unwrap_or(i64::MAX);
         let is_empty = matches!(self.state, State::Empty) && self.pending.is_empty();
         let is_stable = matches!(self.state, State::Stable(_));
         // When offsets start to age. For a group that had members, that is when the last one left.
@@ -349,24 +355,24 @@ impl Group {
                 is_bare = false;
             }
         }
-        if is_bare && is_empty && expired.len() < desk.config.records_per_write_max {
-            let write = desk.next_write();
+        if is_bare && is_empty && expired.len() < context.config.records_per_write_max {
+            let write = context.next_write();
             let (records, offsets) = self.bury_all(write);
-            desk.append(
+            context.append(
                 now,
                 records,
                 Write { offsets, deletes: vec![(*self.id).into()], then: Then::Nothing },
             );
         } else {
             // The group itself is deleted at the next check.
-            self.expire_offsets(desk, now, &expired);
+            self.expire_offsets(context, now, &expired);
         }
     }
 }
 
 /// Appends the records and responds when the write completes, or immediately if there are none.
 fn finish(
-    desk: &mut Desk,
+    context: &mut CoordinatorContext,
     now: Instant,
     token: Token,
     response: GroupResponse,
@@ -374,10 +380,10 @@ fn finish(
     offsets: Vec<OffsetCommitKey>,
 ) {
     if records.is_empty() {
-        desk.reply(token, response);
+        context.reply(token, response);
     } else {
         let then = Then::Reply { token, response };
-        desk.append(now, records, Write { offsets, deletes: vec![], then });
+        context.append(now, records, Write { offsets, deletes: vec![], then });
     }
 }
 

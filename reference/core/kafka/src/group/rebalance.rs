@@ -5,7 +5,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::desk::{Desk, Write};
+use super::context::{CoordinatorContext, Write};
 use super::message::{Blob, GroupError, GroupResponse, SyncGroupResponse};
 use super::state::{Completing, Group, Initial, Preparing, Stable, State};
 use crate::Instant;
@@ -14,49 +14,56 @@ use crate::collect::CollectTree;
 impl Group {
     /// Handles a member joining, changing or leaving. Starts a rebalance, or completes one that was waiting
     /// only for this member. Returns the write of the group's record if the group is now empty.
-    pub(super) fn rebalance(&mut self, desk: &mut Desk, now: Instant) -> Option<u64> {
+    pub(super) fn rebalance(&mut self, context: &mut CoordinatorContext, now: Instant) -> Option<u64> {
         match self.state {
-            State::Empty | State::CompletingRebalance(_) | State::Stable(_) => self.prepare(desk, now),
-            State::PreparingRebalance(_) => self.complete_if_joined(desk, now),
+            State::Empty | State::CompletingRebalance(_) | State::Stable(_) => self.prepare(context, now),
+            State::PreparingRebalance(_) => self.complete_if_joined(context, now),
             State::Dead { .. } => None,
         }
     }
 
     /// Begins a rebalance.
-    pub(super) fn prepare(&mut self, desk: &mut Desk, now: Instant) -> Option<u64> {
+    pub(super) fn prepare(&mut self, context: &mut CoordinatorContext, now: Instant) -> Option<u64> {
         if let State::CompletingRebalance(_) = self.state {
-            self.take_assignments_back(desk, now, GroupError::RebalanceInProgress);
+            self.take_assignments_back(context, now, GroupError::RebalanceInProgress);
         }
         let is_initial = matches!(self.state, State::Empty);
         let timeout = self.rebalance_timeout();
-        let delay = if is_initial { desk.config.initial_rebalance_delay } else { timeout };
+        let delay = if is_initial { context.config.initial_rebalance_delay } else { timeout };
         let initial = is_initial.then(|| Initial {
             delay,
             remaining: timeout.saturating_sub(delay),
             member_added: false,
         });
-        self.enter(State::PreparingRebalance(Preparing { deadline: now + delay, initial }), desk.wall(now));
-        self.complete_if_joined(desk, now)
+        self.enter(
+            State::PreparingRebalance(Preparing { deadline: now + delay, initial }),
+            context.wall(now),
+        );
+        self.complete_if_joined(context, now)
     }
 
     /// Ends the join phase if all members have joined. The initial delay ends only on its timer.
-    pub(super) fn complete_if_joined(&mut self, desk: &mut Desk, now: Instant) -> Option<u64> {
+    pub(super) fn complete_if_joined(
+        &mut self,
+        context: &mut CoordinatorContext,
+        now: Instant,
+    ) -> Option<u64> {
         match &self.state {
             State::PreparingRebalance(Preparing { initial: None, .. }) if self.all_joined() => {
-                self.complete_join(desk, now)
+                self.complete_join(context, now)
             }
             _ => None,
         }
     }
 
     /// Ends the join phase. The next generation consists of the members that joined and all static members.
-    pub(super) fn complete_join(&mut self, desk: &mut Desk, now: Instant) -> Option<u64> {
+    pub(super) fn complete_join(&mut self, context: &mut CoordinatorContext, now: Instant) -> Option<u64> {
         let is_absent =
             |member: &super::state::Member| member.joining.is_none() && member.instance_id.is_none();
         let absent: Vec<String> =
             self.members.iter().filter(|(_, member)| is_absent(member)).map(|(id, _)| id.clone()).collect();
         for id in absent {
-            self.remove(desk, &id);
+            self.remove(context, &id);
         }
         if !self.elect_joined_leader() && !self.members.is_empty() {
             // Only static members remain, and none has joined. Wait until they join or their sessions expire.
@@ -68,23 +75,23 @@ impl Group {
         self.protocol = self.select_protocol();
         self.note_subscriptions();
         if self.members.is_empty() {
-            self.enter(State::Empty, desk.wall(now));
+            self.enter(State::Empty, context.wall(now));
             self.logged = true;
             let record = self.record(|_, _| Blob::from([]));
-            return Some(desk.append(now, vec![record], Write::default()));
+            return Some(context.append(now, vec![record], Write::default()));
         }
         let completing = Completing {
             unsynced: self.members.keys().cloned().collect_tree(),
             deadline: Some(now + self.rebalance_timeout()),
             storing: None,
         };
-        self.enter(State::CompletingRebalance(completing), desk.wall(now));
+        self.enter(State::CompletingRebalance(completing), context.wall(now));
         let ids: Vec<String> = self.members.keys().cloned().collect();
         for id in ids {
             let response = self.joined(&id);
             let Some(member) = self.members.get_mut(&id) else { continue };
             if let Some(token) = member.joining.take() {
-                desk.reply(token, GroupResponse::Join(response));
+                context.reply(token, GroupResponse::Join(response));
             }
             member.heard(now);
             member.is_new = false;
@@ -108,23 +115,28 @@ impl Group {
     }
 
     /// Clears all assignments and fails pending syncs with `error`.
-    pub(super) fn take_assignments_back(&mut self, desk: &mut Desk, now: Instant, error: GroupError) {
+    pub(super) fn take_assignments_back(
+        &mut self,
+        context: &mut CoordinatorContext,
+        now: Instant,
+        error: GroupError,
+    ) {
         for member in self.members.values_mut() {
             member.assignment = Blob::from([]);
             if let Some(token) = member.syncing.take() {
-                desk.reply(token, GroupResponse::Sync(SyncGroupResponse::refused(error)));
+                context.reply(token, GroupResponse::Sync(SyncGroupResponse::refused(error)));
                 member.heard(now);
             }
         }
     }
 
     /// Handles the timers that are due.
-    pub(super) fn elapse(&mut self, desk: &mut Desk, now: Instant) {
+    pub(super) fn elapse(&mut self, context: &mut CoordinatorContext, now: Instant) {
         let due = |deadline: &Instant| *deadline <= now;
         let pending = self.pending.len();
         self.pending.retain(|_, deadline| !due(deadline));
         if self.pending.len() < pending {
-            self.complete_if_joined(desk, now);
+            self.complete_if_joined(context, now);
         }
         let silent: Vec<String> = self
             .members
@@ -133,20 +145,20 @@ impl Group {
             .map(|(id, _)| id.clone())
             .collect();
         for id in silent {
-            self.expire(desk, now, &id);
+            self.expire(context, now, &id);
         }
         match &mut self.state {
             State::PreparingRebalance(preparing) if due(&preparing.deadline) => {
                 match &mut preparing.initial {
                     Some(initial) if initial.member_added && !initial.remaining.is_zero() => {
                         let last = initial.delay;
-                        initial.delay = desk.config.initial_rebalance_delay.min(initial.remaining);
+                        initial.delay = context.config.initial_rebalance_delay.min(initial.remaining);
                         initial.remaining = initial.remaining.saturating_sub(last);
                         initial.member_added = false;
                         preparing.deadline = now + initial.delay;
                     }
                     _ => {
-                        self.complete_join(desk, now);
+                        self.complete_join(context, now);
                     }
                 }
             }
@@ -157,8 +169,8 @@ impl Group {
                 *deadline = None;
                 let late = core::mem::take(unsynced);
                 if !late.is_empty() {
-                    late.iter().for_each(|id| self.remove(desk, id));
-                    self.prepare(desk, now);
+                    late.iter().for_each(|id| self.remove(context, id));
+                    self.prepare(context, now);
                 }
             }
             _ => {}
@@ -166,7 +178,7 @@ impl Group {
     }
 
     /// Removes a member if its session has expired.
-    fn expire(&mut self, desk: &mut Desk, now: Instant, id: &str) {
+    fn expire(&mut self, context: &mut CoordinatorContext, now: Instant, id: &str) {
         let Some(member) = self.members.get_mut(id) else { return };
         let expires = member.expires.filter(|expires| *expires <= now);
         if expires.is_none() {
@@ -178,8 +190,8 @@ impl Group {
             member.expires = None;
             return;
         }
-        self.remove(desk, id);
-        self.rebalance(desk, now);
+        self.remove(context, id);
+        self.rebalance(context, now);
     }
 }
 

@@ -17,13 +17,13 @@ impl Groups {
             (Role::Leading { .. }, _) => self.check(&request).err(),
             // A change of coordinator should not make members rejoin.
             (Role::Loading, GroupRequest::Heartbeat(_)) => {
-                return self.desk.reply(token, GroupResponse::Heartbeat(None));
+                return self.context.reply(token, GroupResponse::Heartbeat(None));
             }
             (Role::Loading, _) => Some(GroupError::CoordinatorLoadInProgress),
             (Role::Standby, _) => Some(GroupError::NotCoordinator),
         };
         match error {
-            Some(error) => self.desk.reply(token, request.refused(error)),
+            Some(error) => self.context.reply(token, request.refused(error)),
             None => self.serve(now, token, request),
         }
     }
@@ -48,7 +48,7 @@ impl Groups {
             return Err(GroupError::InvalidGroupId);
         }
         if let GroupRequest::Join(request) = request {
-            let config = &self.desk.config;
+            let config = &self.context.config;
             let session = millis(request.session_timeout_ms);
             if session < config.session_timeout_min || session > config.session_timeout_max {
                 return Err(GroupError::InvalidSessionTimeout);
@@ -66,7 +66,7 @@ impl Groups {
     }
 
     fn serve(&mut self, now: Instant, token: Token, request: GroupRequest) {
-        let Self { desk, groups, .. } = self;
+        let Self { context, groups, .. } = self;
         let unknown = GroupError::UnknownMemberId;
         match request {
             GroupRequest::Join(request) => {
@@ -76,27 +76,27 @@ impl Groups {
                     None if request.member_id.is_empty() => entry(groups, &id),
                     None => {
                         let response = JoinGroupResponse::refused(unknown, &request.member_id);
-                        return desk.reply(token, GroupResponse::Join(response));
+                        return context.reply(token, GroupResponse::Join(response));
                     }
                 };
-                group.join(desk, now, token, request);
+                group.join(context, now, token, request);
                 self.settle(&id);
             }
             GroupRequest::Sync(request) => {
                 let Some(group) = groups.get_mut(request.group_id.as_str()) else {
-                    return desk.reply(token, GroupResponse::Sync(SyncGroupResponse::refused(unknown)));
+                    return context.reply(token, GroupResponse::Sync(SyncGroupResponse::refused(unknown)));
                 };
                 let id = request.group_id.clone();
-                group.sync(desk, now, token, request);
+                group.sync(context, now, token, request);
                 self.settle(&id);
             }
             GroupRequest::Heartbeat(request) => {
                 let Some(group) = groups.get_mut(request.group_id.as_str()) else {
-                    return desk.reply(token, GroupResponse::Heartbeat(Some(unknown)));
+                    return context.reply(token, GroupResponse::Heartbeat(Some(unknown)));
                 };
                 let error = group.heartbeat(now, &request);
                 let expires = group.members.get(&request.member_id).and_then(|member| member.expires);
-                desk.reply(token, GroupResponse::Heartbeat(error));
+                context.reply(token, GroupResponse::Heartbeat(error));
                 self.arm(&request.group_id, expires);
             }
             GroupRequest::Leave(request) => {
@@ -108,10 +108,10 @@ impl Groups {
                     };
                     let members = request.members.into_iter().map(left).collect();
                     let response = LeaveGroupResponse { error: None, members };
-                    return desk.reply(token, GroupResponse::Leave(response));
+                    return context.reply(token, GroupResponse::Leave(response));
                 };
                 let id = request.group_id.clone();
-                group.leave(desk, now, token, request);
+                group.leave(context, now, token, request);
                 self.settle(&id);
             }
             GroupRequest::OffsetCommit(request) => {
@@ -122,12 +122,12 @@ impl Groups {
                         Ok(()) => entry(groups, &id),
                         Err(error) => {
                             let response = request.answered(Some(error));
-                            return desk.reply(token, GroupResponse::OffsetCommit(response));
+                            return context.reply(token, GroupResponse::OffsetCommit(response));
                         }
                     },
                 };
                 let member = request.member_id.clone();
-                group.commit(desk, now, token, request);
+                group.commit(context, now, token, request);
                 let expires = group.members.get(&member).and_then(|member| member.expires);
                 let is_forgettable = group.is_forgettable();
                 self.arm(&id, expires);
@@ -138,20 +138,20 @@ impl Groups {
             GroupRequest::OffsetFetch(request) => self.fetch(token, request),
             GroupRequest::Describe(ids) => {
                 let response = admin::describe(groups, &ids);
-                desk.reply(token, response);
+                context.reply(token, response);
             }
             GroupRequest::List(request) => {
                 let response = admin::list(groups, &request);
-                desk.reply(token, response);
+                context.reply(token, response);
             }
-            GroupRequest::Delete(ids) => admin::delete(groups, desk, now, token, ids),
+            GroupRequest::Delete(ids) => admin::delete(groups, context, now, token, ids),
             GroupRequest::OffsetDelete(request) => {
                 let Some(group) = groups.get_mut(request.group_id.as_str()) else {
                     let error = Some(GroupError::GroupIdNotFound);
                     let response = OffsetDeleteResponse { error, topics: Vec::new() };
-                    return desk.reply(token, GroupResponse::OffsetDelete(response));
+                    return context.reply(token, GroupResponse::OffsetDelete(response));
                 };
-                group.delete_offsets(desk, now, token, request);
+                group.delete_offsets(context, now, token, request);
             }
         }
     }
@@ -161,12 +161,12 @@ impl Groups {
     fn fetch(&mut self, token: Token, request: OffsetFetch) {
         let group = self.groups.get(request.group_id.as_str());
         let last = group.filter(|_| request.require_stable).and_then(|group| group.offsets.last_write());
-        let oldest = self.desk.writes.keys().next().copied().unwrap_or(u64::MAX);
+        let oldest = self.context.writes.keys().next().copied().unwrap_or(u64::MAX);
         match last {
             Some(last) if oldest <= last => self.fetches.push_back((last, token, request)),
             _ => {
                 let response = offsets::fetch(group, &request);
-                self.desk.reply(token, response);
+                self.context.reply(token, response);
             }
         }
     }

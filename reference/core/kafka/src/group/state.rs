@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::desk::Desk;
+use super::context::CoordinatorContext;
 use super::message::{
     Blob, GroupError, GroupResponse, JoinGroup, JoinGroupResponse, JoinGroupResponseMember, SyncGroupResponse,
 };
@@ -261,7 +261,7 @@ impl Group {
     }
 
     /// Removes a member and fails its pending requests.
-    pub(super) fn remove(&mut self, desk: &mut Desk, id: &str) {
+    pub(super) fn remove(&mut self, context: &mut CoordinatorContext, id: &str) {
         if let Some(member) = self.members.remove(id) {
             self.count(&member.protocols, false);
             if let Some(instance) = &member.instance_id
@@ -271,11 +271,11 @@ impl Group {
             }
             if let Some(token) = member.joining {
                 let response = JoinGroupResponse::refused(GroupError::UnknownMemberId, "");
-                desk.reply(token, GroupResponse::Join(response));
+                context.reply(token, GroupResponse::Join(response));
             }
             if let Some(token) = member.syncing {
                 let response = SyncGroupResponse::refused(GroupError::UnknownMemberId);
-                desk.reply(token, GroupResponse::Sync(response));
+                context.reply(token, GroupResponse::Sync(response));
             }
         }
         if self.is_leader(id) {
@@ -291,15 +291,21 @@ impl Group {
 
     /// Replaces a static member with a new process under a new member id (KIP-345). The old process's pending
     /// requests fail as fenced.
-    pub(super) fn replace(&mut self, desk: &mut Desk, instance: &str, old: &str, new: String) {
+    pub(super) fn replace(
+        &mut self,
+        context: &mut CoordinatorContext,
+        instance: &str,
+        old: &str,
+        new: String,
+    ) {
         let Some(mut member) = self.members.remove(old) else { return };
         if let Some(token) = member.joining.take() {
             let response = JoinGroupResponse::refused(GroupError::FencedInstanceId, old);
-            desk.reply(token, GroupResponse::Join(response));
+            context.reply(token, GroupResponse::Join(response));
         }
         if let Some(token) = member.syncing.take() {
             let response = SyncGroupResponse::refused(GroupError::FencedInstanceId);
-            desk.reply(token, GroupResponse::Sync(response));
+            context.reply(token, GroupResponse::Sync(response));
         }
         if let State::CompletingRebalance(Completing { unsynced, .. })
         | State::Stable(Stable { unsynced, .. }) = &mut self.state
@@ -318,7 +324,7 @@ impl Group {
     /// Updates a rejoining member's protocols, timeouts and pending join.
     pub(super) fn update(
         &mut self,
-        desk: &mut Desk,
+        context: &mut CoordinatorContext,
         id: &str,
         protocols: Vec<(String, Blob)>,
         timeouts: (i32, i32),
@@ -329,7 +335,7 @@ impl Group {
         (member.rebalance_timeout_ms, member.session_timeout_ms) = timeouts;
         if let Some(token) = core::mem::replace(&mut member.joining, joining) {
             let response = JoinGroupResponse::refused(GroupError::RebalanceInProgress, id);
-            desk.reply(token, GroupResponse::Join(response));
+            context.reply(token, GroupResponse::Join(response));
         }
         self.count(&old, false);
         self.count(&protocols, true);

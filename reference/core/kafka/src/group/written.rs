@@ -3,7 +3,7 @@
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 
-use super::desk::{Doubt, Then};
+use super::context::{InDoubtWrite, Then};
 use super::message::GroupError;
 use super::state::State;
 use super::{Groups, offsets};
@@ -12,7 +12,7 @@ use crate::{Instant, Offset};
 
 /// The outcome of a write.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum WriteOutcome {
     /// It is committed.
     Committed,
     /// It is in this leader's log, which this leader never truncates. Another leader may not have it.
@@ -27,31 +27,31 @@ impl Groups {
     /// this broker is no longer the leader must be followed by [`Groups::unlead`].
     pub fn written(&mut self, now: Instant, write: u64, result: Result<Offset, PartitionError>) {
         // Ignore writes from before the last `unlead`.
-        let Some(what) = self.desk.writes.remove(&write) else { return };
+        let Some(what) = self.context.writes.remove(&write) else { return };
         let fate = match result {
             // With this error the high watermark has passed the write, and the ISR has merely shrunk.
-            Ok(_) | Err(PartitionError::NotEnoughReplicasAfterAppend) => Fate::Committed,
-            Err(PartitionError::RequestTimedOut) => Fate::Appended,
-            Err(_) => Fate::Refused,
+            Ok(_) | Err(PartitionError::NotEnoughReplicasAfterAppend) => WriteOutcome::Committed,
+            Err(PartitionError::RequestTimedOut) => WriteOutcome::Appended,
+            Err(_) => WriteOutcome::Refused,
         };
         let error = result.err().map(error_of_write);
         let mut touched: BTreeSet<String> = BTreeSet::new();
-        let doubt = Doubt { offsets: what.offsets, deletes: what.deletes };
+        let doubt = InDoubtWrite { offsets: what.offsets, deletes: what.deletes };
         match fate {
-            Fate::Committed => {
+            WriteOutcome::Committed => {
                 // This also commits everything before it in the log.
-                let later = self.desk.doubtful.split_off(&write);
-                for (write, doubt) in core::mem::replace(&mut self.desk.doubtful, later) {
+                let later = self.context.doubtful.split_off(&write);
+                for (write, doubt) in core::mem::replace(&mut self.context.doubtful, later) {
                     self.resolve(write, doubt, true, &mut touched);
                 }
                 self.resolve(write, doubt, true, &mut touched);
             }
-            Fate::Appended => {
-                self.desk.doubtful.insert(write, doubt);
+            WriteOutcome::Appended => {
+                self.context.doubtful.insert(write, doubt);
             }
-            Fate::Refused => self.resolve(write, doubt, false, &mut touched),
+            WriteOutcome::Refused => self.resolve(write, doubt, false, &mut touched),
         }
-        let desk = &mut self.desk;
+        let context = &mut self.context;
         match what.then {
             Then::Nothing => {}
             Then::Reply { token, response } => {
@@ -59,18 +59,18 @@ impl Groups {
                     Some(error) => response.refused(error),
                     None => response,
                 };
-                desk.reply(token, response);
+                context.reply(token, response);
             }
             Then::Assign { group: id, generation, assignments } => {
                 if let Some(group) = self.groups.get_mut(id.as_str()) {
-                    group.assigned(desk, now, write, generation, assignments, error);
+                    group.assigned(context, now, write, generation, assignments, error);
                     touched.insert(id);
                 }
             }
             Then::Replaced(replaced) => {
                 if let Some(group) = self.groups.get_mut(replaced.group.as_str()) {
                     touched.insert(replaced.group.clone());
-                    group.replaced(desk, now, replaced, error);
+                    group.replaced(context, now, replaced, error);
                 }
             }
         }
@@ -81,7 +81,7 @@ impl Groups {
     }
 
     /// Applies or rolls back a write's offset changes and group deletions.
-    fn resolve(&mut self, write: u64, doubt: Doubt, is_written: bool, touched: &mut BTreeSet<String>) {
+    fn resolve(&mut self, write: u64, doubt: InDoubtWrite, is_written: bool, touched: &mut BTreeSet<String>) {
         for key in doubt.offsets {
             if let Some(group) = self.groups.get_mut(key.group.as_str()) {
                 group.offsets.resolve(&key, write, is_written);
@@ -105,18 +105,18 @@ impl Groups {
     pub(super) fn delete_doubtful(&mut self, now: Instant) {
         for group in self.groups.values() {
             if let State::Dead { write } = group.state {
-                self.desk.delete_again(now, &group.id, write);
+                self.context.delete_again(now, &group.id, write);
             }
         }
     }
 
     /// Answers the fetches whose awaited writes are no longer in flight.
     fn answer_fetches(&mut self) {
-        let oldest = self.desk.writes.keys().next().copied().unwrap_or(u64::MAX);
+        let oldest = self.context.writes.keys().next().copied().unwrap_or(u64::MAX);
         for (last, token, request) in core::mem::take(&mut self.fetches) {
             if oldest > last {
                 let response = offsets::fetch(self.groups.get(request.group_id.as_str()), &request);
-                self.desk.reply(token, response);
+                self.context.reply(token, response);
             } else {
                 self.fetches.push_back((last, token, request));
             }

@@ -76,19 +76,19 @@ fn push_minimum(minima: &mut VecDeque<Instant>, deadline: Instant) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Dice;
+    use crate::Rng;
 
     #[test]
     fn deadline_is_the_earliest_whatever_the_timeouts() {
-        let (mut produces, mut dice, mut end) = (Produces::default(), Dice::new(1), 0);
+        let (mut produces, mut rng, mut end) = (Produces::default(), Rng::new(1), 0);
         for token in 0..5_000 {
-            match dice.below(20) {
+            match rng.below(20) {
                 0 => produces.retain(|waiting| waiting.token % 3 != token % 3),
                 1..8 => drop(produces.pop_committed(end)),
                 kind => {
                     end += 1;
                     let end = if kind == 8 { end - 5 } else { end };
-                    produces.insert(WaitingProduce { token, base: 0, end, deadline: Instant(dice.below(9)) });
+                    produces.insert(WaitingProduce { token, base: 0, end, deadline: Instant(rng.below(9)) });
                 }
             }
             assert_eq!(produces.deadline(), produces.iter().map(|waiting| waiting.deadline).min());

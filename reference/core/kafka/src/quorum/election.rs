@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::role::{Ballots, Electable, GaveUp, Leader, Patience, Role, Search};
+use super::role::{Ballots, Electable, ElectionTimer, GaveUp, Leader, Role, Search};
 use super::voters::{VoterSet, is_same};
 use super::{
     BeginQuorum, BeginQuorumEpochRequest, Candidates, CheckQuorum, Effect, EndQuorumEpochRequest,
@@ -129,13 +129,13 @@ impl Quorum {
     }
 
     fn vote(&mut self, now: Instant, candidate: ReplicaKey) {
-        let patience = Patience::Until(now + self.election_timeout());
+        let election_timer = ElectionTimer::Until(now + self.election_timeout());
         let search = self.search_from(now);
         let voted = match &mut self.role {
-            Role::Unattached(unattached) => unattached.vote(candidate, patience),
-            Role::Prospective(prospective) => prospective.vote(candidate, patience, search),
+            Role::Unattached(unattached) => unattached.vote(candidate, election_timer),
+            Role::Prospective(prospective) => prospective.vote(candidate, election_timer, search),
             Role::Voted(voted) => {
-                voted.patience = patience;
+                voted.election_timer = election_timer;
                 return;
             }
             Role::Follower(follower) => {
@@ -241,15 +241,15 @@ impl Quorum {
     /// crash (E09).
     fn campaign(&mut self, now: Instant) {
         if self.rules().candidate_flush() && self.flush() {
-            if let Some(patience) = self.patience_mut() {
-                *patience = Patience::Flushing;
+            if let Some(election_timer) = self.election_timer_mut() {
+                *election_timer = ElectionTimer::Flushing;
             }
             return;
         }
         let Some(epoch) = self.epoch.checked_add(1) else {
             // Epochs are exhausted. This never happens in practice, but must not cause an immediate retry.
-            let patience = Patience::Until(now + self.election_timeout());
-            self.patience_mut().into_iter().for_each(|left| *left = patience);
+            let election_timer = ElectionTimer::Until(now + self.election_timeout());
+            self.election_timer_mut().into_iter().for_each(|left| *left = election_timer);
             return;
         };
         let own = self.own();
@@ -282,19 +282,20 @@ impl Quorum {
     }
 
     pub(super) fn campaign_if_put_off(&mut self, now: Instant) {
-        if self.patience_mut().is_some_and(|patience| *patience == Patience::Flushing) {
+        if self.election_timer_mut().is_some_and(|election_timer| *election_timer == ElectionTimer::Flushing)
+        {
             self.campaign(now);
         }
     }
 
-    pub(super) fn patience_mut(&mut self) -> Option<&mut Patience> {
+    pub(super) fn election_timer_mut(&mut self) -> Option<&mut ElectionTimer> {
         match &mut self.role {
-            Role::Unattached(unattached) => Some(&mut unattached.patience),
-            Role::Voted(voted) => Some(&mut voted.patience),
-            Role::Prospective(prospective) => Some(&mut prospective.patience),
-            Role::Candidate(candidate) => Some(&mut candidate.patience),
-            Role::Follower(follower) => Some(&mut follower.patience),
-            Role::Resigned(resigned) => Some(&mut resigned.patience),
+            Role::Unattached(unattached) => Some(&mut unattached.election_timer),
+            Role::Voted(voted) => Some(&mut voted.election_timer),
+            Role::Prospective(prospective) => Some(&mut prospective.election_timer),
+            Role::Candidate(candidate) => Some(&mut candidate.election_timer),
+            Role::Follower(follower) => Some(&mut follower.election_timer),
+            Role::Resigned(resigned) => Some(&mut resigned.election_timer),
             Role::Leader(_) | Role::Observer(_) => None,
         }
     }
@@ -387,7 +388,7 @@ impl Quorum {
     /// A candidate that has lost waits for the backoff instead of the rest of its election timeout.
     fn put_off(&mut self, until: Instant) {
         if let Role::Candidate(candidate) = &mut self.role
-            && let Patience::Until(deadline) = &mut candidate.patience
+            && let ElectionTimer::Until(deadline) = &mut candidate.election_timer
         {
             *deadline = until.min(*deadline);
         }
@@ -397,10 +398,10 @@ impl Quorum {
     pub(super) fn give_up(&mut self, now: Instant) {
         let me = self.me().id;
         let fetch = now + self.config().fetch_timeout;
-        let patience = Patience::Until(now + self.election_timeout());
+        let election_timer = ElectionTimer::Until(now + self.election_timeout());
         let search = self.search_from(now);
         let Role::Prospective(prospective) = &self.role else { return };
-        let role = match prospective.give_up(me, now, fetch, patience, search) {
+        let role = match prospective.give_up(me, now, fetch, election_timer, search) {
             GaveUp::Unattached(unattached) => Role::Unattached(unattached),
             GaveUp::Voted(voted) => Role::Voted(voted),
             GaveUp::Follower(follower) => Role::Follower(follower),
@@ -486,11 +487,11 @@ impl Quorum {
 
     /// Resigns if this node leads, and notifies the voters.
     pub(super) fn resign(&mut self, now: Instant) {
-        let patience = Patience::Until(now + self.election_timeout());
+        let election_timer = ElectionTimer::Until(now + self.election_timeout());
         let retry = now + self.config().request_timeout;
         let Role::Leader(leader) = &self.role else { return };
         let successors = self.successors(leader);
-        let resigned = leader.resign(patience, successors, retry);
+        let resigned = leader.resign(election_timer, successors, retry);
         let held = self.leave_lead();
         self.become_role(Role::Resigned(resigned));
         self.refuse_held(held);

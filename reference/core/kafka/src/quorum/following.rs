@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::role::{Asked, Follower, Observer, Patience, Pull, Role};
+use super::role::{ElectionTimer, Follower, InFlightRequest, Observer, Pull, Role};
 use super::{
     Effect, FetchCorrelation, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse,
     FollowerHighWatermark, Quorum, QuorumError, Request, Response, Rules, SnapshotId,
@@ -123,7 +123,7 @@ impl Quorum {
     /// Whether this is the outstanding fetch.
     fn is_outstanding(&self, from: NodeId, request: &FetchRequest) -> bool {
         self.pull_of().is_some_and(|(leader, pull)| {
-            pull.asked == Asked::Records
+            pull.asked == InFlightRequest::Records
                 && leader == from
                 && request.epoch == self.epoch
                 && (request.offset, request.last_epoch) == (self.log.end(), self.log.last_epoch())
@@ -190,12 +190,12 @@ impl Quorum {
         match &mut self.role {
             Role::Follower(follower) => {
                 follower.heard = true;
-                follower.patience = Patience::Until(silence);
-                follower.pull.asked = Asked::Nothing;
+                follower.election_timer = ElectionTimer::Until(silence);
+                follower.pull.asked = InFlightRequest::Nothing;
             }
             Role::Observer(Observer::Following { pull, deadline, .. }) => {
                 *deadline = silence;
-                pull.asked = Asked::Nothing;
+                pull.asked = InFlightRequest::Nothing;
             }
             _ => {}
         }
@@ -204,7 +204,7 @@ impl Quorum {
     fn put_off_pull(&mut self, now: Instant) {
         let retry = now + self.config().retry_backoff;
         if let Some(pull) = self.pull_mut() {
-            *pull = Pull { asked: Asked::Nothing, retry: Some(retry) };
+            *pull = Pull { asked: InFlightRequest::Nothing, retry: Some(retry) };
         }
     }
 
@@ -280,12 +280,16 @@ impl Quorum {
             return;
         }
         let (asked, retry, request) = match asked {
-            Asked::Nothing if must_flush => {
+            InFlightRequest::Nothing if must_flush => {
                 self.flush();
-                (Asked::Nothing, None, None)
+                (InFlightRequest::Nothing, None, None)
             }
-            Asked::Nothing => (Asked::Records, Some(retry), Some(self.fetch_request(self.fetch_wait_ms()))),
-            Asked::Records | Asked::Snapshot { .. } | Asked::Durability(_) => return,
+            InFlightRequest::Nothing => {
+                (InFlightRequest::Records, Some(retry), Some(self.fetch_request(self.fetch_wait_ms())))
+            }
+            InFlightRequest::Records | InFlightRequest::Snapshot { .. } | InFlightRequest::Durability(_) => {
+                return;
+            }
         };
         if let Some(pull) = self.pull_mut() {
             *pull = Pull { asked, retry };
@@ -315,14 +319,16 @@ impl Quorum {
     /// Resends the current fetch or snapshot request.
     pub(super) fn pull_again(&mut self, now: Instant) {
         match self.pull_mut().map(|pull| pull.asked) {
-            Some(Asked::Snapshot { snapshot, position }) => self.ask_for_part(now, snapshot, position),
-            Some(Asked::Nothing | Asked::Records) => {
+            Some(InFlightRequest::Snapshot { snapshot, position }) => {
+                self.ask_for_part(now, snapshot, position)
+            }
+            Some(InFlightRequest::Nothing | InFlightRequest::Records) => {
                 if let Some(pull) = self.pull_mut() {
-                    pull.asked = Asked::Nothing;
+                    pull.asked = InFlightRequest::Nothing;
                 }
                 self.pull(now);
             }
-            Some(Asked::Durability(_)) | None => {}
+            Some(InFlightRequest::Durability(_)) | None => {}
         }
     }
 }
@@ -336,7 +342,7 @@ impl Quorum {
             return false;
         }
         if let Some(pull) = self.pull_mut() {
-            pull.asked = Asked::Snapshot { snapshot, position: 0 };
+            pull.asked = InFlightRequest::Snapshot { snapshot, position: 0 };
             pull.retry = None;
         }
         true
@@ -347,13 +353,13 @@ impl Quorum {
         let Some((leader, _)) = self.pull_of() else { return };
         let request = FetchSnapshotRequest { replica: self.me(), epoch: self.epoch, snapshot, position };
         if let Some(pull) = self.pull_mut() {
-            *pull = Pull { asked: Asked::Snapshot { snapshot, position }, retry: Some(retry) };
+            *pull = Pull { asked: InFlightRequest::Snapshot { snapshot, position }, retry: Some(retry) };
         }
         self.send(leader, Request::FetchSnapshot(request));
     }
 
     fn is_outstanding_part(&self, from: NodeId, request: &FetchSnapshotRequest) -> bool {
-        let asked = Asked::Snapshot { snapshot: request.snapshot, position: request.position };
+        let asked = InFlightRequest::Snapshot { snapshot: request.snapshot, position: request.position };
         self.pull_of().is_some_and(|(leader, pull)| {
             pull.asked == asked && leader == from && request.epoch == self.epoch
         })
@@ -384,14 +390,15 @@ impl Quorum {
         if !complete {
             self.ask_for_part(now, snapshot, end);
         } else if let Some(pull) = self.pull_mut() {
-            *pull = Pull { asked: Asked::Durability(snapshot), retry: None };
+            *pull = Pull { asked: InFlightRequest::Durability(snapshot), retry: None };
         }
     }
 
     /// Handles a completed snapshot. A fetched one replaces the log, and one from the local state machine
     /// lets the log's start advance.
     pub(super) fn handle_snapshot(&mut self, now: Instant, snapshot: SnapshotId) {
-        let was_fetched = self.pull_of().is_some_and(|(_, pull)| pull.asked == Asked::Durability(snapshot));
+        let was_fetched =
+            self.pull_of().is_some_and(|(_, pull)| pull.asked == InFlightRequest::Durability(snapshot));
         if was_fetched {
             self.snapshot = Some(snapshot);
             if self.reconfig_rules().install_discards_log() || self.log.end() <= snapshot.end {

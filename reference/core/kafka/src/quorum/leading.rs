@@ -98,14 +98,14 @@ impl Quorum {
     /// Records a fetch from a replica. Returns its index if it is a voter.
     fn note_contact(&mut self, now: Instant, replica: ReplicaKey) -> Option<usize> {
         let voter = self.fetches_as(replica)?;
-        let patience = self.config().fetch_timeout * 3 / 2;
+        let election_timer = self.config().fetch_timeout * 3 / 2;
         let others = self.voters().majority() - usize::from(self.is_voter());
         if let Role::Leader(leader) = &mut self.role {
             leader.heard.insert(voter);
             leader.fetched.insert(voter);
             if leader.fetched.count() >= others {
                 leader.fetched = Default::default();
-                leader.check = leader.check.map(|_| now + patience);
+                leader.check = leader.check.map(|_| now + election_timer);
             }
         }
         Some(voter)

@@ -8,7 +8,7 @@
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::role::{Follower, Observer, Patience, Role};
+use super::role::{ElectionTimer, Follower, Observer, Role};
 use super::voters::{VOTERS_MAX, VoterSet, Voters};
 use super::{Candidates, Effect, OpenError, Quorum, ReplicaKey, Request, reconfig};
 use crate::batch::Voter;
@@ -373,9 +373,9 @@ impl Quorum {
     /// Asks every peer for the leader. A node that may not campaign does this instead. It keeps its role, and
     /// therefore its vote.
     pub(super) fn ask_around(&mut self, now: Instant) {
-        let again = Patience::Until(now + self.config().fetch_timeout / 8);
-        if let Some(patience) = self.patience_mut() {
-            *patience = again;
+        let again = ElectionTimer::Until(now + self.config().fetch_timeout / 8);
+        if let Some(election_timer) = self.election_timer_mut() {
+            *election_timer = again;
         }
         if let Role::Follower(follower) = &mut self.role {
             follower.heard = false;

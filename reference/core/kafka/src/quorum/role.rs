@@ -46,14 +46,14 @@ struct Seal;
 
 /// When a voter campaigns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Patience {
+pub(super) enum ElectionTimer {
     /// At this instant.
     Until(Instant),
     /// As soon as its whole log is flushed.
     Flushing,
 }
 
-impl Patience {
+impl ElectionTimer {
     pub(super) fn deadline(self) -> Option<Instant> {
         match self {
             Self::Until(moment) => Some(moment),
@@ -74,14 +74,14 @@ pub(super) struct Search {
 /// The state of a follower's or observer's request to its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Pull {
-    pub(super) asked: Asked,
+    pub(super) asked: InFlightRequest,
     /// When to send or retry the request. `None` while waiting for the log to be flushed.
     pub(super) retry: Option<Instant>,
 }
 
 /// The outstanding request to the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Asked {
+pub(super) enum InFlightRequest {
     /// Nothing yet.
     Nothing,
     /// The records after the end of the log.
@@ -94,14 +94,14 @@ pub(super) enum Asked {
 
 impl Pull {
     fn from(now: Instant) -> Self {
-        Self { asked: Asked::Nothing, retry: Some(now) }
+        Self { asked: InFlightRequest::Nothing, retry: Some(now) }
     }
 }
 
 /// A voter that knows no leader of its epoch, and has not voted in it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Unattached {
-    pub(super) patience: Patience,
+    pub(super) election_timer: ElectionTimer,
     pub(super) search: Search,
     seal: Seal,
 }
@@ -110,7 +110,7 @@ pub(super) struct Unattached {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Voted {
     pub(super) candidate: ReplicaKey,
-    pub(super) patience: Patience,
+    pub(super) election_timer: ElectionTimer,
     pub(super) search: Search,
     seal: Seal,
 }
@@ -124,7 +124,7 @@ pub(super) struct Prospective {
     pub(super) resigned: bool,
     pub(super) voted: Option<ReplicaKey>,
     pub(super) ballots: Ballots,
-    pub(super) patience: Patience,
+    pub(super) election_timer: ElectionTimer,
     pub(super) retry: Instant,
     seal: Seal,
 }
@@ -133,7 +133,7 @@ pub(super) struct Prospective {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Candidate {
     pub(super) ballots: Ballots,
-    pub(super) patience: Patience,
+    pub(super) election_timer: ElectionTimer,
     pub(super) retry: Instant,
     seal: Seal,
 }
@@ -182,7 +182,7 @@ pub(super) struct Follower {
     pub(super) voted: Option<ReplicaKey>,
     pub(super) pull: Pull,
     /// When to campaign if the leader does not respond.
-    pub(super) patience: Patience,
+    pub(super) election_timer: ElectionTimer,
     /// Whether the leader has answered a fetch and is not known to have resigned.
     pub(super) heard: bool,
     /// Whether the leader has announced its resignation. No more fetches are sent to it.
@@ -193,7 +193,7 @@ pub(super) struct Follower {
 /// A voter that led its epoch. It never leads or votes in that epoch again.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Resigned {
-    pub(super) patience: Patience,
+    pub(super) election_timer: ElectionTimer,
     /// The preferred successors, as sent in EndQuorumEpoch.
     pub(super) successors: Vec<NodeId>,
     /// The voters that have acknowledged the resignation.
@@ -239,14 +239,19 @@ pub(super) trait Electable {
             resigned,
             voted,
             ballots,
-            patience: Patience::Until(deadline),
+            election_timer: ElectionTimer::Until(deadline),
             retry,
             seal: Seal,
         }
     }
 
     fn campaign(&self, own: Option<usize>, deadline: Instant, retry: Instant) -> Candidate {
-        Candidate { ballots: Ballots::own(own), patience: Patience::Until(deadline), retry, seal: Seal }
+        Candidate {
+            ballots: Ballots::own(own),
+            election_timer: ElectionTimer::Until(deadline),
+            retry,
+            seal: Seal,
+        }
     }
 }
 
@@ -271,26 +276,26 @@ impl Ballots {
 
 impl Unattached {
     /// The role on entering a new epoch, or at startup.
-    pub(super) fn new(patience: Patience, search: Search) -> Self {
-        Self { patience, search, seal: Seal }
+    pub(super) fn new(election_timer: ElectionTimer, search: Search) -> Self {
+        Self { election_timer, search, seal: Seal }
     }
 
-    pub(super) fn vote(&self, candidate: ReplicaKey, patience: Patience) -> Voted {
-        Voted { candidate, patience, search: self.search, seal: Seal }
+    pub(super) fn vote(&self, candidate: ReplicaKey, election_timer: ElectionTimer) -> Voted {
+        Voted { candidate, election_timer, search: self.search, seal: Seal }
     }
 }
 
 impl Voted {
     /// Restores the saved role at startup.
-    pub(super) fn restarted(candidate: ReplicaKey, patience: Patience, search: Search) -> Self {
-        Self { candidate, patience, search, seal: Seal }
+    pub(super) fn restarted(candidate: ReplicaKey, election_timer: ElectionTimer, search: Search) -> Self {
+        Self { candidate, election_timer, search, seal: Seal }
     }
 }
 
 impl Prospective {
     /// Casts a vote. Only valid if it has not voted and knows no leader.
-    pub(super) fn vote(&self, candidate: ReplicaKey, patience: Patience, search: Search) -> Voted {
-        Voted { candidate, patience, search, seal: Seal }
+    pub(super) fn vote(&self, candidate: ReplicaKey, election_timer: ElectionTimer, search: Search) -> Voted {
+        Voted { candidate, election_timer, search, seal: Seal }
     }
 
     /// Returns to the role it had in this epoch before the pre-vote.
@@ -299,25 +304,31 @@ impl Prospective {
         me: NodeId,
         now: Instant,
         fetch: Instant,
-        patience: Patience,
+        election_timer: ElectionTimer,
         search: Search,
     ) -> GaveUp {
         match (self.leader, self.voted) {
             (Some(leader), _) if leader == me => {
                 let told = VoterSet::default();
-                GaveUp::Resigned(Resigned { patience, successors: Vec::new(), told, retry: now, seal: Seal })
+                GaveUp::Resigned(Resigned {
+                    election_timer,
+                    successors: Vec::new(),
+                    told,
+                    retry: now,
+                    seal: Seal,
+                })
             }
             (Some(leader), voted) => {
                 let mut follower = Follower::new(leader, voted, now, fetch);
                 if self.resigned {
                     // There is no leader to wait for, though the voters that refused may not know that yet.
                     follower.resigned = true;
-                    follower.patience = patience;
+                    follower.election_timer = election_timer;
                 }
                 GaveUp::Follower(follower)
             }
-            (None, Some(candidate)) => GaveUp::Voted(Voted { candidate, patience, search, seal: Seal }),
-            (None, None) => GaveUp::Unattached(Unattached { patience, search, seal: Seal }),
+            (None, Some(candidate)) => GaveUp::Voted(Voted { candidate, election_timer, search, seal: Seal }),
+            (None, None) => GaveUp::Unattached(Unattached { election_timer, search, seal: Seal }),
         }
     }
 }
@@ -325,7 +336,7 @@ impl Prospective {
 impl Candidate {
     /// Restores the saved role at startup.
     pub(super) fn restarted(me: Option<usize>, deadline: Instant, retry: Instant) -> Self {
-        Self { ballots: Ballots::own(me), patience: Patience::Until(deadline), retry, seal: Seal }
+        Self { ballots: Ballots::own(me), election_timer: ElectionTimer::Until(deadline), retry, seal: Seal }
     }
 
     pub(super) fn win(&self, start: Offset, voters: usize) -> Leader {
@@ -352,8 +363,13 @@ impl Leader {
         Self::new(start, voters)
     }
 
-    pub(super) fn resign(&self, patience: Patience, successors: Vec<NodeId>, retry: Instant) -> Resigned {
-        Resigned { patience, successors, told: VoterSet::default(), retry, seal: Seal }
+    pub(super) fn resign(
+        &self,
+        election_timer: ElectionTimer,
+        successors: Vec<NodeId>,
+        retry: Instant,
+    ) -> Resigned {
+        Resigned { election_timer, successors, told: VoterSet::default(), retry, seal: Seal }
     }
 }
 
@@ -363,7 +379,7 @@ impl Follower {
             leader,
             voted,
             pull: Pull::from(now),
-            patience: Patience::Until(deadline),
+            election_timer: ElectionTimer::Until(deadline),
             heard: false,
             resigned: false,
             seal: Seal,
@@ -386,15 +402,15 @@ impl Follower {
     pub(super) fn lose_leader(&mut self, campaign: Instant, frees: bool) {
         self.resigned = true;
         self.heard &= !frees;
-        self.pull = Pull { asked: Asked::Nothing, retry: None };
-        self.patience = Patience::Until(campaign);
+        self.pull = Pull { asked: InFlightRequest::Nothing, retry: None };
+        self.election_timer = ElectionTimer::Until(campaign);
     }
 }
 
 impl Resigned {
     /// The role of a former leader at startup.
-    pub(super) fn restarted(patience: Patience, now: Instant) -> Self {
-        Self { patience, successors: Vec::new(), told: VoterSet::default(), retry: now, seal: Seal }
+    pub(super) fn restarted(election_timer: ElectionTimer, now: Instant) -> Self {
+        Self { election_timer, successors: Vec::new(), told: VoterSet::default(), retry: now, seal: Seal }
     }
 }
 

@@ -7,8 +7,8 @@ use core::hash::{Hash, Hasher};
 use core::time::Duration;
 
 use super::role::{
-    Asked, Candidate, Follower, Leaderless, Observer, Patience, Resigned, Role, RoleName, Search, Unattached,
-    Voted,
+    Candidate, ElectionTimer, Follower, InFlightRequest, Leaderless, Observer, Resigned, Role, RoleName,
+    Search, Unattached, Voted,
 };
 use super::voters::Voters;
 use super::{
@@ -16,7 +16,7 @@ use super::{
     ReplicaKey, Request, Response, RestartRole, Rules, SnapshotId, VoteMemory,
 };
 use crate::batch::Voter;
-use crate::{Dice, Epoch, Extent, Instant, LogView, NodeId, Offset, Token};
+use crate::{Epoch, Extent, Instant, LogView, NodeId, Offset, Rng, Token};
 
 /// One node of the quorum, either a voter or an observer.
 ///
@@ -31,7 +31,7 @@ use crate::{Dice, Epoch, Extent, Instant, LogView, NodeId, Offset, Token};
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Quorum {
     pub(super) constant: Constant,
-    pub(super) dice: Dice,
+    pub(super) rng: Rng,
     pub(super) log: LogView,
     /// The target offset of the flush in progress.
     pub(super) flushing: Option<Offset>,
@@ -119,10 +119,10 @@ impl Quorum {
         saved: ElectionState,
         log: LogView,
         snapshot: Option<SnapshotId>,
-        dice: Dice,
+        rng: Rng,
         now: Instant,
     ) -> Result<Self, OpenError> {
-        Self::open_with(config, Membership::default(), rules, saved, log, snapshot, dice, now)
+        Self::open_with(config, Membership::default(), rules, saved, log, snapshot, rng, now)
     }
 
     /// Like [`Quorum::open`], for a quorum whose voters can change. [`Config::voters`] applies only while
@@ -138,7 +138,7 @@ impl Quorum {
         saved: ElectionState,
         log: LogView,
         snapshot: Option<SnapshotId>,
-        dice: Dice,
+        rng: Rng,
         now: Instant,
     ) -> Result<Self, OpenError> {
         Voters::configured(&config)?;
@@ -167,7 +167,7 @@ impl Quorum {
         let role = Role::Observer(Observer::Searching(search));
         let mut quorum = Self {
             constant: Constant(Arc::new(Settings { config, membership, rules, voters, own })),
-            dice,
+            rng,
             log,
             flushing: None,
             snapshot,
@@ -356,7 +356,7 @@ impl Quorum {
     pub fn is_fetching(&self) -> bool {
         match &self.role {
             Role::Follower(Follower { pull, .. }) | Role::Observer(Observer::Following { pull, .. }) => {
-                matches!(pull.asked, Asked::Records | Asked::Snapshot { .. })
+                matches!(pull.asked, InFlightRequest::Records | InFlightRequest::Snapshot { .. })
             }
             _ => false,
         }
@@ -448,11 +448,11 @@ impl Quorum {
             return;
         }
         let election = now + self.first_election_timeout();
-        let patience = Patience::Until(election);
+        let election_timer = ElectionTimer::Until(election);
         self.role = match (leader, voted) {
             (Some(leader), _) if leader == me.id => match self.rules().restart_role() {
-                RestartRole::Resigned => Role::Resigned(Resigned::restarted(patience, now)),
-                RestartRole::Unattached => Role::Unattached(Unattached::new(patience, search)),
+                RestartRole::Resigned => Role::Resigned(Resigned::restarted(election_timer, now)),
+                RestartRole::Unattached => Role::Unattached(Unattached::new(election_timer, search)),
                 RestartRole::Leader => self.resume_leading(now),
             },
             (Some(leader), voted) => {
@@ -462,8 +462,8 @@ impl Quorum {
             (None, Some(candidate)) if candidate.id == me.id => {
                 Role::Candidate(Candidate::restarted(self.own(), election, now))
             }
-            (None, Some(candidate)) => Role::Voted(Voted::restarted(candidate, patience, search)),
-            (None, None) => Role::Unattached(Unattached::new(patience, search)),
+            (None, Some(candidate)) => Role::Voted(Voted::restarted(candidate, election_timer, search)),
+            (None, None) => Role::Unattached(Unattached::new(election_timer, search)),
         };
     }
 
@@ -480,21 +480,21 @@ impl Quorum {
         }
         let search = self.search_from(now);
         let waits_until = match &self.role {
-            Role::Unattached(Unattached { patience, .. })
-            | Role::Voted(Voted { patience, .. })
-            | Role::Prospective(super::role::Prospective { patience, .. })
-            | Role::Candidate(Candidate { patience, .. })
-            | Role::Resigned(Resigned { patience, .. }) => patience.deadline(),
+            Role::Unattached(Unattached { election_timer, .. })
+            | Role::Voted(Voted { election_timer, .. })
+            | Role::Prospective(super::role::Prospective { election_timer, .. })
+            | Role::Candidate(Candidate { election_timer, .. })
+            | Role::Resigned(Resigned { election_timer, .. }) => election_timer.deadline(),
             Role::Leader(_) | Role::Follower(_) => None,
             Role::Observer(_) => return,
         };
         // A former leader or follower starts a new election timeout. So does a node with a postponed
         // campaign, which was aimed at the old epoch.
         let moment = waits_until.unwrap_or_else(|| now + self.election_timeout());
-        let patience = Patience::Until(moment);
+        let election_timer = ElectionTimer::Until(moment);
         let left = self.leave_lead();
         self.epoch = epoch;
-        self.become_role(Role::Unattached(Unattached::new(patience, search)));
+        self.become_role(Role::Unattached(Unattached::new(election_timer, search)));
         self.refuse_held(left);
     }
 
@@ -618,7 +618,7 @@ impl Quorum {
     pub(super) fn random_up_to(&mut self, bound: Duration) -> Duration {
         match u64::try_from(bound.as_micros()).unwrap_or(u64::MAX) {
             0 => Duration::ZERO,
-            micros => Duration::from_micros(self.dice.below(micros)),
+            micros => Duration::from_micros(self.rng.below(micros)),
         }
     }
 

@@ -30,12 +30,12 @@ impl Quorum {
     /// This timer's deadline, if it is armed.
     pub fn deadline_of(&self, timer: Timer) -> Option<Instant> {
         match (timer, &self.role) {
-            (Timer::Election, Role::Unattached(unattached)) => unattached.patience.deadline(),
-            (Timer::Election, Role::Voted(voted)) => voted.patience.deadline(),
-            (Timer::Election, Role::Prospective(prospective)) => prospective.patience.deadline(),
-            (Timer::Election, Role::Candidate(candidate)) => candidate.patience.deadline(),
-            (Timer::Election, Role::Resigned(resigned)) => resigned.patience.deadline(),
-            (Timer::Fetch, Role::Follower(follower)) => follower.patience.deadline(),
+            (Timer::Election, Role::Unattached(unattached)) => unattached.election_timer.deadline(),
+            (Timer::Election, Role::Voted(voted)) => voted.election_timer.deadline(),
+            (Timer::Election, Role::Prospective(prospective)) => prospective.election_timer.deadline(),
+            (Timer::Election, Role::Candidate(candidate)) => candidate.election_timer.deadline(),
+            (Timer::Election, Role::Resigned(resigned)) => resigned.election_timer.deadline(),
+            (Timer::Fetch, Role::Follower(follower)) => follower.election_timer.deadline(),
             (Timer::Fetch, Role::Observer(Observer::Following { deadline, .. })) => Some(*deadline),
             (
                 Timer::Retry,

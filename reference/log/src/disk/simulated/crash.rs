@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use highwater_core::Dice;
+use highwater_core::Rng;
 
 use super::{Entry, Inode, Loss, State, parent};
 
@@ -28,7 +28,7 @@ impl State {
         let mut undone = kept.clone();
         for (directory, count) in &mut undone {
             if loss != Loss::Everything {
-                *count -= self.dice.below(kept[directory] + 1);
+                *count -= self.rng.below(kept[directory] + 1);
             }
         }
         while let Some(change) = self.changes.pop() {
@@ -59,7 +59,7 @@ impl State {
                 && let Some(mut inode) = self.inodes.remove(id)
             {
                 inode.path = name.clone();
-                inode.crash(loss, &mut self.dice);
+                inode.crash(loss, &mut self.rng);
                 inodes.insert(*id, inode);
             }
         }
@@ -70,7 +70,7 @@ impl State {
 
 impl Inode {
     /// Reduces the file to what survives a crash.
-    fn crash(&mut self, loss: Loss, dice: &mut Dice) {
+    fn crash(&mut self, loss: Loss, rng: &mut Rng) {
         let new = core::mem::take(&mut self.bytes);
         let old: &[u8] = self.durable.as_ref().map_or(&new[..self.synced.min(new.len())], |old| &old[..]);
         let left = if *old == **new {
@@ -79,13 +79,13 @@ impl Inode {
             match loss {
                 Loss::Everything => old.to_vec(),
                 Loss::Nothing => new.to_vec(),
-                Loss::Tail => tail_lost(old, &new, dice),
-                Loss::Sectors => sectors_lost(old, &new, dice),
-                Loss::Any => match dice.below(4) {
+                Loss::Tail => tail_lost(old, &new, rng),
+                Loss::Sectors => sectors_lost(old, &new, rng),
+                Loss::Any => match rng.below(4) {
                     0 => old.to_vec(),
                     1 => new.to_vec(),
-                    2 => tail_lost(old, &new, dice),
-                    _ => sectors_lost(old, &new, dice),
+                    2 => tail_lost(old, &new, rng),
+                    _ => sectors_lost(old, &new, rng),
                 },
             }
         };
@@ -98,10 +98,10 @@ impl Inode {
 
 /// Keeps the new bytes up to a random position and the old bytes after it. An append-only file keeps its old
 /// bytes and a prefix of the appended ones.
-fn tail_lost(old: &[u8], new: &[u8], dice: &mut Dice) -> Vec<u8> {
+fn tail_lost(old: &[u8], new: &[u8], rng: &mut Rng) -> Vec<u8> {
     let same = old.iter().zip(new).take_while(|(old, new)| old == new).count();
     let longest = old.len().max(new.len());
-    let kept = same + dice.below((longest - same) as u64 + 1) as usize;
+    let kept = same + rng.below((longest - same) as u64 + 1) as usize;
     let mut left = new[..kept.min(new.len())].to_vec();
     left.extend_from_slice(old.get(left.len()..).unwrap_or_default());
     left
@@ -109,12 +109,12 @@ fn tail_lost(old: &[u8], new: &[u8], dice: &mut Dice) -> Vec<u8> {
 
 /// Picks old or new data for each sector, with zeros where there is none, and a size between the old and the
 /// new.
-fn sectors_lost(old: &[u8], new: &[u8], dice: &mut Dice) -> Vec<u8> {
+fn sectors_lost(old: &[u8], new: &[u8], rng: &mut Rng) -> Vec<u8> {
     let (shorter, longer) = (old.len().min(new.len()), old.len().max(new.len()));
-    let size = shorter + dice.below((longer - shorter) as u64 + 1) as usize;
+    let size = shorter + rng.below((longer - shorter) as u64 + 1) as usize;
     let mut left = vec![0; size];
     for (index, sector) in left.chunks_mut(SECTOR).enumerate() {
-        let from = if dice.below(2) == 0 { new } else { old };
+        let from = if rng.below(2) == 0 { new } else { old };
         let bytes = from.get(index * SECTOR..).unwrap_or_default();
         let count = sector.len().min(bytes.len());
         sector[..count].copy_from_slice(&bytes[..count]);

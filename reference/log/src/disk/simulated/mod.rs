@@ -21,7 +21,7 @@ use std::io;
 use std::ops::Bound;
 use std::sync::{Arc, PoisonError};
 
-use highwater_core::Dice;
+use highwater_core::Rng;
 
 use super::{Disk, File, parent};
 use crate::sync::{Mutex, MutexGuard};
@@ -102,7 +102,7 @@ struct State {
     changes: Vec<Change>,
     inodes: BTreeMap<u64, Inode>,
     next_inode: u64,
-    dice: Dice,
+    rng: Rng,
     /// The number of crashes. Handles from an earlier life are invalid.
     life: u64,
     capacity: u64,
@@ -148,7 +148,7 @@ impl SimulatedDisk {
             changes: Vec::new(),
             inodes: BTreeMap::new(),
             next_inode: 0,
-            dice: Dice::new(seed),
+            rng: Rng::new(seed),
             life: 0,
             capacity: u64::MAX,
             used: 0,

@@ -2,7 +2,7 @@
 //! records.
 
 use highwater_core::batch::BatchBuilder;
-use highwater_core::{Dice, Epoch, NO_EPOCH, Offset};
+use highwater_core::{Epoch, NO_EPOCH, Offset, Rng};
 use highwater_log::disk::Loss;
 
 use super::{RETENTION_MS, Replica, Written, batch, table, timestamp};
@@ -13,7 +13,7 @@ const LEADER: usize = 0;
 const FOLLOWER: usize = 1;
 
 struct World {
-    dice: Dice,
+    rng: Rng,
     replicas: [Replica; 2],
     /// The oracle: the record at each offset.
     written: Vec<Written>,
@@ -31,15 +31,15 @@ impl World {
     /// Picks a batch boundary between `from` and `to`, or `from` if there is none.
     fn boundary(&mut self, from: Offset, to: Offset) -> Offset {
         let ends: Vec<Offset> = self.ends.iter().copied().filter(|end| (from..=to).contains(end)).collect();
-        ends.get(self.dice.below(ends.len().max(1) as u64) as usize).copied().unwrap_or(from)
+        ends.get(self.rng.below(ends.len().max(1) as u64) as usize).copied().unwrap_or(from)
     }
 
     fn append(&mut self) {
         let base = self.replicas[LEADER].end();
         let mut texts = Vec::new();
-        for offset in base..=base + self.dice.below(3) as i64 {
-            let key = self.dice.below(6);
-            let text = match self.dice.below(20) {
+        for offset in base..=base + self.rng.below(3) as i64 {
+            let key = self.rng.below(6);
+            let text = match self.rng.below(20) {
                 0 => "=x".to_owned(),
                 1..5 => key.to_string(),
                 _ => format!("{key}={offset}"),
@@ -75,18 +75,18 @@ impl World {
 
     fn clean(&mut self, which: usize, steps: u64) -> bool {
         let replica = &mut self.replicas[which];
-        replica.settings.map_bytes = [3 * 36, 1 << 20][self.dice.below(2) as usize];
+        replica.settings.map_bytes = [3 * 36, 1 << 20][self.rng.below(2) as usize];
         replica.step(steps, self.now_ms, self.high_watermark.min(replica.end())).is_ok()
     }
 
     fn act(&mut self) {
-        let which = self.dice.below(2) as usize;
+        let which = self.rng.below(2) as usize;
         let (start, end) = (self.replicas[LEADER].log.view().start(), self.replicas[LEADER].end());
-        match self.dice.below(32) {
+        match self.rng.below(32) {
             0..11 => self.append(),
             11..14 => self.high_watermark = self.boundary(self.high_watermark.max(end - 4), end),
             14..19 => {
-                let steps = self.dice.below(30);
+                let steps = self.rng.below(30);
                 assert!(self.clean(which, steps));
             }
             19..22 => self.copy([1, 1 << 20][which]),
@@ -113,12 +113,12 @@ impl World {
                 self.replicas[LEADER].log.forget_before(to).expect("deleted");
                 self.replicas[LEADER].checkpoint().expect("written");
             }
-            26 => self.replicas[FOLLOWER] = Replica::new(self.dice.roll(), SEGMENT_BYTES),
+            26 => self.replicas[FOLLOWER] = Replica::new(self.rng.roll(), SEGMENT_BYTES),
             27 | 28 => self.replicas[which].checkpoint().expect("written"),
             _ => {
                 self.replicas[LEADER].log.flush().expect("flushed");
                 let disk = self.replicas[which].disk.clone();
-                disk.cut_power_after(self.dice.below(50));
+                disk.cut_power_after(self.rng.below(50));
                 self.clean(which, u64::MAX);
                 disk.crash(Loss::Any);
                 self.replicas[which] = Replica::open(&disk, SEGMENT_BYTES).expect("recovered");
@@ -144,7 +144,7 @@ impl World {
             let mut later = written[at + 1..].iter().take_while(|later| later.offset < self.high_watermark);
             assert!(later.any(|later| key(later) == key(record)) || records.contains(record), "{record:?}");
         }
-        let since = timestamp(self.dice.below(view.end() as u64 + 1) as Offset);
+        let since = timestamp(self.rng.below(view.end() as u64 + 1) as Offset);
         let found = replica.log.offset_for_timestamp(since).expect("searched").map(|found| found.offset);
         assert_eq!(
             found,
@@ -159,7 +159,7 @@ fn replicas_keep_the_latest_values_through_random_operations() {
     for seed in 0..u64::from(20 * effort()) {
         let run = std::panic::catch_unwind(|| {
             let mut world = World {
-                dice: Dice::new(seed),
+                rng: Rng::new(seed),
                 replicas: [0, 1].map(|_| Replica::new(seed, SEGMENT_BYTES)),
                 written: Vec::new(),
                 ends: vec![0],

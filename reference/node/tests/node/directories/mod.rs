@@ -5,7 +5,7 @@ mod site;
 use std::fs;
 use std::time::Duration;
 
-use highwater_core::{Dice, NodeId};
+use highwater_core::{NodeId, Rng};
 use highwater_log::METADATA;
 use highwater_log::disk::Disk;
 use highwater_node::Roles;
@@ -249,8 +249,8 @@ fn topics_whose_names_differ_in_case_get_their_own_logs_where_the_disk_ignores_c
 }
 
 /// Changes a stopped node's directories in a way that loses nothing.
-fn rearrange(site: &mut Site, dice: &mut Dice, served: &Served, step: usize) {
-    let mut pick = |count: usize| dice.below(count as u64) as usize;
+fn rearrange(site: &mut Site, rng: &mut Rng, served: &Served, step: usize) {
+    let mut pick = |count: usize| rng.below(count as u64) as usize;
     let (one, other) = (pick(site.directories.len()), pick(site.directories.len()));
     let move_to = |site: &Site, name: &str, index: usize| {
         site.rename(&site.find(name), &format!("{}/{name}", site.directories[index]));
@@ -292,9 +292,9 @@ fn rearrange(site: &mut Site, dice: &mut Dice, served: &Served, step: usize) {
 fn no_rearrangement_loses_a_record_or_brings_a_deleted_one_back() {
     let effort: u64 = std::env::var("HIGHWATER_EFFORT").map_or(1, |effort| effort.parse().expect("a number"));
     for seed in 0..4 * effort {
-        let ((mut site, _), mut dice) = (filled("rearranged"), Dice::new(seed));
+        let ((mut site, _), mut rng) = (filled("rearranged"), Rng::new(seed));
         for step in 0..8 {
-            match dice.below(3) {
+            match rng.below(3) {
                 0 => site.create(&format!("u{step}")),
                 1 => site.fill("t"),
                 _ => {
@@ -303,7 +303,7 @@ fn no_rearrangement_loses_a_record_or_brings_a_deleted_one_back() {
                 }
             }
             let served = site.served();
-            site.restart_after(|site| rearrange(site, &mut dice, &served, step));
+            site.restart_after(|site| rearrange(site, &mut rng, &served, step));
             assert_eq!(site.served(), served, "seed {seed}, step {step}");
         }
     }

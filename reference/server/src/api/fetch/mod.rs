@@ -29,7 +29,9 @@ use session::{Key, NO_SESSION, Scope, Wanted};
 
 pub(crate) use session::Sessions;
 
-use super::{Begun, Call, Context, Handled, Later, RequestOutcome, WRONG_TYPE, answered, cluster, ready};
+use super::{
+    Call, Context, Handled, Later, RequestOutcome, ResponseAction, WRONG_TYPE, answered, cluster, ready,
+};
 use crate::connection::{Files, placeholder};
 use crate::runtime::{Pending, Stopped};
 
@@ -57,7 +59,11 @@ struct Open {
 }
 
 /// Hands a request to the node.
-pub(super) async fn begin(call: Call<'_>, request: FetchRequest, files: Option<Files>) -> Handled<Begun> {
+pub(super) async fn begin(
+    call: Call<'_>,
+    request: FetchRequest,
+    files: Option<Files>,
+) -> Handled<ResponseAction> {
     let Call { context, client, header } = call;
     let (version, uses_ids) = (header.version, header.version >= IDS_SINCE);
     let reader = match if version >= 15 { request.replica_state.replica_id } else { request.replica_id } {
@@ -65,7 +71,9 @@ pub(super) async fn begin(call: Call<'_>, request: FetchRequest, files: Option<F
         ..0 if version < FOLLOWERS_SINCE => FetchReader::ConsumerOfLeader,
         ..0 => FetchReader::Consumer,
         id => {
-            return Err(Begun::Close(format!("expected a consumer fetch, found a fetch from replica {id}")));
+            return Err(ResponseAction::Close(format!(
+                "expected a consumer fetch, found a fetch from replica {id}"
+            )));
         }
     };
     let session = (request.session_id, request.session_epoch);
@@ -100,7 +108,7 @@ pub(super) async fn begin(call: Call<'_>, request: FetchRequest, files: Option<F
     let open =
         Open { context, read_committed, header: header.clone(), listener, scope: begun.scope, partitions };
     let later: Later = Box::pin(open.answer(pending, files));
-    Ok(Begun::Later(later))
+    Ok(ResponseAction::Later(later))
 }
 
 /// The id of each partition's topic.

@@ -43,18 +43,18 @@ pub(super) struct Wanted {
     pub(super) offset: i64,
     pub(super) last_epoch: i32,
     pub(super) max_bytes: i32,
-    said: Said,
+    said: LastResponse,
 }
 
 /// The last response for a partition. Any change from it must be sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Said {
+struct LastResponse {
     high_watermark: i64,
     log_start: i64,
     error: bool,
 }
 
-const NOTHING_SAID: Said = Said { high_watermark: -1, log_start: -1, error: false };
+const NOTHING_SAID: LastResponse = LastResponse { high_watermark: -1, log_start: -1, error: false };
 
 /// A session.
 #[derive(Debug)]
@@ -98,7 +98,7 @@ pub(super) enum Scope {
 
 /// A request's scope and its partitions, in serving order.
 #[derive(Debug)]
-pub(super) struct Begun {
+pub(super) struct FetchContext {
     pub(super) scope: Scope,
     pub(super) partitions: Vec<(Key, Wanted)>,
 }
@@ -158,7 +158,7 @@ impl Sessions {
         topics: Vec<FetchTopic>,
         forgotten: Vec<ForgottenTopic>,
         now: Instant,
-    ) -> Result<Begun, ErrorCode> {
+    ) -> Result<FetchContext, ErrorCode> {
         if epoch == INITIAL_EPOCH || epoch == FINAL_EPOCH {
             if id != NO_SESSION {
                 lock(&self.kept).remove(id);
@@ -166,7 +166,7 @@ impl Sessions {
             let scope = Scope::Full { wants_session: epoch == INITIAL_EPOCH };
             let mut seen = HashSet::new();
             let partitions = named(topics).filter(|(key, _)| seen.insert(key.clone())).collect();
-            return Ok(Begun { scope, partitions });
+            return Ok(FetchContext { scope, partitions });
         }
         let mut kept = lock(&self.kept);
         let session = kept.sessions.get(&id).cloned().ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
@@ -182,12 +182,15 @@ impl Sessions {
         session.update(topics, forgotten, room);
         if session.turns.is_empty() {
             kept.remove(id);
-            return Ok(Begun { scope: Scope::Full { wants_session: false }, partitions: Vec::new() });
+            return Ok(FetchContext { scope: Scope::Full { wants_session: false }, partitions: Vec::new() });
         }
         session.epoch = next_epoch(session.epoch);
         session.used = now;
         kept.note(id, now, session.turns.len());
-        Ok(Begun { scope: Scope::Incremental(id), partitions: session.turns.values().cloned().collect() })
+        Ok(FetchContext {
+            scope: Scope::Incremental(id),
+            partitions: session.turns.values().cloned().collect(),
+        })
     }
 
     /// Opens a session after a full fetch, if there is room. Returns its id, or `NO_SESSION`.
@@ -243,8 +246,8 @@ impl Wanted {
     }
 }
 
-fn said(answer: &PartitionData) -> Said {
-    Said {
+fn said(answer: &PartitionData) -> LastResponse {
+    LastResponse {
         high_watermark: answer.high_watermark,
         log_start: answer.log_start_offset,
         error: answer.error_code != 0,

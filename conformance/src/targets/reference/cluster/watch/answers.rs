@@ -21,7 +21,7 @@ use crate::explore::cluster::class::{Class, Position};
 use crate::targets::reference::oracle::{self, Located, end_of};
 
 /// A pending request. The suite's clients ask for one partition at a time.
-pub(super) enum Asked {
+pub(super) enum PendingRequest {
     Follower { from: NodeId, incarnation: i64, since: Duration, parts: Vec<(TopicPartition, PartitionFetch)> },
     Client(TopicPartition, Query),
 }
@@ -251,7 +251,7 @@ impl Watch {
                 });
             }
         }
-        self.asked.push((node, token, Asked::Follower { from, incarnation, since: at.now, parts }));
+        self.asked.push((node, token, PendingRequest::Follower { from, incarnation, since: at.now, parts }));
     }
 
     pub(super) fn follower_is_answered(
@@ -261,7 +261,8 @@ impl Watch {
         fetched: Option<&ReplicaFetched>,
     ) -> Check {
         let asked = answered(&mut self.asked, token);
-        let (Some(Asked::Follower { from, incarnation, since, parts }), Some(fetched)) = (asked, fetched)
+        let (Some(PendingRequest::Follower { from, incarnation, since, parts }), Some(fetched)) =
+            (asked, fetched)
         else {
             return Ok(());
         };
@@ -302,7 +303,7 @@ impl Watch {
             let deletable = self.deletable.entry(id).or_default();
             *deletable = before.max(*deletable);
         }
-        self.asked.push((at.node.id(), token, Asked::Client(id, query)));
+        self.asked.push((at.node.id(), token, PendingRequest::Client(id, query)));
     }
 
     fn query(&self, at: &Moment<'_>, request: &ClientRequest) -> Option<(TopicPartition, Query)> {
@@ -346,7 +347,7 @@ impl Watch {
     /// Checks the produce requests that a node has left pending.
     pub(super) fn producers_wait(&self, at: &Moment<'_>) -> Check {
         for (node, _, asked) in &self.asked {
-            if let Asked::Client(id, Query::Write(Write { offset, .. })) = asked
+            if let PendingRequest::Client(id, Query::Write(Write { offset, .. })) = asked
                 && *node == at.node.id()
                 && let Some(replica) = self.replica(at, *id)
             {
@@ -367,7 +368,7 @@ impl Watch {
         token: Token,
         response: &ClientResponse,
     ) -> Check {
-        let Some(Asked::Client(id, query)) = answered(&mut self.asked, token) else { return Ok(()) };
+        let Some(PendingRequest::Client(id, query)) = answered(&mut self.asked, token) else { return Ok(()) };
         let Some(replica) = self.replica(at, id) else { return Ok(()) };
         let (node, own) = (replica.node, &*replica.now);
         match (query, response) {

@@ -23,7 +23,7 @@ use highwater_simulation::stage::{Moment, Monitor, Snapshot};
 use crate::explore::cluster::class::{Class, Content};
 use crate::targets::reference::Check;
 use crate::targets::reference::oracle::is_active;
-use answers::Asked;
+use answers::PendingRequest;
 use decisions::Decisions;
 use replica::Replica;
 use requests::Request;
@@ -37,7 +37,7 @@ pub(super) struct Watch {
     pub(super) classes: BTreeSet<Class>,
     replicas: Vec<Replica>,
     /// Pending requests to brokers.
-    asked: Vec<(NodeId, Token, Asked)>,
+    asked: Vec<(NodeId, Token, PendingRequest)>,
     /// Pending requests to controllers.
     requests: Vec<(NodeId, Token, Request)>,
     /// The most recent fetch responses, each with the step in which it arrived.

@@ -17,10 +17,10 @@ use crate::targets::reference::oracle::proposal_errors;
 pub(super) enum Request {
     /// For each partition, every error that applies.
     Alter(Vec<Vec<PartitionError>>),
-    Heartbeat(Beat),
+    Heartbeat(PendingHeartbeat),
 }
 
-pub(super) struct Beat {
+pub(super) struct PendingHeartbeat {
     request: Heartbeat,
     since: Duration,
     is_current: bool,
@@ -77,7 +77,7 @@ impl Watch {
                     self.decisions.sessions.insert(request.id, (at.now, Duration::ZERO));
                 }
                 let unfit = leaves || request.metadata_offset <= broker.epoch;
-                Request::Heartbeat(Beat {
+                Request::Heartbeat(PendingHeartbeat {
                     request: *request,
                     since: at.now,
                     is_current: request.broker_epoch == broker.epoch,
@@ -123,8 +123,13 @@ impl Watch {
         }
     }
 
-    fn heartbeat_is_answered(&mut self, at: &Moment<'_>, beat: &Beat, standing: BrokerStanding) -> Check {
-        let Beat { request, since, .. } = *beat;
+    fn heartbeat_is_answered(
+        &mut self,
+        at: &Moment<'_>,
+        beat: &PendingHeartbeat,
+        standing: BrokerStanding,
+    ) -> Check {
+        let PendingHeartbeat { request, since, .. } = *beat;
         demand!(
             beat.is_current && (standing.fenced || !beat.stays_fenced && !standing.should_shut_down),
             "isr/broker/3",

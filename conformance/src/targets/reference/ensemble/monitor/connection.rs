@@ -12,7 +12,7 @@ use super::super::clients::{WRONG_PASSWORD, failed};
 use super::disk::number;
 use super::history::Ledger;
 use super::service::Service;
-use super::{Judged, Server};
+use super::{CheckResult, Server};
 use crate::targets::ensemble::tree::{Entry, Tree, split};
 
 /// A client's connection, as its server sees it.
@@ -104,7 +104,7 @@ impl Server {
         }
     }
 
-    pub(super) fn judge_answers(&mut self, id: u64, mut bytes: &[u8], service: &Service) -> Judged {
+    pub(super) fn judge_answers(&mut self, id: u64, mut bytes: &[u8], service: &Service) -> CheckResult {
         require!(
             self.is.serves || self.was.serves,
             "zab/log/2",
@@ -155,7 +155,7 @@ impl Server {
     }
 
     /// Checks that a learner's ping lists its active sessions, each with its timeout.
-    pub(super) fn judge_touches(&mut self, ping: &[u8]) -> Judged {
+    pub(super) fn judge_touches(&mut self, ping: &[u8]) -> CheckResult {
         for connection in &mut self.connections {
             let names_it = |entry| Some(number(entry, 0, 8).cast_signed()) == connection.session;
             require!(
@@ -169,7 +169,7 @@ impl Server {
     }
 
     /// Checks that no client is owed anything at the end of a step.
-    pub(super) fn judge_waiting_clients(&self, service: &Service) -> Judged {
+    pub(super) fn judge_waiting_clients(&self, service: &Service) -> CheckResult {
         for connection in &self.connections {
             let (Some(session), Some(state)) = (connection.session, service.states.get(&self.committed))
             else {
@@ -199,7 +199,11 @@ impl Server {
 }
 
 impl Connection {
-    fn judge_event(&mut self, WatcherEvent { kind, path, .. }: &WatcherEvent, tree: Option<&Tree>) -> Judged {
+    fn judge_event(
+        &mut self,
+        WatcherEvent { kind, path, .. }: &WatcherEvent,
+        tree: Option<&Tree>,
+    ) -> CheckResult {
         let Some(tree) = tree else { return Ok(()) };
         let count = self.watches.len();
         self.watches.retain(|watch| match watch.event {
@@ -216,7 +220,7 @@ impl Connection {
         Ok(())
     }
 
-    fn judge_watches(&self, tree: &Tree) -> Judged {
+    fn judge_watches(&self, tree: &Tree) -> CheckResult {
         for watch in &self.watches {
             require!(
                 !watch.is_due(tree),
@@ -234,7 +238,7 @@ impl Connection {
         header: &ReplyHeader,
         mut body: &[u8],
         service: &Service,
-    ) -> Judged {
+    ) -> CheckResult {
         let Some(Waiting { request, committed, xid }) =
             self.waiting.pop_front().filter(|first| first.xid == header.xid)
         else {

@@ -2,7 +2,7 @@
 //! forged notifications.
 
 use super::disk::number;
-use super::{Judged, Sent, Server, Voters, bit};
+use super::{CheckResult, Sent, Server, Voters, bit};
 use crate::scenario::{Member, State};
 use crate::targets::ensemble::Notice;
 
@@ -47,7 +47,7 @@ impl Ballots {
 }
 
 impl Server {
-    pub(super) fn judge_election(&mut self, voters: Voters, sent: &[Sent]) -> Judged {
+    pub(super) fn judge_election(&mut self, voters: Voters, sent: &[Sent]) -> CheckResult {
         let arrived = self.ballots.arrived.take();
         let (was, is) = (self.was.zab, self.is.zab);
         if was.elected.is_some() {
@@ -128,7 +128,7 @@ impl Server {
         Ok(())
     }
 
-    fn judge_notification(&mut self, notice: &Notice) -> Judged {
+    fn judge_notification(&mut self, notice: &Notice) -> CheckResult {
         let (me, is, &Notice { leader, epoch, zxid, round, .. }) = (self.is.node, self.is.zab, notice);
         if notice.state != State::Looking {
             let is_true = is.elected == Some(leader) && (notice.state == State::Leading) == (leader == me);
@@ -158,7 +158,7 @@ impl Server {
         Ok(())
     }
 
-    fn judge_decision(&self, voters: Voters, leader: Member, round: u64) -> Judged {
+    fn judge_decision(&self, voters: Voters, leader: Member, round: u64) -> CheckResult {
         let (me, ballots) = (self.is.node, &self.ballots);
         let own = if ballots.cast.map_or(me.0, |(_, vote)| vote.2) == leader.0 { bit(me) } else { 0 };
         let voted = ballots.senders(Some(round), |notice| notice.leader == leader);

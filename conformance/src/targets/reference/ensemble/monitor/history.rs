@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Judged, Node, Server, Voters, bit, wide};
+use super::{CheckResult, Node, Server, Voters, bit, wide};
 use crate::scenario::Member;
 
 /// An epoch that a quorum has acknowledged.
@@ -45,7 +45,7 @@ impl Ledger {
         at: usize,
         voters: Voters,
         before: u64,
-    ) -> Judged {
+    ) -> CheckResult {
         let server = &servers[at];
         let (committed, delivered, was, is) =
             (server.committed, self.delivered, server.was.zab, server.is.zab);
@@ -100,7 +100,7 @@ impl Ledger {
 }
 
 impl Server {
-    pub(super) fn judge_epochs(&mut self, voters: Voters, ledger: &mut Ledger) -> Judged {
+    pub(super) fn judge_epochs(&mut self, voters: Voters, ledger: &mut Ledger) -> CheckResult {
         let (was, is) = (self.was.zab, self.is.zab);
         let (accepted, current) = (is.accepted, is.current);
         require!(
@@ -131,7 +131,7 @@ impl Server {
         }
     }
 
-    pub(super) fn judge_flush(&mut self, node: &Node) -> Judged {
+    pub(super) fn judge_flush(&mut self, node: &Node) -> CheckResult {
         if let Some((syncs, sure)) = self.flush.take()
             && syncs == self.disk.operations().syncs
         {
@@ -149,7 +149,7 @@ impl Server {
         self.was.zab.round == 0 && self.was.zab.elected.is_none()
     }
 
-    pub(super) fn judge_log(&self, node: &Node, ledger: &mut Ledger) -> Judged {
+    pub(super) fn judge_log(&self, node: &Node, ledger: &mut Ledger) -> CheckResult {
         let (before, last) = (self.was.zab.logged, self.is.zab.logged);
         if self.starts() {
             require!(

@@ -6,7 +6,7 @@ use super::disk::number;
 use super::history::{Epoch, Ledger};
 use super::learner::promised;
 use super::link::{Link, Packet};
-use super::{Judged, Node, Server, Voters, bit, wide};
+use super::{CheckResult, Node, Server, Voters, bit, wide};
 use crate::scenario::Member;
 
 /// How many ticks a leader may take to notice a timeout.
@@ -56,7 +56,7 @@ impl Server {
     }
 
     /// Checks a leader that has raised its own accepted epoch.
-    pub(super) fn judge_new_epoch(&self, voters: Voters) -> Judged {
+    pub(super) fn judge_new_epoch(&self, voters: Voters) -> CheckResult {
         let epoch = self.is.zab.accepted;
         require!(
             self.has_quorum(voters, |_| true),
@@ -72,7 +72,7 @@ impl Server {
     }
 
     /// Checks a leader that has raised its own current epoch.
-    pub(super) fn judge_discovery(&mut self, voters: Voters, ledger: &mut Ledger) -> Judged {
+    pub(super) fn judge_discovery(&mut self, voters: Voters, ledger: &mut Ledger) -> CheckResult {
         let (epoch, last) = (self.is.zab.current, self.was.zab.logged);
         let counts = |link: &Link| link.leader.epoch == epoch && link.learner.promised;
         require!(
@@ -93,7 +93,7 @@ impl Server {
         Ok(())
     }
 
-    pub(super) fn judge_to_learner(&mut self, link: usize, packet: &Packet, ledger: &Ledger) -> Judged {
+    pub(super) fn judge_to_learner(&mut self, link: usize, packet: &Packet, ledger: &Ledger) -> CheckResult {
         let (own, zxid, kind) = (self.is.zab, packet.zxid, packet.kind);
         let before = self.links[link].leader.proposed;
         self.links[link].note_from_leader(packet);
@@ -192,7 +192,7 @@ impl Server {
         node: &Node,
         committed_before: u64,
         now: u64,
-    ) -> Judged {
+    ) -> CheckResult {
         let (me, own, committed) = (bit(self.is.node), self.is.zab, self.committed);
         if !self.was.serves {
             let epoch = own.current;

@@ -5,7 +5,7 @@ use highwater_jute::quorum::packet;
 use super::disk::number;
 use super::history::Ledger;
 use super::link::{FromLeader, Packet};
-use super::{Judged, Node, Server, wide};
+use super::{CheckResult, Node, Server, wide};
 
 /// The current epoch in an ACKEPOCH, or `None` if the acknowledgement must not be counted.
 pub(super) fn promised(packet: &Packet) -> Option<u64> {
@@ -20,7 +20,7 @@ impl Server {
     }
 
     /// Checks a learner that has raised its current epoch.
-    pub(super) fn judge_joined_epoch(&mut self) -> Judged {
+    pub(super) fn judge_joined_epoch(&mut self) -> CheckResult {
         let (epoch, history) = (self.is.zab.current, self.received().history);
         require!(history.is_some(), "zab/sync/9", "enters epoch {epoch} before NEWLEADER");
         require!(
@@ -31,7 +31,7 @@ impl Server {
         Ok(())
     }
 
-    pub(super) fn judge_to_leader(&mut self, link: usize, packet: &Packet, ledger: &Ledger) -> Judged {
+    pub(super) fn judge_to_leader(&mut self, link: usize, packet: &Packet, ledger: &Ledger) -> CheckResult {
         let (was, zxid, FromLeader { epoch, history, proposed, .. }) =
             (self.was.zab, packet.zxid, self.links[link].leader);
         match packet.kind {
@@ -105,7 +105,7 @@ impl Server {
     }
 
     /// Checks a learner that serves clients.
-    pub(super) fn judge_following(&self, node: &Node, delivered_before: u64) -> Judged {
+    pub(super) fn judge_following(&self, node: &Node, delivered_before: u64) -> CheckResult {
         let FromLeader { up_to_date, committed, proposed, .. } = self.received();
         require!(up_to_date, "zab/sync/14", "serves clients before UPTODATE");
         let flushed = wide(node.zab().history().flushed());

@@ -38,7 +38,7 @@ use crate::scenario::{Kind, Member};
 use crate::targets::ensemble::{Peer, Transition, ZabView};
 
 /// The error is the violation and its clause.
-type Judged = Result<(), String>;
+type CheckResult = Result<(), String>;
 
 /// An output of a server.
 pub(super) enum Sent {
@@ -247,7 +247,7 @@ impl Monitor {
     }
 
     /// Checks the step that a server has just taken.
-    pub(super) fn judge(&mut self, me: Member, node: &Node, now: u64) -> Judged {
+    pub(super) fn judge(&mut self, me: Member, node: &Node, now: u64) -> CheckResult {
         let Some(at) = self.place(me) else { return Ok(()) };
         let mut sent = std::mem::take(&mut self.sent);
         let judged = self.judge_step(at, node, &sent, now);
@@ -256,7 +256,7 @@ impl Monitor {
         judged.map_err(|found| format!("{me} {found}"))
     }
 
-    fn judge_step(&mut self, at: usize, node: &Node, sent: &[Sent], now: u64) -> Judged {
+    fn judge_step(&mut self, at: usize, node: &Node, sent: &[Sent], now: u64) -> CheckResult {
         let Self { servers, voters, ledger, service, .. } = self;
         let (server, voters) = (&mut servers[at], *voters);
         let serves = node.zab().established().is_some();

@@ -7,7 +7,7 @@ use highwater_jute::{ErrorCode, Transaction, Txn};
 
 use super::super::clients::refusal;
 use super::disk::Files;
-use super::{Judged, Server};
+use super::{CheckResult, Server};
 use crate::scenario::{Change, Member};
 use crate::targets::ensemble::tree::Tree;
 
@@ -58,7 +58,7 @@ impl Service {
     }
 
     /// Checks what a leader has appended in this step.
-    pub(super) fn judge_proposals(&mut self, server: &mut Server, now: u64) -> Judged {
+    pub(super) fn judge_proposals(&mut self, server: &mut Server, now: u64) -> CheckResult {
         let (mut before, last) = (server.was.zab.logged, server.is.zab.logged);
         if last == before || !server.leads() {
             return Ok(());
@@ -106,7 +106,7 @@ impl Service {
     }
 
     /// Checks the database of a serving server.
-    pub(super) fn judge_database(&mut self, database: &Database, zxid: u64) -> Judged {
+    pub(super) fn judge_database(&mut self, database: &Database, zxid: u64) -> CheckResult {
         let applied = super::wide(database.last_zxid());
         require!(
             applied == zxid,
@@ -148,7 +148,7 @@ impl State {
         Transaction { header, txn, .. }: &Transaction,
         leader: &mut Server,
         now: u64,
-    ) -> Judged {
+    ) -> CheckResult {
         let id = header.session_id;
         match (txn, self.sessions.binary_search_by_key(&id, |session| session.id)) {
             (Txn::CreateSession(_), Ok(_)) => {
@@ -184,7 +184,7 @@ impl State {
         Ok(())
     }
 
-    fn write(&mut self, Transaction { header, txn, .. }: &Transaction, changes: &[Change]) -> Judged {
+    fn write(&mut self, Transaction { header, txn, .. }: &Transaction, changes: &[Change]) -> CheckResult {
         let (zxid, error) = (header.zxid, error_of(txn));
         let Some(session) = self.sessions.iter_mut().find(|session| session.id == header.session_id) else {
             require!(

@@ -7,7 +7,7 @@ use highwater_core::controller::{
 };
 
 use super::model::{Model, VERSION, supports};
-use super::{CLUSTER, Fact, Judged, Run, SESSION, Session, Verdict, unless};
+use super::{CLUSTER, CheckResult, Fact, Run, SESSION, Session, Verdict, unless};
 
 pub(super) fn listed(features: &std::collections::BTreeMap<String, (i16, i16)>) -> Vec<SupportedFeature> {
     let feature =
@@ -94,7 +94,7 @@ impl Run<'_> {
     }
 
     /// Admits a broker that has registered in ZooKeeper, which takes effect at once.
-    pub(super) fn admit(&mut self, request: &RegisterBroker) -> Judged {
+    pub(super) fn admit(&mut self, request: &RegisterBroker) -> CheckResult {
         self.chance.step(format_args!("a registration elsewhere: {request:?}"));
         let (id, epoch) = (request.id, self.end);
         let record = RegisterBrokerRecord {

@@ -9,15 +9,15 @@ use highwater_core::controller::{
     NoOpRecord, PartitionChangeRecord, PartitionRecord, RegisterControllerRecord, RemoveTopicRecord,
     TopicRecord, UnfenceBrokerRecord, UnregisterBrokerRecord,
 };
-use highwater_core::{Dice, NodeId, Token, Uuid};
+use highwater_core::{NodeId, Rng, Token, Uuid};
 
 use super::brokers::listed;
 use super::model::{Model, VERSION};
-use super::{Judged, Owed, REBALANCE, Run, SESSION, Session, ms};
+use super::{CheckResult, DueResponse, REBALANCE, Run, SESSION, Session, ms};
 
 const REPLAY: &str = "controller/log/5";
 
-fn replay(image: &mut Image, records: &[MetadataRecord]) -> Judged {
+fn replay(image: &mut Image, records: &[MetadataRecord]) -> CheckResult {
     for record in records {
         let applied = image.apply(record);
         rule!(applied.is_ok(), "controller/log/2", "{record:?}, which cannot be applied: {applied:?}");
@@ -25,7 +25,7 @@ fn replay(image: &mut Image, records: &[MetadataRecord]) -> Judged {
     Ok(())
 }
 
-fn from_snapshot(image: &Image) -> Judged<Image> {
+fn from_snapshot(image: &Image) -> CheckResult<Image> {
     let (records, mut restored) = (image.records(), Image::default());
     replay(&mut restored, &records)?;
     rule!(restored == *image, "kraft/snapshot/2", "a snapshot that restores to different metadata");
@@ -36,7 +36,7 @@ fn from_snapshot(image: &Image) -> Judged<Image> {
 }
 
 impl Run<'_> {
-    pub(super) fn fail_over(&mut self) -> Judged {
+    pub(super) fn fail_over(&mut self) -> CheckResult {
         self.chance
             .step(format_args!("a failover with {} of {} records committed", self.committed, self.end));
         self.depose()?;
@@ -53,7 +53,7 @@ impl Run<'_> {
         self.take_over()
     }
 
-    fn depose(&mut self) -> Judged {
+    fn depose(&mut self) -> CheckResult {
         // An active controller ignores snapshots and replayed records.
         if self.core.is_active() {
             self.core.restore(self.now, Image::default(), self.end + 1);
@@ -72,7 +72,7 @@ impl Run<'_> {
             let code =
                 if is_free && self.core.is_active() { ControllerError::BROKER_ID_NOT_REGISTERED } else { 0 };
             let verdicts = vec![Err(vec![code])];
-            self.owed.push(Owed { token: 0, after: 0, clause: "controller/log/3", verdicts });
+            self.owed.push(DueResponse { token: 0, after: 0, clause: "controller/log/3", verdicts });
             self.core.append_refused(self.now);
         } else {
             self.core.unlead(self.now);
@@ -103,13 +103,12 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn take_over(&mut self) -> Judged {
+    fn take_over(&mut self) -> CheckResult {
         let (start, image) = (self.end, self.standby.clone());
         let former = self.chance.one_in(2).then(|| (self.broker(), self.now));
         if self.chance.one_in(4) {
-            let (config, dice) = (self.model.config.clone(), Dice::new(self.chance.dice.roll()));
-            self.core =
-                Controller::open(config, self.rules, self.base.1.clone(), self.base.0, dice, self.now);
+            let (config, rng) = (self.model.config.clone(), Rng::new(self.chance.rng.roll()));
+            self.core = Controller::open(config, self.rules, self.base.1.clone(), self.base.0, rng, self.now);
         }
         // No broker has the id 9.
         self.core.heard(self.now, former.map_or(NodeId(9), |(id, _)| id));
@@ -119,7 +118,12 @@ impl Run<'_> {
         if self.core.applied() < start {
             self.core.restore(self.now, Image::default(), self.core.applied() - 1);
             let verdicts = vec![Err(vec![ControllerError::NOT_CONTROLLER])];
-            self.owed.push(Owed { token: Token::MAX, after: 0, clause: "kraft/activation/1", verdicts });
+            self.owed.push(DueResponse {
+                token: Token::MAX,
+                after: 0,
+                clause: "kraft/activation/1",
+                verdicts,
+            });
             self.core.handle(self.now, Token::MAX, ControllerRequest::DeleteTopics(Vec::new()));
             if !image.is_in_transaction() && self.chance.one_in(3) {
                 self.core.restore(self.now, from_snapshot(&image)?, start);
@@ -160,7 +164,7 @@ impl Run<'_> {
     }
 
     /// Appends records that only Kafka's controllers write, and tries some that no controller writes.
-    fn write_as_another(&mut self) -> Judged {
+    fn write_as_another(&mut self) -> CheckResult {
         for _ in 0..3 {
             let (record, before) = (self.nonsense(), self.standby.clone());
             let is_refused = self.standby.apply(&record).is_err() && self.standby == before;

@@ -12,14 +12,14 @@ use highwater_core::{NodeId, Uuid};
 
 use super::model::{ELR, NONSENSE, VERSION};
 use super::topics::PER_REQUEST;
-use super::{CLUSTER, Judged, Run};
+use super::{CLUSTER, CheckResult, Run};
 use crate::targets::reference::oracle::new_topic;
 
 /// Above this many partitions, topics are deleted, because the cost of a step grows with their number.
 const CROWDED: usize = 5;
 
 impl Run<'_> {
-    pub(super) fn act(&mut self) -> Judged {
+    pub(super) fn act(&mut self) -> CheckResult {
         let (validate_only, partitions) = (self.chance.one_in(6), self.model.partitions());
         let active = self.model.brokers.keys().filter(|id| self.model.is_active(**id)).count();
         let request = match self.chance.below(60) {

@@ -15,9 +15,9 @@ use highwater_core::controller::{
     Effect, Image, MetadataRecord, MetadataVersion, Rules,
 };
 use highwater_core::partition::{PartitionError, PartitionState};
-use highwater_core::{Dice, Epoch, Extent, Instant, NodeId, Offset, Token, Uuid};
+use highwater_core::{Epoch, Extent, Instant, NodeId, Offset, Rng, Token, Uuid};
 
-use super::{Chance, Judged, ms};
+use super::{Chance, CheckResult, ms};
 use model::{ELR, Model};
 
 const CLUSTER: &str = "fuzzed";
@@ -44,7 +44,7 @@ fn unless(defects: &[(bool, i16)]) -> Result<(), Vec<i16>> {
 }
 
 /// A response that is due once the log is committed up to `after`.
-struct Owed {
+struct DueResponse {
     token: Token,
     after: Offset,
     clause: &'static str,
@@ -81,11 +81,11 @@ struct Run<'a> {
     marks: Vec<Offset>,
     /// The offset of the latest registration.
     registered_at: Offset,
-    owed: Vec<Owed>,
+    owed: Vec<DueResponse>,
     replies: Vec<(Token, ControllerResponse)>,
 }
 
-pub(super) fn run(rules: Rules, chance: &mut Chance) -> Judged {
+pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
     let version = chance.pick(&[11, 12, 13, 16, 17, 22, 23, 23, 25, 25, 25, 25, 30, 30]);
     let mut features = BTreeMap::from([(MetadataVersion::FEATURE.to_owned(), version)]);
     if version >= 23 && !chance.one_in(6) {
@@ -103,12 +103,12 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> Judged {
         records_per_batch_max: chance.pick(&[2, 3, 4, 10_000]),
         bootstrap_features: features,
     };
-    let dice = Dice::new(chance.dice.roll());
+    let rng = Rng::new(chance.rng.roll());
     let mut run = Run {
         racks: chance.pick(&[1, 1, 2, 3]),
         chance,
         rules,
-        core: Controller::open(config.clone(), rules, Image::default(), 0, dice, Instant(0)),
+        core: Controller::open(config.clone(), rules, Image::default(), 0, rng, Instant(0)),
         now: Instant(0),
         epoch: 0,
         model: Model::new(config),
@@ -133,7 +133,7 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> Judged {
 
 impl Run<'_> {
     /// Appends the core's decisions to the log, and collects its replies.
-    fn drain(&mut self) -> Judged {
+    fn drain(&mut self) -> CheckResult {
         let (max, mut is_split) = (self.model.config.records_per_batch_max, false);
         while let Some(effect) = self.core.poll() {
             let (epoch, records, version) = match effect {
@@ -187,7 +187,7 @@ impl Run<'_> {
     }
 
     /// Checks the metadata after a decision, and the replies received.
-    fn settle(&mut self, clause: &'static str) -> Judged {
+    fn settle(&mut self, clause: &'static str) -> CheckResult {
         let image = self.core.image();
         self.model.compare(image, clause)?;
         let is_logged =
@@ -196,12 +196,12 @@ impl Run<'_> {
         self.judge_replies()
     }
 
-    fn judge_replies(&mut self) -> Judged {
+    fn judge_replies(&mut self) -> CheckResult {
         for (token, response) in std::mem::take(&mut self.replies) {
             let Some(place) = self.owed.iter().position(|owed| owed.token == token) else {
                 return Err(format!("controller/log/3: a second response: {response:?}"));
             };
-            let Owed { after, clause, verdicts, .. } = self.owed.remove(place);
+            let DueResponse { after, clause, verdicts, .. } = self.owed.remove(place);
             rule!(after <= self.committed, "controller/log/3", "a response before the commit: {response:?}");
             let found = facts(&response);
             let fits = |pair: (&Result<Fact, i16>, &Verdict)| match pair {
@@ -222,14 +222,14 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn commit(&mut self, offset: Offset) -> Judged {
+    fn commit(&mut self, offset: Offset) -> CheckResult {
         self.committed = self.committed.max(offset);
         self.core.committed(self.now, offset);
         self.drain()?;
         self.judge_replies()
     }
 
-    fn ask(&mut self, request: &ControllerRequest) -> Judged {
+    fn ask(&mut self, request: &ControllerRequest) -> CheckResult {
         self.chance.step(format_args!("at {} ms: {request:?}", self.now.0 / 1000));
         let (token, first, start) = (self.chance.steps as Token, self.batches.len(), self.end);
         self.core.handle(self.now, token, request.clone());
@@ -264,7 +264,7 @@ impl Run<'_> {
             "controller/log/4",
             "records for a request that must be rejected"
         );
-        self.owed.push(Owed { token, after: self.end, clause, verdicts });
+        self.owed.push(DueResponse { token, after: self.end, clause, verdicts });
         self.settle(clause)
     }
 
@@ -273,7 +273,7 @@ impl Run<'_> {
         &mut self,
         request: &ControllerRequest,
         validates_only: bool,
-    ) -> Judged<(&'static str, Vec<Verdict>)> {
+    ) -> CheckResult<(&'static str, Vec<Verdict>)> {
         let (model, image) = (&mut self.model, self.core.image());
         let chosen = (!validates_only).then_some(image);
         Ok(match request {
@@ -311,7 +311,7 @@ impl Run<'_> {
     }
 
     /// Lets time pass, and checks that each session expires on time.
-    fn wait(&mut self, millis: u64) -> Judged {
+    fn wait(&mut self, millis: u64) -> CheckResult {
         let until = self.now + ms(millis);
         loop {
             let ends =

@@ -9,7 +9,7 @@ use highwater_core::controller::{
 };
 use highwater_core::{NodeId, Uuid};
 
-use super::{Fact, Judged, Verdict, unless};
+use super::{CheckResult, Fact, Verdict, unless};
 use crate::targets::reference::oracle::same_members;
 
 pub(super) const ELR: &str = "eligible.leader.replicas.version";
@@ -59,7 +59,7 @@ impl Model {
 
     /// Compares the model with the image, which may have higher epochs and list replicas in a different
     /// order.
-    pub(super) fn compare(&mut self, image: &Image, clause: &'static str) -> Judged {
+    pub(super) fn compare(&mut self, image: &Image, clause: &'static str) -> CheckResult {
         let (brokers, settings) = (image.brokers(), image.configs());
         rule!(self.brokers == *brokers, clause, "{brokers:?} instead of {:?}", self.brokers);
         rule!(self.settings == *settings, clause, "{settings:?} instead of {:?}", self.settings);
@@ -86,7 +86,7 @@ impl Model {
     }
 
     /// Checks that an image's indexes of names, hosts and leaders agree with its topics.
-    pub(super) fn compare_indexes(&self, image: &Image) -> Judged {
+    pub(super) fn compare_indexes(&self, image: &Image) -> CheckResult {
         let names: BTreeMap<_, _> = self.topics.iter().map(|(id, topic)| (topic.name.clone(), *id)).collect();
         let is_led =
             |&(topic, index): &(Uuid, i32)| self.state(topic, index).is_some_and(|it| it.leader.is_some());

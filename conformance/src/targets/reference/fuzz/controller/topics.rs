@@ -10,14 +10,14 @@ use highwater_core::partition::{LeaderRecovery, PartitionState};
 use highwater_core::{NodeId, Uuid};
 
 use super::model::{Model, NONSENSE, of_topic};
-use super::{Fact, Judged, Run, Verdict, unless};
+use super::{CheckResult, Fact, Run, Verdict, unless};
 use crate::targets::reference::oracle::new_topic;
 
 pub(super) const PER_REQUEST: i32 = 10_000;
 
 impl Run<'_> {
     /// Checks that many small topics, created on a copy, get different leaders. Needs two active brokers.
-    pub(super) fn spreads_leaders(&self) -> Judged {
+    pub(super) fn spreads_leaders(&self) -> CheckResult {
         let topics = (0..80).map(|number| new_topic(number.to_string(), 1, 1)).collect();
         let mut copy = self.core.clone();
         copy.handle(self.now, 0, ControllerRequest::CreateTopics { topics, validate_only: false });
@@ -47,7 +47,7 @@ impl Model {
         &mut self,
         topics: &[NewTopic],
         chosen: Option<&Image>,
-    ) -> Judged<Vec<Verdict>> {
+    ) -> CheckResult<Vec<Verdict>> {
         let (partitions, replicas) = (self.config.default_partitions, self.config.default_replication_factor);
         let size =
             |topic: &NewTopic| match (&topic.assignments[..], topic.partitions, topic.replication_factor) {
@@ -127,7 +127,7 @@ impl Model {
         &mut self,
         topics: &[MorePartitions],
         chosen: Option<&Image>,
-    ) -> Judged<Vec<Verdict>> {
+    ) -> CheckResult<Vec<Verdict>> {
         let (mut verdicts, mut left) = (Vec::new(), PER_REQUEST);
         for more in topics {
             let Some(id) = self.topic_id(&more.name) else {
@@ -153,7 +153,7 @@ impl Model {
         Ok(verdicts)
     }
 
-    fn add_partitions(&mut self, topic: Uuid, wanted: &Wanted<'_>, chosen: Option<&Image>) -> Judged {
+    fn add_partitions(&mut self, topic: Uuid, wanted: &Wanted<'_>, chosen: Option<&Image>) -> CheckResult {
         let mut placed = wanted.assignments.to_vec();
         if placed.is_empty() {
             let indexes = wanted.first..wanted.first + wanted.count;
@@ -185,7 +185,7 @@ impl Model {
         Ok(())
     }
 
-    fn judge_placement(&self, placed: &[Vec<NodeId>], factor: usize) -> Judged {
+    fn judge_placement(&self, placed: &[Vec<NodeId>], factor: usize) -> CheckResult {
         const CLAUSE: &str = "controller/topic/2";
         let mut racks: BTreeMap<_, Vec<NodeId>> = BTreeMap::new();
         for (id, broker) in self.brokers.iter().filter(|(_, broker)| !broker.in_controlled_shutdown) {

@@ -5,11 +5,11 @@ use highwater_core::partition::{
 };
 use highwater_core::{EpochEnd, Extent, NodeId};
 
-use super::{Judged, ME, Run, Step, ms};
+use super::{CheckResult, ME, Run, Step, ms};
 use crate::targets::reference::oracle::{epoch_before, fetched};
 
 impl Run<'_> {
-    pub(super) fn act(&mut self) -> Judged {
+    pub(super) fn act(&mut self) -> CheckResult {
         let (start, end, leads) = (self.log.start(), self.log.end(), self.leads());
         let acks = self.chance.pick(&[Acks::All, Acks::All, Acks::All, Acks::Leader, Acks::None]);
         let deadline = self.now + ms(self.chance.pick(&[300, 700, 5000]));
@@ -43,7 +43,8 @@ impl Run<'_> {
             22 if !self.waiting.is_empty() => Step::Forget(self.chance.pick(&self.waiting).0),
             23 | 24 if leads => Step::FollowedUntil(self.chance.pick(&self.replicas), self.now),
             25..31
-                if !self.proposed.is_empty() && (self.reign.proposal.is_some() || self.chance.one_in(6)) =>
+                if !self.proposed.is_empty()
+                    && (self.leader_state.proposal.is_some() || self.chance.one_in(6)) =>
             {
                 self.altered()
             }
@@ -93,7 +94,7 @@ impl Run<'_> {
         state
     }
 
-    fn fetch(&mut self) -> Judged {
+    fn fetch(&mut self) -> CheckResult {
         let id = NodeId(self.chance.between(2, self.replicas.len() as i64 + 1) as i32);
         let id = if self.chance.one_in(4) || self.replicas.contains(&id) { id } else { NodeId(2) };
         let known = self.brokers.get(&id).map_or(0, |known| known.0) + i64::from(self.chance.slip(14));
@@ -105,7 +106,7 @@ impl Run<'_> {
         };
         let (start, end) = (self.log.start(), self.log.end());
         let any = self.chance.between(start - 1, end + 1);
-        let earlier = self.reign.followers.get(&id).map_or(end, |follower| follower.leader_end);
+        let earlier = self.leader_state.followers.get(&id).map_or(end, |follower| follower.leader_end);
         let offset = self.chance.pick(&[end, end, end, earlier, earlier, self.high_watermark, any, any]);
         let mut fetch = PartitionFetch {
             leader_epoch: self.state.leader_epoch + self.chance.slip(12),
@@ -128,7 +129,7 @@ impl Run<'_> {
     }
 
     fn altered(&mut self) -> Step {
-        let asked = match &self.reign.proposal {
+        let asked = match &self.leader_state.proposal {
             Some(open) if !self.chance.one_in(6) => open.clone(),
             _ => self.chance.pick(&self.proposed),
         };

@@ -7,11 +7,11 @@ use highwater_core::partition::{
 };
 use highwater_core::{Instant, NodeId, Offset};
 
-use super::{Judged, LAG_MAX, ME, RETRY, Run};
+use super::{CheckResult, LAG_MAX, ME, RETRY, Run};
 
 /// What a leader has learned in its epoch.
 #[derive(Default)]
-pub(super) struct Reign {
+pub(super) struct LeaderState {
     pub(super) start: Offset,
     pub(super) followers: BTreeMap<NodeId, Follower>,
     pub(super) proposal: Option<AlterPartition>,
@@ -61,10 +61,11 @@ impl Follower {
 impl Run<'_> {
     /// Handles newer metadata on a leader, which cancels any proposal. Returns the ISR that it must propose.
     pub(super) fn lead(&mut self) -> Option<Vec<NodeId>> {
-        (self.reign.proposal, self.reign.retry, self.reign.is_refused) = (None, None, false);
+        (self.leader_state.proposal, self.leader_state.retry, self.leader_state.is_refused) =
+            (None, None, false);
         for &id in self.state.replicas.iter().filter(|id| **id != ME) {
             let (follower, in_isr) =
-                (self.reign.followers.entry(id).or_default(), self.state.isr.contains(&id));
+                (self.leader_state.followers.entry(id).or_default(), self.state.isr.contains(&id));
             if in_isr && !follower.in_isr {
                 follower.caught_up = Some(self.now);
             }
@@ -78,23 +79,24 @@ impl Run<'_> {
     }
 
     fn may_join(&self, id: NodeId) -> bool {
-        let fetched = self.reign.followers.get(&id).and_then(|follower| follower.fetched);
+        let fetched = self.leader_state.followers.get(&id).and_then(|follower| follower.fetched);
         let both = fetched.zip(self.brokers.get(&id));
         both.is_some_and(|((_, stated), &(epoch, is_active))| is_active && (stated == -1 || stated == epoch))
     }
 
     /// The ISR that the leader must propose after a fetch from this follower.
     pub(super) fn expansion(&self, id: NodeId, offset: Offset) -> Option<Vec<NodeId>> {
-        let is_free = self.reign.proposal.is_none() && !self.is_recovering() && !self.state.isr.contains(&id);
-        let has_caught_up = offset >= self.high_watermark.max(self.reign.start);
+        let is_free =
+            self.leader_state.proposal.is_none() && !self.is_recovering() && !self.state.isr.contains(&id);
+        let has_caught_up = offset >= self.high_watermark.max(self.leader_state.start);
         (is_free && has_caught_up && self.may_join(id)).then(|| [&self.state.isr[..], &[id]].concat())
     }
 
     /// The ISR without its lagging followers, if there are any.
     pub(super) fn shrinking(&self) -> Option<Vec<NodeId>> {
         let lags = |it: &Follower| it.lags(self.now) && (it.fetched.is_none() || it.end() < self.log.end());
-        let stays = |id: &NodeId| !self.reign.followers.get(id).is_some_and(lags);
-        let is_free = self.leads() && self.reign.proposal.is_none();
+        let stays = |id: &NodeId| !self.leader_state.followers.get(id).is_some_and(lags);
+        let is_free = self.leads() && self.leader_state.proposal.is_none();
         (is_free && !self.state.isr.iter().all(stays))
             .then(|| self.state.isr.iter().copied().filter(stays).collect())
     }
@@ -105,7 +107,7 @@ impl Run<'_> {
         asked: &AlterPartition,
         result: &Option<AlterPartitionResult>,
     ) -> Option<PartitionState> {
-        if self.reign.proposal.as_ref() != Some(asked) {
+        if self.leader_state.proposal.as_ref() != Some(asked) {
             return None;
         }
         match result {
@@ -116,24 +118,25 @@ impl Run<'_> {
                 return Some(PartitionState { replicas: self.state.replicas.clone(), ..state.clone() });
             }
             Some(Err(PartitionError::IneligibleReplica)) if !self.is_recovering() => {
-                (self.reign.proposal, self.reign.retry, self.reign.is_refused) = (None, None, false);
+                (self.leader_state.proposal, self.leader_state.retry, self.leader_state.is_refused) =
+                    (None, None, false);
             }
             None
             | Some(Err(
                 PartitionError::IneligibleReplica
                 | PartitionError::NotController
                 | PartitionError::StaleBrokerEpoch,
-            )) => self.reign.retry = (!self.reign.is_refused).then_some(self.now + RETRY),
-            Some(_) => (self.reign.retry, self.reign.is_refused) = (None, true),
+            )) => self.leader_state.retry = (!self.leader_state.is_refused).then_some(self.now + RETRY),
+            Some(_) => (self.leader_state.retry, self.leader_state.is_refused) = (None, true),
         }
         None
     }
 
     /// `due` is the ISR that the leader must propose in this step.
-    pub(super) fn judge_proposal(&mut self, wish: &AlterPartition, due: Option<Vec<NodeId>>) -> Judged {
-        if let Some(open) = &self.reign.proposal {
+    pub(super) fn judge_proposal(&mut self, wish: &AlterPartition, due: Option<Vec<NodeId>>) -> CheckResult {
+        if let Some(open) = &self.leader_state.proposal {
             rule!(open == wish, "isr/isr/2", "a second proposal while one is open: {wish:?}");
-            let is_due = self.reign.retry.take().is_some_and(|at| at <= self.now);
+            let is_due = self.leader_state.retry.take().is_some_and(|at| at <= self.now);
             rule!(is_due, "isr/isr/9", "a needlessly repeated proposal: {wish:?}");
             return Ok(());
         }
@@ -148,11 +151,11 @@ impl Run<'_> {
             == (ME, own, state.leader_epoch, state.partition_epoch, LeaderRecovery::Recovered);
         rule!(is_own, "isr/isr/8", "{wish:?}");
         for &(id, stated) in &wish.isr {
-            let fetched = self.reign.followers.get(&id).and_then(|follower| follower.fetched);
+            let fetched = self.leader_state.followers.get(&id).and_then(|follower| follower.fetched);
             let known = if id == ME { own } else { fetched.map_or(-1, |(_, epoch)| epoch) };
             rule!(stated == known, "isr/isr/3", "{id} proposed under broker epoch {stated}, not {known}");
         }
-        self.reign.proposal = Some(wish.clone());
+        self.leader_state.proposal = Some(wish.clone());
         if self.proposed.len() == 4 {
             self.proposed.remove(0);
         }
@@ -166,9 +169,9 @@ impl Run<'_> {
             return (0, 0);
         }
         let (mut least, mut most) = (self.log.end(), self.log.end());
-        for (id, follower) in &self.reign.followers {
+        for (id, follower) in &self.leader_state.followers {
             let is_proposed =
-                self.reign.proposal.as_ref().is_some_and(|it| it.isr.iter().any(|it| it.0 == *id));
+                self.leader_state.proposal.as_ref().is_some_and(|it| it.isr.iter().any(|it| it.0 == *id));
             let counts = follower.in_isr || is_proposed;
             let is_near = self.config.wait_for_joining && !follower.lags(self.now);
             if counts || is_near {
@@ -182,10 +185,10 @@ impl Run<'_> {
     }
 
     /// Checks that no action is overdue.
-    pub(super) fn is_on_time(&self) -> Judged {
+    pub(super) fn is_on_time(&self) -> CheckResult {
         let is_waiting = self.producers.iter().any(|producer| producer.deadline <= self.now);
         rule!(!is_waiting, "isr/produce/6", "a producer that waits past its deadline");
-        let is_silent = self.reign.retry.is_some_and(|at| at <= self.now);
+        let is_silent = self.leader_state.retry.is_some_and(|at| at <= self.now);
         rule!(!is_silent, "isr/liveness/1", "an undecided proposal that it does not retry");
         rule!(self.shrinking().is_none(), "isr/isr/5", "a lagging follower that stays in the ISR");
         let (found, least) = (self.high_watermark, if self.leads() { self.commit_range().0 } else { 0 });

@@ -13,8 +13,8 @@ use highwater_core::partition::{
 };
 use highwater_core::{Instant, LogView, NodeId, Offset, Token};
 
-use super::{Chance, Judged, Wait, ms};
-use leader::Reign;
+use super::{Chance, CheckResult, Wait, ms};
+use leader::LeaderState;
 
 const ME: NodeId = NodeId(1);
 const LAG_MAX: Duration = ms(1000);
@@ -64,7 +64,7 @@ struct Run<'a> {
     state: PartitionState,
     role: Role,
     brokers: BTreeMap<NodeId, (i64, bool)>,
-    reign: Reign,
+    leader_state: LeaderState,
     producers: Vec<Producer>,
     waiting: Vec<(Token, Reader, Offset)>,
     /// Its latest proposals and positions, to be answered late.
@@ -85,7 +85,7 @@ fn unknown() -> PartitionState {
     }
 }
 
-pub(super) fn run(rules: Rules, chance: &mut Chance) -> Judged {
+pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
     let config = Config {
         me: ME,
         broker_epoch: 0,
@@ -106,7 +106,7 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> Judged {
         state: unknown(),
         role: Role::Unassigned,
         brokers: BTreeMap::new(),
-        reign: Reign::default(),
+        leader_state: LeaderState::default(),
         producers: Vec::new(),
         waiting: Vec::new(),
         proposed: Vec::new(),
@@ -134,14 +134,14 @@ impl Run<'_> {
         let checkpoint = self.chance.pick(&[0, self.high_watermark]);
         self.high_watermark = checkpoint.clamp(self.log.start(), self.log.end());
         self.core = Partition::open(self.config.clone(), self.rules, self.log.clone(), checkpoint, self.now);
-        (self.state, self.role, self.reign) = (unknown(), Role::Unassigned, Reign::default());
+        (self.state, self.role, self.leader_state) = (unknown(), Role::Unassigned, LeaderState::default());
         self.brokers.clear();
         self.producers.clear();
         self.waiting.clear();
     }
 
     /// Lets time pass, firing each timer on time.
-    fn wait(&mut self, millis: u64) -> Judged {
+    fn wait(&mut self, millis: u64) -> CheckResult {
         let mut wait = Wait::new(self.now + ms(millis), "isr/liveness/1");
         while wait.advance(&mut self.now, self.core.deadline())? {
             self.step(&Step::Time)?;

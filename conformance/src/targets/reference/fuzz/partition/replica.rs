@@ -5,7 +5,7 @@ use highwater_core::partition::{
 };
 use highwater_core::{EpochEnd, Extent, LogView, NodeId, Offset, Token};
 
-use super::{Judged, ME, Producer, Reign, Run, Step};
+use super::{CheckResult, LeaderState, ME, Producer, Run, Step};
 use crate::targets::reference::oracle::{self, Located, locate, role_of};
 
 /// The required result of a step.
@@ -19,7 +19,7 @@ struct Outcome {
 }
 
 impl Run<'_> {
-    pub(super) fn step(&mut self, step: &Step) -> Judged {
+    pub(super) fn step(&mut self, step: &Step) -> CheckResult {
         let (now, role, before) = (self.now, self.role, self.high_watermark);
         self.chance.step(format_args!("{role:?} at {} ms: {step:?}", now.0 / 1000));
         let (token, log) = (self.chance.steps as Token, self.log.clone());
@@ -38,7 +38,7 @@ impl Run<'_> {
         rule!(is_known, "isr/safety/6", "a log or high watermark that does not follow from its effects");
         rule!(outcome.proposal.is_none(), "isr/liveness/1", "no proposal of {:?}", outcome.proposal);
         rule!(
-            core.proposal() == self.reign.proposal.as_ref(),
+            core.proposal() == self.leader_state.proposal.as_ref(),
             "isr/isr/7",
             "the proposal {:?}",
             core.proposal()
@@ -54,7 +54,7 @@ impl Run<'_> {
                 "high watermark {found}, from {before}"
             );
             rule!(
-                core.epoch_start() == Some(self.reign.start),
+                core.epoch_start() == Some(self.leader_state.start),
                 "isr/read/3",
                 "a wrong start offset for its epoch"
             );
@@ -84,7 +84,7 @@ impl Run<'_> {
         step: &Step,
         token: Token,
         outcome: &mut Outcome,
-    ) -> Judged<Option<(PartitionFetched, PartitionFetched)>> {
+    ) -> CheckResult<Option<(PartitionFetched, PartitionFetched)>> {
         let now = self.now;
         match *step {
             Step::Metadata(ref state) => {
@@ -110,7 +110,8 @@ impl Run<'_> {
             }
             Step::Unassign => {
                 self.core.unassign();
-                (self.role, self.reign, outcome.wakes_all) = (Role::Unassigned, Reign::default(), true);
+                (self.role, self.leader_state, outcome.wakes_all) =
+                    (Role::Unassigned, LeaderState::default(), true);
             }
             Step::Produce(acks, count, deadline) => {
                 let (epoch, base) = (self.state.leader_epoch, self.log.end());
@@ -145,7 +146,7 @@ impl Run<'_> {
             }
             Step::FollowedUntil(id, at) => {
                 self.core.followed_until(id, at);
-                self.reign.followers.get_mut(&id).into_iter().for_each(|it| it.repeats_its_fetch(at));
+                self.leader_state.followers.get_mut(&id).into_iter().for_each(|it| it.repeats_its_fetch(at));
             }
             Step::Fetched(leader, ref asked, ref answer) => {
                 self.core.fetched(now, leader, asked, answer);
@@ -180,8 +181,8 @@ impl Run<'_> {
     fn adopt(&mut self, state: PartitionState, outcome: &mut Outcome) {
         let role = if state.replicas.contains(&ME) { role_of(ME, &state) } else { Role::Unassigned };
         if role != self.role || state.leader_epoch != self.state.leader_epoch {
-            self.reign = Reign::default();
-            self.reign.start = self.log.end();
+            self.leader_state = LeaderState::default();
+            self.leader_state.start = self.log.end();
             outcome.wakes_all = role != self.role || role != Role::Leaderless;
         }
         (self.role, self.state) = (role, state);
@@ -228,7 +229,7 @@ impl Run<'_> {
                 answer.records = log.extents(fetch.offset, self.limit(reader));
                 if let Reader::Replica { id, broker_epoch } = reader
                     && fetch.leader_epoch >= 0
-                    && let Some(follower) = self.reign.followers.get_mut(&id)
+                    && let Some(follower) = self.leader_state.followers.get_mut(&id)
                 {
                     follower.fetches(fetch.offset, broker_epoch, log.end(), self.now);
                     outcome.proposal = self.expansion(id, fetch.offset);
@@ -249,7 +250,7 @@ impl Run<'_> {
                 Some(PartitionError::UnknownLeaderEpoch)
             }
             Reader::Replica { id, broker_epoch } => {
-                let Some(follower) = self.reign.followers.get(&id) else {
+                let Some(follower) = self.leader_state.followers.get(&id) else {
                     // Metadata that this leader has not seen yet may have made the fetcher a replica.
                     let retries = is_stated && self.leads();
                     return Some(if retries {
@@ -272,7 +273,7 @@ impl Run<'_> {
         Some((leader, PartitionFetch { leader_epoch: self.state.leader_epoch, offset, last_epoch }))
     }
 
-    fn judge_position(&mut self) -> Judged {
+    fn judge_position(&mut self) -> CheckResult {
         let found = self.core.position();
         rule!(found == self.position(), "isr/truncate/3", "it is about to fetch {found:?}");
         if found.is_some() && found != self.positions.last().copied() {
@@ -321,7 +322,7 @@ impl Run<'_> {
         }
     }
 
-    fn carry_out(&mut self, effect: &Effect, step: &Step, outcome: &mut Outcome) -> Judged {
+    fn carry_out(&mut self, effect: &Effect, step: &Step, outcome: &mut Outcome) -> CheckResult {
         match *effect {
             Effect::Truncate { end } => self.log.truncate_to(end),
             Effect::Restart { start } => {

@@ -3,11 +3,11 @@
 use highwater_core::quorum::{Effect, Input, Request, Response, RoleName, VoteRequest, VoteResponse};
 use highwater_core::{Epoch, NodeId};
 
-use super::{Judged, Run, Seat, Step, Term, is_position, names};
+use super::{CheckResult, Run, Seat, Step, Term, is_position, names};
 
 impl Run<'_> {
     /// Checks that no action is overdue.
-    pub(super) fn is_on_time(&mut self) -> Judged {
+    pub(super) fn is_on_time(&mut self) -> CheckResult {
         let (now, config, role) = (self.now, &self.config, self.role);
         let may_ask = self.is_flushed() && self.flush.is_none() || !self.is_voter;
         let is_late = may_ask && self.seat.due.is_some_and(|due| now > due);
@@ -93,7 +93,7 @@ impl Run<'_> {
         (fits && is_known(&leader)).then_some((epoch, Some(leader)))
     }
 
-    pub(super) fn judge_election(&mut self, step: &Step) -> Judged {
+    pub(super) fn judge_election(&mut self, step: &Step) -> CheckResult {
         let (was, is, role, news) = (self.was, self.core.election(), self.core.role(), self.news(step));
         let resigns = matches!(step, Step::Input(Input::Request { request: Request::EndQuorumEpoch(_), .. }));
         rule!((role == RoleName::Observer) != self.is_voter, "kraft/observers/1", "it has the role {role:?}");
@@ -178,7 +178,7 @@ impl Run<'_> {
     }
 
     /// `has_news` is whether the input names a later epoch or a leader.
-    fn judge_role(&self, step: &Step, campaigns: bool, has_news: bool) -> Judged {
+    fn judge_role(&self, step: &Step, campaigns: bool, has_news: bool) -> CheckResult {
         let (was, is, alone) = (self.role, self.core.role(), self.majority() == 1);
         let has_majority = self.seat.granted.len() + 1 >= self.majority();
         if campaigns {
@@ -236,7 +236,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn judge_resignation(&self) -> Judged {
+    fn judge_resignation(&self) -> CheckResult {
         let reached = |id: &NodeId| self.seat.reached.get(id).copied().unwrap_or_default();
         let names_successors = |effect: &&Effect| match effect {
             Effect::Send { request: Request::EndQuorumEpoch(end), .. } => {
@@ -250,7 +250,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn judge_answer(&mut self, token: u64, request: &Request, is_valid: bool) -> Judged {
+    fn judge_answer(&mut self, token: u64, request: &Request, is_valid: bool) -> CheckResult {
         if matches!(request, Request::Fetch(_) | Request::FetchSnapshot(_)) {
             return Ok(());
         }
@@ -277,7 +277,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn judge_vote(&mut self, asked: &VoteRequest, answer: &VoteResponse, is_valid: bool) -> Judged {
+    fn judge_vote(&mut self, asked: &VoteRequest, answer: &VoteResponse, is_valid: bool) -> CheckResult {
         let (candidate, granted) = (asked.candidate.id, answer.granted);
         let is_up_to_date = (asked.last_epoch, asked.last_offset) >= (self.log.last_epoch(), self.log.end());
         rule!(!granted || is_valid && is_up_to_date, "kraft/vote/2", "a grant, at {:?}", self.log);
@@ -307,7 +307,7 @@ impl Run<'_> {
     }
 
     /// Records its role after the step. Returns whether that has changed.
-    pub(super) fn take_seat(&mut self, step: &Step) -> Judged<bool> {
+    pub(super) fn take_seat(&mut self, step: &Step) -> CheckResult<bool> {
         let (now, before) = (self.now, (self.role, self.was.epoch, self.followed()));
         let successors = match step {
             Step::Input(Input::Request { request: Request::EndQuorumEpoch(end), .. }) => {

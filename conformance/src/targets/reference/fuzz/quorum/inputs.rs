@@ -7,11 +7,11 @@ use highwater_core::quorum::{
 };
 use highwater_core::{Epoch, EpochEnd, Extent, NodeId, Offset};
 
-use super::{Judged, Run, Step, key};
+use super::{CheckResult, Run, Step, key};
 use crate::targets::reference::oracle::{epoch_before, fetch_response};
 
 impl Run<'_> {
-    pub(super) fn act(&mut self) -> Judged {
+    pub(super) fn act(&mut self) -> CheckResult {
         let leads = self.role == RoleName::Leader;
         let input = match self.chance.below(40) {
             0 if self.chance.one_in(2) => return self.crash(),
@@ -59,7 +59,7 @@ impl Run<'_> {
     }
 
     /// For a long time, one fixed subset of the voters fetches and the others do not.
-    fn idle(&mut self) -> Judged {
+    fn idle(&mut self) -> CheckResult {
         let voters = self.chance.most_of(&self.others);
         for _ in 0..5 {
             self.wait(1400)?;

@@ -10,9 +10,9 @@ use highwater_core::quorum::{
     Config, Effect, ElectionState, FetchRequest, Input, Quorum, ReplicaKey, Request, RoleName, Rules,
     SnapshotId, Timer,
 };
-use highwater_core::{Dice, Epoch, Extent, Instant, LogView, NodeId, Offset, Token, Uuid};
+use highwater_core::{Epoch, Extent, Instant, LogView, NodeId, Offset, Rng, Token, Uuid};
 
-use super::{Chance, Judged, Wait, ms};
+use super::{Chance, CheckResult, Wait, ms};
 
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "there is one at a time")]
@@ -99,7 +99,7 @@ pub(super) fn key(id: i32) -> ReplicaKey {
     ReplicaKey { id: NodeId(id), directory: Uuid(100 + id as u128) }
 }
 
-pub(super) fn run(rules: Rules, chance: &mut Chance) -> Judged {
+pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
     let count = chance.pick(&[1, 2, 3, 3, 3, 4, 4, 5]);
     let own = key(chance.between(1, count.into()) as i32);
     let me = match chance.below(10) {
@@ -134,7 +134,7 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> Judged {
             open(&config, rules, ElectionState::default(), &log, None, Instant(at))
                 .map(|core| core.deadline_of(Timer::Election).map(|due| due.0 - at))
         };
-        let timeouts = (0..8).map(timeout).collect::<Judged<BTreeSet<_>>>()?;
+        let timeouts = (0..8).map(timeout).collect::<CheckResult<BTreeSet<_>>>()?;
         rule!(timeouts.len() > 1, "kraft/vote/7", "the same election timeout {timeouts:?} at every start");
     }
     let (core, now) = (open(&config, rules, saved, &log, None, Instant(0))?, Instant(0));
@@ -169,7 +169,7 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> Judged {
     Ok(())
 }
 
-fn extend(log: &mut LogView, epoch: Epoch, count: i64) -> Judged<Extent> {
+fn extend(log: &mut LogView, epoch: Epoch, count: i64) -> CheckResult<Extent> {
     let extent = Extent { epoch, base: log.end(), end: log.end() + count };
     rule!(log.append(extent).is_ok(), "kraft/safety/4", "records that do not fit the log: {extent:?}");
     Ok(extent)
@@ -182,12 +182,12 @@ fn open(
     log: &LogView,
     snapshot: Option<SnapshotId>,
     now: Instant,
-) -> Judged<Quorum> {
-    Quorum::open(config.clone(), rules, saved, log.clone(), snapshot, Dice::new(now.0), now)
+) -> CheckResult<Quorum> {
+    Quorum::open(config.clone(), rules, saved, log.clone(), snapshot, Rng::new(now.0), now)
         .map_err(|error| format!("kraft/epoch/9: a refusal to start: {error}"))
 }
 
-fn refuses_bad_starts(config: &Config, rules: Rules, chance: &mut Chance) -> Judged {
+fn refuses_bad_starts(config: &Config, rules: Rules, chance: &mut Chance) -> CheckResult {
     let (mut config, mut saved) = (Config { me: key(1), ..config.clone() }, ElectionState::default());
     let (mut log, mut snapshot) = (LogView::default(), None);
     config.voters = vec![key(1), key(2)];
@@ -238,7 +238,7 @@ impl Run<'_> {
     }
 
     /// Loses some unflushed data and restarts.
-    fn crash(&mut self) -> Judged {
+    fn crash(&mut self) -> CheckResult {
         self.log.truncate_to(self.chance.between(self.log.flushed(), self.log.end()));
         self.log.flush_to(self.log.end());
         // A fetched snapshot is on disk before the log is emptied.
@@ -251,7 +251,7 @@ impl Run<'_> {
     }
 
     /// Lets time pass, firing each timer on time.
-    fn wait(&mut self, millis: u64) -> Judged {
+    fn wait(&mut self, millis: u64) -> CheckResult {
         let mut wait = Wait::new(self.now + ms(millis), "kraft/liveness/1");
         while wait.advance(&mut self.now, self.core.deadline())? {
             self.step(&Step::Time)?;
@@ -259,7 +259,7 @@ impl Run<'_> {
         self.step(&Step::Time)
     }
 
-    fn step(&mut self, step: &Step) -> Judged {
+    fn step(&mut self, step: &Step) -> CheckResult {
         let (now, role, epoch) = (self.now, self.role, self.was.epoch);
         self.chance.step(format_args!("{role:?} in epoch {epoch} at {} ms: {step:?}", now.0 / 1000));
         if !matches!(step, Step::Start) {

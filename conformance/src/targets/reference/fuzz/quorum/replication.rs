@@ -7,7 +7,7 @@ use highwater_core::quorum::{
 };
 use highwater_core::{Epoch, Extent, LogView, NodeId, Offset, Token};
 
-use super::{Ask, Judged, Run, Step, extend, is_position, ms};
+use super::{Ask, CheckResult, Run, Step, extend, is_position, ms};
 
 /// No log reaches this offset by appending records.
 const ABSURD: Offset = Offset::MAX - 100;
@@ -36,7 +36,7 @@ fn ask_of(request: &Request) -> Option<Ask> {
 }
 
 impl Run<'_> {
-    pub(super) fn judge_replication(&mut self, step: &Step, is_new_seat: bool) -> Judged {
+    pub(super) fn judge_replication(&mut self, step: &Step, is_new_seat: bool) -> CheckResult {
         let (before, committed) = (self.log.clone(), self.committed);
         let outcome = self.outcome(step);
         if let Step::Input(Input::Request { token, request }) = step {
@@ -222,7 +222,7 @@ impl Run<'_> {
         }
     }
 
-    fn judge_leader(&self, before: Offset) -> Judged {
+    fn judge_leader(&self, before: Offset) -> CheckResult {
         let by_majority = |offset: fn(&(Offset, Offset)) -> Offset| {
             let mut all: Vec<_> =
                 self.seat.reached.values().map(offset).chain([self.log.flushed()]).collect();
@@ -246,7 +246,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn carry_out(&mut self, effect: &Effect, step: &Step, outcome: &Outcome) -> Judged {
+    fn carry_out(&mut self, effect: &Effect, step: &Step, outcome: &Outcome) -> CheckResult {
         let leads = self.role == RoleName::Leader;
         match *effect {
             Effect::SaveElection(election) => self.saved = election,
@@ -298,7 +298,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn judge_request(&mut self, to: NodeId, request: &Request, outcome: &Outcome) -> Judged {
+    fn judge_request(&mut self, to: NodeId, request: &Request, outcome: &Outcome) -> CheckResult {
         let (me, saved, position) = (self.config.me, self.saved, (self.log.end(), self.log.last_epoch()));
         let is_to = |voter| self.config.voters.contains(&voter) && voter.id == to;
         let may_fetch = !self.term.resigned && self.followed().is_none_or(|leader| leader == to);
@@ -353,7 +353,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn judge_reply(&mut self, token: Token, response: &Response, step: &Step) -> Judged {
+    fn judge_reply(&mut self, token: Token, response: &Response, step: &Step) -> CheckResult {
         let asked = match step {
             Step::Input(Input::Request { token: own, request }) => Some((*own, request)),
             _ => None,
@@ -397,7 +397,7 @@ impl Run<'_> {
         answer: &FetchResponse,
         is_direct: bool,
         is_replaced: bool,
-    ) -> Judged {
+    ) -> CheckResult {
         let (refusal, log) = (self.refusal_of(fetch), &self.log);
         let is_right = match answer.error {
             Some(QuorumError::RequestTimedOut) => is_replaced,

@@ -4,7 +4,7 @@ use highwater_core::batch::Voter;
 use highwater_core::quorum::{ChangeError, ReplicaKey, RoleName, VoterChange};
 use highwater_core::{NodeId, Uuid};
 
-use super::{Judged, NODES, Run, key, voter, wiped};
+use super::{CheckResult, NODES, Run, key, voter, wiped};
 
 fn is_valid(key: ReplicaKey) -> bool {
     key.id.0 >= 0 && key.directory != Uuid::ZERO
@@ -52,7 +52,7 @@ impl Run<'_> {
         let has = |key: ReplicaKey| set.iter().any(|voter| voter.key == key);
         let mut reasons = vec![
             (self.role != RoleName::Leader, ChangeError::NotLeader),
-            (self.committed <= self.reign.start, ChangeError::EpochNotCommitted),
+            (self.committed <= self.leader_state.start, ChangeError::EpochNotCommitted),
             (recorded.is_some_and(|(offset, _)| *offset >= self.committed), ChangeError::Pending),
             (recorded.is_none() && !matches!(change, VoterChange::Upgrade(_)), ChangeError::Static),
         ];
@@ -88,7 +88,7 @@ impl Run<'_> {
         if reasons.is_empty() { Ok(set) } else { Err(reasons) }
     }
 
-    pub(super) fn change(&mut self) -> Judged {
+    pub(super) fn change(&mut self) -> CheckResult {
         let change = self.draw_change();
         // The driver always names the leader's own disk correctly.
         if matches!(&change, VoterChange::Upgrade(given) if given.iter().any(|voter| voter.key == wiped(self.config.me)))
@@ -112,8 +112,8 @@ impl Run<'_> {
                 );
                 self.membership.history.push((extent.end - 1, set));
                 let voters = self.voters();
-                self.reign.counted.retain(|key, _| voters.contains(key) && count == 1);
-                self.reign.since = self.now;
+                self.leader_state.counted.retain(|key, _| voters.contains(key) && count == 1);
+                self.leader_state.since = self.now;
             }
             (Err(error), Err(reasons)) if reasons.contains(&error) => {}
             (found, expected) => {

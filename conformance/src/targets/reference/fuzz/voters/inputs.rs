@@ -9,11 +9,11 @@ use highwater_core::quorum::{
 };
 use highwater_core::{EpochEnd, Extent, NodeId, Offset};
 
-use super::{Judged, NODES, Run, key, voter, wiped};
+use super::{CheckResult, NODES, Run, key, voter, wiped};
 use crate::targets::reference::oracle::{epoch_before, fetch_response, snapshot_byte};
 
 impl Run<'_> {
-    pub(super) fn act(&mut self) -> Judged {
+    pub(super) fn act(&mut self) -> CheckResult {
         let (leads, log) = (self.role == RoleName::Leader, self.core.log());
         let (flushed, end) = (log.flushed(), log.end());
         match self.chance.below(60) {
@@ -46,7 +46,7 @@ impl Run<'_> {
         }
     }
 
-    fn request(&mut self, request: Request) -> Judged {
+    fn request(&mut self, request: Request) -> CheckResult {
         self.input(Input::Request { token: self.chance.steps as u64, request })
     }
 
@@ -54,15 +54,15 @@ impl Run<'_> {
         key((self.config.me.id.0 + self.chance.between(0, (NODES - 2).into()) as i32) % NODES + 1)
     }
 
-    fn fetch_by(&mut self, replica: ReplicaKey, offset: Offset) -> Judged {
+    fn fetch_by(&mut self, replica: ReplicaKey, offset: Offset) -> CheckResult {
         if replica.id == self.config.me.id || self.role != RoleName::Leader {
             return Ok(());
         }
         if let Some(voter) = self.voter_for(replica) {
-            self.reign.counted.insert(voter, offset);
+            self.leader_state.counted.insert(voter, offset);
         }
         for key in [Some(replica), self.voter_for(replica)].into_iter().flatten() {
-            let highest = self.reign.highest.entry(key).or_insert(offset);
+            let highest = self.leader_state.highest.entry(key).or_insert(offset);
             *highest = offset.max(*highest);
         }
         let (epoch, last_epoch) = (self.core.epoch(), epoch_before(self.core.log(), offset));
@@ -72,7 +72,7 @@ impl Run<'_> {
 
     /// For a long time, either a bare majority fetches, or one voter fewer and all observers. No offset is
     /// new, so nothing commits.
-    fn idle(&mut self) -> Judged {
+    fn idle(&mut self) -> CheckResult {
         let (me, voters) = (self.config.me.id, self.voters());
         let needed = voters.len() / 2 + 1 - usize::from(self.is_voter());
         let is_enough = needed == 0 || self.chance.one_in(2);
@@ -87,7 +87,7 @@ impl Run<'_> {
         for _ in 0..5 {
             for replica in replicas.clone() {
                 let offset =
-                    self.voter_for(replica).and_then(|voter| self.reign.counted.get(&voter).copied());
+                    self.voter_for(replica).and_then(|voter| self.leader_state.counted.get(&voter).copied());
                 self.fetch_by(replica, offset.unwrap_or(0).max(self.core.log().start()))?;
             }
             self.wait(1_400)?;
@@ -104,7 +104,7 @@ impl Run<'_> {
 
     /// Nobody responds for a long time. A node that cannot campaign must ask every voter and contact for the
     /// leader.
-    fn silence(&mut self) -> Judged {
+    fn silence(&mut self) -> CheckResult {
         self.input(Input::Flushed { through: self.core.log().end() })?;
         if self.may_lead() {
             return Ok(());
@@ -123,7 +123,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn begin_epoch(&mut self) -> Judged {
+    fn begin_epoch(&mut self) -> CheckResult {
         let (leader, epoch) = (self.other().id, self.core.epoch() + 1);
         let follows = self.is_dynamic() || self.voters().iter().any(|voter| voter.id == leader);
         let begin = BeginQuorumEpochRequest { epoch, leader, voter: self.config.me };
@@ -139,7 +139,7 @@ impl Run<'_> {
     }
 
     /// Sends a vote request from a candidate in a later epoch with an equal log.
-    fn ask_for_vote(&mut self) -> Judged {
+    fn ask_for_vote(&mut self) -> CheckResult {
         let (candidate, me) = (self.other(), self.config.me);
         let candidate = if self.chance.one_in(10) { wiped(me) } else { candidate };
         let voter = if self.chance.one_in(4) { wiped(me) } else { me };
@@ -163,7 +163,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn compact(&mut self) -> Judged {
+    fn compact(&mut self) -> CheckResult {
         let end = self.chance.between(self.core.log().start(), self.committed.min(self.core.log().flushed()));
         if end == 0 {
             return Ok(());
@@ -192,7 +192,7 @@ impl Run<'_> {
         set
     }
 
-    fn answer(&mut self) -> Judged {
+    fn answer(&mut self) -> CheckResult {
         let recent = if self.core.leader().is_some() { 1 } else { self.sent.len().min(4) };
         let (mut from, request) = self.sent.remove(self.sent.len() - 1 - self.chance.below(recent));
         let (error, epoch) = (None, self.core.epoch());
@@ -229,7 +229,7 @@ impl Run<'_> {
     }
 
     /// Refuses a pre-vote and names the epoch's leader. A node that knows no leader must follow it.
-    fn refuse_pre_vote(&mut self, from: NodeId, request: Request) -> Judged {
+    fn refuse_pre_vote(&mut self, from: NodeId, request: Request) -> CheckResult {
         if !self.is_dynamic()
             || self.role != RoleName::Prospective
             || (self.saved.leader, self.saved.voted) != (None, None)

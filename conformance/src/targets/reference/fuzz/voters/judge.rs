@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use highwater_core::quorum::{Effect, ReplicaKey, Request, RoleName, Timer};
 use highwater_core::{NodeId, Offset};
 
-use super::{Judged, Run};
+use super::{CheckResult, Run};
 
 impl Run<'_> {
-    pub(super) fn judge(&mut self) -> Judged {
+    pub(super) fn judge(&mut self) -> CheckResult {
         self.judge_sets()?;
         self.judge_requests()?;
         self.judge_election()?;
@@ -16,7 +16,7 @@ impl Run<'_> {
     }
 
     /// Fires the timers that are due. A node that may lead must campaign if its election timer is among them.
-    pub(super) fn elapse(&mut self) -> Judged {
+    pub(super) fn elapse(&mut self) -> CheckResult {
         let (now, log) = (self.now, self.core.log());
         let is_due = |timer| self.core.deadline_of(timer).is_some_and(|due| due <= now);
         let stands = (is_due(Timer::Election) || is_due(Timer::Fetch))
@@ -34,7 +34,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn judge_sets(&self) -> Judged {
+    fn judge_sets(&self) -> CheckResult {
         let (found, expected) = (self.core.voters().keys(), self.voters());
         rule!(found == expected, "kraft/voters/2", "the voters {found:?} instead of {expected:?}");
         let (found, expected) = (self.core.recorded_voters(), self.membership.history.last());
@@ -60,7 +60,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn judge_requests(&self) -> Judged {
+    fn judge_requests(&self) -> CheckResult {
         let (me, voters) = (self.config.me.id, self.voters());
         let mut notified = BTreeSet::new();
         for effect in &self.effects {
@@ -107,7 +107,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn judge_election(&mut self) -> Judged {
+    fn judge_election(&mut self) -> CheckResult {
         let (role, voters) = (self.core.role(), self.voters());
         if self.granted.0 != self.core.epoch() {
             self.granted = (self.core.epoch(), BTreeSet::new());
@@ -135,13 +135,13 @@ impl Run<'_> {
     }
 
     /// Checks that the high watermark is between what the leader must count and what it may count.
-    fn judge_commit(&self) -> Judged {
+    fn judge_commit(&self) -> CheckResult {
         let (found, voters) = (self.core.high_watermark().unwrap_or(0), self.voters());
         if self.role != RoleName::Leader || !matches!(self.core.role(), RoleName::Leader | RoleName::Resigned)
         {
             return Ok(());
         }
-        let [least, most] = [&self.reign.counted, &self.reign.highest].map(|fetched| {
+        let [least, most] = [&self.leader_state.counted, &self.leader_state.highest].map(|fetched| {
             let offset = |voter: &ReplicaKey| match voter.id == self.config.me.id && self.is_voter() {
                 true => self.core.log().flushed(),
                 false => fetched.get(voter).copied().unwrap_or(0),
@@ -149,7 +149,7 @@ impl Run<'_> {
             let mut offsets: Vec<Offset> = voters.iter().map(offset).collect();
             offsets.sort_unstable();
             let reached = offsets[(offsets.len() - 1) / 2];
-            if reached > self.reign.start { reached.max(self.committed) } else { self.committed }
+            if reached > self.leader_state.start { reached.max(self.committed) } else { self.committed }
         });
         rule!(
             (least..=most).contains(&found),
@@ -157,7 +157,7 @@ impl Run<'_> {
             "the high watermark {found} instead of {least} to {most}, with the voters {voters:?}"
         );
         // Only the commit of its removal, or a lack of fetches, ends its epoch.
-        let is_early = self.now < self.reign.since + self.config.fetch_timeout;
+        let is_early = self.now < self.leader_state.since + self.config.fetch_timeout;
         let has_resigned = self.core.role() == RoleName::Resigned;
         rule!(
             !(has_resigned && is_early && self.may_lead()),

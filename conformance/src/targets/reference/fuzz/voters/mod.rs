@@ -11,10 +11,10 @@ use highwater_core::batch::Voter;
 use highwater_core::quorum::{
     Config, Effect, ElectionState, Input, Membership, Quorum, ReplicaKey, Request, RoleName, SnapshotId,
 };
-use highwater_core::{Dice, Instant, LogView, NodeId, Offset, Uuid};
+use highwater_core::{Instant, LogView, NodeId, Offset, Rng, Uuid};
 
 use super::quorum::{key, names};
-use super::{Chance, Cores, Judged, Wait, ms};
+use super::{Chance, CheckResult, Cores, Wait, ms};
 
 /// Node ids run from 1 to this.
 const NODES: i32 = 5;
@@ -32,7 +32,7 @@ fn voter(key: ReplicaKey) -> Voter {
 
 /// What a leader has learned in its epoch.
 #[derive(Default)]
-struct Reign {
+struct LeaderState {
     start: Offset,
     /// The highest offset that each replica has fetched from.
     highest: BTreeMap<ReplicaKey, Offset>,
@@ -58,13 +58,13 @@ struct Run<'a> {
     committed: Offset,
     /// The epoch of its campaign, and the nodes that have granted their vote.
     granted: (i32, BTreeSet<NodeId>),
-    reign: Reign,
+    leader_state: LeaderState,
     effects: Vec<Effect>,
     /// Its latest requests.
     sent: Vec<(NodeId, Request)>,
 }
 
-pub(super) fn run(cores: Cores, chance: &mut Chance) -> Judged {
+pub(super) fn run(cores: Cores, chance: &mut Chance) -> CheckResult {
     let me = key(chance.between(1, NODES.into()) as i32);
     let first: Vec<ReplicaKey> = (1..=chance.between(1, 4) as i32).map(key).collect();
     let mut config = Config::new(me, Vec::new());
@@ -100,7 +100,7 @@ pub(super) fn run(cores: Cores, chance: &mut Chance) -> Judged {
         incoming: None,
         committed: 0,
         granted: (0, BTreeSet::new()),
-        reign: Reign::default(),
+        leader_state: LeaderState::default(),
         effects: Vec::new(),
         sent: Vec::new(),
     };
@@ -119,8 +119,8 @@ fn open(
     log: LogView,
     snapshot: Option<SnapshotId>,
     now: Instant,
-) -> Judged<Quorum> {
-    Quorum::open_with(config.clone(), membership, cores.quorum, saved, log, snapshot, Dice::new(now.0), now)
+) -> CheckResult<Quorum> {
+    Quorum::open_with(config.clone(), membership, cores.quorum, saved, log, snapshot, Rng::new(now.0), now)
         .map_err(|error| format!("kraft/epoch/9: a refusal to start: {error}"))
 }
 
@@ -168,7 +168,7 @@ impl Run<'_> {
     }
 
     /// Loses some unflushed data, and restarts from the snapshot and the log.
-    fn crash(&mut self) -> Judged {
+    fn crash(&mut self) -> CheckResult {
         let (mut log, snapshot) = (self.core.log().clone(), self.core.snapshot());
         let covered = snapshot.map_or(0, |snapshot| snapshot.end);
         log.truncate_to(self.chance.between(log.flushed().max(covered), log.end()));
@@ -184,13 +184,13 @@ impl Run<'_> {
         self.step(format_args!("Restart"), |_| ())
     }
 
-    fn input(&mut self, input: Input) -> Judged {
+    fn input(&mut self, input: Input) -> CheckResult {
         let now = self.now;
         self.step(format_args!("{input:?}"), |core| core.handle(now, input.clone()))
     }
 
     /// Lets time pass, firing each timer on time.
-    fn wait(&mut self, millis: u64) -> Judged {
+    fn wait(&mut self, millis: u64) -> CheckResult {
         let mut wait = Wait::new(self.now + ms(millis), "kraft/liveness/1");
         while wait.advance(&mut self.now, self.core.deadline())? {
             self.elapse()?;
@@ -199,7 +199,7 @@ impl Run<'_> {
     }
 
     /// Calls the core, carries out its effects as a driver would, and checks the result.
-    fn step(&mut self, what: std::fmt::Arguments<'_>, call: impl FnOnce(&mut Quorum)) -> Judged {
+    fn step(&mut self, what: std::fmt::Arguments<'_>, call: impl FnOnce(&mut Quorum)) -> CheckResult {
         let (role, epoch, now) = (self.role, self.core.epoch(), self.now);
         self.chance.step(format_args!("{role:?} in epoch {epoch} at {} ms: {what}", now.0 / 1000));
         call(&mut self.core);
@@ -213,7 +213,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn apply(&mut self, effect: &Effect) -> Judged {
+    fn apply(&mut self, effect: &Effect) -> CheckResult {
         let history = &mut self.membership.history;
         let reported = match effect {
             Effect::AppendFetched { end } => self.incoming.take().map(|set| {
@@ -249,7 +249,8 @@ impl Run<'_> {
                     "an epoch that opens with {count} records"
                 );
                 history.extend(initial.map(|set| (extent.end - 1, set)));
-                self.reign = Reign { start: extent.base, since: self.now, ..Reign::default() };
+                self.leader_state =
+                    LeaderState { start: extent.base, since: self.now, ..LeaderState::default() };
             }
             _ => {}
         }

@@ -5,9 +5,9 @@ use highwater_core::Zxid;
 use highwater_core::zab::{self, Effect, Input, Link, Packet, Reason, ServerState};
 
 use super::log::{end_of, single, zxids};
-use super::{Judged, Role, Run, Stage};
+use super::{CheckResult, Role, Run, Stage};
 
-pub(super) struct Owed {
+pub(super) struct DueEffect {
     clause: &'static str,
     effect: Effect,
     /// Exactly how far transactions must have been delivered when the effect is emitted.
@@ -59,14 +59,14 @@ fn run_of(effect: &mut Effect) -> Option<&mut zab::Run> {
 impl Run<'_> {
     /// Adds an expected effect. Runs are expected one transaction at a time.
     pub(super) fn owe(&mut self, clause: &'static str, effect: Effect) {
-        self.owed.push(Owed { clause, effect, delivered: None });
+        self.owed.push(DueEffect { clause, effect, delivered: None });
     }
 
     pub(super) fn owe_once_delivered(&mut self, clause: &'static str, effect: Effect, delivered: Zxid) {
-        self.owed.push(Owed { clause, effect, delivered: Some(delivered) });
+        self.owed.push(DueEffect { clause, effect, delivered: Some(delivered) });
     }
 
-    pub(super) fn judge_effects(&mut self, is_time: bool) -> Judged {
+    pub(super) fn judge_effects(&mut self, is_time: bool) -> CheckResult {
         for at in 0..self.effects.len() {
             let mut effect = self.effects[at];
             if let Effect::Close { reason, .. } = &mut effect {
@@ -83,19 +83,19 @@ impl Run<'_> {
             }
         }
         match self.owed.first() {
-            Some(Owed { clause, effect, .. }) => Err(format!("{clause}: no {effect:?}")),
+            Some(DueEffect { clause, effect, .. }) => Err(format!("{clause}: no {effect:?}")),
             None => Ok(()),
         }
     }
 
-    fn judge_effect(&mut self, effect: Effect, is_time: bool) -> Judged {
+    fn judge_effect(&mut self, effect: Effect, is_time: bool) -> CheckResult {
         if let Effect::Notify { to, .. } = effect
             && let Role::Looking(looking) = &mut self.role
         {
             looking.notified.insert(to, self.now);
         }
         if let Some(place) = self.owed.iter().position(|owed| owed.effect == effect) {
-            let Owed { clause, delivered, .. } = self.owed.remove(place);
+            let DueEffect { clause, delivered, .. } = self.owed.remove(place);
             if let Some(first) = self.owed[..place].iter().find(|owed| precedes(&owed.effect, &effect)) {
                 return Err(format!("{}: {effect:?} before {:?}", first.clause, first.effect));
             }

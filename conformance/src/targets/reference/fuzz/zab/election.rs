@@ -6,7 +6,7 @@ use highwater_core::zab::{Effect, Notification, ServerState, Vote};
 use highwater_core::{Instant, ServerId};
 
 use super::leader::Introduction;
-use super::{Judged, OBSERVER, Role, Run, STRANGER, Stage};
+use super::{CheckResult, OBSERVER, Role, Run, STRANGER, Stage};
 
 #[derive(Default)]
 pub(super) struct Looking {
@@ -203,7 +203,7 @@ impl Run<'_> {
         }
     }
 
-    pub(super) fn looks_on_time(&self, looking: &Looking) -> Judged {
+    pub(super) fn looks_on_time(&self, looking: &Looking) -> CheckResult {
         let is_late = looking.shared_since.is_some_and(|since| self.now > since + self.config.finalize_wait);
         rule!(!is_late, "zab/vote/7", "it is still looking, although a quorum has long shared its vote");
         for (to, at) in looking.notified.iter().filter(|(to, _)| self.votes(**to)) {

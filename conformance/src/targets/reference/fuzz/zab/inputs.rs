@@ -5,10 +5,10 @@ use highwater_core::{ServerId, Zxid};
 
 use super::leader::Progress;
 use super::log::{end_of, single};
-use super::{Judged, Learning, OBSERVER, Phase, Role, Run, STRANGER, Stage, Step};
+use super::{CheckResult, Learning, OBSERVER, Phase, Role, Run, STRANGER, Stage, Step};
 
 impl Run<'_> {
-    pub(super) fn act(&mut self) -> Judged {
+    pub(super) fn act(&mut self) -> CheckResult {
         let input = match (self.chance.below(60), &self.role) {
             (0, _) if self.chance.one_in(2) => return self.restart(),
             (0, _) => Input::Resign,
@@ -61,7 +61,7 @@ impl Run<'_> {
     }
 
     /// Lets time pass while learners only answer pings.
-    fn idle(&mut self) -> Judged {
+    fn idle(&mut self) -> CheckResult {
         for _ in 0..5 {
             self.wait(200)?;
             for link in self.open_links() {

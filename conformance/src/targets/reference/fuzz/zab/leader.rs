@@ -6,7 +6,7 @@ use highwater_core::zab::{self, Effect, Link, Packet, Reason, RoleName};
 use highwater_core::{Instant, ServerId, Token, Zxid};
 
 use super::log::{end_of, single, zxids};
-use super::{INIT_LIMIT, Judged, OBSERVER, Role, Run, STRANGER, SYNC_LIMIT, TICK};
+use super::{CheckResult, INIT_LIMIT, OBSERVER, Role, Run, STRANGER, SYNC_LIMIT, TICK};
 
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 pub(super) enum Phase {
@@ -362,7 +362,7 @@ impl Run<'_> {
         }
     }
 
-    pub(super) fn leads_on_time(&self, it: &Leading) -> Judged {
+    pub(super) fn leads_on_time(&self, it: &Leading) -> CheckResult {
         let (now, serves) = (self.now, it.phase == Phase::Broadcast);
         rule!(
             serves || now <= it.since + INIT_LIMIT,

@@ -3,7 +3,7 @@
 use highwater_core::Zxid;
 use highwater_core::zab::{History, Run};
 
-use super::{Chance, Judged};
+use super::{Chance, CheckResult};
 
 #[derive(Debug, Default)]
 pub(super) struct Log {
@@ -50,7 +50,7 @@ impl Log {
     }
 
     /// The history as a driver would read it from disk.
-    pub(super) fn history(&self) -> Judged<History> {
+    pub(super) fn history(&self) -> CheckResult<History> {
         let mut history = History::empty_from(self.base);
         for zxid in &self.entries {
             rule!(history.append(Run::one(*zxid)).is_ok(), "zab/log/2", "{zxid} rejected at startup");
@@ -59,7 +59,7 @@ impl Log {
         Ok(history)
     }
 
-    pub(super) fn compare(&self, history: &History, chance: &mut Chance) -> Judged {
+    pub(super) fn compare(&self, history: &History, chance: &mut Chance) -> CheckResult {
         let is_same =
             (history.base(), history.last(), history.flushed()) == (self.base, self.last(), self.flushed);
         rule!(is_same, "zab/log/1", "{history:?} instead of {self:?}");

@@ -15,8 +15,8 @@ use highwater_core::zab::{
 };
 use highwater_core::{Instant, ServerId, Zxid};
 
-use super::{Chance, Judged, Wait, ms};
-use effects::Owed;
+use super::{Chance, CheckResult, Wait, ms};
+use effects::DueEffect;
 use election::Looking;
 use leader::{Leading, Phase};
 use learner::{Learning, Stage};
@@ -70,10 +70,10 @@ struct Run<'a> {
     log_from: Zxid,
     links: u64,
     effects: Vec<Effect>,
-    owed: Vec<Owed>,
+    owed: Vec<DueEffect>,
 }
 
-pub(super) fn run(rules: Rules, chance: &mut Chance) -> Judged {
+pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
     let voters = [130, 1, 255, 66, 3].map(ServerId)[..chance.pick(&[1, 2, 3, 3, 3, 4, 5])].to_vec();
     let me = if chance.one_in(8) { OBSERVER } else { chance.pick(&voters) };
     let mut config = Config::new(me, voters);
@@ -118,12 +118,12 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> Judged {
     Ok(())
 }
 
-fn open(config: &Config, rules: Rules, saved: Saved, now: Instant) -> Judged<Zab> {
+fn open(config: &Config, rules: Rules, saved: Saved, now: Instant) -> CheckResult<Zab> {
     Zab::open(config.clone(), rules, saved, now)
         .map_err(|error| format!("zab/log/3: a refusal to start: {error}"))
 }
 
-fn refuses_bad_starts(config: &Config, rules: Rules, chance: &mut Chance) -> Judged {
+fn refuses_bad_starts(config: &Config, rules: Rules, chance: &mut Chance) -> CheckResult {
     let (mut config, mut saved) = (config.clone(), Saved::default());
     match chance.below(5) {
         0 => (config.me, config.participants) = (OBSERVER, Vec::new()),
@@ -153,7 +153,7 @@ impl Run<'_> {
     }
 
     /// Restarts, losing some unflushed data and occasionally the epoch files.
-    fn restart(&mut self) -> Judged {
+    fn restart(&mut self) -> CheckResult {
         let flushed = self.log.entries.partition_point(|zxid| *zxid <= self.log.flushed);
         self.log
             .entries
@@ -173,7 +173,7 @@ impl Run<'_> {
     }
 
     /// Lets time pass, firing each timer on time.
-    fn wait(&mut self, millis: u64) -> Judged {
+    fn wait(&mut self, millis: u64) -> CheckResult {
         let mut wait = Wait::new(self.now + ms(millis), "zab/liveness/1");
         while wait.advance(&mut self.now, self.core.deadline())? {
             self.is_on_time()?;
@@ -183,7 +183,7 @@ impl Run<'_> {
     }
 
     /// Checks that no action is overdue.
-    fn is_on_time(&self) -> Judged {
+    fn is_on_time(&self) -> CheckResult {
         match &self.role {
             Role::Looking(looking) => self.looks_on_time(looking),
             Role::Leading(leading) => self.leads_on_time(leading),
@@ -200,7 +200,7 @@ impl Run<'_> {
         }
     }
 
-    fn step(&mut self, step: Step) -> Judged {
+    fn step(&mut self, step: Step) -> CheckResult {
         let (now, role) = (self.now, self.role_name());
         self.chance.step(format_args!("{role:?} at {} ms: {step:?}", now.0 / 1000));
         if let Role::Leading(leading) = &mut self.role
@@ -336,7 +336,7 @@ impl Run<'_> {
         }
     }
 
-    fn judge_state(&mut self) -> Judged {
+    fn judge_state(&mut self) -> CheckResult {
         let (core, role) = (&self.core, self.role_name());
         let serves = matches!(role, RoleName::Leading | RoleName::Following | RoleName::Observing);
         let found = (core.role(), core.leader(), core.established(), core.round());

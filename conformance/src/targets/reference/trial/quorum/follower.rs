@@ -6,7 +6,7 @@ use highwater_core::quorum::{
 };
 use highwater_core::{EpochEnd, Extent, NodeId};
 
-use super::{Check, Twin};
+use super::{Check, CoreCopy};
 use crate::targets::reference::oracle::{fetch_response, snapshot_byte};
 
 /// A fetch and its response.
@@ -17,7 +17,7 @@ struct Exchange {
     response: FetchResponse,
 }
 
-impl Twin {
+impl CoreCopy {
     /// Makes it fetch. The response carries two records and commits nothing.
     fn fetch(&mut self) -> Option<Exchange> {
         self.flush();
@@ -71,48 +71,48 @@ const STALE: [Defect; 6] = [
     (|it| it.response.records[0].epoch += 1, "with records of a later epoch", "kraft/fetch/6"),
 ];
 
-pub(super) fn ignores_stale_answers(mut twin: Twin, _: ReplicaKey) -> Check {
-    let Some(mut exchange) = twin.fetch() else { return Ok(()) };
+pub(super) fn ignores_stale_answers(mut copy: CoreCopy, _: ReplicaKey) -> Check {
+    let Some(mut exchange) = copy.fetch() else { return Ok(()) };
     exchange.response.high_watermark = Some(exchange.request.offset);
     for (change, defect, clause) in STALE {
-        let after = twin.after(&exchange, &change);
+        let after = copy.after(&exchange, &change);
         // A response with invalid records still confirms the position.
         let confirms = matches!(clause, "kraft/safety/4" | "kraft/fetch/6");
         demand!(
-            after.core.log() == twin.core.log() && (confirms || after.committed() == twin.committed()),
+            after.core.log() == copy.core.log() && (confirms || after.committed() == copy.committed()),
             clause,
             "it to be dropped",
-            "{twin} accepting a response {defect}"
+            "{copy} accepting a response {defect}"
         );
     }
     Ok(())
 }
 
-pub(super) fn takes_answers(mut twin: Twin, _: ReplicaKey) -> Check {
-    let Some(exchange) = twin.fetch() else { return Ok(()) };
+pub(super) fn takes_answers(mut copy: CoreCopy, _: ReplicaKey) -> Check {
+    let Some(exchange) = copy.fetch() else { return Ok(()) };
     let FetchRequest { offset, epoch, last_epoch, .. } = exchange.request;
-    let ahead = twin.after(&exchange, &|it| it.response.high_watermark = Some(offset + 3));
+    let ahead = copy.after(&exchange, &|it| it.response.high_watermark = Some(offset + 3));
     demand!(
         ahead.committed() <= offset + 2,
         "kraft/commit/5",
         "a high watermark within its log",
-        "{twin} committing records that it lacks"
+        "{copy} committing records that it lacks"
     );
-    let mut longer = twin.after(&exchange, &|it| it.response.high_watermark = Some(0));
+    let mut longer = copy.after(&exchange, &|it| it.response.high_watermark = Some(0));
     demand!(
-        longer.committed() == twin.committed(),
+        longer.committed() == copy.committed(),
         "kraft/commit/4",
         "it to stay unchanged",
-        "{twin} moving its high watermark for a leader that reports 0"
+        "{copy} moving its high watermark for a leader that reports 0"
     );
     longer.give(Input::Flushed { through: offset + 1 });
     let early = longer.sent();
     longer.expire(Timer::Retry);
     demand!(
-        !twin.core.is_voter() || early.or(longer.sent()).is_none(),
+        !copy.core.is_voter() || early.or(longer.sent()).is_none(),
         "kraft/flush/1",
         "it to flush first",
-        "{twin} fetching after half of its new records were flushed"
+        "{copy} fetching after half of its new records were flushed"
     );
     // The leader's part of an epoch may be shorter or longer than the follower's.
     let Some(next) = longer.fetch() else { return Ok(()) };
@@ -129,49 +129,49 @@ pub(super) fn takes_answers(mut twin: Twin, _: ReplicaKey) -> Check {
         log.end() == shared,
         "kraft/fetch/3",
         "the smaller end offset of the shared epoch",
-        "{twin} truncating to {} instead of {shared}",
+        "{copy} truncating to {} instead of {shared}",
         log.end()
     );
     demand!(
         log.flushed() <= shared,
         "kraft/flush/1",
         "the records that replace them to need a flush",
-        "{twin} counting truncated records as flushed"
+        "{copy} counting truncated records as flushed"
     );
     demand!(
-        cut.committed() == twin.committed(),
+        cut.committed() == copy.committed(),
         "kraft/commit/5",
         "only a verified log to be committed",
-        "{twin} adopting the high watermark of a diverging response"
+        "{copy} adopting the high watermark of a diverging response"
     );
     Ok(())
 }
 
-pub(super) fn fetches_snapshots(mut twin: Twin, _: ReplicaKey) -> Check {
-    let Some(mut exchange) = twin.fetch() else { return Ok(()) };
+pub(super) fn fetches_snapshots(mut copy: CoreCopy, _: ReplicaKey) -> Check {
+    let Some(mut exchange) = copy.fetch() else { return Ok(()) };
     let FetchRequest { offset, epoch, .. } = exchange.request;
     let snapshot = SnapshotId { end: offset + 3, epoch };
     exchange.response.records.clear();
     exchange.response.high_watermark = Some(snapshot.end);
     for unfit in
-        [SnapshotId { end: twin.committed() - 1, epoch }, SnapshotId { epoch: epoch + 1, ..snapshot }]
+        [SnapshotId { end: copy.committed() - 1, epoch }, SnapshotId { epoch: epoch + 1, ..snapshot }]
     {
-        let sent = twin.after(&exchange, &|it| it.response.snapshot = Some(unfit)).sent();
+        let sent = copy.after(&exchange, &|it| it.response.snapshot = Some(unfit)).sent();
         demand!(
             !matches!(sent, Some((_, Request::FetchSnapshot(_)))),
             "kraft/snapshot/2",
             "no snapshot that undoes commits or is from a later epoch",
-            "{twin} fetching the snapshot {}@{}",
+            "{copy} fetching the snapshot {}@{}",
             unfit.end,
             unfit.epoch
         );
     }
-    let mut loading = twin.after(&exchange, &|it| it.response.snapshot = Some(snapshot));
+    let mut loading = copy.after(&exchange, &|it| it.response.snapshot = Some(snapshot));
     demand!(
-        loading.committed() == twin.committed(),
+        loading.committed() == copy.committed(),
         "kraft/commit/5",
         "only a verified log to be committed",
-        "{twin} adopting the high watermark of a response that names a snapshot"
+        "{copy} adopting the high watermark of a response that names a snapshot"
     );
     let Some((leader, Request::FetchSnapshot(first))) = loading.sent() else { return Ok(()) };
     let second = FetchSnapshotRequest { position: 1, ..first };
@@ -187,7 +187,7 @@ pub(super) fn fetches_snapshots(mut twin: Twin, _: ReplicaKey) -> Check {
             loading.takes_part(leader, request) == expected,
             "kraft/snapshot/1",
             "exactly the expected parts to be written",
-            "{twin} mishandling a snapshot part {which}"
+            "{copy} mishandling a snapshot part {which}"
         );
     }
     loading.give(Input::Snapshot(snapshot));
@@ -196,51 +196,51 @@ pub(super) fn fetches_snapshots(mut twin: Twin, _: ReplicaKey) -> Check {
         (end, last) == (snapshot.end, epoch),
         "kraft/snapshot/1",
         "the snapshot's end and epoch",
-        "{twin} at {end}@{last} after the snapshot {}@{epoch}",
+        "{copy} at {end}@{last} after the snapshot {}@{epoch}",
         snapshot.end
     );
     Ok(())
 }
 
-pub(super) fn outlives_its_leader(mut twin: Twin, other: ReplicaKey) -> Check {
+pub(super) fn outlives_its_leader(mut copy: CoreCopy, other: ReplicaKey) -> Check {
     let Some(exchange) =
-        twin.fetch().filter(|it| it.from != other.id && twin.core.role() == RoleName::Follower)
+        copy.fetch().filter(|it| it.from != other.id && copy.core.role() == RoleName::Follower)
     else {
         return Ok(());
     };
-    let mut twin = twin.after(&exchange, &|it| it.response.records.clear());
-    let (epoch, leader) = (twin.core.epoch(), ReplicaKey { id: exchange.from, ..other });
-    let pre_vote = VoteRequest { pre_vote: true, ..twin.ballot(other, epoch) };
+    let mut copy = copy.after(&exchange, &|it| it.response.records.clear());
+    let (epoch, leader) = (copy.core.epoch(), ReplicaKey { id: exchange.from, ..other });
+    let pre_vote = VoteRequest { pre_vote: true, ..copy.ballot(other, epoch) };
     demand!(
-        !twin.grants(pre_vote.clone()),
+        !copy.grants(pre_vote.clone()),
         "kraft/prevote/1",
         "a refusal",
-        "{twin} granting a pre-vote while its leader still responds"
+        "{copy} granting a pre-vote while its leader still responds"
     );
-    twin.ask(twin.resignation(leader, epoch));
+    copy.ask(copy.resignation(leader, epoch));
     demand!(
-        twin.grants(pre_vote),
+        copy.grants(pre_vote),
         "kraft/epoch/8",
         "a grant",
-        "{twin} refusing a pre-vote after its leader resigned"
+        "{copy} refusing a pre-vote after its leader resigned"
     );
-    twin.now = twin.now + twin.core.config().fetch_timeout / 2;
-    twin.core.elapse(twin.now);
+    copy.now = copy.now + copy.core.config().fetch_timeout / 2;
+    copy.core.elapse(copy.now);
     demand!(
-        twin.core.role() != RoleName::Follower,
+        copy.core.role() != RoleName::Follower,
         "kraft/epoch/5",
         "it to campaign",
-        "{twin} waiting for a leader that resigned"
+        "{copy} waiting for a leader that resigned"
     );
     for _ in 0..2 {
-        twin.ask(twin.announcement(leader, epoch));
+        copy.ask(copy.announcement(leader, epoch));
         demand!(
-            twin.core.leader().is_none(),
+            copy.core.leader().is_none(),
             "kraft/epoch/8",
             "it not to follow again in that epoch",
-            "{twin} following a leader that resigned"
+            "{copy} following a leader that resigned"
         );
-        twin.expire(Timer::Election);
+        copy.expire(Timer::Election);
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ mod voter;
 use std::fmt;
 
 use highwater_core::quorum::{Effect, Input, Quorum, ReplicaKey, Request, Response, RoleName, Timer};
-use highwater_core::{Dice, Instant, NodeId, Offset, Uuid};
+use highwater_core::{Instant, NodeId, Offset, Rng, Uuid};
 
 use super::{Check, TOKEN, pick};
 
@@ -16,22 +16,22 @@ const STRANGER: ReplicaKey = ReplicaKey { id: NodeId(1000), directory: Uuid(1000
 
 /// A copy of a core, and the effects of its last input.
 #[derive(Clone)]
-struct Twin {
+struct CoreCopy {
     core: Quorum,
     now: Instant,
     effects: Vec<Effect>,
 }
 
-type Trial = fn(Twin, ReplicaKey) -> Check;
+type Trial = fn(CoreCopy, ReplicaKey) -> Check;
 
-pub(super) fn run(core: &Quorum, now: Instant, dice: &mut Dice) -> Check {
-    let twin = Twin { core: core.clone(), now, effects: Vec::new() };
-    let others = twin.others();
+pub(super) fn run(core: &Quorum, now: Instant, rng: &mut Rng) -> Check {
+    let copy = CoreCopy { core: core.clone(), now, effects: Vec::new() };
+    let others = copy.others();
     if others.is_empty() {
         return Ok(());
     }
     let trials: &[Trial] = match core.role() {
-        _ if dice.below(3) == 0 => {
+        _ if rng.below(3) == 0 => {
             &[voter::refuses_votes, voter::ignores_false_leaders, voter::restarts, voter::keeps_its_vote]
         }
         RoleName::Leader => {
@@ -47,7 +47,7 @@ pub(super) fn run(core: &Quorum, now: Instant, dice: &mut Dice) -> Check {
         RoleName::Resigned | RoleName::Follower => &[voter::keeps_its_vote],
         _ => &[voter::searches, voter::keeps_its_vote, voter::compares_logs],
     };
-    pick(dice, trials)(twin, pick(dice, &others))
+    pick(rng, trials)(copy, pick(rng, &others))
 }
 
 /// The same node on another disk.
@@ -55,13 +55,13 @@ fn reformatted(key: ReplicaKey) -> ReplicaKey {
     ReplicaKey { id: key.id, ..STRANGER }
 }
 
-impl fmt::Display for Twin {
+impl fmt::Display for CoreCopy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "a copy of {}", self.me().id)
     }
 }
 
-impl Twin {
+impl CoreCopy {
     fn me(&self) -> ReplicaKey {
         self.core.config().me
     }

@@ -4,11 +4,11 @@ use highwater_core::quorum::{
     BeginQuorumEpochRequest, Effect, EndQuorumEpochRequest, Quorum, ReplicaKey, Request, Response, RoleName,
     Rules, SnapshotId, Timer, VoteRequest, VoteResponse,
 };
-use highwater_core::{Dice, Epoch};
+use highwater_core::{Epoch, Rng};
 
-use super::{Check, STRANGER, Twin, reformatted};
+use super::{Check, CoreCopy, STRANGER, reformatted};
 
-impl Twin {
+impl CoreCopy {
     /// A vote request from a candidate with the same log.
     pub(super) fn ballot(&self, candidate: ReplicaKey, epoch: Epoch) -> VoteRequest {
         let (last_epoch, last_offset) = (self.core.log().last_epoch(), self.core.log().end());
@@ -42,8 +42,8 @@ impl Twin {
     }
 }
 
-pub(super) fn refuses_votes(twin: Twin, other: ReplicaKey) -> Check {
-    let fair = twin.ballot(other, twin.core.epoch() + 1);
+pub(super) fn refuses_votes(copy: CoreCopy, other: ReplicaKey) -> Check {
+    let fair = copy.ballot(other, copy.core.epoch() + 1);
     for (request, clause, defect) in [
         (VoteRequest { candidate: STRANGER, ..fair }, "kraft/observers/1", "from a node that is not a voter"),
         (
@@ -51,7 +51,7 @@ pub(super) fn refuses_votes(twin: Twin, other: ReplicaKey) -> Check {
             "kraft/epoch/3",
             "from a voter on another disk",
         ),
-        (VoteRequest { voter: reformatted(twin.me()), ..fair }, "kraft/epoch/3", "addressed to another disk"),
+        (VoteRequest { voter: reformatted(copy.me()), ..fair }, "kraft/epoch/3", "addressed to another disk"),
         (
             VoteRequest { last_epoch: fair.epoch, last_offset: 1, ..fair },
             "kraft/vote/6",
@@ -64,30 +64,30 @@ pub(super) fn refuses_votes(twin: Twin, other: ReplicaKey) -> Check {
         ),
     ] {
         demand!(
-            !twin.clone().grants(request),
+            !copy.clone().grants(request),
             clause,
             "a refusal",
-            "{twin} granting a vote request {defect}"
+            "{copy} granting a vote request {defect}"
         );
     }
     Ok(())
 }
 
-pub(super) fn compares_logs(mut twin: Twin, other: ReplicaKey) -> Check {
-    twin.flush();
-    let fair = twin.ballot(other, twin.core.epoch() + 2);
-    if fair.last_offset < 2 || !twin.core.is_voter() {
+pub(super) fn compares_logs(mut copy: CoreCopy, other: ReplicaKey) -> Check {
+    copy.flush();
+    let fair = copy.ballot(other, copy.core.epoch() + 2);
+    if fair.last_offset < 2 || !copy.core.is_voter() {
         return Ok(());
     }
     for (epochs, records) in [(-1, 1), (0, -1), (0, 0), (1, -1)] {
         for pre_vote in [false, true] {
             let (last_epoch, last_offset) = (fair.last_epoch + epochs, fair.last_offset + records);
-            let granted = twin.clone().grants(VoteRequest { last_epoch, last_offset, pre_vote, ..fair });
+            let granted = copy.clone().grants(VoteRequest { last_epoch, last_offset, pre_vote, ..fair });
             demand!(
                 granted == ((epochs, records) >= (0, 0)),
                 "kraft/vote/2",
                 "logs to be compared by last epoch, then by end",
-                "{twin} at {}@{} {} a candidate at {last_offset}@{last_epoch}",
+                "{copy} at {}@{} {} a candidate at {last_offset}@{last_epoch}",
                 fair.last_offset,
                 fair.last_epoch,
                 if granted { "supporting" } else { "refusing" }
@@ -97,8 +97,8 @@ pub(super) fn compares_logs(mut twin: Twin, other: ReplicaKey) -> Check {
     Ok(())
 }
 
-pub(super) fn ignores_false_leaders(twin: Twin, other: ReplicaKey) -> Check {
-    let before = twin.core.election();
+pub(super) fn ignores_false_leaders(copy: CoreCopy, other: ReplicaKey) -> Check {
+    let before = copy.core.election();
     let mut announced =
         vec![(other, before.epoch - 1, "kraft/fetch/2"), (STRANGER, before.epoch, "kraft/observers/1")];
     if before.leader.is_some_and(|leader| leader != other.id) {
@@ -106,15 +106,15 @@ pub(super) fn ignores_false_leaders(twin: Twin, other: ReplicaKey) -> Check {
     }
     for (leader, epoch, clause) in announced {
         for (request, name) in
-            [(twin.announcement(leader, epoch), "Begin"), (twin.resignation(leader, epoch), "End")]
+            [(copy.announcement(leader, epoch), "Begin"), (copy.resignation(leader, epoch), "End")]
         {
-            let mut after = twin.clone();
+            let mut after = copy.clone();
             after.ask(request);
             demand!(
-                (after.core.election(), after.core.leader()) == (before, twin.core.leader()),
+                (after.core.election(), after.core.leader()) == (before, copy.core.leader()),
                 clause,
                 "it to obey only the leader of its epoch or a later one",
-                "{twin} in epoch {} obeying {name}QuorumEpoch of {} for epoch {epoch}",
+                "{copy} in epoch {} obeying {name}QuorumEpoch of {} for epoch {epoch}",
                 before.epoch,
                 leader.id
             );
@@ -124,40 +124,40 @@ pub(super) fn ignores_false_leaders(twin: Twin, other: ReplicaKey) -> Check {
 }
 
 /// A vote is stored before it is sent, and survives whatever else happens in its epoch.
-pub(super) fn keeps_its_vote(mut twin: Twin, first: ReplicaKey) -> Check {
-    let Some(rival) = twin.others().into_iter().find(|key| *key != first) else { return Ok(()) };
-    twin.flush();
-    let epoch = twin.core.epoch() + 1;
-    if !twin.grants(twin.ballot(first, epoch)) {
+pub(super) fn keeps_its_vote(mut copy: CoreCopy, first: ReplicaKey) -> Check {
+    let Some(rival) = copy.others().into_iter().find(|key| *key != first) else { return Ok(()) };
+    copy.flush();
+    let epoch = copy.core.epoch() + 1;
+    if !copy.grants(copy.ballot(first, epoch)) {
         return Ok(());
     }
     demand!(
-        !twin.speaks_before_saving(),
+        !copy.speaks_before_saving(),
         "kraft/vote/3",
         "the vote to be stored first",
-        "{twin} responding to a candidate before it stores its vote"
+        "{copy} responding to a candidate before it stores its vote"
     );
     for turn in 0..6 {
         match turn {
-            0 => _ = twin.grants(VoteRequest { pre_vote: true, ..twin.ballot(rival, epoch) }),
-            3 => _ = twin.ask(twin.resignation(first, epoch)),
-            4 => twin.expire(Timer::Fetch),
-            _ => twin.expire(Timer::Election),
+            0 => _ = copy.grants(VoteRequest { pre_vote: true, ..copy.ballot(rival, epoch) }),
+            3 => _ = copy.ask(copy.resignation(first, epoch)),
+            4 => copy.expire(Timer::Fetch),
+            _ => copy.expire(Timer::Election),
         }
-        if twin.core.epoch() > epoch {
+        if copy.core.epoch() > epoch {
             demand!(
-                !twin.speaks_before_saving(),
+                !copy.speaks_before_saving(),
                 "kraft/vote/3",
                 "the vote to be stored first",
-                "{twin} campaigning before it stores its own vote"
+                "{copy} campaigning before it stores its own vote"
             );
             break;
         }
         demand!(
-            !twin.clone().grants(twin.ballot(rival, epoch)),
+            !copy.clone().grants(copy.ballot(rival, epoch)),
             "kraft/vote/1",
             "one vote per epoch",
-            "{twin} voting for {} and later for {} in epoch {epoch}",
+            "{copy} voting for {} and later for {} in epoch {epoch}",
             first.id,
             rival.id
         );
@@ -165,10 +165,10 @@ pub(super) fn keeps_its_vote(mut twin: Twin, first: ReplicaKey) -> Check {
     Ok(())
 }
 
-pub(super) fn counts_votes(mut twin: Twin, other: ReplicaKey) -> Check {
-    twin.flush();
-    let (epoch, role, others) = (twin.core.epoch(), twin.core.role(), twin.others());
-    let asked = VoteRequest { pre_vote: role == RoleName::Prospective, ..twin.ballot(twin.me(), epoch) };
+pub(super) fn counts_votes(mut copy: CoreCopy, other: ReplicaKey) -> Check {
+    copy.flush();
+    let (epoch, role, others) = (copy.core.epoch(), copy.core.role(), copy.others());
+    let asked = VoteRequest { pre_vote: role == RoleName::Prospective, ..copy.ballot(copy.me(), epoch) };
     let grant = VoteResponse { error: None, epoch, leader: None, granted: true };
     let (strangers, again) = ([STRANGER; 3], [other; 3]);
     let mut answers = vec![
@@ -188,12 +188,12 @@ pub(super) fn counts_votes(mut twin: Twin, other: ReplicaKey) -> Check {
             "votes from a node that is not a voter",
         ),
     ];
-    let has = others.iter().filter(|key| **key == other || twin.core.is_granted_by(key.id)).count();
+    let has = others.iter().filter(|key| **key == other || copy.core.is_granted_by(key.id)).count();
     if 2 * (has + 1) <= others.len() + 1 {
         answers.push((&again, asked, grant, "kraft/vote/5", "one vote that arrives three times"));
     }
     for (voters, request, response, clause, what) in answers {
-        let mut after = twin.clone();
+        let mut after = copy.clone();
         for voter in voters {
             let request = Request::Vote(VoteRequest { voter: *voter, ..request });
             after.respond(voter.id, request, Response::Vote(response.clone()));
@@ -202,21 +202,21 @@ pub(super) fn counts_votes(mut twin: Twin, other: ReplicaKey) -> Check {
             after.core.epoch() == epoch && after.core.role() != RoleName::Leader,
             clause,
             "a majority of this round's votes",
-            "{twin} winning its round with {what}"
+            "{copy} winning its round with {what}"
         );
     }
     Ok(())
 }
 
-pub(super) fn searches(mut twin: Twin, _: ReplicaKey) -> Check {
-    twin.flush();
-    if matches!(twin.core.role(), RoleName::Candidate | RoleName::Prospective) {
+pub(super) fn searches(mut copy: CoreCopy, _: ReplicaKey) -> Check {
+    copy.flush();
+    if matches!(copy.core.role(), RoleName::Candidate | RoleName::Prospective) {
         return Ok(());
     }
-    let mut unasked = twin.others();
-    for _ in 0..2 * twin.core.voters().count() {
-        twin.expire(Timer::Retry);
-        for effect in &twin.effects {
+    let mut unasked = copy.others();
+    for _ in 0..2 * copy.core.voters().count() {
+        copy.expire(Timer::Retry);
+        for effect in &copy.effects {
             unasked.retain(|key| !matches!(effect, Effect::Send { to, .. } if *to == key.id));
         }
     }
@@ -224,7 +224,7 @@ pub(super) fn searches(mut twin: Twin, _: ReplicaKey) -> Check {
         unasked.is_empty(),
         "kraft/epoch/6",
         "it to ask every voter in turn",
-        "{twin} never asking {} who leads",
+        "{copy} never asking {} who leads",
         unasked[0].id
     );
     Ok(())
@@ -232,19 +232,19 @@ pub(super) fn searches(mut twin: Twin, _: ReplicaKey) -> Check {
 
 /// Restarts it from its current state, and also as if it had crashed between storing a fetched snapshot and
 /// emptying its log.
-pub(super) fn restarts(twin: Twin, other: ReplicaKey) -> Check {
-    let (saved, log) = (twin.core.election(), twin.core.log());
-    for snapshot in [twin.core.snapshot(), Some(SnapshotId { end: log.end() + 1, epoch: saved.epoch })] {
-        let (config, rules) = (twin.core.config().clone(), Rules::default());
-        let core = Quorum::open(config, rules, saved, log.clone(), snapshot, Dice::new(0), twin.now)
-            .map_err(|error| format!("{twin} cannot restart from what it stored: {error}"))?;
+pub(super) fn restarts(copy: CoreCopy, other: ReplicaKey) -> Check {
+    let (saved, log) = (copy.core.election(), copy.core.log());
+    for snapshot in [copy.core.snapshot(), Some(SnapshotId { end: log.end() + 1, epoch: saved.epoch })] {
+        let (config, rules) = (copy.core.config().clone(), Rules::default());
+        let core = Quorum::open(config, rules, saved, log.clone(), snapshot, Rng::new(0), copy.now)
+            .map_err(|error| format!("{copy} cannot restart from what it stored: {error}"))?;
         let (end, covered) = (core.log().end(), snapshot.map_or(0, |it| it.end));
-        let mut after = Twin { core, now: twin.now, effects: Vec::new() };
+        let mut after = CoreCopy { core, now: copy.now, effects: Vec::new() };
         demand!(
-            end == log.end().max(covered) && after.committed() <= covered.max(twin.committed()),
+            end == log.end().max(covered) && after.committed() <= covered.max(copy.committed()),
             "kraft/snapshot/2",
             "its log and snapshot, and no new commit",
-            "{twin} restarting with log end {end} and high watermark {}",
+            "{copy} restarting with log end {end} and high watermark {}",
             after.committed()
         );
         let is_bound = saved.voted.is_some_and(|voted| voted != other);
@@ -252,7 +252,7 @@ pub(super) fn restarts(twin: Twin, other: ReplicaKey) -> Check {
             !is_bound || !after.grants(after.ballot(other, saved.epoch)),
             "kraft/vote/1",
             "one vote per epoch",
-            "{twin} voting again after a restart"
+            "{copy} voting again after a restart"
         );
     }
     Ok(())

@@ -3,7 +3,7 @@
 use alloc::format;
 use alloc::vec::Vec;
 
-use super::isr::Fate;
+use super::isr::BrokerChange;
 use super::{Decision, listed};
 use crate::controller::directory_id;
 use crate::controller::image::BrokerRegistration;
@@ -81,8 +81,8 @@ impl Decision<'_> {
         let hosted: Vec<_> = self.image.hosted_by(broker).collect();
         let loses = self.has_elr() && !was_clean;
         let fate = match self.rules.unclean_registration() {
-            UncleanRegistration::LeavesElr if loses => Fate::LostRecords(broker),
-            _ => Fate::Goes(broker),
+            UncleanRegistration::LeavesElr if loses => BrokerChange::LostRecords(broker),
+            _ => BrokerChange::Goes(broker),
         };
         self.update_partitions(hosted, Some(fate));
     }
@@ -209,7 +209,7 @@ impl Decision<'_> {
     /// is consistent.
     pub(in crate::controller) fn fence(&mut self, broker: NodeId) {
         let hosted: Vec<_> = self.image.hosted_by(broker).collect();
-        self.update_partitions(hosted, Some(Fate::Goes(broker)));
+        self.update_partitions(hosted, Some(BrokerChange::Goes(broker)));
         self.change_standing(broker, 1, 0);
     }
 
@@ -234,7 +234,7 @@ impl Decision<'_> {
     fn enter_controlled_shutdown(&mut self, broker: NodeId) {
         self.change_standing(broker, 0, 1);
         let hosted: Vec<_> = self.image.hosted_by(broker).collect();
-        self.update_partitions(hosted, Some(Fate::Goes(broker)));
+        self.update_partitions(hosted, Some(BrokerChange::Goes(broker)));
     }
 
     fn change_standing(&mut self, broker: NodeId, fenced: i8, in_controlled_shutdown: i8) {
@@ -255,7 +255,7 @@ impl Decision<'_> {
             self.image.broker(broker).ok_or_else(|| ControllerError::not_registered(broker))?;
         let broker_epoch = registration.epoch;
         let hosted: Vec<_> = self.image.hosted_by(broker).collect();
-        self.update_partitions(hosted, Some(Fate::Goes(broker)));
+        self.update_partitions(hosted, Some(BrokerChange::Goes(broker)));
         self.record(UnregisterBrokerRecord { broker, broker_epoch });
         Ok(())
     }

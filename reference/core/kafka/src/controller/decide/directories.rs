@@ -11,7 +11,7 @@ use crate::controller::{Controller, directory_id};
 use crate::partition::PartitionError;
 use crate::{NodeId, Uuid};
 
-use super::isr::Fate;
+use super::isr::BrokerChange;
 use super::partition_change::nothing;
 
 impl Controller {
@@ -120,7 +120,7 @@ impl Decision<'_> {
         let (lost, kept) = partitions.partition(|(topic, index)| {
             self.image.registration(*topic, *index).is_some_and(|old| !self.has_directory(old, broker))
         });
-        self.update_partitions(lost, Some(Fate::Goes(broker)));
+        self.update_partitions(lost, Some(BrokerChange::Goes(broker)));
         self.update_partitions(kept, None);
     }
 }

@@ -14,7 +14,7 @@ use crate::{NodeId, Uuid};
 
 /// What is happening to a broker, before the corresponding record is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum BrokerChange {
     /// It must not lead, and leaves the ISRs.
     Goes(NodeId),
     /// It is back but may have lost records, so it leaves the ISRs and ELRs (KIP-966).
@@ -24,7 +24,7 @@ pub(super) enum Fate {
 impl Decision<'_> {
     /// Updates these partitions for a broker's `fate`, if given, and elects leaders where needed. Each
     /// partition is decided independently, in a single pass.
-    pub(super) fn update_partitions(&mut self, partitions: Vec<(Uuid, i32)>, fate: Option<Fate>) {
+    pub(super) fn update_partitions(&mut self, partitions: Vec<(Uuid, i32)>, fate: Option<BrokerChange>) {
         let mut last: Option<(Uuid, TopicRules)> = None;
         for (topic, index) in partitions {
             let rules = match last {
@@ -33,10 +33,10 @@ impl Decision<'_> {
             };
             last = Some((topic, rules));
             let Some(old) = self.image.registration(topic, index) else { continue };
-            let gone = fate.map(|(Fate::Goes(broker) | Fate::LostRecords(broker))| broker);
+            let gone = fate.map(|(BrokerChange::Goes(broker) | BrokerChange::LostRecords(broker))| broker);
             let mut change = self.change(old, rules, self.election_rule(rules));
             change.isr.retain(|&member| Some(member) != gone);
-            if let Some(Fate::LostRecords(broker)) = fate {
+            if let Some(BrokerChange::LostRecords(broker)) = fate {
                 change.unclean_shutdown = Some(broker);
             }
             let may_lead = |id| Some(id) != gone && self.may_lead(old, id);

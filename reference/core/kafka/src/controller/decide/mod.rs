@@ -19,7 +19,7 @@ use super::image::{Image, Undo};
 use super::message::ControllerError;
 use super::record::{MetadataRecord, MetadataVersion};
 use super::{Config, Rules};
-use crate::{Dice, NodeId, Offset, Uuid};
+use crate::{NodeId, Offset, Rng, Uuid};
 pub(super) use brokers::Standing;
 use features::ELIGIBLE_LEADER_REPLICAS;
 use partition_change::ElectionRule;
@@ -34,7 +34,7 @@ pub(super) struct Decision<'a> {
     pub(super) config: &'a Config,
     pub(super) rules: Rules,
     pub(super) image: &'a mut Image,
-    pub(super) dice: &'a mut Dice,
+    pub(super) rng: &'a mut Rng,
     /// The offset of the decision's first record, if the decision fits in one batch.
     pub(super) next: Offset,
     pub(super) records: Vec<MetadataRecord>,
@@ -107,8 +107,8 @@ impl Decision<'_> {
     /// look like an option.
     fn new_topic_id(&mut self) -> Uuid {
         loop {
-            let high = u128::from(self.dice.roll());
-            let id = Uuid(high << 64 | u128::from(self.dice.roll()));
+            let high = u128::from(self.rng.roll());
+            let id = Uuid(high << 64 | u128::from(self.rng.roll()));
             let is_reserved = id == Uuid::ZERO || id == Uuid::METADATA;
             let has_dash = id.0 >> 122 == 62;
             if !is_reserved && !has_dash && self.image.topic(id).is_none() {

@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::controller::image::BrokerRegistration;
-use crate::{Dice, NodeId};
+use crate::{NodeId, Rng};
 
 /// Stripes successive partitions across racks, and across the brokers within each rack.
 ///
@@ -29,7 +29,7 @@ struct Rack {
 }
 
 impl Placement {
-    pub(super) fn new(brokers: &BTreeMap<NodeId, BrokerRegistration>, dice: &mut Dice) -> Self {
+    pub(super) fn new(brokers: &BTreeMap<NodeId, BrokerRegistration>, rng: &mut Rng) -> Self {
         let mut racks: BTreeMap<Option<&String>, Rack> = BTreeMap::new();
         let usable = brokers.iter().filter(|(_, broker)| !broker.in_controlled_shutdown);
         for (&id, broker) in usable {
@@ -39,9 +39,9 @@ impl Placement {
         }
         let mut racks: Vec<Rack> = racks.into_values().collect();
         for rack in &mut racks {
-            rack.first = below(dice, rack.unfenced.len());
+            rack.first = below(rng, rack.unfenced.len());
         }
-        let first_rack = below(dice, racks.len());
+        let first_rack = below(rng, racks.len());
         let brokers = racks.iter().map(|rack| rack.unfenced.len() + rack.fenced.len()).sum();
         Self { racks, brokers, first_rack, placed: 0 }
     }
@@ -91,6 +91,6 @@ impl Rack {
     }
 }
 
-fn below(dice: &mut Dice, bound: usize) -> usize {
-    if bound == 0 { 0 } else { dice.below(bound as u64) as usize }
+fn below(rng: &mut Rng, bound: usize) -> usize {
+    if bound == 0 { 0 } else { rng.below(bound as u64) as usize }
 }

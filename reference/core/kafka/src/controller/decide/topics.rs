@@ -152,7 +152,7 @@ impl Decision<'_> {
     }
 
     fn place(&mut self, count: usize, factor: usize) -> Result<Vec<Vec<NodeId>>, ControllerError> {
-        let mut placement = Placement::new(self.image.brokers(), self.dice);
+        let mut placement = Placement::new(self.image.brokers(), self.rng);
         let placed: Result<Vec<_>, String> = (0..count).map(|_| placement.place(factor)).collect();
         placed.map_err(|message| error(ControllerError::INVALID_REPLICATION_FACTOR, message))
     }

@@ -9,9 +9,9 @@ use super::spec::Spec;
 /// What must match between all processes of a search, and between a checkpoint and the search that resumes
 /// it: named values such as the version, model, bounds and rules.
 #[derive(Debug, Clone, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
-pub struct Charter(pub Vec<(String, String)>);
+pub struct SearchParameters(pub Vec<(String, String)>);
 
-impl Charter {
+impl SearchParameters {
     /// Adds a value that must match.
     pub fn add(&mut self, name: &str, value: impl ToString) {
         self.0.push((name.to_owned(), value.to_string()));

@@ -1,4 +1,4 @@
-"""Times `highwater admit` on synthetic traces of growing length: python3 tests/bench/admit.py target/release/highwater"""
+"""Times `highwater validate` on synthetic traces of growing length: python3 tests/bench/validate.py target/release/highwater"""
 
 import resource
 import subprocess
@@ -49,7 +49,7 @@ def cpu_seconds(command: str, texts: list[str]) -> float:
         for path, text in zip(paths, texts):
             path.write_text(text)
         before = resource.getrusage(resource.RUSAGE_CHILDREN)
-        subprocess.run([command, "admit", *paths], check=True, stdout=subprocess.DEVNULL)
+        subprocess.run([command, "validate", *paths], check=True, stdout=subprocess.DEVNULL)
         after = resource.getrusage(resource.RUSAGE_CHILDREN)
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 

@@ -1,4 +1,4 @@
-//! `highwater admit`: checks whether a recorded trace is a behaviour of the model.
+//! `highwater validate`: checks whether a recorded trace is a behaviour of the model.
 
 use std::fmt::Display;
 use std::fs::File;
@@ -9,7 +9,7 @@ use highwater_conformance::admission::stream::{self, Document, Lines, Verdict};
 use highwater_conformance::admission::{Admission, MODEL_EVENTS_MAX, Trace, admit};
 use highwater_model::kraft::Rules;
 
-use crate::arguments::AdmitArguments;
+use crate::arguments::ValidateArguments;
 use crate::input;
 use crate::output::{self, Exit, Failure};
 
@@ -22,14 +22,14 @@ enum Source {
     Document(Document, Vec<u8>),
 }
 
-struct Judged {
+struct Validated {
     events: usize,
     text: String,
     json: serde_json::Value,
     exit: Exit,
 }
 
-pub(crate) fn run(arguments: &AdmitArguments) -> Result<Exit, Failure> {
+pub(crate) fn run(arguments: &ValidateArguments) -> Result<Exit, Failure> {
     let (mut files, mut whole) = (Vec::new(), None);
     for path in &arguments.traces {
         match open(path)? {
@@ -46,7 +46,7 @@ pub(crate) fn run(arguments: &AdmitArguments) -> Result<Exit, Failure> {
     let [json] = output::open_all([("--json", &arguments.json)])?;
     let judged = match whole {
         Some((document, text)) => judge_document(&document, &text),
-        None => Judged::from(stream::check_lines(files).map_err(bad_lines)?),
+        None => Validated::from(stream::check_lines(files).map_err(bad_lines)?),
     };
     let text = format!("{} events, model {}: {}\n", judged.events, arguments.model, judged.text.trim_end());
     output::report(json.as_ref(), &judged.json, &text)?;
@@ -54,7 +54,7 @@ pub(crate) fn run(arguments: &AdmitArguments) -> Result<Exit, Failure> {
 }
 
 /// Like [`admit`], but a long trace is not parsed into a [`Trace`], which is slow and lacks the newer fields.
-fn judge_document(document: &Document, text: &[u8]) -> Judged {
+fn judge_document(document: &Document, text: &[u8]) -> Validated {
     let (events, verdict) = (document.events.len(), stream::check_document(document));
     if (events <= MODEL_EVENTS_MAX || matches!(verdict, Verdict::Incomplete { .. }))
         && let Ok(trace) = serde_json::from_slice::<Trace>(text)
@@ -65,12 +65,12 @@ fn judge_document(document: &Document, text: &[u8]) -> Judged {
             Admission::Refused { .. } => Exit::Violated,
             Admission::Incomplete { .. } => Exit::Incomplete,
         };
-        return Judged { events, text: admission.to_string(), json: serde_json::json!(admission), exit };
+        return Validated { events, text: admission.to_string(), json: serde_json::json!(admission), exit };
     }
-    Judged { events, ..verdict.into() }
+    Validated { events, ..verdict.into() }
 }
 
-impl From<Verdict> for Judged {
+impl From<Verdict> for Validated {
     fn from(verdict: Verdict) -> Self {
         // Readers of the JSON also get the fields of an `Admission`.
         let mut json = serde_json::json!(verdict);

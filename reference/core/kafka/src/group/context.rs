@@ -9,20 +9,20 @@ use alloc::vec::Vec;
 use super::message::{Blob, GroupError, GroupResponse};
 use super::record::{GroupRecord, OffsetCommitKey};
 use super::{Config, Effect};
-use crate::{Dice, Instant, Token};
+use crate::{Instant, Rng, Token};
 
 /// State shared by all groups.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) struct Desk {
+pub(super) struct CoordinatorContext {
     pub(super) config: Config,
-    dice: Dice,
+    rng: Rng,
     pub(super) effects: VecDeque<Effect>,
     /// In-flight writes, in append order.
     pub(super) writes: BTreeMap<u64, Write>,
     /// Writes that are in the log but not known to be committed. No request waits for them any more, but
     /// their offsets and deletions cannot be treated as either applied or discarded. They take effect when a
     /// later write commits.
-    pub(super) doubtful: BTreeMap<u64, Doubt>,
+    pub(super) doubtful: BTreeMap<u64, InDoubtWrite>,
     next_write: u64,
     /// An instant and the wall-clock time at that instant, in milliseconds since 1970.
     pub(super) clock: (Instant, i64),
@@ -40,7 +40,7 @@ pub(super) struct Write {
 
 /// The changes made by an in-doubt write.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) struct Doubt {
+pub(super) struct InDoubtWrite {
     pub(super) offsets: Vec<OffsetCommitKey>,
     pub(super) deletes: Vec<String>,
 }
@@ -71,11 +71,11 @@ pub(super) struct Replaced {
     pub(super) skips: bool,
 }
 
-impl Desk {
-    pub(super) fn new(config: Config, dice: Dice, now: Instant) -> Self {
+impl CoordinatorContext {
+    pub(super) fn new(config: Config, rng: Rng, now: Instant) -> Self {
         Self {
             config,
-            dice,
+            rng,
             effects: VecDeque::new(),
             writes: BTreeMap::new(),
             doubtful: BTreeMap::new(),
@@ -121,7 +121,7 @@ impl Desk {
 
     /// Generates a member id as Kafka does: the client's name followed by a random (version 4) UUID.
     pub(super) fn member_id(&mut self, name: &str) -> String {
-        let (high, low) = (self.dice.roll(), self.dice.roll());
+        let (high, low) = (self.rng.roll(), self.rng.roll());
         let (high, low) = (high & !0xf000 | 0x4000, low & !(0b11 << 62) | 0b10 << 62);
         format!(
             "{name}-{:08x}-{:04x}-{:04x}-{:04x}-{:012x}",
