@@ -7,7 +7,7 @@
 //! | the quorum's leader and log end offsets | DescribeQuorum, directly to each controller |
 //! | leaders, epochs, ISR and ELR as a broker sees them | DescribeTopicPartitions |
 //! | a replica's log end offset | ListOffsets as replica -2, which each replica answers for itself |
-//! | a replica's high watermark | Fetch as replica -2 at the end of its log |
+//! | a replica's high watermark | Fetch as replica -3 at the end of its log |
 //!
 //! If brokers disagree about a partition, the highest leader epoch wins. On a tie, the partition's leader
 //! wins.
@@ -54,6 +54,8 @@ pub(crate) const PARTITIONS_MAX: i32 = 200;
 
 /// The debugging replica id, which may read followers and past the high watermark.
 const DEBUG: i32 = -2;
+/// The same for a fetch, in which the debugging id is a consumer.
+const FUTURE_REPLICA: i32 = -3;
 
 /// The `timestamp` value that requests the end of a log.
 const LATEST: i64 = -1;
@@ -293,7 +295,7 @@ async fn high_watermarks(
         max_wait_ms: 0,
         max_bytes: 1,
         topics: topics.collect(),
-        replica_state: FetchReplica { replica_id: DEBUG, replica_epoch: -1 },
+        replica_state: FetchReplica { replica_id: FUTURE_REPLICA, replica_epoch: -1 },
         ..Default::default()
     };
     let Ok(answer) = connection.ask(&request).await else { return };

@@ -155,3 +155,21 @@ fn only_the_first_fetcher_thread_of_a_broker_gets_a_session() {
         }
     });
 }
+
+#[test]
+fn fetch_with_the_debugging_replica_id_is_a_consumers() {
+    run(async {
+        let places = places(3, &[]);
+        let servers = serve_all(&places).await;
+        let partition = create_on(&servers[0], vec![1, 3]).await;
+        let follows =
+            async || servers[2].node().look(move |node| node.replica(partition).map(|_| ())).await.ok()?;
+        crate::support::found("it has a replica", follows).await;
+        let mut follower = Connection::to(&servers[2]).await;
+        let request = FetchRequest { replica_id: -2, max_wait_ms: 0, ..fetch("t", partition.topic, 0) };
+        // Consumers may read from followers since version 11.
+        let response = follower.ask(&request, 10).await;
+        let error = ErrorCode(response.responses[0].partitions[0].error_code);
+        assert_eq!(error, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    });
+}

@@ -41,8 +41,7 @@ const IDS_SINCE: i16 = 13;
 const FOLLOWERS_SINCE: i16 = 11;
 /// The first version whose errors include the current leader (KIP-951).
 const LEADERS_SINCE: i16 = 16;
-/// The replica ids that let tools read a replica's whole log. Any other negative id is a consumer.
-const DEBUG: i32 = -2;
+/// The replica id that lets tools read a replica's whole log. Any other negative id is a consumer, even the debugging one.
 const FUTURE_REPLICA: i32 = -3;
 /// The isolation level whose responses list aborted transactions.
 const READ_COMMITTED: i8 = 1;
@@ -67,7 +66,7 @@ pub(super) async fn begin(
     let Call { context, client, header } = call;
     let (version, uses_ids) = (header.version, header.version >= IDS_SINCE);
     let reader = match if version >= 15 { request.replica_state.replica_id } else { request.replica_id } {
-        DEBUG | FUTURE_REPLICA => FetchReader::Debug,
+        FUTURE_REPLICA => FetchReader::Debug,
         ..0 if version < FOLLOWERS_SINCE => FetchReader::ConsumerOfLeader,
         ..0 => FetchReader::Consumer,
         id => {
