@@ -16,6 +16,7 @@ INVALID_ACKS, ILLEGAL_GENERATION, INCONSISTENT_PROTOCOL, UNKNOWN_MEMBER, INVALID
 INVALID_REQUEST, OUT_OF_ORDER, OLD_PRODUCER_EPOCH, GROUP_NOT_FOUND, UNSUPPORTED_COMPRESSION, INVALID_RECORD, UNKNOWN_TOPIC_ID = 42, 45, 47, 69, 76, 87, 100
 
 NOT_LEADER, NOT_COORDINATOR, INVALID_GROUP_ID, INVALID_SESSION_TIMEOUT, NOT_CONTROLLER = 6, 16, 24, 26, 41
+BAD_BATCH = [INVALID_RECORD, CORRUPT_MESSAGE, UNSUPPORTED_COMPRESSION]
 
 SUBTRACT = 3
 # On ZooKeeper, a field that is as the current Kafka has it and not as Kafka 3 does. pair.py recognises this one.
@@ -161,6 +162,12 @@ def batch_with_two_faults(d: Difference) -> bool:
     return malformed and bool(both & {INVALID_RECORD, CORRUPT_MESSAGE} and both & others)
 
 
+def names_leader_for_bad_batch(d: Difference) -> bool:
+    """Only Highwater refuses the batch because it does not lead, so only Highwater says who does."""
+    kafka = set(error_codes(d.kafka_parent))
+    return NOT_LEADER not in kafka and bool(kafka & set(BAD_BATCH)) and NOT_LEADER in error_codes(d.highwater_parent)
+
+
 def other_features(d: Difference) -> bool:
     return ABSENT not in (d.kafka, d.highwater) and "metadata.version" not in map(identity, d.kafka + d.highwater)
 
@@ -214,7 +221,8 @@ RULES = [
     Rule("several-faults", [PRODUCE_ERROR], codes([UNKNOWN_TOPIC, UNKNOWN_TOPIC_ID, UNSUPPORTED_COMPRESSION], [INVALID_ACKS, UNSUPPORTED_COMPRESSION])),
     Rule("several-faults", [PRODUCE_ERROR], batch_with_two_faults),
     Rule("several-faults", [CREATE_ERROR], lambda d: d.kafka != NONE and highwater_says(d, "without a gap|has no value")),
-    Rule("several-faults", [PRODUCE_ERROR], codes([INVALID_RECORD, CORRUPT_MESSAGE, UNSUPPORTED_COMPRESSION], [NOT_LEADER])),
+    Rule("several-faults", [PRODUCE_ERROR], codes(BAD_BATCH, [NOT_LEADER])),
+    Rule("several-faults", ["Produce.NodeEndpoints", "Produce.*.CurrentLeader*"], names_leader_for_bad_batch),
     Rule("several-faults", [ALTER_ERROR], lambda d: d.kafka in (UNKNOWN_TOPIC, INVALID_TOPIC) and highwater_says(d, "has no value")),
     Rule("several-faults", [ALTER_ERROR], codes([INVALID_CONFIG, INVALID_REQUEST], [UNKNOWN_TOPIC, INVALID_TOPIC])),
     Rule("several-faults", [ALTER_ERROR], lambda d: d.highwater == INVALID_CONFIG and "duplicate config keys" in str(d.kafka_parent["ErrorMessage"])),
@@ -225,6 +233,7 @@ RULES = [
     Rule("refusal-details", ["DescribeQuorum.Topics.Partitions.*"], lambda d: d.kafka == 0 and d.kafka_parent.get("ErrorCode", NONE) != NONE),
     Rule("refusal-details", ["JoinGroup.First.MemberId"], lambda d: d.kafka == "" and d.kafka_parent["ErrorCode"] == NOT_COORDINATOR),
     Rule("null-setting", [ALTER_ERROR], lambda d: d.kafka == INVALID_REQUEST and highwater_says(d, "has no value")),
+    Rule("null-setting", [ALTER_ERROR], lambda d: d.operation.node == "controller" and highwater_says(d, "has no value"), diverges=True),
     Rule(
         "repeated-refusal",
         ["ListOffsets.Topics", "DescribeTopicPartitions.Topics", "CreateTopics.Topics", "CreatePartitions.Results", "*AlterConfigs.Responses"],
