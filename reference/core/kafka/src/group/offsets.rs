@@ -62,6 +62,14 @@ impl Offsets {
         self.tidy(&key.topic, key.partition);
     }
 
+    /// Hides a deleted topic's offsets from reads, before their tombstones are committed.
+    fn hide(&mut self, topic: &str) {
+        for entry in self.topics.get_mut(topic).into_iter().flat_map(BTreeMap::values_mut) {
+            entry.committed = None;
+            entry.pending.iter_mut().for_each(|(_, value)| *value = None);
+        }
+    }
+
     /// Removes an entry if it is empty.
     fn tidy(&mut self, topic: &str, partition: i32) {
         let Some(partitions) = self.topics.get_mut(topic) else { return };
@@ -315,6 +323,7 @@ impl Group {
             .filter(|(topic, _)| *topic == name)
             .map(|(topic, partition)| self.key(topic, partition))
             .collect();
+        self.offsets.hide(name);
         self.expire_offsets(context, now, &keys);
     }
 
