@@ -159,6 +159,18 @@ fn open_snapshot_beyond_log_restarts_from_it() {
     assert_eq!(quorum.high_watermark(), Some(8));
 }
 
+/// The node crashed after it had fetched the snapshot, and before it had discarded its log.
+#[test]
+fn open_log_that_diverges_from_snapshot_restarts_from_it() {
+    for (end, epoch) in [(5, 3), (4, 3), (5, 1)] {
+        let (snapshot, saved) =
+            (SnapshotId { end, epoch }, ElectionState { epoch: 3, leader: None, voted: None });
+        let mut quorum = open(config(key(1)), saved, log(5, 2), Some(snapshot)).unwrap();
+        assert_eq!(quorum.poll(), Some(Effect::RestartFromSnapshot(snapshot)));
+        assert_eq!(quorum.log(), &LogView::empty_from(end, epoch));
+    }
+}
+
 #[test]
 fn timeless_copies_that_go_apart_and_meet_are_equal() {
     // A failed round of voting leaves no trace except the epoch. Neither time nor the RNG is part of the

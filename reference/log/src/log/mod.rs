@@ -3,6 +3,7 @@
 mod compact;
 mod flush;
 mod read;
+mod recovered;
 mod recovery;
 mod replay;
 mod swap;

@@ -154,3 +154,20 @@ fn start_that_a_crash_brought_back_without_the_epoch_before_goes_on_to_the_snaps
     assert_eq!((view.start(), view.base_epoch()), (26, 52));
     assert_eq!(log.view(), &view);
 }
+
+#[test]
+fn log_that_diverges_from_a_fetched_snapshot_does_not_seem_to_follow_it() {
+    for epoch in [51, 53] {
+        let disk = SimulatedDisk::new(1);
+        let mut log = open(&disk);
+        log.restart(25, 46).expect("restarted");
+        for offset in [25, 26] {
+            log.append(&batch(offset, 52, 1, 10)).expect("appended");
+        }
+        log.flush().expect("flushed");
+        disk.crash(Loss::Everything);
+        let recorded = Recorded { base: Some((26, epoch)), ..Recorded::default() };
+        let (log, _) = Log::open(&disk, LOG, small(), recorded).expect("opened");
+        assert!(!log.view().holds(26, epoch));
+    }
+}

@@ -145,6 +145,9 @@ impl Quorum {
         if !membership.rules.restart_reads_voters() {
             membership.history.retain(|(offset, _)| *offset < log.start());
         }
+        // `kraft/snapshot/5`: a crash may have come after a snapshot was fetched, but before the log was discarded.
+        let installing = snapshot.filter(|snapshot| !log.holds(snapshot.end, snapshot.epoch));
+        membership.history.retain(|(offset, _)| installing.is_none_or(|snapshot| *offset < snapshot.end));
         for (_, voters) in &membership.history {
             Voters::recorded(voters)?;
         }
@@ -177,9 +180,7 @@ impl Quorum {
             saved,
             effects: VecDeque::new(),
         };
-        if let Some(snapshot) = snapshot
-            && snapshot.end > quorum.log.end()
-        {
+        if let Some(snapshot) = installing {
             quorum.log = LogView::empty_from(snapshot.end, snapshot.epoch);
             quorum.effects.push_back(Effect::RestartFromSnapshot(snapshot));
         }
