@@ -15,7 +15,7 @@
 //! | [`starter`] | the launch files and adapters that `highwater conformance init` writes |
 //! | [`witness`] | checks that the model can reach the states that the partition cases reach |
 //!
-//! Two more parts are separate crates: `cores` model-checks the reference's cores, and `wire` has the targets
+//! Two more parts are separate crates: `cores` model-checks the reference's cores, and `servers` has the targets
 //! that are real processes.
 
 pub mod admission;
