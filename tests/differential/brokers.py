@@ -38,6 +38,8 @@ class Jvm:
     def __init__(self, lib: Path, log: Path) -> None:
         self.log = log
         options = ["-Xms128m", "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dzookeeper.forceSync=no"]
+        if any(lib.glob("reload4j-*.jar")):
+            options.append(f"-Dlog4j.configuration={Path(__file__).resolve().with_name('log4j.properties').as_uri()}")
         command = ["java", *options, "-cp", f"{lib}/*", str(Path(__file__).with_name("Nodes.java"))]
         with log.open("wb") as errors:
             self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, bufsize=0)

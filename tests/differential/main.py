@@ -87,7 +87,10 @@ def explore(pair: Pair, options: argparse.Namespace) -> tuple[int, int]:
             operations = generator.tour(missing)
         else:
             break
-        difference = next(pair.play(operations, tally), None)
+        try:
+            difference = next(pair.play(operations, tally), None)
+        except BrokerFailure as failure:
+            raise BrokerFailure(f"seed {seed}: {failure}") from failure
         if difference and difference.kind in kinds:
             print(f"Seed {seed} also differs in {difference.kind}.", flush=True)
         elif difference:

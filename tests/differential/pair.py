@@ -82,7 +82,10 @@ class Pair:
         self.is_broken, now_ms = False, int(time.time() * 1000)
         self.each([self.highwater, *self.references], lambda driver: driver.reset(now_ms))
         for index, operation in enumerate(operations):
-            (ours, _), *theirs = self.perform(operation)
+            try:
+                (ours, _), *theirs = self.perform(operation)
+            except BrokerFailure as failure:
+                raise BrokerFailure(f"at operation {index}, {str(operation)[:1000]}: {failure}") from failure
             tally.operations[operation.api] += 1
             tally.succeeded[operation.api] += "Closed" not in theirs[0][0] and not any(error_codes(theirs[0][0]))
             tally.sent.add((operation.listener, operation.api, operation.version))
