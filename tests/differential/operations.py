@@ -189,9 +189,9 @@ class Generator:
         return [{"Name": name, "Topic": name, "Partitions": self.distinct(self.partition)} for name in self.distinct(self.topic)]
 
     def replicas(self, topic: str) -> list[int]:
-        # On ZooKeeper, Kafka 3 accepts an unknown broker. It then cannot delete the topic, and never answers an election for it.
-        unknown = [9] if self.layout.controllers else []
-        return self.mostly(self.random.sample(self.layout.brokers, self.factors.get(topic, 1)), [], [1, 1], [1], unknown)
+        # On ZooKeeper, Kafka 3 accepts a partition without a known broker. It then hangs on requests about it, and cannot delete it.
+        leaderless = [[], [9]] if self.layout.controllers else []
+        return self.mostly(self.random.sample(self.layout.brokers, self.factors.get(topic, 1)), [1, 1], [1], *leaderless)
 
     def record(self) -> Message:
         value = self.mostly(f"v{self.random.randrange(1000)}", None, "", 127, 128, 5000, self.mostly(20_000, 600_000, 1_100_000))
