@@ -11,8 +11,8 @@ use highwater_ports::Reservations;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-/// The time limit for an example, except the main job.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// The time limit for an example, except the main job. In CI the whole suite is one, at low priority beside other work.
+const PATIENCE: Duration = Duration::from_secs(1_200);
 
 /// A command from the README, and its expected result.
 pub(crate) struct Example {
