@@ -200,6 +200,8 @@ def spaced_list_item(d: Difference) -> bool:
     policies = [config for config in configs if config["Name"] == "cleanup.policy"]
     subtracted = any(policy.get("ConfigOperation") == SUBTRACT for policy in policies)
     spaced = any(" " in (policy["Value"] or "") for policy in policies)
+    if d.path == PRODUCE_ERROR:
+        return subtracted and spaced and d.highwater == NONE and "Compacted topic" in str(d.kafka_parent["RecordErrors"])
     return subtracted and spaced and "compact" in str(d.kafka) and "compact" not in str(d.highwater)
 
 
@@ -256,7 +258,7 @@ RULES = [
     Rule("internal-partitions", [GROW_ERROR], lambda d: identity(d.kafka_parent) == OFFSETS and d.highwater == INVALID_TOPIC),
     Rule("empty-assignment", [GROW_ERROR], lambda d: d.highwater == NONE and "only 0 assignment" in d.kafka_parent["ErrorMessage"], diverges=True),
     Rule("tolerated-setting", [CREATE_ERROR, ALTER_ERROR], tolerated_setting, diverges=True),
-    Rule("spaced-list-item", ["Audit.Topics.Settings.cleanup.policy", "DescribeConfigs.*.Value"], spaced_list_item, diverges=True),
+    Rule("spaced-list-item", ["Audit.Topics.Settings.cleanup.policy", "DescribeConfigs.*.Value", PRODUCE_ERROR], spaced_list_item, diverges=True),
     Rule("default-synonym", ["DescribeConfigs.*.Synonyms*"], default_synonym),
     Rule("source-in-other-unit", ["DescribeConfigs.*.ConfigSource", "DescribeConfigs.*.Synonyms"], set_in_other_unit),
     Rule("batch-over-segment", [PRODUCE_ERROR], codes([LARGER_THAN_SEGMENT], [NONE]), diverges=True),
