@@ -201,7 +201,8 @@ def spaced_list_item(d: Difference) -> bool:
     subtracted = any(policy.get("ConfigOperation") == SUBTRACT for policy in policies)
     spaced = any(" " in (policy["Value"] or "") for policy in policies)
     if d.path == PRODUCE_ERROR:
-        return subtracted and spaced and d.highwater == NONE and "Compacted topic" in str(d.kafka_parent["RecordErrors"])
+        lacks_key = any(entry["Key"] is None for batch in batches_sent(d) for entry in batch["Entries"])
+        return subtracted and spaced and lacks_key and (d.kafka, d.highwater) == (INVALID_RECORD, NONE)
     return subtracted and spaced and "compact" in str(d.kafka) and "compact" not in str(d.highwater)
 
 
