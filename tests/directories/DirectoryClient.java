@@ -120,9 +120,9 @@ public class DirectoryClient {
         offsets.forEach((partition, offset) -> System.out.println(partition + " " + offset.offset()));
     }
 
-    /** Asks for preferred elections, and prints the partitions that still cannot get a leader. */
+    /** Asks for elections in the partitions without a leader, and prints those that still have none. */
     static void elect(Admin admin) throws Exception {
-        admin.electLeaders(ElectionType.PREFERRED, null).partitions().get()
+        admin.electLeaders(ElectionType.UNCLEAN, null).partitions().get()
             .forEach((partition, error) -> error.ifPresent(cause -> System.out.println(partition + " " + cause)));
     }
 

@@ -256,7 +256,7 @@ def operate(node: Node, name: str) -> None:
         OPERATIONS[name](node)
         segments = {file.read_bytes() for file in node.folders("plain*/*.log")}
         with node.run(program, may_refuse=True) as started:
-            if started and program == "kafka" and name == "drain":
+            if started and program == "kafka":
                 # Kafka elects no leader for a replica whose new directory it learns of after the broker is unfenced.
                 until("Kafka's partitions have leaders", lambda: not node.ask("elect"))
             served[program] = node.ask("records") if started else None
