@@ -162,3 +162,13 @@ fn unknown_flaw_is_refused_with_those_that_there_are() {
     assert_eq!(refused, UnknownFlaw::Id("Z99".to_owned()));
     assert!(refused.to_string().contains("A01"), "{refused}");
 }
+
+/// The first three crash while they install a snapshot. The others crash during a log's first roll, and then lose power.
+#[test]
+fn crashes_between_queued_disk_operations_lose_nothing() {
+    let options = ScenarioOptions::default();
+    for seed in [7_216, 24_062, 32_724, 243_391, 244_747] {
+        let swept = sweep(seed, 1, 1, &options, &|| true).expect("there is no flaw");
+        assert_eq!(swept.failed.and_then(|(_, outcome)| outcome.violation), None, "seed {seed}");
+    }
+}

@@ -10,7 +10,8 @@ use highwater_core::Offset;
 use super::Log;
 use crate::LogError;
 use crate::config::Recorded;
-use crate::disk::{Disk, File, Order};
+use crate::disk::{Disk, File, Order, parent};
+use crate::files::partition_metadata;
 use crate::scan::{Scan, ScanError};
 use crate::segment::{LOG, SCAN_CHUNK, file_path, parse_name};
 
@@ -83,6 +84,10 @@ pub(super) fn recover<D: Disk>(
                 return Ok(removed);
             }
         }
+        // The log's first roll also had to make its existence and its topic id durable.
+        partition_metadata::sync_soon(disk, directory)?;
+        disk.sync_directory(parent(directory))
+            .map_err(LogError::io(parent(directory), "sync the directory"))?;
         remove(&path(directory, base))?;
     }
     Ok(removed)
