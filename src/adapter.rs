@@ -2,7 +2,7 @@
 
 use std::io;
 
-use highwater_conformance::targets::exec::{self, Limits};
+use highwater_conformance_suite::adapter::{self, Limits};
 
 use crate::arguments::{AdapterCheckArguments, AdapterSubcommand};
 use crate::output::{self, Exit, Failure, Sink};

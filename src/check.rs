@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::atomic::Ordering::Relaxed;
 
 #[cfg(feature = "suite")]
-use highwater_conformance::counterexample;
+use highwater_conformance_suite::counterexample;
 use highwater_model::catalogue;
 use highwater_model::check::{Checkpoints, Observer, Options, Peers, Verdict};
 use highwater_model::family::{self, Family, Planned, Report, Request, RunReport, RunScale, Searches};

@@ -8,13 +8,15 @@ use std::path::Path;
 use std::time::Instant;
 
 use comfy_table::{ContentArrangement, Table, presets};
-use highwater_conformance::explore::{Explored, Part, unfinished};
-use highwater_conformance::play;
-use highwater_conformance::random::{self, Of, Plan};
-use highwater_conformance::report::{CaseReport, Outcome, Report, html, junit, terminal};
-use highwater_conformance::scenario::RequirementLevel;
-use highwater_conformance::suite::{self, Item, Observer, Options, kill};
-use highwater_conformance::targets::Extension;
+use highwater_conformance_reference::kill;
+use highwater_conformance_suite::explore::{Explored, Part, unfinished};
+use highwater_conformance_suite::play;
+use highwater_conformance_suite::random::{self, Of, Plan};
+use highwater_conformance_suite::report::{html, junit, terminal};
+use highwater_conformance_suite::results::{CaseReport, Outcome, Report};
+use highwater_conformance_suite::scenario::RequirementLevel;
+use highwater_conformance_suite::suite::{self, Item, Observer, Options};
+use highwater_conformance_suite::targets::Extension;
 
 use self::interrupt::Collector;
 use crate::arguments::{ConformanceArguments, ConformanceSubcommand, RandomOf};
@@ -76,7 +78,7 @@ pub(crate) fn run(arguments: &ConformanceArguments) -> Result<Exit, Failure> {
         if options.fail_fast && written.outcome == Outcome::Violated {
             plan.parts.clear();
         }
-        let explored = highwater_conformance::explore::run(&target, &plan, &options, &collector)?;
+        let explored = highwater_conformance_suite::explore::run(&target, &plan, &options, &collector)?;
         Ok((explored.added_to(written), explored))
     });
     collector.finish(|sinks, others| {

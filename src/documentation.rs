@@ -27,13 +27,13 @@ pub(crate) fn schema(which: SchemaOf) -> Result<Exit, Failure> {
         SchemaOf::Report => schemars::schema_for!(Report),
         SchemaOf::Story => schemars::schema_for!(Story),
         #[cfg(feature = "suite")]
-        SchemaOf::Conformance => schemars::schema_for!(highwater_conformance::report::Report),
+        SchemaOf::Conformance => schemars::schema_for!(highwater_conformance_suite::results::Report),
         #[cfg(feature = "suite")]
-        SchemaOf::Scenario => schemars::schema_for!(highwater_conformance::scenario::Scenario),
+        SchemaOf::Scenario => schemars::schema_for!(highwater_conformance_suite::scenario::Scenario),
         #[cfg(feature = "suite")]
-        SchemaOf::Adapter => schemars::schema_for!(highwater_conformance::targets::exec::protocol::Message),
+        SchemaOf::Adapter => schemars::schema_for!(highwater_conformance_suite::adapter::protocol::Message),
         #[cfg(feature = "suite")]
-        SchemaOf::Trace => schemars::schema_for!(highwater_conformance::admission::Trace),
+        SchemaOf::Trace => schemars::schema_for!(highwater_conformance_suite::admission::Trace),
         #[cfg(not(feature = "suite"))]
         _ => return Err(Failure::usage(crate::features::Feature::Suite.lacks("this schema"))),
     };

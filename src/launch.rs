@@ -6,8 +6,8 @@ use std::io::{self, BufRead, Read};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-use highwater_conformance::targets::Fault;
 use highwater_conformance_servers::{Launch, Running, RunningNode};
+use highwater_conformance_suite::targets::Fault;
 use serde_json::json;
 
 use crate::arguments::LaunchArguments;

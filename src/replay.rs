@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
-use highwater_conformance::admission::{Event, Seen, Trace};
-use highwater_conformance::report::{quoted, terminal};
-use highwater_conformance::scenario;
-use highwater_conformance::suite::{self, Item, Options};
-use highwater_conformance::targets::Capability;
+use highwater_conformance_suite::admission::{Event, Seen, Trace};
+use highwater_conformance_suite::report::terminal;
+use highwater_conformance_suite::results::quoted;
+use highwater_conformance_suite::scenario;
+use highwater_conformance_suite::suite::{self, Item, Options};
+use highwater_conformance_suite::targets::Capability;
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::{html as page, svg, text};
 

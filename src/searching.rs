@@ -38,7 +38,7 @@ pub(crate) fn catch_interrupts() -> Result<(), Failure> {
             }
             // Adapters have their own process groups, so the signal does not reach them.
             #[cfg(feature = "suite")]
-            highwater_conformance::targets::exec::end_all();
+            highwater_conformance_suite::adapter::end_all();
             std::process::exit(3);
         }
     })

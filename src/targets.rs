@@ -3,16 +3,16 @@
 #[cfg(feature = "full")]
 mod network;
 
-use highwater_conformance::suite::{Kind, Registry, Target, TargetRequest};
-use highwater_conformance::targets::exec::{Adapter, Limits};
-use highwater_conformance::targets::{Builder, Extension, Fault};
+use highwater_conformance_suite::adapter::{Adapter, Limits};
+use highwater_conformance_suite::suite::{Kind, Registry, Target, TargetRequest};
+use highwater_conformance_suite::targets::{Builder, Extension, Fault};
 
 use crate::arguments::TargetArguments;
 use crate::output::Failure;
 
 /// All kinds of target.
 pub(crate) fn registry() -> Registry {
-    let mut registry = Registry::default();
+    let mut registry = highwater_conformance_reference::registry();
     registry.add(Kind::new(
         "exec:COMMAND",
         "an adapter, started with `sh -c COMMAND` (specs/adapter.md)",

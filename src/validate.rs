@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io::{self, Cursor, Read};
 use std::path::Path;
 
-use highwater_conformance::admission::stream::{self, Document, Lines, Verdict};
-use highwater_conformance::admission::{Admission, MODEL_EVENTS_MAX, Trace, admit};
+use highwater_conformance_suite::admission::stream::{self, Document, Lines, Verdict};
+use highwater_conformance_suite::admission::{Admission, MODEL_EVENTS_MAX, Trace, admit};
 use highwater_model::kraft::Rules;
 
 use crate::arguments::ValidateArguments;

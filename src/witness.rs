@@ -3,8 +3,8 @@
 
 use std::path::PathBuf;
 
-use highwater_conformance::suite::Item;
-use highwater_conformance::witness::{self, Witness};
+use highwater_conformance_suite::suite::Item;
+use highwater_conformance_suite::witness::{self, Witness};
 use highwater_model::trace::{html, text};
 
 use crate::output::{self, Exit, Failure};

@@ -5,11 +5,11 @@
 #[path = "flaws/compaction.rs"]
 mod compaction;
 
-use highwater_conformance::case::cases;
-use highwater_conformance::play::{Verdict, play};
-use highwater_conformance::targets::model::ElectionModel;
-use highwater_conformance::targets::reference::ReferenceQuorum;
+use highwater_conformance_reference::ReferenceQuorum;
 use highwater_conformance_servers::{Product, StartedEnsemble};
+use highwater_conformance_suite::case::cases;
+use highwater_conformance_suite::model::ElectionModel;
+use highwater_conformance_suite::play::{Verdict, play};
 
 /// The timeout for expectations. A session expires after 4 s.
 const WITHIN_SECONDS: u32 = 10;

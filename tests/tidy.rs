@@ -460,8 +460,8 @@ fn architecture_links_lead_to_the_functions_they_name() {
 
 #[test]
 fn words_of_scenarios_are_in_their_page() {
-    use highwater_conformance::scenario::{Call, HEAD, Kind, Role, verbs};
-    use highwater_conformance::targets::Capability;
+    use highwater_conformance_suite::scenario::{Call, HEAD, Kind, Role, verbs};
+    use highwater_conformance_suite::targets::Capability;
 
     let page = read(&root().join("specs/scenarios.md"));
     let verbs = verbs().map(|(verb, _)| ("step", verb));
@@ -478,18 +478,18 @@ fn words_of_scenarios_are_in_their_page() {
 
 #[test]
 fn scenarios_shown_in_specs_play_on_the_model() {
-    use highwater_conformance::suite::{Item, Options, Registry, Silent, run};
+    use highwater_conformance_suite::suite::{Item, Options, Registry, Silent, run};
 
     let page = read(&root().join("specs/scenarios.md"));
     let mut shown = 0;
     for language in ["scenario", "json"] {
         for text in page.split(&format!("```{language}\n")).skip(1) {
             let text = text.split("```").next().unwrap_or_default().to_owned();
-            let scenario = highwater_conformance::scenario::read(&text)
+            let scenario = highwater_conformance_suite::scenario::read(&text)
                 .unwrap_or_else(|error| panic!("specs/scenarios.md: {error} in\n{text}"));
             // The target `model` has fixed voters.
             let name = if text.contains("voter-changes") { "reference" } else { "model" };
-            let target = Registry::default().open(name, None).expect("the target");
+            let target = highwater_conformance_reference::registry().open(name, None).expect("the target");
             let item = Item { id: "example".to_owned(), scenario, text };
             // The model has no brokers.
             let is_of_cluster = item.scenario.is_of_cluster();
@@ -508,10 +508,10 @@ fn schemas_in_specs_are_fresh() {
     let schemas = [
         ("report", schema_for!(highwater_model::family::Report)),
         ("story", schema_for!(highwater_model::trace::Story)),
-        ("conformance", schema_for!(highwater_conformance::report::Report)),
-        ("scenario", schema_for!(highwater_conformance::scenario::Scenario)),
-        ("adapter", schema_for!(highwater_conformance::targets::exec::protocol::Message)),
-        ("trace", schema_for!(highwater_conformance::admission::Trace)),
+        ("conformance", schema_for!(highwater_conformance_suite::results::Report)),
+        ("scenario", schema_for!(highwater_conformance_suite::scenario::Scenario)),
+        ("adapter", schema_for!(highwater_conformance_suite::adapter::protocol::Message)),
+        ("trace", schema_for!(highwater_conformance_suite::admission::Trace)),
     ];
     for (name, schema) in schemas {
         let path = root().join(format!("specs/{name}.schema.json"));

@@ -10,8 +10,8 @@ mod plays;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
-use highwater_conformance::targets::{Builder, Capability};
 use highwater_conformance_servers::{Product, Reached, Started};
+use highwater_conformance_suite::targets::{Builder, Capability};
 
 fn reference() -> Started {
     let program = env!("CARGO_BIN_EXE_highwater").into();
@@ -95,7 +95,7 @@ const WITHIN: std::time::Duration = std::time::Duration::from_secs(15 * 60);
 fn reference_does_as_the_cases_say() {
     let mut reference = reference();
     assert_eq!(reference.unlinked(), None, "links cannot be cut; `.ci/wire-cases` sees to it");
-    plays::cases::hold(&mut reference, highwater_conformance::scenario::About::Cluster, "", WITHIN);
+    plays::cases::hold(&mut reference, highwater_conformance_suite::scenario::About::Cluster, "", WITHIN);
 }
 
 #[test]

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use highwater_conformance::explore::set::Set;
-use highwater_conformance::explore::{Explored, PARTS, Part, Plan};
-use highwater_conformance::report::{CaseReport, Report};
-use highwater_conformance::scenario::Scenario;
-use highwater_conformance::suite::{self, Item, Known};
+use highwater_conformance_suite::explore::set::Set;
+use highwater_conformance_suite::explore::{Explored, PARTS, Part, Plan};
+use highwater_conformance_suite::results::{CaseReport, Report};
+use highwater_conformance_suite::scenario::Scenario;
+use highwater_conformance_suite::suite::{self, Item, Known};
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::svg;
 

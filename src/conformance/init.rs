@@ -6,8 +6,8 @@ use std::io::{self, BufRead, Read, Write};
 use std::path::Path;
 
 use clap::ValueEnum;
-use highwater_conformance::report::quoted;
-use highwater_conformance::starter::{self, Starter};
+use highwater_conformance_suite::results::quoted;
+use highwater_conformance_suite::starter::{self, Starter};
 
 use crate::arguments::{InitArguments, Language, SystemKind};
 use crate::features::Feature;

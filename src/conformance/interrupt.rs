@@ -2,8 +2,9 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use highwater_conformance::report::{CaseReport, Report, terminal};
-use highwater_conformance::suite::{Observer, Target};
+use highwater_conformance_suite::report::terminal;
+use highwater_conformance_suite::results::{CaseReport, Report};
+use highwater_conformance_suite::suite::{Observer, Target};
 
 use super::{Sinks, Watch};
 use crate::output::{self, Failure};

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use highwater_conformance::suite::{Kind, Registry, Target, TargetRequest};
-use highwater_conformance::targets::{Builder, Fault};
 use highwater_conformance_servers::{Launch, Product, Reached, ReachedEnsemble, Started, StartedEnsemble};
+use highwater_conformance_suite::suite::{Kind, Registry, Target, TargetRequest};
+use highwater_conformance_suite::targets::{Builder, Fault};
 
 use super::{alone, argument};
 use crate::output;

@@ -2,12 +2,12 @@
 
 use std::process::Output;
 
-use highwater_conformance::case::cases;
-use highwater_conformance::play::{Verdict, play};
-use highwater_conformance::targets::exec::{Adapter, Limits};
-use highwater_conformance::targets::model::Models;
-use highwater_conformance::targets::reference::Reference;
-use highwater_conformance::targets::{Builder, Capability};
+use highwater_conformance_reference::Reference;
+use highwater_conformance_suite::adapter::{Adapter, Limits};
+use highwater_conformance_suite::case::cases;
+use highwater_conformance_suite::model::Models;
+use highwater_conformance_suite::play::{Verdict, play};
+use highwater_conformance_suite::targets::{Builder, Capability};
 
 use crate::support::{command, contains, ends, scratch, utf8};
 

@@ -5,7 +5,7 @@ use std::fs;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use highwater_conformance::report::{Report, Verdict};
+use highwater_conformance_suite::results::{Report, Verdict};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::{command, contains, ends, prints, scratch, text, utf8};

@@ -107,7 +107,7 @@ fn comment_links(links: &mut BTreeSet<Link>) {
 }
 
 fn case_links(links: &mut BTreeSet<Link>) {
-    for case in highwater_conformance::case::cases().expect("the cases parse") {
+    for case in highwater_conformance_suite::case::cases().expect("the cases parse") {
         let entry = [("id", case.id.to_owned()), ("title", case.scenario.title)];
         links.extend(case.scenario.clauses.into_iter().map(|clause| (clause, "cases", entry.clone())));
     }

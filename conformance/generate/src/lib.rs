@@ -8,7 +8,7 @@ mod quorum;
 mod voters;
 mod walk;
 
-use highwater_conformance::explore::set::Set;
+use highwater_conformance_suite::explore::set::Set;
 
 /// Generates the scenario set for one model. The same source always gives the same set.
 pub type Generator = fn() -> Result<Set, String>;

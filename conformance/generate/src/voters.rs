@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use highwater_conformance::explore::domain::scenario;
-use highwater_conformance::explore::set::Set;
-use highwater_conformance::explore::voters::{Standing, classes, head};
-use highwater_conformance::scenario::{
+use highwater_conformance_suite::explore::domain::scenario;
+use highwater_conformance_suite::explore::set::Set;
+use highwater_conformance_suite::explore::voters::{Standing, classes, head};
+use highwater_conformance_suite::scenario::{
     ExpectedOutcome, Kind, Member, MessageSelector, Step, VoterRequest, VoterStep, Who,
 };
-use highwater_conformance::targets::voters::Voter;
+use highwater_conformance_suite::targets::voters::Voter;
 use highwater_model::check::Spec;
 use highwater_model::family::{Family, Scale};
 use highwater_model::kraft_voters::KraftVoters;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_conformance::scenario::Member;
-use highwater_conformance::targets::exec::Adapter;
-use highwater_conformance::targets::{Builder, Capability, Extension, Fault, Setup, System};
+use highwater_conformance_suite::adapter::Adapter;
+use highwater_conformance_suite::scenario::Member;
+use highwater_conformance_suite::targets::{Builder, Capability, Extension, Fault, Setup, System};
 
 use crate::Place;
 use crate::build::is_cluster;

@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use highwater_client::ClientError;
-use highwater_conformance::scenario::Member;
-use highwater_conformance::targets::Fault;
-use highwater_conformance::targets::cluster::{Election, Topic};
+use highwater_conformance_suite::scenario::Member;
+use highwater_conformance_suite::targets::Fault;
+use highwater_conformance_suite::targets::cluster::{Election, Topic};
 use highwater_wire::messages::alter_configs::request as replace;
 use highwater_wire::messages::create_topics::request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,

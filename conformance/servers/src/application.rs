@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_conformance::scenario::Member;
-use highwater_conformance::targets::Fault;
-use highwater_conformance::targets::cluster::Acks;
-use highwater_conformance::targets::cluster::application::{
+use highwater_conformance_suite::scenario::Member;
+use highwater_conformance_suite::targets::Fault;
+use highwater_conformance_suite::targets::cluster::Acks;
+use highwater_conformance_suite::targets::cluster::application::{
     Applications, Groups, Membership, Position, Sequence,
 };
 use highwater_wire::messages::join_group::request::JoinGroupRequestProtocol;

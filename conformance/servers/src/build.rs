@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_client::{ClientError, ClusterConfig, Connection};
-use highwater_conformance::scenario::Member;
-use highwater_conformance::targets::cluster::{Acks, Clients, Partitions, Topic};
-use highwater_conformance::targets::{Builder, Capability, Extension, Fault, Lifecycle, Setup, System};
+use highwater_conformance_suite::scenario::Member;
+use highwater_conformance_suite::targets::cluster::{Acks, Clients, Partitions, Topic};
+use highwater_conformance_suite::targets::{Builder, Capability, Extension, Fault, Lifecycle, Setup, System};
 use highwater_wire::Str;
 use highwater_wire::messages::describe_quorum::response::Node;
 use highwater_wire::messages::{ApiVersionsRequest, MetadataRequest};

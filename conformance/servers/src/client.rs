@@ -15,9 +15,9 @@
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use highwater_client::{ClientError, Connection};
-use highwater_conformance::scenario::{Member, Value};
-use highwater_conformance::targets::Fault;
-use highwater_conformance::targets::cluster::{Acks, PartitionView};
+use highwater_conformance_suite::scenario::{Member, Value};
+use highwater_conformance_suite::targets::Fault;
+use highwater_conformance_suite::targets::cluster::{Acks, PartitionView};
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::ProduceRequest;
 use highwater_wire::messages::produce::request::{PartitionProduceData, TopicProduceData};

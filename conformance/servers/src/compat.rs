@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use highwater_client::{ClientError, Connection};
-use highwater_conformance::scenario::Member;
+use highwater_conformance_suite::scenario::Member;
 use highwater_wire::codec::{Form, Input, Output, Wire};
 use highwater_wire::{Api, DecodeError, Message, Request};
 

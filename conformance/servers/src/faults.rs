@@ -1,6 +1,6 @@
 //! The faults that clusters and ensembles of processes have in common.
 
-use highwater_conformance::scenario::Member;
+use highwater_conformance_suite::scenario::Member;
 
 /// A fault on a node, or its repair. Links run from that node to the one named here.
 #[derive(Debug, Clone, Copy)]

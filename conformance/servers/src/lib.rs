@@ -24,7 +24,7 @@
 //! - No process or file outlives the suite, however it exits. If the guards are killed too, as happens when a
 //!   PID namespace ends, files remain in the temporary directory.
 //! - A record is sent at most once, and an error says whether it may have been written (`client`).
-//! - Only [`Clock::pass`](highwater_conformance::targets::cluster::Clock::pass) sleeps for a fixed time, as
+//! - Only [`Clock::pass`](highwater_conformance_suite::targets::cluster::Clock::pass) sleeps for a fixed time, as
 //!   requested. Everything else polls until a deadline.
 //! - Topic names are unique to each scenario, so one cluster can run several scenarios in turn. A cluster is
 //!   reused only if its launch file says `reuse`, and all its nodes come back up with all their disks and
@@ -34,7 +34,7 @@
 //! - Time is real: a session expires by the brokers' clocks (`reference-tcp` 1.5 s, `kafka-real` 3 s).
 //! - Links are cut by proxies or, as root, between namespaces ([`network`]).
 //! - A killed process loses nothing that it wrote, so
-//!   [`Lifecycle::crash`](highwater_conformance::targets::Lifecycle::crash) is unsupported.
+//!   [`Lifecycle::crash`](highwater_conformance_suite::targets::Lifecycle::crash) is unsupported.
 //! - The suite does not wait for a node that it starts. The node may take a long time, for example if it
 //!   finds no quorum.
 //!

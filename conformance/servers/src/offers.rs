@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use highwater_conformance::scenario::{
+use highwater_conformance_suite::scenario::{
     Action, Base, Expectation, OfTopic, PartitionExpectation, ProbeStep, Step, Term,
 };
-use highwater_conformance::targets::Fault;
-use highwater_conformance::targets::cluster::Election;
-use highwater_conformance::targets::probe::{ProbeRequest, ProbeResponse};
+use highwater_conformance_suite::targets::Fault;
+use highwater_conformance_suite::targets::cluster::Election;
+use highwater_conformance_suite::targets::probe::{ProbeRequest, ProbeResponse};
 use highwater_wire::Api;
 
 use crate::client::LOOK;

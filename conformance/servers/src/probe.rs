@@ -11,9 +11,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_conformance::scenario::Member;
-use highwater_conformance::targets::Fault;
-use highwater_conformance::targets::probe::{Edge, Landmark, ProbeRequest, ProbeResponse};
+use highwater_conformance_suite::scenario::Member;
+use highwater_conformance_suite::targets::Fault;
+use highwater_conformance_suite::targets::probe::{Edge, Landmark, ProbeRequest, ProbeResponse};
 use highwater_core::batch::{BatchError, batches};
 use highwater_core::controller::{Image, MetadataRecord};
 use highwater_core::{NodeId, Uuid};

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf, absolute};
 
-use highwater_conformance::targets::Fault;
+use highwater_conformance_suite::targets::Fault;
 
 use crate::Launch;
 

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use highwater_conformance::scenario::Member;
-use highwater_conformance::targets::Fault;
+use highwater_conformance_suite::scenario::Member;
+use highwater_conformance_suite::targets::Fault;
 use tokio::runtime::Runtime;
 
 use crate::nodes::Nodes;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use highwater_conformance::scenario::Member;
-use highwater_conformance::targets::Fault;
+use highwater_conformance_suite::scenario::Member;
+use highwater_conformance_suite::targets::Fault;
 
 use crate::Launch;
 use crate::ensemble::{runtime, wait_for_leader};

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use highwater_conformance::targets::{Fault, Setup};
+use highwater_conformance_suite::targets::{Fault, Setup};
 
 /// How the suite's clients behave. specs/scenarios.md describes each key.
 #[derive(Debug, Clone, Default)]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use highwater_conformance::targets::{Capability, Fault};
+use highwater_conformance_suite::targets::{Capability, Fault};
 use highwater_supervisor::Scratch;
 
 use crate::Launch;

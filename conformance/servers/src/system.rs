@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use highwater_conformance::scenario::{Member, Step, Value};
-use highwater_conformance::targets::cluster::application::Applications;
-use highwater_conformance::targets::cluster::{
+use highwater_conformance_suite::scenario::{Member, Step, Value};
+use highwater_conformance_suite::targets::cluster::application::Applications;
+use highwater_conformance_suite::targets::cluster::{
     Acks, Clients, Clock, Election, Links, PartitionView, Partitions, Pauses, ReplicaView, Topic,
 };
-use highwater_conformance::targets::probe::{Landmark, ProbeRequest, ProbeResponse, Probes};
-use highwater_conformance::targets::voters::Voters;
-use highwater_conformance::targets::{Fault, Lifecycle, System};
+use highwater_conformance_suite::targets::probe::{Landmark, ProbeRequest, ProbeResponse, Probes};
+use highwater_conformance_suite::targets::voters::Voters;
+use highwater_conformance_suite::targets::{Fault, Lifecycle, System};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::adapted::Injector;
@@ -184,7 +184,7 @@ impl Drop for Cluster {
 }
 
 impl System for Cluster {
-    highwater_conformance::accessors! {
+    highwater_conformance_suite::accessors! {
         lifecycle: Lifecycle where Self::has_faults;
         partitions: Partitions;
         clients: Clients;

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use highwater_client::Connection;
-use highwater_conformance::targets::Fault;
+use highwater_conformance_suite::targets::Fault;
 use highwater_wire::frame::Frame;
 use highwater_wire::header::decode_response;
 use highwater_wire::messages::{MetadataRequest, MetadataResponse};

@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use highwater_client::Connection;
-use highwater_conformance::scenario::Member;
-use highwater_conformance::targets::Fault;
-use highwater_conformance::targets::voters::{Voter, VoterView, Voters};
+use highwater_conformance_suite::scenario::Member;
+use highwater_conformance_suite::targets::Fault;
+use highwater_conformance_suite::targets::voters::{Voter, VoterView, Voters};
 use highwater_wire::extension::Extension;
 use highwater_wire::messages::add_raft_voter::request::Listener;
 use highwater_wire::messages::describe_quorum::response::{PartitionData, ReplicaState};

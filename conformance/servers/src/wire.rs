@@ -18,9 +18,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use highwater_client::{ClientError, Connection, ConnectionConfig};
-use highwater_conformance::scenario::Member;
-use highwater_conformance::targets::Fault;
-use highwater_conformance::targets::cluster::{PartitionView, ReplicaView};
+use highwater_conformance_suite::scenario::Member;
+use highwater_conformance_suite::targets::Fault;
+use highwater_conformance_suite::targets::cluster::{PartitionView, ReplicaView};
 use highwater_core::Uuid;
 use highwater_wire::messages::describe_quorum::request::{PartitionData, TopicData};
 use highwater_wire::messages::describe_topic_partitions::request::TopicRequest;

@@ -10,8 +10,8 @@ mod plays;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use highwater_conformance::scenario::About;
 use highwater_conformance_servers::{Product, Started};
+use highwater_conformance_suite::scenario::About;
 
 /// All cases together take at most 15 minutes on a mostly idle machine. A run longer than this is hung.
 const WITHIN: Duration = Duration::from_secs(30 * 60);

@@ -10,8 +10,8 @@ mod cases;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use highwater_conformance::scenario::About;
 use highwater_conformance_servers::{Product, StartedEnsemble};
+use highwater_conformance_suite::scenario::About;
 
 /// All cases together take minutes. A run longer than this is hung.
 const WITHIN: Duration = Duration::from_secs(20 * 60);

@@ -11,8 +11,8 @@ mod zk_election;
 use std::collections::BTreeSet;
 use std::hash::Hash;
 
-use highwater_conformance::explore::set::Set;
-use highwater_conformance::scenario::{Scenario, parse};
+use highwater_conformance_suite::explore::set::Set;
+use highwater_conformance_suite::scenario::{Scenario, parse};
 use highwater_model::check::fingerprint;
 use rustc_hash::FxHashSet;
 use stateright::Model;

@@ -1,8 +1,8 @@
 //! Fast leader election from one server's point of view. The others are down, and the notifications that the
 //! model sends it are forged.
 
-use highwater_conformance::scenario::{Member, State as Says};
-use highwater_conformance::targets::ensemble::{Notice, Transition};
+use highwater_conformance_suite::scenario::{Member, State as Says};
+use highwater_conformance_suite::targets::ensemble::{Notice, Transition};
 use highwater_model::family::Family;
 use highwater_model::zab::{Action, Bounds, Rules, State, Zab};
 use stateright::Model;

@@ -3,8 +3,8 @@
 //! Real servers do not wait for their turn, so the scenario holds the packets that are in flight in the
 //! model. A server that is looking in the model stays paused or down until the model has it find a leader.
 
-use highwater_conformance::scenario::{Kind, Member};
-use highwater_conformance::targets::ensemble::{Peer, Transition, ZabView};
+use highwater_conformance_suite::scenario::{Kind, Member};
+use highwater_conformance_suite::targets::ensemble::{Peer, Transition, ZabView};
 use highwater_model::family::Family;
 use highwater_model::zab::state::{Mode, Plan, SERVERS_MAX, Zxid, counter_of, epoch_of, phase};
 use highwater_model::zab::{Action, Bounds, Rules, State, Zab};

@@ -3,8 +3,8 @@
 //!
 //! Reads, watches and requests between brokers have no steps. They shape the path but are not played.
 
-use highwater_conformance::explore::ensemble::clients::Brokers;
-use highwater_conformance::scenario::Step;
+use highwater_conformance_suite::explore::ensemble::clients::Brokers;
+use highwater_conformance_suite::scenario::Step;
 use highwater_model::family::Family;
 use highwater_model::zk_controller::{Action, BROKERS_MAX, Bounds, Rules, State, ZkController};
 use stateright::Model;

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use highwater_conformance::explore::ensemble::clients::Candidates;
-use highwater_conformance::scenario::{Call, Client, ClientAction, ClientMessage, Step, Who};
-use highwater_conformance::targets::ensemble::Standing;
+use highwater_conformance_suite::explore::ensemble::clients::Candidates;
+use highwater_conformance_suite::scenario::{Call, Client, ClientAction, ClientMessage, Step, Who};
+use highwater_conformance_suite::targets::ensemble::Standing;
 use highwater_model::family::Family;
 use highwater_model::zk_election::{
     Action, Bounds, CANDIDATES_MAX, OFFERS_MAX, Phase, Rules, State, ZkElection,

@@ -2,7 +2,9 @@
 
 use std::cmp::Ordering;
 
-use highwater_conformance::explore::cluster::class::{Class, Content, Defect, Position, Role, Standing};
+use highwater_conformance_suite::explore::cluster::class::{
+    Class, Content, Defect, Position, Role, Standing,
+};
 use highwater_model::isr::state::{DIVERGING, NOBODY, end_of_epoch, members};
 use highwater_model::isr::{Action, Bounds, Message, State};
 

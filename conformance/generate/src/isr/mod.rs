@@ -5,9 +5,9 @@ mod translate;
 
 use std::collections::BTreeMap;
 
-use highwater_conformance::explore::cluster::steps::{Loss, head};
-use highwater_conformance::explore::domain::scenario;
-use highwater_conformance::explore::set::Set;
+use highwater_conformance_suite::explore::cluster::steps::{Loss, head};
+use highwater_conformance_suite::explore::domain::scenario;
+use highwater_conformance_suite::explore::set::Set;
 use highwater_model::family::Family;
 use highwater_model::isr::state::NOBODY;
 use highwater_model::isr::{Action, Bounds, Election, Isr, Rules, State};

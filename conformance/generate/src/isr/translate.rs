@@ -6,9 +6,9 @@
 
 use std::collections::BTreeSet;
 
-use highwater_conformance::explore::cluster::steps::{cut, elect, produce};
-use highwater_conformance::scenario::{Kind, Member, MessageSelector, Step};
-use highwater_conformance::targets::cluster::{Acks, Election};
+use highwater_conformance_suite::explore::cluster::steps::{cut, elect, produce};
+use highwater_conformance_suite::scenario::{Kind, Member, MessageSelector, Step};
+use highwater_conformance_suite::targets::cluster::{Acks, Election};
 use highwater_model::isr::state::{ALTER, DIVERGING, FETCH, NOBODY, RECORDS};
 use highwater_model::isr::{Action, Message};
 

@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use highwater_conformance::scenario::{Kind, Role};
-use highwater_conformance::targets::{Builder, Capability, Entry, Fault, NodeView, Setup, System};
+use highwater_conformance_suite::scenario::{Kind, Role};
+use highwater_conformance_suite::targets::{Builder, Capability, Entry, Fault, NodeView, Setup, System};
 use highwater_model::family::Family;
 use highwater_model::kraft::state::{Fields, Message, NODES_MAX, kind, record_epoch, record_value, role};
 use highwater_model::kraft::{Action, Bounds, Kraft, Rules, State};

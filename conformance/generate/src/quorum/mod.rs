@@ -13,13 +13,13 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use fastrand::Rng;
-use highwater_conformance::explore::archive::Archive;
-use highwater_conformance::explore::domain::{Domain, Job, scenario};
-use highwater_conformance::explore::quorum::{Quorums, head};
-use highwater_conformance::explore::set::Set;
-use highwater_conformance::play::Verdict;
-use highwater_conformance::scenario::{Line, Member, Scenario, Step, Who};
-use highwater_conformance::targets::Builder;
+use highwater_conformance_suite::explore::archive::Archive;
+use highwater_conformance_suite::explore::domain::{Domain, Job, scenario};
+use highwater_conformance_suite::explore::quorum::{Quorums, head};
+use highwater_conformance_suite::explore::set::Set;
+use highwater_conformance_suite::play::Verdict;
+use highwater_conformance_suite::scenario::{Line, Member, Scenario, Step, Who};
+use highwater_conformance_suite::targets::Builder;
 
 /// Exploration stops after this many schedules without a new class.
 const PATIENCE: usize = 2000;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_conformance::scenario::{Kind, Member, Role, Value};
-use highwater_conformance::targets::{
+use highwater_conformance_suite::scenario::{Kind, Member, Role, Value};
+use highwater_conformance_suite::targets::{
     Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, System, Timers,
 };
 

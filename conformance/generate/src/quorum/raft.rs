@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use highwater_conformance::scenario::{Kind, Role};
-use highwater_conformance::targets::{Builder, Capability, Entry, Fault, NodeView, Setup, System};
+use highwater_conformance_suite::scenario::{Kind, Role};
+use highwater_conformance_suite::targets::{Builder, Capability, Entry, Fault, NodeView, Setup, System};
 use highwater_model::family::{Family, Scale};
 use highwater_model::raft::handlers::Servers;
 use highwater_model::raft::{Bounds, Message, Raft, Rules};

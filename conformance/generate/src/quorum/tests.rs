@@ -1,8 +1,8 @@
 //! The `raft` model's flaws stand in for bugs in push-based libraries.
 
-use highwater_conformance::explore::{self, Plan};
-use highwater_conformance::scenario::About;
-use highwater_conformance::suite::{Options, Silent, Target};
+use highwater_conformance_suite::explore::{self, Plan};
+use highwater_conformance_suite::scenario::About;
+use highwater_conformance_suite::suite::{Options, Silent, Target};
 use highwater_model::family::Family;
 use highwater_model::raft::{Raft, Rules};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_conformance::targets::Fault;
+use highwater_conformance_suite::targets::Fault;
 use highwater_election::zookeeper_client::{Acls, CreateMode, Error as Cause};
 
 use super::edition::Edition;

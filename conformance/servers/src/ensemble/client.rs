@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use highwater_conformance::scenario::{Change, Client as Name};
-use highwater_conformance::targets::Fault;
-use highwater_conformance::targets::ensemble::{LeadershipInterval, Standing};
+use highwater_conformance_suite::scenario::{Change, Client as Name};
+use highwater_conformance_suite::targets::Fault;
+use highwater_conformance_suite::targets::ensemble::{LeadershipInterval, Standing};
 use highwater_election::zookeeper_client::{
     Acls, Client as Session, CreateMode, EnsembleUpdate, Error as Cause, SessionState,
 };

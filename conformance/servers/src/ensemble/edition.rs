@@ -1,7 +1,7 @@
 //! ZooKeeper's protocol before and since 3.5.
 
-use highwater_conformance::scenario::Change;
-use highwater_conformance::targets::Fault;
+use highwater_conformance_suite::scenario::Change;
+use highwater_conformance_suite::targets::Fault;
 use highwater_election::zookeeper_client::{Client, Connector};
 
 use crate::settings::ClientSettings;

@@ -20,8 +20,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use highwater_conformance::scenario::{Member, Role};
-use highwater_conformance::targets::{Builder, Capability, Fault, Setup, System};
+use highwater_conformance_suite::scenario::{Member, Role};
+use highwater_conformance_suite::targets::{Builder, Capability, Fault, Setup, System};
 use highwater_election::Rules;
 use tokio::runtime::Runtime;
 
@@ -97,7 +97,7 @@ impl StartedEnsemble {
     /// If candidates have no flaw with this id, or this build has no flaws.
     #[cfg(not(feature = "flaws"))]
     pub fn with_flaw(self, id: &str) -> Result<Self, String> {
-        Err(highwater_conformance::suite::not_built(id))
+        Err(highwater_conformance_suite::suite::not_built(id))
     }
 
     /// Why links cannot be cut here, or `None` if they can.

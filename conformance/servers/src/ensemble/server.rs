@@ -3,9 +3,9 @@
 use std::io;
 use std::time::Duration;
 
-use highwater_conformance::scenario::Role;
-use highwater_conformance::targets::Fault;
-use highwater_conformance::targets::ensemble::{ServerView, Znode};
+use highwater_conformance_suite::scenario::Role;
+use highwater_conformance_suite::targets::Fault;
+use highwater_conformance_suite::targets::ensemble::{ServerView, Znode};
 use highwater_election::zookeeper_client::{Client as Session, Error as Cause};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

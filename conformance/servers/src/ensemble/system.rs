@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use highwater_conformance::scenario::{Change, Client as Name, ClientMessage, Member};
-use highwater_conformance::targets::cluster::{Clock, Links, Pauses};
-use highwater_conformance::targets::ensemble::{
+use highwater_conformance_suite::scenario::{Change, Client as Name, ClientMessage, Member};
+use highwater_conformance_suite::targets::cluster::{Clock, Links, Pauses};
+use highwater_conformance_suite::targets::ensemble::{
     Candidates, LeadershipInterval, Lines, ServerView, Servers, Sessions, Standing, Znode,
 };
-use highwater_conformance::targets::{Fault, Lifecycle, System};
+use highwater_conformance_suite::targets::{Fault, Lifecycle, System};
 use highwater_election::Rules;
 use highwater_election::zookeeper_client::{Acls, Client as Session, CreateMode, Error as Cause};
 use tokio::runtime::Runtime;
@@ -162,7 +162,7 @@ impl Drop for Ensemble {
 }
 
 impl System for Ensemble {
-    highwater_conformance::accessors! {
+    highwater_conformance_suite::accessors! {
         lifecycle: Lifecycle where |it| it.nodes.is_some();
         clock: Clock;
         links: Links where |it| it.nodes.as_ref().is_some_and(Nodes::is_linked);

@@ -11,7 +11,7 @@ mod vars;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf, absolute};
 
-use highwater_conformance::targets::{Capability, Fault};
+use highwater_conformance_suite::targets::{Capability, Fault};
 use highwater_supervisor::network::Network;
 
 use file::{Feature, File, Injected, Method, Program, Protocol, Sizes};

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
-use highwater_conformance::targets::Fault;
+use highwater_conformance_suite::targets::Fault;
 use highwater_supervisor::network::Network;
 use highwater_supervisor::{Process, tail};
 

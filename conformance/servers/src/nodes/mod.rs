@@ -12,8 +12,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use highwater_conformance::scenario::Member;
-use highwater_conformance::targets::Fault;
+use highwater_conformance_suite::scenario::Member;
+use highwater_conformance_suite::targets::Fault;
 use highwater_ports::Reservations;
 use highwater_supervisor::{Process, Scratch, Signal};
 

@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use highwater_conformance::case::cases;
-use highwater_conformance::play::{Verdict, play};
-use highwater_conformance::scenario::{About, RequirementLevel};
-use highwater_conformance::suite;
-use highwater_conformance::targets::Builder;
+use highwater_conformance_suite::case::cases;
+use highwater_conformance_suite::play::{Verdict, play};
+use highwater_conformance_suite::scenario::{About, RequirementLevel};
+use highwater_conformance_suite::suite;
+use highwater_conformance_suite::targets::Builder;
 
 /// Reads `HIGHWATER_SAMPLE=K/N`, which selects every Nth case, starting with the Kth. The default is `1/1`.
 fn sample() -> (usize, usize) {

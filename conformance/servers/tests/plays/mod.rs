@@ -5,11 +5,11 @@ pub(crate) mod cases;
 
 use std::time::{Duration, Instant};
 
-use highwater_conformance::scenario::Member;
-use highwater_conformance::targets::cluster::{
+use highwater_conformance_suite::scenario::Member;
+use highwater_conformance_suite::targets::cluster::{
     Acks, Clients, Election, Links, PartitionView, Partitions, Pauses, Topic,
 };
-use highwater_conformance::targets::{Builder, Fault, Lifecycle, Setup, System};
+use highwater_conformance_suite::targets::{Builder, Fault, Lifecycle, Setup, System};
 
 const N1: Member = Member(1);
 const N2: Member = Member(2);

@@ -1,0 +1,5 @@
+//! The checks of the clauses `coordination/…` that need the reference's internals.
+
+use highwater_conformance_suite::checks::Check;
+
+pub(super) const ALL: &[&[Check]] = &[];

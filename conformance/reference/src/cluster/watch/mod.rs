@@ -1,0 +1,188 @@
+//! Checks every step of the reference's brokers and controllers against `specs/isr.md`.
+//!
+//! The simulation's invariants fire only once damage is done. These rules catch the step that could cause it.
+//! They need each message and the state around it, so they apply only to the simulated reference.
+//! `specs/search/clusters.md` lists them.
+
+mod answers;
+mod decisions;
+mod replica;
+mod requests;
+mod words;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_core::controller::{Image, MIN_ISR};
+use highwater_core::partition::{PartitionFetched, PartitionState};
+use highwater_core::{NodeId, Offset, Token};
+use highwater_node::message::{Input, Output, PeerRequest, PeerResponse, TopicPartition};
+use highwater_simulation::stage::{Moment, Monitor, Snapshot};
+
+use crate::Check;
+use crate::oracle::is_active;
+use answers::PendingRequest;
+use decisions::Decisions;
+use highwater_conformance_suite::explore::cluster::class::{Class, Content};
+use replica::Replica;
+use requests::Request;
+
+/// The monitor of one cluster.
+#[derive(Default)]
+pub(super) struct Watch {
+    /// The first rule that was broken.
+    pub(super) finding: Option<String>,
+    /// The transition classes seen since they were last taken.
+    pub(super) classes: BTreeSet<Class>,
+    replicas: Vec<Replica>,
+    /// Pending requests to brokers.
+    asked: Vec<(NodeId, Token, PendingRequest)>,
+    /// Pending requests to controllers.
+    requests: Vec<(NodeId, Token, Request)>,
+    /// The most recent fetch responses, each with the step in which it arrived.
+    fetched: Vec<(u64, TopicPartition, PartitionFetched)>,
+    /// The highest offset before which a leader was validly asked to delete.
+    deletable: BTreeMap<TopicPartition, Offset>,
+    decisions: Decisions,
+}
+
+fn state_of(image: &Image, id: TopicPartition) -> Option<&PartitionState> {
+    image.partition(id.topic, id.partition)
+}
+
+fn setting<'a>(image: &'a Image, id: TopicPartition, key: &str) -> Option<&'a str> {
+    image.topic_config(&image.topic(id.topic)?.name, key).map(str::trim)
+}
+
+/// The effective `min.insync.replicas`. The suite sets it on every topic.
+fn min_isr(image: &Image, id: TopicPartition) -> usize {
+    let configured = setting(image, id, MIN_ISR).and_then(|value| value.parse().ok()).unwrap_or(1);
+    state_of(image, id).map_or(1, |state| state.replicas.len()).min(configured)
+}
+
+fn broker_epoch(image: &Image, broker: NodeId) -> i64 {
+    image.broker(broker).map_or(-1, |broker| broker.epoch)
+}
+
+fn names(nodes: &[NodeId]) -> String {
+    format!("{{{}}}", nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(","))
+}
+
+impl Watch {
+    /// `unclean` is the brokers' `unclean.leader.election.enable`.
+    pub(super) fn new(unclean: bool) -> Self {
+        Self { decisions: Decisions::new(unclean), ..Self::default() }
+    }
+
+    fn note(&mut self, check: Check) {
+        if let Err(finding) = check {
+            self.finding.get_or_insert(finding);
+        }
+    }
+
+    fn place(&self, node: NodeId, id: TopicPartition) -> Option<usize> {
+        self.replicas.iter().position(|replica| replica.node == node && replica.id == id)
+    }
+
+    /// The replica on a running node, unless the node knows that the topic is deleted.
+    fn replica(&self, at: &Moment<'_>, id: TopicPartition) -> Option<&Replica> {
+        state_of(at.node.image(), id)?;
+        Some(&self.replicas[self.place(at.node.id(), id)?]).filter(|replica| replica.runs)
+    }
+
+    fn note_fetched(&mut self, at: &Moment<'_>, id: TopicPartition, answer: &PartitionFetched) {
+        self.fetched.push((at.step, id, answer.clone()));
+        let Some(replica) = self.replica(at, id) else { return };
+        let content = match (answer.error, answer.diverging) {
+            (Some(_), _) => Content::Error,
+            (None, Some(_)) => Content::Divergence,
+            (None, None) if answer.records.is_empty() => Content::Nothing,
+            (None, None) => Content::Records,
+        };
+        self.classes.insert(Class::Answer {
+            role: replica.role(at),
+            epoch: answer.leader_epoch.cmp(&replica.now.state.leader_epoch),
+            content,
+            high_watermark: answer.high_watermark.cmp(&replica.now.high_watermark),
+        });
+    }
+}
+
+impl Monitor for Watch {
+    fn receives(&mut self, at: &Moment<'_>, input: &Input) {
+        match input {
+            Input::Request { token, from, request: PeerRequest::Fetch(fetch) } => {
+                self.follower_asks(at, *token, *from, fetch);
+            }
+            Input::Request { token, request: PeerRequest::Controller(request), .. } => {
+                self.controller_is_asked(at, *token, request);
+            }
+            Input::Response { response: PeerResponse::Fetch(Ok(fetched)), .. } => {
+                self.fetched.clear();
+                for (id, answer, _) in &fetched.answers {
+                    self.note_fetched(at, *id, answer);
+                }
+            }
+            Input::Client { token, request } => {
+                self.note(self.producers_wait(at));
+                self.client_asks(at, *token, request);
+            }
+            _ => {}
+        }
+    }
+
+    fn committed(&mut self, now: Duration, image: &Image) {
+        let check = self.decisions.committed(now, image);
+        self.note(check);
+    }
+
+    fn changed(&mut self, at: &Moment<'_>, id: TopicPartition, snapshot: Arc<Snapshot>) {
+        if let Some(proposal) = &snapshot.proposal {
+            self.decisions.proposed(id, proposal);
+        }
+        let Some(place) = self.place(at.node.id(), id) else {
+            return self.replicas.push(Replica::new(at, id, snapshot));
+        };
+        let answer = self.fetched.iter().find(|(step, of, _)| *step == at.step && *of == id);
+        let deletable = self.deletable.get(&id).copied().unwrap_or(0);
+        let replica = &mut self.replicas[place];
+        let check = replica.change(at, snapshot, answer.map(|(.., answer)| answer), deletable);
+        replica.classify(at, &mut self.classes);
+        self.note(check);
+    }
+
+    fn sends(&mut self, at: &Moment<'_>, output: &Output) {
+        let check = match output {
+            Output::Send { to, request: PeerRequest::Fetch(fetch), .. } => {
+                fetch.partitions.iter().try_for_each(|part| match self.replica(at, part.partition) {
+                    Some(replica) => replica.fetches(at, *to, fetch.broker_epoch, part),
+                    None => Ok(()),
+                })
+            }
+            Output::Reply { token, response: PeerResponse::Fetch(fetched) } => {
+                self.follower_is_answered(at, *token, fetched.as_ref().ok())
+            }
+            Output::Reply { token, response: PeerResponse::Controller(response) } => {
+                self.controller_answers(at, *token, response)
+            }
+            Output::Answer { token, response } => self.client_is_answered(at, *token, response),
+            _ => return,
+        };
+        self.note(check);
+    }
+
+    fn ended(&mut self, node: NodeId, clean: bool) {
+        self.asked.retain(|(at, ..)| *at != node);
+        self.requests.retain(|(at, ..)| *at != node);
+        for replica in self.replicas.iter_mut().filter(|replica| replica.node == node) {
+            replica.end(clean);
+        }
+    }
+}
+
+/// Removes and returns the pending request that a node is answering.
+fn answered<T>(open: &mut Vec<(NodeId, Token, T)>, token: Token) -> Option<T> {
+    let place = open.iter().position(|(_, other, _)| *other == token)?;
+    Some(open.swap_remove(place).2)
+}

@@ -1,0 +1,201 @@
+//! Generates random inputs from the controller, clients and other replicas.
+
+use highwater_core::partition::{
+    Acks, LeaderRecovery, PartitionError, PartitionFetch, PartitionState, Reader, Role,
+};
+use highwater_core::{EpochEnd, Extent, NodeId};
+
+use super::{CheckResult, ME, Run, Step, ms};
+use crate::oracle::{epoch_before, fetched};
+
+impl Run<'_> {
+    pub(super) fn act(&mut self) -> CheckResult {
+        let (start, end, leads) = (self.log.start(), self.log.end(), self.leads());
+        let acks = self.chance.pick(&[Acks::All, Acks::All, Acks::All, Acks::Leader, Acks::None]);
+        let deadline = self.now + ms(self.chance.pick(&[300, 700, 5000]));
+        let step = match self.chance.below(50) {
+            _ if self.brokers.is_empty() => Step::Brokers(self.other_brokers()),
+            0 if self.chance.one_in(3) => {
+                self.crash();
+                return Ok(());
+            }
+            0 if self.chance.one_in(2) => Step::Unassign,
+            0 => Step::BrokerEpoch(self.config.broker_epoch + 1),
+            1 => Step::MinIsr(self.chance.pick(&[1, 2, 3])),
+            2 | 3 => Step::Brokers(self.other_brokers()),
+            4 => Step::Flushed(self.chance.between(start, end)),
+            5 => Step::ForgetBefore(self.chance.between(start, self.high_watermark + 1)),
+            6..10 => Step::Metadata(self.metadata()),
+            10..30 if matches!(self.role, Role::Unassigned | Role::Leaderless) => {
+                Step::Metadata(self.metadata())
+            }
+            10..15 if leads => {
+                let millis = self.chance.pick(&[50, 100, 400, 500, 1000]);
+                return self.wait(millis);
+            }
+            15..21 if leads || self.chance.one_in(6) => {
+                Step::Produce(acks, self.chance.pick(&[1, 2]), deadline)
+            }
+            21 if start < end => {
+                let base = self.chance.between(start, end - 1);
+                Step::Repeat(acks, base, self.chance.between(base + 1, end), deadline)
+            }
+            22 if !self.waiting.is_empty() => Step::Forget(self.chance.pick(&self.waiting).0),
+            23 | 24 if leads => Step::FollowedUntil(self.chance.pick(&self.replicas), self.now),
+            25..31
+                if !self.proposed.is_empty()
+                    && (self.leader_state.proposal.is_some() || self.chance.one_in(6)) =>
+            {
+                self.altered()
+            }
+            31..36 => return self.fetch(),
+            _ if !self.positions.is_empty() && (!leads || self.chance.one_in(20)) => self.fetched(),
+            _ => return self.fetch(),
+        };
+        self.step(&step)
+    }
+
+    fn other_brokers(&mut self) -> Vec<(NodeId, i64, bool)> {
+        let mut brokers = Vec::new();
+        for id in (2..=4).rev().map(NodeId) {
+            let epoch = self.brokers.get(&id).map_or(0, |known| known.0) + i64::from(self.chance.one_in(5));
+            if id.0 == 4 || !self.chance.one_in(10) {
+                brokers.push((id, epoch, !self.chance.one_in(6)));
+            }
+        }
+        brokers
+    }
+
+    fn metadata(&mut self) -> PartitionState {
+        let mut state = PartitionState { replicas: self.replicas.clone(), ..self.state.clone() };
+        state.partition_epoch = (state.partition_epoch + self.chance.pick(&[-1, 0, 1, 1, 1, 1, 1, 2])).max(0);
+        state.isr = self.chance.most_of(&self.replicas);
+        if self.role == Role::Unassigned || self.chance.one_in(2) {
+            let step = self.chance.pick(&[-1, 1, 1, 1, 1, 1, 2]);
+            // A log is never ahead of the first metadata that its process receives.
+            state.leader_epoch = if self.state.leader_epoch < 0 {
+                self.log.last_epoch() + 1
+            } else {
+                state.leader_epoch + step
+            };
+            let any = Some(self.chance.pick(&self.replicas));
+            state.leader = self.chance.pick(&[Some(ME), Some(ME), any, any, any, any, None]);
+            state.recovery = LeaderRecovery::Recovered;
+            if self.chance.one_in(8) {
+                (state.recovery, state.isr) = (LeaderRecovery::Recovering, Vec::new());
+            }
+        } else {
+            state.recovery = LeaderRecovery::Recovered;
+        }
+        if self.chance.one_in(25) && state.leader != Some(ME) {
+            state.replicas.retain(|id| *id != ME);
+        }
+        state.isr.extend(state.leader.filter(|leader| !state.isr.contains(leader)));
+        state
+    }
+
+    fn fetch(&mut self) -> CheckResult {
+        let id = NodeId(self.chance.between(2, self.replicas.len() as i64 + 1) as i32);
+        let id = if self.chance.one_in(4) || self.replicas.contains(&id) { id } else { NodeId(2) };
+        let known = self.brokers.get(&id).map_or(0, |known| known.0) + i64::from(self.chance.slip(14));
+        let reader = match self.chance.below(if self.leads() { 14 } else { 5 }) {
+            0 | 1 => Reader::Consumer,
+            2 => Reader::Debug,
+            3 => Reader::Replica { id, broker_epoch: -1 },
+            _ => Reader::Replica { id, broker_epoch: known },
+        };
+        let (start, end) = (self.log.start(), self.log.end());
+        let any = self.chance.between(start - 1, end + 1);
+        let earlier = self.leader_state.followers.get(&id).map_or(end, |follower| follower.leader_end);
+        let offset = self.chance.pick(&[end, end, end, earlier, earlier, self.high_watermark, any, any]);
+        let mut fetch = PartitionFetch {
+            leader_epoch: self.state.leader_epoch + self.chance.slip(12),
+            offset,
+            last_epoch: epoch_before(&self.log, offset) + self.chance.slip(6),
+        };
+        match self.chance.below(20) {
+            0 => fetch.leader_epoch = -1,
+            1 | 2 => fetch.last_epoch = -1,
+            3 => fetch.last_epoch = self.state.leader_epoch + self.chance.pick(&[0, 1]),
+            _ => {}
+        }
+        self.step(&Step::Fetch(reader, fetch))?;
+        let may_wait =
+            self.role != Role::Unassigned && (self.leads() || !matches!(reader, Reader::Replica { .. }));
+        if may_wait && offset >= start && self.waiting.len() < 4 && self.chance.one_in(4) {
+            self.step(&Step::Wait(reader, fetch))?;
+        }
+        Ok(())
+    }
+
+    fn altered(&mut self) -> Step {
+        let asked = match &self.leader_state.proposal {
+            Some(open) if !self.chance.one_in(6) => open.clone(),
+            _ => self.chance.pick(&self.proposed),
+        };
+        let mut granted = PartitionState {
+            isr: asked.isr.iter().map(|(id, _)| *id).collect(),
+            leader: Some(ME),
+            leader_epoch: asked.leader_epoch + self.chance.slip(12),
+            partition_epoch: asked.partition_epoch + self.chance.pick(&[-1, 0, 1, 1, 1, 1, 1, 1]),
+            recovery: asked.recovery,
+            ..self.state.clone()
+        };
+        if self.chance.one_in(2) {
+            // As on the wire.
+            granted.replicas.clear();
+        }
+        let errors = [
+            PartitionError::IneligibleReplica,
+            PartitionError::IneligibleReplica,
+            PartitionError::InvalidUpdateVersion,
+            PartitionError::FencedLeaderEpoch,
+            PartitionError::NewLeaderElected,
+            PartitionError::InvalidRequest,
+            PartitionError::UnknownTopicId,
+            PartitionError::UnknownTopicOrPartition,
+            PartitionError::NotController,
+            PartitionError::StaleBrokerEpoch,
+        ];
+        let error = Some(Err(self.chance.pick(&errors)));
+        let is_granted = self.chance.one_in(2);
+        let result =
+            if is_granted { Some(Ok(granted)) } else { self.chance.pick(&[None, error.clone(), error]) };
+        Step::Altered(asked, result)
+    }
+
+    fn fetched(&mut self) -> Step {
+        let count = self.positions.len();
+        let place = if self.chance.one_in(8) { self.chance.below(count) } else { count - 1 };
+        let (mut leader, mut asked) = self.positions[place];
+        leader.0 += self.chance.slip(20);
+        asked.last_epoch += self.chance.slip(20);
+        let (start, end) = (self.log.start(), asked.offset);
+        let leader_epoch = asked.leader_epoch + self.chance.slip(16);
+        let high_watermark = self.chance.between(self.high_watermark - 1, end + 4);
+        let log_start = self.chance.pick(&[0, start, start, start, start + 1, end + 1]);
+        let mut answer = fetched(leader_epoch, high_watermark, log_start);
+        let epoch = asked.last_epoch - self.chance.pick(&[0, 0, 1, 2]);
+        let theirs = EpochEnd { epoch, end: self.chance.between(start - 1, end + 1) };
+        match self.chance.below(12) {
+            0 => answer.error = Some(PartitionError::NotLeaderOrFollower),
+            1 => {
+                answer.error = Some(PartitionError::OffsetOutOfRange);
+                answer.log_start = self.chance.pick(&[0, end, end + 1]);
+                answer.diverging = self.chance.one_in(2).then_some(theirs);
+            }
+            2..5 => answer.diverging = Some(theirs),
+            _ => {
+                let (mut base, mut epoch) = (end, asked.last_epoch.max(0));
+                for _ in 0..self.chance.below(3) {
+                    epoch = self.chance.pick(&[epoch, asked.leader_epoch]) + self.chance.slip(12);
+                    base += i64::from(self.chance.slip(8));
+                    let end = base + self.chance.between(1, 2);
+                    answer.records.push(Extent { epoch, base, end });
+                    base = end;
+                }
+            }
+        }
+        Step::Fetched(leader, asked, answer)
+    }
+}

@@ -1,0 +1,121 @@
+//! The parts of a run beyond the written cases, and their ids.
+
+use super::domain::Domain;
+use super::set::Set;
+use super::{cluster, ensemble, quorum, voters};
+use crate::scenario::About;
+
+/// One model's generated tests, the search of one kind of system, or the fuzzing of one core. A report shows
+/// each part as one case.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Part {
+    /// Such as `generated-kraft` or `search-quorums`.
+    pub id: &'static str,
+    /// The kind of system that it runs on.
+    pub about: About,
+    /// The model, and the text of its scenario set.
+    generated: Option<(&'static str, &'static str)>,
+    /// The core that it fuzzes, and the number of runs.
+    pub(super) fuzzed: Option<(&'static str, usize)>,
+}
+
+macro_rules! generated {
+    ($model:literal, $about:ident) => {
+        Part {
+            id: concat!("generated-", $model),
+            about: About::$about,
+            generated: Some(($model, include_str!(concat!("../../generated/", $model, ".scenarios")))),
+            fuzzed: None,
+        }
+    };
+}
+
+const fn search(id: &'static str, about: About) -> Part {
+    Part { id, about, generated: None, fuzzed: None }
+}
+
+const fn fuzz(id: &'static str, about: About, runs: usize) -> Part {
+    Part { fuzzed: Some((id.split_at("fuzz-".len()).1, runs)), ..search(id, about) }
+}
+
+/// The live search of a library that runs in simulated time.
+pub(super) const SEARCH_LIVE: &str = "search-live";
+
+/// All parts, in report order.
+pub static PARTS: &[Part] = &[
+    generated!("kraft", Quorum),
+    generated!("raft", Quorum),
+    generated!("kraft-voters", Quorum),
+    generated!("isr", Cluster),
+    generated!("zab", Ensemble),
+    generated!("zk-election", Ensemble),
+    generated!("zk-controller", Ensemble),
+    search("search-quorums", About::Quorum),
+    search(SEARCH_LIVE, About::Quorum),
+    search("search-voters", About::Quorum),
+    search("search-clusters", About::Cluster),
+    search("search-ensembles", About::Ensemble),
+    fuzz("fuzz-quorum", About::Quorum, 3000),
+    fuzz("fuzz-voters", About::Quorum, 1500),
+    fuzz("fuzz-partition", About::Cluster, 2000),
+    fuzz("fuzz-controller", About::Cluster, 800),
+    fuzz("fuzz-zab", About::Ensemble, 4000),
+];
+
+impl Part {
+    /// Whether `word` is its id or its group: `generated`, `search` or `fuzz`.
+    pub fn is_named(&self, word: &str) -> bool {
+        self.id.eq_ignore_ascii_case(word) || crate::results::group(self.id).eq_ignore_ascii_case(word)
+    }
+
+    /// Whether it searches schedules.
+    pub fn is_search(&self) -> bool {
+        self.generated.is_none() && self.fuzzed.is_none()
+    }
+
+    /// Whether it is for quorums whose voters change.
+    pub fn is_dynamic(&self) -> bool {
+        self.id.ends_with("-voters")
+    }
+
+    /// Parts of the same kind share a domain and their coverage.
+    pub(super) fn kind(&self) -> Kind {
+        Kind { about: self.about, is_dynamic: self.is_dynamic() }
+    }
+
+    /// The model that its tests come from, if they are generated.
+    pub fn model(&self) -> Option<&'static str> {
+        self.generated.map(|(model, _)| model)
+    }
+
+    /// Returns its generated tests, or an empty set for other parts.
+    ///
+    /// # Errors
+    /// If the built-in file cannot be parsed, which a test rules out.
+    pub fn set(&self) -> Result<Set, String> {
+        let Some((model, text)) = self.generated else { return Ok(Set::default()) };
+        text.parse().map_err(|error| format!("conformance/generated/{model}.scenarios: {error}"))
+    }
+}
+
+/// Returns the search domain for a kind of system.
+pub fn domain_of(about: About) -> &'static dyn Domain {
+    match about {
+        About::Quorum => &quorum::Quorums,
+        About::Cluster => &cluster::Clusters,
+        About::Ensemble => &ensemble::Ensembles,
+    }
+}
+
+/// A kind of system under search.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Kind {
+    pub(super) about: About,
+    pub(super) is_dynamic: bool,
+}
+
+impl Kind {
+    pub(super) fn domain(self) -> &'static dyn Domain {
+        if self.is_dynamic { &voters::DynamicQuorums } else { domain_of(self.about) }
+    }
+}

@@ -1,0 +1,73 @@
+//! Holding messages between brokers, or between the servers of an ensemble.
+//!
+//! Time keeps running in these systems, and so does everything that is not held. A step that delivers a
+//! delayed message therefore first waits for it to be held.
+
+use std::time::Duration;
+
+use super::ground::{Grounded, LOOK, met};
+use super::steps::wrong;
+use super::{End, unsupported};
+use crate::scenario::{MessageSelector, Step};
+use crate::targets::cluster::HeldMessages;
+use crate::targets::{Capability, Fault};
+
+/// A player on a system whose messages can be held.
+pub(super) trait HoldsMessages: Grounded {
+    /// Performs a step on messages. Returns false for any other kind of step.
+    fn perform_on_post(&mut self, step: &Step) -> Result<bool, End> {
+        match step {
+            Step::Hold(post) => self.letters()?.hold(post)?,
+            Step::Copy(post) => self.letters()?.copy(post)?,
+            Step::Deliver(post) => self.deliver(post)?,
+            Step::Drop(post) => {
+                self.expect_held(post)?;
+                self.letters()?.lose(post)?;
+            }
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    /// Waits until a matching message is held.
+    fn expect_held(&mut self, post: &MessageSelector) -> Result<(), End> {
+        let expected = format!("{post}; add a `hold` or `copy` step before it is sent");
+        self.wait(|player| met(player.letters()?.held(post)? > 0, "nothing of the kind held back", &expected))
+    }
+
+    /// Checks that no matching message is held, now or for the given time.
+    fn expect_not_held(&mut self, post: &MessageSelector, for_seconds: Option<u32>) -> Result<(), End> {
+        let until = self.ground().now()? + Duration::from_secs(for_seconds.unwrap_or(0).into());
+        loop {
+            let held = self.letters()?.held(post)?;
+            if held > 0 {
+                let for_so_long =
+                    for_seconds.map_or_else(String::new, |seconds| format!(", for {seconds} s"));
+                return Err(wrong(format!("{post} held back"), format!("none{for_so_long}")));
+            }
+            if self.ground().now()? >= until {
+                return Ok(());
+            }
+            self.ground().clock()?.pass(LOOK)?;
+        }
+    }
+
+    /// Delivers the oldest matching message.
+    fn deliver(&mut self, post: &MessageSelector) -> Result<(), End> {
+        self.expect_held(post)?;
+        self.ground().is_up(post.to)?;
+        if self.ground().paused.contains(&post.to) {
+            return Err(wrong(format!("{} paused", post.to), "a node that takes messages"));
+        }
+        match self.letters()?.deliver(post) {
+            Err(Fault::Refused(why)) => Err(wrong(why, "a running recipient")),
+            other => Ok(other?),
+        }
+    }
+
+    fn letters(&mut self) -> Result<&mut dyn HeldMessages, Fault> {
+        self.ground().system.letters().ok_or_else(|| unsupported(Capability::LateMessages))
+    }
+}
+
+impl<P: Grounded> HoldsMessages for P {}

@@ -1,0 +1,254 @@
+//! Renders a run for the terminal.
+//!
+//! ```text
+//! KH  commits and high watermarks of the quorum
+//!   pass  KH-01  A record of an older epoch on a majority is not yet committed
+//! ```
+//!
+//! Failures follow in full, worst first, with what was found, what was expected, the line, and the command
+//! that repeats the case. The last lines are a summary. The text contains colour escapes, which the output
+//! stream strips unless it is a terminal.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+
+use anstyle::{AnsiColor, Style};
+use highwater_model::trace::words::clean;
+
+use super::closing;
+use crate::results::group;
+use crate::results::{CaseReport, Outcome, Report, Verdict};
+use crate::selection::about;
+
+const BOLD: Style = Style::new().bold();
+const FAINT: Style = Style::new().dimmed();
+const RED: Style = AnsiColor::Red.on_default().bold();
+const GREEN: Style = AnsiColor::Green.on_default();
+const YELLOW: Style = AnsiColor::Yellow.on_default();
+
+/// Renders the whole report.
+pub fn render(report: &Report) -> String {
+    let mut text = String::new();
+    let width = |parts: bool| {
+        report.cases.iter().filter(|case| is_part(case) == parts).map(|case| case.id.len()).max().unwrap_or(0)
+    };
+    let widths = [width(false), width(true)];
+    let mut last = None;
+    for case in &report.cases {
+        let of = group(&case.id);
+        if last != Some(of) && !about(of).is_empty() {
+            let gap = if last.is_some() { "\n" } else { "" };
+            let _ = writeln!(text, "{gap}{BOLD}{of}{BOLD:#}  {}", about(of));
+        }
+        last = Some(of);
+        text.push_str(&row(case, widths[usize::from(is_part(case))]));
+        if case.is_explored() && matches!(case.verdict, Verdict::Pass | Verdict::Xfail) {
+            for note in case.because.iter().flat_map(|because| because.lines()) {
+                let _ = writeln!(text, "{:18}{FAINT}{}{FAINT:#}", "", clean(note));
+            }
+        }
+    }
+    text.push_str(&by_reason(report.cases.iter().filter(|case| case.verdict == Verdict::Skip), "skipped"));
+    // One cause, such as an interrupt, can leave hundreds of cases without a verdict. Only the first is shown in full.
+    let (mut causes, mut repeated) = (BTreeSet::new(), Vec::new());
+    for case in closing::worst_first(report) {
+        if case.verdict == Verdict::Inconclusive && !causes.insert(&case.because) {
+            repeated.push(case);
+        } else {
+            text.push('\n');
+            text.push_str(&failure(case));
+        }
+    }
+    text.push_str(&by_reason(repeated.into_iter(), "more inconclusive"));
+    let _ = writeln!(text, "\n{}{}{}", closing::profiles(report), closing::failures(report), summary(report));
+    text
+}
+
+/// Whether a case represents generated tests or a search, and so has no file of its own.
+fn is_part(case: &CaseReport) -> bool {
+    crate::explore::PARTS.iter().any(|part| part.id == case.id)
+}
+
+fn row(case: &CaseReport, width: usize) -> String {
+    let style = style(case);
+    let stake = case.stake();
+    let stake = if stake.is_empty() { String::new() } else { format!("  {FAINT}({stake}){FAINT:#}") };
+    format!(
+        "  {style}{:<12}{style:#}  {:<width$}  {}{stake}\n",
+        if case.violates { case.verdict.word().to_uppercase() } else { case.verdict.word().to_owned() },
+        case.id,
+        clean(&case.title),
+    )
+}
+
+fn style(case: &CaseReport) -> Style {
+    match case.verdict {
+        Verdict::Pass => GREEN,
+        _ if case.violates => RED,
+        Verdict::Skip => FAINT,
+        _ => YELLOW,
+    }
+}
+
+/// Lists each reason once, with the cases it applies to.
+fn by_reason<'a>(cases: impl Iterator<Item = &'a CaseReport>, what: &str) -> String {
+    let mut reasons: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for case in cases {
+        reasons.entry(case.because.as_deref().unwrap_or("")).or_default().push(&case.id);
+    }
+    let mut text = String::new();
+    for (place, (reason, ids)) in reasons.iter().enumerate() {
+        let gap = if place == 0 { "\n" } else { "" };
+        let _ = writeln!(text, "{gap}{} {what}: {}: {}", ids.len(), clean(reason), ids.join(" "));
+    }
+    text
+}
+
+/// Renders a failed case in full.
+pub fn failure(case: &CaseReport) -> String {
+    let style = style(case);
+    let word = case.verdict.word().to_uppercase();
+    let mut text = format!("{style}{word}{style:#}  {BOLD}{}{BOLD:#}  {}\n", case.id, clean(&case.title));
+    let mut line = |name: &str, what: &str| {
+        let _ = writeln!(text, "  {name:<10}{}", clean(what));
+    };
+    if !case.clauses.is_empty() {
+        line("clauses", &case.clauses.join(" "));
+    }
+    if let Some(source) = &case.source {
+        line("source", source);
+    }
+    if let Some(failure) = &case.failure {
+        let at = if failure.line > 0 { format!("line {}: ", failure.line) } else { String::new() };
+        for (place, text) in format!("{at}{}", failure.step).split('\n').enumerate() {
+            line(if place == 0 { "step" } else { "" }, text);
+        }
+        line("found", &failure.found);
+        line("expected", &failure.expected);
+        if let Some(invariant) = &failure.invariant {
+            line("invariant", invariant);
+        }
+    }
+    if let Some(because) = &case.because {
+        line("because", because);
+    }
+    if case.verdict == Verdict::Fail && !case.violates {
+        let at_stake = match case.demand {
+            crate::scenario::RequirementLevel::Should => "a SHOULD: a violation under --strict only",
+            _ => "nothing: a choice of a version or a configuration",
+        };
+        line("at stake", at_stake);
+    }
+    if is_part(case) {
+        for (place, text) in case.scenario.lines().enumerate() {
+            line(if place == 0 { "scenario" } else { "" }, text);
+        }
+    }
+    line("repeat", &case.repeat);
+    text
+}
+
+/// The last line: `model, seed 1: 12 cases: 11 pass, 1 skip`.
+pub fn summary(report: &Report) -> String {
+    let totals = &report.totals;
+    let counts: Vec<String> = Verdict::ALL
+        .into_iter()
+        .filter(|verdict| totals.of(*verdict) > 0)
+        .map(|verdict| match verdict {
+            Verdict::Fail if totals.tolerated > 0 => {
+                format!("{} fail ({} tolerated)", totals.fail, totals.tolerated)
+            }
+            verdict => format!("{} {}", totals.of(verdict), verdict.word()),
+        })
+        .collect();
+    let counts = if counts.is_empty() { String::new() } else { format!(": {}", counts.join(", ")) };
+    let (style, word) = match report.outcome {
+        Outcome::Holds => (GREEN, "holds"),
+        Outcome::Violated => (RED, "violated"),
+        Outcome::Incomplete if totals.inconclusive == 0 => (YELLOW, "incomplete: nothing was played"),
+        Outcome::Incomplete => (YELLOW, "incomplete"),
+    };
+    let subject = report.subject();
+    format!(
+        "target {}, seed {}: {} {}{counts}: {style}{word}{style:#}",
+        clean(&subject),
+        report.seed,
+        totals.cases,
+        if totals.cases == 1 { "case" } else { "cases" },
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::results::testing::{case, report};
+    use crate::scenario::RequirementLevel;
+
+    /// Renders the report without colour escapes.
+    fn plain(report: &Report) -> String {
+        let text = render(report);
+        let mut parts = text.split('\u{1b}');
+        let first = parts.next();
+        first.into_iter().chain(parts.filter_map(|part| Some(part.split_once('m')?.1))).collect()
+    }
+
+    #[test]
+    fn failures_are_told_again_at_the_end_with_the_command_that_repeats_them() {
+        let told = plain(&report(vec![
+            case("KE-01", RequirementLevel::Must, Verdict::Pass, false),
+            case("KH-01", RequirementLevel::Must, Verdict::Fail, true),
+            case("KH-02", RequirementLevel::Must, Verdict::Skip, false),
+            case("KH-03", RequirementLevel::Should, Verdict::Fail, false),
+        ]));
+        assert_eq!(
+            told,
+            "\
+KE  elections of the quorum
+  pass          KE-01  The title of <KE-01>
+
+KH  commits and high watermarks of the quorum
+  FAIL          KH-01  The title of <KH-01>
+  skip          KH-02  The title of <KH-02>
+  fail          KH-03  The title of <KH-03>  (should)
+
+1 skipped: t has no messages: KH-02
+
+FAIL  KH-01  The title of <KH-01>
+  clauses   kraft/commit/1
+  step      line 3: expect n1 log lacks x
+  found     n1 with <x>
+  expected  that its log lacks x
+  invariant kraft/safety/5
+  repeat    highwater conformance --target t --seed 1 KH-01
+
+FAIL  KH-03  The title of <KH-03>
+  clauses   kraft/commit/1
+  step      line 3: expect n1 log lacks x
+  found     n1 with <x>
+  expected  that its log lacks x
+  invariant kraft/safety/5
+  at stake  a SHOULD: a violation under --strict only
+  repeat    highwater conformance --target t --seed 1 KH-03
+
+passed 1 of 3 that Raft libraries can play; skipped 1 more, which need what this target does not offer
+worst failure  KH-01  The title of <KH-01> (breaks kraft/safety/5)
+also failed    KH-03  The title of <KH-03> (breaks kraft/safety/5)
+target t, seed 1: 4 cases: 1 pass, 2 fail (1 tolerated), 1 skip: violated
+"
+        );
+    }
+
+    #[test]
+    fn run_in_which_nothing_was_played_says_so() {
+        let told = plain(&report(vec![case("KH-01", RequirementLevel::Must, Verdict::Skip, false)]));
+        assert!(told.ends_with("1 case: 1 skip: incomplete: nothing was played\n"), "{told}");
+    }
+
+    #[test]
+    fn hostile_text_stays_text() {
+        let mut hostile = case("KH-01", RequirementLevel::Must, Verdict::Fail, true);
+        hostile.title = "\u{1b}[2Jgone".to_owned();
+        let told = render(&report(vec![hostile]));
+        assert!(!told.contains("\u{1b}[2J"), "{told:?}");
+    }
+}

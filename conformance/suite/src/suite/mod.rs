@@ -1,0 +1,310 @@
+//! Runs many cases on one target.
+//!
+//! # The outcome of a run
+//! | case verdict | when | the run |
+//! |---|---|---|
+//! | pass | everything went as written | holds |
+//! | fail | a MUST does not hold, or a SHOULD under `strict` | is violated |
+//! | fail | a SHOULD or a choice that varies | holds, and the failure is reported |
+//! | xfail | it fails as expected | holds |
+//! | xpass | it passes unexpectedly, so the file of expected failures is out of date | is violated |
+//! | skip | the target lacks what it needs | holds, if something else was played |
+//! | inconclusive | the target itself failed | is incomplete |
+//!
+//! A violation outranks an inconclusive result. A run in which nothing was played is incomplete, never a
+//! pass.
+//!
+//! Each case gets a fresh system. Results are in case order, whichever thread played them. A case that panics
+//! fails and the others continue. A builder that panicked is not reused.
+//!
+//! # Not here
+//! Randomised schedules: see [`random`](crate::random).
+
+mod item;
+mod known;
+mod prepared;
+pub mod registry;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
+
+pub(crate) use item::is_within;
+pub use item::{Expected, Item, all};
+pub use known::{Hits, Known};
+pub use registry::{Kind, Registry, Target, TargetRequest, not_built};
+
+use crate::play::{self, Act, Failure, Played, panic_message, play};
+use crate::results::{CaseReport, Report, Verdict, quoted, story};
+use crate::scenario::{RequirementLevel, Scenario};
+use crate::targets::Builder;
+use crate::wording::when;
+
+/// The options of a run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Options {
+    /// Seeds all randomness in the systems.
+    pub seed: u64,
+    /// Whether a SHOULD that does not hold is a violation.
+    pub strict: bool,
+    /// Whether to stop starting cases after the first violation.
+    pub fail_fast: bool,
+    /// How many cases to play concurrently, if the target allows it.
+    pub threads: usize,
+    /// Cases that are expected to fail, each with the reason.
+    pub expected: Expected,
+    /// The command that replays a case, if it is not `highwater conformance`. Target, flaw and seed are
+    /// appended.
+    pub command: Option<String>,
+    /// Whether passing cases also get a story.
+    pub tell_all: bool,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        let threads = std::thread::available_parallelism().map_or(1, usize::from);
+        Self {
+            seed: 1,
+            strict: false,
+            fail_fast: false,
+            threads,
+            expected: Expected::new(),
+            command: None,
+            tell_all: false,
+        }
+    }
+}
+
+/// Receives the progress of a run.
+pub trait Observer: Sync {
+    /// Called after each case, when `done` of `total` have been played.
+    fn played(&self, _case: &CaseReport, _done: usize, _total: usize) {}
+
+    /// Called when a model's generated tests, or a search, have finished.
+    fn explored(&self, _part: &CaseReport) {}
+
+    /// Called with a progress line from a search.
+    fn progress(&self, _line: &str) {}
+
+    /// Whether to start the next case.
+    fn goes_on(&self) -> bool {
+        true
+    }
+}
+
+/// An observer that ignores everything.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Silent;
+
+impl Observer for Silent {}
+
+/// Plays `items` on a target.
+///
+/// # Errors
+/// If the target cannot be reached. The message gives its address and the cause.
+pub fn run(
+    target: &Target,
+    items: &[Item],
+    options: &Options,
+    observer: &dyn Observer,
+) -> Result<Report, String> {
+    // Connect before playing anything, so that a mistyped address is the only error reported.
+    let first = target.builder()?;
+    let threads = options.threads.min(target.at_once).min(items.len()).max(1);
+    let (next, done, violated) = Default::default();
+    let shared = Shared { target, items, options, observer, next, done, violated };
+    let results: Mutex<Vec<Option<CaseReport>>> = Mutex::new(vec![None; items.len()]);
+    let keep = |place: usize, case: CaseReport| {
+        results.lock().unwrap_or_else(PoisonError::into_inner)[place] = Some(case);
+    };
+    std::thread::scope(|scope| {
+        for _ in 1..threads {
+            scope.spawn(|| shared.work(None, &keep));
+        }
+        shared.work(Some(first), &keep);
+    });
+    let results = results.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let cases = results.into_iter().zip(items).map(|(case, item)| {
+        case.unwrap_or_else(|| {
+            let because = match options.fail_fast && shared.violated.load(Ordering::Relaxed) {
+                true => "not started: an earlier case failed",
+                false => "not started: the run was interrupted",
+            };
+            unfinished(target, item, options, because)
+        })
+    });
+    let flaw = target.flaw.as_deref();
+    Ok(Report::of(&target.name, flaw, options.seed, options.strict, cases.collect()))
+}
+
+/// Builds the report for a case that did not finish.
+pub fn unfinished(target: &Target, item: &Item, options: &Options, because: &str) -> CaseReport {
+    let verdict = play::Verdict::Inconclusive { because: because.to_owned() };
+    Reporter { target, options }.report(item, &Played::new(verdict, Vec::new()), 0.0)
+}
+
+struct Shared<'a> {
+    target: &'a Target,
+    items: &'a [Item],
+    options: &'a Options,
+    observer: &'a dyn Observer,
+    next: AtomicUsize,
+    done: AtomicUsize,
+    violated: AtomicBool,
+}
+
+impl Shared<'_> {
+    /// Plays cases until none are left.
+    fn work(&self, first: Option<Box<dyn Builder>>, keep: &dyn Fn(usize, CaseReport)) {
+        let mut builder = first.map(Ok);
+        while self.observer.goes_on() && !(self.options.fail_fast && self.violated.load(Ordering::Relaxed)) {
+            let place = self.next.fetch_add(1, Ordering::Relaxed);
+            let Some(item) = self.items.get(place) else { return };
+            let began = Instant::now();
+            let played = match builder.take().unwrap_or_else(|| self.target.builder()) {
+                Ok(usable) => {
+                    let is_built_in = crate::case::SOURCES.iter().any(|source| source.text == item.text);
+                    let how = if is_built_in { play::play_case } else { play };
+                    let (played, kept) = caught(how, &item.scenario, usable, self.options.seed);
+                    builder = kept.map(Ok);
+                    played
+                }
+                Err(because) => Played::new(play::Verdict::Inconclusive { because }, Vec::new()),
+            };
+            let reporter = Reporter { target: self.target, options: self.options };
+            let case = reporter.report(item, &played, began.elapsed().as_secs_f64());
+            if let Some(Ok(used)) = builder.as_ref().filter(|_| case.violates)
+                && let Some(why) = used.unusable().or_else(|| never_starts(item, &case))
+            {
+                self.target.knowledge.halt(used.as_ref(), format!("not played after {}: {why}", case.id));
+                builder = None;
+            }
+            self.violated.fetch_or(case.violates, Ordering::Relaxed);
+            let done = self.done.fetch_add(1, Ordering::Relaxed) + 1;
+            self.observer.played(&case, done, self.items.len());
+            keep(place, case);
+        }
+    }
+}
+
+/// Builds the report of a played case.
+struct Reporter<'a> {
+    target: &'a Target,
+    options: &'a Options,
+}
+
+impl Reporter<'_> {
+    fn report(&self, item: &Item, played: &Played, seconds: f64) -> CaseReport {
+        let Item { id, scenario, text } = item;
+        let reason = self.options.expected.get(id);
+        let (verdict, because) = match (&played.verdict, reason) {
+            (play::Verdict::Pass, None) => (Verdict::Pass, passed_over(played)),
+            (play::Verdict::Pass, Some(reason)) => (
+                Verdict::Xpass,
+                Some(format!("expected to fail ({reason}); remove it from the expected failures")),
+            ),
+            (play::Verdict::Fail(_), None) => (Verdict::Fail, None),
+            (play::Verdict::Fail(_), Some(reason)) => (Verdict::Xfail, Some(reason.clone())),
+            (play::Verdict::Skip { because }, _) => (Verdict::Skip, Some(because.clone())),
+            (play::Verdict::Inconclusive { because }, _) => (Verdict::Inconclusive, Some(because.clone())),
+        };
+        let at_stake = match scenario.demand {
+            RequirementLevel::Must => true,
+            RequirementLevel::Should => self.options.strict,
+            RequirementLevel::Varies => false,
+        };
+        let repeat = self.repeat(id);
+        let failure = played.verdict.failure().cloned();
+        let has_story = failure.is_some() || self.options.tell_all && !played.scenes.is_empty();
+        let subject = self.target.subject(id, scenario, &repeat);
+        CaseReport {
+            id: id.clone(),
+            title: scenario.title.clone(),
+            clauses: scenario.clauses.clone(),
+            source: scenario.source.clone(),
+            demand: scenario.demand,
+            verdict,
+            violates: verdict == Verdict::Xpass || verdict == Verdict::Fail && at_stake,
+            because,
+            story: has_story.then(|| story::tell(&subject, played)),
+            events: if self.options.tell_all { played.events.clone() } else { Vec::new() },
+            failure,
+            repeat,
+            seconds,
+            scenario: text.clone(),
+        }
+    }
+
+    /// The command that replays a case.
+    fn repeat(&self, id: &str) -> String {
+        let (rest, strict) = (self.target.flags(self.options.seed), when(self.options.strict, " --strict"));
+        match &self.options.command {
+            Some(command) => format!("{command} {rest}"),
+            None => format!("highwater conformance {rest}{strict} {}", quoted(id)),
+        }
+    }
+}
+
+/// Detects a live group of three that never starts, which would make every later case wait for its deadline
+/// too.
+fn never_starts(item: &Item, case: &CaseReport) -> Option<String> {
+    let clause =
+        case.failure.as_ref().filter(|failure| failure.step == play::BEGINNING)?.invariant.as_ref()?;
+    let because = format!("a new group fails without any fault ({clause}); try `highwater adapter check`");
+    (item.scenario.quorum.len() == 3).then_some(because)
+}
+
+/// Describes the steps skipped in a scenario judged only by invariants. They make a pass weaker.
+fn passed_over(played: &Played) -> Option<String> {
+    let mut steps = Vec::new();
+    for scene in &played.scenes {
+        for act in &scene.acts {
+            if let Act::PassedOver(because) = act {
+                steps.push(format!("{}: {because}", scene.step));
+            }
+        }
+    }
+    let (count, all) = (steps.len(), played.scenes.len());
+    let first = steps.first()?;
+    Some(format!("{count} of {all} steps were not possible here, and were skipped; the first: {first}"))
+}
+
+/// Plays a scenario. A panic outside a step also fails it, and the builder is discarded. The player handles
+/// panics inside steps.
+pub fn play_caught(
+    scenario: &Scenario,
+    builder: Box<dyn Builder>,
+    seed: u64,
+) -> (Played, Option<Box<dyn Builder>>) {
+    caught(play, scenario, builder, seed)
+}
+
+fn caught(
+    play: fn(&Scenario, &mut dyn Builder, u64) -> Played,
+    scenario: &Scenario,
+    mut builder: Box<dyn Builder>,
+    seed: u64,
+) -> (Played, Option<Box<dyn Builder>>) {
+    let played = catch_unwind(AssertUnwindSafe(|| play(scenario, builder.as_mut(), seed)));
+    match played {
+        Ok(played) => (played, Some(builder)),
+        Err(panic) => {
+            let failure = Failure {
+                line: 0,
+                step: "before the first step".to_owned(),
+                found: format!("a panic: {}", panic_message(panic.as_ref())),
+                expected: "none".to_owned(),
+                invariant: None,
+            };
+            (Played::new(play::Verdict::Fail(failure), Vec::new()), None)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
+
+// The former name.
+#[doc(hidden)]
+pub use TargetRequest as Wish;

@@ -1,0 +1,211 @@
+//! Resolves the value of `--target` to a target.
+//!
+//! The part before the first colon selects a [`Kind`], which builds the [`Target`]. A program adds the kinds
+//! that it links.
+
+use std::fmt;
+use std::sync::Arc;
+
+use super::prepared::{Knowledge, Prepared};
+use crate::results::quoted;
+use crate::results::story::Subject;
+use crate::scenario::Scenario;
+use crate::targets::Builder;
+use crate::wording::prefixed;
+
+/// A requested target.
+#[derive(Debug, Clone, Copy)]
+pub struct TargetRequest<'a> {
+    /// The full name: `exec:./adapter --fast`.
+    pub name: &'a str,
+    /// The part after the first colon: `./adapter --fast`.
+    pub argument: Option<&'a str>,
+    /// The flaw to enable.
+    pub flaw: Option<&'a str>,
+}
+
+impl TargetRequest<'_> {
+    /// Rejects a flaw, for kinds that support none.
+    ///
+    /// # Errors
+    /// If a flaw was requested.
+    pub fn no_flaw(&self) -> Result<(), String> {
+        match self.flaw {
+            None => Ok(()),
+            Some(flaw) => Err(format!(
+                "--flaw {flaw}: the target {} has no flaws to switch on; the targets model, reference, textbook and coordination-tcp have",
+                self.name
+            )),
+        }
+    }
+
+    /// Rejects an argument after the colon, for kinds that take none.
+    ///
+    /// # Errors
+    /// If an argument was given.
+    pub fn no_argument(&self) -> Result<(), String> {
+        match self.argument {
+            None => Ok(()),
+            Some(argument) => {
+                Err(format!("--target {}: found {argument:?} after the colon, expected nothing", self.name))
+            }
+        }
+    }
+}
+
+type Open = Box<dyn Fn(&TargetRequest<'_>) -> Result<Target, String> + Send + Sync>;
+type Make = Box<dyn Fn() -> Result<Box<dyn Builder>, String> + Send + Sync>;
+
+/// A kind of target.
+pub struct Kind {
+    /// Its syntax, such as `exec:COMMAND`.
+    pub usage: &'static str,
+    /// A one-line description.
+    pub summary: &'static str,
+    open: Open,
+}
+
+impl Kind {
+    /// Creates a kind. `open` builds its targets or returns an error message.
+    pub fn new(
+        usage: &'static str,
+        summary: &'static str,
+        open: impl Fn(&TargetRequest<'_>) -> Result<Target, String> + Send + Sync + 'static,
+    ) -> Self {
+        Self { usage, summary, open: Box::new(open) }
+    }
+
+    /// Creates a kind of Highwater's own, whose design is known and so is not calibrated.
+    pub fn built_in<B>(
+        usage: &'static str,
+        summary: &'static str,
+        with_flaw: fn(&str) -> Result<B, String>,
+    ) -> Self
+    where
+        B: Builder + Clone + Default + Send + Sync + 'static,
+    {
+        Self::new(usage, summary, move |request| {
+            request.no_argument()?;
+            let builder = request.flaw.map_or(Ok(B::default()), with_flaw)?;
+            let target = Target::new(request.name, usize::MAX, move || Ok(Box::new(builder.clone())));
+            Ok(Target { is_foreign: false, ..target }.flawed(request.flaw))
+        })
+    }
+
+    /// The part before the colon.
+    pub fn word(&self) -> &'static str {
+        self.usage.split(':').next().unwrap_or(self.usage)
+    }
+}
+
+impl fmt::Debug for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Kind").field("usage", &self.usage).finish_non_exhaustive()
+    }
+}
+
+/// A target: a factory for system builders, one per thread.
+pub struct Target {
+    /// The name given to `--target`.
+    pub name: String,
+    /// The enabled flaw.
+    pub flaw: Option<String>,
+    /// How many cases it can play concurrently. 1 if systems share ports, processes or CPU time.
+    pub at_once: usize,
+    make: Make,
+    pub(super) knowledge: Arc<Knowledge>,
+    /// Whether its design must be calibrated. The designs of the models and the reference are known.
+    is_foreign: bool,
+}
+
+impl Target {
+    /// Creates a target whose builders come from `make`. If the target cannot be reached, `make` fails with
+    /// its address and the cause.
+    pub fn new(
+        name: impl Into<String>,
+        at_once: usize,
+        make: impl Fn() -> Result<Box<dyn Builder>, String> + Send + Sync + 'static,
+    ) -> Self {
+        let (name, at_once, make) = (name.into(), at_once.max(1), Box::new(make));
+        Self { name, flaw: None, at_once, make, knowledge: Arc::default(), is_foreign: true }
+    }
+
+    /// The flags that select this target and a seed, for a command that repeats a run.
+    pub(crate) fn flags(&self, seed: u64) -> String {
+        let flaw = prefixed(" --flaw ", self.flaw.as_deref().map(quoted));
+        format!("--target {}{flaw} --seed {seed}", quoted(&self.name))
+    }
+
+    /// What a story of a scenario on this target is about.
+    pub fn subject<'a>(&'a self, id: &'a str, scenario: &'a Scenario, repeat: &'a str) -> Subject<'a> {
+        Subject { id, scenario, target: &self.name, flaw: self.flaw.as_deref(), repeat }
+    }
+
+    /// Records the flaw that is enabled in the target.
+    pub fn flawed(self, flaw: Option<&str>) -> Self {
+        Self { flaw: flaw.map(str::to_owned), ..self }
+    }
+
+    /// Creates a builder.
+    ///
+    /// # Errors
+    /// If the target cannot be reached.
+    pub fn builder(&self) -> Result<Box<dyn Builder>, String> {
+        if let Some(halted) = self.knowledge.halted() {
+            return Ok(halted);
+        }
+        let (builder, knowledge) = ((self.make)()?, Arc::clone(&self.knowledge));
+        Ok(if self.is_foreign { Box::new(Prepared { builder, knowledge }) } else { builder })
+    }
+}
+
+impl fmt::Debug for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { name, flaw, at_once, .. } = self;
+        let mut told = f.debug_struct("Target");
+        told.field("name", name).field("flaw", flaw).field("at_once", at_once).finish_non_exhaustive()
+    }
+}
+
+/// All kinds of target.
+#[derive(Debug, Default)]
+pub struct Registry {
+    kinds: Vec<Kind>,
+}
+
+impl Registry {
+    /// Adds a kind.
+    pub fn add(&mut self, kind: Kind) {
+        self.kinds.push(kind);
+    }
+
+    /// All kinds.
+    pub fn kinds(&self) -> &[Kind] {
+        &self.kinds
+    }
+
+    /// Opens the target with this name.
+    ///
+    /// # Errors
+    /// If the kind is unknown, or it rejects the argument or the flaw.
+    pub fn open(&self, name: &str, flaw: Option<&str>) -> Result<Target, String> {
+        let (word, argument) =
+            name.split_once(':').map_or((name, None), |(word, argument)| (word, Some(argument)));
+        let kind = self.kinds.iter().find(|kind| kind.word() == word).ok_or_else(|| {
+            let known: Vec<&str> = self.kinds.iter().map(|kind| kind.usage).collect();
+            format!("--target {name}: no such target; the targets are {}", known.join(", "))
+        })?;
+        (kind.open)(&TargetRequest { name, argument, flaw })
+    }
+}
+
+/// The error message for a flaw requested in a build without flaws, with the fix.
+pub fn not_built(id: &str) -> String {
+    format!(
+        "the flaw {id} is not in this build; build the flaws in with `cargo build --release --features flaws`"
+    )
+}
+
+// The former name.
+#[doc(hidden)]
+pub use TargetRequest as Wish;
