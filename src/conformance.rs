@@ -16,7 +16,6 @@ use highwater_conformance_suite::report::{html, junit, terminal};
 use highwater_conformance_suite::results::{CaseReport, Outcome, Report};
 use highwater_conformance_suite::scenario::RequirementLevel;
 use highwater_conformance_suite::suite::{self, Item, Observer, Options};
-use highwater_conformance_suite::targets::Extension;
 
 use self::interrupt::Collector;
 use crate::arguments::{ConformanceArguments, ConformanceSubcommand, RandomOf};
@@ -266,9 +265,7 @@ fn list(items: &[Item], parts: &[Part]) -> String {
         .set_content_arrangement(ContentArrangement::Dynamic)
         .set_header(["id", "demand", "title", "needs", "kills"]);
     for Item { id, scenario, .. } in items {
-        let extensions = scenario.needed_extensions().into_iter().map(Extension::word);
-        let needs: Vec<&str> =
-            extensions.chain(play::needs(scenario).iter().map(|need| need.word())).collect();
+        let needs: Vec<&str> = play::needs(scenario).iter().map(|need| need.word()).collect();
         let demand = match scenario.demand {
             RequirementLevel::Must => "MUST",
             RequirementLevel::Should => "SHOULD",

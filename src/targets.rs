@@ -5,7 +5,7 @@ mod network;
 
 use highwater_conformance_suite::adapter::{Adapter, Limits};
 use highwater_conformance_suite::suite::{Kind, Registry, Target, TargetRequest};
-use highwater_conformance_suite::targets::{Builder, Extension, Fault};
+use highwater_conformance_suite::targets::{Builder, Capability, Fault};
 
 use crate::arguments::TargetArguments;
 use crate::output::Failure;
@@ -20,7 +20,7 @@ pub(crate) fn registry() -> Registry {
             let command = argument(wish, "the command that starts the adapter, such as exec:./adapter")?;
             let command = tethered(&command)?;
             alone(wish, move || match Adapter::start(&command, Limits::default()) {
-                Ok(adapter) if adapter.extensions().contains(&Extension::KafkaProtocol) => {
+                Ok(adapter) if adapter.capabilities().contains(&Capability::KafkaProtocol) => {
                     over_kafka(adapter)
                 }
                 Ok(adapter) => Ok(Box::new(adapter)),

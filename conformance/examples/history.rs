@@ -5,9 +5,9 @@
 
 use std::time::Instant;
 
-use highwater_conformance_suite::play::cluster::history::{Consumed, History, Outcome, Produced};
-use highwater_conformance_suite::play::invariant::Broken;
-use highwater_conformance_suite::targets::cluster::Acks;
+use highwater_conformance::play::cluster::history::{Consumed, History, Outcome, Produced};
+use highwater_conformance::play::invariant::Broken;
+use highwater_conformance::targets::cluster::Acks;
 
 fn main() -> Result<(), String> {
     let asked = std::env::args().skip(1).map(|word| word.parse().map_err(|error| format!("{word}: {error}")));

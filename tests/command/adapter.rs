@@ -34,7 +34,12 @@ fn ends_cases_as_without(target: &str, direct: &mut dyn Builder) {
     assert_eq!(adapter.capabilities(), promised);
     for case in cases().expect("cases that can be read") {
         let (through, without) = (play(&case.scenario, &mut adapter, 1), play(&case.scenario, direct, 1));
-        if case.scenario.steps.iter().any(|line| line.step.usage().is_some()) {
+        if case
+            .scenario
+            .steps
+            .iter()
+            .any(|line| matches!(line.step, highwater_conformance_suite::scenario::Step::Application(_)))
+        {
             // Only Kafka's own protocol carries these steps.
             assert!(matches!(through.verdict, Verdict::Skip { .. }), "{}: {:?}", case.id, through.verdict);
             continue;

@@ -8,18 +8,18 @@ mod quorum;
 mod voters;
 mod walk;
 
-use highwater_conformance_suite::explore::set::Set;
+use highwater_conformance::explore::set::Set;
 
 /// Generates the scenario set for one model. The same source always gives the same set.
 pub type Generator = fn() -> Result<Set, String>;
 
 /// Each model with its generator.
 pub const GENERATORS: &[(&str, Generator)] = &[
-    ("isr", isr::generate),
-    ("kraft", quorum::kraft),
-    ("kraft-voters", voters::generate),
-    ("raft", quorum::raft),
-    ("zab", ensemble::zab),
-    ("zk-election", ensemble::zk_election),
-    ("zk-controller", ensemble::zk_controller),
+    ("isr", || isr::generate().map(Set::from)),
+    ("kraft", || quorum::kraft().map(Set::from)),
+    ("kraft-voters", || voters::generate().map(Set::from)),
+    ("raft", || quorum::raft().map(Set::from)),
+    ("zab", || ensemble::zab().map(Set::from)),
+    ("zk-election", || ensemble::zk_election().map(Set::from)),
+    ("zk-controller", || ensemble::zk_controller().map(Set::from)),
 ];

@@ -32,7 +32,7 @@ pub use ensemble::ReferenceEnsemble;
 pub use quorum::ReferenceQuorum;
 pub use registry::{kinds, registry};
 
-use highwater_conformance_suite::targets::{Builder, Capability, Extension, Fault, Setup, System};
+use highwater_conformance_suite::targets::{Builder, Capability, Fault, Setup, System};
 
 /// The error gives the violated clause, what was found and what was expected.
 type Check = Result<(), String>;
@@ -91,10 +91,6 @@ impl Builder for Reference {
         let quorum = self.quorum.iter().flat_map(Builder::capabilities);
         let cluster = self.cluster.iter().flat_map(Builder::capabilities);
         quorum.chain(cluster).chain(self.ensemble.iter().flat_map(Builder::capabilities)).collect()
-    }
-
-    fn extensions(&self) -> BTreeSet<Extension> {
-        self.quorum.iter().flat_map(Builder::extensions).collect()
     }
 
     fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {

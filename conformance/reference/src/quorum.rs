@@ -36,8 +36,8 @@ use highwater_conformance_suite::scenario::{Kind, Member, Role, Value};
 use highwater_conformance_suite::targets::probe::{Forgeries, Landmark, ProbeRequest, ProbeResponse, Probes};
 use highwater_conformance_suite::targets::voters::Voters;
 use highwater_conformance_suite::targets::{
-    Builder, Capability, Entry, Envelope, Extension, Fault, Lifecycle, Messages, NodeView, Progress, Quorum,
-    Setup, System, Timers,
+    Builder, Capability, Entry, Envelope, Fault, Lifecycle, Messages, NodeView, Progress, Quorum, Setup,
+    System, Timers,
 };
 
 /// How long a leader may be silent. Far longer than all the beats of a scenario combined.
@@ -98,12 +98,10 @@ impl Builder for ReferenceQuorum {
             C::Searches,
             C::Probes,
             C::Forgeries,
+            C::VoterChanges,
+            C::Snapshots,
         ]
         .into()
-    }
-
-    fn extensions(&self) -> BTreeSet<Extension> {
-        [Extension::VoterChanges, Extension::Snapshots].into()
     }
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_conformance_suite::adapter::Adapter;
 use highwater_conformance_suite::scenario::Member;
-use highwater_conformance_suite::targets::{Builder, Capability, Extension, Fault, Setup, System};
+use highwater_conformance_suite::targets::{Builder, Capability, Fault, Setup, System};
 
 use crate::Place;
 use crate::build::is_cluster;
@@ -35,7 +35,7 @@ impl Adapted {
     /// If it does not declare `cluster` and `kafka-protocol`.
     pub fn new(adapter: Adapter) -> Result<Self, Fault> {
         if adapter.capabilities().contains(&Capability::Cluster)
-            && adapter.extensions().contains(&Extension::KafkaProtocol)
+            && adapter.capabilities().contains(&Capability::KafkaProtocol)
         {
             Ok(Self(adapter))
         } else {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use highwater_client::{ClientError, ClusterConfig, Connection};
 use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::cluster::{Acks, Clients, Partitions, Topic};
-use highwater_conformance_suite::targets::{Builder, Capability, Extension, Fault, Lifecycle, Setup, System};
+use highwater_conformance_suite::targets::{Builder, Capability, Fault, Lifecycle, Setup, System};
 use highwater_wire::Str;
 use highwater_wire::messages::describe_quorum::response::Node;
 use highwater_wire::messages::{ApiVersionsRequest, MetadataRequest};
@@ -130,11 +130,8 @@ impl Builder for Started {
     fn capabilities(&self) -> BTreeSet<Capability> {
         let mut all = self.starter.capabilities();
         all.extend([Capability::Cluster, Capability::Probes]);
+        all.extend(self.starter.launch.has(Feature::VoterChanges).then_some(Capability::VoterChanges));
         all
-    }
-
-    fn extensions(&self) -> BTreeSet<Extension> {
-        BTreeSet::from_iter(self.starter.launch.has(Feature::VoterChanges).then_some(Extension::VoterChanges))
     }
 
     /// These nodes are used for one scenario only.

@@ -28,11 +28,11 @@ impl Wire {
         topics: &BTreeMap<String, String>,
         step: &Step,
     ) -> Result<(), Fault> {
-        if step.voter_step().is_some() {
+        if let Step::Voters(_) = step {
             return self.needs(Api::DescribeQuorum, 2);
         }
         self.offers_placement(step)?;
-        if let Some(usage) = step.usage() {
+        if let Step::Application(usage) = step {
             let apis: &[Api] = match usage.action {
                 Action::Send { .. } => &[Api::InitProducerId],
                 Action::Join(_) => &[Api::FindCoordinator, Api::JoinGroup, Api::SyncGroup, Api::Heartbeat],

@@ -18,7 +18,7 @@ fn simulated_cases() -> Vec<Case> {
     let mut cases = cases().expect("cases that can be read");
     cases.retain(|case| !matches!(highwater_conformance_suite::results::group(case.id), "RQ" | "ZR"));
     cases.retain(|case| !(case.scenario.is_of_cluster() && case.scenario.is_dynamic()));
-    let has_group = |step: &Step| step.usage().is_some_and(|usage| usage.group().is_some());
+    let has_group = |step: &Step| matches!(step, Step::Application(usage) if usage.group().is_some());
     cases.retain(|case| !case.scenario.steps.iter().any(|line| has_group(&line.step)));
     cases
 }

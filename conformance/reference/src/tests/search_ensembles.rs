@@ -11,9 +11,9 @@ use highwater_conformance_suite::targets::Builder;
 
 fn random_jobs() -> impl Iterator<Item = Job> {
     let heads = Ensembles.heads(&ReferenceEnsemble::default().capabilities()).expect("it has ensembles");
-    heads.into_iter().cycle().zip(0..).map(|(head, dice)| Job {
+    heads.into_iter().cycle().zip(0..).map(|(head, seed)| Job {
         extend: Extend::Much,
-        dice,
+        seed,
         ..Job::of(&head)
     })
 }

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use highwater_model::raft_members::Dissertation;
 use highwater_model::reconfig::{Protocol, Rules};
 
-use highwater_conformance_suite::targets::{Builder, Capability, Extension, Fault, Setup, System};
+use highwater_conformance_suite::targets::{Builder, Capability, Fault, Setup, System};
 
 /// Builds groups of the textbook Raft.
 #[derive(Debug, Clone, Copy, Default)]
@@ -51,12 +51,18 @@ impl Builder for Textbook {
     }
 
     fn capabilities(&self) -> BTreeSet<Capability> {
-        [Capability::Processes, Capability::Links, Capability::Pauses].into()
-    }
-
-    fn extensions(&self) -> BTreeSet<Extension> {
-        use Extension as E;
-        [E::Live, E::LinearizableReads, E::Steady, E::LeaderTransfer, E::Reconfiguration].into()
+        use Capability as C;
+        [
+            C::Processes,
+            C::Links,
+            C::Pauses,
+            C::Live,
+            C::LinearizableReads,
+            C::Steady,
+            C::LeaderTransfer,
+            C::Reconfiguration,
+        ]
+        .into()
     }
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {

@@ -17,7 +17,7 @@ fn trials_find_stale_answers_and_a_counter_overflow_and_replay() {
         let (mut flawed, domain) = (Reference::with_flaw(flaw).expect("a flaw"), domain_of(about));
         let head = &domain.heads(&flawed.capabilities()).expect("heads")[0];
         let mut runs = (0..200)
-            .map(|dice| domain.run(&Job { extend: Extend::Much, dice, ..Job::of(head) }, &mut flawed, 1));
+            .map(|seed| domain.run(&Job { extend: Extend::Much, seed, ..Job::of(head) }, &mut flawed, 1));
         let found = scenario(head, &runs.find(|run| run.verdict != Verdict::Pass).expect(flaw).steps);
         let Verdict::Fail(failure) = play(&found, &mut flawed, 1).verdict else { panic!("{found}") };
         assert!(failure.invariant.as_ref().is_some_and(|it| it.starts_with(clause)), "{flaw}: {failure}");

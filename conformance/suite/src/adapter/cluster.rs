@@ -6,7 +6,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::extension::Call;
 use super::process::lock;
 use super::protocol::{Act, json, missing};
 use super::{Adapter, Remote, millis, typed};
@@ -121,7 +120,7 @@ impl Adapter {
     pub fn brokers(&self, count: usize) -> Result<Vec<(String, u16)>, Fault> {
         let mut session = lock(&self.session);
         let process = session.process()?;
-        let exchange = process.ask(Call::Brokers)?;
+        let exchange = process.ask(Act::Brokers)?;
         let listed = exchange.answer.as_ref().ok().and_then(|ok| typed::<Vec<String>>(ok).ok());
         addresses(&listed.unwrap_or_default(), count)
             .map_err(|expected| process.rejects(&exchange, &expected).into())

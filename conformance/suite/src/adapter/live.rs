@@ -6,17 +6,16 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::extension::Call;
 use super::protocol::{Act, json, missing};
 use super::{Remote, millis};
 use crate::scenario::{Member, Value};
 use crate::targets::live::{Live, Status, Timing};
-use crate::targets::{Extension, Fault, Setup, System};
+use crate::targets::{Capability, Fault, Setup, System};
 
 /// Returns the request that builds a live group. An adapter that also supports the message level must be told
 /// which is meant.
-pub(super) fn build(setup: &Setup, has_both_levels: bool) -> Call {
-    if has_both_levels { Call::BuildLive(setup.clone()) } else { Act::Build(setup.clone()).into() }
+pub(super) fn build(setup: &Setup, has_both_levels: bool) -> Act {
+    if has_both_levels { Act::BuildLive(setup.clone()) } else { Act::Build(setup.clone()) }
 }
 
 /// A request to a live library.
@@ -71,15 +70,15 @@ pub enum LiveAct {
 
 impl LiveAct {
     /// The act's name in `do`, and the capability that implies support for it.
-    pub(super) fn promise(&self) -> (&'static str, Extension) {
+    pub(super) fn promise(&self) -> (&'static str, &'static [Capability]) {
         match self {
-            Self::Propose { .. } => ("propose", Extension::Live),
-            Self::Status { .. } => ("status", Extension::Live),
-            Self::Read { .. } => ("read", Extension::LinearizableReads),
-            Self::Steady => ("steady", Extension::Steady),
-            Self::Transfer { .. } => ("transfer", Extension::LeaderTransfer),
-            Self::Reconfigure { .. } => ("reconfigure", Extension::Reconfiguration),
-            Self::Members { .. } => ("members", Extension::Reconfiguration),
+            Self::Propose { .. } => ("propose", &[Capability::Live]),
+            Self::Status { .. } => ("status", &[Capability::Live]),
+            Self::Read { .. } => ("read", &[Capability::LinearizableReads]),
+            Self::Steady => ("steady", &[Capability::Steady]),
+            Self::Transfer { .. } => ("transfer", &[Capability::LeaderTransfer]),
+            Self::Reconfigure { .. } => ("reconfigure", &[Capability::Reconfiguration]),
+            Self::Members { .. } => ("members", &[Capability::Reconfiguration]),
         }
     }
 

@@ -40,7 +40,6 @@ macro_rules! requests {
 mod check;
 mod cluster;
 mod ensemble;
-mod extension;
 mod ground;
 mod live;
 mod process;
@@ -59,14 +58,13 @@ use serde::de::DeserializeOwned;
 pub use check::{Finding, Report, Validity, check};
 pub use cluster::ClusterAct;
 pub use ensemble::{EnsembleAct, ReportedLeadership};
-use extension::{Call, take_design, take_extensions};
 pub use ground::GroundAct;
 pub use live::LiveAct;
 use process::{Exchange, MisbehaviourKind, Process, lock, shown};
 pub use process::{Limits, Misbehaviour, end_all};
-use protocol::{Act, Error, ErrorKind, Hello, VERSION};
+use protocol::{Act, Error, ErrorKind, Hello, VERSION, take_design};
 pub use serve::serve;
-use voters::VoterAct;
+pub use voters::VoterAct;
 
 use crate::scenario::{Member, Value};
 use crate::targets::cluster::{Clients, Clock, HeldMessages, Links, Partitions, Pauses};
@@ -77,8 +75,8 @@ use crate::targets::live::Live;
 use crate::targets::probe::{Forgeries, Probes};
 use crate::targets::voters::Voters;
 use crate::targets::{
-    Builder, Capability, Capability as C, Envelope, Events, Extension, Fault, Lifecycle, Messages, NodeView,
-    Quorum, Setup, System, Timers,
+    Builder, Capability, Capability as C, Envelope, Events, Fault, Lifecycle, Messages, NodeView, Quorum,
+    Setup, System, Timers,
 };
 
 impl From<Misbehaviour> for Fault {
@@ -128,10 +126,9 @@ fn millis(time: Duration) -> u64 {
 
 /// The number of kinds of system that an adapter builds. With several, a declared capability may apply to
 /// only one, so `unsupported` is not misbehaviour.
-fn kinds(capabilities: &BTreeSet<Capability>, is_live: bool) -> usize {
-    let kinds: [&[C]; 3] = [&[C::Quorum], &[C::Cluster], &[C::Ensemble, C::Candidates]];
+fn kinds(capabilities: &BTreeSet<Capability>) -> usize {
+    let kinds: [&[C]; 4] = [&[C::Quorum], &[C::Live], &[C::Cluster], &[C::Ensemble, C::Candidates]];
     kinds.iter().filter(|kind| kind.iter().any(|one| capabilities.contains(one))).count()
-        + usize::from(is_live)
 }
 
 impl Adapter {
@@ -145,7 +142,7 @@ impl Adapter {
         Ok(Self { command: command.to_owned(), limits, greeting, session: Arc::new(Mutex::new(session)) })
     }
 
-    fn build_by(&mut self, setup: &Setup, call: Call) -> Result<Box<dyn System>, Fault> {
+    fn build_by(&mut self, setup: &Setup, call: Act) -> Result<Box<dyn System>, Fault> {
         let capabilities = self.capabilities();
         // Quorum-only adapters are not sent settings, and would ignore them.
         if !capabilities.contains(&C::Cluster) && !capabilities.contains(&C::Ensemble) {
@@ -157,7 +154,6 @@ impl Adapter {
         let mut remote = Remote {
             session: self.session.clone(),
             system: session.systems,
-            extensions: self.extensions(),
             worked: BTreeSet::new(),
             is_on_wall_time: false,
             sleeps: false,
@@ -188,7 +184,6 @@ impl Adapter {
 #[derive(PartialEq)]
 struct Greeting {
     hello: Hello,
-    extensions: BTreeSet<Extension>,
     /// Its differences from textbook Raft, if it declares them.
     declared: Option<BTreeSet<Quirk>>,
 }
@@ -209,7 +204,7 @@ fn hello_of(exchange: &Exchange) -> Result<Greeting, String> {
     let answer = exchange.answer.as_ref();
     let ok = answer.map_err(|error| format!("version {VERSION} to be spoken ({})", shown(&error.message)))?;
     let mut ok = ok.clone();
-    let (extensions, declared) = (take_extensions(&mut ok), take_design(&mut ok));
+    let declared = take_design(&mut ok);
     let hello: Hello = typed(&ok)?;
     if hello.version != VERSION {
         return Err(format!("version {VERSION}, which it was offered"));
@@ -220,7 +215,7 @@ fn hello_of(exchange: &Exchange) -> Result<Greeting, String> {
     {
         return Err(format!("a name of 1 to {NAME_MAX} printable characters"));
     }
-    Ok(Greeting { hello, extensions, declared })
+    Ok(Greeting { hello, declared })
 }
 
 /// Parses the result of an act. The error says what was expected.
@@ -239,12 +234,8 @@ impl Builder for Adapter {
         self.greeting.hello.capabilities.clone()
     }
 
-    fn extensions(&self) -> BTreeSet<Extension> {
-        self.greeting.extensions.clone()
-    }
-
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
-        self.build_by(setup, Act::Build(setup.clone()).into())
+        self.build_by(setup, Act::Build(setup.clone()))
     }
 
     fn build_live(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
@@ -255,7 +246,7 @@ impl Builder for Adapter {
     }
 
     fn build_dynamic(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
-        self.build_by(setup, Call::BuildDynamic(setup.clone()))
+        self.build_by(setup, Act::BuildDynamic(setup.clone()))
     }
 
     fn design(&self) -> Design {
@@ -283,7 +274,6 @@ struct Remote {
     session: Arc<Mutex<Session>>,
     system: u64,
     capabilities: BTreeSet<Capability>,
-    extensions: BTreeSet<Extension>,
     /// The names of the acts that have succeeded.
     worked: BTreeSet<&'static str>,
     /// Whether it has reported that it runs on wall-clock time.
@@ -296,9 +286,10 @@ struct Remote {
 }
 
 impl Remote {
-    fn ask<T: DeserializeOwned>(&mut self, call: impl Into<Call>) -> Result<T, Fault> {
+    fn ask<T: DeserializeOwned>(&mut self, call: impl Into<Act>) -> Result<T, Fault> {
         let call = call.into();
-        let (word, promise) = (call.word(), call.promised_by(&self.capabilities, &self.extensions));
+        let (word, implied_by) = call.promise();
+        let promise = implied_by.iter().find(|one| self.capabilities.contains(one));
         let mut session = lock(&self.session);
         if session.systems != self.system {
             return Err(Fault::Broken("another system has been built since".to_owned()));
@@ -312,7 +303,7 @@ impl Remote {
                 Ok(result)
             }
             Err(error) if error.kind == ErrorKind::Unsupported => {
-                let promise = promise.filter(|_| kinds(&self.capabilities, self.is_live()) == 1);
+                let promise = promise.filter(|_| kinds(&self.capabilities) == 1);
                 match promise.filter(|_| !self.worked.contains(word)) {
                     Some(capability) => Err(Fault::Misbehaved {
                         found: format!("{}, to {}", exchange.came(), exchange.sent),
@@ -333,7 +324,7 @@ impl Remote {
     }
 
     fn is_live(&self) -> bool {
-        self.extensions.contains(&Extension::Live)
+        self.can(&[C::Live])
     }
 
     fn can(&self, any: &[Capability]) -> bool {
@@ -348,7 +339,7 @@ impl System for Remote {
         messages: Messages where |it| it.can(&[C::Messages]);
         quorum: Quorum where |it| it.can(&[C::Quorum]);
         live: Live where Self::is_live;
-        voters: Voters where |it| it.extensions.contains(&Extension::VoterChanges);
+        voters: Voters where |it| it.can(&[C::VoterChanges]);
         events: Events where |it| it.can(&[C::Events]);
         partitions: Partitions where |it| it.can(&[C::Cluster]);
         clients: Clients where |it| it.can(&[C::Cluster]);

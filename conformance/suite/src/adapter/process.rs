@@ -24,8 +24,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 use serde_json::Value as Json;
 
-use super::extension::{Call, Numbered};
-use super::protocol::{Act, Error, read_answer};
+use super::protocol::{Act, Error, Request, read_answer};
 
 /// Time and size limits for an adapter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -234,20 +233,19 @@ impl Process {
     }
 
     /// Sends a request and waits for the response.
-    pub(super) fn ask(&mut self, call: impl Into<Call>) -> Result<Exchange, Misbehaviour> {
+    pub(super) fn ask(&mut self, call: impl Into<Act>) -> Result<Exchange, Misbehaviour> {
         let call = call.into();
         if let Some(ended) = &self.ended {
             return Err(ended.clone());
         }
         let within = match &call {
-            Call::Act(Act::Bye) => self.limits.bye,
-            Call::BuildLive(_) | Call::BuildDynamic(_) => self.limits.hello,
-            Call::Act(act) if act.is_slow() => self.limits.hello,
+            Act::Bye => self.limits.bye,
+            act if act.is_slow() => self.limits.hello,
             _ => self.limits.answer + call.takes(),
         };
-        (self.last, self.act) = (self.last + 1, call.word());
+        (self.last, self.act) = (self.last + 1, call.promise().0);
         let id = self.last;
-        let sent = serde_json::to_string(&Numbered { id, call })
+        let sent = serde_json::to_string(&Request { id, act: call })
             .map_err(|error| self.misbehaves("", format!("{error}"), "a request that can be written"))?;
         match self.heard.try_recv() {
             Err(TryRecvError::Empty) => {}

@@ -8,12 +8,14 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::extension::{AnyOutcome, Call, Declared};
-use super::{ClusterAct, EnsembleAct, GroundAct, ReportedLeadership};
+use super::{ClusterAct, EnsembleAct, GroundAct, LiveAct, ReportedLeadership, VoterAct};
 use crate::scenario::{Member, Value};
 use crate::targets::cluster::{PartitionView, ReplicaView};
+use crate::targets::design::Quirk;
 use crate::targets::ensemble::{ServerView, Standing, ZabView, Znode};
 use crate::targets::events::Event;
+use crate::targets::live::{Status, Timing};
+use crate::targets::voters::VoterView;
 use crate::targets::{Capability, Envelope, Fault, NodeView, Setup, probe};
 
 /// The version of the protocol that the suite speaks.
@@ -36,13 +38,13 @@ pub struct Request {
     pub id: u64,
     /// The act to perform.
     #[serde(flatten)]
-    #[schemars(with = "Call")]
     pub act: Act,
 }
 
 /// An act to perform.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "do", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
+#[non_exhaustive]
 pub enum Act {
     /// The first request. Returns a [`Hello`].
     Hello {
@@ -51,6 +53,11 @@ pub enum Act {
     },
     /// Replaces the current system with a new one: all nodes running, disks empty, and no messages in flight.
     Build(Setup),
+    /// Like `build`, for an adapter that declares both `quorum` and `live`. The new group runs on its own
+    /// timers, in simulated time.
+    BuildLive(Setup),
+    /// Like `build`, with voters that can change. The nodes in `observers` are not voters at first.
+    BuildDynamic(Setup),
     /// Kills a node's process. Everything it wrote survives.
     Kill {
         /// The node.
@@ -130,8 +137,16 @@ pub enum Act {
     },
     /// Returns the list of [`Event`]s that the nodes have recorded since the last `events` request.
     Events,
+    /// Returns the brokers' addresses as a list of `HOST:PORT`, in the order of the nodes in `build`.
+    Brokers,
     /// The last request. The adapter responds and exits.
     Bye,
+    /// An act on voters or snapshots.
+    #[serde(untagged)]
+    Voters(VoterAct),
+    /// An act on a library that runs its own timers.
+    #[serde(untagged)]
+    Live(LiveAct),
     /// An act on machines or the network between them.
     #[serde(untagged)]
     Ground(GroundAct),
@@ -151,6 +166,8 @@ impl Act {
         match self {
             Self::Hello { .. } => ("hello", &[]),
             Self::Build(_) => ("build", &[]),
+            Self::BuildLive(_) => ("build-live", &[C::Live]),
+            Self::BuildDynamic(_) => ("build-dynamic", &[C::VoterChanges]),
             Self::Kill { .. } => ("kill", &[C::Processes]),
             Self::Crash { .. } => ("crash", &[C::LostTails]),
             Self::Start { .. } => ("start", &[C::Processes]),
@@ -167,7 +184,10 @@ impl Act {
             Self::View { .. } => ("view", &[C::Quorum]),
             Self::Forge { .. } => ("forge", &[C::Forgeries]),
             Self::Events => ("events", &[C::Events]),
+            Self::Brokers => ("brokers", &[C::KafkaProtocol]),
             Self::Bye => ("bye", &[]),
+            Self::Voters(act) => act.promise(),
+            Self::Live(act) => act.promise(),
             Self::Ground(act) => act.promise(),
             Self::Cluster(act) => act.promise(),
             Self::Ensemble(act) => act.promise(),
@@ -177,6 +197,7 @@ impl Act {
     /// How long the act takes, according to its arguments. The response timeout is extended by this much.
     pub(super) fn takes(&self) -> Duration {
         match self {
+            Self::Live(act) => act.takes(),
             Self::Ground(act) => act.takes(),
             Self::Cluster(act) => act.takes(),
             Self::Ensemble(act) => act.takes(),
@@ -190,12 +211,26 @@ impl Act {
             self,
             Self::Hello { .. }
                 | Self::Build(_)
+                | Self::BuildLive(_)
+                | Self::BuildDynamic(_)
                 | Self::Kill { .. }
                 | Self::Crash { .. }
                 | Self::Start { .. }
                 | Self::Stop { .. }
                 | Self::Wipe { .. }
         )
+    }
+}
+
+impl From<LiveAct> for Act {
+    fn from(act: LiveAct) -> Self {
+        Self::Live(act)
+    }
+}
+
+impl From<VoterAct> for Act {
+    fn from(act: VoterAct) -> Self {
+        Self::Voters(act)
     }
 }
 
@@ -231,7 +266,7 @@ pub struct Done {
     /// The request's id.
     pub id: u64,
     /// The result.
-    #[schemars(with = "AnyOutcome")]
+    #[schemars(with = "Outcome")]
     pub ok: Json,
 }
 
@@ -248,6 +283,7 @@ pub struct Failed {
 /// The result of an act.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
+#[non_exhaustive]
 pub enum Outcome {
     /// For `hello`.
     Hello(Hello),
@@ -279,6 +315,14 @@ pub enum Outcome {
     Produced(Vec<u64>),
     /// For `controller`.
     Controller(Member),
+    /// For `status` on a running node.
+    Status(Status),
+    /// For `steady`.
+    Timing(Timing),
+    /// For `voters` on a running node.
+    Voters(VoterView),
+    /// For `read`, `members` and `brokers`.
+    List(Vec<String>),
     /// For `lost-by-right`.
     Why(String),
     /// For `elapsed`, `held`, `landmark` and `change`.
@@ -300,6 +344,27 @@ pub struct Hello {
     /// Its features and design choices.
     #[schemars(with = "BTreeSet<Declared>")]
     pub capabilities: BTreeSet<Capability>,
+}
+
+/// Any capability.
+#[derive(JsonSchema)]
+#[serde(untagged)]
+#[expect(dead_code, reason = "only its schema is used")]
+enum Declared {
+    Capability(Capability),
+    Quirk(Quirk),
+    Textbook(#[schemars(extend("const" = Quirk::NONE))] String),
+}
+
+/// Removes the `design:` entries from the capabilities in the answer to `hello`. Returns the design they
+/// declare, if there are any.
+pub(super) fn take_design(hello: &mut Json) -> Option<BTreeSet<Quirk>> {
+    let declared = hello.get_mut("capabilities")?.as_array_mut()?;
+    let (count, mut quirks) = (declared.len(), BTreeSet::new());
+    declared.retain(|word| {
+        *word != Quirk::NONE && Quirk::deserialize(word).map(|one| quirks.insert(one)).is_err()
+    });
+    (declared.len() < count).then_some(quirks)
 }
 
 /// Why an act failed.
@@ -397,6 +462,11 @@ mod tests {
                 .into(),
             EnsembleAct::Beliefs.into(),
             EnsembleAct::Connect { client: Client(1), to: Some(node), within_ms: 5 }.into(),
+            Act::Brokers,
+            Act::BuildLive(Setup::default()),
+            Act::BuildDynamic(Setup::default()),
+            VoterAct::AddVoter { node, voter: Member(2) }.into(),
+            LiveAct::Status { node }.into(),
             Act::Bye,
         ];
         for act in acts {

@@ -9,8 +9,9 @@ use std::io::{self, BufRead, Write};
 
 use serde_json::Value as Json;
 
-use super::extension::{Call, Numbered};
-use super::protocol::{Act, Done, Error, ErrorKind, Failed, Hello, Response, VERSION, json, missing};
+use super::protocol::{
+    Act, Done, Error, ErrorKind, Failed, Hello, Request, Response, VERSION, json, missing,
+};
 use crate::scenario::Member;
 use crate::targets::events::{Cause, Recorder};
 use crate::targets::{Builder, Capability, Fault, Setup, System};
@@ -29,10 +30,10 @@ pub fn serve(builder: &mut dyn Builder, input: impl BufRead, mut output: impl Wr
     };
     for line in input.lines() {
         let line = line?;
-        let Numbered { id, call } = serde_json::from_str(&line)
+        let Request { id, act } = serde_json::from_str(&line)
             .map_err(|error| io::Error::other(format!("found {line:?}, expected a request: {error}")))?;
-        let is_last = call == Call::Act(Act::Bye);
-        let answer = match server.call(call) {
+        let is_last = act == Act::Bye;
+        let answer = match server.answer(act) {
             Ok(ok) => Response::Done(Done { id, ok }),
             Err(fault) => Response::Failed(Failed { id, error: fault.into() }),
         };
@@ -70,21 +71,6 @@ struct Server<'a> {
 }
 
 impl Server<'_> {
-    fn call(&mut self, call: Call) -> Result<Json, Fault> {
-        match (call, &mut self.system) {
-            (Call::Act(act), _) => self.answer(act),
-            (Call::BuildLive(setup), _) => self.build(&setup, |builder| builder.build_live(&setup)),
-            (Call::BuildDynamic(setup), _) => self.build(&setup, |builder| builder.build_dynamic(&setup)),
-            (Call::Live(act), Some(system)) => act.answer(system.as_mut()),
-            (Call::Voters(act), Some(system)) => {
-                let answer = act.answer(system.as_mut())?;
-                self.record(&Cause::Other, None)?;
-                Ok(answer)
-            }
-            (call, _) => Err(missing(call.word())),
-        }
-    }
-
     fn build(
         &mut self,
         setup: &Setup,
@@ -105,16 +91,15 @@ impl Server<'_> {
                 if capabilities.contains(&Capability::Quorum) {
                     capabilities.insert(Capability::Events);
                 }
-                let mut hello = json(Ok(Hello { version: VERSION, name, capabilities }))?;
-                if let Json::Array(declared) = &mut hello["capabilities"] {
-                    declared.extend(self.builder.extensions().iter().map(|one| Json::from(one.word())));
-                }
-                Ok(hello)
+                json(Ok(Hello { version: VERSION, name, capabilities }))
             }
             Act::Hello { versions } => {
                 Err(Fault::Unsupported(format!("versions {versions:?}: this speaks {VERSION}")))
             }
             Act::Build(setup) => self.build(&setup, |builder| builder.build(&setup)),
+            Act::BuildLive(setup) => self.build(&setup, |builder| builder.build_live(&setup)),
+            Act::BuildDynamic(setup) => self.build(&setup, |builder| builder.build_dynamic(&setup)),
+            Act::Brokers => Err(missing("brokers")),
             Act::Events => json(Ok(self.recorder.take())),
             Act::Bye => Ok(Json::Null),
             act => {
@@ -133,7 +118,8 @@ impl Server<'_> {
     /// nothing.
     fn cause(&mut self, act: &Act) -> Result<Option<Cause>, Fault> {
         let system = self.system.as_mut();
-        let Some(system) = system.filter(|_| !matches!(act, Act::View { .. } | Act::Pending)) else {
+        let Some(system) = system.filter(|_| !matches!(act, Act::View { .. } | Act::Pending | Act::Live(_)))
+        else {
             return Ok(None);
         };
         if system.quorum().is_none() {
@@ -229,10 +215,18 @@ impl Server<'_> {
             Act::Forge { message, records } => {
                 system.forgeries().ok_or_else(missing)?.forge(message, &records)?;
             }
+            Act::Voters(act) => return act.answer(&mut **system),
+            Act::Live(act) => return act.answer(&mut **system),
             Act::Ground(act) => return act.answer(&mut **system),
             Act::Cluster(act) => return act.answer(&mut **system),
             Act::Ensemble(act) => return act.answer(&mut **system),
-            Act::Hello { .. } | Act::Build(_) | Act::Events | Act::Bye => {}
+            Act::Hello { .. }
+            | Act::Build(_)
+            | Act::BuildLive(_)
+            | Act::BuildDynamic(_)
+            | Act::Brokers
+            | Act::Events
+            | Act::Bye => {}
         }
         Ok(Json::Null)
     }

@@ -8,12 +8,13 @@ use super::Remote;
 use super::protocol::{json, missing};
 use crate::scenario::Member;
 use crate::targets::voters::{VoterView, Voters};
-use crate::targets::{Extension, Fault, System};
+use crate::targets::{Capability, Fault, System};
 
 /// A request about voters or snapshots.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "do", rename_all = "kebab-case")]
-pub(super) enum VoterAct {
+#[non_exhaustive]
+pub enum VoterAct {
     /// The leader appends a voter set with one more voter.
     AddVoter {
         /// The node that receives the request.
@@ -42,12 +43,12 @@ pub(super) enum VoterAct {
 
 impl VoterAct {
     /// The act's name in `do`, and the capability that implies support for it.
-    pub(super) fn promise(&self) -> (&'static str, Extension) {
+    pub(super) fn promise(&self) -> (&'static str, &'static [Capability]) {
         match self {
-            Self::AddVoter { .. } => ("add-voter", Extension::VoterChanges),
-            Self::RemoveVoter { .. } => ("remove-voter", Extension::VoterChanges),
-            Self::Voters { .. } => ("voters", Extension::VoterChanges),
-            Self::Snapshot { .. } => ("snapshot", Extension::Snapshots),
+            Self::AddVoter { .. } => ("add-voter", &[Capability::VoterChanges]),
+            Self::RemoveVoter { .. } => ("remove-voter", &[Capability::VoterChanges]),
+            Self::Voters { .. } => ("voters", &[Capability::VoterChanges]),
+            Self::Snapshot { .. } => ("snapshot", &[Capability::Snapshots]),
         }
     }
 

@@ -104,14 +104,14 @@ impl Archive {
 
     /// Returns the next schedule to try. `starts` must not be empty.
     pub fn job(&mut self, starts: &[Job], rng: &mut Rng) -> Job {
-        let dice = rng.u64(..);
+        let seed = rng.u64(..);
         let goal = match rng.u8(..10) {
             0 | 1 => None,
             share if share <= 5 || self.states.list.is_empty() => self.classes.choose(rng),
             _ => self.states.choose(rng),
         };
         let Some(goal) = goal else {
-            return Job { extend: Extend::Much, dice, ..starts[rng.usize(..starts.len())].clone() };
+            return Job { extend: Extend::Much, seed, ..starts[rng.usize(..starts.len())].clone() };
         };
         let steps = &goal.schedule.steps[..goal.steps];
         let at = rng.usize(..=steps.len());
@@ -120,7 +120,7 @@ impl Archive {
             1 => (&steps[..steps.len().saturating_sub(rng.usize(1..=3))], Extend::Much, &[][..]),
             _ => (steps, Extend::Much, &[][..]),
         };
-        Job { extend, dice, after: after.to_vec(), ..Job::exactly(&goal.schedule.head, before.to_vec()) }
+        Job { extend, seed, after: after.to_vec(), ..Job::exactly(&goal.schedule.head, before.to_vec()) }
     }
 
     /// Returns up to `limit` schedules worth keeping, ranked by the number of classes they reach, then by the

@@ -45,7 +45,7 @@ pub struct Job {
     /// How much the domain adds after `before`.
     pub extend: Extend,
     /// Seeds the domain's choices.
-    pub dice: u64,
+    pub seed: u64,
     /// Played last.
     pub after: Vec<Step>,
 }
@@ -75,7 +75,7 @@ impl Extend {
 impl Job {
     /// A job that plays exactly these steps.
     pub fn exactly(head: &Arc<Scenario>, steps: Vec<Step>) -> Self {
-        Self { head: Arc::clone(head), before: steps, extend: Extend::No, dice: 0, after: Vec::new() }
+        Self { head: Arc::clone(head), before: steps, extend: Extend::No, seed: 0, after: Vec::new() }
     }
 
     /// The head with the fixed steps, which says what the target must offer.

@@ -17,7 +17,7 @@ use crate::play::needs;
 use crate::results::Verdict;
 use crate::scenario::{About, Scenario};
 use crate::suite::{Observer, Options, Target};
-use crate::targets::{Capability, Extension};
+use crate::targets::Capability;
 
 /// Maximum number of corpus schedules per kind of system.
 const CORPUS_MAX: usize = 500;
@@ -50,10 +50,9 @@ pub fn run(
     if plan.parts.is_empty() {
         return Ok(explored);
     }
-    let (can, extensions) = target.builder().map(|builder| (builder.capabilities(), builder.extensions()))?;
-    let (is_live, is_dynamic) =
-        (extensions.contains(&Extension::Live), extensions.contains(&Extension::VoterChanges));
-    let is_simulated = is_live && crate::play::live::is_simulated(&can, &extensions);
+    let can = target.builder()?.capabilities();
+    let (is_live, is_dynamic) = (can.contains(&Capability::Live), can.contains(&Capability::VoterChanges));
+    let is_simulated = is_live && crate::play::live::is_simulated(&can);
     let is_live = is_live && !can.contains(&Capability::Quorum);
     let runner = Runner { target, plan, options, observer, can, is_live, is_simulated, is_dynamic };
     for (part, (core, runs)) in plan.parts.iter().filter_map(|part| Some((part, part.fuzzed?))) {
@@ -162,7 +161,7 @@ impl Runner<'_> {
     /// Returns the search's starting points for a kind of system, or the capability that the target lacks.
     fn heads(&self, kind: Kind) -> Result<Vec<Scenario>, &'static str> {
         if kind.is_dynamic && !self.is_dynamic {
-            Err(Extension::VoterChanges.word())
+            Err(Capability::VoterChanges.word())
         } else if kind.about == About::Quorum && !kind.is_dynamic && self.is_live {
             Ok(super::quorum::live::heads())
         } else {

@@ -112,7 +112,7 @@ impl Search<'_> {
 
     /// Plays one random schedule from each start, and returns the starts that the target supports.
     pub(super) fn supported(&mut self, starts: &[Job], rng: &mut Rng) -> Vec<Job> {
-        let random = |start: &Job| Job { extend: Extend::Much, dice: rng.u64(..), ..start.clone() };
+        let random = |start: &Job| Job { extend: Extend::Much, seed: rng.u64(..), ..start.clone() };
         let mut supported = Vec::new();
         self.play(&starts.iter().map(random).collect::<Vec<_>>(), &mut |job, _| {
             supported.push(Job::exactly(&job.head, job.before));

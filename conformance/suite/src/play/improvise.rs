@@ -210,7 +210,8 @@ impl Player {
         let must_be_up = match step {
             Step::Start { .. } | Step::Wipe { .. } | Step::Cut { .. } | Step::Isolate { .. } => Vec::new(),
             Step::Heal { .. } | Step::Hold(_) | Step::Copy(_) | Step::Expect(_) => Vec::new(),
-            other => other.voter_step().map_or_else(|| other.members(), |step| Vec::from_iter(step.at())),
+            Step::Voters(step) => Vec::from_iter(step.at()),
+            other => other.members(),
         };
         if let Some(down) = must_be_up.into_iter().find(|node| self.down.contains(node)) {
             return Ok(StepOutcome::Not(format!("{down} is down")));
@@ -225,10 +226,7 @@ impl Player {
             (End::Wrong { .. }, Step::Campaign { node, loses: true }) => {
                 Ok(StepOutcome::As(Step::Campaign { node: *node, loses: false }))
             }
-            (end @ End::Wrong { .. }, Step::Expect(_)) => Err(end),
-            (end @ End::Wrong { .. }, _) if matches!(step.voter_step(), Some(VoterStep::Expect { .. })) => {
-                Err(end)
-            }
+            (end @ End::Wrong { .. }, Step::Expect(_) | Step::Voters(VoterStep::Expect { .. })) => Err(end),
             (end, _) => end.reason_to_skip().map(StepOutcome::Not),
         }
     }

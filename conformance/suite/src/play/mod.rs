@@ -49,7 +49,7 @@ use crate::admission::{Cause, Event, Recorder};
 use crate::scenario::{About, Judge, Line, Member, MessageSelector, Scenario, Step};
 use crate::targets::design::Design;
 use crate::targets::probe::{ProbeRequest, ProbeResponse};
-use crate::targets::{Builder, Capability, Envelope, Extension, Fault, NodeView, Setup, System};
+use crate::targets::{Builder, Capability, Envelope, Fault, NodeView, Setup, System};
 pub(crate) use calibrate::calibrate;
 pub use improvise::{Improvised, Situation, improvise};
 use invariant::{Broken, History};
@@ -295,9 +295,7 @@ pub(crate) const BEGINNING: &str = "the beginning";
 /// Builds a fresh system for a scenario, if the target has everything it needs.
 fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box<dyn System>, Verdict> {
     let capabilities = builder.capabilities();
-    let mut missing: Vec<String> =
-        needs(scenario).difference(&capabilities).map(Capability::to_string).collect();
-    missing.extend(scenario.needed_extensions().difference(&builder.extensions()).map(Extension::to_string));
+    let missing: Vec<String> = needs(scenario).difference(&capabilities).map(Capability::to_string).collect();
     if !missing.is_empty() {
         return Err(Verdict::Skip { because: format!("{} has no {}", builder.name(), missing.join(", ")) });
     }
@@ -308,7 +306,7 @@ fn open(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Box
         ensemble: scenario.ensemble.clone(),
         observers: scenario.observers.clone(),
         controllers: scenario.controllers.clone(),
-        config: scenario.settings(),
+        config: scenario.config.clone(),
         pre_vote,
         seed,
     };

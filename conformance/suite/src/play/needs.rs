@@ -10,7 +10,7 @@ use crate::targets::{Capability, Capability as C};
 
 /// Returns the capabilities that a scenario declares, plus those that its steps require.
 pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
-    let mut needs: BTreeSet<Capability> = scenario.needs.iter().copied().collect();
+    let mut needs = scenario.needs.clone();
     let (is_cluster, is_live) = (scenario.is_of_cluster(), scenario.is_live());
     needs.extend(scenario.pre_vote.map(|is_on| if is_on { C::PreVote } else { C::NoPreVote }));
     needs.extend((!scenario.controllers.is_empty()).then_some(C::BrokersAlone));
@@ -25,7 +25,9 @@ pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
         needs.extend::<&[Capability]>(match &line.step {
             Step::Expire { .. } | Step::Beat { .. } => &[C::Timers],
             Step::Settle if is_cluster || is_live => &[],
-            Step::Campaign { .. } if is_live => &[],
+            Step::Campaign { .. } if is_live => &[C::LeaderTransfer],
+            Step::Live(step) => step.needs(),
+            Step::Voters(step) => step.needs(),
             Step::Campaign { .. }
             | Step::Replicate { .. }
             | Step::Exchange { .. }
@@ -66,7 +68,8 @@ pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
             | Step::Elect { .. }
             | Step::Delete { .. }
             | Step::Configure { .. }
-            | Step::Rumour(_)
+            | Step::Application(_)
+            | Step::ForgeNotification(_)
             | Step::Client(_)
             | Step::Expect(_) => &[],
         });
@@ -103,7 +106,7 @@ fn of_ensemble(scenario: &Scenario, mut needs: BTreeSet<Capability>) -> BTreeSet
             Step::Hold(MessageSelector { kind: Kind::Flush, .. }) => C::Flushes,
             Step::Hold(_) | Step::Deliver(_) | Step::Drop(_) => C::LateMessages,
             Step::Expect(Expectation::Held(_) | Expectation::NotHeld { .. }) => C::LateMessages,
-            Step::Rumour(_) => C::Forgeries,
+            Step::ForgeNotification(_) => C::Forgeries,
             Step::Client(ClientAction::Expire { .. }) => of_clients,
             Step::Client(ClientAction::Offer { .. } | ClientAction::Resign { .. }) => C::Candidates,
             Step::Expect(Expectation::Ensemble(of)) => match of.prospect {

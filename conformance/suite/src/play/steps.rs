@@ -26,9 +26,6 @@ impl Player {
     pub(super) fn perform(&mut self, step: &Step) -> Result<(), End> {
         // The judge needs the state before the first step.
         self.look()?;
-        if let Some(step) = step.voter_step() {
-            return self.perform_on_voters(&step);
-        }
         match step {
             Step::Kill { node } => self.end(named(*node)?, |nodes, node| nodes.kill(node)),
             Step::Crash { node } => {
@@ -114,6 +111,7 @@ impl Player {
             Step::Ask(ask) => self.ask(ask),
             Step::Forge { leader, follower, records } => self.forge(*leader, *follower, records),
             Step::Expect(expectation) => self.expect(expectation),
+            Step::Voters(step) => self.perform_on_voters(step),
             _ => Err(of_clusters()),
         }
     }

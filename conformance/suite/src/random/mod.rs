@@ -39,7 +39,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use crate::play::{Act, Improvised, Played, Situation, Verdict, caught_outside_steps, improvise, play};
 use crate::scenario::{self, Judge, Member, Role, Scenario, Step};
 use crate::suite::{Hits, Known, Target};
-use crate::targets::{Builder, Capability, Extension};
+use crate::targets::{Builder, Capability};
 
 /// The kind of system that schedules run on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -139,10 +139,7 @@ pub fn run_except(
         Of::Quorums => &[Capability::Quorum, Capability::Timers, Capability::Messages],
         Of::Clusters => &[Capability::Cluster, Capability::Processes, Capability::Links],
     };
-    if plan.of == Of::Quorums
-        && !can.contains(&Capability::Quorum)
-        && first.extensions().contains(&Extension::Live)
-    {
+    if plan.of == Of::Quorums && !can.contains(&Capability::Quorum) && can.contains(&Capability::Live) {
         return Err("random schedules of a live library are the part search-quorums; run `search-quorums --schedules N`".to_owned());
     }
     if let Some(missing) = needed.iter().find(|one| !can.contains(one)) {

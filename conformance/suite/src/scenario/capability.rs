@@ -1,4 +1,4 @@
-//! The table of capabilities. It cannot grow without breaking users' programs: add an [`Extension`] instead.
+//! The table of capabilities.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,17 +9,20 @@ use serde::{Deserialize, Serialize};
 #[cfg(doc)]
 use crate::targets::*;
 
-/// Defines an enum of capabilities from the table of their names.
+/// Defines the enum from the table of names.
 macro_rules! capabilities {
-    ($(#[$meta:meta])* pub enum $name:ident; $($(#[$doc:meta])* $variant:ident = $word:literal,)*) => {
-        $(#[$meta])*
+    ($($(#[$doc:meta])* $variant:ident = $word:literal,)*) => {
+        /// A feature or design choice of a system. A scenario that needs a capability the target lacks is
+        /// skipped, never passed.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
-        pub enum $name {
+        #[non_exhaustive]
+        pub enum Capability {
             $($(#[$doc])* #[serde(rename = $word)] $variant,)*
         }
 
-        impl $name {
-            const VARIANTS: [Self; [$($word),*].len()] = [$(Self::$variant),*];
+        impl Capability {
+            /// Every capability.
+            pub const ALL: &[Self] = &[$(Self::$variant),*];
 
             /// Its name in scenarios, reports and the adapter protocol.
             pub fn word(self) -> &'static str {
@@ -28,21 +31,10 @@ macro_rules! capabilities {
                 }
             }
         }
-
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(self.word())
-            }
-        }
     };
 }
-pub(super) use capabilities;
 
 capabilities! {
-    /// A feature or design choice of a system. A scenario that needs a capability the target lacks is
-    /// skipped, never passed.
-    pub enum Capability;
-
     /// [`Lifecycle::kill`] and [`Lifecycle::start`].
     Processes = "processes",
     /// [`Lifecycle::crash`]: unflushed data is lost.
@@ -95,7 +87,7 @@ capabilities! {
     Searches = "searches",
     /// Some nodes of a cluster can be broker-only ([`Setup::controllers`]).
     BrokersAlone = "brokers-alone",
-    /// [`cluster::Letters`]: messages between nodes of a cluster, or between servers of an ensemble, can be held back.
+    /// [`cluster::HeldMessages`]: messages between nodes of a cluster, or between servers of an ensemble, can be held back.
     LateMessages = "late-messages",
     /// [`cluster::Clients::consume_at`]: consumers can read from followers (KIP-392).
     FollowerReads = "follower-reads",
@@ -116,18 +108,35 @@ capabilities! {
     Observers = "observers",
     /// [`Events`]: the nodes of a quorum record each of their steps.
     Events = "events",
+    /// [`Live`](live::Live) and [`Clock`](cluster::Clock): a Raft library that runs its own timers.
+    Live = "live",
+    /// [`Live::read`](live::Live::read).
+    LinearizableReads = "linearizable-reads",
+    /// With the capability `cluster`: the brokers speak Kafka's protocol, so the suite's own clients use them, and the adapter only injects faults.
+    KafkaProtocol = "kafka-protocol",
+    /// [`Live::steady`](live::Live::steady), in simulated time.
+    Steady = "steady",
+    /// [`Live::transfer`](live::Live::transfer).
+    LeaderTransfer = "leader-transfer",
+    /// [`Voters`](voters::Voters): voters are added and removed one at a time, and a voter set counts as soon as it is in the log.
+    VoterChanges = "voter-changes",
+    /// [`Quorum::snapshot`](Quorum::snapshot).
+    Snapshots = "snapshots",
+    /// [`Live::reconfigure`](live::Live::reconfigure) and [`Live::members`](live::Live::members).
+    Reconfiguration = "reconfiguration",
 }
 
-impl Capability {
-    /// Every capability.
-    pub const ALL: [Self; 36] = Self::VARIANTS;
+impl fmt::Display for Capability {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.word())
+    }
 }
 
 impl FromStr for Capability {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        Self::ALL.into_iter().find(|one| one.word() == text).ok_or_else(|| {
+        Self::ALL.iter().copied().find(|one| one.word() == text).ok_or_else(|| {
             let known: Vec<&str> = Self::ALL.iter().map(|one| one.word()).collect();
             format!("found {text:?}, expected a capability: {}", known.join(", "))
         })

@@ -1,17 +1,24 @@
 //! Steps for a live library beyond faults and proposals: membership changes, leadership transfers and lease
 //! races.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Member, Step, Who};
-use crate::scenario::Extension;
+use super::text::check::{Wrong, each_step};
+use super::text::words::Words;
+use super::{Acks, Capability, ExpectedOutcome, Member, Produce, Scenario, Step, Who};
 use crate::wording::prefixed;
 
-/// [`Step`] cannot gain variants, so a [`LiveStep`] is stored as a [`Step::Configure`] with this key, no
-/// topic and a JSON value.
-const KEY: &str = "highwater.live";
+/// The verbs that [`step`] parses, each with its syntax.
+pub(super) const VERBS: &[(&str, &str)] = &[
+    ("pass", "pass MILLISECONDS"),
+    ("propose", "propose [to NODE] VALUE… [fails|anyhow]"),
+    ("race", "race MILLISECONDS"),
+    ("reconfigure", "reconfigure NODE… [at NODE]"),
+    ("transfer", "transfer NODE -> NODE"),
+];
 
 /// A step of a scenario with `needs: live`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,29 +54,20 @@ pub enum LiveStep {
 
 impl From<LiveStep> for Step {
     fn from(step: LiveStep) -> Self {
-        let value = serde_json::to_string(&step).expect("a step is JSON");
-        Self::Configure { topic: String::new(), key: KEY.to_owned(), value, refused: None }
-    }
-}
-
-impl Step {
-    /// This step as a [`LiveStep`], if it is one.
-    pub fn live_step(&self) -> Option<LiveStep> {
-        let Self::Configure { key, value, refused: None, .. } = self else { return None };
-        (key == KEY).then(|| serde_json::from_str(value).ok())?
-    }
-
-    /// The extension that a live library must declare to take this step.
-    pub(super) fn live_extension(&self) -> Option<Extension> {
-        match self.live_step() {
-            Some(LiveStep::Reconfigure { .. }) => Some(Extension::Reconfiguration),
-            Some(LiveStep::Transfer { .. }) => Some(Extension::LeaderTransfer),
-            _ => matches!(self, Self::Campaign { .. }).then_some(Extension::LeaderTransfer),
-        }
+        Self::Live(step)
     }
 }
 
 impl LiveStep {
+    /// The capabilities that a library needs for it, besides `live`.
+    pub(crate) fn needs(&self) -> &'static [Capability] {
+        match self {
+            Self::Reconfigure { .. } => &[Capability::Reconfiguration],
+            Self::Transfer { .. } => &[Capability::LeaderTransfer],
+            Self::Pass { .. } | Self::Race { .. } => &[],
+        }
+    }
+
     /// All nodes that it names.
     pub(super) fn who(&self) -> Vec<Who> {
         match self {
@@ -93,4 +91,65 @@ impl fmt::Display for LiveStep {
             Self::Race { ms } => write!(f, "race {ms}"),
         }
     }
+}
+
+impl Produce {
+    /// The step `propose`: records for a live library, which has no topics.
+    pub fn proposal(to: Option<Who>, values: Vec<String>, fate: ExpectedOutcome) -> Self {
+        Self { topic: String::new(), to, acks: Acks::All, values, fate }
+    }
+}
+
+/// Parses the rest of a step with one of the [`VERBS`].
+pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Step, String> {
+    const TIME: &str = "a number of milliseconds, at most 65535";
+    Ok(Step::Live(match verb {
+        "propose" => {
+            let to = words.flag("to").then(|| words.who()).transpose()?;
+            let (values, fate) = words.records(&["fails", "anyhow"])?;
+            return Ok(Step::Produce(Produce::proposal(to, values, fate)));
+        }
+        "pass" => LiveStep::Pass { ms: words.number(TIME)? },
+        "race" => LiveStep::Race { ms: words.number(TIME)? },
+        "transfer" => {
+            let from = words.who()?;
+            words.exactly("->")?;
+            LiveStep::Transfer { from, to: words.node()? }
+        }
+        _ => {
+            let voters = words.nodes(&["at"])?;
+            LiveStep::Reconfigure { voters, at: words.flag("at").then(|| words.who()).transpose()? }
+        }
+    }))
+}
+
+pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
+    if let Some(offset) =
+        scenario.config.get(Scenario::SEED_OFFSET).filter(|text| text.parse::<u64>().is_err())
+    {
+        return Err(format!("found {}={offset}, expected a whole number", Scenario::SEED_OFFSET).into());
+    }
+    each_step(scenario, |step| {
+        if let Step::Live(LiveStep::Reconfigure { voters, .. }) = step
+            && (voters.is_empty() || BTreeSet::from_iter(voters).len() < voters.len())
+        {
+            return Err(format!("found \"{step}\", expected at least one voter, and each only once"));
+        }
+        let fits = match step {
+            Step::Produce(produce) => produce.topic.is_empty() && produce.acks == Acks::All,
+            Step::Kill { .. } | Step::Crash { .. } | Step::Start { .. } | Step::Settle => true,
+            Step::Pause { .. } | Step::Resume { .. } => true,
+            Step::Cut { .. } | Step::Isolate { .. } | Step::Heal { .. } => true,
+            Step::Campaign { loses, .. } => !loses,
+            Step::Live(_) => true,
+            _ => false,
+        };
+        if !fits || step.who().iter().any(|who| matches!(who, Who::Controller | Who::Client(_))) {
+            return Err(format!(
+                "found \"{step}\" with needs: live, expected propose, settle, kill, crash, start, restart, pause, resume, cut, \
+                 isolate, heal, campaign, transfer, reconfigure, pass or race, of n1, n2, …, leader or former"
+            ));
+        }
+        Ok(())
+    })
 }

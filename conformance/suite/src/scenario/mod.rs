@@ -64,7 +64,6 @@ mod application;
 mod capability;
 mod cluster;
 mod ensemble;
-mod extension;
 mod json;
 mod live;
 mod member;
@@ -72,6 +71,8 @@ mod post;
 mod probe;
 mod request;
 pub(crate) mod shorthand;
+#[doc(hidden)]
+pub mod stored;
 mod text;
 mod topic;
 mod voters;
@@ -88,13 +89,14 @@ pub use ensemble::{
     Call, Change, Changes, Client, ClientAction, ClientMessage, EnsembleExpectation, ForgedNotification,
     OfEnsemble, State,
 };
-pub use extension::Extension;
 pub use live::LiveStep;
 pub use member::Member;
 pub use post::{Kind, MessageSelector};
 pub use probe::{Base, ProbeStep, Reckon, Sort, Term};
 pub use request::{Edge, Landmark, ProbeRequest, ProbeResponse};
-pub use text::{HEAD, ParseError, VERBS, parse, verbs};
+#[doc(hidden)]
+pub use text::BASIC_VERBS;
+pub use text::{HEAD, ParseError, parse, verbs};
 pub use topic::{Acks, Election, Topic};
 pub(crate) use topic::{MIN_ISR, UNCLEAN_ELECTION};
 pub use voters::{VoterRequest, VoterStep};
@@ -136,9 +138,6 @@ pub fn read(text: &str) -> Result<Scenario, ParseError> {
     if text.trim_start().starts_with('{') { json::read(text) } else { parse(text) }
 }
 
-/// The key of [`Scenario::config`] that lists the extensions in `needs:`, which [`Scenario::needs`] cannot hold.
-const EXTENSIONS: &str = "highwater.needs";
-
 /// A client record, identified by its value.
 pub type Value = String;
 
@@ -176,7 +175,9 @@ impl Judge {
 
 /// A scenario.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(remote = "Self", rename_all = "kebab-case", deny_unknown_fields)]
+#[schemars(rename = "Scenario")]
+#[non_exhaustive]
 pub struct Scenario {
     /// One sentence on what the scenario shows.
     pub title: String,
@@ -190,8 +191,9 @@ pub struct Scenario {
     #[serde(default)]
     pub demand: RequirementLevel,
     /// The capabilities a target needs beyond those implied by the steps.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub needs: Vec<Capability>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[schemars(with = "Vec<Capability>")]
+    pub needs: BTreeSet<Capability>,
     /// The flaws that the scenario detects.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kills: Vec<String>,
@@ -259,43 +261,12 @@ impl Scenario {
 
     /// Whether it is for a Raft library that runs its own timers: a quorum with `needs: live`.
     pub fn is_live(&self) -> bool {
-        self.about() == About::Quorum && self.extensions().contains(&Extension::Live)
+        self.about() == About::Quorum && self.needs.contains(&Capability::Live)
     }
 
     /// Whether its voters can change: it has `needs: voter-changes`.
     pub fn is_dynamic(&self) -> bool {
-        self.extensions().contains(&Extension::VoterChanges)
-    }
-
-    /// The extensions that a target needs: those the scenario lists and those its steps imply.
-    pub fn needed_extensions(&self) -> BTreeSet<Extension> {
-        let mut all = self.extensions();
-        let is_snapshot = |line: &Line| matches!(line.step.voter_step(), Some(VoterStep::Snapshot(_)));
-        all.extend(self.steps.iter().any(is_snapshot).then_some(Extension::Snapshots));
-        if self.is_live() {
-            all.extend(self.steps.iter().filter_map(|line| line.step.live_extension()));
-        }
-        all
-    }
-
-    /// The extensions that the scenario lists in addition to [`needs`](Self::needs).
-    pub fn extensions(&self) -> BTreeSet<Extension> {
-        let words = self.config.get(EXTENSIONS).into_iter().flat_map(|words| words.split(','));
-        words.filter_map(Extension::named).collect()
-    }
-
-    /// Adds to its [`extensions`](Self::extensions).
-    pub fn require(&mut self, extension: Extension) {
-        let all = &self.extensions() | &BTreeSet::from([extension]);
-        let words: Vec<&str> = all.iter().map(|one| one.word()).collect();
-        self.config.insert(EXTENSIONS.to_owned(), words.join(","));
-    }
-
-    /// The entries of `config` that are settings of the system.
-    pub(crate) fn settings(&self) -> BTreeMap<String, String> {
-        let mut settings = self.config.clone();
-        settings.remove(EXTENSIONS);
-        settings
+        self.needs.contains(&Capability::VoterChanges)
     }
 
     /// The key in `config` of a number that is added to the seed of a live group.
@@ -339,7 +310,9 @@ impl Line {
 
 /// An action or an expectation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(remote = "Self", tag = "do", rename_all = "kebab-case", deny_unknown_fields)]
+#[schemars(rename = "Step")]
+#[non_exhaustive]
 pub enum Step {
     /// Kills the process. Everything it wrote survives, flushed or not.
     Kill {
@@ -509,11 +482,21 @@ pub enum Step {
         records: Vec<Forged>,
     },
     /// Sends an ensemble server a forged message in another server's name.
-    Rumour(ForgedNotification),
+    #[serde(rename = "rumour")]
+    ForgeNotification(ForgedNotification),
     /// An action by or on a client of an ensemble.
     Client(ClientAction),
     /// Checks an expectation.
     Expect(Expectation),
+    /// What an application does with a topic, or expects of it.
+    #[serde(skip)]
+    Application(Usage),
+    /// A step about voters or snapshots.
+    #[serde(skip)]
+    Voters(VoterStep),
+    /// A step for a library that runs its own timers.
+    #[serde(skip)]
+    Live(LiveStep),
 }
 
 /// A record in a forged response.

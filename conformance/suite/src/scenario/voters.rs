@@ -4,11 +4,23 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ExpectedOutcome, Member, Step, Who};
+use super::text::check::{Wrong, each_step, known};
+use super::text::words::Words;
+use super::{About, Capability, ExpectedOutcome, Member, Scenario, Step, Who};
 use crate::wording::prefixed;
 
-/// [`Step`] cannot grow, so a [`VoterStep`] is stored as a [`Step::Configure`] with this key, no topic, and JSON for the value.
-const KEY: &str = "highwater.voters";
+/// The verbs that [`step`] parses, each with its syntax.
+pub(super) const VERBS: &[(&str, &str)] = &[
+    (
+        "add-voter",
+        "add-voter NODE at LEADER [refused|anyhow]; in a cluster: add-voter NODE [refused [NAME]|anyhow]",
+    ),
+    (
+        "remove-voter",
+        "remove-voter NODE at LEADER [refused|anyhow]; in a cluster: remove-voter NODE [refused [NAME]|anyhow]",
+    ),
+    ("snapshot", "snapshot NODE"),
+];
 
 /// A step about voters or snapshots.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,20 +56,16 @@ pub struct VoterRequest {
 
 impl From<VoterStep> for Step {
     fn from(step: VoterStep) -> Self {
-        let value = serde_json::to_string(&step).expect("a step is JSON");
-        Self::Configure { topic: String::new(), key: KEY.to_owned(), value, refused: None }
-    }
-}
-
-impl Step {
-    /// Returns this step as a voter or snapshot step, if it is one.
-    pub fn voter_step(&self) -> Option<VoterStep> {
-        let Self::Configure { key, value, refused: None, .. } = self else { return None };
-        (key == KEY).then(|| serde_json::from_str(value).ok())?
+        Self::Voters(step)
     }
 }
 
 impl VoterStep {
+    /// The capabilities that a target needs for it, besides those in the scenario's header.
+    pub(crate) fn needs(&self) -> &'static [Capability] {
+        if matches!(self, Self::Snapshot(_)) { &[Capability::Snapshots] } else { &[] }
+    }
+
     /// The node that the step is addressed to.
     pub(crate) fn at(&self) -> Option<Member> {
         match self {
@@ -90,4 +98,63 @@ impl fmt::Display for VoterStep {
             }
         }
     }
+}
+
+/// Parses the rest of an `add-voter`, `remove-voter` or `snapshot` step.
+pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Step, String> {
+    if verb == "snapshot" {
+        return Ok(VoterStep::Snapshot(words.node()?).into());
+    }
+    let voter = words.who()?;
+    let at = words.flag("at").then(|| words.node()).transpose()?;
+    let request = VoterRequest { voter, at, fate: words.fate(&["refused", "anyhow"]) };
+    Ok(if verb == "add-voter" { VoterStep::Add(request) } else { VoterStep::Remove(request) }.into())
+}
+
+/// Parses the rest of an `expect` step if it is `[NODE] voters NODE…`. Otherwise consumes nothing, so a topic
+/// may still be named `voters`.
+pub(super) fn expectation(all: &mut Words<'_>) -> Option<Step> {
+    let mut words = all.clone();
+    let at = if words.peek() == Some("voters") { None } else { Some(words.node().ok()?) };
+    words.exactly("voters").ok()?;
+    let voters = words.nodes(&[]).ok().filter(|voters| !voters.is_empty())?;
+    *all = words;
+    Some(VoterStep::Expect { at, voters }.into())
+}
+
+/// Rejects steps and observers that do not fit the kind of system.
+pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
+    let is_quorum = scenario.about() == About::Quorum;
+    if scenario.is_dynamic() {
+        if scenario.about() == About::Ensemble || scenario.is_live() || !scenario.controllers.is_empty() {
+            let because = "found needs: voter-changes, expected it only with quorum: or cluster:, and without needs: live or controllers:";
+            return Err(because.into());
+        }
+        known(scenario, &scenario.observers)?;
+        if scenario.observers.len() >= scenario.members().len() {
+            return Err("found only observers, expected at least one voter".into());
+        }
+    }
+    each_step(scenario, |step| {
+        let Step::Voters(step) = step else { return Ok(()) };
+        let lacks = match step {
+            VoterStep::Snapshot(_) if is_quorum => return Ok(()),
+            VoterStep::Snapshot(_) => "quorum: in the header",
+            _ if !scenario.is_dynamic() => "needs: voter-changes in the header",
+            VoterStep::Expect { at: None, .. } if is_quorum => "a node: expect NODE voters NODE…",
+            _ if is_quorum && step.at().is_none() => "the leader that is asked: at NODE",
+            _ if !is_quorum && step.at().is_some() => {
+                "no node to ask in a cluster, which finds its controller itself"
+            }
+            VoterStep::Add(request) | VoterStep::Remove(request) => match request.fate {
+                ExpectedOutcome::Refused(Some(_)) if is_quorum => {
+                    "refused without a name, since only a cluster has Kafka's errors"
+                }
+                ExpectedOutcome::Fails => "refused or anyhow",
+                _ => return Ok(()),
+            },
+            VoterStep::Expect { .. } => return Ok(()),
+        };
+        Err(format!("found \"{step}\", expected {lacks}"))
+    })
 }

@@ -280,6 +280,14 @@ pub fn play_caught(
     caught(play, scenario, builder, seed)
 }
 
+/// Plays a scenario.
+///
+/// # Errors
+/// The failure, if the builder panicked outside a step. It must not be used again.
+pub fn try_play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Played, Played> {
+    catch_unwind(AssertUnwindSafe(|| play(scenario, builder, seed))).map_err(|panic| panicked(panic.as_ref()))
+}
+
 fn caught(
     play: fn(&Scenario, &mut dyn Builder, u64) -> Played,
     scenario: &Scenario,
@@ -289,17 +297,19 @@ fn caught(
     let played = catch_unwind(AssertUnwindSafe(|| play(scenario, builder.as_mut(), seed)));
     match played {
         Ok(played) => (played, Some(builder)),
-        Err(panic) => {
-            let failure = Failure {
-                line: 0,
-                step: "before the first step".to_owned(),
-                found: format!("a panic: {}", panic_message(panic.as_ref())),
-                expected: "none".to_owned(),
-                invariant: None,
-            };
-            (Played::new(play::Verdict::Fail(failure), Vec::new()), None)
-        }
+        Err(panic) => (panicked(panic.as_ref()), None),
     }
+}
+
+fn panicked(panic: &(dyn std::any::Any + Send)) -> Played {
+    let failure = Failure {
+        line: 0,
+        step: "before the first step".to_owned(),
+        found: format!("a panic: {}", panic_message(panic)),
+        expected: "none".to_owned(),
+        invariant: None,
+    };
+    Played::new(play::Verdict::Fail(failure), Vec::new())
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use crate::play::calibrate;
 use crate::targets::design::Design;
-use crate::targets::{Builder, Capability, Extension, Fault, Setup, System};
+use crate::targets::{Builder, Capability, Fault, Setup, System};
 
 #[derive(Default)]
 pub(super) struct Knowledge {
@@ -20,7 +20,6 @@ impl Knowledge {
         self.halted.get_or_init(|| Halted {
             name: builder.name(),
             capabilities: builder.capabilities(),
-            extensions: builder.extensions(),
             because,
         });
     }
@@ -65,10 +64,6 @@ impl Builder for Prepared {
         self.builder.capabilities()
     }
 
-    fn extensions(&self) -> BTreeSet<Extension> {
-        self.builder.extensions()
-    }
-
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         self.prepare(setup)?;
         self.builder.build(setup)
@@ -101,7 +96,6 @@ impl Builder for Prepared {
 struct Halted {
     name: String,
     capabilities: BTreeSet<Capability>,
-    extensions: BTreeSet<Extension>,
     because: String,
 }
 
@@ -112,10 +106,6 @@ impl Builder for Halted {
 
     fn capabilities(&self) -> BTreeSet<Capability> {
         self.capabilities.clone()
-    }
-
-    fn extensions(&self) -> BTreeSet<Extension> {
-        self.extensions.clone()
     }
 
     fn build(&mut self, _setup: &Setup) -> Result<Box<dyn System>, Fault> {

@@ -54,7 +54,7 @@ impl TargetRequest<'_> {
 }
 
 type Open = Box<dyn Fn(&TargetRequest<'_>) -> Result<Target, String> + Send + Sync>;
-type Make = Box<dyn Fn() -> Result<Box<dyn Builder>, String> + Send + Sync>;
+type Make = Arc<dyn Fn() -> Result<Box<dyn Builder>, String> + Send + Sync>;
 
 /// A kind of target.
 pub struct Kind {
@@ -92,6 +92,14 @@ impl Kind {
         })
     }
 
+    /// Opens a target of this kind.
+    ///
+    /// # Errors
+    /// If the kind rejects the argument or the flaw.
+    pub fn open(&self, request: &TargetRequest<'_>) -> Result<Target, String> {
+        (self.open)(request)
+    }
+
     /// The part before the colon.
     pub fn word(&self) -> &'static str {
         self.usage.split(':').next().unwrap_or(self.usage)
@@ -105,6 +113,7 @@ impl fmt::Debug for Kind {
 }
 
 /// A target: a factory for system builders, one per thread.
+#[derive(Clone)]
 pub struct Target {
     /// The name given to `--target`.
     pub name: String,
@@ -126,7 +135,7 @@ impl Target {
         at_once: usize,
         make: impl Fn() -> Result<Box<dyn Builder>, String> + Send + Sync + 'static,
     ) -> Self {
-        let (name, at_once, make) = (name.into(), at_once.max(1), Box::new(make));
+        let (name, at_once, make) = (name.into(), at_once.max(1), Arc::new(make));
         Self { name, flaw: None, at_once, make, knowledge: Arc::default(), is_foreign: true }
     }
 
@@ -195,7 +204,7 @@ impl Registry {
             let known: Vec<&str> = self.kinds.iter().map(|kind| kind.usage).collect();
             format!("--target {name}: no such target; the targets are {}", known.join(", "))
         })?;
-        (kind.open)(&TargetRequest { name, argument, flaw })
+        kind.open(&TargetRequest { name, argument, flaw })
     }
 }
 

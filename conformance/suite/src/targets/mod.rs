@@ -38,7 +38,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use crate::scenario::{Capability, Extension};
+pub use crate::scenario::Capability;
 
 use crate::scenario::{Kind, Member, Role, Value};
 use events::Event;
@@ -143,7 +143,7 @@ pub trait Builder {
     /// for a quorum-only builder.
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault>;
 
-    /// Builds a fresh system for a scenario with `needs: live`. Only a target with both [`Extension::Live`]
+    /// Builds a fresh system for a scenario with `needs: live`. Only a target with both [`Capability::Live`]
     /// and [`Capability::Quorum`] has to distinguish this from [`build`](Self::build). Its live groups run in
     /// simulated time.
     ///
@@ -153,18 +153,13 @@ pub trait Builder {
         self.build(setup)
     }
 
-    /// Builds a fresh quorum or cluster whose voters can change ([`Extension::VoterChanges`]). All nodes
+    /// Builds a fresh quorum or cluster whose voters can change ([`Capability::VoterChanges`]). All nodes
     /// except [`Setup::observers`] are initially voters.
     ///
     /// # Errors
     /// As [`build`](Self::build).
     fn build_dynamic(&mut self, _setup: &Setup) -> Result<Box<dyn System>, Fault> {
         Err(Fault::Unsupported("voters that change".to_owned()))
-    }
-
-    /// What its systems can do beyond [`capabilities`](Self::capabilities).
-    fn extensions(&self) -> BTreeSet<Extension> {
-        BTreeSet::new()
     }
 
     /// How its quorums differ from textbook Raft. Do not override this: a [`Target`](crate::suite::Target)
@@ -386,7 +381,7 @@ pub trait Quorum {
     /// Returns a node's state and log, or `None` if it is down.
     fn view(&mut self, node: Member) -> Result<Option<NodeView>, Fault>;
 
-    /// The node takes a snapshot of what it has applied, and discards its log before that ([`Extension::Snapshots`]).
+    /// The node takes a snapshot of what it has applied, and discards its log before that ([`Capability::Snapshots`]).
     fn snapshot(&mut self, _node: Member) -> Result<(), Fault> {
         Err(Fault::Unsupported("snapshots on request".to_owned()))
     }

@@ -375,7 +375,7 @@ impl Planner<'_> {
                     self.push(leave, Moment::Looking(learner));
                 }
             }
-            Step::Rumour(_) => return Err("the model's servers do not forge messages".to_owned()),
+            Step::ForgeNotification(_) => return Err("the model's servers do not forge messages".to_owned()),
             Step::Client(ClientAction::Connect { client, to: Some(to) }) => {
                 _ = self.at.insert(*client, self.server(*to)?)
             }

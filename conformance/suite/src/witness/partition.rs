@@ -299,10 +299,10 @@ impl Planner<'_> {
                 self.leaderless = false;
                 self.push(Leave { elects: true, ..Leave::default() }, moment);
             }
-            Step::Configure { .. } if step.voter_step().is_some() => {
+            Step::Voters(_) => {
                 return Err("the model has no voters".into());
             }
-            Step::Configure { .. } if step.usage().is_some() => {
+            Step::Application(_) => {
                 return Err("the model has no retries, groups or lookups".into());
             }
             Step::Configure { topic, refused: None, .. } if *topic == self.topic.name => {

@@ -11,7 +11,7 @@ use crate::ReferenceQuorum;
 use highwater_conformance_suite::admission::*;
 use highwater_conformance_suite::case::cases;
 use highwater_conformance_suite::model::KraftModel;
-use highwater_conformance_suite::play::{Verdict, unjudged};
+use highwater_conformance_suite::play::{Verdict, needs, unjudged};
 use highwater_conformance_suite::scenario::Scenario;
 use highwater_conformance_suite::targets::{Builder, Capability};
 
@@ -19,12 +19,15 @@ fn trace(scenario: &Scenario, builder: &mut dyn Builder) -> Option<Trace> {
     let played = unjudged::play(scenario, builder, 1);
     let was_played = matches!(played.verdict, Verdict::Pass | Verdict::Fail(_));
     // The model `kraft` has fixed voters and no snapshots.
-    (was_played && !scenario.quorum.is_empty() && scenario.needed_extensions().is_empty()).then(|| Trace {
-        quorum: scenario.quorum.clone(),
-        pre_vote: scenario.pre_vote == Some(true),
-        push: builder.capabilities().contains(&Capability::Push),
-        watched: None,
-        events: played.events,
+    let beyond_the_model = [Capability::Live, Capability::VoterChanges, Capability::Snapshots].into();
+    (was_played && !scenario.quorum.is_empty() && needs(scenario).is_disjoint(&beyond_the_model)).then(|| {
+        Trace {
+            quorum: scenario.quorum.clone(),
+            pre_vote: scenario.pre_vote == Some(true),
+            push: builder.capabilities().contains(&Capability::Push),
+            watched: None,
+            events: played.events,
+        }
     })
 }
 

@@ -4,10 +4,9 @@ use super::{ALL, Inspector, ONE, Tried, WITHIN_MS};
 use crate::scenario::{Kind, Member, MessageSelector};
 use crate::targets::cluster::{Acks, PartitionView, ReplicaView, Topic};
 use crate::targets::probe::{Landmark, ProbeRequest, ProbeResponse};
-use crate::targets::{Capability as C, Extension, Setup};
+use crate::targets::{Capability as C, Setup};
 
 use super::super::cluster::addresses;
-use super::super::extension::Call;
 use super::super::protocol::Act;
 use super::super::{ClusterAct, GroundAct};
 
@@ -27,7 +26,7 @@ impl Inspector {
     /// Checks an adapter whose brokers the suite connects to directly.
     fn try_faults_alone(&mut self) -> Tried<()> {
         self.part = "kafka-protocol: addresses and faults";
-        if let Some(listed) = self.get::<Vec<String>>(Call::Brokers)?
+        if let Some(listed) = self.get::<Vec<String>>(Act::Brokers)?
             && let Err(expected) = addresses(&listed, ALL.len())
         {
             self.judge(false, expected);
@@ -55,7 +54,7 @@ impl Inspector {
         if !self.build_of(&setup)? {
             return Ok(());
         }
-        if self.has_extension(Extension::KafkaProtocol) {
+        if self.has(C::KafkaProtocol) {
             return self.try_faults_alone();
         }
         let knows = |controller: &Option<Member>| controller.is_some();

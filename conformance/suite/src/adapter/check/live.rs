@@ -7,7 +7,7 @@ use super::super::{GroundAct, LiveAct, live, typed};
 use super::{ALL, Inspector, Tried, others};
 use crate::scenario::{Member, Value};
 use crate::targets::live::{Status, Timing};
-use crate::targets::{Capability as C, Extension, Setup};
+use crate::targets::{Capability as C, Setup};
 
 /// How many times to poll for a leader, 100 ms apart.
 const ROUNDS: usize = 300;
@@ -25,7 +25,7 @@ impl Inspector {
                 return Ok(());
             }
         }
-        if self.has_extension(Extension::LinearizableReads) {
+        if self.has(C::LinearizableReads) {
             self.part = "linearizable-reads: read";
             let read = LiveAct::Read { node: leader, within_ms: 1_000 };
             self.wait(read, &format!("a list with {value}"), |list: &Vec<Value>| list.contains(&value))?;
@@ -52,13 +52,13 @@ impl Inspector {
                 self.misses(node, vec![act], vec![Act::Start { node }], name)?;
             }
         }
-        if self.has_extension(Extension::Reconfiguration) {
+        if self.has(C::Reconfiguration) {
             self.part = "reconfiguration: reconfigure and members";
             for voters in [&ALL[..2], &ALL] {
                 self.try_reconfigure(voters)?;
             }
         }
-        if self.has_extension(Extension::Steady) {
+        if self.has(C::Steady) {
             self.try_steady()?;
         }
         self.part = "build again";
@@ -105,7 +105,7 @@ impl Inspector {
     fn try_steady(&mut self) -> Tried<()> {
         self.part = "steady: the adapter's own faults end";
         let timing = self.wait(LiveAct::Steady, "the group's timers", |_: &Timing| true)?;
-        if timing.is_none() || !self.has_extension(Extension::LeaderTransfer) {
+        if timing.is_none() || !self.has(C::LeaderTransfer) {
             return Ok(());
         }
         self.part = "leader-transfer: transfer";

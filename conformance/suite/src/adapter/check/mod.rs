@@ -24,12 +24,11 @@ use std::fmt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::extension::{Call, take_extensions};
 use super::process::{Exchange, Limits, Misbehaviour, Process};
 use super::protocol::{Act, ErrorKind, VERSION};
 use super::{Greeting, GroundAct, hello_of, typed};
 use crate::scenario::{Kind, Member, Role};
-use crate::targets::{Capability, Capability as C, Envelope, Extension, NodeView, Setup};
+use crate::targets::{Capability, Capability as C, Envelope, NodeView, Setup};
 
 const ONE: Member = Member(1);
 const TWO: Member = Member(2);
@@ -88,13 +87,6 @@ impl Report {
         self.broke.is_none() && self.wrong().count() == 0
     }
 
-    /// The extensions it declares in addition to [`capabilities`](Self::capabilities), read from its first
-    /// response.
-    pub fn extensions(&self) -> BTreeSet<Extension> {
-        let hello = self.findings.first().and_then(|first| first.came.parse::<serde_json::Value>().ok());
-        hello.and_then(|mut answer| answer.get_mut("ok").map(take_extensions)).unwrap_or_default()
-    }
-
     /// The findings with an invalid response.
     pub fn wrong(&self) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(|finding| finding.judgement != Validity::Sense)
@@ -103,11 +95,9 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let extensions = self.extensions();
         let words = |promised: bool| {
-            let old = Capability::ALL.into_iter().filter(|one| self.capabilities.contains(one) == promised);
-            let new = Extension::ALL.iter().filter(|one| extensions.contains(one) == promised);
-            let words: Vec<&str> = old.map(Capability::word).chain(new.map(|one| one.word())).collect();
+            let listed = Capability::ALL.iter().filter(|one| self.capabilities.contains(one) == promised);
+            let words: Vec<&str> = listed.map(|one| one.word()).collect();
             if words.is_empty() { "nothing".to_owned() } else { words.join(", ") }
         };
         let name = self.name.as_deref().unwrap_or("an adapter without a name");
@@ -154,8 +144,8 @@ pub fn check(command: &str, limits: Limits) -> Report {
         Ok(process) => process,
         Err(misbehaviour) => return Report { broke: Some(misbehaviour.to_string()), ..report },
     };
-    let (known, extensions) = (Known::default(), BTreeSet::new());
-    let mut inspector = Inspector { process, part: "hello", report, known, extensions, sleeps: false };
+    let known = Known::default();
+    let mut inspector = Inspector { process, part: "hello", report, known, sleeps: false };
     let broke = inspector.try_all().err();
     Report { broke: broke.map(|misbehaviour| misbehaviour.to_string()), ..inspector.report }
 }
@@ -182,7 +172,6 @@ struct Inspector {
     part: &'static str,
     report: Report,
     known: Known,
-    extensions: BTreeSet<Extension>,
     /// Whether the adapter may leave `pass` to the suite, as a live library may.
     sleeps: bool,
 }
@@ -195,24 +184,19 @@ impl Inspector {
         self.report.capabilities.contains(&capability)
     }
 
-    fn has_extension(&self, extension: Extension) -> bool {
-        self.extensions.contains(&extension)
-    }
-
     fn try_all(&mut self) -> Tried<()> {
         let exchange = self.call(Act::Hello { versions: vec![VERSION] })?;
-        let Greeting { hello, extensions, .. } =
+        let Greeting { hello, .. } =
             hello_of(&exchange).map_err(|expected| self.process.rejects(&exchange, &expected))?;
         (self.report.name, self.report.capabilities) = (Some(hello.name), hello.capabilities);
-        self.extensions = extensions;
         self.consistency();
         if self.has(C::Quorum) {
             self.try_quorum()?;
-            if self.has_extension(Extension::VoterChanges) {
+            if self.has(C::VoterChanges) {
                 self.try_voters()?;
             }
         }
-        if self.has_extension(Extension::Live) {
+        if self.has(C::Live) {
             self.try_live()?;
         }
         if self.has(C::Cluster) {
@@ -226,7 +210,7 @@ impl Inspector {
 
     /// Checks that capabilities that belong together are declared together.
     fn consistency(&mut self) {
-        let is_live = self.has_extension(Extension::Live);
+        let is_live = self.has(C::Live);
         self.judge(
             is_live || [C::Quorum, C::Cluster, C::Ensemble, C::Candidates].iter().any(|kind| self.has(*kind)),
             "one of the capabilities quorum, live, cluster, ensemble and candidates; without one, nothing can be checked",
@@ -245,7 +229,7 @@ impl Inspector {
         );
     }
 
-    fn call(&mut self, call: impl Into<Call>) -> Tried<Exchange> {
+    fn call(&mut self, call: impl Into<Act>) -> Tried<Exchange> {
         let exchange = self.process.ask(call.into())?;
         self.record(exchange.sent.clone(), exchange.came());
         Ok(exchange)
@@ -266,7 +250,7 @@ impl Inspector {
     }
 
     /// Performs an act that must succeed, and returns its result.
-    fn get<T: DeserializeOwned>(&mut self, call: impl Into<Call>) -> Tried<Option<T>> {
+    fn get<T: DeserializeOwned>(&mut self, call: impl Into<Act>) -> Tried<Option<T>> {
         let result = match self.call(call)?.answer {
             Ok(ok) => typed(&ok),
             Err(_) => Err("success: the capability is declared, and nothing prevents it".to_owned()),
@@ -275,12 +259,12 @@ impl Inspector {
     }
 
     /// Performs an act that must succeed.
-    fn done(&mut self, act: impl Into<Call>) -> Tried<bool> {
+    fn done(&mut self, act: impl Into<Act>) -> Tried<bool> {
         self.get::<()>(act).map(|done| done.is_some())
     }
 
     /// Performs an act that must be refused.
-    fn refused(&mut self, act: impl Into<Call>, why: &str) -> Tried<()> {
+    fn refused(&mut self, act: impl Into<Act>, why: &str) -> Tried<()> {
         let exchange = self.call(act)?;
         let is_refused = exchange.answer.is_err_and(|error| error.kind == ErrorKind::Refused);
         self.judge(is_refused, format!("an error of the kind refused: {why}"));
@@ -321,7 +305,7 @@ impl Inspector {
     /// Polls, letting time pass, until the response is as expected. Only the last poll is recorded.
     fn wait<T: DeserializeOwned>(
         &mut self,
-        call: impl Into<Call>,
+        call: impl Into<Act>,
         expected: &str,
         is_so: impl Fn(&T) -> bool,
     ) -> Tried<Option<T>> {

@@ -7,7 +7,7 @@ use super::super::protocol::{Act, ErrorKind};
 use super::{ALL, Inspector, ONE, THREE, TWO, Tried};
 use crate::scenario::{Kind, Member, Role};
 use crate::targets::events::{Event, Recorder};
-use crate::targets::{Capability as C, Envelope, Extension, NodeView};
+use crate::targets::{Capability as C, Envelope, NodeView};
 
 /// The maximum number of campaigns before a node must lead.
 const ROUNDS: usize = 4;
@@ -405,7 +405,7 @@ impl Inspector {
             self.part = "graceful-stop: stop";
             let answer = self.call(Act::Stop { node: TWO })?.answer;
             let is_of_others = answer.as_ref().is_err_and(|error| error.kind == ErrorKind::Unsupported)
-                && kinds(&self.report.capabilities, self.has_extension(Extension::Live)) > 1;
+                && kinds(&self.report.capabilities) > 1;
             self.judge(answer.is_ok() || is_of_others, "success: the capability is declared");
             if answer.is_ok() {
                 self.down(TWO)?;

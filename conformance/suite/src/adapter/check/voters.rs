@@ -1,6 +1,5 @@
 //! The adapter checks for a quorum whose voters change.
 
-use super::super::extension::Call;
 use super::super::protocol::{Act, ErrorKind};
 use super::super::voters::VoterAct;
 use super::{ALL, Inspector, Tried};
@@ -19,7 +18,7 @@ impl Inspector {
         let pre_vote = !self.has(C::NoPreVote);
         let (quorum, observers) = (ALL.to_vec(), ALL[1..].to_vec());
         let setup = Setup { quorum, observers, pre_vote, seed: 1, ..Setup::default() };
-        if !self.done(Call::BuildDynamic(setup))? {
+        if !self.done(Act::BuildDynamic(setup))? {
             return Ok(());
         }
         let ask_voters = VoterAct::Voters { node: leader };

@@ -63,7 +63,7 @@ impl Domain for Clusters {
     }
 
     fn run(&self, job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
-        let mut rng = Rng::with_seed(job.dice);
+        let mut rng = Rng::with_seed(job.seed);
         let moves = job.extend.moves(&mut rng);
         let can = builder.capabilities();
         let assumptions = Assumptions::new(!can.contains(&Capability::LateMessages));

@@ -78,7 +78,7 @@ impl Domain for Ensembles {
         job.before.iter().for_each(|step| walk.take(step.clone()));
         // Candidates rely on timing that server faults can break, so their scenarios are not extended.
         if !job.head.needs.contains(&Capability::Candidates) {
-            let mut mover = StepGenerator::new(&job.head, builder.capabilities(), job.dice);
+            let mut mover = StepGenerator::new(&job.head, builder.capabilities(), job.seed);
             for _ in 0..job.extend.moves(&mut mover.rng) {
                 mover.choose(&walk.schedule, &walk.held).into_iter().for_each(|step| walk.take(step));
             }

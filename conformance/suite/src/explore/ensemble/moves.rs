@@ -474,7 +474,7 @@ impl Draft<'_> {
             }
             if !self.one_in(5) {
                 let (round, epoch, zxid) = (round.clone(), epoch.clone(), zxid.clone());
-                self.steps.push(Step::Rumour(ForgedNotification {
+                self.steps.push(Step::ForgeNotification(ForgedNotification {
                     from,
                     to,
                     state,

@@ -12,14 +12,14 @@ use crate::play::Verdict;
 use crate::play::live::Player;
 use crate::scenario::shorthand::{fail, revive};
 use crate::scenario::{ExpectedOutcome, Line, Member, Produce, Scenario, Step, Who};
-use crate::targets::{Builder, Capability, Extension};
+use crate::targets::{Builder, Capability};
 
 /// Enough consecutive records to make a library with a short log compact it.
 const BURST: usize = 12;
 
 pub(in crate::explore) fn heads() -> Vec<Scenario> {
     let mut heads = [3, 5].map(|voters| head(voters, None));
-    heads.iter_mut().for_each(|head| head.require(Extension::Live));
+    heads.iter_mut().for_each(|head| head.needs.extend([Capability::Live]));
     heads.into()
 }
 
@@ -27,9 +27,9 @@ pub(in crate::explore) fn heads() -> Vec<Scenario> {
 /// may derive its settings.
 pub(in crate::explore) fn simulated(rng: &mut Rng) -> Job {
     let mut head = head([1, 2, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5][rng.usize(..12)], None);
-    head.require(Extension::Live);
+    head.needs.insert(Capability::Live);
     head.config.insert(Scenario::SEED_OFFSET.to_owned(), rng.u32(..).to_string());
-    Job { extend: Extend::Much, dice: rng.u64(..), ..Job::exactly(&Arc::new(head), Vec::new()) }
+    Job { extend: Extend::Much, seed: rng.u64(..), ..Job::exactly(&Arc::new(head), Vec::new()) }
 }
 
 pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
@@ -40,7 +40,7 @@ pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
     };
     let mut run = Run { committed: true, ..Run::empty(Verdict::Pass) };
     let mut mover =
-        StepGenerator { rng: Rng::with_seed(job.dice), can: builder.capabilities(), nodes: given.quorum };
+        StepGenerator { rng: Rng::with_seed(job.seed), can: builder.capabilities(), nodes: given.quorum };
     let moves = match job.extend {
         Extend::No => 0,
         Extend::Little => mover.rng.usize(2..=4),
@@ -51,7 +51,7 @@ pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
     let is_gentle = player.is_simulated() && mover.rng.u8(..4) == 0;
     // Not drawn from the mover's RNG, so that the other schedules are the same whether or not a target
     // supports these moves.
-    let is_challenge = job.dice.is_multiple_of(3) && RaceGenerator::applies(&player, &mover.can);
+    let is_challenge = job.seed.is_multiple_of(3) && RaceGenerator::applies(&player, &mover.can);
     let mut play = || {
         take(&mut player, &mut run, job.before.clone())?;
         if is_challenge {

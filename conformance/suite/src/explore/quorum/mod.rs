@@ -131,7 +131,7 @@ impl Play {
         if job.head.is_dynamic() {
             self.move_voters(job)?;
         } else {
-            self.follow(StepGenerator::new(job.dice, job.extend))?;
+            self.follow(StepGenerator::new(job.seed, job.extend))?;
         }
         job.after.iter().try_for_each(|step| self.take(step.clone()))
     }
@@ -145,7 +145,7 @@ impl Play {
 
     /// Plays voter change moves, interleaved with single-message faults.
     fn move_voters(&mut self, job: &Job) -> Result<(), Verdict> {
-        let mut rng = Rng::with_seed(job.dice);
+        let mut rng = Rng::with_seed(job.seed);
         let moves = match job.extend {
             Extend::No => 0,
             Extend::Little => rng.u32(1..=3),

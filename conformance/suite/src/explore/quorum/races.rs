@@ -9,7 +9,7 @@ use crate::explore::cluster::steps::cut;
 use crate::play::live::Player;
 use crate::scenario::shorthand::{isolate, restart, revive};
 use crate::scenario::{ExpectedOutcome, LiveStep, Member, Produce, Step, Who};
-use crate::targets::{Capability, Extension};
+use crate::targets::Capability;
 
 /// Longer than any election timeout that `specs/adapter.md` recommends.
 const ELECTION_MS: u16 = 500;
@@ -38,15 +38,15 @@ pub(super) fn separate(some: &[Member], others: &[Member]) -> Vec<Step> {
 impl RaceGenerator<'_> {
     /// Whether these schedules have something to test.
     pub(super) fn applies(at: &Player, can: &BTreeSet<Capability>) -> bool {
-        let has_leases = at.is_simulated() && at.declares(Extension::LinearizableReads);
-        can.contains(&Capability::Links) && (has_leases || at.declares(Extension::Reconfiguration))
+        let has_leases = at.is_simulated() && at.declares(Capability::LinearizableReads);
+        can.contains(&Capability::Links) && (has_leases || at.declares(Capability::Reconfiguration))
     }
 
     /// Repairs all faults, and sometimes picks new voters.
     pub(super) fn repair(&mut self, at: &Player) -> Vec<Step> {
         let mut steps = revive(at.down(), at.paused());
         steps.push(Step::Heal { node: None });
-        if at.declares(Extension::Reconfiguration) && (at.voters().is_none() || self.rng.bool()) {
+        if at.declares(Capability::Reconfiguration) && (at.voters().is_none() || self.rng.bool()) {
             steps.push(LiveStep::Reconfigure { voters: self.voters(), at: None }.into());
         }
         steps.push(Step::Settle);
@@ -85,7 +85,7 @@ impl RaceGenerator<'_> {
         let transfer = || Step::from(LiveStep::Transfer { from: Who::Node(leader), to: rival });
         let [stops, pauses] = [Capability::Processes, Capability::Pauses].map(|one| self.can.contains(&one));
         let [transfers, changes] =
-            [Extension::LeaderTransfer, Extension::Reconfiguration].map(|one| at.declares(one));
+            [Capability::LeaderTransfer, Capability::Reconfiguration].map(|one| at.declares(one));
         let (near, far) = others.split_at(self.rng.usize(..others.len()));
         let partition = separate(&[near, &[leader]].concat(), far);
         Some(match self.rng.u8(..18) {

@@ -14,7 +14,7 @@ use super::domain::{Domain, Job, Run, scenario};
 use super::quorum::Quorums;
 use crate::play::RECOVERY;
 use crate::scenario::{Member, Scenario, Step};
-use crate::targets::{Builder, Capability, Extension};
+use crate::targets::{Builder, Capability};
 
 /// Initial number of nodes, and how many of them are voters.
 const SIZES: [(u8, u8); 7] = [(3, 3), (4, 3), (3, 1), (4, 4), (3, 2), (2, 2), (5, 4)];
@@ -32,7 +32,7 @@ pub fn head(nodes: u8, voters: u8, pre_vote: Option<bool>) -> Scenario {
         observers: (voters + 1..=nodes).map(Member).collect(),
         ..super::quorum::head(nodes, pre_vote)
     };
-    head.require(Extension::VoterChanges);
+    head.needs.insert(Capability::VoterChanges);
     head
 }
 

@@ -193,7 +193,7 @@ impl Player {
         match performed {
             Ok(()) => Ok(StepOutcome::As(step.clone())),
             Err(end @ End::Wrong { .. }) if matches!(step, Step::Expect(_)) => Err(end),
-            Err(end @ End::Wrong { .. }) if step.usage().is_some_and(|usage| usage.is_expectation()) => {
+            Err(end @ End::Wrong { .. }) if matches!(step, Step::Application(usage) if usage.is_expectation()) => {
                 Err(end)
             }
             Err(end) => end.reason_to_skip().map(StepOutcome::Not),

@@ -146,8 +146,8 @@ impl Player {
     /// Skips the scenario up front if the target does not support these steps.
     fn check_offered(&mut self, lines: &[Line]) -> Result<(), End> {
         for line in lines {
-            if let Some(usage) = line.step.usage() {
-                self.can_apply(&usage)?;
+            if let Step::Application(usage) = &line.step {
+                self.can_apply(usage)?;
             }
             self.partitions()?.offers(&line.step)?;
         }

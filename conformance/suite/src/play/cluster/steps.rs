@@ -24,12 +24,6 @@ impl Player {
             }
             return Ok(());
         }
-        if let Some(step) = step.voter_step() {
-            return self.perform_on_voters(&step);
-        }
-        if let Some(usage) = step.usage() {
-            return self.apply(&usage);
-        }
         match step {
             Step::Create(topic) => self.create(topic),
             Step::Produce(produce) => self.produce(produce),
@@ -46,6 +40,8 @@ impl Player {
             Step::Settle => self.settle(),
             Step::Ask(ask) => self.ask(ask),
             Step::Expect(expectation) => self.expect(expectation),
+            Step::Voters(step) => self.perform_on_voters(step),
+            Step::Application(usage) => self.apply(usage),
             _ => Err(wrong("a step of quorums", "one of clusters")),
         }
     }

@@ -213,7 +213,7 @@ impl Schedule {
                 .peer(post.from)
                 .zip(self.peer(post.to))
                 .map(|(from, to)| Transition::of_packet(post.kind, &from, &to)),
-            Step::Rumour(notification) => self
+            Step::ForgeNotification(notification) => self
                 .peer(notification.to)
                 .map(|to| Transition::of_notice(&super::steps::notice(notification, &to.zab), &to)),
             _ => None,

@@ -56,7 +56,7 @@ impl Player {
             }
             Step::Isolate { node: Who::Client(client) } => Ok(self.lines()?.isolate(*client)?),
             Step::Heal { node: Some(Who::Client(client)) } => Ok(self.lines()?.heal(*client)?),
-            Step::Rumour(notification) => self.spread(notification),
+            Step::ForgeNotification(notification) => self.spread(notification),
             Step::Client(deed) => self.client(deed),
             step if self.perform_on_ground(step)? || self.perform_on_post(step)? => Ok(()),
             _ => Err(wrong("a step of others", "one of ensembles")),

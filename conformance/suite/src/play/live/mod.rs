@@ -24,7 +24,7 @@ use crate::scenario::{
     ExpectedOutcome, Judge, Line, LiveStep, Member, Produce, Role, Scenario, Step, Value, Who,
 };
 use crate::targets::live::{Live, Status};
-use crate::targets::{Builder, Capability, Entry, Extension, Fault, NodeView};
+use crate::targets::{Builder, Capability, Entry, Fault, NodeView};
 use crate::wording::{join, names, prefixed};
 use history::{History, shown};
 
@@ -59,7 +59,7 @@ pub(crate) struct Player {
     ground: Ground,
     judge: Judge,
     reads: bool,
-    extensions: BTreeSet<Extension>,
+    capabilities: BTreeSet<Capability>,
     is_simulated: bool,
     /// The voters. `None` from when a change is requested until all nodes have completed one.
     voters: Option<Vec<Member>>,
@@ -82,9 +82,9 @@ impl Player {
         let mut player = Self {
             ground,
             judge: head.judge,
-            reads: builder.extensions().contains(&Extension::LinearizableReads),
-            extensions: builder.extensions(),
-            is_simulated: is_simulated(&builder.capabilities(), &builder.extensions()),
+            reads: builder.capabilities().contains(&Capability::LinearizableReads),
+            capabilities: builder.capabilities(),
+            is_simulated: is_simulated(&builder.capabilities()),
             voters: Some(head.quorum.clone()),
             history: History::default(),
             statuses: BTreeMap::new(),
@@ -114,8 +114,8 @@ impl Player {
         caught(|| checks.iter().try_for_each(|check| check(self))).flatten().map_err(at_the_end)
     }
 
-    pub(crate) fn declares(&self, extension: Extension) -> bool {
-        self.extensions.contains(&extension)
+    pub(crate) fn declares(&self, capability: Capability) -> bool {
+        self.capabilities.contains(&capability)
     }
 
     pub(crate) fn is_simulated(&self) -> bool {
@@ -174,20 +174,24 @@ impl Player {
             Step::Produce(produce) => self.propose(produce),
             Step::Settle => self.settle(),
             Step::Campaign { node, .. } => self.campaign(*node),
+            Step::Live(step) => self.perform_live(step),
             _ if self.perform_on_ground(step)? => Ok(()),
-            _ => match step.live_step() {
-                Some(LiveStep::Reconfigure { voters, at: None }) => self.reconfigure(&voters),
-                Some(LiveStep::Reconfigure { voters, at: Some(at) }) => self.request_voters(at, &voters),
-                Some(LiveStep::Transfer { from, to }) => self.request_transfer(from, to),
-                Some(LiveStep::Pass { ms }) => self.pass(Duration::from_millis(ms.into())),
-                Some(LiveStep::Race { ms }) => self.race(Duration::from_millis(ms.into())),
-                None => Err(wrong(format!("\"{step}\""), "a step for live libraries")),
-            },
+            _ => Err(wrong(format!("\"{step}\""), "a step for live libraries")),
+        }
+    }
+
+    fn perform_live(&mut self, step: &LiveStep) -> Result<(), End> {
+        match step {
+            LiveStep::Reconfigure { voters, at: None } => self.reconfigure(voters),
+            LiveStep::Reconfigure { voters, at: Some(at) } => self.request_voters(*at, voters),
+            LiveStep::Transfer { from, to } => self.request_transfer(*from, *to),
+            LiveStep::Pass { ms } => self.pass(Duration::from_millis((*ms).into())),
+            LiveStep::Race { ms } => self.race(Duration::from_millis((*ms).into())),
         }
     }
 
     fn live(&mut self) -> Result<&mut dyn Live, Fault> {
-        self.ground.system.live().ok_or_else(|| Fault::Unsupported(format!("no {}", Extension::Live)))
+        self.ground.system.live().ok_or_else(|| Fault::Unsupported(format!("no {}", Capability::Live)))
     }
 
     fn look(&mut self) -> Result<(), End> {
@@ -428,6 +432,6 @@ fn answered<T>(result: Result<T, Fault>) -> Result<Option<T>, Fault> {
 }
 
 /// Whether a live target runs in simulated time: it also offers the message level, or declares `steady`.
-pub(crate) fn is_simulated(can: &BTreeSet<Capability>, extensions: &BTreeSet<Extension>) -> bool {
-    can.contains(&Capability::Quorum) || extensions.contains(&Extension::Steady)
+pub(crate) fn is_simulated(can: &BTreeSet<Capability>) -> bool {
+    can.contains(&Capability::Quorum) || can.contains(&Capability::Steady)
 }

@@ -10,7 +10,7 @@ use crate::play::End;
 use crate::play::ground::Grounded;
 use crate::play::invariant::Broken;
 use crate::scenario::Member;
-use crate::targets::Extension;
+use crate::targets::Capability;
 use crate::targets::live::Timing;
 
 /// A leader whose term every node is in.
@@ -22,7 +22,7 @@ struct StableLeader {
 
 impl Player {
     pub(super) fn check_steady(&mut self) -> Result<(), End> {
-        if !self.extensions.contains(&Extension::Steady) {
+        if !self.capabilities.contains(&Capability::Steady) {
             return Ok(());
         }
         let timing = self.await_steady()?;
@@ -96,7 +96,7 @@ impl Player {
         let (near, far) = reign.followers.split_at(self.ground.members.len() / 2);
         let Some(absent) = far.first() else { return Ok(()) };
         self.ground.separate(far, &[near, &[reign.leader]].concat())?;
-        if self.extensions.contains(&Extension::LeaderTransfer) {
+        if self.capabilities.contains(&Capability::LeaderTransfer) {
             answered(self.live()?.transfer(reign.leader, *absent))?;
         }
         let when = format!("with {} cut off", names(far));
@@ -119,7 +119,7 @@ impl Player {
     /// Transfers leadership while a third node misses the election. That node learns of the new term while it
     /// may still hold a lease for the old leader.
     fn hands_over(&mut self, reign: &StableLeader, timing: &Timing) -> Result<(), End> {
-        let transfers = self.extensions.contains(&Extension::LeaderTransfer);
+        let transfers = self.capabilities.contains(&Capability::LeaderTransfer);
         let (Some(&heir), true) = (reign.followers.first(), transfers) else { return Ok(()) };
         let bystander = reign.followers.get(1).copied();
         bystander.map_or(Ok(()), |node| self.ground.cut(heir, node))?;

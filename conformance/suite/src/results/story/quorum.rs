@@ -71,22 +71,22 @@ fn deed(step: &Does) -> Option<(Who, Mark, String)> {
             (Who::Node(*node), Mark::Plain, format!("is given {value}, and must refuse it"))
         }
         Does::Resign { node } => (Who::Node(*node), Mark::Plain, "is asked to resign".to_owned()),
-        _ => match (step.live_step(), step.voter_step()) {
-            (Some(LiveStep::Reconfigure { voters, at }), _) => {
-                (at?, Mark::Append, format!("is asked for the voters {}", names(voters)))
-            }
-            (Some(LiveStep::Transfer { from, to }), _) => {
-                (from, Mark::Plain, format!("is asked to hand over to {to}"))
-            }
-            (_, Some(VoterStep::Add(add))) => {
-                (add.at?.into(), Mark::Append, format!("is asked to add {}", add.voter))
-            }
-            (_, Some(VoterStep::Remove(remove))) => {
-                (remove.at?.into(), Mark::Append, format!("is asked to remove {}", remove.voter))
-            }
-            (_, Some(VoterStep::Snapshot(node))) => (node.into(), Mark::Plain, "takes a snapshot".to_owned()),
-            _ => return None,
-        },
+        Does::Live(LiveStep::Reconfigure { voters, at }) => {
+            ((*at)?, Mark::Append, format!("is asked for the voters {}", names(voters)))
+        }
+        Does::Live(LiveStep::Transfer { from, to }) => {
+            (*from, Mark::Plain, format!("is asked to hand over to {to}"))
+        }
+        Does::Voters(VoterStep::Add(add)) => {
+            (add.at?.into(), Mark::Append, format!("is asked to add {}", add.voter))
+        }
+        Does::Voters(VoterStep::Remove(remove)) => {
+            (remove.at?.into(), Mark::Append, format!("is asked to remove {}", remove.voter))
+        }
+        Does::Voters(VoterStep::Snapshot(node)) => {
+            ((*node).into(), Mark::Plain, "takes a snapshot".to_owned())
+        }
+        _ => return None,
     })
 }
 

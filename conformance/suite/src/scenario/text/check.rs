@@ -7,11 +7,11 @@ use super::super::{
     MessageSelector, OfEnsemble, PartitionExpectation, ProbeStep, Scenario, Step, Usage, Who,
 };
 use super::ParseError;
-use crate::scenario::Topic;
+use crate::scenario::{Topic, application, live, voters};
 use crate::wording::{names, names_or};
 
 /// An error at a step, or with line 0 in the scenario as a whole.
-pub(in super::super) struct Wrong(ParseError);
+pub(in crate::scenario) struct Wrong(ParseError);
 
 impl<T: Into<String>> From<T> for Wrong {
     fn from(because: T) -> Self {
@@ -21,13 +21,13 @@ impl<T: Into<String>> From<T> for Wrong {
 
 impl Wrong {
     /// The error at its own line, or at `line` if it has none.
-    pub(in super::super) fn or_at_line(self, line: usize) -> ParseError {
+    pub(in crate::scenario) fn or_at_line(self, line: usize) -> ParseError {
         if self.0.line == 0 { ParseError { line, ..self.0 } } else { self.0 }
     }
 }
 
 /// Checks the steps in order, and gives the first error its line.
-pub(super) fn each_step<'a>(
+pub(in crate::scenario) fn each_step<'a>(
     scenario: &'a Scenario,
     mut check: impl FnMut(&'a Step) -> Result<(), String>,
 ) -> Result<(), Wrong> {
@@ -38,7 +38,7 @@ pub(super) fn each_step<'a>(
 }
 
 /// Rejects a scenario that is inconsistent as a whole.
-pub(in super::super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
+pub(in crate::scenario) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     if scenario.title.is_empty() {
         return Err("no title; add one sentence that says what the scenario shows: title: …".into());
     }
@@ -56,12 +56,12 @@ pub(in super::super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     if scenario.about() != About::Ensemble && !scenario.is_dynamic() && !scenario.observers.is_empty() {
         return Err("found observers:, which needs ensemble: or needs: voter-changes".into());
     }
-    super::voters::check(scenario)?;
+    voters::check(scenario)?;
     each_step(scenario, |step| {
         if !scenario.is_live() && matches!(step, Step::Produce(produce) if produce.topic.is_empty()) {
             return Err("found propose, which needs both quorum: and needs: live".to_owned());
         }
-        if !scenario.is_live() && step.live_step().is_some() {
+        if !scenario.is_live() && matches!(step, Step::Live(_)) {
             return Err(format!("found \"{step}\", which needs both quorum: and needs: live"));
         }
         if let Step::Ask(ask) = step {
@@ -70,9 +70,9 @@ pub(in super::super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
         known(scenario, &step.members())
     })?;
     match scenario.about() {
-        About::Quorum if scenario.is_live() => super::live::check(scenario),
+        About::Quorum if scenario.is_live() => live::check(scenario),
         About::Quorum => quorum(scenario),
-        About::Cluster => cluster(scenario).and_then(|()| super::application::check(scenario)),
+        About::Cluster => cluster(scenario).and_then(|()| application::check(scenario)),
         About::Ensemble => ensemble(scenario),
     }?;
     size(scenario)?;
@@ -95,7 +95,7 @@ fn size(scenario: &Scenario) -> Result<(), Wrong> {
 }
 
 /// Checks that all these nodes belong to the scenario.
-pub(super) fn known(scenario: &Scenario, nodes: &[Member]) -> Result<(), String> {
+pub(in crate::scenario) fn known(scenario: &Scenario, nodes: &[Member]) -> Result<(), String> {
     let unknown = nodes.iter().find(|node| !scenario.members().contains(node));
     unknown.map_or(Ok(()), |node| Err(format!("found {node}, expected one of {}", names(scenario.members()))))
 }
@@ -157,7 +157,7 @@ fn ensemble(scenario: &Scenario) -> Result<(), Wrong> {
                 "found \"{step}\", expected an ensemble step; or list the nodes with quorum: or cluster:"
             ));
         }
-        if let Step::Rumour(notification) = step {
+        if let Step::ForgeNotification(notification) = step {
             notification.check()?;
         }
         let fits = |who: &Who| match who {
@@ -206,11 +206,11 @@ fn cluster(scenario: &Scenario) -> Result<(), Wrong> {
                 Err(format!("found {twice} a second time in {topic}; give each record a unique value"))
             })
         };
-        match (step, step.usage()) {
-            (Step::Delete { topic }, _) => gone.extend(topics.remove(topic.as_str()).then_some(topic)),
-            (Step::Ask(ask), _) => of_known(ask, |value| written.contains(&(topic, value.to_owned())))?,
-            (Step::Produce(produce), _) => write(&produce.values)?,
-            (_, Some(Usage { action: Action::Send { values, .. }, .. })) => write(&values)?,
+        match step {
+            Step::Delete { topic } => gone.extend(topics.remove(topic.as_str()).then_some(topic)),
+            Step::Ask(ask) => of_known(ask, |value| written.contains(&(topic, value.to_owned())))?,
+            Step::Produce(produce) => write(&produce.values)?,
+            Step::Application(Usage { action: Action::Send { values, .. }, .. }) => write(values)?,
             _ => {}
         }
         Ok(())
@@ -260,7 +260,9 @@ impl Step {
             }
             Self::Create(topic) => topic.replicas.clone(),
             Self::Ask(ask) => ask.node.member().into_iter().chain(ask.question.members()).collect(),
-            Self::Rumour(notification) => vec![notification.from, notification.to, notification.leader],
+            Self::ForgeNotification(notification) => {
+                vec![notification.from, notification.to, notification.leader]
+            }
             Self::Client(deed) => deed.member().into_iter().collect(),
             Self::Expect(expectation) => expectation.members(),
             _ => self.who().into_iter().filter_map(Who::member).collect(),
@@ -268,7 +270,7 @@ impl Step {
     }
 
     /// The nodes that the step may refer to by role.
-    pub(super) fn who(&self) -> Vec<Who> {
+    pub(in crate::scenario) fn who(&self) -> Vec<Who> {
         match self {
             Self::Kill { node }
             | Self::Crash { node }
@@ -281,12 +283,9 @@ impl Step {
             Self::Cut { from, to } => vec![*from, *to],
             Self::Heal { node } => node.iter().copied().collect(),
             Self::Produce(produce) => produce.to.iter().copied().collect(),
-            Self::Configure { .. } => match self.usage() {
-                Some(Usage { action: Action::Send { to, .. }, .. }) => to.into_iter().collect(),
-                _ => (self.voter_step().map(|step| step.who()))
-                    .or_else(|| self.live_step().map(|step| step.who()))
-                    .unwrap_or_default(),
-            },
+            Self::Application(usage) => usage.who(),
+            Self::Voters(step) => step.who(),
+            Self::Live(step) => step.who(),
             Self::Ask(ask) => vec![ask.node],
             Self::Client(ClientAction::Connect { to: Some(to), .. }) => vec![*to],
             Self::Expect(Expectation::Ensemble(of)) => of.who(),
@@ -297,7 +296,7 @@ impl Step {
     /// The topic that the step names, which must exist.
     fn topic(&self) -> Option<&str> {
         match self {
-            _ if self.voter_step().is_some() => None,
+            Self::Application(usage) => Some(&usage.topic),
             Self::Produce(produce) => Some(&produce.topic),
             Self::Elect { topic, .. } | Self::Configure { topic, .. } | Self::Delete { topic } => Some(topic),
             Self::Ask(ask) => ask.question.topic(),
@@ -332,7 +331,7 @@ impl Step {
             | Self::Heal { .. }
             | Self::Pause { .. }
             | Self::Resume { .. }
-            | Self::Rumour(_)
+            | Self::ForgeNotification(_)
             | Self::Client(_) => true,
             Self::Hold(post)
             | Self::Deliver(post)
@@ -361,9 +360,6 @@ impl Step {
         if let Some(post) = self.post() {
             return !post.kind.is_of(About::Quorum) || matches!(self, Self::Expect(_));
         }
-        if self.voter_step().is_some() {
-            return false;
-        }
         self.topic().is_some()
             || matches!(
                 self,
@@ -371,7 +367,7 @@ impl Step {
                     | Self::Pause { .. }
                     | Self::Resume { .. }
                     | Self::Create(_)
-                    | Self::Rumour(_)
+                    | Self::ForgeNotification(_)
                     | Self::Client(_)
                     | Self::Expect(
                         Expectation::Topic(_) | Expectation::Controller { .. } | Expectation::Ensemble(_)
@@ -392,7 +388,7 @@ impl Step {
             | Self::Replicate { .. }
             | Self::Forge { .. }
             | Self::Resign { .. }
-            | Self::Rumour(_)
+            | Self::ForgeNotification(_)
             | Self::Client(_)
             | Self::Settle => true,
             Self::Expect(expectation) => {

@@ -45,7 +45,9 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, St
         "hold" => ClientAction::Hold(letter(words)?),
         "deliver" => ClientAction::Deliver(letter(words)?),
         "drop" => ClientAction::Drop(letter(words)?),
-        "forge" => return notification(words).map(|notification| Some(Step::Rumour(notification))),
+        "forge" => {
+            return notification(words).map(|notification| Some(Step::ForgeNotification(notification)));
+        }
         "expect" => return expectation(words).map(|expectation| Some(Step::Expect(expectation))),
         _ => return Ok(None),
     };

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use super::super::{Judge, Member, RequirementLevel, Scenario};
 use super::cluster;
 use super::words::Words;
-use crate::scenario::{Capability, Extension};
+use crate::scenario::Capability;
 
 /// The header keys.
 pub const HEAD: [&str; 17] = [
@@ -65,10 +65,7 @@ pub(super) fn take(scenario: &mut Scenario, key: &str, value: &str) -> Result<()
         "kills" => scenario.kills.extend(words()),
         "needs" => {
             for word in words() {
-                match Extension::named(&word) {
-                    Some(extension) => scenario.require(extension),
-                    None => scenario.needs.push(Capability::from_str(&word)?),
-                }
+                scenario.needs.insert(Capability::from_str(&word)?);
             }
         }
         "quorum" => scenario.quorum = nodes(value)?,

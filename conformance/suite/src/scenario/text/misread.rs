@@ -44,12 +44,12 @@ pub(super) fn written(step: &Step) -> Vec<String> {
         Change::Create { value, .. } | Change::Set { value, .. } => Some(value.clone()),
         _ => None,
     };
-    match (step, step.usage()) {
-        (Step::Append { value, .. }, _) => vec![value.clone()],
-        (Step::Forge { records, .. }, _) => records.iter().map(|record| record.value.clone()).collect(),
-        (Step::Produce(produce), _) => produce.values.clone(),
-        (Step::Client(ClientAction::Change(changes)), _) => changes.changes.iter().filter_map(data).collect(),
-        (_, Some(Usage { action: Action::Send { values, .. }, .. })) => values,
+    match step {
+        Step::Append { value, .. } => vec![value.clone()],
+        Step::Forge { records, .. } => records.iter().map(|record| record.value.clone()).collect(),
+        Step::Produce(produce) => produce.values.clone(),
+        Step::Client(ClientAction::Change(changes)) => changes.changes.iter().filter_map(data).collect(),
+        Step::Application(Usage { action: Action::Send { values, .. }, .. }) => values.clone(),
         _ => Vec::new(),
     }
 }

@@ -1,11 +1,9 @@
 //! The text form of scenarios: one step per line, and `#` begins a comment.
 
-mod application;
-mod check;
+pub(super) mod check;
 mod cluster;
 mod ensemble;
 mod head;
-mod live;
 mod misread;
 #[cfg(test)]
 mod misread_tests;
@@ -13,8 +11,7 @@ mod probe;
 mod steps;
 #[cfg(test)]
 mod tests;
-mod voters;
-mod words;
+pub(super) mod words;
 mod write;
 
 use std::collections::BTreeMap;
@@ -22,7 +19,7 @@ use std::fmt;
 
 pub(super) use check::check;
 pub use head::HEAD;
-pub use steps::{VERBS, verbs};
+pub use steps::{VERBS as BASIC_VERBS, verbs};
 
 use super::{Line, Scenario};
 use words::Words;

@@ -2,11 +2,11 @@
 
 use super::super::{About, Expectation, Forged, Kind, MessageSelector, Role, Step, Who};
 use super::words::Words;
-use super::{application, cluster, ensemble, misread, probe, voters};
+use super::{cluster, ensemble, misread, probe};
+use crate::scenario::{application, live, voters};
 
-/// Most step verbs, each with its syntax. The array's length is part of its type, so the rest are only in
-/// [`verbs`].
-pub const VERBS: [(&str, &str); 36] = [
+/// The verbs that this file parses, each with its syntax.
+pub const VERBS: &[(&str, &str)] = &[
     ("append", "append NODE VALUE [refused]"),
     ("ask", "ask NODE REQUEST KEY=VALUE… -> RESPONSE"),
     ("beat", "beat NODE"),
@@ -63,32 +63,9 @@ pub const VERBS: [(&str, &str); 36] = [
     ("wipe", "wipe NODE"),
 ];
 
-/// The verbs for applications, live libraries and voter changes.
-const MORE_VERBS: &[(&str, &str)] = &[
-    (
-        "add-voter",
-        "add-voter NODE at LEADER [refused|anyhow]; in a cluster: add-voter NODE [refused [NAME]|anyhow]",
-    ),
-    ("commit", "commit GROUP TOPIC OFFSET"),
-    ("join", "join GROUP TOPIC"),
-    ("locate", "locate GROUP TOPIC"),
-    ("pass", "pass MILLISECONDS"),
-    ("propose", "propose [to NODE] VALUE… [fails|anyhow]"),
-    ("race", "race MILLISECONDS"),
-    ("reconfigure", "reconfigure NODE… [at NODE]"),
-    (
-        "remove-voter",
-        "remove-voter NODE at LEADER [refused|anyhow]; in a cluster: remove-voter NODE [refused [NAME]|anyhow]",
-    ),
-    ("retry", "retry TOPIC VALUE…"),
-    ("send", "send TOPIC [to NODE] VALUE… [fails|anyhow]"),
-    ("snapshot", "snapshot NODE"),
-    ("transfer", "transfer NODE -> NODE"),
-];
-
 /// All step verbs, each with its syntax.
 pub fn verbs() -> impl Iterator<Item = (&'static str, &'static str)> {
-    VERBS.into_iter().chain(MORE_VERBS.iter().copied())
+    [VERBS, application::VERBS, live::VERBS, voters::VERBS].into_iter().flatten().copied()
 }
 
 /// Parses one `;`-separated part of a line. A shorthand may expand to two steps.
@@ -121,8 +98,11 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: About) -> Result<Vec<Step>
     {
         return Ok(vec![step]);
     }
+    let is_in = |verbs: &[(&str, &str)]| verbs.iter().any(|(known, _)| *known == verb);
     let one = match verb {
-        "add-voter" | "remove-voter" | "snapshot" => voters::step(verb, words)?,
+        _ if is_in(application::VERBS) => application::step(verb, words)?,
+        _ if is_in(live::VERBS) => live::step(verb, words)?,
+        _ if is_in(voters::VERBS) => voters::step(verb, words)?,
         "kill" => Step::Kill { node: words.who()? },
         "crash" => Step::Crash { node: words.who()? },
         "start" => Step::Start { node: words.who()? },
@@ -173,8 +153,6 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: About) -> Result<Vec<Step>
             Step::Forge { leader, follower, records }
         }
         "resign" => Step::Resign { node: words.node()? },
-        "propose" => Step::Produce(super::live::proposal(words)?),
-        "pass" | "race" | "reconfigure" | "transfer" => super::live::step(verb, words)?.into(),
         "settle" => Step::Settle,
         "stop" => Step::Stop { node: words.who()? },
         "pause" => Step::Pause { node: words.who()? },
@@ -185,7 +163,6 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: About) -> Result<Vec<Step>
         "configure" => cluster::configure(words)?,
         "delete" => Step::Delete { topic: words.word("a topic name")?.to_owned() },
         "ask" => Step::Ask(Box::new(probe::ask(words)?)),
-        "send" | "retry" | "join" | "commit" | "locate" => application::step(verb, words)?,
         "expect" if about == About::Cluster => match application::expectation(words)? {
             Some(step) => step,
             None => Step::Expect(cluster::expectation(words)?),

@@ -6,14 +6,11 @@ use super::super::{
     About, Content, Expectation, ExpectedOutcome, MessageSelector, OfTopic, PartitionExpectation, Produce,
     RequirementLevel, Scenario, Step,
 };
-use crate::scenario::Extension;
 use crate::scenario::{Acks, Election, Topic};
 use crate::wording::{names, prefixed, when};
 
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let extensions = self.extensions().into_iter().map(Extension::word);
-        let needs: Vec<&str> = extensions.chain(self.needs.iter().map(|need| need.word())).collect();
         let demand = match self.demand {
             RequirementLevel::Must => None,
             RequirementLevel::Should => Some("should"),
@@ -28,7 +25,7 @@ impl fmt::Display for Scenario {
         header(f, "clauses", &self.clauses)?;
         header(f, "source", &self.source)?;
         header(f, "demand", demand)?;
-        header(f, "needs", needs)?;
+        header(f, "needs", &self.needs)?;
         header(f, "kills", &self.kills)?;
         writeln!(f, "{kind}: {}", names(self.members()))?;
         header(f, "observers", &self.observers)?;
@@ -36,7 +33,7 @@ impl fmt::Display for Scenario {
         header(f, "controllers", &self.controllers)?;
         header(f, "judge", (!self.judge.is_steps()).then_some("invariants"))?;
         self.topics.iter().try_for_each(|topic| writeln!(f, "topic: {topic}"))?;
-        self.settings().iter().try_for_each(|(key, value)| writeln!(f, "config: {key}={value}"))?;
+        self.config.iter().try_for_each(|(key, value)| writeln!(f, "config: {key}={value}"))?;
         header(f, "within", self.within_seconds.map(|seconds| format!("{seconds}s")))?;
         header(f, "loses", &self.loses)?;
         writeln!(f)?;
@@ -46,15 +43,6 @@ impl fmt::Display for Scenario {
 
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(usage) = self.usage() {
-            return write!(f, "{usage}");
-        }
-        if let Some(step) = self.voter_step() {
-            return write!(f, "{step}");
-        }
-        if let Some(step) = self.live_step() {
-            return write!(f, "{step}");
-        }
         match self {
             Self::Kill { node } => write!(f, "kill {node}"),
             Self::Crash { node } => write!(f, "crash {node}"),
@@ -102,9 +90,12 @@ impl fmt::Display for Step {
                 write!(f, "forge {leader} -> {follower}")?;
                 records.iter().try_for_each(|record| write!(f, " {}@{}", record.value, record.epoch))
             }
-            Self::Rumour(notification) => write!(f, "forge {notification}"),
+            Self::ForgeNotification(notification) => write!(f, "forge {notification}"),
             Self::Client(deed) => write!(f, "{deed}"),
             Self::Expect(expectation) => write!(f, "expect {expectation}"),
+            Self::Application(usage) => write!(f, "{usage}"),
+            Self::Voters(step) => write!(f, "{step}"),
+            Self::Live(step) => write!(f, "{step}"),
         }
     }
 }
