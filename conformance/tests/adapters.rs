@@ -5,14 +5,13 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use highwater_conformance_suite::adapter::{Adapter, Limits, check};
-use highwater_conformance_suite::admission::{Admission, Trace, admit};
-use highwater_conformance_suite::case::cases;
-use highwater_conformance_suite::play::{Verdict, play};
-use highwater_conformance_suite::report::{self, terminal};
-use highwater_conformance_suite::results::{Outcome, Report};
-use highwater_conformance_suite::suite::{self, Options, Silent, Target};
-use highwater_conformance_suite::targets::Builder;
+use highwater_conformance::admission::{Admission, Trace, admit};
+use highwater_conformance::case::cases;
+use highwater_conformance::play::{Verdict, play};
+use highwater_conformance::report::{self, Outcome, Report, terminal};
+use highwater_conformance::suite::{self, Options, Silent, Target};
+use highwater_conformance::targets::Builder;
+use highwater_conformance::targets::exec::{Adapter, Limits, check};
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -165,7 +164,7 @@ fn steady_group_is_held_to_its_options_and_timers() {
     ] {
         let mut adapter = start(&command);
         let scenario =
-            highwater_conformance_suite::scenario::parse("title: t\nneeds: live\nquorum: n1 n2 n3\nsettle\n");
+            highwater_conformance::scenario::parse("title: t\nneeds: live\nquorum: n1 n2 n3\nsettle\n");
         let scenario = scenario.expect("a scenario");
         // The seed decides which options are on.
         let failure = (1..=20).find_map(|seed| match play(&scenario, &mut adapter, seed).verdict {
@@ -353,7 +352,7 @@ fn recovery_lets_a_deposed_leader_without_a_timer_send_heartbeats() {
     let text = "title: t\nclauses: kraft/liveness/2\nquorum: n1 n2 n3\npre-vote: on\njudge: invariants\n\
         expire n2; exchange n2 -- n3; expire n3\n\
         deliver vote n3 -> n1; deliver vote-answer n1 -> n3; deliver vote n3 -> n1; crash n1\n";
-    let scenario = highwater_conformance_suite::scenario::parse(text).expect("a scenario");
+    let scenario = highwater_conformance::scenario::parse(text).expect("a scenario");
     for command in [tikv(), etcd()] {
         let mut adapter = start(&command);
         assert_eq!(play(&scenario, &mut adapter, 1).verdict, Verdict::Pass, "{command}");

@@ -25,7 +25,7 @@ use highwater_wire::messages::{
     AlterConfigsRequest, CreateTopicsRequest, DeleteTopicsRequest, ElectLeadersRequest,
     IncrementalAlterConfigsRequest,
 };
-use highwater_wire::{ErrorCode, Request, Str};
+use highwater_wire::{ApiRequest, ErrorCode, Str};
 
 use crate::client::{GRACE, LOOK, milliseconds, name};
 use crate::wire::{Silence, Wire, if_any, metadata_request};
@@ -292,7 +292,7 @@ impl Wire {
 
     /// Sends a request to the active controller, through its own broker if that is known. Retries only if the
     /// request definitely had no effect.
-    async fn change<R: Request + Clone>(
+    async fn change<R: ApiRequest + Clone>(
         &mut self,
         request: &R,
         read: impl Fn(R::Response) -> Option<Result<(), Refusal>>,
@@ -306,7 +306,7 @@ impl Wire {
                     Ok(Some(Err(refusal))) if refusal.passes() => last = refusal.fault().to_string(),
                     Ok(Some(Err(refusal))) => return Err(refusal.fault()),
                     Ok(None) => {
-                        let why = format!("the broker's response to {} is empty", R::API.name());
+                        let why = format!("the broker's response to {} is empty", R::API_KEY.name());
                         return Err(Fault::Unsupported(why));
                     }
                     Err(silence @ Silence::Asking(ClientError::Unsupported { .. })) => {
@@ -320,7 +320,7 @@ impl Wire {
                 }
             }
             if Instant::now() >= deadline {
-                let api = R::API.name();
+                let api = R::API_KEY.name();
                 return Err(Fault::Refused(format!(
                     "NOT_CONTROLLER: no controller for {api}; last response: {last}"
                 )));

@@ -19,7 +19,7 @@ use highwater_wire::messages::{
     FindCoordinatorRequest, HeartbeatRequest, InitProducerIdRequest, JoinGroupRequest, OffsetCommitRequest,
     OffsetFetchRequest, SyncGroupRequest,
 };
-use highwater_wire::{ErrorCode, Request, Str};
+use highwater_wire::{ApiRequest, ErrorCode, Str};
 
 use crate::client::{self, name};
 use crate::records::{Draft, Stored};
@@ -79,7 +79,7 @@ impl Cluster {
         done.ok_or_else(|| Fault::Refused(format!("{node} is not running")))
     }
 
-    fn request<R: Request + Clone>(
+    fn request<R: ApiRequest + Clone>(
         &mut self,
         node: Member,
         request: &R,
@@ -87,8 +87,8 @@ impl Cluster {
     ) -> Result<R::Response, Fault> {
         self.at(node, async |wire| {
             let answer = wire.ask_in(node, request, highest, Some(PATIENCE)).await;
-            if wire.dialect.given_up(R::API).is_some() {
-                wire.needs(R::API, 0)?;
+            if wire.dialect.given_up(R::API_KEY).is_some() {
+                wire.needs(R::API_KEY, 0)?;
             }
             answer.map_err(Fault::from)
         })

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use highwater_client::{ClientError, Connection};
 use highwater_conformance_suite::scenario::Member;
 use highwater_wire::codec::{Form, Input, Output, Wire};
-use highwater_wire::{Api, DecodeError, Message, Request};
+use highwater_wire::{ApiKey, ApiRequest, DecodeError, Message};
 
 use crate::wire::Listener;
 
@@ -41,17 +41,17 @@ impl<M: Message> Message for Broad<M> {
     }
 }
 
-impl<R: Request> Request for Broad<R> {
-    const API: Api = R::API;
+impl<R: ApiRequest> ApiRequest for Broad<R> {
+    const API: ApiKey = R::API_KEY;
     type Response = Broad<R::Response>;
 }
 
 /// The oldest version of an API that the suite speaks. The schemas of these four say which fields their old versions lack.
 const fn oldest(key: i16, in_kafka_4: i16) -> i16 {
-    let is_broader = key == Api::Produce.key()
-        || key == Api::Fetch.key()
-        || key == Api::CreateTopics.key()
-        || key == Api::DeleteTopics.key();
+    let is_broader = key == ApiKey::Produce.key()
+        || key == ApiKey::Fetch.key()
+        || key == ApiKey::CreateTopics.key()
+        || key == ApiKey::DeleteTopics.key();
     if is_broader { 0 } else { in_kafka_4 }
 }
 
@@ -61,9 +61,9 @@ const fn oldest(key: i16, in_kafka_4: i16) -> i16 {
 pub(crate) struct Dialect {
     /// The newest advertised version, by API key.
     newest: BTreeMap<i16, i16>,
-    answered: BTreeSet<Api>,
+    answered: BTreeSet<ApiKey>,
     /// How many times each request got no response from a serving node, and the last reason.
-    unanswered: BTreeMap<Api, (u8, String)>,
+    unanswered: BTreeMap<ApiKey, (u8, String)>,
     /// Whether Metadata has ever returned a leader epoch.
     pub(crate) has_epochs: bool,
     /// Whether DescribeQuorum has ever described a quorum.
@@ -83,42 +83,43 @@ impl Dialect {
     }
 
     /// Whether the brokers support an API in this version or later.
-    pub(crate) fn has(&self, api: Api, version: i16) -> bool {
+    pub(crate) fn has(&self, api: ApiKey, version: i16) -> bool {
         self.newest.get(&api.key()).is_some_and(|newest| *newest >= version) && self.given_up(api).is_none()
     }
 
     /// Why an API counts as missing although it is advertised.
-    pub(crate) fn given_up(&self, api: Api) -> Option<&str> {
+    pub(crate) fn given_up(&self, api: ApiKey) -> Option<&str> {
         self.unanswered.get(&api).filter(|(count, _)| *count >= TRIALS).map(|(_, why)| why.as_str())
     }
 
     /// The version to use for a request.
-    pub(crate) fn version<R: Request>(
+    pub(crate) fn version<R: ApiRequest>(
         &self,
         to: &Connection,
         listener: Listener,
         highest: i16,
     ) -> Result<i16, ClientError> {
-        if listener == Listener::Broker && self.given_up(R::API).is_some() {
-            return Err(ClientError::Unsupported { place: to.place().to_owned(), api: R::API.name() });
+        if listener == Listener::Broker && self.given_up(R::API_KEY).is_some() {
+            return Err(ClientError::Unsupported { place: to.place().to_owned(), api: R::API_KEY.name() });
         }
         to.version::<Broad<R>>(highest)
     }
 
-    pub(crate) fn answered(&mut self, api: Api) {
+    pub(crate) fn answered(&mut self, api: ApiKey) {
         self.answered.insert(api);
         self.unanswered.remove(&api);
     }
 
     /// Whether a missing response may mean that the broker lacks the API. A timeout counts only if the suite
     /// has an alternative request.
-    pub(crate) fn is_on_trial(&self, api: Api, timed_out: bool) -> bool {
-        let is_basic = matches!(api, Api::Metadata | Api::Produce | Api::Fetch | Api::ListOffsets);
-        let has_substitute = matches!(api, Api::DescribeQuorum | Api::DescribeTopicPartitions);
+    pub(crate) fn is_on_trial(&self, api: ApiKey, timed_out: bool) -> bool {
+        let is_basic =
+            matches!(api, ApiKey::Metadata | ApiKey::Produce | ApiKey::Fetch | ApiKey::ListOffsets);
+        let has_substitute = matches!(api, ApiKey::DescribeQuorum | ApiKey::DescribeTopicPartitions);
         !is_basic && !self.answered.contains(&api) && (has_substitute || !timed_out)
     }
 
-    pub(crate) fn unanswered(&mut self, api: Api, why: &str) {
+    pub(crate) fn unanswered(&mut self, api: ApiKey, why: &str) {
         let (count, last) = self.unanswered.entry(api).or_default();
         *count += 1;
         why.clone_into(last);
@@ -189,16 +190,18 @@ mod tests {
     #[test]
     fn only_an_optional_request_that_was_never_answered_is_given_up() {
         let mut dialect = Dialect::default();
-        assert!(!dialect.is_on_trial(Api::Fetch, false) && !dialect.is_on_trial(Api::ElectLeaders, true));
+        assert!(
+            !dialect.is_on_trial(ApiKey::Fetch, false) && !dialect.is_on_trial(ApiKey::ElectLeaders, true)
+        );
         for _ in 0..TRIALS {
             assert!(
-                dialect.given_up(Api::ElectLeaders).is_none()
-                    && dialect.is_on_trial(Api::ElectLeaders, false)
+                dialect.given_up(ApiKey::ElectLeaders).is_none()
+                    && dialect.is_on_trial(ApiKey::ElectLeaders, false)
             );
-            dialect.unanswered(Api::ElectLeaders, "closed");
+            dialect.unanswered(ApiKey::ElectLeaders, "closed");
         }
-        assert_eq!(dialect.given_up(Api::ElectLeaders), Some("closed"));
-        dialect.answered(Api::DeleteRecords);
-        assert!(!dialect.is_on_trial(Api::DeleteRecords, false));
+        assert_eq!(dialect.given_up(ApiKey::ElectLeaders), Some("closed"));
+        dialect.answered(ApiKey::DeleteRecords);
+        assert!(!dialect.is_on_trial(ApiKey::DeleteRecords, false));
     }
 }

@@ -10,7 +10,7 @@ use highwater_conformance_suite::scenario::{
 use highwater_conformance_suite::targets::Fault;
 use highwater_conformance_suite::targets::cluster::Election;
 use highwater_conformance_suite::targets::probe::{ProbeRequest, ProbeResponse};
-use highwater_wire::Api;
+use highwater_wire::ApiKey;
 
 use crate::client::LOOK;
 use crate::wire::{Wire, if_any};
@@ -29,25 +29,29 @@ impl Wire {
         step: &Step,
     ) -> Result<(), Fault> {
         if let Step::Voters(_) = step {
-            return self.needs(Api::DescribeQuorum, 2);
+            return self.needs(ApiKey::DescribeQuorum, 2);
         }
         self.offers_placement(step)?;
         if let Step::Application(usage) = step {
-            let apis: &[Api] = match usage.action {
-                Action::Send { .. } => &[Api::InitProducerId],
-                Action::Join(_) => &[Api::FindCoordinator, Api::JoinGroup, Api::SyncGroup, Api::Heartbeat],
-                Action::Commit { .. } => &[Api::FindCoordinator, Api::OffsetCommit, Api::OffsetFetch],
-                Action::Locate(_) => &[Api::FindCoordinator],
+            let apis: &[ApiKey] = match usage.action {
+                Action::Send { .. } => &[ApiKey::InitProducerId],
+                Action::Join(_) => {
+                    &[ApiKey::FindCoordinator, ApiKey::JoinGroup, ApiKey::SyncGroup, ApiKey::Heartbeat]
+                }
+                Action::Commit { .. } => {
+                    &[ApiKey::FindCoordinator, ApiKey::OffsetCommit, ApiKey::OffsetFetch]
+                }
+                Action::Locate(_) => &[ApiKey::FindCoordinator],
                 _ => &[],
             };
             return apis.iter().try_for_each(|api| self.needs(*api, 0));
         }
         match step {
-            Step::Elect { election: Election::Preferred, .. } => self.needs(Api::ElectLeaders, 0),
-            Step::Elect { election: Election::Unclean, .. } => self.needs(Api::ElectLeaders, 1),
-            Step::Delete { .. } => self.needs(Api::DeleteTopics, 0),
-            Step::Configure { .. } if self.dialect.has(Api::AlterConfigs, 0) => Ok(()),
-            Step::Configure { .. } => self.needs(Api::IncrementalAlterConfigs, 0),
+            Step::Elect { election: Election::Preferred, .. } => self.needs(ApiKey::ElectLeaders, 0),
+            Step::Elect { election: Election::Unclean, .. } => self.needs(ApiKey::ElectLeaders, 1),
+            Step::Delete { .. } => self.needs(ApiKey::DeleteTopics, 0),
+            Step::Configure { .. } if self.dialect.has(ApiKey::AlterConfigs, 0) => Ok(()),
+            Step::Configure { .. } => self.needs(ApiKey::IncrementalAlterConfigs, 0),
             Step::Produce(produce) if produce.topic == OFFSETS_TOPIC => self.offers_offsets_topic().await,
             Step::Ask(ask) => self.offers_probe(ask),
             Step::Expect(Expectation::Topic(of)) => match topics.get(&of.topic) {
@@ -60,7 +64,7 @@ impl Wire {
 
     /// # Errors
     /// [`Fault::Unsupported`] unless the brokers support the API in this version or later.
-    pub(crate) fn needs(&self, api: Api, version: i16) -> Result<(), Fault> {
+    pub(crate) fn needs(&self, api: ApiKey, version: i16) -> Result<(), Fault> {
         let name = api.name();
         Err(Fault::Unsupported(match self.dialect.given_up(api) {
             _ if self.dialect.has(api, version) => return Ok(()),
@@ -104,7 +108,7 @@ impl Wire {
         }
         match &ask.answer {
             ProbeResponse::Offset { .. } => {
-                self.needs(Api::ListOffsets, 4).and_then(|()| self.offers_epochs())
+                self.needs(ApiKey::ListOffsets, 4).and_then(|()| self.offers_epochs())
             }
             ProbeResponse::Leader { epoch: Term { base, .. }, .. } if *base != Base::Zero => {
                 self.offers_epochs()
@@ -117,15 +121,15 @@ impl Wire {
     /// else.
     pub(crate) fn offers_question<N>(&self, question: &ProbeRequest<N>) -> Result<(), Fault> {
         let (api, version, has_epoch) = match question {
-            ProbeRequest::Fetch { broker_epoch: Some(_), .. } => (Api::Fetch, 15, true),
-            ProbeRequest::Fetch { last_epoch: Some(_), .. } => (Api::Fetch, 12, true),
-            ProbeRequest::Fetch { epoch: Some(_), .. } => (Api::Fetch, 9, true),
-            ProbeRequest::Fetch { .. } => (Api::Fetch, 0, false),
-            ProbeRequest::EndOffset { .. } => (Api::OffsetForLeaderEpoch, 2, true),
-            ProbeRequest::ListOffsets { epoch: Some(_), .. } => (Api::ListOffsets, 4, true),
-            ProbeRequest::ListOffsets { .. } => (Api::ListOffsets, 1, false),
-            ProbeRequest::Metadata { .. } => (Api::Metadata, 0, false),
-            ProbeRequest::DeleteRecords { .. } => (Api::DeleteRecords, 0, false),
+            ProbeRequest::Fetch { broker_epoch: Some(_), .. } => (ApiKey::Fetch, 15, true),
+            ProbeRequest::Fetch { last_epoch: Some(_), .. } => (ApiKey::Fetch, 12, true),
+            ProbeRequest::Fetch { epoch: Some(_), .. } => (ApiKey::Fetch, 9, true),
+            ProbeRequest::Fetch { .. } => (ApiKey::Fetch, 0, false),
+            ProbeRequest::EndOffset { .. } => (ApiKey::OffsetForLeaderEpoch, 2, true),
+            ProbeRequest::ListOffsets { epoch: Some(_), .. } => (ApiKey::ListOffsets, 4, true),
+            ProbeRequest::ListOffsets { .. } => (ApiKey::ListOffsets, 1, false),
+            ProbeRequest::Metadata { .. } => (ApiKey::Metadata, 0, false),
+            ProbeRequest::DeleteRecords { .. } => (ApiKey::DeleteRecords, 0, false),
             ProbeRequest::AlterPartition { .. }
             | ProbeRequest::Vote { .. }
             | ProbeRequest::QuorumFetch { .. }
@@ -163,7 +167,7 @@ impl Wire {
             return Ok(());
         }
         if !is_end {
-            self.needs(Api::Fetch, 11)?;
+            self.needs(ApiKey::Fetch, 11)?;
         }
         let deadline = Instant::now() + TELLING;
         while Instant::now() < deadline {

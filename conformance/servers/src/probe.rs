@@ -31,7 +31,7 @@ use highwater_wire::messages::{
     AlterPartitionRequest, BeginQuorumEpochRequest, DeleteRecordsRequest, EndQuorumEpochRequest,
     FetchRequest, MetadataResponse, OffsetForLeaderEpochRequest, VoteRequest,
 };
-use highwater_wire::{ErrorCode, Request, Str};
+use highwater_wire::{ApiRequest, ErrorCode, Str};
 
 use crate::client::{FETCH_BYTES, FETCH_WAIT_MS, milliseconds, name};
 use crate::records::Stored;
@@ -243,7 +243,7 @@ impl Wire {
     }
 
     /// Sends a request to a node's controller and returns its response.
-    async fn ask_controller<R: Request + Clone>(
+    async fn ask_controller<R: ApiRequest + Clone>(
         &mut self,
         node: Member,
         request: &R,

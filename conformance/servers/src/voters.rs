@@ -6,7 +6,7 @@ use highwater_client::Connection;
 use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::Fault;
 use highwater_conformance_suite::targets::voters::{Voter, VoterView, Voters};
-use highwater_wire::extension::Extension;
+use highwater_wire::ApiRequest;
 use highwater_wire::messages::add_raft_voter::request::Listener;
 use highwater_wire::messages::describe_quorum::response::{PartitionData, ReplicaState};
 use highwater_wire::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
@@ -54,10 +54,10 @@ impl Wire {
     }
 
     /// Uses a new connection, because a change takes longer than the timeout of the cached ones.
-    async fn ask_for_change<R: Extension>(&mut self, at: Member, request: &R) -> Result<R::Response, Fault> {
+    async fn ask_for_change<R: ApiRequest>(&mut self, at: Member, request: &R) -> Result<R::Response, Fault> {
         let connection = Connection::open(&self.address(at)?, &connection_config(ATTEMPT + GRACE)).await;
         let connection = connection.map_err(|error| Fault::Refused(error.to_string()))?;
-        connection.ask_extension(request).await.map_err(|error| Silence::Asking(error).into())
+        connection.ask(request).await.map_err(|error| Silence::Asking(error).into())
     }
 }
 

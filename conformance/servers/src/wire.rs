@@ -34,7 +34,7 @@ use highwater_wire::messages::{
     DescribeQuorumRequest, DescribeTopicPartitionsRequest, FetchRequest, ListOffsetsRequest, MetadataRequest,
     MetadataResponse,
 };
-use highwater_wire::{Api, ErrorCode, Request, Str};
+use highwater_wire::{ApiKey, ApiRequest, ErrorCode, Str};
 
 use crate::Place;
 use crate::compat::{Broad, Dialect, LeaderCount};
@@ -200,7 +200,7 @@ impl Wire {
     }
 
     /// Sends a request to a node's broker and returns its response.
-    pub(crate) async fn ask<R: Request + Clone>(
+    pub(crate) async fn ask<R: ApiRequest + Clone>(
         &mut self,
         node: Member,
         request: &R,
@@ -209,7 +209,7 @@ impl Wire {
     }
 
     /// Like `ask`, with a version no higher than `highest` and an optional timeout.
-    pub(crate) async fn ask_in<R: Request + Clone>(
+    pub(crate) async fn ask_in<R: ApiRequest + Clone>(
         &mut self,
         node: Member,
         request: &R,
@@ -219,7 +219,7 @@ impl Wire {
         self.send_to(node, Listener::Broker, request, highest, wait).await
     }
 
-    pub(crate) async fn send_to<R: Request + Clone>(
+    pub(crate) async fn send_to<R: ApiRequest + Clone>(
         &mut self,
         node: Member,
         listener: Listener,
@@ -238,12 +238,12 @@ impl Wire {
             _ if listener == Listener::Controller => {}
             Ok(_) => {
                 seat.patience = PATIENCE;
-                self.dialect.answered(R::API);
+                self.dialect.answered(R::API_KEY);
             }
             Err(ClientError::InDoubt { because, .. }) => {
                 seat.patience = (2 * seat.patience).min(PATIENCE);
-                if self.dialect.is_on_trial(R::API, timed_out) && self.serves(node).await {
-                    self.dialect.unanswered(R::API, because);
+                if self.dialect.is_on_trial(R::API_KEY, timed_out) && self.serves(node).await {
+                    self.dialect.unanswered(R::API_KEY, because);
                 }
             }
             Err(_) => {}
@@ -294,7 +294,7 @@ impl Wire {
         let Some(found) = self.partition_metadata(node, topic).await? else { return Ok(None) };
         // Only a replica outside the ISR can be in the ELR.
         if found.isr_nodes.len() < found.replica_nodes.len()
-            && self.dialect.has(Api::DescribeTopicPartitions, 0)
+            && self.dialect.has(ApiKey::DescribeTopicPartitions, 0)
         {
             let request = DescribeTopicPartitionsRequest {
                 topics: vec![TopicRequest { name: topic.into() }],
@@ -356,10 +356,10 @@ impl Wire {
         let mut request = metadata_request(topic.unwrap_or_default(), false);
         if topic.is_none() {
             request.topics = Some(Vec::new());
-        } else if !self.dialect.has(Api::Metadata, 4) {
+        } else if !self.dialect.has(ApiKey::Metadata, 4) {
             // Before version 4, naming a topic may create it. Null, or an empty list in version 0, requests
             // all topics.
-            request.topics = (!self.dialect.has(Api::Metadata, 1)).then(Vec::new);
+            request.topics = (!self.dialect.has(ApiKey::Metadata, 1)).then(Vec::new);
         }
         let mut answer = self.ask(node, &request).await?;
         answer.topics.retain(|found| found.name.as_deref() == topic);

@@ -12,6 +12,8 @@
 //! - A response longer than [`ConnectionConfig::frame_bytes_max`] is not read. Memory grows with the bytes
 //!   received, not with the declared length.
 
+mod compat;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::marker::PhantomData;
@@ -20,11 +22,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use highwater_wire::extension::{self, Extension};
 use highwater_wire::frame::Frame;
 use highwater_wire::header::{correlation_of, decode_response};
 use highwater_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
-use highwater_wire::{EncodeError, ErrorCode, Message, Request, Str};
+use highwater_wire::{ApiRequest, EncodeError, ErrorCode, Message, Str};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
@@ -276,8 +277,9 @@ impl Connection {
     ///
     /// # Errors
     /// [`ClientError::Unsupported`] if there is none.
-    pub fn version<R: Request>(&self, highest: i16) -> Result<i16, ClientError> {
-        let unsupported = || ClientError::Unsupported { place: self.place().to_owned(), api: R::API.name() };
+    pub fn version<R: ApiRequest>(&self, highest: i16) -> Result<i16, ClientError> {
+        let unsupported =
+            || ClientError::Unsupported { place: self.place().to_owned(), api: R::API_KEY.name() };
         let (lowest, offered) = self.versions.get(&R::KEY).copied().ok_or_else(unsupported)?;
         let version = offered.min(*R::VERSIONS.end()).min(highest);
         let common = version >= lowest && R::VERSIONS.contains(&version);
@@ -288,7 +290,7 @@ impl Connection {
     ///
     /// # Errors
     /// If there is no response.
-    pub async fn ask<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
+    pub async fn ask<R: ApiRequest>(&self, request: &R) -> Result<R::Response, ClientError> {
         self.ask_for(request, i16::MAX, self.line.config.request_timeout).await
     }
 
@@ -296,7 +298,7 @@ impl Connection {
     ///
     /// # Errors
     /// If there is no response.
-    pub async fn ask_for<R: Request>(
+    pub async fn ask_for<R: ApiRequest>(
         &self,
         request: &R,
         highest: i16,
@@ -309,7 +311,7 @@ impl Connection {
     ///
     /// # Errors
     /// [`ClientError::Unsent`].
-    pub async fn submit<R: Request>(
+    pub async fn submit<R: ApiRequest>(
         &self,
         request: &R,
         version: i16,
@@ -322,45 +324,14 @@ impl Connection {
     ///
     /// # Errors
     /// [`ClientError::Unsent`] or [`ClientError::InDoubt`].
-    pub async fn post<R: Request>(&self, request: &R, version: i16) -> Result<(), ClientError> {
+    pub async fn post<R: ApiRequest>(&self, request: &R, version: i16) -> Result<(), ClientError> {
         let (written, done) = oneshot::channel();
         let state = Arc::new(AtomicU8::new(state::QUEUED));
         self.line.enqueue(request, version, &state, None, Some(written)).await?;
         match timeout(self.line.config.request_timeout, done).await {
             Ok(Ok(())) => Ok(()),
-            _ => Err(self.line.failure(R::API.name(), &state, "it could not be written")),
+            _ => Err(self.line.failure(R::API_KEY.name(), &state, "it could not be written")),
         }
-    }
-
-    /// Like [`Connection::ask`], for version 0 of an API that is not in [`highwater_wire::Api`].
-    ///
-    /// # Errors
-    /// If the peer does not support the API, or does not respond in time.
-    pub async fn ask_extension<R: Extension>(&self, request: &R) -> Result<R::Response, ClientError> {
-        let (line, api) = (&self.line, R::NAME.trim_end_matches("Request"));
-        if self.versions.get(&R::KEY).is_none_or(|(lowest, _)| *lowest > 0) {
-            return Err(ClientError::Unsupported { place: line.place.clone(), api });
-        }
-        let correlation = line.next.fetch_add(1, Ordering::Relaxed);
-        let frame = extension::request(request, 0, correlation, Some(line.config.client_id.clone()));
-        let frame = frame.map_err(|error| line.unencodable(api, 0, error))?;
-        let (reply, receiver) = oneshot::channel();
-        let state = Arc::new(AtomicU8::new(state::QUEUED));
-        line.push(
-            api,
-            Outgoing { frame, correlation, state: state.clone(), reply: Some(reply), written: None },
-        )
-        .await?;
-        let because = match timeout(line.config.request_timeout, receiver).await {
-            Ok(Ok(frame)) => match extension::decode_response::<R>(0, frame) {
-                Ok(response) => return Ok(response),
-                Err(error) => format!("cannot decode the response: it {error}"),
-            },
-            Ok(Err(_)) => line.shared.why(),
-            Err(_) => format!("no response within {} ms", line.config.request_timeout.as_millis()),
-        };
-        line.shared.end(because.clone());
-        Err(line.failure(api, &state, &because))
     }
 }
 
@@ -377,7 +348,7 @@ fn response(version: i16, frame: Bytes) -> Result<ApiVersionsResponse, String> {
 }
 
 impl Line {
-    async fn submit<R: Request>(
+    async fn submit<R: ApiRequest>(
         self: &Arc<Self>,
         request: &R,
         version: i16,
@@ -386,7 +357,7 @@ impl Line {
         let state = Arc::new(AtomicU8::new(state::QUEUED));
         self.enqueue(request, version, &state, Some(reply), None).await?;
         Ok(PendingResponse {
-            api: R::API.name(),
+            api: R::API_KEY.name(),
             version,
             receiver,
             state,
@@ -395,7 +366,7 @@ impl Line {
         })
     }
 
-    async fn enqueue<R: Request>(
+    async fn enqueue<R: ApiRequest>(
         &self,
         request: &R,
         version: i16,
@@ -405,9 +376,12 @@ impl Line {
     ) -> Result<(), ClientError> {
         let correlation = self.next.fetch_add(1, Ordering::Relaxed);
         let frame = Frame::request(request, version, correlation, Some(self.config.client_id.clone()));
-        let frame = frame.map_err(|error| self.unencodable(R::API.name(), version, error))?;
-        self.push(R::API.name(), Outgoing { frame, correlation, state: Arc::clone(state), reply, written })
-            .await
+        let frame = frame.map_err(|error| self.unencodable(R::API_KEY.name(), version, error))?;
+        self.push(
+            R::API_KEY.name(),
+            Outgoing { frame, correlation, state: Arc::clone(state), reply, written },
+        )
+        .await
     }
 
     fn unencodable(&self, api: &'static str, version: i16, error: EncodeError) -> ClientError {
@@ -434,7 +408,7 @@ impl Line {
     }
 }
 
-impl<R: Request> PendingResponse<R> {
+impl<R: ApiRequest> PendingResponse<R> {
     /// Waits for the response, up to the connection's request timeout.
     ///
     /// # Errors

@@ -2,59 +2,29 @@
 
 use std::ops::RangeInclusive;
 
+pub use crate::compat::{Api, Request};
 use crate::message::Message;
 use crate::messages::*;
 
-/// Declares the APIs, and calls a macro for each. `gone` lists those removed in Kafka 4, which belong to
-/// ZooKeeper-elected controllers.
+/// Declares the APIs. The first list and `gone` are also in the frozen [`Api`], through which they get [`ApiRequest`]. `gone`
+/// lists those removed in Kafka 4, which belong to ZooKeeper-elected controllers. A new API goes into `later`.
 macro_rules! apis {
-    ($($api:ident($request:ident, $response:ident),)*; gone: $($gone:ident($gone_request:ident, $gone_response:ident),)*) => {
-        /// A Kafka API whose messages this crate knows.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub enum Api {
-            $(#[doc = concat!("[`", stringify!($request), "`].")] $api,)*
-            $(#[doc = concat!("[`", stringify!($gone_request), "`].")] $gone,)*
-        }
+    (
+        $($api:ident($request:ident, $response:ident),)*;
+        gone: $($gone:ident($gone_request:ident, $gone_response:ident),)*;
+        later: $($later:ident($later_request:ident, $later_response:ident),)*
+    ) => {
+        api_keys! { $($api($request),)* $($gone($gone_request),)* $($later($later_request),)* }
 
-        impl Api {
-            /// All APIs in key order, followed by those removed in Kafka 4.
-            pub const ALL: &[Api] = &[$(Api::$api,)* $(Api::$gone,)*];
-
-            /// Its API key.
-            pub const fn key(self) -> i16 {
-                match self { $(Api::$api => $request::KEY,)* $(Api::$gone => $gone_request::KEY,)* }
-            }
-
-            /// Its name in Kafka's protocol guide.
-            pub const fn name(self) -> &'static str {
-                match self { $(Api::$api => stringify!($api),)* $(Api::$gone => stringify!($gone),)* }
-            }
-
-            /// The supported versions.
-            pub const fn versions(self) -> RangeInclusive<i16> {
-                match self { $(Api::$api => $request::VERSIONS,)* $(Api::$gone => $gone_request::VERSIONS,)* }
-            }
-
-            /// The first version with compact lengths and tagged fields.
-            pub const fn flexible_since(self) -> i16 {
-                match self { $(Api::$api => $request::FLEXIBLE_SINCE,)* $(Api::$gone => $gone_request::FLEXIBLE_SINCE,)* }
-            }
-
-            /// The API with this key.
-            pub fn of_key(key: i16) -> Option<Api> {
-                Self::ALL.iter().copied().find(|api| api.key() == key)
-            }
-        }
-
-        $(impl Request for $request {
-            const API: Api = Api::$api;
-            type Response = $response;
+        $(impl ApiRequest for $later_request {
+            const API_KEY: ApiKey = ApiKey::$later;
+            type Response = $later_response;
         })*
 
-        $(impl Request for $gone_request {
-            const API: Api = Api::$gone;
-            type Response = $gone_response;
-        })*
+        /// Calls `$with! { Api(Request, Response), … }` with the APIs of the frozen [`Api`].
+        macro_rules! with_frozen_apis {
+            ($with:ident) => { $with! { $($api($request, $response),)* $($gone($gone_request, $gone_response),)* } };
+        }
 
         /// Calls `$with!(Api, Request, Response)` for each API.
         #[cfg(test)]
@@ -70,10 +40,51 @@ macro_rules! apis {
     };
 }
 
+macro_rules! api_keys {
+    ($($api:ident($request:ident),)*) => {
+        /// A Kafka API whose messages this crate knows.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[non_exhaustive]
+        pub enum ApiKey {
+            $(#[doc = concat!("[`", stringify!($request), "`].")] $api,)*
+        }
+
+        impl ApiKey {
+            /// All APIs.
+            pub const ALL: &[Self] = &[$(Self::$api,)*];
+
+            /// Its number on the wire.
+            pub const fn key(self) -> i16 {
+                match self { $(Self::$api => $request::KEY,)* }
+            }
+
+            /// Its name in Kafka's protocol guide.
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$api => stringify!($api),)* }
+            }
+
+            /// The supported versions.
+            pub const fn versions(self) -> RangeInclusive<i16> {
+                match self { $(Self::$api => $request::VERSIONS,)* }
+            }
+
+            /// The first version with compact lengths and tagged fields.
+            pub const fn flexible_since(self) -> i16 {
+                match self { $(Self::$api => $request::FLEXIBLE_SINCE,)* }
+            }
+
+            /// The API with this number.
+            pub fn of_key(key: i16) -> Option<Self> {
+                Self::ALL.iter().copied().find(|api| api.key() == key)
+            }
+        }
+    };
+}
+
 /// A request message.
-pub trait Request: Message {
+pub trait ApiRequest: Message {
     /// Its API.
-    const API: Api;
+    const API_KEY: ApiKey;
     /// The response type, which uses the same version.
     type Response: Message;
 }
@@ -126,7 +137,16 @@ apis! {
     StopReplica(StopReplicaRequest, StopReplicaResponse),
     UpdateMetadata(UpdateMetadataRequest, UpdateMetadataResponse),
     ControlledShutdown(ControlledShutdownRequest, ControlledShutdownResponse),
+    ; later:
+    AddRaftVoter(AddRaftVoterRequest, AddRaftVoterResponse),
+    RemoveRaftVoter(RemoveRaftVoterRequest, RemoveRaftVoterResponse),
+    UpdateRaftVoter(UpdateRaftVoterRequest, UpdateRaftVoterResponse),
+    ControllerRegistration(ControllerRegistrationRequest, ControllerRegistrationResponse),
+    Envelope(EnvelopeRequest, EnvelopeResponse),
+    AssignReplicasToDirs(AssignReplicasToDirsRequest, AssignReplicasToDirsResponse),
+    ConsumerGroupDescribe(ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse),
 }
 
+pub(crate) use with_frozen_apis;
 #[cfg(test)]
 pub(crate) use {for_each_api, for_each_gone_api};

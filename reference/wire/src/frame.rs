@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use crate::api::Request;
+use crate::api::ApiRequest;
 use crate::codec::{EncodeError, Output};
-use crate::header::{RequestHeader, encode_response_header};
+use crate::header::{ApiHeader, encode_response_header};
 use crate::{Message, Str};
 
 /// An outgoing frame, including its length, in pieces.
@@ -19,14 +19,14 @@ impl Frame {
     ///
     /// # Errors
     /// If it cannot be encoded in this version.
-    pub fn request<R: Request>(
+    pub fn request<R: ApiRequest>(
         request: &R,
         version: i16,
         correlation: i32,
         client: Option<Str>,
     ) -> Result<Self, EncodeError> {
         let mut out = Output::frame();
-        RequestHeader { api: R::API, version, correlation, client }.encode(&mut out);
+        ApiHeader { api: R::API_KEY, version, correlation, client }.encode(&mut out);
         request.encode(version, &mut out);
         Ok(Self { pieces: out.finish_frame()? })
     }
@@ -35,7 +35,7 @@ impl Frame {
     ///
     /// # Errors
     /// If it cannot be encoded in this version.
-    pub fn response<R: Request>(
+    pub fn response<R: ApiRequest>(
         response: &R::Response,
         version: i16,
         correlation: i32,

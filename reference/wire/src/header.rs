@@ -4,8 +4,9 @@ use std::fmt;
 
 use bytes::Bytes;
 
-use crate::api::{Api, Request};
+use crate::api::{ApiKey, ApiRequest};
 use crate::codec::{DecodeError, Form, Input, Output, Wire};
+pub use crate::compat::{HeaderError, RequestHeader};
 use crate::{Message, Str};
 
 /// The client id never uses the flexible encoding, even if the rest of the header does.
@@ -13,9 +14,10 @@ pub(crate) const PLAIN: Form = Form { version: 0, flexible: false, nullable: tru
 
 /// The header of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RequestHeader {
+#[non_exhaustive]
+pub struct ApiHeader {
     /// The API.
-    pub api: Api,
+    pub api: ApiKey,
     /// The API version.
     pub version: i16,
     /// The correlation id, which the response echoes.
@@ -26,7 +28,8 @@ pub struct RequestHeader {
 
 /// Why a request header cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum HeaderError {
+#[non_exhaustive]
+pub enum ApiHeaderError {
     /// The header is malformed.
     Malformed(DecodeError),
     /// The API is unknown, so the rest cannot be read.
@@ -39,7 +42,7 @@ pub enum HeaderError {
     /// The API version is unknown, so the rest cannot be read.
     UnknownVersion {
         /// The API.
-        api: Api,
+        api: ApiKey,
         /// The version.
         version: i16,
         /// The correlation id. A client that sends too new a version of ApiVersions expects a response that
@@ -48,13 +51,13 @@ pub enum HeaderError {
     },
 }
 
-impl From<DecodeError> for HeaderError {
+impl From<DecodeError> for ApiHeaderError {
     fn from(error: DecodeError) -> Self {
         Self::Malformed(error)
     }
 }
 
-impl fmt::Display for HeaderError {
+impl fmt::Display for ApiHeaderError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Malformed(error) => write!(f, "the header of a request is malformed: it {error}"),
@@ -75,21 +78,27 @@ impl fmt::Display for HeaderError {
     }
 }
 
-impl std::error::Error for HeaderError {}
+impl std::error::Error for ApiHeaderError {}
 
-impl RequestHeader {
+impl From<&ApiHeader> for ApiHeader {
+    fn from(header: &Self) -> Self {
+        header.clone()
+    }
+}
+
+impl ApiHeader {
     /// Decodes the header at the start of a frame (without its length). Also returns the rest of the frame.
     ///
     /// # Errors
     /// If the header is malformed, or its API key or version is unknown.
-    pub fn decode(frame: Bytes) -> Result<(Self, Bytes), HeaderError> {
+    pub fn decode(frame: Bytes) -> Result<(Self, Bytes), ApiHeaderError> {
         let mut input = Input::lenient(frame);
         let key = i16::take(PLAIN, &mut input)?;
         let version = i16::take(PLAIN, &mut input)?;
         let correlation = i32::take(PLAIN, &mut input)?;
-        let Some(api) = Api::of_key(key) else { return Err(HeaderError::UnknownApi { key, version }) };
+        let Some(api) = ApiKey::of_key(key) else { return Err(ApiHeaderError::UnknownApi { key, version }) };
         if !api.versions().contains(&version) {
-            return Err(HeaderError::UnknownVersion { api, version, correlation });
+            return Err(ApiHeaderError::UnknownVersion { api, version, correlation });
         }
         let client = Wire::take(PLAIN, &mut input)?;
         if version >= api.flexible_since() {
@@ -112,12 +121,12 @@ impl RequestHeader {
 
 /// Whether a response header has tagged fields. That of ApiVersions never does, because the client may not
 /// know yet what the server supports (KIP-511).
-fn is_flexible_response<R: Request>(version: i16) -> bool {
-    R::API != Api::ApiVersions && R::is_flexible(version)
+fn is_flexible_response<R: ApiRequest>(version: i16) -> bool {
+    R::API_KEY != ApiKey::ApiVersions && R::is_flexible(version)
 }
 
 /// Writes the header of the response to an `R` of this version.
-pub fn encode_response_header<R: Request>(version: i16, correlation: i32, out: &mut Output) {
+pub fn encode_response_header<R: ApiRequest>(version: i16, correlation: i32, out: &mut Output) {
     correlation.put(PLAIN, out);
     if is_flexible_response::<R>(version) {
         out.put_varint(0);
@@ -136,7 +145,7 @@ pub fn correlation_of(frame: &Bytes) -> Result<i32, DecodeError> {
 ///
 /// # Errors
 /// If it is not such a response.
-pub fn decode_response<R: Request>(version: i16, frame: Bytes) -> Result<R::Response, DecodeError> {
+pub fn decode_response<R: ApiRequest>(version: i16, frame: Bytes) -> Result<R::Response, DecodeError> {
     let mut input = Input::new(frame);
     i32::take(PLAIN, &mut input)?;
     if is_flexible_response::<R>(version) {

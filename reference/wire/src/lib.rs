@@ -25,8 +25,8 @@
 
 pub mod api;
 pub mod codec;
+mod compat;
 mod error_code;
-pub mod extension;
 pub mod frame;
 pub mod header;
 mod message;
@@ -35,9 +35,10 @@ mod schema;
 #[cfg(test)]
 mod tests;
 
-pub use api::{Api, Request};
+pub use api::{ApiKey, ApiRequest};
 pub use bytestring::ByteString as Str;
 pub use codec::{DecodeError, EncodeError};
+pub use compat::{Api, Request, extension};
 pub use error_code::ErrorCode;
 pub use highwater_core::Uuid;
 pub use message::Message;

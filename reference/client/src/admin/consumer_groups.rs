@@ -19,7 +19,7 @@ impl Admin {
         let request = ConsumerGroupDescribeRequest { group_ids: vec![group.clone()], ..Default::default() };
         let ask = || async {
             let coordinator = self.broker(self.cluster().coordinator(group).await?).await?;
-            let Some(found) = coordinator.ask_extension(&request).await?.groups.pop() else {
+            let Some(found) = coordinator.ask(&request).await?.groups.pop() else {
                 return Ok(None);
             };
             check(API, || format!("group {group}"), found.error_code, found.error_message.clone())?;

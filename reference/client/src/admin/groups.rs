@@ -20,7 +20,7 @@ use highwater_wire::messages::{
     LeaveGroupRequest, ListGroupsRequest, OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest,
     OffsetFetchRequest, OffsetFetchResponse,
 };
-use highwater_wire::{ErrorCode, Request, Str};
+use highwater_wire::{ApiRequest, ErrorCode, Str};
 
 use super::{Admin, by_topic};
 use crate::cluster::{Lane, TopicPartition};
@@ -46,7 +46,7 @@ pub(crate) const OFFSET_FETCH_BY_NAME: i16 = 9;
 
 impl Admin {
     /// Sends a request to a group's coordinator, and looks the coordinator up again if it has moved.
-    async fn coordinator<R: Request>(
+    async fn coordinator<R: ApiRequest>(
         &self,
         group: &Str,
         request: &R,
@@ -55,7 +55,7 @@ impl Admin {
         code: impl Fn(&R::Response) -> i16,
     ) -> Result<R::Response, ClientError> {
         self.cluster()
-            .retry(R::API.name(), again, || async {
+            .retry(R::API_KEY.name(), again, || async {
                 let node = self.cluster().coordinator(group).await?;
                 let connection = self.cluster().broker(node, Lane::Ask).await?;
                 let answer = connection.ask_for(request, highest, self.request_timeout()).await?;
@@ -63,7 +63,7 @@ impl Admin {
                     code @ (ErrorCode::NOT_COORDINATOR
                     | ErrorCode::COORDINATOR_NOT_AVAILABLE
                     | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS) => {
-                        Err(ClientError::broker(R::API.name(), format!("group {group}"), code.0, None))
+                        Err(ClientError::broker(R::API_KEY.name(), format!("group {group}"), code.0, None))
                     }
                     _ => Ok(answer),
                 }

@@ -40,7 +40,7 @@ use highwater_wire::messages::{
     DescribeClusterResponse, DescribeTopicPartitionsRequest, ElectLeadersRequest,
     ListPartitionReassignmentsRequest, MetadataResponse,
 };
-use highwater_wire::{ErrorCode, Request, Str};
+use highwater_wire::{ApiRequest, ErrorCode, Str};
 
 pub use configs::{BROKER_LOGGER, ConfigResource, ResourceKind};
 pub use groups::{CommittedOffset, PartitionErrorCodes};
@@ -93,7 +93,7 @@ impl Admin {
     }
 
     /// Sends a change to a broker, which forwards it to the controller.
-    async fn change<R: Request>(
+    async fn change<R: ApiRequest>(
         &self,
         request: &R,
         passing: impl Fn(&R::Response) -> Option<i16>,
@@ -102,7 +102,7 @@ impl Admin {
     }
 
     /// Sends a read-only request to any broker.
-    async fn describe<R: Request>(
+    async fn describe<R: ApiRequest>(
         &self,
         request: &R,
         passing: impl Fn(&R::Response) -> Option<i16>,
@@ -112,13 +112,13 @@ impl Admin {
 
     /// Sends a request with retries. `passing` extracts an error code that applies to the whole response and
     /// may be retriable.
-    async fn ask<R: Request>(
+    async fn ask<R: ApiRequest>(
         &self,
         request: &R,
         again: bool,
         passing: impl Fn(&R::Response) -> Option<i16>,
     ) -> Result<R::Response, ClientError> {
-        let name = R::API.name();
+        let name = R::API_KEY.name();
         let passing = &passing;
         let ask = |connection: Connection| async move {
             let answer = connection.ask(request).await?;

@@ -77,7 +77,7 @@ impl Admin {
             ack_when_committed: true,
         };
         let add = |connection: Connection| async move {
-            let answer = connection.ask_extension(request).await?;
+            let answer = connection.ask(request).await?;
             check("AddRaftVoter", || format!("controller {id}"), answer.error_code, answer.error_message)
         };
         self.ask_leader("AddRaftVoter", false, add).await
@@ -91,7 +91,7 @@ impl Admin {
         let request =
             &RemoveRaftVoterRequest { cluster_id: None, voter_id: id, voter_directory_id: directory };
         let remove = |connection: Connection| async move {
-            let answer = connection.ask_extension(request).await?;
+            let answer = connection.ask(request).await?;
             check("RemoveRaftVoter", || format!("controller {id}"), answer.error_code, answer.error_message)
         };
         self.ask_leader("RemoveRaftVoter", false, remove).await

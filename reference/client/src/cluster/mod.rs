@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use highwater_wire::messages::metadata::request::MetadataRequestTopic;
 use highwater_wire::messages::{FindCoordinatorRequest, MetadataRequest, MetadataResponse};
-use highwater_wire::{ErrorCode, Request, Str};
+use highwater_wire::{ApiRequest, ErrorCode, Str};
 use tokio::time::sleep;
 
 use crate::connection::{Connection, ConnectionConfig, SocketBuffers};
@@ -327,7 +327,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The last error, if no address responds.
-    pub async fn ask<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
+    pub async fn ask<R: ApiRequest>(&self, request: &R) -> Result<R::Response, ClientError> {
         let mut failed = None;
         for place in self.places() {
             let answered = match self.place(&place, Lane::Ask).await {

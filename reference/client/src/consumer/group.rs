@@ -24,7 +24,7 @@ use highwater_wire::messages::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, OffsetCommitRequest,
     SyncGroupRequest,
 };
-use highwater_wire::{ErrorCode, Request, Str};
+use highwater_wire::{ApiRequest, ErrorCode, Str};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -130,7 +130,7 @@ impl Group {
     }
 
     /// Sends a request to the coordinator. Forgets the cached coordinator if it has moved.
-    async fn ask<R: Request>(
+    async fn ask<R: ApiRequest>(
         &self,
         request: &R,
         highest: i16,
@@ -140,7 +140,7 @@ impl Group {
         let connection = self.coordinator(Lane::Group).await?;
         let answer = connection.ask_for(request, highest, wait).await;
         let result = answer.and_then(|answer| {
-            check(R::API.name(), || format!("group {}", self.id), code(&answer), None).map(|()| answer)
+            check(R::API_KEY.name(), || format!("group {}", self.id), code(&answer), None).map(|()| answer)
         });
         if let Err(error) = &result {
             match error.code() {

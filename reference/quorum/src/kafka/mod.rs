@@ -22,9 +22,9 @@ use bytes::Bytes;
 use highwater_core::batch::VoterEndpoint;
 use highwater_core::quorum::{Request, Response};
 use highwater_wire::frame::Frame;
-use highwater_wire::header::{RequestHeader, decode_response};
+use highwater_wire::header::{ApiHeader, decode_response};
 use highwater_wire::messages as wire;
-use highwater_wire::{Api, ErrorCode, Message, Request as Asks, Str};
+use highwater_wire::{ApiKey, ApiRequest as Asks, ErrorCode, Message, Str};
 
 /// The details about itself that a member puts in its requests.
 #[derive(Debug, Clone)]
@@ -174,7 +174,15 @@ pub use DecodedRequest as Asked;
 ///
 /// # Errors
 /// If it is malformed, or for an API that members do not serve. The connection is then unusable.
-pub fn asked(header: &RequestHeader, body: Bytes, cluster: &str) -> Result<DecodedRequest, Untranslatable> {
+pub fn asked(
+    header: impl Into<ApiHeader>,
+    body: Bytes,
+    cluster: &str,
+) -> Result<DecodedRequest, Untranslatable> {
+    decode_request(&header.into(), body, cluster)
+}
+
+fn decode_request(header: &ApiHeader, body: Bytes, cluster: &str) -> Result<DecodedRequest, Untranslatable> {
     asked_located(header, body, cluster, &mut Vec::new())
 }
 
@@ -183,7 +191,7 @@ pub fn asked(header: &RequestHeader, body: Bytes, cluster: &str) -> Result<Decod
 /// # Errors
 /// Same as [`asked`].
 pub fn asked_located(
-    header: &RequestHeader,
+    header: &ApiHeader,
     body: Bytes,
     cluster: &str,
     leader: &mut Vec<VoterEndpoint>,
@@ -208,15 +216,15 @@ pub fn asked_located(
         }};
     }
     match header.api {
-        Api::Vote => read!(VoteRequest, Vote, election::vote_asked),
-        Api::BeginQuorumEpoch => {
+        ApiKey::Vote => read!(VoteRequest, Vote, election::vote_asked),
+        ApiKey::BeginQuorumEpoch => {
             read!(BeginQuorumEpochRequest, BeginQuorumEpoch, election::begin_asked, leader_endpoints)
         }
-        Api::EndQuorumEpoch => {
+        ApiKey::EndQuorumEpoch => {
             read!(EndQuorumEpochRequest, EndQuorumEpoch, election::end_asked, leader_endpoints)
         }
-        Api::Fetch => read!(FetchRequest, Fetch, fetch::quorum_asked),
-        Api::FetchSnapshot => {
+        ApiKey::Fetch => read!(FetchRequest, Fetch, fetch::quorum_asked),
+        ApiKey::FetchSnapshot => {
             read!(FetchSnapshotRequest, FetchSnapshot, fetch::snapshot_asked)
         }
         other => untranslatable(format!(
@@ -226,7 +234,7 @@ pub fn asked_located(
     }
 }
 
-fn body_of<R: Asks>(header: &RequestHeader, body: Bytes) -> Result<R, Untranslatable> {
+fn body_of<R: Asks>(header: &ApiHeader, body: Bytes) -> Result<R, Untranslatable> {
     <R as Message>::decode(header.version, body)
         .map_err(|error| Untranslatable(format!("{} v{} {error}", R::NAME, header.version)))
 }
@@ -235,7 +243,15 @@ fn body_of<R: Asks>(header: &RequestHeader, body: Bytes) -> Result<R, Untranslat
 ///
 /// # Errors
 /// If the response is for another API, or cannot be expressed in the request's version.
-pub fn answer(header: &RequestHeader, response: &Response, bytes: Bytes) -> Result<Frame, Untranslatable> {
+pub fn answer(
+    header: impl Into<ApiHeader>,
+    response: &Response,
+    bytes: Bytes,
+) -> Result<Frame, Untranslatable> {
+    encode_response(&header.into(), response, bytes)
+}
+
+fn encode_response(header: &ApiHeader, response: &Response, bytes: Bytes) -> Result<Frame, Untranslatable> {
     answer_located(header, response, bytes, None)
 }
 
@@ -244,7 +260,7 @@ pub fn answer(header: &RequestHeader, response: &Response, bytes: Bytes) -> Resu
 /// # Errors
 /// Same as [`answer`].
 pub fn answer_located(
-    header: &RequestHeader,
+    header: &ApiHeader,
     response: &Response,
     bytes: Bytes,
     leader: Option<(&str, u16)>,
@@ -262,22 +278,24 @@ pub fn answer_located(
         }};
     }
     match (header.api, response) {
-        (Api::Vote, Response::Vote(said)) => say!(vote::VoteRequest, election::vote_answer(said)),
-        (Api::BeginQuorumEpoch, Response::BeginQuorumEpoch(said)) => {
+        (ApiKey::Vote, Response::Vote(said)) => say!(vote::VoteRequest, election::vote_answer(said)),
+        (ApiKey::BeginQuorumEpoch, Response::BeginQuorumEpoch(said)) => {
             say!(begin_quorum_epoch::BeginQuorumEpochRequest, election::begin_answer(said))
         }
-        (Api::EndQuorumEpoch, Response::EndQuorumEpoch(said)) => {
+        (ApiKey::EndQuorumEpoch, Response::EndQuorumEpoch(said)) => {
             say!(end_quorum_epoch::EndQuorumEpochRequest, election::end_answer(said))
         }
-        (Api::Fetch, Response::Fetch(said)) => say!(fetch::FetchRequest, fetch::quorum_answer(said, bytes)),
-        (Api::FetchSnapshot, Response::FetchSnapshot(said)) => {
+        (ApiKey::Fetch, Response::Fetch(said)) => {
+            say!(fetch::FetchRequest, fetch::quorum_answer(said, bytes))
+        }
+        (ApiKey::FetchSnapshot, Response::FetchSnapshot(said)) => {
             say!(fetch_snapshot::FetchSnapshotRequest, fetch::snapshot_answer(said, bytes))
         }
         (api, _) => untranslatable(format!("a response to something else than {}", api.name())),
     }
 }
 
-fn respond<R: Asks>(response: &R::Response, header: &RequestHeader) -> Result<Frame, Untranslatable> {
+fn respond<R: Asks>(response: &R::Response, header: &ApiHeader) -> Result<Frame, Untranslatable> {
     Frame::response::<R>(response, header.version, header.correlation).map_err(|error| {
         Untranslatable(format!("the response to {} v{} has {error}", R::NAME, header.version))
     })

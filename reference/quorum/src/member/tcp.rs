@@ -17,7 +17,7 @@ use highwater_core::NodeId;
 use highwater_core::quorum::Request;
 use highwater_wire::Str;
 use highwater_wire::frame::Frame;
-use highwater_wire::header::{RequestHeader, correlation_of};
+use highwater_wire::header::{ApiHeader, correlation_of};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
@@ -278,7 +278,7 @@ async fn accept(listener: TcpListener, inbox: Inbox, cluster: Str) {
 async fn serve(stream: &mut TcpStream, inbox: &Inbox, cluster: &str) -> io::Result<()> {
     stream.set_nodelay(true)?;
     while let Some(frame) = read_frame(stream, REQUEST_MAX).await? {
-        let (header, body) = RequestHeader::decode(frame).map_err(invalid)?;
+        let (header, body) = ApiHeader::decode(frame).map_err(invalid)?;
         let answer = match kafka::asked(&header, body, cluster).map_err(invalid)? {
             DecodedRequest::Refused(frame) => frame,
             DecodedRequest::Request(request) => {

@@ -8,7 +8,7 @@ use highwater_wire::messages::{
     CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse, DescribeAclsRequest,
     DescribeAclsResponse,
 };
-use highwater_wire::{DecodeError, ErrorCode, Message, Str, extension};
+use highwater_wire::{DecodeError, ErrorCode, Message, Str};
 
 use super::controller;
 
@@ -78,11 +78,11 @@ fn respond<R: Message, A: Message>(
 }
 
 fn read<R: Message>(version: i16, frame: Bytes) -> Result<R, DecodeError> {
-    if R::is_flexible(version) {
-        return R::decode_lenient(version, extension::split_request(frame)?.1);
-    }
     let (form, mut input) = (Form { version: 0, flexible: false, nullable: true }, Input::lenient(frame));
     let _key_version_and_correlation = i64::take(form, &mut input)?;
     let _client: Option<Str> = Wire::take(form, &mut input)?;
+    if R::is_flexible(version) {
+        input.tagged(|_, _| Ok(false))?;
+    }
     R::decode_lenient(version, input.rest())
 }

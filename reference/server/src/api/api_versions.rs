@@ -8,12 +8,12 @@ use highwater_core::controller::{MetadataVersion, TOLERATED_FEATURES};
 use highwater_log::disk::RealDisk;
 use highwater_node::{KRAFT_FEATURE, KRAFT_VERSION, Node};
 use highwater_wire::frame::Frame;
-use highwater_wire::header::RequestHeader;
+use highwater_wire::header::ApiHeader;
 use highwater_wire::messages::ApiVersionsRequest;
 use highwater_wire::messages::api_versions::response::{
     ApiVersion, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
-use highwater_wire::{Api, ErrorCode, Str};
+use highwater_wire::{ApiKey, ErrorCode, Str};
 
 use super::{Client, Context, ListenerKind, ResponseAction, decode, is_served, ready};
 
@@ -36,7 +36,7 @@ pub(crate) fn features() -> impl Iterator<Item = (&'static str, i16, i16)> {
 pub(super) async fn begin(
     context: &Arc<Context>,
     client: &mut Client,
-    header: &RequestHeader,
+    header: &ApiHeader,
     body: Bytes,
 ) -> Result<ResponseAction, ResponseAction> {
     let request: ApiVersionsRequest = decode(header, body)?;
@@ -71,7 +71,7 @@ pub(super) async fn begin(
 
 /// Tells a client that used an unknown version which versions are supported.
 pub(super) fn unsupported(kind: ListenerKind, correlation: i32) -> ResponseAction {
-    let api_keys = served(kind).into_iter().filter(|api| api.api_key == Api::ApiVersions.key()).collect();
+    let api_keys = served(kind).into_iter().filter(|api| api.api_key == ApiKey::ApiVersions.key()).collect();
     let error_code = ErrorCode::UNSUPPORTED_VERSION.0;
     let response = ApiVersionsResponse { error_code, api_keys, ..Default::default() };
     match Frame::response::<ApiVersionsRequest>(&response, 0, correlation) {
@@ -101,17 +101,17 @@ fn is_software(text: &str) -> bool {
 }
 
 fn served(kind: ListenerKind) -> Vec<ApiVersion> {
-    let apis = Api::ALL.iter().filter(|api| is_served(kind, **api));
+    let apis = ApiKey::ALL.iter().filter(|api| is_served(kind, **api));
     let apis = apis.map(|api| match api {
         // Like Kafka, advertise Produce from version 0 without serving it: otherwise older librdkafka silently turns compression off (KAFKA-18659).
-        Api::Produce => (api.key(), 0..=*api.versions().end()),
+        ApiKey::Produce => (api.key(), 0..=*api.versions().end()),
         // Kafka marks version 6 as unstable, and does not advertise it.
-        Api::InitProducerId => (api.key(), 0..=5),
+        ApiKey::InitProducerId => (api.key(), 0..=5),
         _ => (api.key(), api.versions()),
     });
     let refused = super::unsupported::apis(kind).iter().map(|api| (api.key, api.versions.clone()));
     let mut all = Vec::new();
-    for (api_key, versions) in apis.chain(refused).chain(super::extension::apis(kind).iter().cloned()) {
+    for (api_key, versions) in apis.chain(refused) {
         all.push(ApiVersion { api_key, min_version: *versions.start(), max_version: *versions.end() });
     }
     all.sort_by_key(|api| api.api_key);

@@ -1,5 +1,7 @@
 //! AssignReplicasToDirs: a broker says which of its log directories holds each replica (KIP-858).
 
+use std::sync::Arc;
+
 use highwater_core::NodeId;
 use highwater_core::controller::ControllerError;
 use highwater_wire::ErrorCode;
@@ -7,15 +9,16 @@ use highwater_wire::messages::assign_replicas_to_dirs::response::{DirectoryData,
 use highwater_wire::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
 use tokio::time::Instant;
 
-use super::{Context, controller};
+use super::{Context, ListenerKind, controller};
 use crate::translate::rejection;
 
 /// Answers once the assignments are committed. Only then does Kafka's broker delete a replica's former copy.
 pub(super) async fn respond(
-    context: &Context,
+    context: Arc<Context>,
+    _: ListenerKind,
     request: AssignReplicasToDirsRequest,
 ) -> AssignReplicasToDirsResponse {
-    let mut errors = match assign(context, &request).await {
+    let mut errors = match assign(&context, &request).await {
         Ok(errors) => errors.into_iter(),
         Err(error) => return AssignReplicasToDirsResponse { error_code: error.code, ..Default::default() },
     };

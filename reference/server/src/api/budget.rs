@@ -6,7 +6,7 @@
 use std::collections::HashSet;
 use std::hash::Hash;
 
-use highwater_wire::Api;
+use highwater_wire::ApiKey;
 
 use super::ResponseAction;
 
@@ -22,7 +22,7 @@ const REPEATS_MAX: usize = 100;
 /// Rejects a request with too many partitions. `topics` yields the length of the names copied per partition,
 /// and the partition count.
 pub(super) fn partitions(
-    api: Api,
+    api: ApiKey,
     topics: impl Iterator<Item = (usize, usize)>,
 ) -> Result<(), ResponseAction> {
     let sizes = topics.map(|(names, count)| (names + PARTITION_BYTES).saturating_mul(count));
@@ -37,7 +37,7 @@ pub(super) fn partitions(
 
 /// Rejects a request that names the same groups or partitions over and over.
 pub(super) fn repeats<K: Eq + Hash>(
-    api: Api,
+    api: ApiKey,
     entries: impl Iterator<Item = K> + Clone,
 ) -> Result<(), ResponseAction> {
     let mut seen = HashSet::new();

@@ -10,33 +10,37 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_core::Epoch;
 use highwater_wire::frame::Frame;
-use highwater_wire::header::{HeaderError, RequestHeader};
-use highwater_wire::messages::{
-    AddRaftVoterRequest, EnvelopeRequest, EnvelopeResponse, RemoveRaftVoterRequest,
-};
-use highwater_wire::{Api, ErrorCode, Message};
+use highwater_wire::header::{ApiHeader, ApiHeaderError};
+use highwater_wire::messages::{EnvelopeRequest, EnvelopeResponse};
+use highwater_wire::{ApiKey, ErrorCode};
 
-use super::{Client, Context, ListenerKind, RequestOutcome, ResponseAction, extension, unsupported};
+use super::{Client, Context, ListenerKind, RequestOutcome, ResponseAction, unsupported};
 
 const KIND: ListenerKind = ListenerKind::Controller;
 
 /// The APIs that Kafka's brokers forward, of those that a controller serves.
-const FORWARDED: [Api; 10] = [
-    Api::CreateTopics,
-    Api::DeleteTopics,
-    Api::CreatePartitions,
-    Api::AlterConfigs,
-    Api::IncrementalAlterConfigs,
-    Api::ElectLeaders,
-    Api::ListPartitionReassignments,
-    Api::DescribeQuorum,
-    Api::UpdateFeatures,
-    Api::UnregisterBroker,
+const FORWARDED: [ApiKey; 12] = [
+    ApiKey::CreateTopics,
+    ApiKey::DeleteTopics,
+    ApiKey::CreatePartitions,
+    ApiKey::AlterConfigs,
+    ApiKey::IncrementalAlterConfigs,
+    ApiKey::ElectLeaders,
+    ApiKey::ListPartitionReassignments,
+    ApiKey::DescribeQuorum,
+    ApiKey::UpdateFeatures,
+    ApiKey::UnregisterBroker,
+    ApiKey::AddRaftVoter,
+    ApiKey::RemoveRaftVoter,
 ];
 
 /// Answers Envelope.
-pub(super) async fn respond(context: &Arc<Context>, request: EnvelopeRequest) -> EnvelopeResponse {
-    match serve(context, request.request_data).await {
+pub(super) async fn respond(
+    context: Arc<Context>,
+    _: ListenerKind,
+    request: EnvelopeRequest,
+) -> EnvelopeResponse {
+    match serve(&context, request.request_data).await {
         // The response inside has a header, but no length.
         Ok(frame) => {
             let response = Bytes::from(frame.to_bytes()).slice(size_of::<i32>()..);
@@ -48,24 +52,22 @@ pub(super) async fn respond(context: &Arc<Context>, request: EnvelopeRequest) ->
 
 async fn serve(context: &Arc<Context>, frame: Bytes) -> Result<Frame, ErrorCode> {
     let epoch = active_epoch(context).await.ok_or(ErrorCode::NOT_CONTROLLER)?;
-    match RequestHeader::decode(frame.clone()) {
+    match ApiHeader::decode(frame.clone()) {
         Ok((header, body)) if FORWARDED.contains(&header.api) => {
             // None of these APIs depends on the client's address or listener.
             let mut client = Client::new(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)), KIND, "".into());
             let begun = (context.rare.begin)(context, &mut client, &header, body).await;
             let response = finish(begun.unwrap_or_else(|refused| refused)).await;
-            // A controller that resigns refuses the requests that it has not answered.
-            if active_epoch(context).await == Some(epoch) { response } else { Err(ErrorCode::NOT_CONTROLLER) }
+            // A controller that resigns refuses the requests that it has not answered. But a leader that removes itself resigns, and has succeeded.
+            let changes_voters = matches!(header.api, ApiKey::AddRaftVoter | ApiKey::RemoveRaftVoter);
+            if changes_voters || active_epoch(context).await == Some(epoch) {
+                response
+            } else {
+                Err(ErrorCode::NOT_CONTROLLER)
+            }
         }
         Ok(_) => Err(ErrorCode::INVALID_REQUEST),
-        // A leader that removes itself resigns, and has succeeded.
-        Err(HeaderError::UnknownApi { key, version })
-            if [AddRaftVoterRequest::KEY, RemoveRaftVoterRequest::KEY].contains(&key)
-                && extension::is_served(KIND, key, version) =>
-        {
-            finish((context.rare.extension)(context.clone(), KIND, key, version, frame)).await
-        }
-        Err(HeaderError::UnknownApi { key, version }) => {
+        Err(ApiHeaderError::UnknownApi { key, version }) => {
             finish(unsupported::refuse(KIND, key, version, &frame).ok_or(ErrorCode::UNSUPPORTED_VERSION)?)
                 .await
         }

@@ -8,10 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_core::NodeId;
-use highwater_wire::extension::{self, Extension};
 use highwater_wire::frame::Frame;
 use highwater_wire::header::decode_response;
-use highwater_wire::{DecodeError, EncodeError, Request, Str};
+use highwater_wire::{ApiRequest, DecodeError, EncodeError, Str};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -37,7 +36,7 @@ impl fmt::Display for Unreachable {
 }
 
 /// Sends a request to a controller.
-pub(crate) async fn ask<R: Request>(
+pub(crate) async fn ask<R: ApiRequest>(
     context: &Context,
     to: NodeId,
     request: &R,
@@ -47,7 +46,7 @@ pub(crate) async fn ask<R: Request>(
 }
 
 /// Sends a request to a controller at this address.
-pub(crate) async fn ask_at<R: Request>(
+pub(crate) async fn ask_at<R: ApiRequest>(
     to: NodeId,
     address: Option<Address>,
     request: &R,
@@ -58,7 +57,7 @@ pub(crate) async fn ask_at<R: Request>(
 }
 
 /// Sends the frame of an `R` to a controller at this address.
-pub(super) async fn ask_with<R: Request>(
+pub(super) async fn ask_with<R: ApiRequest>(
     to: NodeId,
     address: Option<Address>,
     frame: Result<Frame, EncodeError>,
@@ -69,17 +68,15 @@ pub(super) async fn ask_with<R: Request>(
         .map_err(|error| undecodable(to, &error))
 }
 
-/// Sends a request to a controller, for an API outside [`highwater_wire::Api`].
-pub(crate) async fn ask_extension<R: Extension>(
+/// Sends a request to a controller, and waits this long for the response.
+pub(crate) async fn ask_within<R: ApiRequest>(
     context: &Context,
     to: NodeId,
     request: &R,
     version: i16,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<R::Response, Unreachable> {
-    let frame = extension::request(request, version, 0, Some(CLIENT));
-    let answer = send(to, context.node.controllers.address(to), frame, patience).await?;
-    extension::decode_response::<R>(version, answer).map_err(|error| undecodable(to, &error))
+    ask_at(to, context.node.controllers.address(to), request, version, timeout).await
 }
 
 fn undecodable(from: NodeId, error: &DecodeError) -> Unreachable {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use highwater_core::group::{Blob, GroupError, GroupRequest};
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
-use highwater_wire::{Api, ErrorCode, Str, Uuid};
+use highwater_wire::{ApiKey, ErrorCode, Str, Uuid};
 
 use super::{Context, Handled, RequestOutcome, budget};
 use crate::group::Reply;
@@ -72,7 +72,7 @@ pub(super) struct NamedTopic {
 }
 
 /// Applies the [budgets](budget) to a request that changes a group's offsets.
-pub(super) fn check_budgets(api: Api, group: &str, topics: &[NamedTopic]) -> Handled<()> {
+pub(super) fn check_budgets(api: ApiKey, group: &str, topics: &[NamedTopic]) -> Handled<()> {
     budget::partitions(
         api,
         topics.iter().map(|topic| (group.len() + topic.name.len(), topic.partitions.len())),

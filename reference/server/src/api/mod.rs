@@ -58,7 +58,6 @@ mod describe_quorum;
 mod describe_topic_partitions;
 mod elect_leaders;
 mod envelope;
-mod extension;
 mod fetch;
 mod find_coordinator;
 pub(crate) mod forward;
@@ -95,9 +94,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_wire::frame::Frame;
-use highwater_wire::header::{HeaderError, RequestHeader};
+use highwater_wire::header::{ApiHeader, ApiHeaderError};
 use highwater_wire::messages::FetchRequest;
-use highwater_wire::{Api, Request, Str};
+use highwater_wire::{ApiKey, ApiRequest, Str};
 
 use crate::config::ServerConfig;
 use crate::connection::Files;
@@ -205,12 +204,12 @@ type Handler<'a> = Pin<Box<dyn Future<Output = Handled<ResponseAction>> + Send +
 pub(crate) struct Call<'a> {
     pub(crate) context: &'a Arc<Context>,
     pub(crate) client: &'a Client,
-    pub(crate) header: &'a RequestHeader,
+    pub(crate) header: &'a ApiHeader,
 }
 
 impl<'a> Call<'a> {
     /// Decodes the body for a handler that decides how it is answered.
-    fn begin<R: Request, F>(self, body: Bytes, handler: fn(Self, R) -> F) -> Handler<'a>
+    fn begin<R: ApiRequest, F>(self, body: Bytes, handler: fn(Self, R) -> F) -> Handler<'a>
     where
         F: Future<Output = Handled<ResponseAction>> + Send + 'a,
     {
@@ -221,7 +220,7 @@ impl<'a> Call<'a> {
     }
 
     /// Decodes the body for a handler that returns the response, and encodes that.
-    fn respond<R: Request, F>(self, body: Bytes, handler: fn(Self, R) -> F) -> Handler<'a>
+    fn respond<R: ApiRequest, F>(self, body: Bytes, handler: fn(Self, R) -> F) -> Handler<'a>
     where
         F: Future<Output = Handled<R::Response>> + Send + 'a,
     {
@@ -230,7 +229,7 @@ impl<'a> Call<'a> {
     }
 
     /// Responds [later](ResponseAction::Later), with the result of this future.
-    pub(crate) fn defer<R: Request>(
+    pub(crate) fn defer<R: ApiRequest>(
         self,
         response: impl Future<Output = Result<R::Response, RequestOutcome>> + Send + 'static,
     ) -> Handled<ResponseAction> {
@@ -319,15 +318,12 @@ pub(crate) async fn answer_with(
     frame: Bytes,
     files: Option<&Files>,
 ) -> ResponseAction {
-    match RequestHeader::decode(frame.clone()) {
+    match ApiHeader::decode(frame.clone()) {
         Ok((header, body)) => begin_with(context, client, header, body, files).await,
-        Err(HeaderError::UnknownVersion { api: Api::ApiVersions, correlation, .. }) => {
+        Err(ApiHeaderError::UnknownVersion { api: ApiKey::ApiVersions, correlation, .. }) => {
             api_versions::unsupported(client.kind, correlation)
         }
-        Err(HeaderError::UnknownApi { key, version }) if extension::is_served(client.kind, key, version) => {
-            (context.rare.extension)(context.clone(), client.kind, key, version, frame)
-        }
-        Err(error @ HeaderError::UnknownApi { key, version }) => {
+        Err(error @ ApiHeaderError::UnknownApi { key, version }) => {
             unsupported::refuse(client.kind, key, version, &frame)
                 .unwrap_or_else(|| ResponseAction::Close(error.to_string()))
         }
@@ -339,16 +335,16 @@ pub(crate) async fn answer_with(
 pub async fn begin(
     context: &Arc<Context>,
     client: &mut Client,
-    header: RequestHeader,
+    header: impl Into<ApiHeader>,
     body: Bytes,
 ) -> ResponseAction {
-    begin_with(context, client, header, body, None).await
+    begin_with(context, client, header.into(), body, None).await
 }
 
 async fn begin_with(
     context: &Arc<Context>,
     client: &mut Client,
-    header: RequestHeader,
+    header: ApiHeader,
     body: Bytes,
     files: Option<&Files>,
 ) -> ResponseAction {
@@ -367,26 +363,26 @@ async fn begin_with(
     let call = Call { context, client, header: &header };
     // Only Produce and Fetch are awaited in place. Inlining every handler makes one huge function, which is slow to compile.
     let begun: Handler<'_> = match header.api {
-        Api::Produce => {
+        ApiKey::Produce => {
             return produce::begin(context, client, &header, body).await.unwrap_or_else(|refused| refused);
         }
-        Api::Fetch => return fetch(call, body, files).await.unwrap_or_else(|refused| refused),
-        Api::Metadata => call.respond(body, metadata::respond),
-        Api::ListOffsets => call.respond(body, list_offsets::respond),
-        Api::OffsetForLeaderEpoch => call.respond(body, offset_for_leader_epoch::respond),
-        Api::JoinGroup => call.begin(body, join_group::begin),
-        Api::SyncGroup => call.begin(body, sync_group::begin),
-        Api::Heartbeat => call.begin(body, heartbeat::begin),
-        Api::OffsetCommit => call.begin(body, offset_commit::begin),
-        Api::OffsetFetch => call.begin(body, offset_fetch::begin),
-        Api::Vote | Api::BeginQuorumEpoch | Api::EndQuorumEpoch | Api::FetchSnapshot => {
+        ApiKey::Fetch => return fetch(call, body, files).await.unwrap_or_else(|refused| refused),
+        ApiKey::Metadata => call.respond(body, metadata::respond),
+        ApiKey::ListOffsets => call.respond(body, list_offsets::respond),
+        ApiKey::OffsetForLeaderEpoch => call.respond(body, offset_for_leader_epoch::respond),
+        ApiKey::JoinGroup => call.begin(body, join_group::begin),
+        ApiKey::SyncGroup => call.begin(body, sync_group::begin),
+        ApiKey::Heartbeat => call.begin(body, heartbeat::begin),
+        ApiKey::OffsetCommit => call.begin(body, offset_commit::begin),
+        ApiKey::OffsetFetch => call.begin(body, offset_fetch::begin),
+        ApiKey::Vote | ApiKey::BeginQuorumEpoch | ApiKey::EndQuorumEpoch | ApiKey::FetchSnapshot => {
             Box::pin(serve::quorum(call, body))
         }
-        Api::BrokerHeartbeat => call.begin(body, serve::broker_heartbeat),
-        Api::AlterPartition => call.begin(body, serve::alter_partition),
-        Api::LeaderAndIsr => call.respond(body, zookeeper::leader_and_isr),
-        Api::UpdateMetadata => call.respond(body, zookeeper::update_metadata),
-        Api::StopReplica => call.respond(body, zookeeper::stop_replica),
+        ApiKey::BrokerHeartbeat => call.begin(body, serve::broker_heartbeat),
+        ApiKey::AlterPartition => call.begin(body, serve::alter_partition),
+        ApiKey::LeaderAndIsr => call.respond(body, zookeeper::leader_and_isr),
+        ApiKey::UpdateMetadata => call.respond(body, zookeeper::update_metadata),
+        ApiKey::StopReplica => call.respond(body, zookeeper::stop_replica),
         _ => (context.rare.begin)(context, client, &header, body),
     };
     begun.await.unwrap_or_else(|refused| refused)
@@ -405,77 +401,86 @@ async fn fetch(call: Call<'_>, body: Bytes, files: Option<&Files>) -> Handled<Re
 }
 
 /// Whether a listener of this kind serves an API.
-pub fn is_served(kind: ListenerKind, api: Api) -> bool {
+pub fn is_served(kind: ListenerKind, api: impl Into<ApiKey>) -> bool {
     use ListenerKind::{Broker, Controller, OnZooKeeper};
-    match api {
-        Api::ApiVersions
-        | Api::Fetch
-        | Api::CreateTopics
-        | Api::CreatePartitions
-        | Api::DeleteTopics
-        | Api::DescribeConfigs
-        | Api::IncrementalAlterConfigs
-        | Api::AlterConfigs
-        | Api::DescribeCluster
-        | Api::ElectLeaders
-        | Api::ListPartitionReassignments => true,
-        Api::DescribeQuorum | Api::UpdateFeatures | Api::UnregisterBroker => {
+    match api.into() {
+        ApiKey::ApiVersions
+        | ApiKey::Fetch
+        | ApiKey::CreateTopics
+        | ApiKey::CreatePartitions
+        | ApiKey::DeleteTopics
+        | ApiKey::DescribeConfigs
+        | ApiKey::IncrementalAlterConfigs
+        | ApiKey::AlterConfigs
+        | ApiKey::DescribeCluster
+        | ApiKey::ElectLeaders
+        | ApiKey::ListPartitionReassignments => true,
+        ApiKey::DescribeQuorum
+        | ApiKey::UpdateFeatures
+        | ApiKey::UnregisterBroker
+        | ApiKey::AddRaftVoter
+        | ApiKey::RemoveRaftVoter => {
             matches!(kind, Broker | Controller)
         }
-        Api::Produce
-        | Api::Metadata
-        | Api::ListOffsets
-        | Api::OffsetForLeaderEpoch
-        | Api::DeleteRecords
-        | Api::InitProducerId
-        | Api::FindCoordinator
-        | Api::JoinGroup
-        | Api::SyncGroup
-        | Api::Heartbeat
-        | Api::LeaveGroup
-        | Api::OffsetCommit
-        | Api::OffsetFetch
-        | Api::OffsetDelete
-        | Api::DescribeGroups
-        | Api::ListGroups
-        | Api::DeleteGroups
-        | Api::DescribeLogDirs
-        | Api::DescribeProducers
-        | Api::DescribeTopicPartitions => matches!(kind, Broker | OnZooKeeper),
-        Api::Vote
-        | Api::BeginQuorumEpoch
-        | Api::EndQuorumEpoch
-        | Api::FetchSnapshot
-        | Api::BrokerRegistration
-        | Api::BrokerHeartbeat => kind == Controller,
-        Api::AlterPartition | Api::AllocateProducerIds => matches!(kind, Controller | OnZooKeeper),
-        Api::LeaderAndIsr | Api::UpdateMetadata | Api::StopReplica | Api::ControlledShutdown => {
+        ApiKey::Produce
+        | ApiKey::Metadata
+        | ApiKey::ListOffsets
+        | ApiKey::OffsetForLeaderEpoch
+        | ApiKey::DeleteRecords
+        | ApiKey::InitProducerId
+        | ApiKey::FindCoordinator
+        | ApiKey::JoinGroup
+        | ApiKey::SyncGroup
+        | ApiKey::Heartbeat
+        | ApiKey::LeaveGroup
+        | ApiKey::OffsetCommit
+        | ApiKey::OffsetFetch
+        | ApiKey::OffsetDelete
+        | ApiKey::DescribeGroups
+        | ApiKey::ListGroups
+        | ApiKey::DeleteGroups
+        | ApiKey::DescribeLogDirs
+        | ApiKey::DescribeProducers
+        | ApiKey::DescribeTopicPartitions => matches!(kind, Broker | OnZooKeeper),
+        ApiKey::Vote
+        | ApiKey::BeginQuorumEpoch
+        | ApiKey::EndQuorumEpoch
+        | ApiKey::FetchSnapshot
+        | ApiKey::BrokerRegistration
+        | ApiKey::BrokerHeartbeat
+        | ApiKey::UpdateRaftVoter
+        | ApiKey::ControllerRegistration
+        | ApiKey::Envelope
+        | ApiKey::AssignReplicasToDirs => kind == Controller,
+        ApiKey::AlterPartition | ApiKey::AllocateProducerIds => matches!(kind, Controller | OnZooKeeper),
+        ApiKey::LeaderAndIsr | ApiKey::UpdateMetadata | ApiKey::StopReplica | ApiKey::ControlledShutdown => {
             kind == OnZooKeeper
         }
+        _ => false,
     }
 }
 
 /// Decodes a request, or closes its connection.
-pub(crate) fn decode<R: Request>(header: &RequestHeader, body: Bytes) -> Handled<R> {
+pub(crate) fn decode<R: ApiRequest>(header: &ApiHeader, body: Bytes) -> Handled<R> {
     R::decode_lenient(header.version, body)
         .map_err(|error| ResponseAction::Close(format!("{} v{} {error}", header.api.name(), header.version)))
 }
 
 /// Encodes a response frame. An error is the reason to close the connection.
-fn frame<R: Request>(response: &R::Response, version: i16, correlation: i32) -> Result<Frame, String> {
+fn frame<R: ApiRequest>(response: &R::Response, version: i16, correlation: i32) -> Result<Frame, String> {
     Frame::response::<R>(response, version, correlation)
-        .map_err(|error| format!("the response to {} v{version} has {error}", R::API.name()))
+        .map_err(|error| format!("the response to {} v{version} has {error}", R::API_KEY.name()))
 }
 
 /// Responds immediately.
-pub(crate) fn ready<R: Request>(header: &RequestHeader, response: &R::Response) -> Handled<ResponseAction> {
+pub(crate) fn ready<R: ApiRequest>(header: &ApiHeader, response: &R::Response) -> Handled<ResponseAction> {
     frame::<R>(response, header.version, header.correlation)
         .map(ResponseAction::Ready)
         .map_err(ResponseAction::Close)
 }
 
 /// Encodes a deferred response.
-pub(crate) fn answered<R: Request>(header: &RequestHeader, response: &R::Response) -> RequestOutcome {
+pub(crate) fn answered<R: ApiRequest>(header: &ApiHeader, response: &R::Response) -> RequestOutcome {
     frame::<R>(response, header.version, header.correlation)
         .map_or_else(RequestOutcome::Close, RequestOutcome::Frame)
 }

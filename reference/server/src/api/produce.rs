@@ -14,7 +14,7 @@ use highwater_core::partition::{Acks, PartitionError};
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
 use highwater_node::message::{ClientRequest, ClientResponse, Produce, Produced, Refusal, TopicPartition};
-use highwater_wire::header::RequestHeader;
+use highwater_wire::header::ApiHeader;
 use highwater_wire::messages::produce::request::TopicProduceData;
 use highwater_wire::messages::produce::response::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
@@ -41,7 +41,7 @@ type Checked = Result<Bytes, (ErrorCode, &'static str)>;
 /// A request in flight in the node.
 struct Open {
     context: Arc<Context>,
-    header: RequestHeader,
+    header: ApiHeader,
     listener: Arc<str>,
     acks: Acks,
     topics: Vec<OpenTopic>,
@@ -85,7 +85,7 @@ impl Sent {
 pub(super) async fn begin(
     context: &Arc<Context>,
     client: &Client,
-    header: &RequestHeader,
+    header: &ApiHeader,
     body: Bytes,
 ) -> Result<ResponseAction, ResponseAction> {
     let request: ProduceRequest = decode(header, body)?;
@@ -169,7 +169,7 @@ fn check(version: i16, topic: Uuid, records: Option<Bytes>) -> Checked {
 
 /// Rejects a whole request.
 fn refuse(
-    header: &RequestHeader,
+    header: &ApiHeader,
     request: &ProduceRequest,
     error: ErrorCode,
     message: &'static str,

@@ -2,6 +2,8 @@
 //!
 //! A broker listener forwards the first two to the leader. A controller listener either decides or refuses.
 
+use std::sync::Arc;
+
 use highwater_core::NodeId;
 use highwater_core::batch::{Voter, VoterEndpoint};
 use highwater_core::controller::{ControllerError, Endpoint, RegisterControllerRecord, SupportedFeature};
@@ -20,40 +22,42 @@ use crate::voters;
 
 /// Answers AddRaftVoter.
 pub(super) async fn add_raft_voter(
-    context: &Context,
+    context: Arc<Context>,
     kind: ListenerKind,
     request: AddRaftVoterRequest,
 ) -> AddRaftVoterResponse {
-    let (error_code, error_message) = codes(add(context, kind, request).await);
+    let (error_code, error_message) = codes(add(&context, kind, request).await);
     AddRaftVoterResponse { throttle_time_ms: 0, error_code, error_message }
 }
 
 /// Answers RemoveRaftVoter.
 pub(super) async fn remove_raft_voter(
-    context: &Context,
+    context: Arc<Context>,
     kind: ListenerKind,
     request: RemoveRaftVoterRequest,
 ) -> RemoveRaftVoterResponse {
-    let (error_code, error_message) = codes(remove(context, kind, request).await);
+    let (error_code, error_message) = codes(remove(&context, kind, request).await);
     RemoveRaftVoterResponse { throttle_time_ms: 0, error_code, error_message }
 }
 
 /// Answers UpdateRaftVoter.
 pub(super) async fn update_raft_voter(
-    context: &Context,
+    context: Arc<Context>,
+    _: ListenerKind,
     request: UpdateRaftVoterRequest,
 ) -> UpdateRaftVoterResponse {
     let mut current_leader = CurrentLeader::default();
-    let (error_code, _) = codes(update(context, request, &mut current_leader).await);
+    let (error_code, _) = codes(update(&context, request, &mut current_leader).await);
     UpdateRaftVoterResponse { throttle_time_ms: 0, error_code, current_leader }
 }
 
 /// Answers ControllerRegistration.
 pub(super) async fn controller_registration(
-    context: &Context,
+    context: Arc<Context>,
+    _: ListenerKind,
     request: ControllerRegistrationRequest,
 ) -> ControllerRegistrationResponse {
-    let (error_code, error_message) = codes(register(context, request).await);
+    let (error_code, error_message) = codes(register(&context, request).await);
     ControllerRegistrationResponse { throttle_time_ms: 0, error_code, error_message }
 }
 
@@ -87,7 +91,7 @@ async fn add(
         // Version 1 only adds the option not to wait, and Kafka before 4.2 lacks it.
         let version = i16::from(!request.ack_when_committed);
         let response =
-            forward::ask_extension(context, leader, &request, version, voters::patience(deadline)).await?;
+            forward::ask_within(context, leader, &request, version, voters::patience(deadline)).await?;
         return outcome(response.error_code, response.error_message);
     }
     let key = ReplicaKey { id: NodeId(request.voter_id), directory: request.voter_directory_id };
@@ -106,8 +110,7 @@ async fn remove(
     // The request has no timeout of its own.
     let deadline = Instant::now() + context.config.limits.request_timeout / 2;
     if let Some(leader) = elsewhere(context, kind).await? {
-        let response =
-            forward::ask_extension(context, leader, &request, 0, voters::patience(deadline)).await?;
+        let response = forward::ask_within(context, leader, &request, 0, voters::patience(deadline)).await?;
         return outcome(response.error_code, response.error_message);
     }
     let key = ReplicaKey { id: NodeId(request.voter_id), directory: request.voter_directory_id };

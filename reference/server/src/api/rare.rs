@@ -6,32 +6,32 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_wire::Api;
-use highwater_wire::header::RequestHeader;
+use highwater_wire::header::ApiHeader;
 use highwater_wire::messages::{
     AlterConfigsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
     ElectLeadersRequest, IncrementalAlterConfigsRequest, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
+use highwater_wire::{ApiKey, ApiRequest};
 
 use super::{
-    Call, Client, Context, Handler, ListenerKind, ResponseAction, api_versions, delete_groups,
-    delete_records, describe_cluster, describe_configs, describe_groups, describe_log_dirs,
-    describe_producers, describe_quorum, describe_topic_partitions, find_coordinator, forwarded,
-    init_producer_id, leave_group, list_groups, list_partition_reassignments, offset_delete, zookeeper,
+    Call, Client, Context, Handler, ListenerKind, ResponseAction, api_versions, assign_replicas_to_dirs,
+    decode, delete_groups, delete_records, describe_cluster, describe_configs, describe_groups,
+    describe_log_dirs, describe_producers, describe_quorum, describe_topic_partitions, envelope,
+    find_coordinator, forwarded, init_producer_id, leave_group, list_groups, list_partition_reassignments,
+    offset_delete, raft_voters, zookeeper,
 };
 use crate::peer::serve;
 
 /// Entry points that the optimised code calls without compiling them.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Rare {
-    pub(super) begin: for<'a> fn(&'a Arc<Context>, &'a mut Client, &'a RequestHeader, Bytes) -> Handler<'a>,
-    pub(super) extension: fn(Arc<Context>, ListenerKind, i16, i16, Bytes) -> ResponseAction,
+    pub(super) begin: for<'a> fn(&'a Arc<Context>, &'a mut Client, &'a ApiHeader, Bytes) -> Handler<'a>,
 }
 
 impl Rare {
     #[cfg_attr(not(debug_assertions), inline)]
     pub(crate) fn new() -> Self {
-        Self { begin, extension: super::extension::begin }
+        Self { begin }
     }
 }
 
@@ -39,65 +39,69 @@ impl Rare {
 fn begin<'a>(
     context: &'a Arc<Context>,
     client: &'a mut Client,
-    header: &'a RequestHeader,
+    header: &'a ApiHeader,
     body: Bytes,
 ) -> Handler<'a> {
-    if header.api == Api::ApiVersions {
+    if header.api == ApiKey::ApiVersions {
         // The only request that changes what is known of the client.
         return Box::pin(api_versions::begin(context, client, header, body));
     }
     let call = Call { context, client, header };
     match header.api {
-        Api::CreateTopics => call.respond(body, forwarded::respond::<CreateTopicsRequest>),
-        Api::CreatePartitions => call.respond(body, forwarded::respond::<CreatePartitionsRequest>),
-        Api::DeleteTopics => Box::pin(async move {
+        ApiKey::CreateTopics => call.respond(body, forwarded::respond::<CreateTopicsRequest>),
+        ApiKey::CreatePartitions => call.respond(body, forwarded::respond::<CreatePartitionsRequest>),
+        ApiKey::DeleteTopics => Box::pin(async move {
             let begun = call.respond(body, forwarded::respond::<DeleteTopicsRequest>).await;
             context.state.coordinators.forget_deleted_topics().await.map_err(ResponseAction::from).and(begun)
         }),
-        Api::DeleteRecords => call.respond(body, delete_records::respond),
-        Api::InitProducerId => call.respond(body, init_producer_id::respond),
-        Api::FindCoordinator => call.respond(body, find_coordinator::respond),
-        Api::LeaveGroup => call.begin(body, leave_group::begin),
-        Api::OffsetDelete => call.begin(body, offset_delete::begin),
-        Api::DescribeGroups => call.begin(body, describe_groups::begin),
-        Api::ListGroups => call.begin(body, list_groups::begin),
-        Api::DeleteGroups => call.begin(body, delete_groups::begin),
-        Api::DescribeConfigs => call.respond(body, describe_configs::respond),
-        Api::IncrementalAlterConfigs => {
+        ApiKey::DeleteRecords => call.respond(body, delete_records::respond),
+        ApiKey::InitProducerId => call.respond(body, init_producer_id::respond),
+        ApiKey::FindCoordinator => call.respond(body, find_coordinator::respond),
+        ApiKey::LeaveGroup => call.begin(body, leave_group::begin),
+        ApiKey::OffsetDelete => call.begin(body, offset_delete::begin),
+        ApiKey::DescribeGroups => call.begin(body, describe_groups::begin),
+        ApiKey::ListGroups => call.begin(body, list_groups::begin),
+        ApiKey::DeleteGroups => call.begin(body, delete_groups::begin),
+        ApiKey::DescribeConfigs => call.respond(body, describe_configs::respond),
+        ApiKey::IncrementalAlterConfigs => {
             call.respond(body, forwarded::respond::<IncrementalAlterConfigsRequest>)
         }
-        Api::AlterConfigs => call.respond(body, forwarded::respond::<AlterConfigsRequest>),
-        Api::DescribeCluster => call.respond(body, describe_cluster::respond),
-        Api::DescribeTopicPartitions => call.respond(body, describe_topic_partitions::respond),
-        Api::DescribeQuorum => call.respond(body, describe_quorum::respond),
-        Api::DescribeProducers => call.respond(body, describe_producers::respond),
-        Api::DescribeLogDirs => call.respond(body, describe_log_dirs::respond),
-        Api::ElectLeaders => call.respond(body, forwarded::respond::<ElectLeadersRequest>),
-        Api::ListPartitionReassignments => call.respond(body, list_partition_reassignments::respond),
-        Api::UpdateFeatures => call.respond(body, forwarded::respond::<UpdateFeaturesRequest>),
-        Api::UnregisterBroker => call.respond(body, forwarded::respond::<UnregisterBrokerRequest>),
-        Api::BrokerRegistration => call.begin(body, serve::broker_registration),
-        Api::AllocateProducerIds => call.begin(body, serve::allocate_producer_ids),
-        Api::ControlledShutdown => call.respond(body, zookeeper::controlled_shutdown),
-        Api::ApiVersions
-        | Api::Produce
-        | Api::Fetch
-        | Api::Metadata
-        | Api::ListOffsets
-        | Api::OffsetForLeaderEpoch
-        | Api::JoinGroup
-        | Api::SyncGroup
-        | Api::Heartbeat
-        | Api::OffsetCommit
-        | Api::OffsetFetch
-        | Api::Vote
-        | Api::BeginQuorumEpoch
-        | Api::EndQuorumEpoch
-        | Api::FetchSnapshot
-        | Api::BrokerHeartbeat
-        | Api::AlterPartition
-        | Api::LeaderAndIsr
-        | Api::UpdateMetadata
-        | Api::StopReplica => unreachable!("{} was dispatched earlier", header.api.name()),
+        ApiKey::AlterConfigs => call.respond(body, forwarded::respond::<AlterConfigsRequest>),
+        ApiKey::DescribeCluster => call.respond(body, describe_cluster::respond),
+        ApiKey::DescribeTopicPartitions => call.respond(body, describe_topic_partitions::respond),
+        ApiKey::DescribeQuorum => call.respond(body, describe_quorum::respond),
+        ApiKey::DescribeProducers => call.respond(body, describe_producers::respond),
+        ApiKey::DescribeLogDirs => call.respond(body, describe_log_dirs::respond),
+        ApiKey::ElectLeaders => call.respond(body, forwarded::respond::<ElectLeadersRequest>),
+        ApiKey::ListPartitionReassignments => call.respond(body, list_partition_reassignments::respond),
+        ApiKey::UpdateFeatures => call.respond(body, forwarded::respond::<UpdateFeaturesRequest>),
+        ApiKey::UnregisterBroker => call.respond(body, forwarded::respond::<UnregisterBrokerRequest>),
+        ApiKey::BrokerRegistration => call.begin(body, serve::broker_registration),
+        ApiKey::AllocateProducerIds => call.begin(body, serve::allocate_producer_ids),
+        ApiKey::ControlledShutdown => call.respond(body, zookeeper::controlled_shutdown),
+        ApiKey::AddRaftVoter => later(call, body, raft_voters::add_raft_voter),
+        ApiKey::RemoveRaftVoter => later(call, body, raft_voters::remove_raft_voter),
+        ApiKey::UpdateRaftVoter => later(call, body, raft_voters::update_raft_voter),
+        ApiKey::ControllerRegistration => later(call, body, raft_voters::controller_registration),
+        ApiKey::Envelope => later(call, body, envelope::respond),
+        ApiKey::AssignReplicasToDirs => later(call, body, assign_replicas_to_dirs::respond),
+        other => unreachable!("{} was dispatched earlier, or is not served", other.name()),
     }
+}
+
+/// Decodes the body for a handler that may wait long, so that the connection keeps reading.
+#[cfg_attr(not(debug_assertions), inline)]
+fn later<'a, R: ApiRequest, F>(
+    call: Call<'a>,
+    body: Bytes,
+    handler: fn(Arc<Context>, ListenerKind, R) -> F,
+) -> Handler<'a>
+where
+    F: Future<Output = R::Response> + Send + 'static,
+{
+    let response =
+        decode(call.header, body).map(|request| handler(call.context.clone(), call.client.kind, request));
+    Box::pin(std::future::ready(
+        response.and_then(|response| call.defer::<R>(async move { Ok(response.await) })),
+    ))
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
-use highwater_wire::Api;
+use highwater_wire::ApiKey;
 use tokio::time::Instant;
 
 use super::{Context, Handled, ListenerKind, ResponseAction, controller};
@@ -24,30 +24,32 @@ pub(crate) struct Started(AtomicBool);
 
 impl Started {
     /// Whether a request has to [`wait`].
-    pub(super) fn holds_back(&self, kind: ListenerKind, api: Api) -> bool {
+    pub(super) fn holds_back(&self, kind: ListenerKind, api: ApiKey) -> bool {
         !self.0.load(Ordering::Relaxed) && kind != ListenerKind::Controller && needs_metadata(api)
     }
 }
 
 /// The other requests are answered by the quorum's leader, or go between controller and brokers.
-fn needs_metadata(api: Api) -> bool {
+fn needs_metadata(api: ApiKey) -> bool {
     !matches!(
         api,
-        Api::ApiVersions
-            | Api::DescribeQuorum
-            | Api::LeaderAndIsr
-            | Api::UpdateMetadata
-            | Api::StopReplica
-            | Api::ControlledShutdown
-            | Api::AlterPartition
-            | Api::AllocateProducerIds
+        ApiKey::ApiVersions
+            | ApiKey::DescribeQuorum
+            | ApiKey::AddRaftVoter
+            | ApiKey::RemoveRaftVoter
+            | ApiKey::LeaderAndIsr
+            | ApiKey::UpdateMetadata
+            | ApiKey::StopReplica
+            | ApiKey::ControlledShutdown
+            | ApiKey::AlterPartition
+            | ApiKey::AllocateProducerIds
     )
 }
 
 /// Waits until the broker is ready, or fails with the reason to close the connection.
-pub(super) async fn wait(context: &Context, api: Api) -> Handled<()> {
+pub(super) async fn wait(context: &Context, api: ApiKey) -> Handled<()> {
     let patience =
-        if api == Api::Metadata { METADATA_WAIT_MAX } else { context.config.limits.request_timeout };
+        if api == ApiKey::Metadata { METADATA_WAIT_MAX } else { context.config.limits.request_timeout };
     if !controller::until(context, Instant::now() + patience, is_ready).await? {
         return Err(ResponseAction::Close(
             "this broker is starting, and has not joined the cluster yet".to_owned(),

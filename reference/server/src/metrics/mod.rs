@@ -31,7 +31,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 
 use gauges::Gauges;
-use highwater_wire::Api;
+use highwater_wire::ApiKey;
 
 /// The label that names an API.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -114,7 +114,7 @@ impl Metrics {
             times.clone(),
         );
         let mut apis = Vec::new();
-        for api in Api::ALL {
+        for api in ApiKey::ALL {
             let label = RequestLabel { request: api.name() };
             let key = usize::try_from(api.key()).unwrap_or(0);
             apis.resize_with(apis.len().max(key + 1), || None);
@@ -143,7 +143,7 @@ mod tests {
     #[test]
     fn answers_are_counted_by_the_name_of_their_api() {
         let metrics = Metrics::new();
-        metrics.answered(Api::Vote.key(), Duration::from_millis(3));
+        metrics.answered(ApiKey::Vote.key(), Duration::from_millis(3));
         metrics.answered(-1, Duration::ZERO);
         metrics.answered(i16::MAX, Duration::ZERO);
         let mut text = String::new();

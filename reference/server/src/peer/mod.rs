@@ -44,7 +44,7 @@ use highwater_node::NodeConfig;
 use highwater_node::message::PeerRequest;
 use highwater_wire::frame::Frame;
 use highwater_wire::header::decode_response;
-use highwater_wire::{Request, Str};
+use highwater_wire::{ApiRequest, Str};
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -188,7 +188,7 @@ impl Peers for TcpPeers {
 }
 
 /// Sends a request of the lane's own on an idle connection, and waits for the response.
-async fn ask<R: Request>(
+async fn ask<R: ApiRequest>(
     stream: &mut TcpStream,
     request: &R,
     version: i16,

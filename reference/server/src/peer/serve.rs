@@ -117,7 +117,7 @@ fn name_an_epoch(diverging: &mut Option<EpochEnd>) {
 
 // ---- the controller ----
 
-async fn ask_controller<R: highwater_wire::Request>(
+async fn ask_controller<R: highwater_wire::ApiRequest>(
     call: Call<'_>,
     from: NodeId,
     request: ControllerRequest,

@@ -40,7 +40,7 @@ pub(crate) use highwater_quorum::kafka::{Untranslatable, election as quorum};
 use highwater_wire::frame::Frame;
 use highwater_wire::header::decode_response;
 use highwater_wire::messages as wire;
-use highwater_wire::{ErrorCode, Request, Str};
+use highwater_wire::{ApiRequest, ErrorCode, Str};
 
 /// The details about itself that a node puts in its requests.
 #[derive(Debug, Clone)]
@@ -169,11 +169,11 @@ struct RequestEncoder<'a> {
 
 impl RequestEncoder<'_> {
     /// Encodes a request in its newest version.
-    fn frame<R: Request>(&self, request: &R) -> Result<Frame, Untranslatable> {
+    fn frame<R: ApiRequest>(&self, request: &R) -> Result<Frame, Untranslatable> {
         self.frame_in(*R::VERSIONS.end(), request)
     }
 
-    fn frame_in<R: Request>(&self, version: i16, request: &R) -> Result<Frame, Untranslatable> {
+    fn frame_in<R: ApiRequest>(&self, version: i16, request: &R) -> Result<Frame, Untranslatable> {
         let name = self.speaker.quorum.name.clone();
         Frame::request(request, version, self.correlation, Some(name))
             .map_err(|error| Untranslatable(format!("{} has {error}", R::NAME)))
@@ -185,7 +185,7 @@ impl RequestEncoder<'_> {
 pub(crate) const FETCH_OF_KAFKA_3: i16 = 17;
 
 /// Decodes the response to an `R` in its newest version.
-fn answer<R: Request>(frame: Bytes) -> Result<R::Response, Untranslatable> {
+fn answer<R: ApiRequest>(frame: Bytes) -> Result<R::Response, Untranslatable> {
     decode_response::<R>(*R::VERSIONS.end(), frame)
         .map_err(|error| Untranslatable(format!("the response to {} {error}", R::NAME)))
 }

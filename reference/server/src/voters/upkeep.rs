@@ -18,7 +18,7 @@ use tokio::time::sleep;
 
 use crate::api::Context;
 use crate::api::api_versions::features;
-use crate::api::forward::ask_extension;
+use crate::api::forward::ask_within;
 use crate::translate::outcome;
 use crate::zookeeper::random_uuid;
 
@@ -119,7 +119,7 @@ async fn ask(
         DueRequest::Remove(key) => {
             let request =
                 RemoveRaftVoterRequest { cluster_id, voter_id: key.id.0, voter_directory_id: key.directory };
-            let response = ask_extension(context, leader, &request, 0, patience).await?;
+            let response = ask_within(context, leader, &request, 0, patience).await?;
             outcome(response.error_code, response.error_message)
         }
         DueRequest::Join(key) => {
@@ -133,7 +133,7 @@ async fn ask(
                     .collect(),
                 ack_when_committed: true,
             };
-            let response = ask_extension(context, leader, &request, 0, patience).await?;
+            let response = ask_within(context, leader, &request, 0, patience).await?;
             outcome(response.error_code, response.error_message)
         }
         DueRequest::Update(key, current_leader_epoch) => {
@@ -149,7 +149,7 @@ async fn ask(
                     max_supported_version: KRAFT_VERSION,
                 },
             };
-            outcome(ask_extension(context, leader, &request, 0, patience).await?.error_code, None)
+            outcome(ask_within(context, leader, &request, 0, patience).await?.error_code, None)
         }
         DueRequest::Register => {
             use controller_registration::request::{Feature, Listener};
@@ -167,7 +167,7 @@ async fn ask(
                     .collect(),
                 features: features().map(feature).collect(),
             };
-            let response = ask_extension(context, leader, &request, 0, patience).await?;
+            let response = ask_within(context, leader, &request, 0, patience).await?;
             outcome(response.error_code, response.error_message)
         }
     }

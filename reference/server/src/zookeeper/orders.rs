@@ -11,7 +11,7 @@ use std::time::Duration;
 use highwater_core::NodeId;
 use highwater_wire::frame::Frame;
 use highwater_wire::header::decode_response;
-use highwater_wire::{ErrorCode, Request};
+use highwater_wire::{ApiRequest, ErrorCode};
 use highwater_zookeeper_mode::Order;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
@@ -138,7 +138,7 @@ async fn deliver(
 ///
 /// # Errors
 /// Why there is no response.
-pub(super) async fn ask_once<R: Request>(
+pub(super) async fn ask_once<R: ApiRequest>(
     address: &Address,
     request: &R,
     me: NodeId,
@@ -166,7 +166,7 @@ impl Connection {
     }
 
     /// Sends a request in its newest version, which Kafka brokers support from 3.4.
-    async fn ask<R: Request>(&mut self, request: &R) -> Result<R::Response, String> {
+    async fn ask<R: ApiRequest>(&mut self, request: &R) -> Result<R::Response, String> {
         self.correlation = self.correlation.wrapping_add(1);
         let version = *R::VERSIONS.end();
         let frame = Frame::request(request, version, self.correlation, Some(self.client.as_str().into()));

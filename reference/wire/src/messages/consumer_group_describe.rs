@@ -48,7 +48,3 @@ crate::message! { response;
         partitions: Vec<i32>, 0..;
     }
 }
-
-impl crate::extension::Extension for ConsumerGroupDescribeRequest {
-    type Response = ConsumerGroupDescribeResponse;
-}

@@ -67,6 +67,7 @@ pub use assign_replicas_to_dirs::{AssignReplicasToDirsRequest, AssignReplicasToD
 pub use begin_quorum_epoch::{BeginQuorumEpochRequest, BeginQuorumEpochResponse};
 pub use broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 pub use broker_registration::{BrokerRegistrationRequest, BrokerRegistrationResponse};
+pub use consumer_group_describe::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
 pub use controlled_shutdown::{ControlledShutdownRequest, ControlledShutdownResponse};
 pub use controller_registration::{ControllerRegistrationRequest, ControllerRegistrationResponse};
 pub use create_acls::{CreateAclsRequest, CreateAclsResponse};

@@ -19,7 +19,7 @@ use highwater_node::FetchRanges;
 use highwater_node::message::{
     ClientResponse, Fetch, FetchPartition, FetchReader, FetchedPartition, TopicPartition,
 };
-use highwater_wire::header::RequestHeader;
+use highwater_wire::header::ApiHeader;
 use highwater_wire::messages::fetch::response::{
     EpochEndOffset, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
 };
@@ -49,7 +49,7 @@ const READ_COMMITTED: i8 = 1;
 /// A request in flight in the node.
 struct Open {
     context: Arc<Context>,
-    header: RequestHeader,
+    header: ApiHeader,
     listener: Arc<str>,
     scope: Scope,
     read_committed: bool,
@@ -166,10 +166,7 @@ impl Open {
         answer
     }
 
-    async fn respond(
-        self,
-        fetched: Vec<FetchedPartition>,
-    ) -> Result<(RequestHeader, FetchResponse), Stopped> {
+    async fn respond(self, fetched: Vec<FetchedPartition>) -> Result<(ApiHeader, FetchResponse), Stopped> {
         let version = self.header.version;
         let mut fetched = fetched.into_iter();
         let mut leaders = Vec::new();

@@ -16,7 +16,7 @@ use highwater_core::controller::ControllerError;
 use highwater_log::disk::RealDisk;
 use highwater_node::Node;
 use highwater_wire::frame::Frame;
-use highwater_wire::{ErrorCode, Request};
+use highwater_wire::{ApiRequest, ErrorCode};
 use tokio::time::{Instant, sleep};
 
 use super::{Call, Client, Context, Handled, ListenerKind, controller, forward};

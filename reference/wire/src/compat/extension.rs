@@ -1,4 +1,4 @@
-//! APIs beyond [`Api`](crate::Api), which is exhaustive and so cannot grow. All their versions are flexible.
+//! The first releases' way to send the APIs that [`Api`](crate::Api) lacks. They are all [`ApiRequest`](crate::ApiRequest)s.
 
 use bytes::Bytes;
 
