@@ -19,13 +19,13 @@ fn check(arguments: &AdapterCheckArguments) -> Result<Exit, Failure> {
     let sink = arguments.json.as_deref().map(Sink::open).transpose()?;
     // An interrupt must not leave the adapter's processes running.
     ctrlc::set_handler(|| {
-        exec::end_all();
+        adapter::end_all();
         std::process::exit(130);
     })
     .map_err(|error| Failure::usage(format!("cannot listen for interrupts: {error}")))?;
     let time = arguments.time_limit;
     let limits = Limits { answer: time, hello: time.max(Limits::default().hello), ..Limits::default() };
-    let report = exec::check(&targets::tethered(&arguments.command).map_err(Failure::usage)?, limits);
+    let report = adapter::check(&targets::tethered(&arguments.command).map_err(Failure::usage)?, limits);
     if let Some(sink) = &sink {
         let json = serde_json::to_string_pretty(&report).expect("a report is JSON");
         sink.write(&format!("{json}\n"))?;
@@ -39,7 +39,7 @@ fn check(arguments: &AdapterCheckArguments) -> Result<Exit, Failure> {
 fn serve(target: &str) -> Result<Exit, Failure> {
     let target = targets::registry().open(target, None).map_err(Failure::usage)?;
     let mut builder = target.builder().map_err(Failure::usage)?;
-    match exec::serve(&mut *builder, io::stdin().lock(), io::stdout().lock()) {
+    match adapter::serve(&mut *builder, io::stdin().lock(), io::stdout().lock()) {
         Ok(()) => Ok(Exit::Holds),
         // The suite has closed its end.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(Exit::Holds),

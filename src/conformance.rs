@@ -15,6 +15,7 @@ use highwater_conformance_suite::random::{self, Of, Plan};
 use highwater_conformance_suite::report::{html, junit, terminal};
 use highwater_conformance_suite::results::{CaseReport, Outcome, Report};
 use highwater_conformance_suite::scenario::RequirementLevel;
+use highwater_conformance_suite::selection;
 use highwater_conformance_suite::suite::{self, Item, Observer, Options};
 
 use self::interrupt::Collector;
@@ -169,7 +170,7 @@ fn options(arguments: &ConformanceArguments, items: &[Item]) -> Result<Options, 
     let defaults = Options::default();
     let expected = match &arguments.expected_failures {
         None => defaults.expected,
-        Some(path) => suite::expected_failures(&read(path, input::SMALL)?, items)
+        Some(path) => selection::expected_failures(&read(path, input::SMALL)?, items)
             .map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?,
     };
     Ok(Options {

@@ -1,4 +1,4 @@
-//! `highwater rules`: looks up a clause's text, model rule, core functions, cases and flaws by its id.
+//! `highwater rules`: looks up a clause's text, model rule, core functions, checks, cases and flaws by its id.
 
 use std::path::Path;
 
@@ -12,10 +12,11 @@ use crate::output::{self, Exit, Failure, Sink};
 const INDEX: &str = include_str!("rules.jsonl");
 
 /// The rows under a clause's text: the label, the list in the index, and the fields to show of each entry.
-const ROWS: [(&str, &str, &[&str]); 5] = [
+const ROWS: [(&str, &str, &[&str]); 6] = [
     ("model rule", "rules", &["name", "file"]),
     ("property", "properties", &["name", "file"]),
     ("core function", "functions", &["name", "file"]),
+    ("check", "checks", &["name", "file"]),
     ("case", "cases", &["id", "title"]),
     ("flaw", "flaws", &["id", "name"]),
 ];

@@ -1,5 +1,7 @@
 //! Checks that documents and code agree on clauses, flaw pages and sizes.
 
+#[path = "tidy/layers.rs"]
+mod layers;
 #[path = "tidy/rules_index.rs"]
 mod rules_index;
 
@@ -31,7 +33,12 @@ fn files(directory: &Path, suffix: &str) -> Vec<PathBuf> {
         let path = entry.expect("a directory entry").path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         if path.is_dir() {
-            if name != ".git" && !path.join("CACHEDIR.TAG").exists() && path != root().join("target") {
+            // Links lead to folders that are visited anyway.
+            if !path.is_symlink()
+                && name != ".git"
+                && !path.join("CACHEDIR.TAG").exists()
+                && path != root().join("target")
+            {
                 found.extend(files(&path, suffix));
             }
         } else if name.ends_with(suffix) {
@@ -478,7 +485,7 @@ fn words_of_scenarios_are_in_their_page() {
 
 #[test]
 fn scenarios_shown_in_specs_play_on_the_model() {
-    use highwater_conformance_suite::suite::{Item, Options, Registry, Silent, run};
+    use highwater_conformance_suite::suite::{Item, Options, Silent, run};
 
     let page = read(&root().join("specs/scenarios.md"));
     let mut shown = 0;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum, value_parser};
+use highwater_conformance_suite::selection;
 use highwater_conformance_suite::suite;
 use highwater_simulation::Profile;
 
@@ -109,7 +110,7 @@ pub(crate) struct ConformanceArguments {
     pub(crate) only: Vec<String>,
     /// Play only the cases that apply to this kind of system
     #[arg(long, value_parser = case_profiles(), conflicts_with = "random")]
-    pub(crate) profile: Option<suite::Profile>,
+    pub(crate) profile: Option<selection::Profile>,
     #[command(flatten)]
     pub(crate) on: TargetArguments,
     /// Ignore a known failure in random schedules and the search. Give its clause, or words from its `found` line. May be repeated
@@ -353,8 +354,8 @@ pub(crate) struct AdapterCheckArguments {
     pub(crate) json: Option<PathBuf>,
 }
 
-fn case_profiles() -> impl TypedValueParser<Value = suite::Profile> {
-    let all = || suite::Profile::ALL.iter().copied();
+fn case_profiles() -> impl TypedValueParser<Value = selection::Profile> {
+    let all = || selection::Profile::ALL.iter().copied();
     PossibleValuesParser::new(all().map(|profile| PossibleValue::new(profile.name()).help(profile.systems())))
         .try_map(move |name| all().find(|profile| profile.name() == name).ok_or("no such profile"))
 }

@@ -6,6 +6,7 @@ use highwater_conformance_suite::explore::set::Set;
 use highwater_conformance_suite::explore::{Explored, PARTS, Part, Plan};
 use highwater_conformance_suite::results::{CaseReport, Report};
 use highwater_conformance_suite::scenario::Scenario;
+use highwater_conformance_suite::selection;
 use highwater_conformance_suite::suite::{self, Item, Known};
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::svg;
@@ -48,7 +49,7 @@ fn named(arguments: &ConformanceArguments, items: &[Item]) -> Result<(Vec<Item>,
     let named = if words.is_empty() {
         Vec::new()
     } else {
-        suite::select(items.to_vec(), &words).map_err(Failure::usage)?
+        selection::select(items.to_vec(), &words).map_err(Failure::usage)?
     };
     Ok((if all_written { items.to_vec() } else { named }, parts))
 }

@@ -77,7 +77,7 @@ class Work:
         tree = self.folder / "tree"
         mirror(ROOT, tree, sources(ROOT), tuple(REFERENCE.packages.values()))
         self.mutate(REFERENCE, ROOT, tree, tree)
-        levels = OPT_LEVELS | {"highwater-conformance": suite_opt_level}
+        levels = OPT_LEVELS | dict.fromkeys(["highwater-conformance-reference", "highwater-conformance-suite"], suite_opt_level)
         options = [f"--config=profile.release.package.{name}.opt-level={level}" for name, level in levels.items()]
         self.build(tree, "--package=highwater", "--no-default-features", "--features=suite", *options)
 

@@ -106,6 +106,20 @@ fn comment_links(links: &mut BTreeSet<Link>) {
     }
 }
 
+/// The suite's checks. A module's path below its crate is its file's path below `src`.
+fn check_links(links: &mut BTreeSet<Link>) {
+    for check in highwater_conformance_reference::checks::all() {
+        let module = check
+            .module
+            .trim_start_matches("highwater_conformance_")
+            .replacen("::", "/src/", 1)
+            .replace("::", "/");
+        let paths = [format!("conformance/{module}.rs"), format!("conformance/{module}/mod.rs")];
+        let file = paths.iter().find(|path| root().join(path).exists()).expect("the module's file");
+        links.insert(in_file(check.clause, "checks", check.function, file));
+    }
+}
+
 fn case_links(links: &mut BTreeSet<Link>) {
     for case in highwater_conformance_suite::case::cases().expect("the cases parse") {
         let entry = [("id", case.id.to_owned()), ("title", case.scenario.title)];
@@ -115,7 +129,7 @@ fn case_links(links: &mut BTreeSet<Link>) {
 
 fn index() -> String {
     let mut links = BTreeSet::new();
-    for add in [model_links, core_links, comment_links, case_links] {
+    for add in [model_links, core_links, comment_links, check_links, case_links] {
         add(&mut links);
     }
     let mut pages = files(&root().join("specs"), ".md");
@@ -134,7 +148,7 @@ fn index() -> String {
         let text = item.map(|(_, line)| line.trim()).collect::<Vec<_>>().join(" ");
         let mut clause = json!({"id": id, "text": text, "page": page});
         let own: Vec<&Link> = links.iter().filter(|link| link.0 == *id).collect();
-        for list in ["rules", "properties", "functions", "cases", "flaws"] {
+        for list in ["rules", "properties", "functions", "checks", "cases", "flaws"] {
             let entries = own.iter().filter(|link| link.1 == list);
             clause[list] = entries.map(|link| Value::from_iter(link.2.clone())).collect();
         }

@@ -1,10 +1,11 @@
 //! Random schedules on the models and on the reference.
 
+use super::changed;
 use highwater_conformance_suite::model::KraftModel;
 use highwater_conformance_suite::play::{Act, Verdict, play};
 use highwater_conformance_suite::random::*;
+use highwater_conformance_suite::scenario::Judge;
 use highwater_conformance_suite::scenario::parse;
-use highwater_conformance_suite::scenario::{Judge, Scenario};
 
 fn plan(of: Of, schedules: u32) -> Plan {
     Plan { of, schedules, seed: 1, threads: 2, shrink_max: 2_000 }
@@ -122,9 +123,9 @@ fn step_that_cannot_be_taken_is_passed_over_where_only_invariants_judge() {
     assert!(
         matches!(&played.scenes[0].acts[..], [Act::PassedOver(because)] if because.contains("nothing under way"))
     );
-    let strict = Scenario { judge: Judge::Steps, ..scenario.clone() };
+    let strict = changed(scenario.clone(), |strict| strict.judge = Judge::Steps);
     assert!(matches!(play(&strict, &mut KraftModel::default(), 1).verdict, Verdict::Fail(_)));
-    let nothing = Scenario { steps: scenario.steps[..1].to_vec(), ..scenario };
+    let nothing = changed(scenario, |nothing| nothing.steps.truncate(1));
     let verdict = play(&nothing, &mut KraftModel::default(), 1).verdict;
     assert!(matches!(verdict, Verdict::Inconclusive { .. }), "{verdict:?}");
 }

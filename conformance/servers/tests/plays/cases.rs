@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use highwater_conformance_suite::case::cases;
 use highwater_conformance_suite::play::{Verdict, play};
 use highwater_conformance_suite::scenario::{About, RequirementLevel};
+use highwater_conformance_suite::selection;
 use highwater_conformance_suite::suite;
 use highwater_conformance_suite::targets::Builder;
 
@@ -22,7 +23,7 @@ pub(crate) fn hold(builder: &mut dyn Builder, about: About, expected_failures: &
     let only = std::env::var("HIGHWATER_CASES").unwrap_or_default();
     let only: Vec<&str> = only.split(',').filter(|id| !id.is_empty()).collect();
     let items = suite::all().unwrap_or_else(|error| panic!("{error}"));
-    let expected = suite::expected_failures(expected_failures, &items);
+    let expected = selection::expected_failures(expected_failures, &items);
     let expected = expected.unwrap_or_else(|error| panic!("the expected failures: {error}"));
     let began = Instant::now();
     let (mut passed, mut skipped, mut failed) = (0, 0, Vec::new());

@@ -282,7 +282,7 @@ fn events_of_an_adapter_have_to_fit_what_is_seen() {
 fn promise_of_several_kinds_of_system_is_broken_by_none_alone() {
     let alone = [Capability::Quorum, Capability::Resign].into();
     let both = [Capability::Quorum, Capability::Resign, Capability::Cluster].into();
-    assert_eq!((kinds(&alone, false), kinds(&both, false)), (1, 2));
+    assert_eq!((kinds(&alone), kinds(&both)), (1, 2));
 }
 
 #[test]

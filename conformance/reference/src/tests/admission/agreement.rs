@@ -5,6 +5,7 @@ use proptest::test_runner::TestRunner;
 use serde_json::json;
 
 use super::*;
+use crate::tests::changed;
 use highwater_conformance_suite::play::improvise;
 use highwater_conformance_suite::random::draw::{Mix, Resolver, draws};
 
@@ -67,7 +68,8 @@ fn random_traces(count: u8) -> impl Iterator<Item = Trace> {
     let (mut runner, mut builder) = (TestRunner::deterministic(), ReferenceQuorum::default());
     (0..count).map(move |number| {
         let (quorum, pre_vote) = ((1..=number % 7 + 1).map(Member).collect(), number % 3 == 0);
-        let head = Scenario { quorum, pre_vote: Some(pre_vote), ..Scenario::default() };
+        let head =
+            changed(Scenario::default(), |head| (head.quorum, head.pre_vote) = (quorum, Some(pre_vote)));
         let strategy = draws(&builder.capabilities(), Mix::of(number.into()));
         let drawn: Vec<_> =
             (0..4).flat_map(|_| strategy.new_tree(&mut runner).expect("draws").current()).collect();
