@@ -228,7 +228,7 @@ impl Group {
             topics: committed(offsets),
             ..Default::default()
         };
-        let first = |answer: &<OffsetCommitRequest as Request>::Response| {
+        let first = |answer: &<OffsetCommitRequest as ApiRequest>::Response| {
             let mut partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
             partitions.find(|partition| partition.error_code != 0).map_or(0, |partition| partition.error_code)
         };

@@ -75,7 +75,7 @@ fn content(frame: &Frame) -> Bytes {
 fn requests_and_answers_come_out_as_they_went_in() {
     for (request, response, bytes) in conversations() {
         let frame = encode(&request, &speaker(), 9).expect("it can be said");
-        let (header, body) = RequestHeader::decode(content(&frame)).expect("a header");
+        let (header, body) = ApiHeader::decode(content(&frame)).expect("a header");
         match asked(&header, body, "ours").expect("a request") {
             DecodedRequest::Request(found) => assert_eq!(found, request),
             DecodedRequest::Refused(_) => panic!("refused {request:?}"),
@@ -89,7 +89,7 @@ fn requests_and_answers_come_out_as_they_went_in() {
 fn request_of_another_cluster_is_refused() {
     for (request, ..) in conversations() {
         let frame = encode(&request, &speaker(), 9).expect("it can be said");
-        let (header, body) = RequestHeader::decode(content(&frame)).expect("a header");
+        let (header, body) = ApiHeader::decode(content(&frame)).expect("a header");
         let DecodedRequest::Refused(refusal) = asked(&header, body, "theirs").expect("a request") else {
             panic!("taken, though it is of another cluster: {request:?}")
         };
@@ -103,7 +103,7 @@ fn truncated_request_is_an_error() {
     for (request, ..) in conversations() {
         let frame = content(&encode(&request, &speaker(), 9).expect("it can be said"));
         for length in 0..frame.len() {
-            let read = RequestHeader::decode(frame.slice(..length));
+            let read = ApiHeader::decode(frame.slice(..length));
             let read = read.map(|(header, body)| asked(&header, body, "ours").is_ok());
             assert!(!matches!(read, Ok(true)), "{length} bytes of {request:?}");
         }

@@ -31,7 +31,7 @@ const PATIENCE_MIN: Duration = Duration::from_millis(250);
 
 /// A request that the active controller decides.
 pub(super) trait Forwarded:
-    Request<Response: Clone + Send + Sync + 'static> + Clone + Send + Sync + 'static
+    ApiRequest<Response: Clone + Send + Sync + 'static> + Clone + Send + Sync + 'static
 {
     /// Handles it on this node.
     fn decide(self, call: Call<'_>) -> impl Future<Output = Handled<Self::Response>> + Send;
