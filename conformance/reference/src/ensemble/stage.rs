@@ -10,6 +10,8 @@ use highwater_log::disk::{Loss, SimulatedDisk};
 use super::clients::Clients;
 use super::monitor::{Monitor, Sent, view};
 use super::network::{Load, Network, Piece, Way};
+use crate::checks::zab::liveness::Connect;
+use highwater_conformance_suite::checks::Observation;
 use highwater_conformance_suite::scenario::{Kind, Member, MessageSelector, State};
 use highwater_conformance_suite::targets::Fault;
 use highwater_conformance_suite::targets::ensemble::Notice;
@@ -25,9 +27,6 @@ const FLUSH: u64 = 2_000;
 const SILENCE: u64 = 400_000;
 /// More steps than this at one instant count as a livelock.
 const MOMENT_MAX: u32 = 100_000;
-
-/// This many connections in a row without a fault count as a livelock, which would take minutes to wait out.
-const DIALS_MAX: u32 = 1_000;
 
 /// The rules of both cores.
 #[cfg(feature = "flaws")]
@@ -309,17 +308,17 @@ impl Stage {
                 output => self.carry_out(node, life, output)?,
             }
         }
-        let judged = self.monitor.judge(node, &replica, self.lab.now.0);
+        let checked = self.monitor.check(node, &replica, self.lab.now.0);
         let server = self.server(node)?;
         server.alarm = replica.deadline();
         server.node = Some(replica);
-        judged.map_err(Fault::Violated)
+        checked.map_err(Fault::Violated)
     }
 
     fn carry_out(&mut self, node: Member, life: u32, output: Output) -> Result<(), Fault> {
         match output {
             Output::ClientSend { client, bytes, .. } => {
-                self.monitor.sent.push(Sent::Answers(client.0, bytes.clone()));
+                self.monitor.sent.push(Sent::Responses(client.0, bytes.clone()));
                 self.push(WAY, Event::ToClient { connection: client.0, bytes: Some(bytes) });
             }
             Output::CloseClient { client } => {
@@ -400,11 +399,7 @@ impl Stage {
         let all_run = self.servers.iter().all(|server| self.node(server.name).is_some());
         let is_whole = all_run && self.lab.cuts.is_empty() && self.network.is_clear();
         self.dials = if is_whole { self.dials + 1 } else { 0 };
-        if self.dials > DIALS_MAX {
-            return Err(Fault::Violated(format!(
-                "{from} keeps reconnecting to {to}, although nothing fails (zab/liveness/1)"
-            )));
-        }
+        Connect { from, to, count: self.dials }.check().map_err(|it| Fault::Violated(it.into()))?;
         let other = self.lab.incarnation(to);
         let [own, theirs] = self.network.connect([(from, life), (to, other)]);
         self.give_input(to, other, Input::LinkOpened { link: theirs, dialled: None })?;

@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
+use highwater_conformance_suite::checks::{Observation, Violation};
 use highwater_core::coordination::{Client, Database, IncomingRequest, Loader, Proposer, Settings};
 use highwater_core::{Instant, Rng, ServerId, Token, Zxid};
-use highwater_jute::connect::event::{NODE_CHILDREN_CHANGED, NODE_CREATED, NODE_DATA_CHANGED, NODE_DELETED};
+use highwater_jute::connect::event::{NODE_CREATED, NODE_DATA_CHANGED, NODE_DELETED};
 use highwater_jute::data::perms;
 use highwater_jute::request::{
     AddWatchRequest, CreateRequest, CreateSessionRequest, DeleteRequest, ReadRequest, SetAclRequest,
@@ -14,9 +15,11 @@ use highwater_jute::request::{
 use highwater_jute::{Acl, CreateMode, Request, Transaction};
 
 use super::{Check, pick};
-use highwater_conformance_suite::targets::ensemble::tree::split;
+use crate::checks::coordination::acl::Access;
+use crate::checks::coordination::session::{Expiry, KeptSession, RequestAfterClose};
+use crate::checks::coordination::snapshot::Restored;
+use crate::checks::coordination::watch::{WatchKind, WriteEvents, events_of};
 
-const TWIN: &str = "a copy of a server's database";
 /// No client in a schedule uses this session or connection.
 const CLIENT: Client<'static> = Client { connection: Token::MAX, session: i64::MAX, identities: &[] };
 const PATHS: [&str; 4] = ["/a", "/a/b", "/a/b/c", "/e"];
@@ -40,14 +43,20 @@ pub(super) fn run(database: &Database, rng: &mut Rng) -> Check {
     pick(rng, &trials)(copy, rng)
 }
 
+fn check(observation: impl Observation) -> Check {
+    let in_copy =
+        |it: Violation| Violation { found: format!("{}, in a copy of a server's database", it.found), ..it };
+    Ok(observation.check().map_err(in_copy)?)
+}
+
 impl CoreCopy {
     /// Returns whether the request succeeds.
     fn commit(&mut self, request: Request) -> bool {
         let last = self.database.last_zxid();
-        let asked =
+        let incoming =
             IncomingRequest { session: CLIENT.session, cxid: 1, via: ServerId(1), identities: &[], request };
         let zxid = Zxid { counter: last.counter + 1, ..last };
-        let transaction = self.proposer.prepare(&self.database, asked, zxid, 0, Instant(0));
+        let transaction = self.proposer.prepare(&self.database, incoming, zxid, 0, Instant(0));
         self.log.push(transaction.clone());
         self.database.apply(transaction).is_ok()
     }
@@ -79,45 +88,19 @@ fn snapshots(mut copy: CoreCopy, rng: &mut Rng) -> Check {
         copy.commit(Request::CloseSession(()));
     }
     let mut loader = Loader::new(Settings::default());
-    loader.read(&bytes).map_err(|error| format!("in {TWIN}, {error} (coordination/snapshot/1)"))?;
-    let is_same = loader.finish(snapshot.zxid()).is_some_and(|mut restored| {
-        copy.log.drain(begun..).for_each(|transaction| restored.catch_up(transaction));
-        restored.digest() == copy.database.digest() && restored.sessions().eq(copy.database.sessions())
-    });
-    demand!(
-        is_same,
-        "coordination/snapshot/1",
-        "the same tree and sessions",
-        "{TWIN} differing from a snapshot taken during writes, with the log applied"
-    );
-    Ok(())
-}
-
-#[derive(Clone, Copy, PartialEq)]
-enum Watch {
-    Data,
-    Children,
-    Persistent,
-    Recursive,
-}
-
-impl Watch {
-    fn request(self, path: String) -> Request {
-        match self {
-            Self::Data => Request::Exists(ReadRequest { path, watch: true }),
-            Self::Children => Request::GetChildren(ReadRequest { path, watch: true }),
-            Self::Persistent => Request::AddWatch(AddWatchRequest { path, mode: 0 }),
-            Self::Recursive => Request::AddWatch(AddWatchRequest { path, mode: 1 }),
-        }
+    let mut restored = loader.read(&bytes).map(|_| loader.finish(snapshot.zxid()));
+    if let Ok(Some(database)) = &mut restored {
+        copy.log.drain(begun..).for_each(|transaction| database.catch_up(transaction));
     }
+    check(Restored { original: &copy.database, restored: &restored })
+}
 
-    fn fires(self, watched: &str, event: i32, path: &str) -> bool {
-        match self {
-            Self::Data => path == watched && event != NODE_CHILDREN_CHANGED,
-            Self::Children => path == watched && matches!(event, NODE_CHILDREN_CHANGED | NODE_DELETED),
-            Self::Persistent => path == watched,
-            Self::Recursive => path.starts_with(watched) && event != NODE_CHILDREN_CHANGED,
-        }
+fn set_watch(kind: WatchKind, path: String) -> Request {
+    match kind {
+        WatchKind::Data => Request::Exists(ReadRequest { path, watch: true }),
+        WatchKind::Children => Request::GetChildren(ReadRequest { path, watch: true }),
+        WatchKind::Persistent => Request::AddWatch(AddWatchRequest { path, mode: 0 }),
+        WatchKind::Recursive => Request::AddWatch(AddWatchRequest { path, mode: 1 }),
     }
 }
 
@@ -125,13 +108,13 @@ fn watches(mut copy: CoreCopy, rng: &mut Rng) -> Check {
     let mut set = Vec::new();
     for _ in 0..24 {
         let kinds = if rng.below(8) == 0 {
-            [Watch::Persistent, Watch::Recursive]
+            [WatchKind::Persistent, WatchKind::Recursive]
         } else {
-            [Watch::Data, Watch::Children]
+            [WatchKind::Data, WatchKind::Children]
         };
         let (watch, watched) = (pick(rng, &kinds), pick(rng, &PATHS));
-        if copy.database.read(&CLIENT, &watch.request(watched.to_owned()), &mut Vec::new()).is_ok()
-            || watch == Watch::Data
+        if copy.database.read(&CLIENT, &set_watch(watch, watched.to_owned()), &mut Vec::new()).is_ok()
+            || watch == WatchKind::Data
         {
             set.push((watch, watched));
         }
@@ -140,29 +123,19 @@ fn watches(mut copy: CoreCopy, rng: &mut Rng) -> Check {
             set.clear();
         }
         let Some((event, path)) = copy.write(rng) else { continue };
-        let mut due = vec![(event, path.to_owned())];
-        due.extend((event != NODE_DATA_CHANGED).then(|| (NODE_CHILDREN_CHANGED, split(path).0.to_owned())));
-        due.retain(|(event, path)| {
-            let is_watched = set.iter().any(|(watch, watched)| watch.fires(watched, *event, path));
-            set.retain(|(watch, watched)| {
-                matches!(watch, Watch::Persistent | Watch::Recursive) || !watch.fires(watched, *event, path)
-            });
-            is_watched
-        });
         let mut sent = Vec::new();
         while let Some(notice) = copy.database.poll_notice() {
             let own = notice.clients.iter().filter(|it| **it == CLIENT.connection);
             sent.extend(own.map(|_| (notice.kind, notice.path.clone())));
         }
         sent.sort_unstable();
-        demand!(
-            sent == due,
-            "coordination/watch/1",
-            "exactly the watched events, each once",
-            "{TWIN} sending {} events for a write to {path}, where {} are due",
-            sent.len(),
-            due.len()
-        );
+        check(WriteEvents { event, path, watches: &set, sent: &sent })?;
+        for (event, path) in events_of(event, path) {
+            set.retain(|(watch, watched)| {
+                matches!(watch, WatchKind::Persistent | WatchKind::Recursive)
+                    || !watch.fires(watched, event, path)
+            });
+        }
     }
     Ok(())
 }
@@ -176,23 +149,17 @@ fn expires(mut copy: CoreCopy, rng: &mut Rng) -> Check {
         2 => _ = copy.proposer.adopt(CLIENT.session, TIMEOUT_MS, ServerId(2), heard),
         _ => copy.proposer = Proposer::new(&copy.database, TICK, heard),
     }
-    let end = heard + Duration::from_millis(TIMEOUT_MS as u64);
+    let timeout = Duration::from_millis(TIMEOUT_MS as u64);
+    let (early, late) = (timeout - Duration::from_micros(1), timeout + TICK);
     let mut ends_by = |now| std::iter::from_fn(|| copy.proposer.expire(now)).any(|id| id == CLIENT.session);
-    demand!(
-        !ends_by(Instant(end.0 - 1)),
-        "coordination/session/4",
-        "it to stay alive",
-        "{TWIN} ending a session before its timeout"
-    );
-    demand!(
-        ends_by(end + TICK),
-        "coordination/session/4",
-        "it to end",
-        "{TWIN} keeping a session a tick after its timeout"
-    );
-    let revived = copy.proposer.adopt(CLIENT.session, TIMEOUT_MS, ServerId(1), end + TICK);
-    demand!(!revived, "coordination/session/5", "a refusal", "{TWIN} resuming a session that has expired");
-    Ok(())
+    if ends_by(heard + early) {
+        check(Expiry { timeout, silence: early })?;
+    }
+    if !ends_by(heard + late) {
+        check(KeptSession { timeout, silence: late, tick: TICK })?;
+    }
+    let was_granted = copy.proposer.adopt(CLIENT.session, TIMEOUT_MS, ServerId(1), heard + late);
+    check(RequestAfterClose { request: "a request to resume", was_granted })
 }
 
 /// A znode's ACL lacks one permission, which must block exactly the requests that need it.
@@ -222,13 +189,7 @@ fn permits(mut copy: CoreCopy, rng: &mut Rng) -> Check {
             perms::READ => copy.database.read(&CLIENT, &request, &mut Vec::new()).is_ok(),
             _ => copy.commit(request),
         };
-        demand!(
-            granted == (needs != lacks),
-            "coordination/acl/1",
-            "what the ACL allows",
-            "{TWIN} {} {name}",
-            if granted { "granting" } else { "refusing" }
-        );
+        check(Access { request: name, needed: needs, allowed: perms::ALL & !lacks, was_granted: granted })?;
     }
     Ok(())
 }

@@ -1,13 +1,26 @@
 //! Trials of a Zab server. The copy is taken through an election and a handshake with its current history.
 
-use std::fmt;
-
+use highwater_conformance_suite::checks::zab::discovery::EnteredEpoch;
+use highwater_conformance_suite::checks::zab::sync::Serving;
+use highwater_conformance_suite::checks::zab::vote::Elected;
+use highwater_conformance_suite::checks::{Observation, Violation};
+use highwater_conformance_suite::scenario::{Member, State};
+use highwater_conformance_suite::targets::ensemble::Notice;
 use highwater_core::zab::{
     Effect, Input, Link, Notification, Packet, RoleName, Run, ServerState, Timer, Vote, Zab,
 };
 use highwater_core::{Instant, Rng, ServerId, Zxid};
 
 use super::{Check, pick};
+use crate::checks::coordination::session::SyncEffects;
+use crate::checks::zab::broadcast::{
+    Commit, ExcessAcks, ExhaustedCounter, IdleLearners, StaleFlushEffects, UnexpectedPacket,
+};
+use crate::checks::zab::discovery::{self, EpochReply, LeaderInfoEffects, NewEpoch, PeerLooksAgain};
+use crate::checks::zab::observed::{Voters, bit, wide};
+use crate::checks::zab::safety::TruncationOfDelivered;
+use crate::checks::zab::sync::FirstAppend;
+use crate::checks::zab::vote::Decision;
 
 /// No server in a schedule has this id.
 const STRANGER: ServerId = ServerId(200);
@@ -48,13 +61,38 @@ fn link(peer: ServerId) -> Link {
     Link(u64::MAX - u64::from(peer.0))
 }
 
-impl fmt::Display for CoreCopy {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "a copy of n{}", self.core.config().me.0)
-    }
+fn member(id: ServerId) -> Member {
+    Member(id.0)
 }
 
 impl CoreCopy {
+    /// Checks what was observed of the copy after `input`.
+    fn check(&self, input: &str, observation: impl Observation) -> Check {
+        observation.check().map_err(|it| {
+            let found = format!("{}, in a copy of {} after {input}", it.found, self.node());
+            Violation { found, ..it }.into()
+        })
+    }
+
+    fn node(&self) -> Member {
+        member(self.core.config().me)
+    }
+
+    fn voters(&self) -> Voters {
+        Voters::new(self.core.config().participants.iter().copied().map(member))
+    }
+
+    /// The set of the voters among `servers`.
+    fn voters_among(&self, servers: &[ServerId]) -> u64 {
+        let voters = servers.iter().filter(|id| self.core.config().participants.contains(id));
+        voters.fold(0, |set, id| set | bit(member(*id)))
+    }
+
+    /// How many voters there are among itself and `learners`.
+    fn count(&self, learners: &[ServerId]) -> usize {
+        self.voters().among(bit(self.node()) | self.voters_among(learners))
+    }
+
     fn drain(&mut self) {
         self.effects.clear();
         while let Some(effect) = self.core.poll() {
@@ -88,8 +126,38 @@ impl CoreCopy {
         after
     }
 
-    fn sends(&self, fits: fn(&Packet) -> bool) -> bool {
-        self.effects.iter().any(|effect| matches!(effect, Effect::Send { packet, .. } if fits(packet)))
+    /// Checks the outcome of an election in which only `voters` have voted, all for `candidate`.
+    fn check_election(&self, input: &str, voters: &[ServerId], candidate: ServerId) -> Check {
+        let Some(leader) = self.core.leader().map(member) else { return Ok(()) };
+        let (node, round, all) = (self.node(), self.core.round(), &self.core.config().participants);
+        self.check(
+            input,
+            Elected { node, leader, voters: &Vec::from_iter(all.iter().copied().map(member)) },
+        )?;
+        let heard = voters.iter().filter(|id| all.contains(id)).map(|from| Notice {
+            from: member(*from),
+            to: node,
+            state: State::Looking,
+            leader: member(candidate),
+            round,
+            epoch: self.core.epochs().current.into(),
+            zxid: wide(self.core.history().last()),
+        });
+        let heard = &Vec::from_iter(heard);
+        self.check(input, Decision { node, leader, round, voters: self.voters(), heard, voted_for: node })
+    }
+
+    /// Checks the epoch of a leader to which these learners have connected, each with its accepted epoch.
+    fn check_new_epoch(&self, input: &str, learners: impl Iterator<Item = (ServerId, u32)>) -> Check {
+        let learners = learners.filter(|(id, _)| *id != STRANGER);
+        let learners = &Vec::from_iter(learners.map(|(id, accepted)| (member(id), accepted.into())));
+        let epoch = self.core.epochs().accepted.into();
+        self.check(input, NewEpoch { leader: self.node(), epoch, voters: self.voters(), learners })
+    }
+
+    /// Gives a further copy a packet that makes a learner leave.
+    fn try_unexpected(&self, name: &str, leader: &[ServerId], packet: Packet) -> Check {
+        self.check(name, UnexpectedPacket { role: self.after(leader, packet).core.role() })
     }
 
     /// Makes `voters` vote for `leader`, which has the best history.
@@ -129,22 +197,11 @@ fn ignores_outsiders(mut copy: CoreCopy) -> Check {
     for outsider in copy.core.config().observers.iter().copied().chain([STRANGER]) {
         let mut after = copy.clone();
         after.vote(&copy.peers, outsider);
-        demand!(
-            after.core.leader().is_none(),
-            "zab/vote/11",
-            "only voters to be elected",
-            "{copy} electing n{}",
-            outsider.0
-        );
+        after.check_election("votes for a server that is not a voter", &copy.peers, outsider)?;
     }
-    copy.vote(&[&copy.minority()[..], &[STRANGER]].concat(), copy.core.config().me);
-    demand!(
-        copy.core.leader().is_none(),
-        "zab/vote/7",
-        "a quorum of voters",
-        "{copy} elected by repeated votes or by outsiders"
-    );
-    Ok(())
+    let (voters, me) = ([&copy.minority()[..], &[STRANGER]].concat(), copy.core.config().me);
+    copy.vote(&voters, me);
+    copy.check_election("repeated votes and votes of outsiders", &voters, me)
 }
 
 fn gives_up(copy: CoreCopy) -> Check {
@@ -155,53 +212,34 @@ fn gives_up(copy: CoreCopy) -> Check {
         let notification =
             Notification { state: ServerState::Looking, vote: None, round: after.core.round() + 1 };
         after.give(Input::Notification { from, notification });
-        demand!(
-            after.core.leader().is_none(),
-            "zab/discovery/9",
-            "it to look for a leader again",
-            "{copy} waiting for n{}, which is in another round",
-            from.0
-        );
+        copy.check("its election", PeerLooksAgain { peer: member(from), leader: after.core.leader() })?;
     }
     Ok(())
 }
 
 fn joins(mut copy: CoreCopy) -> Check {
     let (leader, accepted, last) = (copy.connect(), copy.core.epochs().accepted, copy.core.history().last());
-    let again = copy.after(&leader, Packet::LeaderInfo { epoch: accepted });
-    demand!(
-        !again.sends(|it| matches!(it, Packet::AckEpoch { current: Some(_), .. })),
-        "zab/discovery/4",
-        "only the first to count",
-        "{copy} acknowledging epoch {accepted} twice"
-    );
-    let older = copy.after(&leader, Packet::LeaderInfo { epoch: accepted.saturating_sub(1) });
-    demand!(
-        !older.sends(|_| true),
-        "zab/discovery/4",
-        "it to leave",
-        "{copy} acknowledging an epoch before {accepted}"
-    );
+    for (proposed, name) in [
+        (accepted, "LEADERINFO of its accepted epoch"),
+        (accepted.saturating_sub(1), "LEADERINFO of an earlier epoch"),
+    ] {
+        for effect in copy.after(&leader, Packet::LeaderInfo { epoch: proposed }).effects {
+            let current = match effect {
+                Effect::Send { packet: Packet::AckEpoch { current, .. }, .. } => current.map(u64::from),
+                Effect::Send { .. } => None,
+                _ => continue,
+            };
+            copy.check(name, EpochReply { proposed: proposed.into(), accepted: accepted.into(), current })?;
+        }
+    }
     let epoch = accepted + 1;
     copy.hear(&leader, Packet::LeaderInfo { epoch });
-    demand!(
-        matches!(copy.effects[..], [Effect::SaveAccepted { .. }, ..]),
-        "zab/discovery/4",
-        "it to be stored first",
-        "{copy} acknowledging an epoch before it stores it"
-    );
+    copy.check("LEADERINFO of a later epoch", LeaderInfoEffects(&copy.effects))?;
     let committed = copy.core.committed();
     if committed.counter > 1 {
-        let cut = copy.after(
-            &leader,
-            Packet::Truncate { through: Zxid { counter: committed.counter - 1, ..committed } },
-        );
-        demand!(
-            cut.core.history().last() == last,
-            "zab/safety/3",
-            "it to leave",
-            "{copy} truncating what it has delivered"
-        );
+        let through = Zxid { counter: committed.counter - 1, ..committed };
+        let after = copy.after(&leader, Packet::Truncate { through }).core.history().last();
+        copy.check("TRUNC of what it has delivered", TruncationOfDelivered { before: last, after })?;
     }
     for (next, early, name) in [
         (None, Packet::NewLeader { epoch }, "NEWLEADER before any history"),
@@ -213,12 +251,7 @@ fn joins(mut copy: CoreCopy) -> Check {
         (None, Packet::UpToDate, "UPTODATE before NEWLEADER"),
     ] {
         next.into_iter().for_each(|packet| copy.hear(&leader, packet));
-        demand!(
-            copy.after(&leader, early).core.role() == RoleName::Looking,
-            "zab/broadcast/8",
-            "it to leave",
-            "{copy} taking {name}"
-        );
+        copy.try_unexpected(name, &leader, early)?;
     }
     Ok(())
 }
@@ -245,12 +278,7 @@ fn follows(mut copy: CoreCopy) -> Check {
         (Packet::Commits(one(2)), "the commit of a proposal that it lacks"),
         (Packet::Truncate { through: last }, "TRUNC while it serves"),
     ] {
-        demand!(
-            copy.after(&leader, packet).core.role() == RoleName::Looking,
-            "zab/broadcast/8",
-            "it to leave",
-            "{copy} taking {name}"
-        );
+        copy.try_unexpected(name, &leader, packet)?;
     }
     // It rejoins and gets the same proposal again, while the flush of the truncated one is still in progress.
     let stale = copy.flush.take();
@@ -266,65 +294,53 @@ fn follows(mut copy: CoreCopy) -> Check {
     }
     copy.flush = stale;
     copy.end_flush();
-    demand!(
-        !copy.sends(|it| matches!(it, Packet::Acks(_))),
-        "zab/broadcast/3",
-        "a new flush",
-        "{copy} acknowledging a proposal based on a flush from before a truncation"
-    );
-    Ok(())
+    copy.check("a flush from before a truncation", StaleFlushEffects(&copy.effects))
 }
 
 fn establishes(mut copy: CoreCopy) -> Check {
     let (peers, minority, own, last) =
         (copy.peers.clone(), copy.minority(), copy.core.epochs(), copy.core.history().last());
     copy.vote(&peers, copy.core.config().me);
+    // The voters of the minority once each, and the observers.
+    let others = &minority[peers.len() - 1..];
+    let introduced = || others.iter().map(|id| (*id, own.accepted));
     let mut few = copy.clone();
-    few.introduce(&[&minority[peers.len() - 1..], &[STRANGER]].concat(), own.accepted);
-    demand!(
-        few.core.epochs() == own,
-        "zab/discovery/1",
-        "a quorum of voters",
-        "{copy} proposing an epoch to a minority"
-    );
-    copy.introduce(&peers[..1], own.accepted + 2);
-    copy.introduce(&minority[peers.len() - 1..], own.accepted);
-    let epoch = copy.core.epochs().accepted;
-    demand!(
-        epoch > own.accepted + 2,
-        "zab/discovery/2",
-        "a later one",
-        "{copy} proposing epoch {epoch} to a learner that has accepted {}",
-        own.accepted + 2
-    );
-    let promise = |current, last| Packet::AckEpoch { current, last };
-    let fair = promise(Some(own.current), last);
-    for (from, packet, whom) in [
-        (&minority, fair, "a minority"),
-        (&peers, promise(None, last), "learners that had accepted it before"),
-        (&peers, promise(Some(own.current + 1), Zxid::ZERO), "learners of a later epoch"),
-        (
-            &peers,
-            promise(Some(own.current), Zxid { counter: last.counter + 1, ..last }),
-            "learners with a longer history",
-        ),
-    ] {
-        demand!(
-            copy.after(from, packet).core.epochs().current == own.current,
-            "zab/discovery/5",
-            "a quorum of first-time acknowledgements from voters that are not ahead",
-            "{copy} entering its epoch with {whom}"
-        );
+    few.introduce(&[others, &[STRANGER]].concat(), own.accepted);
+    if few.core.epochs() != own {
+        few.check_new_epoch("FOLLOWERINFO from a minority", introduced())?;
     }
-    copy.hear(&[&peers[..], &copy.core.config().observers].concat(), fair);
-    for (from, epoch, whom) in [(&minority, epoch, "by a minority"), (&peers, epoch - 1, "for another epoch")]
-    {
-        demand!(
-            copy.after(from, Packet::AckNewLeader { epoch }).core.established().is_none(),
-            "zab/sync/13",
-            "a quorum for its epoch",
-            "{copy} serving once NEWLEADER is acknowledged {whom}"
-        );
+    copy.introduce(&peers[..1], own.accepted + 2);
+    copy.introduce(others, own.accepted);
+    copy.check_new_epoch(
+        "FOLLOWERINFO with a later epoch",
+        introduced().chain([(peers[0], own.accepted + 2)]),
+    )?;
+    let (node, epoch, voters) = (copy.node(), copy.core.epochs().accepted, copy.voters().count());
+    let longer = Zxid { counter: last.counter + 1, ..last };
+    for (from, current, reported, name) in [
+        (&minority, Some(own.current), last, "ACKEPOCH from a minority"),
+        (&peers, None, last, "ACKEPOCH from learners that had accepted the epoch before"),
+        (&peers, Some(own.current + 1), Zxid::ZERO, "ACKEPOCH from learners of a later epoch"),
+        (&peers, Some(own.current), longer, "ACKEPOCH from learners with a longer history"),
+    ] {
+        let entered = copy.after(from, Packet::AckEpoch { current, last: reported }).core.epochs().current;
+        if entered != own.current {
+            let counts =
+                discovery::counts(current.map(u64::from), wide(reported), (own.current.into(), wide(last)));
+            let accepted = copy.count(if counts { from } else { &[] });
+            copy.check(name, EnteredEpoch { node, epoch: entered.into(), voters, accepted })?;
+        }
+    }
+    let learners = [&peers[..], &copy.core.config().observers].concat();
+    copy.hear(&learners, Packet::AckEpoch { current: Some(own.current), last });
+    for (from, acked, name) in [
+        (&minority, epoch, "a minority acknowledged NEWLEADER"),
+        (&peers, epoch - 1, "NEWLEADER of another epoch was acknowledged"),
+    ] {
+        if copy.after(from, Packet::AckNewLeader { epoch: acked }).core.established().is_some() {
+            let synchronised = copy.count(if acked == epoch { from } else { &[] });
+            copy.check(name, Serving { node, epoch: epoch.into(), voters, synchronised })?;
+        }
     }
     Ok(())
 }
@@ -336,47 +352,30 @@ fn broadcasts(mut copy: CoreCopy) -> Check {
     copy.introduce(&learners, own.accepted);
     copy.hear(&learners, Packet::AckEpoch { current: Some(own.current), last });
     copy.hear(&learners, Packet::AckNewLeader { epoch: copy.core.epochs().accepted });
-    let Ok(run) = copy.core.append(copy.now, 2) else {
-        return Err(format!("{copy} does not lead after a handshake with a quorum (zab/sync/13)"));
-    };
-    let is_synced =
-        |copy: &CoreCopy| copy.effects.iter().any(|effect| matches!(effect, Effect::Synced { .. }));
+    let appended = copy.core.append(copy.now, 2).ok();
+    copy.check("a handshake with a quorum", FirstAppend(appended))?;
+    let run = appended.expect("the check requires a run");
     copy.give(Input::Sync { token: 0 });
-    let synced_at_once = is_synced(&copy);
+    let on_sync = copy.effects.clone();
     copy.end_flush();
-    for (from, acked, what) in [
-        (&copy.minority(), run, "from a minority"),
-        (&peers, Run { last: run.last + 1, ..run }, "beyond its log"),
-    ] {
-        demand!(
-            copy.after(from, Packet::Acks(acked)).core.committed() == last,
-            "zab/broadcast/4",
-            "them not to count",
-            "{copy} committing based on acknowledgements {what}"
-        );
+    let minority = copy.minority();
+    let committed = copy.after(&minority, Packet::Acks(run)).core.committed();
+    if committed != last {
+        let (leader, voters, acked) = (copy.node(), copy.voters(), copy.voters_among(&minority));
+        let is_durable = &|zxid| zxid <= wide(copy.core.history().flushed());
+        let commit = Commit { leader, zxid: wide(committed), voters, acked, is_durable };
+        copy.check("acknowledgements from a minority", commit)?;
     }
+    let committed = copy.after(&peers, Packet::Acks(Run { last: run.last + 1, ..run })).core.committed();
+    copy.check("acknowledgements beyond its log", ExcessAcks { committed_before: last, committed })?;
     copy.hear(&peers, Packet::Acks(run));
-    demand!(
-        synced_at_once || is_synced(&copy),
-        "coordination/session/12",
-        "a response",
-        "{copy} leaving a sync waiting when everything is committed"
-    );
+    copy.check("acknowledgements from a quorum", SyncEffects(&[&on_sync[..], &copy.effects].concat()))?;
     for _ in 0..2 * copy.core.config().sync_limit + 3 {
         copy.core.expire(copy.now, Timer::Beat);
         copy.hear(&learners, Packet::Ping { last });
     }
-    demand!(
-        copy.core.learners().count() == learners.len(),
-        "zab/broadcast/6",
-        "it to stay",
-        "{copy} dropping a learner that responds to pings and has no outstanding acknowledgements"
-    );
-    demand!(
-        copy.core.append(copy.now, u32::MAX - 1).is_err() && copy.core.established().is_none(),
-        "zab/broadcast/2",
-        "it to step down",
-        "{copy} still leading after its counter is exhausted"
-    );
-    Ok(())
+    let (connected, kept) = (learners.len(), copy.core.learners().count());
+    copy.check("pings, with no acknowledgement outstanding", IdleLearners { connected, kept })?;
+    let appended = copy.core.append(copy.now, u32::MAX - 1).ok();
+    copy.check("a very long append", ExhaustedCounter { appended, established: copy.core.established() })
 }

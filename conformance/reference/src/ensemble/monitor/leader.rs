@@ -1,13 +1,21 @@
-//! Rules for an elected leader.
+//! Follows an elected leader.
 
+use highwater_conformance_suite::checks::Observation;
+use highwater_conformance_suite::checks::zab::discovery::EnteredEpoch;
+use highwater_conformance_suite::checks::zab::safety::Leadership;
+use highwater_conformance_suite::checks::zab::sync::Serving;
+use highwater_conformance_suite::scenario::Member;
 use highwater_jute::quorum::packet;
 
-use super::disk::number;
-use super::history::{Epoch, Ledger};
-use super::learner::promised;
 use super::link::{Link, Packet};
-use super::{CheckResult, Node, Server, Voters, bit, wide};
-use highwater_conformance_suite::scenario::Member;
+use super::{CheckResult, Node, Server};
+use crate::checks::zab::broadcast::{AckWait, Commit, Outstanding, QuorumWait, ReportedCommit, Wait};
+use crate::checks::zab::discovery::{NewEpoch, SentLeaderInfo, counts};
+use crate::checks::zab::observed::{Epoch, Proposals, Voters, bit, number, wide};
+use crate::checks::zab::safety::{SentCommit, SentProposal};
+use crate::checks::zab::sync::{
+    Established, IdleLink, LeaderEntered, SentNewLeader, SentUpToDate, SyncStart,
+};
 
 /// How many ticks a leader may take to notice a timeout.
 const SLACK_TICKS: u64 = 4;
@@ -23,9 +31,9 @@ impl Server {
         set
     }
 
-    /// Whether it forms a quorum with the learners whose link `fits`.
-    fn has_quorum(&self, voters: Voters, fits: impl Fn(&Link) -> bool) -> bool {
-        voters.is_quorum(bit(self.is.node) | self.learners(fits))
+    /// How many voters there are among itself and the learners whose link `fits`.
+    fn count(&self, voters: Voters, fits: impl Fn(&Link) -> bool) -> usize {
+        voters.among(bit(self.is.node) | self.learners(fits))
     }
 
     pub(super) fn hear_learner(&mut self, link: usize, packet: &Packet, now: u64) {
@@ -38,8 +46,7 @@ impl Server {
             }
             packet::ACK_EPOCH => {
                 learner.last = Some(zxid);
-                learner.promised =
-                    promised(packet).is_some_and(|current| (current, zxid) <= (own.current, own.logged));
+                learner.counts = counts(packet.current_epoch(), zxid, (own.current, own.logged));
             }
             packet::ACK if zxid as u32 == 0 => learner.synced = true,
             packet::ACK => (learner.acked, *owes_since) = (learner.acked.max(zxid), now),
@@ -56,222 +63,113 @@ impl Server {
     }
 
     /// Checks a leader that has raised its own accepted epoch.
-    pub(super) fn judge_new_epoch(&self, voters: Voters) -> CheckResult {
-        let epoch = self.is.zab.accepted;
-        require!(
-            self.has_quorum(voters, |_| true),
-            "zab/discovery/1",
-            "proposes epoch {epoch} before a quorum has connected"
-        );
-        require!(
-            self.has_quorum(voters, |link| link.learner.accepted < epoch),
-            "zab/discovery/2",
-            "proposes epoch {epoch}, which is not above what its quorum has accepted"
-        );
-        Ok(())
+    pub(super) fn check_new_epoch(&self, voters: Voters) -> CheckResult {
+        let links = self.links.iter().filter(|link| !link.to_leader);
+        let learners = &Vec::from_iter(links.map(|link| (link.peer, link.learner.accepted)));
+        NewEpoch { leader: self.is.node, epoch: self.is.zab.accepted, voters, learners }.check()
     }
 
     /// Checks a leader that has raised its own current epoch.
-    pub(super) fn judge_discovery(&mut self, voters: Voters, ledger: &mut Ledger) -> CheckResult {
-        let (epoch, last) = (self.is.zab.current, self.was.zab.logged);
-        let counts = |link: &Link| link.leader.epoch == epoch && link.learner.promised;
-        require!(
-            self.has_quorum(voters, counts),
-            "zab/discovery/5",
-            "enters epoch {epoch} without a quorum of first-time acknowledgements from voters that are not ahead of it"
-        );
-        require!(
-            self.durable().holds(last),
-            "zab/sync/15",
-            "enters epoch {epoch} before {last:#x} is on its disk"
-        );
-        if let Some(Epoch { leader, .. }) =
-            ledger.epochs.insert(epoch, Epoch { leader: self.is.node, initial: last, last })
-        {
-            return Err(format!("leads epoch {epoch}, as {leader} did before (zab/safety/4)"));
-        }
-        Ok(())
+    pub(super) fn check_discovery(&self, voters: Voters, proposals: &mut Proposals) -> CheckResult {
+        let (node, epoch, logged) = (self.is.node, self.is.zab.current, self.was.zab.logged);
+        let accepted = self.count(voters, |link| link.leader.epoch == epoch && link.learner.counts);
+        EnteredEpoch { node, epoch, voters: voters.count(), accepted }.check()?;
+        LeaderEntered { epoch, logged, disk: &self.disk }.check()?;
+        let earlier = proposals.epochs.insert(epoch, Epoch { leader: node, initial: logged, last: logged });
+        Leadership { node, epoch, earlier: earlier.map(|it| it.leader), has_just_begun: true }.check()
     }
 
-    pub(super) fn judge_to_learner(&mut self, link: usize, packet: &Packet, ledger: &Ledger) -> CheckResult {
-        let (own, zxid, kind) = (self.is.zab, packet.zxid, packet.kind);
+    pub(super) fn check_to_learner(
+        &mut self,
+        link: usize,
+        packet: &Packet,
+        proposals: &Proposals,
+    ) -> CheckResult {
+        let (own, zxid, committed) = (self.is.zab, packet.zxid, self.committed);
         let before = self.links[link].leader.proposed;
         self.links[link].note_from_leader(packet);
-        let Link { peer, learner, leader: sent, .. } = self.links[link];
-        let initial = || ledger.epochs.get(&sent.epoch).map_or(0, |epoch| epoch.initial);
-        match kind {
+        let Link { peer: learner, learner: received, leader: sent, .. } = self.links[link];
+        let epoch = sent.epoch;
+        match packet.kind {
             packet::LEADER_INFO => {
-                require!(
-                    self.durable().accepted == sent.epoch,
-                    "zab/discovery/3",
-                    "proposes epoch {}, which is not the accepted one on its disk",
-                    sent.epoch
-                );
-                let is_new =
-                    own.accepted > self.was.zab.accepted || self.was.zab.elected == Some(self.is.node);
-                require!(
-                    is_new,
-                    "zab/discovery/2",
-                    "proposes epoch {}, which it had accepted before its election",
-                    sent.epoch
-                );
+                let (leader, disk) = (self.is.node, &self.disk);
+                SentLeaderInfo { leader, epoch, before: &self.was.zab, after: &own, disk }.check()?
             }
             packet::DIFF | packet::TRUNC | packet::SNAP => {
-                require!(
-                    own.current == sent.epoch && learner.last.is_some(),
-                    "zab/discovery/5",
-                    "synchronises {peer} before epoch {} is acknowledged",
-                    sent.epoch
-                );
-                require!(
-                    ledger.contains(own.logged, sent.proposed),
-                    "zab/sync/2",
-                    "leaves {peer} with {:#x}, which it does not have itself",
-                    sent.proposed
-                );
-                let (last, end) = (learner.last.unwrap_or(0), self.committed.max(initial()));
-                let begins = ledger
-                    .epochs
-                    .iter()
-                    .filter(|(_, epoch)| epoch.initial == sent.proposed)
-                    .map(|(epoch, _)| epoch << 32 | 1);
-                let lost = begins
-                    .chain([sent.proposed + 1])
-                    .find(|next| ledger.contains(last, *next) && ledger.contains(end, *next));
-                require!(
-                    lost.is_none(),
-                    "zab/sync/16",
-                    "truncates {peer} to {:#x}, although both have more of the epoch's history",
-                    sent.proposed
-                );
+                let (learner_last, kept, current, logged) =
+                    (received.last, sent.proposed, own.current, own.logged);
+                SyncStart { learner, epoch, learner_last, kept, current, logged, committed, proposals }
+                    .check()?
             }
-            packet::PROPOSAL | packet::INFORM => {
-                require!(
-                    zxid <= before || ledger.before(zxid) == Some(before),
-                    "zab/safety/9",
-                    "sends {peer} {zxid:#x} right after {before:#x}"
-                );
-            }
-            packet::COMMIT => {
-                require!(
-                    zxid <= before,
-                    "zab/safety/9",
-                    "sends {peer} the commit of {zxid:#x} without its proposal"
-                );
-            }
-            packet::NEW_LEADER => {
-                require!(
-                    ledger.contains(before, initial()),
-                    "zab/sync/1",
-                    "sends {peer} NEWLEADER without its history up to {:#x}",
-                    initial()
-                );
-            }
+            packet::PROPOSAL | packet::INFORM => SentProposal { learner, zxid, before, proposals }.check()?,
+            packet::COMMIT => SentCommit { learner, zxid, proposed: before }.check()?,
+            packet::NEW_LEADER => SentNewLeader { learner, epoch, proposed: before, proposals }.check()?,
             packet::UP_TO_DATE => {
-                require!(
-                    self.is.serves && learner.synced,
-                    "zab/sync/13",
-                    "sends {peer} UPTODATE before NEWLEADER is acknowledged"
-                );
+                SentUpToDate { learner, is_established: self.is.serves, has_acknowledged: received.synced }
+                    .check()?
             }
             _ => return Ok(()),
         }
-        require!(
-            sent.committed <= self.committed || sent.committed <= initial(),
-            "zab/broadcast/4",
-            "tells {peer} that {:#x} is committed, which it is not",
-            sent.committed
-        );
-        Ok(())
+        ReportedCommit { learner, reported: sent.committed, committed, initial: proposals.initial(epoch) }
+            .check()
     }
 
     /// Checks an established leader.
-    pub(super) fn judge_leading(
+    pub(super) fn check_leading(
         &mut self,
         voters: Voters,
         node: &Node,
         committed_before: u64,
         now: u64,
     ) -> CheckResult {
-        let (me, own, committed) = (bit(self.is.node), self.is.zab, self.committed);
+        let (leader, own, committed, disk) = (self.is.node, self.is.zab, self.committed, &self.disk);
         if !self.was.serves {
-            let epoch = own.current;
-            let counts = |link: &Link| link.leader.epoch == epoch && link.learner.synced;
-            require!(
-                self.has_quorum(voters, counts),
-                "zab/sync/13",
-                "serves before a quorum has acknowledged NEWLEADER"
-            );
-            require!(
-                committed == self.was.zab.logged,
-                "zab/sync/13",
-                "serves without having committed its history"
-            );
-            let is_stored =
-                self.durable().current == epoch && node.zab().established().map(u64::from) == Some(epoch);
-            require!(is_stored, "zab/discovery/5", "leads an epoch that is not the current one on its disk");
+            let current = own.current;
+            let synchronised = self.count(voters, |link| link.leader.epoch == current && link.learner.synced);
+            Serving { node: leader, epoch: current, voters: voters.count(), synchronised }.check()?;
+            let epoch = node.zab().established().map(u64::from);
+            Established { epoch, current, history: self.was.zab.logged, committed, disk }.check()?;
         } else if committed > committed_before {
             let acked = self.learners(|link| link.is_open && link.learner.acked >= committed);
-            let is_safe =
-                voters.is_quorum(acked) || voters.is_quorum(acked | me) && self.durable().holds(committed);
-            require!(
-                is_safe,
-                "zab/broadcast/4",
-                "commits {committed:#x} before a quorum has acknowledged it from disk"
-            );
+            let is_durable = &|zxid| disk.durable().holds(zxid);
+            Commit { leader, zxid: committed, voters, acked, is_durable }.check()?;
         }
         if committed < own.logged {
-            let flushed = if wide(node.zab().history().flushed()) > committed { me } else { 0 };
+            let flushed = wide(node.zab().history().flushed());
             let acked = self.learners(|link| link.is_open && link.learner.acked > committed);
-            require!(
-                !voters.is_quorum(acked | flushed),
-                "zab/broadcast/4",
-                "stays at {committed:#x}, although a quorum has acknowledged more"
-            );
+            Outstanding { leader, committed, flushed, voters, acked }.check()?;
         }
-        let config = node.zab().config();
-        let (tick, mut heard) = (config.tick.as_micros() as u64, me);
-        let patience = tick * (SLACK_TICKS + config.sync_limit as u64);
+        self.check_links(voters, node, now)
+    }
+
+    /// Checks what an established leader has sent its learners, and how long it has waited for them.
+    fn check_links(&mut self, voters: Voters, node: &Node, now: u64) -> CheckResult {
+        let (config, logged, committed) = (node.zab().config(), self.is.zab.logged, self.committed);
+        let (tick, mut heard) = (config.tick.as_micros() as u64, bit(self.is.node));
+        let (limit, tolerance) = (tick * config.sync_limit as u64, tick * SLACK_TICKS);
         for Link { peer, learner, leader: sent, is_open, has_backlog, heard_at, owes_since, .. } in
             &mut self.links
         {
-            let is_behind = learner.acked < own.logged && sent.history < Some(own.logged);
-            if !(is_behind && *is_open && sent.up_to_date && voters.has(*peer) && self.was.serves)
-                || *owes_since == 0
-            {
+            let (is_behind, is_voter) =
+                (learner.acked < logged && sent.history < Some(logged), voters.has(*peer));
+            if is_behind && *is_open && sent.up_to_date && is_voter && self.was.serves && *owes_since != 0 {
+                AckWait(*peer, Wait { since: *owes_since, now, limit, tolerance }).check()?;
+            } else {
                 *owes_since = now;
             }
-            require!(
-                now <= *owes_since + patience,
-                "zab/broadcast/6",
-                "keeps {peer}, which has left a proposal unacknowledged for too long"
-            );
             if *is_open && sent.up_to_date && !*has_backlog {
-                require!(
-                    sent.proposed == own.logged || !voters.has(*peer),
-                    "zab/sync/4",
-                    "has not sent {peer} the proposal {:#x}",
-                    own.logged
-                );
-                require!(
-                    sent.committed == committed,
-                    "zab/sync/5",
-                    "has not sent {peer} the commit of {committed:#x}"
-                );
+                let (sent_proposal, sent_commit) = (sent.proposed, sent.committed);
+                IdleLink { learner: *peer, is_voter, sent_proposal, sent_commit, logged, committed }
+                    .check()?;
             }
-            let limit = if sent.up_to_date { config.sync_limit } else { config.init_limit };
-            if now <= *heard_at + tick * limit as u64 {
+            let ticks = if sent.up_to_date { config.sync_limit } else { config.init_limit };
+            if now <= *heard_at + tick * ticks as u64 {
                 heard |= bit(*peer);
             }
         }
         if voters.is_quorum(heard) {
             self.quorum_at = now;
         }
-        require!(
-            now <= self.quorum_at + patience,
-            "zab/broadcast/6",
-            "still leads long after it last heard from a quorum"
-        );
-        Ok(())
+        QuorumWait(Wait { since: self.quorum_at, now, limit, tolerance }).check()
     }
 }

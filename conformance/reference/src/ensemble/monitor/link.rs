@@ -1,15 +1,23 @@
 //! One end of a connection between a learner and its leader, and the traffic seen on it.
 
+use highwater_conformance_suite::scenario::Member;
 use highwater_ensemble::LinkId;
 use highwater_jute::codec::Record;
 use highwater_jute::quorum::{QuorumPacket, packet};
 
-use highwater_conformance_suite::scenario::Member;
+use crate::checks::zab::observed::number;
 
 pub(super) struct Packet {
     pub(super) kind: i32,
     pub(super) zxid: u64,
     pub(super) data: Vec<u8>,
+}
+
+impl Packet {
+    /// The current epoch in an ACKEPOCH. One that must not be counted has none.
+    pub(super) fn current_epoch(&self) -> Option<u64> {
+        Some(number(&self.data, 0, 4)).filter(|epoch| epoch >> 31 == 0)
+    }
 }
 
 /// The packets in one piece of the stream, as split by the network. A piece with a snapshot holds nothing
@@ -49,8 +57,8 @@ pub(super) struct FromLearner {
     pub(super) accepted: u64,
     /// From ACKEPOCH.
     pub(super) last: Option<u64>,
-    /// Whether its ACKEPOCH may be counted.
-    pub(super) promised: bool,
+    /// Whether its ACKEPOCH counts towards a quorum.
+    pub(super) counts: bool,
     /// Whether it has acknowledged NEWLEADER.
     pub(super) synced: bool,
     pub(super) acked: u64,

@@ -1,18 +1,7 @@
-//! Checks each step of each server against what it received, what it sent and what is on its disk.
-//! `specs/search/ensembles.md` lists the rules.
-
-/// Unless the condition holds, fails with the clause and what was found.
-macro_rules! require {
-    ($holds:expr, $clause:literal, $($found:tt)+) => {
-        let holds: bool = $holds;
-        if !holds {
-            return Err(format!("{} ({})", format_args!($($found)+), $clause));
-        }
-    };
-}
+//! Keeps what each server received and sent, and after each of its steps hands that and its disk to the
+//! checks. `specs/search/ensembles.md` lists the rules.
 
 mod connection;
-mod disk;
 mod election;
 mod history;
 mod leader;
@@ -23,22 +12,41 @@ mod service;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use highwater_core::Zxid;
+use highwater_conformance_suite::checks::Violation;
+use highwater_conformance_suite::scenario::{Kind, Member};
+use highwater_conformance_suite::targets::ensemble::{Peer, Transition, ZabView};
 use highwater_ensemble::{Config, Flushed, Flusher, Input, LinkId};
+use highwater_jute::DecodeError;
 use highwater_log::disk::SimulatedDisk;
 
 use self::connection::Connection;
-use self::disk::Files;
-use self::election::Ballots;
-use self::history::Ledger;
+use self::election::Election;
+use self::history::History;
 use self::link::{Link, packets};
 use self::service::Service;
 use super::stage::{Node, member};
-use highwater_conformance_suite::scenario::{Kind, Member};
-use highwater_conformance_suite::targets::ensemble::{Peer, Transition, ZabView};
+use crate::checks::zab::observed::{Disk, Voters, bit, wide};
 
-/// The error is the violation and its clause.
-type CheckResult = Result<(), String>;
+type CheckResult = Result<(), Violation>;
+
+/// Why a step fails.
+enum Error {
+    Violation(Violation),
+    /// The server sent a client something that cannot be decoded.
+    Unreadable(DecodeError),
+}
+
+impl From<Violation> for Error {
+    fn from(violation: Violation) -> Self {
+        Self::Violation(violation)
+    }
+}
+
+impl From<DecodeError> for Error {
+    fn from(error: DecodeError) -> Self {
+        Self::Unreadable(error)
+    }
+}
 
 /// An output of a server.
 pub(super) enum Sent {
@@ -47,7 +55,7 @@ pub(super) enum Sent {
     /// More data is waiting to be written to this link.
     Backlog(LinkId),
     LinkClosed(LinkId),
-    Answers(u64, Bytes),
+    Responses(u64, Bytes),
     ClientClosed(u64),
 }
 
@@ -57,12 +65,10 @@ struct Server {
     was: Peer,
     is: Peer,
     committed: u64,
-    disk: SimulatedDisk,
-    /// A sync count, and the files that were durable at that count.
-    durable: (u64, Files),
+    disk: Disk,
     /// In the step that completes a flush: the sync count, and how far the log is guaranteed to be durable.
     flush: Option<(u64, u64)>,
-    ballots: Ballots,
+    election: Election,
     links: Vec<Link>,
     connections: Vec<Connection>,
     /// For a leader: when it last had a quorum, and when it last heard from each session.
@@ -75,14 +81,6 @@ struct Server {
 }
 
 impl Server {
-    fn durable(&mut self) -> &Files {
-        let syncs = self.disk.operations().syncs;
-        if syncs != self.durable.0 {
-            self.durable = (syncs, Files::durable(&self.disk));
-        }
-        &self.durable.1
-    }
-
     fn link(&self, id: LinkId) -> Option<usize> {
         self.links.iter().position(|link| link.id.0 == id.0)
     }
@@ -96,28 +94,6 @@ impl Server {
     fn leads(&self) -> bool {
         self.is.serves && self.is.zab.elected == Some(self.is.node)
     }
-}
-
-/// A set of servers, one bit each.
-#[derive(Clone, Copy, Default)]
-struct Voters(u64);
-
-fn bit(node: Member) -> u64 {
-    1 << (node.0 % 64)
-}
-
-impl Voters {
-    fn has(self, node: Member) -> bool {
-        self.0 & bit(node) != 0
-    }
-
-    fn is_quorum(self, servers: u64) -> bool {
-        2 * (servers & self.0).count_ones() > self.0.count_ones()
-    }
-}
-
-fn wide(zxid: Zxid) -> u64 {
-    (zxid.epoch as u64) << 32 | zxid.counter as u64
 }
 
 /// A server's epochs, log and leader.
@@ -138,7 +114,7 @@ pub(super) fn view(node: &Node) -> ZabView {
 pub(super) struct Monitor {
     servers: Vec<Server>,
     voters: Voters,
-    ledger: Ledger,
+    history: History,
     pub(super) service: Service,
     /// The outputs of the step in progress.
     pub(super) sent: Vec<Sent>,
@@ -153,8 +129,9 @@ impl Monitor {
 
     /// Called before a server starts from this disk.
     pub(super) fn begin(&mut self, config: &Config, disk: &SimulatedDisk) {
-        self.voters = Voters(config.voters.iter().fold(0, |set, id| set | bit(member(*id))));
-        let (node, files) = (member(config.id), Files::written(disk));
+        self.voters = Voters::new(config.voters.iter().copied().map(member));
+        let (node, disk) = (member(config.id), Disk::new(disk));
+        let files = disk.written();
         let logged = files.last();
         let zab =
             ZabView { accepted: files.accepted, current: files.current, logged, round: 0, elected: None };
@@ -164,11 +141,10 @@ impl Monitor {
             was: is,
             is,
             committed: 0,
-            disk: disk.clone(),
-            durable: (0, Files::default()),
+            disk,
             flush: None,
             adopted: BTreeMap::new(),
-            ballots: Ballots::default(),
+            election: Election::default(),
             links: Vec::new(),
             connections: Vec::new(),
             quorum_at: 0,
@@ -185,7 +161,7 @@ impl Monitor {
 
     /// Records that a server lost its disk, so it is no longer expected to have what was on it.
     pub(super) fn wipe(&mut self, node: Member) {
-        self.ledger.wiped |= bit(node);
+        self.history.wiped |= bit(node);
     }
 
     /// Restarts a server's timers after a pause.
@@ -211,9 +187,9 @@ impl Monitor {
         let server =
             self.servers.iter_mut().find(|server| server.is.node == node && server.is.zab.logged > covers);
         let Some(server) = server else { return flusher.run() };
-        let sure = covers.max(server.durable().last());
+        let sure = covers.max(server.disk.durable().last());
         let flushed = flusher.run();
-        server.flush = Some((server.disk.operations().syncs, sure));
+        server.flush = Some((server.disk.syncs(), sure));
         flushed
     }
 
@@ -223,8 +199,8 @@ impl Monitor {
         let server = &mut self.servers[at];
         match input {
             Input::Notification { from, frame } => {
-                server.ballots.arrived = election::read(member(*from), node, frame);
-                if let (Some(notice), Some(transitions)) = (&server.ballots.arrived, &mut self.transitions) {
+                server.election.arrived = election::read(member(*from), node, frame);
+                if let (Some(notice), Some(transitions)) = (&server.election.arrived, &mut self.transitions) {
                     transitions.push(Transition::of_notice(notice, &server.is));
                 }
             }
@@ -240,24 +216,28 @@ impl Monitor {
                     }
                 }
             }
-            Input::ClientFrame { client, frame } => server.hear_client(client.0, frame, &self.ledger, now),
+            Input::ClientFrame { client, frame } => server.hear_client(client.0, frame, &self.history, now),
             Input::ClientClosed { client } => server.connections.retain(|known| known.id != client.0),
             _ => {}
         }
     }
 
     /// Checks the step that a server has just taken.
-    pub(super) fn judge(&mut self, me: Member, node: &Node, now: u64) -> CheckResult {
+    pub(super) fn check(&mut self, me: Member, node: &Node, now: u64) -> Result<(), String> {
         let Some(at) = self.place(me) else { return Ok(()) };
         let mut sent = std::mem::take(&mut self.sent);
-        let judged = self.judge_step(at, node, &sent, now);
+        let checked = self.check_step(at, node, &sent, now);
         sent.clear();
         self.sent = sent;
-        judged.map_err(|found| format!("{me} {found}"))
+        checked.map_err(|error| match error {
+            Error::Violation(it) if it.found.starts_with(&format!("{me} ")) => it.into(),
+            Error::Violation(it) => Violation { found: format!("at {me}, {}", it.found), ..it }.into(),
+            Error::Unreadable(error) => format!("{me} sends a client an unreadable message: {error}"),
+        })
     }
 
-    fn judge_step(&mut self, at: usize, node: &Node, sent: &[Sent], now: u64) -> CheckResult {
-        let Self { servers, voters, ledger, service, .. } = self;
+    fn check_step(&mut self, at: usize, node: &Node, sent: &[Sent], now: u64) -> Result<(), Error> {
+        let Self { servers, voters, history, service, .. } = self;
         let (server, voters) = (&mut servers[at], *voters);
         let serves = node.zab().established().is_some();
         server.was = server.is;
@@ -271,12 +251,12 @@ impl Monitor {
             server.adopted.clear();
         }
 
-        server.judge_flush(node)?;
-        server.judge_election(voters, sent)?;
+        server.check_flush(node)?;
+        server.check_election(voters, sent)?;
         if has_changed {
-            server.judge_epochs(voters, ledger)?;
-            server.judge_log(node, ledger)?;
-            service.judge_proposals(server, now)?;
+            server.check_epochs(voters, &mut history.proposals)?;
+            server.check_log(node, &mut history.proposals)?;
+            service.check_proposals(server, now)?;
         }
         for output in sent {
             match output {
@@ -284,9 +264,9 @@ impl Monitor {
                     let Some(link) = server.link(*id) else { continue };
                     for packet in packets(bytes) {
                         if server.links[link].to_leader {
-                            server.judge_to_leader(link, &packet, ledger)?;
+                            server.check_to_leader(link, &packet, &history.proposals)?;
                         } else {
-                            server.judge_to_learner(link, &packet, ledger)?;
+                            server.check_to_learner(link, &packet, &history.proposals)?;
                         }
                     }
                 }
@@ -294,15 +274,15 @@ impl Monitor {
                     server.link(*id).into_iter().for_each(|at| server.links[at].has_backlog = true)
                 }
                 Sent::LinkClosed(id) => server.close(*id),
-                Sent::Answers(client, bytes) => server.judge_answers(*client, bytes, service)?,
+                Sent::Responses(client, bytes) => server.check_responses(*client, bytes, service)?,
                 Sent::ClientClosed(client) => server.connections.retain(|known| known.id != *client),
                 Sent::Notification(..) => {}
             }
         }
         if server.leads() {
-            server.judge_leading(voters, node, committed_before, now)?;
+            server.check_leading(voters, node, committed_before, now)?;
         } else if serves {
-            server.judge_following(node, committed_before)?;
+            server.check_following(node, committed_before)?;
         }
         if !has_changed {
             return Ok(());
@@ -311,11 +291,11 @@ impl Monitor {
         if serves || server.is.zab.elected != Some(server.is.node) {
             server.links.retain(|link| link.is_open);
         }
-        ledger.judge_delivery(servers, at, voters, committed_before)?;
+        history.check_delivery(servers, at, voters, committed_before)?;
         let server = &servers[at];
         if serves && (!server.was.serves || server.committed != committed_before) {
-            service.judge_database(node.database(), server.committed)?;
+            service.check_database(node.database(), server.committed)?;
         }
-        server.judge_waiting_clients(service)
+        Ok(server.check_waiting_clients(service)?)
     }
 }

@@ -3,21 +3,22 @@
 use highwater_core::zab::{self, Input, Link, Notification, Packet, RoleName, ServerState, Vote};
 use highwater_core::{ServerId, Zxid};
 
-use super::leader::Progress;
-use super::log::{end_of, single};
-use super::{CheckResult, Learning, OBSERVER, Phase, Role, Run, STRANGER, Stage, Step};
+use super::{CheckResult, Run};
+use crate::checks::zab::model::{
+    Learning, OBSERVER, Phase, Progress, Role, STRANGER, Stage, Step, end_of, single,
+};
 
 impl Run<'_> {
     pub(super) fn act(&mut self) -> CheckResult {
-        let input = match (self.chance.below(60), &self.role) {
+        let input = match (self.chance.below(60), &self.model.role) {
             (0, _) if self.chance.one_in(2) => return self.restart(),
             (0, _) => Input::Resign,
             // A snapshot stands in for a flush, which a handshake need not notice.
             (1, _)
-                if !matches!(self.role_name(), RoleName::Joining | RoleName::Elected)
-                    || self.flush.is_none() && self.log.flushed == self.log.last() =>
+                if !matches!(self.model.role_name(), RoleName::Joining | RoleName::Elected)
+                    || self.model.flush.is_none() && self.model.log.flushed == self.model.log.last() =>
             {
-                let zxid = self.chance.pick(&[&self.log.entries[..], &[self.log.base]].concat());
+                let zxid = self.chance.pick(&[&self.model.log.entries[..], &[self.model.log.base]].concat());
                 let step = self.chance.pick(&[Step::ForgetThrough(zxid), Step::SendLogFrom(zxid)]);
                 return self.step(step);
             }
@@ -25,12 +26,12 @@ impl Run<'_> {
                 let millis = self.chance.pick(&[20, 40, 40, 100, 100, 150, 250, 700]);
                 return self.wait(millis);
             }
-            (6..9, _) if self.chance.one_in(2) && self.stale_flush.is_some() => {
-                let step = self.stale_flush.take().map_or(Step::Time, Step::StaleFlush);
+            (6..9, _) if self.chance.one_in(2) && self.model.stale_flush.is_some() => {
+                let step = self.model.stale_flush.take().map_or(Step::Time, Step::StaleFlush);
                 return self.step(step);
             }
-            (6..13, _) if self.flush.is_some() && self.chance.one_in(2) => {
-                self.flush.unwrap_or(Input::Resign)
+            (6..13, _) if self.model.flush.is_some() && self.chance.one_in(2) => {
+                self.model.flush.unwrap_or(Input::Resign)
             }
             (29, Role::Leading(it)) if it.phase == Phase::Broadcast && self.chance.one_in(2) => {
                 return self.idle();
@@ -52,7 +53,7 @@ impl Run<'_> {
         // A learner never acknowledges a zxid that falls between two of its leader's transactions.
         if let Input::Packet { packet: Packet::Acks(run), .. } = input
             && end_of(run).is_some_and(|end| {
-                self.log.at_or_before(end).is_some_and(|it| it != end && it != self.log.last())
+                self.model.log.at_or_before(end).is_some_and(|it| it != end && it != self.model.log.last())
             })
         {
             return Ok(());
@@ -64,7 +65,7 @@ impl Run<'_> {
     fn idle(&mut self) -> CheckResult {
         for _ in 0..5 {
             self.wait(200)?;
-            for link in self.open_links() {
+            for link in self.model.open_links() {
                 self.step(Step::Input(Input::Heard { link }))?;
             }
         }
@@ -76,7 +77,7 @@ impl Run<'_> {
         match self.chance.below(20) {
             0 => STRANGER,
             1..4 => OBSERVER,
-            _ => self.chance.pick(&self.config.participants),
+            _ => self.chance.pick(&self.model.config.participants),
         }
     }
 
@@ -87,9 +88,11 @@ impl Run<'_> {
 
     /// A random zxid from the log, or adjacent to one.
     fn zxid(&mut self) -> Zxid {
-        let (last, any) =
-            (self.log.last(), self.chance.pick(&[&self.log.entries[..], &[self.log.base]].concat()));
-        let zxid = self.chance.pick(&[last, last, self.committed, any, any]);
+        let (last, any) = (
+            self.model.log.last(),
+            self.chance.pick(&[&self.model.log.entries[..], &[self.model.log.base]].concat()),
+        );
+        let zxid = self.chance.pick(&[last, last, self.model.committed, any, any]);
         match self.chance.below(12) {
             0 => Zxid::ZERO,
             1 => Zxid { epoch: zxid.epoch + self.chance.pick(&[0, 1]), counter: 0 },
@@ -106,17 +109,18 @@ impl Run<'_> {
     fn notify(&mut self) -> Input {
         let from = self.server();
         let mut vote =
-            Vote { epoch: self.near(self.epochs.current, 3), zxid: self.zxid(), leader: self.server() };
-        if let Some(own) = self.notification().vote.filter(|_| !self.chance.one_in(4)) {
+            Vote { epoch: self.near(self.model.epochs.current, 3), zxid: self.zxid(), leader: self.server() };
+        if let Some(own) = self.model.notification().vote.filter(|_| !self.chance.one_in(4)) {
             let (other_log, other_epoch) =
                 (Vote { zxid: vote.zxid, ..own }, Vote { epoch: vote.epoch, ..own });
             vote = self.chance.pick(&[own, own, own, own, other_log, other_epoch]);
         }
         let mut state = ServerState::Looking;
         // Servers that already have a leader must come in bursts, or they would never form a quorum.
-        if self.chance.one_in(if self.round.is_multiple_of(3) { 2 } else { 10 }) {
+        if self.chance.one_in(if self.model.round.is_multiple_of(3) { 2 } else { 10 }) {
             if self.chance.one_in(2) {
-                (vote.leader, vote.epoch) = (self.config.participants[0], self.near(self.epochs.current, 6));
+                (vote.leader, vote.epoch) =
+                    (self.model.config.participants[0], self.near(self.model.epochs.current, 6));
             }
             let fitting = if from == vote.leader { ServerState::Leading } else { ServerState::Following };
             let any =
@@ -127,24 +131,26 @@ impl Run<'_> {
             vote.zxid = Zxid::from(-1);
         }
         let slip = self.chance.slip(if state == ServerState::Looking { 6 } else { 2 });
-        let (round, vote) =
-            (self.round.saturating_add_signed(slip.into()), Some(vote).filter(|_| !self.chance.one_in(30)));
+        let (round, vote) = (
+            self.model.round.saturating_add_signed(slip.into()),
+            Some(vote).filter(|_| !self.chance.one_in(30)),
+        );
         Input::Notification { from, notification: Notification { state, vote, round } }
     }
 
     fn introduce(&mut self) -> Input {
         let from = self.server();
         let accepted =
-            if self.chance.one_in(30) { i32::MAX as u32 } else { self.near(self.epochs.accepted, 8) };
+            if self.chance.one_in(30) { i32::MAX as u32 } else { self.near(self.model.epochs.accepted, 8) };
         let observer = (from == OBSERVER) != self.chance.one_in(10);
         Input::Packet { link: self.new_link(), packet: Packet::LearnerInfo { from, observer, accepted } }
     }
 
     /// An arbitrary input on an arbitrary link.
     fn stray(&mut self) -> Input {
-        let links = [self.open_links(), vec![Link(0)]].concat();
+        let links = [self.model.open_links(), vec![Link(0)]].concat();
         let (link, to, epoch, zxid) =
-            (self.chance.pick(&links), self.server(), self.epochs.accepted, self.zxid());
+            (self.chance.pick(&links), self.server(), self.model.epochs.accepted, self.zxid());
         let run = single(zxid);
         let packets = [
             Packet::LeaderInfo { epoch },
@@ -194,7 +200,7 @@ impl Run<'_> {
                 Input::Connected { link: self.new_link(), to }
             };
         };
-        let (epoch, last, accepted) = (learning.epoch, self.log.last(), self.epochs.accepted);
+        let (epoch, last, accepted) = (learning.epoch, self.model.log.last(), self.model.epochs.accepted);
         let packet = match (learning.stage, self.chance.below(12)) {
             (_, 0) if self.chance.one_in(2) => return Input::Heard { link },
             (_, 0) => Packet::Ping { last },
@@ -209,11 +215,13 @@ impl Run<'_> {
             (Stage::Acknowledged, _) => {
                 let later = Zxid { epoch: self.near(epoch, 2), counter: 2 };
                 let any = self.zxid();
-                Packet::Snapshot { through: self.chance.pick(&[later, any]).max(self.committed) }
+                Packet::Snapshot { through: self.chance.pick(&[later, any]).max(self.model.committed) }
             }
             (Stage::Synchronising, 1..5) => Packet::NewLeader { epoch: self.near(epoch, 12) },
             (Stage::Synchronised, 1..6) => Packet::UpToDate,
-            (Stage::Flushing, 1..6) if self.flush.is_some() => return self.flush.unwrap_or(Input::Resign),
+            (Stage::Flushing, 1..6) if self.model.flush.is_some() => {
+                return self.model.flush.unwrap_or(Input::Resign);
+            }
             (Stage::Serving, 1) => return self.chance.pick(&[Input::Broken { link }, Input::Heard { link }]),
             (_, 1..9) => {
                 let older = learning.stage == Stage::Synchronising && self.chance.one_in(2);
@@ -221,7 +229,9 @@ impl Run<'_> {
                 if self.chance.one_in(5) { Packet::Informs(run) } else { Packet::Proposals(run) }
             }
             _ => {
-                let end = self.chance.pick(&[&self.log.between(self.committed, last)[..], &[last]].concat());
+                let end = self
+                    .chance
+                    .pick(&[&self.model.log.between(self.model.committed, last)[..], &[last]].concat());
                 let last = self.near(end.counter, 12);
                 Packet::Commits(zab::Run { epoch: end.epoch, first: self.near(last, 16), last })
             }
@@ -230,19 +240,20 @@ impl Run<'_> {
     }
 
     fn as_learner(&mut self) -> Input {
-        let Role::Leading(it) = &self.role else { return Input::Resign };
+        let Role::Leading(it) = &self.model.role else { return Input::Resign };
         let (epoch, phase, learners) =
             (it.epoch, it.phase, it.learners.values().copied().collect::<Vec<_>>());
-        let is_complete = learners.len() >= self.config.participants.len() - 1;
+        let is_complete = learners.len() >= self.model.config.participants.len() - 1;
         if learners.is_empty() || self.chance.one_in(if is_complete { 14 } else { 3 }) {
             return self.introduce();
         }
-        let (learner, last) = (self.chance.pick(&learners), self.log.last());
+        let (learner, last) = (self.chance.pick(&learners), self.model.log.last());
         let packet = match (learner.progress, self.chance.below(24)) {
             (_, 0) => return Input::Broken { link: learner.link },
             (_, 1) => return Input::Heard { link: learner.link },
             (Progress::SentLeaderInfo, _) => {
-                let current = Some(self.near(self.epochs.current, 6)).filter(|_| !self.chance.one_in(8));
+                let current =
+                    Some(self.near(self.model.epochs.current, 6)).filter(|_| !self.chance.one_in(8));
                 Packet::AckEpoch { current, last: self.zxid() }
             }
             (Progress::Synchronising, 2..20) | (Progress::Serving, 2) => {

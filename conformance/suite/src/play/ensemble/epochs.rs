@@ -1,9 +1,14 @@
-//! Checks the epochs and log ends that servers report between steps (capability `epochs`).
+//! Follows the epochs and log ends that servers report between steps (capability `epochs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::View;
-use crate::play::invariant::{Broken, broken};
+use crate::checks::zab::discovery::EnteredEpoch;
+use crate::checks::zab::log::{EpochChange, StoredEpochs};
+use crate::checks::zab::safety::{Copies, Leadership};
+use crate::checks::zab::sync::Serving;
+use crate::checks::zab::vote::Elected;
+use crate::checks::{Observation, Violation};
 use crate::scenario::{Member, Role, Scenario, Step, Who};
 use crate::targets::ensemble::ZabView;
 
@@ -54,18 +59,13 @@ impl Epochs {
     }
 
     /// Checks a view. Rules that compare servers apply only if all were observed at the same instant.
-    pub(super) fn look(&mut self, view: &View, is_atomic: bool) -> Result<(), Broken> {
-        for (node, zab) in &view.zab {
-            let ZabView { accepted, current, elected, .. } = *zab;
-            if let Some(before) = self.seen.insert(*node, *zab)
-                && (accepted < before.accepted || current < before.current)
-            {
-                let found = format!("{node} with accepted epoch {accepted} and current epoch {current}");
-                let expected = format!("at least {} and {}, as before", before.accepted, before.current);
-                return broken("zab/log/1", found, expected);
+    pub(super) fn look(&mut self, view: &View, is_atomic: bool) -> Result<(), Violation> {
+        for (&node, after) in &view.zab {
+            if let Some(before) = self.seen.insert(node, *after) {
+                EpochChange { node, before: &before, after }.check()?;
             }
-            if let Some(leader) = elected.filter(|leader| !self.voters.contains(leader)) {
-                return broken("zab/vote/11", format!("{leader} elected at {node}"), "a voter");
+            if let Some(leader) = after.elected {
+                Elected { node, leader, voters: &self.voters }.check()?;
             }
         }
         if !is_atomic || view.zab.is_empty() {
@@ -77,38 +77,27 @@ impl Epochs {
         };
         let known: Vec<&ZabView> =
             self.voters.iter().filter(is_known).filter_map(|node| self.seen.get(node)).collect();
-        let no_quorum = |lacks: &dyn Fn(&ZabView) -> bool| {
-            2 * known.iter().filter(|zab| lacks(zab)).count() >= self.voters.len()
-        };
-        for (node, &ZabView { accepted, current, .. }) in &view.zab {
-            if current > accepted {
-                let found = format!("{node} with current epoch {current} and accepted epoch {accepted}");
-                return broken("zab/log/3", found, "no later current epoch");
-            }
-            if no_quorum(&|zab| zab.accepted < current) {
-                let found = format!("{node} in epoch {current}");
-                return broken("zab/discovery/5", found, "that a quorum accepts it first");
-            }
-            let Some(Some(server)) = view.servers.get(node) else { continue };
+        let voters = self.voters.len();
+        let all_but =
+            |lacks: &dyn Fn(&ZabView) -> bool| voters - known.iter().filter(|zab| lacks(zab)).count();
+        for (&node, &ZabView { accepted, current: epoch, .. }) in &view.zab {
+            StoredEpochs { node, accepted, current: epoch }.check()?;
+            EnteredEpoch { node, epoch, voters, accepted: all_but(&|zab| zab.accepted < epoch) }.check()?;
+            let Some(Some(server)) = view.servers.get(&node) else { continue };
             if !matches!(server.role, Role::Leader | Role::Follower | Role::Observer) {
                 continue;
             }
-            if no_quorum(&|zab| zab.current < current) {
-                let found = format!("{node} serving in epoch {current}");
-                return broken("zab/sync/13", found, "that a quorum has its history first");
-            }
-            if server.role == Role::Leader && *self.leaders.entry(current).or_insert(*node) != *node {
-                let found = format!("{} and {node}, both leaders in epoch {current}", self.leaders[&current]);
-                return broken("zab/safety/4", found, "one");
+            Serving { node, epoch, voters, synchronised: all_but(&|zab| zab.current < epoch) }.check()?;
+            if server.role == Role::Leader {
+                let earlier = self.leaders.get(&epoch).copied();
+                Leadership { node, epoch, earlier, has_just_begun: false }.check()?;
+                self.leaders.insert(epoch, node);
             }
             if server.zxid as u32 != 0 {
                 self.delivered = self.delivered.max(server.zxid);
             }
         }
-        if no_quorum(&|zab| zab.logged < self.delivered) {
-            let found = format!("{:#x} delivered", self.delivered);
-            return broken("zab/safety/8", found, "it in the logs of a quorum");
-        }
-        Ok(())
+        let zxid = self.delivered;
+        Copies { zxid, voters, copies: all_but(&|zab| zab.logged < zxid) }.check()
     }
 }

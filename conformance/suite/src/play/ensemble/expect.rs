@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::Player;
+use crate::checks::zab::safety::{Trees, znode_text};
+use crate::checks::zk_election::liveness::Standings;
+use crate::checks::{Observation, Violation};
 use crate::play::End;
 use crate::play::ground::{Grounded, met, not_yet, retried};
 use crate::play::post::HoldsMessages;
@@ -13,6 +16,14 @@ use crate::wording::{names, names_or, when};
 
 /// ZooKeeper's internal znodes, which each server creates locally.
 const OWN: &str = "/zookeeper";
+
+/// The result of a check that is repeated until it passes. The outer error ends the run.
+pub(super) type Polled<T = ()> = Result<Result<T, Violation>, End>;
+
+/// Makes a check an expectation, which is not met yet while the check fails.
+pub(super) fn as_expectation<T>(polled: Polled<T>) -> Result<T, End> {
+    polled?.map_err(|violation| not_yet(violation.found, violation.expected))
+}
 
 impl Player {
     /// Waits until the expectation holds, then checks that it keeps holding for the required time.
@@ -81,7 +92,7 @@ impl Player {
             }
             EnsembleExpectation::Leads(client) => self.stands(*client, true),
             EnsembleExpectation::Waits(client) => self.stands(*client, false),
-            EnsembleExpectation::OneLeads => self.one_leads(),
+            EnsembleExpectation::OneLeads => as_expectation(self.one_leads()),
             EnsembleExpectation::NobodyLeads => {
                 self.standings()?.iter().try_for_each(|(client, standing)| {
                     met(standing.leads.is_none(), format!("{client}, which leads"), "nobody to lead")
@@ -123,19 +134,8 @@ impl Player {
         met(holds, found, if leads { "that it leads" } else { "that it waits" })
     }
 
-    pub(super) fn one_leads(&mut self) -> Result<(), End> {
-        let (mut leading, mut waiting, mut without) = (Vec::new(), 0, Vec::new());
-        for (client, standing) in self.standings()? {
-            match (standing.offers, standing.leads) {
-                (_, Some(_)) => leading.push(client),
-                (true, None) => waiting += 1,
-                (false, None) => without.push(client),
-            }
-        }
-        let holds = leading.len() == 1 && without.is_empty();
-        let (leading, without) = (names_or(leading, "nobody"), names_or(without, "nobody"));
-        let found = format!("{leading} leading, {waiting} waiting, {without} without an offer");
-        met(holds, found, "one to lead, and all others to wait")
+    pub(super) fn one_leads(&mut self) -> Polled {
+        Ok(Standings(&self.standings()?).check())
     }
 
     /// Checks which clients received events from the last step. An unexpected one fails immediately, since
@@ -162,20 +162,19 @@ impl Player {
 
     /// Returns the znodes, if all servers that reach a majority have the same.
     pub(super) fn agreed_tree(&mut self) -> Result<BTreeMap<String, Znode>, End> {
+        as_expectation(self.compare_trees())
+    }
+
+    pub(super) fn compare_trees(&mut self) -> Polled<BTreeMap<String, Znode>> {
         let nodes = self.ground.in_touch();
-        let Some((&first, others)) = nodes.split_first() else { return Ok(BTreeMap::new()) };
+        let Some((&first, others)) = nodes.split_first() else { return Ok(Ok(BTreeMap::new())) };
         let known = self.tree(first)?;
         for &node in others {
-            let tree = self.tree(node)?;
-            if let Some(path) =
-                known.keys().chain(tree.keys()).find(|path| known.get(*path) != tree.get(*path))
-            {
-                let (one, other) = (znode_text(known.get(path)), znode_text(tree.get(path)));
-                let found = format!("{path} {one} at {first}, and {other} at {node}");
-                return Err(not_yet(found, "the same at all servers"));
+            if let Err(violation) = Trees([(first, &known), (node, &self.tree(node)?)]).check() {
+                return Ok(Err(violation));
             }
         }
-        Ok(known)
+        Ok(Ok(known))
     }
 
     fn tree(&mut self, node: Member) -> Result<BTreeMap<String, Znode>, End> {
@@ -233,15 +232,4 @@ fn is_like(
         _ => format!("{path} {} at {node}", znode_text(znode)),
     };
     met(holds, found, prospect.to_string())
-}
-
-/// Describes a znode.
-pub(super) fn znode_text(znode: Option<&Znode>) -> String {
-    match znode {
-        None => "missing".to_owned(),
-        Some(Znode { value, created, modified, .. }) => {
-            let value = if value.is_empty() { "without data" } else { value };
-            format!("{value} (created by {created:#x}, changed by {modified:#x})")
-        }
-    }
 }

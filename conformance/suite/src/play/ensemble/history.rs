@@ -18,8 +18,10 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::View;
-use super::expect::znode_text;
-use crate::play::invariant::{Broken, broken};
+use crate::checks::Observation;
+use crate::checks::zab::safety::{AcknowledgedWrite, Delivery, FinalValue, Leadership};
+use crate::checks::zk_election::safety::Succession;
+use crate::play::invariant::Broken;
 use crate::scenario::{Change, Client, Member, Role, Value};
 use crate::targets::ensemble::{LeadershipInterval, Znode};
 
@@ -104,17 +106,13 @@ impl History {
             let is_own = |first: u64| server.zxid > first || server.zxid.trailing_zeros() >= 32;
             if server.role == Role::Leader && is_own(*self.leading.entry(*node).or_insert(server.zxid)) {
                 let epoch = server.epoch();
-                let first = *self.leaders.entry(epoch).or_insert(*node);
-                if first != *node {
-                    let found = format!("{first} and {node}, both leaders in epoch {epoch}");
-                    return broken("zab/safety/4", found, "one");
-                }
+                let earlier = self.leaders.get(&epoch).copied();
+                Leadership { node: *node, epoch, earlier, has_just_begun: false }.check()?;
+                self.leaders.insert(epoch, *node);
             }
-            let before = self.delivered.insert(*node, server.zxid).unwrap_or(0);
             // The start of an epoch is not a transaction, and is forgotten when a server reloads its tree.
-            if server.zxid < before && before as u32 != 0 {
-                let found = format!("{node} at {:#x}, which was at {before:#x}", server.zxid);
-                return broken("zab/safety/3", found, "its zxid never to go back");
+            if let Some(before) = self.delivered.insert(*node, server.zxid).filter(|zxid| *zxid as u32 != 0) {
+                Delivery { node: *node, before, zxid: server.zxid }.check()?;
             }
         }
         Ok(())
@@ -129,10 +127,7 @@ impl History {
             Outcome::Refused => return Ok(()),
             Outcome::InDoubt => false,
             Outcome::Acknowledged { zxid } => {
-                if zxid <= self.last {
-                    let expected = format!("one beyond {:#x}, which was acknowledged before", self.last);
-                    return broken("zab/safety/6", format!("a change acknowledged as {zxid:#x}"), &expected);
-                }
+                AcknowledgedWrite { zxid, last: self.last }.check()?;
                 self.last = zxid;
                 true
             }
@@ -163,13 +158,8 @@ impl History {
 
     /// Checks a server's final value for a znode.
     pub(super) fn kept(&self, node: Member, path: &str, znode: Option<&Znode>) -> Result<(), Broken> {
-        let Some(known) = self.nodes.get(path) else { return Ok(()) };
-        if known.contains(&znode.map(|znode| znode.value.clone())) {
-            return Ok(());
-        }
-        let of = |value: &Option<Value>| value.clone().unwrap_or_else(|| "that it is missing".to_owned());
-        let expected = known.iter().map(of).collect::<Vec<_>>().join(", or ");
-        broken("zab/safety/8", format!("{path} {} at {node}", znode_text(znode)), &expected)
+        let Some(possible) = self.nodes.get(path) else { return Ok(()) };
+        FinalValue { node, path, found: znode, possible }.check()
     }
 
     /// Notes that the service is about to forcibly expire a client's session.
@@ -186,21 +176,8 @@ impl History {
         let is_expired = |belief: &LeadershipInterval| self.expired.contains(&(belief.client, belief.token));
         for (place, later) in beliefs.iter().enumerate() {
             for earlier in &beliefs[..place] {
-                // A client cut off for the expiry may reconnect to its session just before it ends, and still
-                // lead just after.
-                if earlier.token > later.token && !is_expired(later) {
-                    let found = format!(
-                        "{} leading with the token {:#x} after {} with {:#x}",
-                        later.client, later.token, earlier.client, earlier.token
-                    );
-                    return broken("zk-election/safety/1", found, "a greater token for each new leader");
-                }
-                let overlaps = earlier.until.is_none_or(|until| until > later.from);
-                let is_over = is_expired(earlier) || is_expired(later);
-                if overlaps && earlier.client != later.client && !is_over {
-                    let found = format!("{} and {}, both leading", earlier.client, later.client);
-                    return broken("zk-election/safety/2", found, "the first to have stopped before");
-                }
+                let (is_earlier_expired, is_later_expired) = (is_expired(earlier), is_expired(later));
+                Succession { earlier, later, is_earlier_expired, is_later_expired }.check()?;
             }
         }
         Ok(())

@@ -29,14 +29,17 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::ground::{Ground, Grounded, not_yet, polled};
+use super::ground::{Ground, Grounded, polled};
 use super::invariant::Broken;
 use super::steps::wrong;
 use super::{End, Played, Verdict, unsupported, verdict};
+use crate::checks::Observation;
+use crate::checks::zab::liveness::{Leader, ServerRole};
 use crate::scenario::{Client, Line, Member, Role, Scenario, Step, Who};
 use crate::targets::ensemble::{Candidates, Lines, ServerView, Servers, Sessions, Standing, ZabView};
 use crate::targets::{Capability, Fault, System};
 use epochs::Epochs;
+use expect::{Polled, as_expectation};
 use history::History;
 pub use history::{Changed, Outcome};
 use oracle::Oracle;
@@ -203,19 +206,19 @@ impl Player {
 
     /// Returns the leader, if all servers that reach a majority are serving and one of them leads.
     fn agreed_leader(&mut self) -> Result<Member, End> {
-        const EXPECTED: &str = "one leader, named by all servers that reach a majority";
+        as_expectation(self.find_leader())
+    }
+
+    fn find_leader(&mut self) -> Polled<Member> {
         let mut leader = None;
         for node in self.ground.in_touch() {
-            let found = match self.servers()?.server(node)?.map(|view| view.role) {
-                Some(Role::Follower | Role::Observer) => continue,
-                Some(Role::Leader) if leader.replace(node).is_none() => continue,
-                Some(Role::Leader) => format!("{node}, which leads as another does"),
-                Some(role) => format!("{node}, which is {}", role.word()),
-                None => format!("{node}, which does not respond"),
-            };
-            return Err(not_yet(found, EXPECTED));
+            let role = self.servers()?.server(node)?.map(|view| view.role);
+            if let Err(violation) = (ServerRole { node, role, leader }).check() {
+                return Ok(Err(violation));
+            }
+            leader = leader.or((role == Some(Role::Leader)).then_some(node));
         }
-        leader.ok_or_else(|| not_yet("no server that leads", EXPECTED))
+        Ok(Leader(leader).check().map(|()| leader.expect("the check requires a leader")))
     }
 
     // ---- access to the target ----

@@ -8,7 +8,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::history::{Changed, Outcome};
-use crate::play::invariant::{Broken, broken};
+use crate::checks::coordination::node::WriteResult;
+use crate::checks::coordination::session::RemainingZnode;
+use crate::checks::zab::safety::{FoundZnode, WrittenZnode};
+use crate::checks::{Observation, Violation};
 use crate::scenario::{Change, Client};
 use crate::targets::ensemble::Znode;
 use crate::targets::ensemble::tree::{Entry, REFUSALS, Tree};
@@ -66,7 +69,7 @@ impl Oracle {
     pub(super) fn changed(
         &mut self,
         Changed { client, changes, outcome, told }: &Changed,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         let refusal = REFUSALS.into_iter().find(|name| told.starts_with(name));
         if *outcome == Outcome::Refused && refusal.is_none() {
             return Ok(());
@@ -85,20 +88,12 @@ impl Oracle {
         };
         self.opened += 1;
         let session = *self.sessions.entry(*client).or_insert(self.opened);
-        let mut expected = BTreeSet::new();
-        self.trees.clear();
-        for tree in before {
-            let after = tree.after(changes, session, 0);
-            match after.as_ref().err().copied() {
-                error if error == refusal => self.trees.push(after.unwrap_or(tree)),
-                error => _ = expected.insert(error.unwrap_or("success")),
-            }
-        }
-        if !self.trees.is_empty() {
-            return Ok(());
-        }
-        let expected = format!("{}, given the requests before it", Vec::from_iter(expected).join(" or "));
-        broken("coordination/node/3", refusal.unwrap_or("success").to_owned(), &expected)
+        let possible: Vec<_> = before.iter().map(|tree| tree.after(changes, session, 0)).collect();
+        let checked = WriteResult { error: refusal, possible: &possible }.check();
+        let explaining =
+            possible.into_iter().zip(before).filter(|(after, _)| after.as_ref().err() == refusal.as_ref());
+        self.trees = explaining.map(|(after, before)| after.unwrap_or(before)).collect();
+        checked
     }
 
     /// Returns the possible trees, with and without each znode under `tops` that may have vanished.
@@ -123,28 +118,22 @@ impl Oracle {
     }
 
     /// Checks that `found` is an allowed final tree.
-    pub(super) fn allows(&self, found: &BTreeMap<String, Znode>) -> Result<(), Broken> {
+    pub(super) fn allows(&self, found: &BTreeMap<String, Znode>) -> Result<(), Violation> {
         let judged = self.trees.iter().map(|tree| self.compare(tree, found));
         judged.reduce(Result::or).unwrap_or(Ok(()))
     }
 
-    fn compare(&self, tree: &Tree, found: &BTreeMap<String, Znode>) -> Result<(), Broken> {
-        if let Some(path) = found.keys().find(|path| self.knows(path) && tree.get(path).is_none()) {
-            return broken("zab/safety/7", path.clone(), "no such node: it was deleted, or never created");
+    fn compare(&self, tree: &Tree, found: &BTreeMap<String, Znode>) -> Result<(), Violation> {
+        for path in found.keys().filter(|path| self.knows(path)) {
+            FoundZnode { path, written: tree.get(path) }.check()?;
         }
-        for entry in tree.0.iter().skip(1).filter(|entry| self.knows(&entry.path)) {
-            let path = &entry.path;
-            match found.get(path) {
-                None if self.may_vanish(entry) => {}
-                Some(_) if self.is_orphan(entry) => {
-                    return broken("coordination/session/4", path.clone(), "it to go with its session");
-                }
-                Some(znode) if znode.value == entry.value && znode.ephemeral == entry.owner.is_some() => {}
-                znode => {
-                    let found = format!("{path} {}", super::expect::znode_text(znode));
-                    return broken("zab/safety/8", found, format!("{:?}, as was acknowledged", entry.value));
-                }
+        for written in tree.0.iter().skip(1).filter(|entry| self.knows(&entry.path)) {
+            let found = found.get(&written.path);
+            if found.is_some() {
+                RemainingZnode { path: &written.path, owner: written.owner, sessions: &self.sessions }
+                    .check()?;
             }
+            WrittenZnode { written, found, may_have_expired: self.may_vanish(written) }.check()?;
         }
         Ok(())
     }

@@ -1,8 +1,12 @@
 //! The final phase of a run with `judge: invariants`. All faults stop, and the service must make progress and
 //! have kept its guarantees.
 
+use super::expect::Polled;
 use super::schedule::{Schedule, remove_one};
 use super::{Outcome, REQUEST};
+use crate::checks::Observation;
+use crate::checks::zab::liveness::NewWrite;
+use crate::checks::zab::safety::TreeRead;
 use crate::play::ground::{Grounded, LOOK};
 use crate::play::invariant::Broken;
 use crate::play::post::HoldsMessages;
@@ -15,17 +19,6 @@ const LAST: Client = Client(99);
 /// (`zab/vote/10`).
 const SIMULATED_FACTOR: u32 = 3;
 
-/// The result of one check of a condition.
-type Look = Result<Result<(), Broken>, End>;
-
-/// Makes an expectation that is not met yet the violation of a clause.
-fn under<T>(invariant: &'static str, looked: Result<T, End>) -> Result<Result<T, Broken>, End> {
-    match looked {
-        Err(End::NotYet { found, expected }) => Ok(Err(Broken { invariant, found, expected })),
-        looked => looked.map(Ok),
-    }
-}
-
 impl Schedule {
     pub(super) fn recover(&mut self) -> Result<(), End> {
         self.player.epochs.thaw();
@@ -36,8 +29,9 @@ impl Schedule {
         if self.player.ground.system.servers().is_some() {
             let mut attempts = 0;
             self.eventually(|schedule| schedule.commits(&mut attempts))?;
-            self.eventually(|Self { player, .. }| {
-                Ok(under("zab/safety/1", player.agreed_tree())?.and_then(|tree| player.oracle.allows(&tree)))
+            self.eventually(|Self { player, .. }| match player.compare_trees() {
+                Err(End::NotYet { found, .. }) => Ok(TreeRead { error: Some(&found) }.check()),
+                agreed => Ok(agreed?.and_then(|tree| player.oracle.allows(&tree))),
             })?;
         }
         // Each candidate must get to lead in turn, since that is the only way a lost watch shows up.
@@ -48,7 +42,7 @@ impl Schedule {
     }
 
     /// Keeps delivering held messages until `look` succeeds or times out.
-    fn eventually(&mut self, mut look: impl FnMut(&mut Self) -> Look) -> Result<(), End> {
+    fn eventually(&mut self, mut look: impl FnMut(&mut Self) -> Polled) -> Result<(), End> {
         let within = self.player.ground.within * if self.player.is_simulated { SIMULATED_FACTOR } else { 1 };
         let (until, mut pause) = (self.player.ground.now()? + within, self.pace().1);
         loop {
@@ -74,9 +68,8 @@ impl Schedule {
     }
 
     /// Checks that all servers are serving and that a new write is acknowledged.
-    fn commits(&mut self, attempts: &mut u32) -> Look {
-        const CLAUSE: &str = "zab/liveness/1";
-        if let Err(broken) = under(CLAUSE, self.player.agreed_leader())? {
+    fn commits(&mut self, attempts: &mut u32) -> Polled {
+        if let Err(broken) = self.player.find_leader()? {
             return Ok(Err(broken));
         }
         *attempts += 1;
@@ -85,18 +78,14 @@ impl Schedule {
         let write = Changes { client: LAST, changes, fate: ExpectedOutcome::Anyhow };
         self.player.perform(&Step::Client(ClientAction::Change(write)))?;
         self.player.patience = self.player.patience.map(|patience| REQUEST.min(patience * 2));
-        Ok(match self.player.ground.acts.last() {
-            Some(Act::Changed(changed)) if !matches!(changed.outcome, Outcome::Acknowledged { .. }) => {
-                let found = format!("a new write {}: {}", changed.outcome, changed.told);
-                Err(Broken { invariant: CLAUSE, found, expected: "its acknowledgement".to_owned() })
-            }
-            _ => Ok(()),
-        })
+        let Some(Act::Changed(changed)) = self.player.ground.acts.last() else { return Ok(Ok(())) };
+        let zxid = if let Outcome::Acknowledged { zxid } = changed.outcome { Some(zxid) } else { None };
+        Ok(NewWrite { zxid, outcome: &changed.outcome, message: &changed.told }.check())
     }
 
     /// Checks that one candidate leads, and stops it.
-    fn hands_over(&mut self) -> Look {
-        if let Err(broken) = under("zk-election/liveness/1", self.player.one_leads())? {
+    fn hands_over(&mut self) -> Polled {
+        if let Err(broken) = self.player.one_leads()? {
             return Ok(Err(broken));
         }
         for (client, standing) in self.player.view()?.candidates {

@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_conformance_suite::checks::Observation;
 use highwater_core::zab::{Effect, Notification, ServerState, Vote};
 use highwater_core::{Instant, ServerId};
 
 use super::leader::Introduction;
-use super::{CheckResult, OBSERVER, Role, Run, STRANGER, Stage};
+use super::{Cause, CheckResult, Model, OBSERVER, Role, STRANGER, Stage};
+use crate::checks::zab::vote::ElectionTimers;
 
 #[derive(Default)]
-pub(super) struct Looking {
+pub(crate) struct Looking {
     pub(super) vote: Option<Vote>,
     /// The latest notification from each voter in this round, and from each voter that has a leader, in any
     /// round.
@@ -24,25 +26,25 @@ pub(super) struct Looking {
 }
 
 /// The servers whose latest notification agrees with `with`.
-fn agreeing(words: &BTreeMap<ServerId, Notification>, with: Notification) -> BTreeSet<ServerId> {
-    let leader = |word: &Notification| word.vote.map(|vote| (vote.leader, vote.epoch));
-    let agrees = |word: &Notification| {
-        if [word.state, with.state].contains(&ServerState::Looking) {
-            (word.vote, word.round) == (with.vote, with.round)
+fn agreeing(latest: &BTreeMap<ServerId, Notification>, with: Notification) -> BTreeSet<ServerId> {
+    let leader = |received: &Notification| received.vote.map(|vote| (vote.leader, vote.epoch));
+    let agrees = |received: &Notification| {
+        if [received.state, with.state].contains(&ServerState::Looking) {
+            (received.vote, received.round) == (with.vote, with.round)
         } else {
-            leader(word) == leader(&with)
+            leader(received) == leader(&with)
         }
     };
-    words.iter().filter(|(_, word)| agrees(word)).map(|(id, _)| *id).collect()
+    latest.iter().filter(|(_, received)| agrees(received)).map(|(id, _)| *id).collect()
 }
 
-impl Run<'_> {
+impl Model {
     pub(super) fn own_vote(&self) -> Option<Vote> {
         let vote = Vote { epoch: self.epochs.current, zxid: self.log.last(), leader: self.config.me };
         Some(vote).filter(|_| vote.leader != OBSERVER)
     }
 
-    pub(super) fn notification(&self) -> Notification {
+    pub(crate) fn notification(&self) -> Notification {
         let (state, vote) = match &self.role {
             Role::Looking(looking) => (ServerState::Looking, looking.vote),
             Role::Learning(_) if self.config.me == OBSERVER => (ServerState::Observing, self.elected),
@@ -55,11 +57,11 @@ impl Run<'_> {
     pub(super) fn begin_round(&mut self) {
         self.role = Role::Looking(Looking { since: self.now, ..Looking::default() });
         (self.round, self.elected) = (self.round + 1, None);
-        self.vote(self.own_vote(), "zab/vote/3");
+        self.vote(self.own_vote(), Cause::NewRound);
         self.count_votes();
     }
 
-    fn vote(&mut self, vote: Option<Vote>, clause: &'static str) {
+    fn vote(&mut self, vote: Option<Vote>, cause: Cause) {
         let (me, Role::Looking(looking)) = (self.config.me, &mut self.role) else { return };
         let notification = Notification { state: ServerState::Looking, vote, round: self.round };
         (looking.vote, looking.shared_since) = (vote, None);
@@ -67,29 +69,32 @@ impl Run<'_> {
             looking.present.insert(me, notification);
         }
         for to in self.config.participants.clone().into_iter().filter(|to| *to != me) {
-            self.owe(clause, Effect::Notify { to, notification });
+            self.expect(cause, Effect::Notify { to, notification });
         }
     }
 
-    pub(super) fn notified(&mut self, from: ServerId, word: Notification) {
+    pub(super) fn notified(&mut self, from: ServerId, received: Notification) {
         if from == self.config.me || from == STRANGER {
             return;
         }
         self.unreachable.remove(&from);
-        let asks = word.state == ServerState::Looking;
+        let asks = received.state == ServerState::Looking;
         if from == OBSERVER {
             // An observer would reply to a round older than its own, get another reply, and so on.
-            let notification = Notification { round: self.round.max(word.round), ..self.notification() };
+            let notification = Notification { round: self.round.max(received.round), ..self.notification() };
             if asks {
-                self.owe("zab/vote/8", Effect::Notify { to: from, notification });
+                self.expect(Cause::LookingPeer, Effect::Notify { to: from, notification });
             }
             return;
         }
         let supports =
-            word.round == self.round && word.vote.is_some_and(|vote| vote.leader == self.config.me);
+            received.round == self.round && received.vote.is_some_and(|vote| vote.leader == self.config.me);
         match &mut self.role {
             Role::Learning(it)
-                if asks && it.leader == from && it.stage != Stage::Serving && word.round != self.round =>
+                if asks
+                    && it.leader == from
+                    && it.stage != Stage::Serving
+                    && received.round != self.round =>
             {
                 self.look()
             }
@@ -100,52 +105,53 @@ impl Run<'_> {
             _ => {}
         }
         let is_possible = |vote: &Vote| self.votes(vote.leader) && vote.zxid.epoch >> 31 == 0;
-        match (&self.role, word.vote.filter(is_possible)) {
-            (Role::Looking(_), Some(_)) if asks => self.hear_looking(from, word),
-            (Role::Looking(_), Some(vote)) if word.state != ServerState::Observing => {
-                self.hear_settled(from, word, vote)
+        match (&self.role, received.vote.filter(is_possible)) {
+            (Role::Looking(_), Some(_)) if asks => self.hear_looking(from, received),
+            (Role::Looking(_), Some(vote)) if received.state != ServerState::Observing => {
+                self.hear_settled(from, received, vote)
             }
             (Role::Looking(_), _) => {}
-            _ if asks => {
-                self.owe("zab/vote/8", Effect::Notify { to: from, notification: self.notification() })
-            }
+            _ if asks => self
+                .expect(Cause::LookingPeer, Effect::Notify { to: from, notification: self.notification() }),
             _ => {}
         }
     }
 
-    fn hear_looking(&mut self, from: ServerId, word: Notification) {
+    fn hear_looking(&mut self, from: ServerId, received: Notification) {
         let (own, notification) = (self.own_vote(), self.notification());
         let Role::Looking(looking) = &mut self.role else { return };
         looking.settled.remove(&from);
-        if word.round < self.round {
+        if received.round < self.round {
             if own.is_some() {
-                self.owe("zab/vote/5", Effect::Notify { to: from, notification });
+                self.expect(Cause::EarlierRound, Effect::Notify { to: from, notification });
             }
             return;
         }
-        let is_later = word.round > self.round;
+        let is_later = received.round > self.round;
         if is_later {
-            self.round = word.round;
+            self.round = received.round;
             looking.present.clear();
         }
-        looking.present.insert(from, word);
+        looking.present.insert(from, received);
         if is_later {
-            self.vote(own.max(word.vote), "zab/vote/4");
-        } else if word.vote > looking.vote {
-            self.vote(word.vote, "zab/vote/6");
+            self.vote(own.max(received.vote), Cause::LaterRound);
+        } else if received.vote > looking.vote {
+            self.vote(received.vote, Cause::GreaterVote);
         }
         self.count_votes();
     }
 
-    fn hear_settled(&mut self, from: ServerId, word: Notification, vote: Vote) {
-        let (Role::Looking(looking), is_present) = (&mut self.role, word.round == self.round) else { return };
-        looking.settled.insert(from, word);
+    fn hear_settled(&mut self, from: ServerId, received: Notification, vote: Vote) {
+        let (Role::Looking(looking), is_present) = (&mut self.role, received.round == self.round) else {
+            return;
+        };
+        looking.settled.insert(from, received);
         if is_present {
-            looking.present.insert(from, word);
+            looking.present.insert(from, received);
         }
         let Role::Looking(looking) = &self.role else { return };
         let lists = [Some(&looking.present).filter(|_| is_present), Some(&looking.settled)];
-        let is_confirmed = |words: &&BTreeMap<ServerId, Notification>| match words.get(&vote.leader) {
+        let is_confirmed = |latest: &&BTreeMap<ServerId, Notification>| match latest.get(&vote.leader) {
             _ if vote.leader == self.config.me => is_present,
             own => own.is_some_and(|own| own.state == ServerState::Leading),
         };
@@ -153,10 +159,10 @@ impl Run<'_> {
             .into_iter()
             .flatten()
             .filter(is_confirmed)
-            .map(|words| agreeing(words, word))
+            .map(|latest| agreeing(latest, received))
             .find(|set| self.is_quorum(set.len()));
         if let Some(supporters) = supporters {
-            self.round = word.round;
+            self.round = received.round;
             self.elect(vote, supporters);
         }
     }
@@ -203,14 +209,8 @@ impl Run<'_> {
         }
     }
 
-    pub(super) fn looks_on_time(&self, looking: &Looking) -> CheckResult {
-        let is_late = looking.shared_since.is_some_and(|since| self.now > since + self.config.finalize_wait);
-        rule!(!is_late, "zab/vote/7", "it is still looking, although a quorum has long shared its vote");
-        for (to, at) in looking.notified.iter().filter(|(to, _)| self.votes(**to)) {
-            let pause =
-                (at.since(looking.since) + self.config.notification_min).min(self.config.notification_max);
-            rule!(self.now <= *at + pause, "zab/vote/10", "no notification to {to} for over {pause:?}");
-        }
-        Ok(())
+    pub(super) fn check_election_timers(&self, looking: &Looking) -> CheckResult {
+        let Looking { since, shared_since, ref notified, .. } = *looking;
+        ElectionTimers { config: &self.config, now: self.now, since, shared_since, notified }.check()
     }
 }

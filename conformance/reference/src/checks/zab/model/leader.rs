@@ -1,15 +1,20 @@
 //! An elected leader in the model.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+use highwater_conformance_suite::checks::Observation;
+use highwater_conformance_suite::scenario::Member;
 use highwater_core::zab::{self, Effect, Link, Packet, Reason, RoleName};
 use highwater_core::{Instant, ServerId, Token, Zxid};
 
 use super::log::{end_of, single, zxids};
-use super::{CheckResult, INIT_LIMIT, OBSERVER, Role, Run, STRANGER, SYNC_LIMIT, TICK};
+use super::{Cause, CheckResult, INIT_LIMIT, Model, OBSERVER, Role, STRANGER, SYNC_LIMIT, TICK};
+use crate::checks::zab::broadcast::{AckWait, PingWait, QuorumWait, Silence, Wait};
+use crate::checks::zab::discovery::Waiting;
 
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
-pub(super) enum Phase {
+pub(crate) enum Phase {
     Introduction,
     Discovery,
     Synchronisation,
@@ -17,7 +22,7 @@ pub(super) enum Phase {
 }
 
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
-pub(super) enum Progress {
+pub(crate) enum Progress {
     Introduced,
     SentLeaderInfo,
     Answered,
@@ -34,28 +39,28 @@ pub(super) struct Introduction {
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Learner {
-    pub(super) link: Link,
-    pub(super) progress: Progress,
+pub(crate) struct Learner {
+    pub(crate) link: Link,
+    pub(crate) progress: Progress,
     counts: bool,
     /// Initially its log end on connecting. Later, what it has acknowledged or was synchronised to.
-    pub(super) has: Zxid,
+    pub(crate) has: Zxid,
     heard_at: Instant,
     pinged_at: Instant,
     /// When it last made progress.
     since: Instant,
 }
 
-pub(super) struct Leading {
-    pub(super) phase: Phase,
-    pub(super) epoch: u32,
+pub(crate) struct Leading {
+    pub(crate) phase: Phase,
+    pub(crate) epoch: u32,
     /// When the phase began.
     since: Instant,
     /// The voters, excluding the leader, that have completed the current phase.
     done: BTreeSet<ServerId>,
     /// The servers that elected it and have not connected yet.
     pub(super) expected: BTreeSet<ServerId>,
-    pub(super) learners: BTreeMap<ServerId, Learner>,
+    pub(crate) learners: BTreeMap<ServerId, Learner>,
     syncs: Vec<(Zxid, Token)>,
     proposed_at: BTreeMap<Zxid, Instant>,
     /// When it last had a quorum connected.
@@ -63,33 +68,33 @@ pub(super) struct Leading {
 }
 
 impl Leading {
-    /// Records a ping. Returns whether the learner is ready to receive one.
-    pub(super) fn pings(&mut self, link: Link, now: Instant) -> bool {
-        let learner =
-            self.learners.values_mut().find(|it| it.link == link && it.progress >= Progress::Synchronising);
-        learner.map(|learner| learner.pinged_at = now).is_some()
+    /// Whether the learner on a link is ready to receive a ping.
+    pub(super) fn may_ping(&self, link: Link) -> bool {
+        self.learners.values().any(|it| it.link == link && it.progress >= Progress::Synchronising)
+    }
+
+    pub(super) fn note_ping(&mut self, link: Link, now: Instant) {
+        self.learners.values_mut().filter(|it| it.link == link).for_each(|it| it.pinged_at = now);
     }
 
     pub(super) fn connected(&self) -> usize {
         1 + self.learners.values().filter(|learner| learner.counts).count()
     }
 
-    /// The times at which a learner becomes overdue: for silence, and for a missing acknowledgement.
-    fn overdue(&self, learner: &Learner) -> (Instant, Option<Instant>) {
-        let serves = learner.progress == Progress::Serving;
-        let owed = self
-            .proposed_at
-            .iter()
-            .find(|(zxid, _)| **zxid > learner.has)
-            .filter(|_| serves && learner.counts);
-        (
-            learner.heard_at + if serves { SYNC_LIMIT } else { INIT_LIMIT },
-            owed.map(|(_, at)| *at + SYNC_LIMIT),
-        )
+    /// When it proposed the first transaction that a serving follower has not acknowledged.
+    fn unacknowledged_since(&self, learner: &Learner) -> Option<Instant> {
+        let first = self.proposed_at.iter().find(|(zxid, _)| **zxid > learner.has);
+        first.filter(|_| learner.progress == Progress::Serving && learner.counts).map(|(_, at)| *at)
     }
 }
 
-impl Run<'_> {
+impl Learner {
+    fn silence_limit(&self) -> Duration {
+        if self.progress == Progress::Serving { SYNC_LIMIT } else { INIT_LIMIT }
+    }
+}
+
+impl Model {
     pub(super) fn lead(&mut self, mut expected: BTreeSet<ServerId>, early: BTreeMap<ServerId, Introduction>) {
         expected.remove(&self.config.me);
         self.role = Role::Leading(Leading {
@@ -137,7 +142,7 @@ impl Run<'_> {
         match &self.role {
             Role::Leading(it) if it.phase == Phase::Introduction => self.advance(),
             Role::Leading(it) if accepted > it.epoch => self.look(),
-            Role::Leading(it) => self.send("zab/discovery/2", link, Packet::LeaderInfo { epoch: it.epoch }),
+            Role::Leading(it) => self.send(Cause::LearnerInfo, link, Packet::LeaderInfo { epoch: it.epoch }),
             _ => {}
         }
     }
@@ -235,10 +240,10 @@ impl Run<'_> {
         if it.phase == Phase::Introduction && self.is_quorum(it.done.len() + 1) {
             begin(&mut it, Phase::Discovery, self.now);
             it.epoch = self.epochs.accepted.max(self.reported) + 1;
-            self.accept(it.epoch, "zab/discovery/3");
+            self.accept(it.epoch, Cause::QuorumConnected);
             for learner in it.learners.values_mut() {
                 learner.progress = Progress::SentLeaderInfo;
-                self.send("zab/discovery/2", learner.link, Packet::LeaderInfo { epoch: it.epoch });
+                self.send(Cause::LearnerInfo, learner.link, Packet::LeaderInfo { epoch: it.epoch });
             }
         }
         if it.phase == Phase::Discovery
@@ -246,7 +251,7 @@ impl Run<'_> {
             && self.log.flushed == self.log.last()
         {
             begin(&mut it, Phase::Synchronisation, self.now);
-            self.enter(it.epoch, "zab/discovery/5");
+            self.enter(it.epoch, Cause::EpochAcknowledged);
         }
         if it.phase >= Phase::Synchronisation {
             let end = if it.phase == Phase::Broadcast { self.committed } else { self.log.last() };
@@ -259,14 +264,14 @@ impl Run<'_> {
             (self.committed, self.needs_snapshot, it.quorum_at) =
                 (self.committed.max(self.log.last()), false, self.now);
             self.elected = self.elected.map(|vote| zab::Vote { epoch: it.epoch, ..vote });
-            self.owe_once_delivered("zab/sync/13", Effect::Lead { epoch: it.epoch }, self.committed);
+            self.expect_once_delivered(Cause::Established, Effect::Lead { epoch: it.epoch }, self.committed);
         }
         if it.phase == Phase::Broadcast {
             for learner in
                 it.learners.values_mut().filter(|learner| learner.progress == Progress::Synchronised)
             {
                 (learner.progress, learner.since) = (Progress::Serving, self.now);
-                self.send("zab/sync/13", learner.link, Packet::UpToDate);
+                self.send(Cause::Established, learner.link, Packet::UpToDate);
             }
             self.commit(&mut it);
         }
@@ -285,15 +290,15 @@ impl Run<'_> {
             Some(shared) if shared.epoch != last.epoch && shared <= committed => snapshot,
             Some(shared) => (Packet::Truncate { through: shared }, shared),
         };
-        self.send("zab/sync/1", link, packet);
+        self.send(Cause::Synchronisation, link, packet);
         let sent = if learner.counts { self.log.last() } else { end };
         for zxid in self.log.between(after, sent) {
-            self.send("zab/sync/4", link, Packet::Proposals(single(zxid)));
+            self.send(Cause::ProposalToSend, link, Packet::Proposals(single(zxid)));
             if zxid <= end {
-                self.send("zab/sync/5", link, Packet::Commits(single(zxid)));
+                self.send(Cause::EarlierCommit, link, Packet::Commits(single(zxid)));
             }
         }
-        self.send("zab/sync/1", link, Packet::NewLeader { epoch });
+        self.send(Cause::Synchronisation, link, Packet::NewLeader { epoch });
         (learner.progress, learner.has, learner.since) = (Progress::Synchronising, end, self.now);
     }
 
@@ -307,12 +312,12 @@ impl Run<'_> {
             self.committed = zxid;
             for learner in listeners() {
                 let packet = if learner.counts { Packet::Commits } else { Packet::Informs };
-                self.send("zab/broadcast/4", learner.link, packet(single(zxid)));
+                self.send(Cause::Commit, learner.link, packet(single(zxid)));
             }
         }
         let committed = self.committed;
         for (zxid, token) in it.syncs.extract_if(.., |(zxid, _)| *zxid <= committed) {
-            self.owe_once_delivered("coordination/session/12", Effect::Synced { token }, zxid);
+            self.expect_once_delivered(Cause::Sync, Effect::Synced { token }, zxid);
         }
     }
 
@@ -335,7 +340,8 @@ impl Run<'_> {
         it.proposed_at.extend(zxids(run).map(|zxid| (zxid, self.now)));
         let followers = it.learners.values().filter(|it| it.counts && it.progress >= Progress::Synchronising);
         for link in followers.map(|learner| learner.link).collect::<Vec<_>>() {
-            zxids(run).for_each(|zxid| self.send("zab/sync/4", link, Packet::Proposals(single(zxid))));
+            zxids(run)
+                .for_each(|zxid| self.send(Cause::ProposalToSend, link, Packet::Proposals(single(zxid))));
         }
         self.log.entries.extend(zxids(run));
         Some(run)
@@ -348,7 +354,8 @@ impl Run<'_> {
             return self.look();
         }
         let is_dropped = |learner: &&Learner| {
-            let (silent, owing) = it.overdue(learner);
+            let silent = learner.heard_at + learner.silence_limit();
+            let owing = it.unacknowledged_since(learner).map(|at| at + SYNC_LIMIT);
             let closes = |effect: &Effect| matches!(effect, Effect::Close { link, reason } if *link == learner.link && *reason != Reason::RoleChanged);
             self.now >= owing.unwrap_or(silent).min(silent) && self.effects.iter().any(closes)
         };
@@ -356,35 +363,37 @@ impl Run<'_> {
             self.lose_learner(link);
         }
         let Role::Leading(it) = &self.role else { return };
-        let has_left = self.core.role() != RoleName::Leading;
+        let has_left = self.core_role != RoleName::Leading;
         if it.phase == Phase::Broadcast && has_left && !self.is_quorum(it.connected()) {
             self.look();
         }
     }
 
-    pub(super) fn leads_on_time(&self, it: &Leading) -> CheckResult {
-        let (now, serves) = (self.now, it.phase == Phase::Broadcast);
-        rule!(
-            serves || now <= it.since + INIT_LIMIT,
-            "zab/discovery/7",
-            "it waits for a quorum past initLimit"
-        );
-        let is_alone = serves && !self.is_quorum(it.connected()) && now > it.quorum_at + SYNC_LIMIT;
-        rule!(!is_alone, "zab/broadcast/6", "it still leads long after it lost its quorum");
+    pub(super) fn check_leader_timers(&self, it: &Leading) -> CheckResult {
+        let now = self.now;
+        let wait = |since: Instant, limit: Duration, tolerance: Duration| Wait {
+            since: since.0,
+            now: now.0,
+            limit: limit.as_micros() as u64,
+            tolerance: tolerance.as_micros() as u64,
+        };
+        if it.phase != Phase::Broadcast {
+            Waiting { waits_for: "a quorum", now, deadline: it.since + INIT_LIMIT }.check()?;
+        } else if !self.is_quorum(it.connected()) {
+            QuorumWait(wait(it.quorum_at, SYNC_LIMIT, Duration::ZERO)).check()?;
+        }
         for (id, learner) in &it.learners {
-            let (silent, owing) = it.overdue(learner);
-            rule!(
-                now <= silent.max(learner.since) + TICK,
-                "zab/broadcast/6",
-                "it keeps {id}, which is silent"
-            );
-            // It may track just one proposal at a time.
-            let owes =
-                owing.is_some_and(|from| now > from.max(learner.since + SYNC_LIMIT) + SYNC_LIMIT + 2 * TICK);
-            rule!(!owes, "zab/broadcast/6", "it keeps {id}, which leaves a proposal unacknowledged");
-            let is_left_alone =
-                learner.progress == Progress::Serving && now > learner.pinged_at.max(learner.since) + TICK;
-            rule!(!is_left_alone, "zab/broadcast/6", "no ping to {id} for over a tick");
+            let node = Member(id.0);
+            // Progress may shorten its limit, and then the leader need not notice before its next tick.
+            let limit = learner.silence_limit().max(learner.since.since(learner.heard_at));
+            Silence(node, wait(learner.heard_at, limit, TICK)).check()?;
+            if let Some(at) = it.unacknowledged_since(learner) {
+                // It may track just one proposal at a time.
+                AckWait(node, wait(at.max(learner.since), SYNC_LIMIT, SYNC_LIMIT + 2 * TICK)).check()?;
+            }
+            if learner.progress == Progress::Serving {
+                PingWait(node, wait(learner.pinged_at.max(learner.since), TICK, Duration::ZERO)).check()?;
+            }
         }
         Ok(())
     }

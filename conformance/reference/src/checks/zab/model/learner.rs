@@ -4,10 +4,10 @@ use highwater_core::zab::{self, Effect, Link, Packet, RoleName};
 use highwater_core::{Instant, ServerId, Zxid};
 
 use super::log::{Log, end_of, single, zxids};
-use super::{INIT_LIMIT, OBSERVER, Role, Run, SYNC_LIMIT};
+use super::{Cause, INIT_LIMIT, Model, OBSERVER, Role, SYNC_LIMIT};
 
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
-pub(super) enum Stage {
+pub(crate) enum Stage {
     Connecting,
     Introduced,
     Acknowledged,
@@ -19,12 +19,12 @@ pub(super) enum Stage {
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Learning {
-    pub(super) leader: ServerId,
-    pub(super) link: Option<Link>,
-    pub(super) stage: Stage,
-    pub(super) epoch: u32,
-    pub(super) patience: Instant,
+pub(crate) struct Learning {
+    pub(crate) leader: ServerId,
+    pub(crate) link: Option<Link>,
+    pub(crate) stage: Stage,
+    pub(crate) epoch: u32,
+    pub(super) deadline: Instant,
     /// When its connection was refused. Cleared when it retries.
     pub(super) refused_at: Option<Instant>,
     /// What its leader has committed, its log end at NEWLEADER, and what no longer needs an acknowledgement.
@@ -33,30 +33,30 @@ pub(super) struct Learning {
     acked: Zxid,
 }
 
-impl Run<'_> {
+impl Model {
     pub(super) fn learn(&mut self, leader: ServerId) {
         self.role = Role::Learning(Learning {
             leader,
             link: None,
             stage: Stage::Connecting,
             epoch: 0,
-            patience: self.now + INIT_LIMIT,
+            deadline: self.now + INIT_LIMIT,
             refused_at: None,
             commit: Zxid::ZERO,
             initial: Zxid::ZERO,
             acked: Zxid::ZERO,
         });
-        self.owe("zab/vote/7", Effect::Connect { to: leader });
+        self.expect(Cause::ElectionEnded, Effect::Connect { to: leader });
     }
 
     pub(super) fn connected(&mut self, link: Link, to: ServerId) {
         match &mut self.role {
             Role::Learning(it) if it.leader == to && it.stage == Stage::Connecting => {
-                (it.link, it.stage, it.refused_at, it.patience) =
+                (it.link, it.stage, it.refused_at, it.deadline) =
                     (Some(link), Stage::Introduced, None, self.now + INIT_LIMIT);
                 let (from, accepted) = (self.config.me, self.epochs.accepted);
                 self.send(
-                    "zab/discovery/1",
+                    Cause::Connected,
                     link,
                     Packet::LearnerInfo { from, observer: from == OBSERVER, accepted },
                 );
@@ -72,7 +72,7 @@ impl Run<'_> {
             && it.stage == Stage::Connecting
         {
             it.refused_at.get_or_insert(self.now);
-            if self.core.role() != RoleName::Joining {
+            if self.core_role != RoleName::Joining {
                 self.look();
             }
         }
@@ -87,7 +87,7 @@ impl Run<'_> {
 
     pub(super) fn hear_leader(&mut self, link: Link, packet: Option<Packet>) {
         let Role::Learning(mut it) = self.role else { return };
-        it.patience = self.now + if it.stage == Stage::Serving { SYNC_LIMIT } else { INIT_LIMIT };
+        it.deadline = self.now + if it.stage == Stage::Serving { SYNC_LIMIT } else { INIT_LIMIT };
         let is_taken = packet.is_none_or(|packet| self.follow(&mut it, link, packet).is_some());
         self.role = Role::Learning(it);
         if is_taken { self.acknowledge() } else { self.look() }
@@ -102,11 +102,11 @@ impl Run<'_> {
             {
                 let current = (epoch > self.epochs.accepted).then_some(self.epochs.current);
                 if current.is_some() {
-                    self.accept(epoch, "zab/discovery/4");
+                    self.accept(epoch, Cause::LeaderInfo);
                 }
                 let (current, last) =
                     if self.needs_snapshot { (None, Zxid::ZERO) } else { (current, self.log.last()) };
-                self.send("zab/discovery/4", link, Packet::AckEpoch { current, last });
+                self.send(Cause::LeaderInfo, link, Packet::AckEpoch { current, last });
                 (it.stage, it.epoch) = (Stage::Acknowledged, epoch);
             }
             (Stage::Acknowledged, Packet::Diff { through }) if !self.needs_snapshot => {
@@ -122,14 +122,14 @@ impl Run<'_> {
                 self.log.entries.retain(|zxid| *zxid <= through);
                 self.log.flushed = self.log.flushed.min(through);
                 self.stale_flush = self.flush.take().or(self.stale_flush);
-                self.owe("zab/sync/2", Effect::Truncate { through });
+                self.expect(Cause::Truncation, Effect::Truncate { through });
                 (it.stage, it.commit) = (Stage::Synchronising, through);
             }
             (Stage::Acknowledged, Packet::Snapshot { through }) if through.epoch <= it.epoch => {
                 self.log = Log { base: through, entries: Vec::new(), flushed: through };
                 (self.committed, self.needs_snapshot) = (through, false);
                 self.stale_flush = self.flush.take().or(self.stale_flush);
-                self.owe("zab/sync/1", Effect::Restore { through });
+                self.expect(Cause::Synchronisation, Effect::Restore { through });
                 (it.stage, it.commit) = (Stage::Synchronising, through);
             }
             (Stage::Synchronising, Packet::NewLeader { epoch }) if epoch == it.epoch => {
@@ -139,14 +139,14 @@ impl Run<'_> {
                 let (epoch, leader) = (it.epoch, it.leader);
                 (it.stage, self.committed) = (Stage::Serving, self.committed.max(it.commit));
                 self.elected = self.elected.map(|vote| zab::Vote { epoch, ..vote });
-                self.send("zab/sync/14", link, Packet::AckNewLeader { epoch });
-                self.owe_once_delivered(
-                    "zab/sync/14",
+                self.send(Cause::UpToDate, link, Packet::AckNewLeader { epoch });
+                self.expect_once_delivered(
+                    Cause::UpToDate,
                     Effect::Follow { epoch, leader, link },
                     self.committed,
                 );
             }
-            (Stage::Serving, Packet::Ping { .. }) => self.send("zab/broadcast/6", link, packet),
+            (Stage::Serving, Packet::Ping { .. }) => self.send(Cause::Ping, link, packet),
             (_, Packet::Ping { .. }) => {}
             (_, Packet::Proposals(run)) if gets_records => self.log_proposals(run)?,
             (_, Packet::Commits(run) | Packet::Informs(run)) if gets_records => {
@@ -170,7 +170,7 @@ impl Run<'_> {
         for zxid in zxids(run).filter(|zxid| *zxid > last) {
             self.log.is_next(zxid).then_some(())?;
             self.log.entries.push(zxid);
-            self.owe("zab/broadcast/3", Effect::Append(single(zxid)));
+            self.expect(Cause::ProposalReceived, Effect::Append(single(zxid)));
         }
         Some(())
     }
@@ -180,14 +180,14 @@ impl Run<'_> {
         let Role::Learning(mut it @ Learning { link: Some(link), epoch, .. }) = self.role else { return };
         if it.stage == Stage::Flushing && self.log.flushed >= it.initial {
             (it.stage, it.acked) = (Stage::Synchronised, it.commit);
-            self.enter(epoch, "zab/sync/8");
-            self.send("zab/sync/7", link, Packet::AckNewLeader { epoch });
+            self.enter(epoch, Cause::NewLeader);
+            self.send(Cause::HistoryFlushed, link, Packet::AckNewLeader { epoch });
         }
         if it.stage >= Stage::Synchronised && self.config.me != OBSERVER {
             for zxid in
                 self.log.between(it.acked, self.log.flushed).into_iter().filter(|zxid| zxid.epoch >= epoch)
             {
-                self.send("zab/broadcast/3", link, Packet::Acks(single(zxid)));
+                self.send(Cause::ProposalReceived, link, Packet::Acks(single(zxid)));
             }
             it.acked = it.acked.max(self.log.flushed);
         }
