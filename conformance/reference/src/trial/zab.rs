@@ -1,5 +1,8 @@
 //! Trials of a Zab server. The copy is taken through an election and a handshake with its current history.
 
+#[cfg(all(test, feature = "flaws"))]
+mod tests;
+
 use highwater_conformance_suite::checks::zab::discovery::EnteredEpoch;
 use highwater_conformance_suite::checks::zab::sync::Serving;
 use highwater_conformance_suite::checks::zab::vote::Elected;

@@ -39,7 +39,19 @@ fn retries_or_gives_up(&RefusedConnection { at, now, tick }: &RefusedConnection)
     Ok(())
 }
 
+/// A core's timer expires.
+pub(crate) struct TimerExpiry {
+    /// How many times in a row one has expired without time passing.
+    pub(crate) repeats: usize,
+}
+
+fn time_passes(&TimerExpiry { repeats }: &TimerExpiry) -> Outcome {
+    ensure!(repeats < 20, "time to pass", "a timer that keeps expiring at the same instant");
+    Ok(())
+}
+
 checks! {
     Connect: ["zab/liveness/1" => connections_last];
     RefusedConnection: ["zab/liveness/1" => retries_or_gives_up];
+    TimerExpiry: ["zab/liveness/1" => time_passes];
 }

@@ -6,7 +6,8 @@ use highwater_conformance_suite::checks::Observation;
 use highwater_core::zab::{self, Config, Epochs, History, OpenError, Rules, Saved, Zab};
 use highwater_core::{Instant, ServerId, Zxid};
 
-use super::{Chance, CheckResult, Wait, ms};
+use super::{Chance, CheckResult, ms};
+use crate::checks::zab::liveness::TimerExpiry;
 use crate::checks::zab::log::{Replay, Start};
 use crate::checks::zab::model::{
     HistoryQueries, Log, Model, NewRun, OBSERVER, Returned, STRANGER, Step, TICK,
@@ -106,11 +107,15 @@ impl Run<'_> {
 
     /// Lets time pass, firing each timer on time.
     fn wait(&mut self, millis: u64) -> CheckResult {
-        let mut wait = Wait::new(self.model.now + ms(millis), "zab/liveness/1");
-        while wait.advance(&mut self.model.now, self.core.deadline())? {
+        let (until, mut repeats) = (self.model.now + ms(millis), 0);
+        while let Some(due) = self.core.deadline().filter(|due| *due <= until) {
+            repeats = if due > self.model.now { 0 } else { repeats + 1 };
+            TimerExpiry { repeats }.check()?;
+            self.model.now = due.max(self.model.now);
             self.model.check_timers()?;
             self.step(Step::Time)?;
         }
+        self.model.now = until;
         Ok(self.model.check_timers()?)
     }
 
