@@ -42,7 +42,7 @@ impl<M: Message> Message for Broad<M> {
 }
 
 impl<R: ApiRequest> ApiRequest for Broad<R> {
-    const API: ApiKey = R::API_KEY;
+    const API_KEY: ApiKey = R::API_KEY;
     type Response = Broad<R::Response>;
 }
 
