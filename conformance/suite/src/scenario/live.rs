@@ -16,6 +16,7 @@ pub(super) const VERBS: &[(&str, &str)] = &[
     ("pass", "pass MILLISECONDS"),
     ("propose", "propose [to NODE] VALUE… [fails|anyhow]"),
     ("race", "race MILLISECONDS"),
+    ("read", "read NODE"),
     ("reconfigure", "reconfigure NODE… [at NODE]"),
     ("transfer", "transfer NODE -> NODE"),
 ];
@@ -50,6 +51,11 @@ pub enum LiveStep {
         /// The maximum wait in milliseconds.
         ms: u16,
     },
+    /// A linearizable read is sent once. If the node answers, the result is checked.
+    Read {
+        /// The node that is asked.
+        at: Who,
+    },
 }
 
 impl From<LiveStep> for Step {
@@ -64,6 +70,7 @@ impl LiveStep {
         match self {
             Self::Reconfigure { .. } => &[Capability::Reconfiguration],
             Self::Transfer { .. } => &[Capability::LeaderTransfer],
+            Self::Read { .. } => &[Capability::LinearizableReads],
             Self::Pass { .. } | Self::Race { .. } => &[],
         }
     }
@@ -75,6 +82,7 @@ impl LiveStep {
                 at.iter().copied().chain(voters.iter().copied().map(Who::Node)).collect()
             }
             Self::Transfer { from, to } => vec![*from, Who::Node(*to)],
+            Self::Read { at } => vec![*at],
             Self::Pass { .. } | Self::Race { .. } => Vec::new(),
         }
     }
@@ -89,6 +97,7 @@ impl fmt::Display for LiveStep {
             Self::Transfer { from, to } => write!(f, "transfer {from} -> {to}"),
             Self::Pass { ms } => write!(f, "pass {ms}"),
             Self::Race { ms } => write!(f, "race {ms}"),
+            Self::Read { at } => write!(f, "read {at}"),
         }
     }
 }
@@ -111,6 +120,7 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Step, String> {
         }
         "pass" => LiveStep::Pass { ms: words.number(TIME)? },
         "race" => LiveStep::Race { ms: words.number(TIME)? },
+        "read" => LiveStep::Read { at: words.who()? },
         "transfer" => {
             let from = words.who()?;
             words.exactly("->")?;
@@ -147,7 +157,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
         if !fits || step.who().iter().any(|who| matches!(who, Who::Controller | Who::Client(_))) {
             return Err(format!(
                 "found \"{step}\" with needs: live, expected propose, settle, kill, crash, start, restart, pause, resume, cut, \
-                 isolate, heal, campaign, transfer, reconfigure, pass or race, of n1, n2, …, leader or former"
+                 isolate, heal, campaign, transfer, reconfigure, read, pass or race, of n1, n2, …, leader or former"
             ));
         }
         Ok(())

@@ -186,6 +186,13 @@ impl Player {
             LiveStep::Reconfigure { voters, at: Some(at) } => self.request_voters(*at, voters),
             LiveStep::Transfer { from, to } => self.request_transfer(*from, *to),
             LiveStep::Pass { ms } => self.pass(Duration::from_millis((*ms).into())),
+            LiveStep::Read { at } => {
+                let node = self.resolve(*at)?;
+                if self.ground.down.contains(&node) || self.ground.paused.contains(&node) {
+                    return Err(wrong(format!("{node} down or paused"), "a running node"));
+                }
+                self.read_once(node, LOOK)
+            }
             LiveStep::Race { ms } => self.race(Duration::from_millis((*ms).into())),
         }
     }
