@@ -61,6 +61,19 @@ fn progress_is_demanded_only_of_a_majority_of_known_voters() {
 }
 
 #[test]
+fn read_at_a_deposed_leader_fails_only_if_it_answers() {
+    let steps = "campaign n1; propose a; isolate n1; propose b; read n1";
+    assert_eq!(failure(steps), "Pass");
+    assert_eq!(failure("kill n2; read n2"), "n2 down or paused");
+    let scenario = parse(&format!("title: t\nneeds: live\nquorum: n1 n2 n3\n{steps}\n")).unwrap();
+    let stale = Textbook::flaws().filter(|flaw| {
+        let verdict = play(&scenario, &mut Textbook::with_flaw(flaw).unwrap(), 1).verdict;
+        matches!(verdict, Verdict::Fail(failure) if failure.step == "read n1")
+    });
+    assert_ne!(stale.count(), 0, "a flaw of the leases shows at this step");
+}
+
+#[test]
 fn live_steps_are_read_as_written_and_refused_where_they_make_no_sense() {
     let read = |head: &str, step: &str| parse(&format!("title: t\n{head}\n{step}\n"));
     let live = "needs: live\nquorum: n1 n2";
