@@ -440,7 +440,8 @@ fn architecture_map_matches_the_workspace() {
             let name = entry.expect("an entry").file_name().to_string_lossy().into_owned();
             let is_exempt = name.starts_with(['.', '_'])
                 || ["src", "tests", "benches", "examples", "target"].contains(&name.as_str());
-            if !is_exempt && root().join(parent).join(&name).is_dir() {
+            let path = root().join(parent).join(&name);
+            if !is_exempt && path.is_dir() && !path.is_symlink() {
                 required.insert(parent.join(name));
             }
         }
