@@ -179,10 +179,6 @@ pub fn asked(
     body: Bytes,
     cluster: &str,
 ) -> Result<DecodedRequest, Untranslatable> {
-    decode_request(&header.into(), body, cluster)
-}
-
-fn decode_request(header: &ApiHeader, body: Bytes, cluster: &str) -> Result<DecodedRequest, Untranslatable> {
     asked_located(header, body, cluster, &mut Vec::new())
 }
 
@@ -191,11 +187,12 @@ fn decode_request(header: &ApiHeader, body: Bytes, cluster: &str) -> Result<Deco
 /// # Errors
 /// Same as [`asked`].
 pub fn asked_located(
-    header: &ApiHeader,
+    header: impl Into<ApiHeader>,
     body: Bytes,
     cluster: &str,
     leader: &mut Vec<VoterEndpoint>,
 ) -> Result<DecodedRequest, Untranslatable> {
+    let header = &header.into();
     /// Decodes and translates a request, or rejects it with a top-level error code.
     macro_rules! read {
         ($request:ident, $kind:ident, $translate:path $(, $endpoints:ident)?) => {{
@@ -248,10 +245,6 @@ pub fn answer(
     response: &Response,
     bytes: Bytes,
 ) -> Result<Frame, Untranslatable> {
-    encode_response(&header.into(), response, bytes)
-}
-
-fn encode_response(header: &ApiHeader, response: &Response, bytes: Bytes) -> Result<Frame, Untranslatable> {
     answer_located(header, response, bytes, None)
 }
 
@@ -260,11 +253,12 @@ fn encode_response(header: &ApiHeader, response: &Response, bytes: Bytes) -> Res
 /// # Errors
 /// Same as [`answer`].
 pub fn answer_located(
-    header: &ApiHeader,
+    header: impl Into<ApiHeader>,
     response: &Response,
     bytes: Bytes,
     leader: Option<(&str, u16)>,
 ) -> Result<Frame, Untranslatable> {
+    let header = &header.into();
     let leader = response.epoch_and_leader().1.zip(leader);
     macro_rules! say {
         ($module:ident :: $request:ident, $answer:expr) => {{
