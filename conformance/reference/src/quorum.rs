@@ -17,9 +17,9 @@ use std::io::{self, Read, Write};
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_conformance_suite::checks::Observation;
 use highwater_core::batch::batches;
 use highwater_core::quorum::{self, Timer, reconfig};
-use highwater_lab::invariant::states_agree;
 use highwater_lab::{Driver, Lab};
 use highwater_log::disk::{Loss, SimulatedDisk};
 use highwater_quorum::{
@@ -32,6 +32,7 @@ use names::{describe, kind_of, kind_of_response};
 use super::Check;
 use super::probes::{forged_answer, quorum_answer, quorum_request};
 use super::trial::Trials;
+use crate::checks::kraft::commit::AppliedState;
 use highwater_conformance_suite::scenario::{Kind, Member, Role, Value};
 use highwater_conformance_suite::targets::probe::{Forgeries, Landmark, ProbeRequest, ProbeResponse, Probes};
 use highwater_conformance_suite::targets::voters::Voters;
@@ -248,12 +249,8 @@ impl World {
         while let Some(member) = self.touched.pop() {
             let Some(Node { replica: Some(replica), .. }) = self.nodes.get(&member) else { continue };
             let (applied, digest) = (replica.status().applied, replica.machine().0);
-            demand!(
-                states_agree(&mut self.digests, applied, digest),
-                "kraft/safety/6",
-                "the state that was seen there before",
-                "{member} with a different state after applying up to offset {applied}"
-            );
+            let first = *self.digests.entry(applied).or_insert(digest);
+            AppliedState { node: &member, applied, digest, first }.check()?;
             // The trials treat every node outside the voter set as an intruder.
             if !self.is_dynamic {
                 self.trials.quorum(replica.quorum(), self.lab.time_of(member))?;

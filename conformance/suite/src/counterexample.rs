@@ -46,14 +46,7 @@ use crate::scenario::shorthand::{fail, start};
 use crate::scenario::{self, Judge, Kind, Line, Member, MessageSelector, Scenario, Step};
 
 /// The clauses that the suite checks after each step and that correspond to a property of the model.
-pub const JUDGED: [&str; 6] = [
-    "kraft/safety/1",
-    "kraft/safety/2",
-    "kraft/safety/4",
-    "kraft/safety/5",
-    "kraft/safety/6",
-    "kraft/safety/7",
-];
+pub const JUDGED: [&str; 6] = crate::checks::kraft::MODEL_PROPERTIES;
 
 /// The `kraft` granularity in which messages do not outlive their connection, as in scenarios. A
 /// counterexample that cannot be translated at the fine granularity may translate at this one.

@@ -74,7 +74,9 @@ fn failure(finding: &str, inputs: &str) -> Failure {
         Some((clause, found)) if clause.contains('/') => (Some(clause.to_owned()), found),
         _ => (None, finding),
     };
-    let expected = if invariant.is_some() { "the clause to hold" } else { "none" }.to_owned();
+    let unstated = if invariant.is_some() { "the clause to hold" } else { "none" };
+    let stated = found.strip_prefix("found ").and_then(|text| text.rsplit_once("; expected "));
+    let (found, expected) = stated.unwrap_or((found, unstated));
     let step = if inputs.is_empty() { "an input" } else { inputs }.to_owned();
-    Failure { line: 0, step, found: found.to_owned(), expected, invariant }
+    Failure { line: 0, step, found: found.to_owned(), expected: expected.to_owned(), invariant }
 }

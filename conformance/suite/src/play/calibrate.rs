@@ -4,6 +4,7 @@
 //! cause.
 
 use super::{End, Player, caught, uses_pre_vote};
+use crate::checks::kraft::{DURABILITY, ELECTION_SAFETY};
 use crate::scenario::{Kind, Member, Role, Scenario, Step, Who};
 use crate::targets::design::{Design, Quirk};
 use crate::targets::{Builder, Capability, Envelope, Fault, Setup};
@@ -45,14 +46,14 @@ pub(crate) fn calibrate(builder: &mut dyn Builder, design: &mut Design, seed: u6
         run(3, probe, design)?;
     }
     // A voter that votes twice regardless of order is simply wrong.
-    let two_leaders = Some("kraft/safety/1");
+    let two_leaders = Some(ELECTION_SAFETY);
     if run(3, |player| rivals(player, [ONE, TWO]), design)? == two_leaders
         && run(3, |player| rivals(player, [TWO, ONE]), design)?.is_none()
     {
         design.quirks.insert(Quirk::RankedVotes);
     }
     // Miscounting a majority would let one of two commit as well.
-    if run(4, half, design)? == Some("kraft/safety/8") && run(2, half, design)?.is_none() {
+    if run(4, half, design)? == Some(DURABILITY) && run(2, half, design)?.is_none() {
         design.quirks.insert(Quirk::FlexibleQuorums);
     }
     Ok(())

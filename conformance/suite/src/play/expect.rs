@@ -1,7 +1,8 @@
 //! Checks expectations about a quorum.
 
-use super::steps::{is_same, log_text, of_clusters, wrong};
+use super::steps::{is_same, of_clusters, wrong};
 use super::{End, Player};
+use crate::checks::kraft::state::log_text;
 use crate::scenario::{Expectation, Member, Role};
 use crate::targets::NodeView;
 use crate::wording::{names, names_or, when};

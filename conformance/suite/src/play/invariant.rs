@@ -24,12 +24,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Views;
-use super::steps::entry_at;
+use crate::checks::Observation;
 pub use crate::checks::Violation as Broken;
+use crate::checks::kraft::commit::HighWatermark;
+use crate::checks::kraft::epoch::NodeEpoch;
+use crate::checks::kraft::safety::{CommittedRecord, Disks, Leader, LeaderLog, LeaderStep, LogPair, Offsets};
 use crate::scenario::{Member, Role};
 use crate::targets::design::Design;
 use crate::targets::{Entry, NodeView, Progress};
-use crate::wording::names;
 
 /// The observations so far.
 #[derive(Debug, Clone, Default)]
@@ -61,39 +63,20 @@ impl History {
     pub fn look(&mut self, views: &Views) -> Result<(), Broken> {
         let up = || views.iter().filter_map(|(node, view)| Some((*node, view.as_ref()?)));
         for (node, view) in up() {
-            if view.role == Role::Leader
-                && let first = *self.leaders.entry(view.epoch).or_insert(node)
-                && first != node
-            {
-                let found = format!("{first} and {node}, both leaders of epoch {}", view.epoch);
-                return broken("kraft/safety/1", found, "one leader an epoch");
-            }
-            if view.committed > view.log_end() {
-                let (committed, end) = (view.committed, view.log_end());
-                let found = format!("the high watermark {committed} at {node}, whose log ends at {end}");
-                return broken("kraft/commit/5", found, "a high watermark within its own log");
-            }
-            if let Some(before) = self.before.get(&node) {
-                not_back(node, before, view)?;
-                moves_on(&mut self.moved, node, before, view)?;
-            }
-            let epoch = self.epochs.entry(node).or_default();
-            if view.epoch < *epoch {
-                let found = format!("{node} in epoch {}", view.epoch);
-                return broken("kraft/epoch/7", found, format!("no epoch before {epoch}, in which it was"));
-            }
-            *epoch = view.epoch;
+            self.look_at_node(node, view)?;
         }
-        matching(&up().collect::<Vec<_>>())?;
+        for (index, one) in up().enumerate() {
+            up().skip(index + 1).try_for_each(|other| LogPair([one, other]).check())?;
+        }
         for (node, view) in up() {
             self.commit(node, view)?;
         }
-        for (node, view) in up() {
-            self.complete(node, view)?;
+        for (node, view) in up().filter(|(_, view)| view.role == Role::Leader) {
+            LeaderLog { node, view, committed: &self.committed }.check()?;
         }
         self.before = up().map(|(node, view)| (node, view.clone())).collect();
         self.disks.extend(up().map(|(node, view)| (node, view.clone())));
-        self.on_majority(views.len())
+        self.look_at_disks(views.len())
     }
 
     /// Checks the progress that a node reports.
@@ -101,15 +84,7 @@ impl History {
     /// # Errors
     /// If its offsets are out of order.
     pub fn look_at_progress(node: Member, view: &NodeView, progress: &Progress) -> Result<(), Broken> {
-        let Progress { snapshot, applied, committed } = *progress;
-        let (start, end) = (view.log_start, view.log_end());
-        if [start, snapshot, applied, committed, end].is_sorted() {
-            return Ok(());
-        }
-        let found = format!(
-            "{node}, whose log begins at {start} and ends at {end}, with a snapshot up to {snapshot}, records applied up to {applied} and committed up to {committed}"
-        );
-        broken("kraft/snapshot/2", found, "log start <= snapshot <= applied <= high watermark <= log end")
+        Offsets { node, view, progress }.check()
     }
 
     /// Notes that a process stopped. It may have forgotten its high watermark when it restarts.
@@ -131,20 +106,39 @@ impl History {
         self.wiped.insert(node);
     }
 
-    /// Checks that the last committed record is on a majority. By log matching, all earlier ones are too.
-    fn on_majority(&self, voters: usize) -> Result<(), Broken> {
-        let Some((offset, (entry, _))) = self.committed.last_key_value() else { return Ok(()) };
-        let lacks = |view: &NodeView| *offset >= view.log_start && entry_at(view, *offset) != Some(entry);
-        let voters = self.committed_by.as_ref().map_or(voters, Vec::len);
+    fn look_at_node(&mut self, node: Member, view: &NodeView) -> Result<(), Broken> {
+        let (epoch, leads, before) = (view.epoch, view.role == Role::Leader, self.before.get(&node));
+        if leads {
+            Leader { node, epoch, first: *self.leaders.entry(epoch).or_insert(node) }.check()?;
+        }
+        HighWatermark {
+            node: &node,
+            offset: view.committed.into(),
+            before: before.map_or(0, |before| before.committed.into()),
+            log_end: view.log_end().into(),
+        }
+        .check()?;
+        if let Some(before) =
+            before.filter(|before| leads && (before.role, before.epoch) == (view.role, epoch))
+        {
+            LeaderStep { node, before, after: view, last_commit: self.moved }.check()?;
+            if view.committed > before.committed && epoch >= self.moved.0 {
+                self.moved = (epoch, view.committed);
+            }
+        }
+        let latest = self.epochs.entry(node).or_default();
+        NodeEpoch { node, epoch, latest: *latest }.check()?;
+        *latest = epoch;
+        Ok(())
+    }
+
+    fn look_at_disks(&self, nodes: usize) -> Result<(), Broken> {
+        let Some((&offset, (entry, _))) = self.committed.last_key_value() else { return Ok(()) };
+        let voters = self.committed_by.as_ref().map_or(nodes, Vec::len);
         let votes = |node: &Member| self.committed_by.as_ref().is_none_or(|voters| voters.contains(node));
         let known = self.disks.iter().filter(|(node, _)| votes(node) && !self.wiped.contains(node));
-        let lacking: Vec<Member> = known.filter(|(_, view)| lacks(view)).map(|(node, _)| *node).collect();
-        if self.design.commits(voters - lacking.len(), voters) {
-            return Ok(());
-        }
-        let found =
-            format!("{} committed at offset {offset}, which {} lack", entry_text(entry), names(lacking));
-        broken("kraft/safety/8", found, format!("it in the logs of more than half of {voters}"))
+        let known: Vec<_> = known.map(|(node, view)| (*node, view)).collect();
+        Disks { offset, entry, voters, known: &known, design: &self.design }.check()
     }
 
     fn commit(&mut self, node: Member, view: &NodeView) -> Result<(), Broken> {
@@ -153,105 +147,10 @@ impl History {
                 self.committed_by = self.voters.get(&node).cloned();
                 (entry.clone(), view.epoch)
             });
-            if first != entry {
-                let found = format!("{} committed at offset {offset} of {node}", entry_text(entry));
-                return broken(
-                    "kraft/safety/6",
-                    found,
-                    format!("{}, which was committed there", entry_text(first)),
-                );
-            }
+            CommittedRecord { node, offset, entry, first }.check()?;
         }
         Ok(())
     }
-
-    fn complete(&self, node: Member, view: &NodeView) -> Result<(), Broken> {
-        if view.role != Role::Leader {
-            return Ok(());
-        }
-        for (offset, (entry, known_in)) in self.committed.range(view.log_start..) {
-            let held = entry_at(view, *offset);
-            if *known_in <= view.epoch && held != Some(entry) {
-                let held = held.map_or_else(|| "nothing".to_owned(), entry_text);
-                let found = format!("{held} at offset {offset} of {node}, leader of epoch {}", view.epoch);
-                let expected =
-                    format!("{}, which was committed there in epoch {known_in}", entry_text(entry));
-                return broken("kraft/safety/5", found, expected);
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Checks that a node that has stayed up has not rolled anything back.
-fn not_back(node: Member, before: &NodeView, view: &NodeView) -> Result<(), Broken> {
-    if view.committed < before.committed {
-        let found = format!("the high watermark {} at {node}", view.committed);
-        return broken("kraft/safety/7", found, format!("at least {}, where it was", before.committed));
-    }
-    let still_leads = view.role == Role::Leader && before.role == Role::Leader && view.epoch == before.epoch;
-    if still_leads {
-        let (epoch, start, end) = (view.epoch, view.log_start, before.log_end());
-        if start > end {
-            let found = format!("{node}, leader of epoch {epoch}, whose log begins at {start}");
-            let expected =
-                format!("a start at or before {end}, where its log ended: a leader installs no snapshot");
-            return broken("kraft/snapshot/3", found, expected);
-        }
-        let kept =
-            before.log.iter().skip(usize::try_from(start.saturating_sub(before.log_start)).unwrap_or(0));
-        if !kept.zip(&view.log).all(|(was, is)| was == is) || view.log_end() < end {
-            let found = format!("{node}, leader of epoch {epoch}, with other records than before");
-            return broken("kraft/safety/2", found, "a leader to append only");
-        }
-    }
-    Ok(())
-}
-
-/// Checks that a leader advances its high watermark at least as far as earlier leaders did.
-fn moves_on(moved: &mut (u64, u64), node: Member, before: &NodeView, view: &NodeView) -> Result<(), Broken> {
-    let (epoch, reached) = *moved;
-    let leads = view.role == Role::Leader && before.epoch == view.epoch && before.role == Role::Leader;
-    if !leads || view.committed <= before.committed || view.epoch < epoch {
-        return Ok(());
-    }
-    if view.epoch > epoch && view.committed < reached {
-        return broken(
-            "kraft/safety/9",
-            format!("the high watermark {} of {node}, leader of epoch {}", view.committed, view.epoch),
-            format!("at least {reached}, which the leader of epoch {epoch} committed"),
-        );
-    }
-    *moved = (view.epoch, view.committed);
-    Ok(())
-}
-
-fn matching(views: &[(Member, &NodeView)]) -> Result<(), Broken> {
-    for (place, (one, first)) in views.iter().enumerate() {
-        for (other, second) in &views[place + 1..] {
-            let start = first.log_start.max(second.log_start);
-            let end = first.log_end().min(second.log_end());
-            let both = |offset| Some((offset, entry_at(first, offset)?, entry_at(second, offset)?));
-            // The logs must agree at and below the last offset where their epochs agree.
-            let mut below =
-                (start..end).rev().filter_map(both).skip_while(|(_, a, b)| a.epoch != b.epoch).peekable();
-            if let Some(&(agreed, ..)) = below.peek()
-                && let Some((offset, a, b)) = below.find(|(_, a, b)| a != b)
-            {
-                let (a, b) = (entry_text(a), entry_text(b));
-                let found = format!(
-                    "{a} at offset {offset} of {one} and {b} of {other}, although offset {agreed} is of the same epoch"
-                );
-                return broken("kraft/safety/4", found, "the same");
-            }
-        }
-    }
-    Ok(())
-}
-
-fn entry_text(entry: &Entry) -> String {
-    let value = entry.value.as_deref().unwrap_or("a record of the protocol's own");
-    format!("{value} of epoch {}", entry.epoch)
 }
 
 pub(super) fn broken(

@@ -46,6 +46,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::admission::{Cause, Event, Recorder};
+pub(crate) use crate::checks::kraft::RECOVERY;
 use crate::scenario::{About, Judge, Line, Member, MessageSelector, Scenario, Step};
 use crate::targets::design::Design;
 use crate::targets::probe::{ProbeRequest, ProbeResponse};
@@ -55,7 +56,6 @@ pub use improvise::{Improvised, Situation, improvise};
 use invariant::{Broken, History};
 use judge::{Input, Ledger, StepJudge};
 pub use needs::needs;
-pub(crate) use recovery::RECOVERY;
 pub(crate) use session::Session;
 
 /// The result of a scenario.

@@ -2,16 +2,14 @@
 
 use std::cmp::Reverse;
 
-use super::invariant::Broken;
-use super::judge::{Membership, Seen};
-use super::steps::log_text;
+use super::judge::{Membership, NodeState};
 use super::{End, Player};
+use crate::checks::Observation;
+use crate::checks::kraft::liveness::Recovery;
 use crate::scenario::{Kind, Member, Role, Step, Who};
 use crate::targets::design::Quirk;
-use crate::targets::{Capability, Fault, NodeView};
+use crate::targets::{Capability, Fault};
 
-/// A scenario with `judge: invariants` that names this clause ends with a recovery.
-pub(crate) const RECOVERY: &str = "kraft/liveness/2";
 /// How many times each voter's timer fires before the quorum counts as stuck.
 const TIMEOUTS: usize = 5;
 /// The number of rounds without any change that an election may take.
@@ -93,8 +91,9 @@ impl Player {
             }
             // The best log goes first. The others take turns, since a voter may stay loyal to its leader
             // until its own timer fires.
-            let rank =
-                |state: &Seen| (state.membership.as_ref().is_none_or(Membership::may_lead), state.tail());
+            let rank = |state: &NodeState| {
+                (state.membership.as_ref().is_none_or(Membership::may_lead), state.tail())
+            };
             voters.sort_by_key(|node| Reverse(self.judge.state(*node).map(|state| rank(state))));
             let node = if attempt % 2 == 0 { voters[0] } else { nodes[attempt / 2 % nodes.len()] };
             if self.up(node)?.role != Role::Leader || self.judge.can(Capability::CheckQuorum) {
@@ -104,19 +103,9 @@ impl Player {
                 self.beat(node)?;
             }
         }
-        let mut found = Vec::new();
-        for node in nodes {
-            let view = self.up(*node)?;
-            found.push(format!(
-                "{node} {} in epoch {} with {}",
-                view.role.word(),
-                view.epoch,
-                log_text(&view)
-            ));
-        }
-        let expected =
-            "a leader, and a new record committed on all of them, once the faults have ended".to_owned();
-        Err(Broken { invariant: RECOVERY, found: found.join("; "), expected }.into())
+        let views = nodes.iter().map(|node| self.up(*node)).collect::<Result<Vec<_>, _>>()?;
+        let nodes: Vec<_> = nodes.iter().copied().zip(&views).collect();
+        Ok(Recovery { nodes: &nodes, record_end: None }.check()?)
     }
 
     /// Finds a lagging node in `nodes` that fetches again after more beats. Each beat fires one timer, and
@@ -193,8 +182,9 @@ impl Player {
                 self.look()?;
             }
             let after = self.views()?;
-            let has_it = |view: &NodeView| goal.is_some_and(|(_, end)| view.committed >= end);
-            if nodes.iter().all(|node| after[node].as_ref().is_some_and(has_it)) {
+            let up: Vec<_> = nodes.iter().filter_map(|node| Some((*node, after[node].as_ref()?))).collect();
+            let recovery = Recovery { nodes: &up, record_end: goal.map(|(_, end)| end) };
+            if up.len() == nodes.len() && recovery.is_complete() {
                 return Ok(true);
             }
             if stalled > IDLE_ROUNDS + 2 * self.up(leader)?.log.len() {

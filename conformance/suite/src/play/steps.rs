@@ -5,9 +5,10 @@ use std::rc::Rc;
 use super::adapt::IdleDetector;
 use super::judge::Input;
 use super::{Act, End, Player, unsupported};
+use crate::checks::kraft::state::{entry_at, log_text};
 use crate::scenario::{Kind, Member, MessageSelector, Role, Step, Value, Who};
 use crate::targets::design::Quirk;
-use crate::targets::{Capability, Entry, Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, Timers};
+use crate::targets::{Capability, Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, Timers};
 
 /// Maximum number of campaigns for a node to become leader. Its epoch may be behind, which the first campaign
 /// reveals.
@@ -490,19 +491,6 @@ pub(super) fn is_same(one: &NodeView, other: &NodeView) -> bool {
     let start = one.log_start.max(other.log_start);
     one.log_end() == other.log_end()
         && (start..one.log_end()).all(|offset| entry_at(one, offset) == entry_at(other, offset))
-}
-
-/// The entry at an offset of a node's log.
-pub(super) fn entry_at(view: &NodeView, offset: u64) -> Option<&Entry> {
-    view.log.get(usize::try_from(offset.checked_sub(view.log_start)?).ok()?)
-}
-
-/// Formats a log as values with their epochs: `x@1 -@2`.
-pub(super) fn log_text(view: &NodeView) -> String {
-    let entry = |entry: &Entry| format!("{}@{}", entry.value.as_deref().unwrap_or("-"), entry.epoch);
-    let log: Vec<String> = view.log.iter().map(entry).collect();
-    let log = if log.is_empty() { "an empty log".to_owned() } else { format!("the log {}", log.join(" ")) };
-    format!("{log}, committed below {}", view.committed)
 }
 
 pub(super) fn post_of(envelope: &Envelope) -> MessageSelector {

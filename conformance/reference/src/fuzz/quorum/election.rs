@@ -1,82 +1,100 @@
-//! The rules for epochs, votes, roles and timers.
+//! Keeps the history of epochs, votes, roles and timers, and builds their observations.
 
+use highwater_conformance_suite::checks::Observation;
+use highwater_conformance_suite::checks::kraft::epoch::ReceivedEpoch;
+use highwater_conformance_suite::checks::kraft::vote::{Campaign, Election};
+use highwater_conformance_suite::checks::kraft::voters::VoterSet;
 use highwater_core::quorum::{Effect, Input, Request, Response, RoleName, VoteRequest, VoteResponse};
-use highwater_core::{Epoch, NodeId};
+use highwater_core::{Epoch, NodeId, Token};
 
-use super::{CheckResult, Run, Seat, Step, Term, is_position, names};
+use super::{CheckResult, NODE, Run, Step};
+use crate::checks::kraft::epoch::{
+    KnownLeader, NamedLeader, ResponseHint, RoleChange, Successor, Trigger, announcement_defect,
+};
+use crate::checks::kraft::liveness::{QuorumCheck, Reply, RoleTimeout, Silence};
+use crate::checks::kraft::model::{EpochHistory, RoleHistory};
+use crate::checks::kraft::vote::{ElectionError, OpenRound, Receiver, ReportedVote, VoteExchange};
+use crate::checks::kraft::{Defect, member, names};
+
+impl Step {
+    fn trigger(&self) -> Trigger<'_> {
+        match self {
+            Self::Start => Trigger::Start,
+            Self::Time => Trigger::Time,
+            Self::Input(input) => Trigger::Input(input),
+            Self::Append(..) | Self::ForgetBefore(_) => Trigger::Other,
+        }
+    }
+}
 
 impl Run<'_> {
-    /// Checks that no action is overdue.
-    pub(super) fn is_on_time(&mut self) -> CheckResult {
-        let (now, config, role) = (self.now, &self.config, self.role);
-        let may_ask = self.is_flushed() && self.flush.is_none() || !self.is_voter;
-        let is_late = may_ask && self.seat.due.is_some_and(|due| now > due);
-        let clause = if self.term.resigned { "kraft/epoch/5" } else { "kraft/liveness/1" };
-        rule!(!is_late, clause, "it is still {role:?} after its timeout");
-        let is_held = self.held.iter().any(|(.., deadline)| now > *deadline);
-        rule!(!is_held, "kraft/fetch/7", "a fetch held past its deadline");
-        if role == RoleName::Leader && self.majority() > 1 {
-            // It may count fetches in rounds, and a round may end long after its first fetch.
-            let rounds = if self.majority() == 2 { 1 } else { 2 };
-            let limit = (self.fetched_by(self.majority() - 1) + config.fetch_timeout * 3 / 2 * rounds)
-                .min(self.fetched_by(1) + config.fetch_timeout * 3 / 2);
-            rule!(now <= limit, "kraft/check-quorum/1", "it still leads long after a majority last fetched");
+    /// Observes, before a step, for how long the node has been waiting or silent.
+    pub(super) fn observe_timers(&mut self) -> CheckResult {
+        let (role, now) = (self.model.role, self.model.now);
+        if !self.model.awaits_flush() {
+            let (due, leader_has_resigned) = (self.model.in_role.due, self.model.in_epoch.resigned);
+            RoleTimeout { node: NODE, role, due, now, leader_has_resigned }.check()?;
         }
-        let (retry, followed) = (config.request_timeout + 2 * config.retry_backoff, self.followed());
-        for &voter in &self.others {
-            let is_open = !self.seat.granted.contains(&voter) && !self.seat.answered.contains(&voter);
-            let (owes, limit, clause) = match role {
-                RoleName::Leader => (true, config.fetch_timeout, "kraft/epoch/4"),
-                RoleName::Resigned => (is_open, retry, "kraft/epoch/5"),
-                RoleName::Prospective | RoleName::Candidate => (is_open, retry, "kraft/liveness/1"),
-                _ if followed.is_some() => {
-                    let waits = self.term.resigned || self.seat.complete.is_some();
-                    (
-                        followed == Some(voter) && may_ask && !waits,
-                        config.fetch_timeout * 3 / 4,
-                        "kraft/liveness/2",
-                    )
-                }
-                _ => (may_ask, retry * config.voters.len() as u32, "kraft/epoch/6"),
-            };
-            let last = self.seat.contact.entry(voter).or_insert(self.seat.since);
-            if !owes {
-                *last = now;
+        self.observe_held_fetches()?;
+        if self.model.leads() {
+            self.observe_quorum_check(true)?;
+        }
+        for index in 0..self.model.others.len() {
+            let voter = self.model.others[index];
+            if let Some(owed) = self.model.owes(voter) {
+                let since =
+                    self.model.in_role.contact.get(&voter).copied().unwrap_or(self.model.in_role.since);
+                Silence { model: &self.model, voter, owed, since }.check()?;
+            } else {
+                self.model.in_role.contact.insert(voter, now);
             }
-            rule!(now <= *last + limit, clause, "{role:?} without a request to {voter} for over {limit:?}");
         }
         Ok(())
     }
 
-    /// The latest time since which `count` other voters have fetched.
-    fn fetched_by(&self, count: usize) -> highwater_core::Instant {
-        let mut moments: Vec<_> = self.seat.fetched.values().copied().collect();
-        moments.sort_unstable();
-        moments.into_iter().nth_back(count - 1).unwrap_or(self.seat.since)
+    fn observe_quorum_check(&self, leads: bool) -> CheckResult {
+        let (needed, fetch_timeout) = (self.model.majority() - 1, self.model.config.fetch_timeout);
+        let majority_fetched = (needed > 0).then(|| {
+            // It may count fetches in rounds, and a round may end long after its first fetch.
+            let first = self.model.fetched_by(needed);
+            (first, self.model.fetched_by(1).min(first + fetch_timeout * 3 / 2))
+        });
+        Ok(QuorumCheck { node: NODE, leads, now: self.model.now, fetch_timeout, majority_fetched }.check()?)
+    }
+
+    fn receiver(&self) -> Receiver<'_> {
+        let voters = Some(&self.model.config.voters[..]);
+        Receiver {
+            me: self.model.config.me,
+            epoch: self.model.election.epoch,
+            may_vote: self.model.is_voter,
+            voters,
+        }
+    }
+
+    /// The epoch and the leader that a request of an election names, or why it is invalid. `None` for a fetch.
+    fn claim(&self, request: &Request) -> Option<Result<(Epoch, Option<NodeId>), Defect>> {
+        let announces = |epoch, leader| {
+            announcement_defect(epoch, leader, self.model.election, &self.model.others)
+                .map_or(Ok((epoch, Some(leader))), Err)
+        };
+        Some(match request {
+            Request::Vote(vote) => self.receiver().defect(vote).map_or(Ok((vote.epoch, None)), Err),
+            Request::BeginQuorumEpoch(begin) if !names(begin.voter, self.model.config.me) => {
+                Err(Defect::OtherDisk)
+            }
+            Request::BeginQuorumEpoch(begin) => announces(begin.epoch, begin.leader),
+            Request::EndQuorumEpoch(end) => announces(end.epoch, end.leader),
+            Request::Fetch(_) | Request::FetchSnapshot(_) => return None,
+        })
     }
 
     /// The epoch and leader that an input names, unless the input must be refused.
     fn news(&self, step: &Step) -> Option<(Epoch, Option<NodeId>)> {
-        let is_known = |id: &NodeId| self.others.contains(id);
-        let (epoch, leader) = match step {
-            Step::Input(Input::Request { request: Request::Vote(vote), .. }) => {
-                let is_sound = is_position(vote.last_offset, vote.last_epoch)
-                    && vote.last_epoch < vote.epoch + i32::from(vote.pre_vote);
-                let is_among_voters =
-                    self.is_voter && self.votes(vote.candidate) && names(vote.voter, self.config.me);
-                return (is_sound && is_among_voters && vote.epoch >= self.was.epoch)
-                    .then_some((vote.epoch, None));
-            }
-            Step::Input(Input::Request { request: Request::BeginQuorumEpoch(begin), .. })
-                if names(begin.voter, self.config.me) =>
-            {
-                (begin.epoch, begin.leader)
-            }
-            Step::Input(Input::Request { request: Request::EndQuorumEpoch(end), .. }) => {
-                (end.epoch, end.leader)
-            }
+        match step {
+            Step::Input(Input::Request { request, .. }) => self.claim(request)?.ok(),
             Step::Input(Input::Response { from, response, .. })
-                if self.config.voters.iter().any(|voter| voter.id == *from) =>
+                if self.model.config.voters.iter().any(|voter| voter.id == *from) =>
             {
                 let (epoch, leader) = match response {
                     Response::Vote(it) => (it.epoch, it.leader.filter(|_| !it.granted)),
@@ -84,255 +102,207 @@ impl Run<'_> {
                     Response::Fetch(it) => (it.epoch, it.leader),
                     Response::FetchSnapshot(it) => (it.epoch, it.leader),
                 };
-                return Some((epoch, leader.filter(is_known)));
+                Some((epoch, leader.filter(|id| self.model.others.contains(id))))
             }
-            _ => return None,
-        };
-        let fits = epoch > self.was.epoch
-            || epoch == self.was.epoch && self.was.leader.is_none_or(|it| it == leader);
-        (fits && is_known(&leader)).then_some((epoch, Some(leader)))
+            _ => None,
+        }
     }
 
-    pub(super) fn judge_election(&mut self, step: &Step) -> CheckResult {
-        let (was, is, role, news) = (self.was, self.core.election(), self.core.role(), self.news(step));
+    pub(super) fn observe_election(&mut self, step: &Step) -> CheckResult {
+        let (was, is, role, news) =
+            (self.model.election, self.core.election(), self.core.role(), self.news(step));
         let resigns = matches!(step, Step::Input(Input::Request { request: Request::EndQuorumEpoch(_), .. }));
-        rule!((role == RoleName::Observer) != self.is_voter, "kraft/observers/1", "it has the role {role:?}");
         // An observer adopts an epoch only together with its leader.
-        let heard = news.filter(|(_, leader)| self.is_voter || leader.is_some() && !resigns);
-        let epoch = heard.map_or(was.epoch, |(epoch, _)| epoch.max(was.epoch));
-        let campaigns = is.epoch == epoch + 1 && matches!(role, RoleName::Candidate | RoleName::Leader);
-        let is_right = (is.epoch == epoch || campaigns) && self.core.epoch() == is.epoch;
-        rule!(is_right, "kraft/epoch/1", "it is in epoch {} instead of {epoch}", is.epoch);
-        self.count_vote(step, epoch);
-        self.judge_role(
-            step,
-            campaigns,
-            heard.is_some_and(|(at, leader)| at > was.epoch || leader.is_some()),
-        )?;
+        let heard = news.filter(|(_, leader)| self.model.is_voter || leader.is_some() && !resigns);
+        let known_epoch = heard.map_or(was.epoch, |(epoch, _)| epoch.max(was.epoch));
+        ReceivedEpoch {
+            event: &format_args!("a node in epoch {} that knows of epoch {known_epoch}", is.epoch),
+            received: known_epoch.into(),
+            epoch: is.epoch.into(),
+        }
+        .check()?;
+        self.count_vote(step, known_epoch);
+        let change = RoleChange {
+            model: &self.model,
+            trigger: step.trigger(),
+            after: &self.core,
+            effects: &self.effects,
+            known_epoch,
+            has_news: heard.is_some_and(|(at, leader)| at > was.epoch || leader.is_some()),
+        };
+        change.check()?;
+        if change.abandoned_role() == Some(RoleName::Leader) {
+            self.observe_quorum_check(false)?;
+        }
+        let campaigns = change.campaigns();
+        self.observe_votes(step, campaigns)?;
         if is.epoch > was.epoch {
-            self.term = Term { voted: campaigns.then_some(self.me()), ..Term::default() };
+            self.model.in_epoch =
+                EpochHistory { voted: campaigns.then_some(self.model.me()), ..EpochHistory::default() };
         }
 
         let named = news.filter(|(at, _)| *at == is.epoch && !campaigns).and_then(|(_, leader)| leader);
-        let known =
-            if self.is_voter { self.term.leader } else { was.leader.filter(|_| was.epoch == is.epoch) };
-        self.term.leader = if role == RoleName::Leader { Some(self.me()) } else { known.or(named) };
-        self.term.resigned |= resigns && news.is_some() && self.is_voter;
-        let gives_up = !self.is_voter && is.leader.is_none() && self.may_miss_leader(step, resigns);
-        let leader = self.term.leader;
-        rule!(is.leader == leader || gives_up, "kraft/epoch/4", "{:?} as leader, not {leader:?}", is.leader);
-        let has_gone = self.term.resigned || is.leader == Some(self.me()) && role != RoleName::Leader;
-        let (found, true_leader) = (self.core.leader(), is.leader.filter(|_| !has_gone));
-        rule!(found == true_leader, "kraft/epoch/8", "it names {found:?} as leader, not {true_leader:?}");
-        let follows = role == RoleName::Follower || !self.is_voter || named != leader || self.term.resigned;
-        rule!(follows || named.is_none(), "kraft/epoch/4", "it is {role:?} after it learned who leads");
+        let known = if self.model.is_voter {
+            self.model.in_epoch.leader
+        } else {
+            was.leader.filter(|_| was.epoch == is.epoch)
+        };
+        self.model.in_epoch.leader =
+            if role == RoleName::Leader { Some(self.model.me()) } else { known.or(named) };
+        self.model.in_epoch.resigned |= resigns && news.is_some() && self.model.is_voter;
+        KnownLeader { model: &self.model, trigger: step.trigger(), after: &self.core, named }.check()?;
+        let has_resigned =
+            self.model.in_epoch.resigned || is.leader == Some(self.model.me()) && role != RoleName::Leader;
+        NamedLeader { node: NODE, named: self.core.leader(), elected: is.leader, has_resigned }.check()?;
 
         if let Step::Input(Input::Request { token, request }) = step {
-            self.judge_answer(*token, request, news.is_some())?;
+            self.observe_response(*token, request)?;
         }
-        let voted = is.voted.map(|voted| voted.id);
-        let is_kept = voted == self.term.voted || voted.is_none() && is.leader.is_some();
-        rule!(is_kept, "kraft/vote/1", "a vote for {voted:?}, although it voted for {:?}", self.term.voted);
-        Ok(())
-    }
-
-    fn may_miss_leader(&self, step: &Step, resigns: bool) -> bool {
-        match step {
-            Step::Time => self.now >= self.seat.answered_at + self.config.fetch_timeout,
-            Step::Input(Input::Response { response: Response::Fetch(it), .. }) => {
-                it.error.is_some() && it.epoch > self.was.epoch
-            }
-            Step::Input(Input::Response { response: Response::FetchSnapshot(it), .. }) => {
-                it.error.is_some() && it.epoch > self.was.epoch
-            }
-            _ => resigns,
-        }
+        Ok(ReportedVote { election: is, cast: self.model.in_epoch.voted }.check()?)
     }
 
     fn count_vote(&mut self, step: &Step, epoch: Epoch) {
         let Step::Input(Input::Response { from, request, response }) = step else { return };
-        if epoch != self.was.epoch || !self.others.contains(from) {
+        if epoch != self.model.election.epoch || !self.model.others.contains(from) {
             return;
         }
-        match (request, response, self.role) {
+        match (request, response, self.model.role) {
             (Request::Vote(asked), Response::Vote(vote), RoleName::Prospective | RoleName::Candidate)
-                if asked.pre_vote == (self.role == RoleName::Prospective)
+                if asked.pre_vote == (self.model.role == RoleName::Prospective)
                     && (asked.epoch, vote.epoch) == (epoch, epoch) =>
             {
                 if vote.granted && vote.error.is_none() {
-                    self.seat.granted.insert(*from);
-                } else if !self.seat.granted.contains(from) {
-                    self.seat.answered.insert(*from);
+                    self.model.in_role.granted.insert(*from);
+                } else if !self.model.in_role.granted.contains(from) {
+                    self.model.in_role.answered.insert(*from);
                 }
             }
             (Request::EndQuorumEpoch(end), _, RoleName::Resigned) if end.epoch == epoch => {
-                self.seat.answered.insert(*from);
+                self.model.in_role.answered.insert(*from);
             }
             (Request::BeginQuorumEpoch(begin), Response::BeginQuorumEpoch(answer), RoleName::Leader)
                 if begin.epoch == epoch && answer.error.is_none() =>
             {
-                self.seat.contact.insert(*from, self.now);
+                self.model.in_role.contact.insert(*from, self.model.now);
             }
             _ => {}
         }
     }
 
-    /// `has_news` is whether the input names a later epoch or a leader.
-    fn judge_role(&self, step: &Step, campaigns: bool, has_news: bool) -> CheckResult {
-        let (was, is, alone) = (self.role, self.core.role(), self.majority() == 1);
-        let has_majority = self.seat.granted.len() + 1 >= self.majority();
+    /// Observes the grants with which the node has ended a round, or stayed in it.
+    fn observe_votes(&self, step: &Step, campaigns: bool) -> CheckResult {
+        let (was, is, epoch) = (self.model.role, self.core.role(), self.core.epoch());
+        let (voters, granted) = (self.model.config.voters.len(), &self.model.in_role.granted);
         if campaigns {
-            let is_wanted = was == RoleName::Prospective && has_majority || alone || !self.config.pre_vote;
-            rule!(is_wanted, "kraft/prevote/1", "a campaign without a majority of pre-votes");
-            rule!(self.is_flushed(), "kraft/flush/3", "a campaign with a log that is not flushed");
+            let pre_votes = 1 + if was == RoleName::Prospective { granted.len() } else { 0 };
+            let (pre_votes, has_flushed) =
+                (self.model.config.pre_vote.then_some(pre_votes), self.model.is_flushed());
+            Campaign { node: NODE, epoch: epoch.into(), has_flushed, pre_votes, voters }.check()?;
         }
-        let is_same_epoch = self.core.epoch() == self.was.epoch;
-        if is == RoleName::Leader && (was != is || !is_same_epoch || matches!(step, Step::Start)) {
-            let has_won =
-                if campaigns { alone } else { was == RoleName::Candidate && is_same_epoch && has_majority };
-            rule!(has_won, "kraft/vote/5", "it leads without a majority of this epoch's votes");
-        }
-        if matches!(step, Step::Start) {
-            return Ok(());
-        }
-        let may_go_on = has_majority
-            && !(alone && is == RoleName::Candidate)
-            && self.is_flushed()
-            && self.flush.is_none()
-            && is == was
-            && is_same_epoch;
-        let stalls = may_go_on && matches!(is, RoleName::Prospective | RoleName::Candidate);
-        rule!(!stalls, "kraft/vote/5", "it is still {is:?} with a majority");
-        let must_resign = matches!(step, Step::Input(Input::Resign)) && was == RoleName::Leader;
-        rule!(
-            !must_resign || is == RoleName::Resigned,
-            "kraft/epoch/5",
-            "it is {is:?} after it was told to resign"
-        );
-        if (was, is) == (RoleName::Leader, RoleName::Resigned) {
-            self.judge_resignation()?;
-        }
-        if is == was && is_same_epoch || has_news || must_resign || is == RoleName::Leader {
-            return Ok(());
-        }
-        let (is_time, timeout) = (matches!(step, Step::Time), self.config.fetch_timeout);
-        let is_lost = self.config.voters.len() - self.seat.answered.len() < self.majority();
-        let (has_reason, clause) = match was {
-            RoleName::Leader => {
-                let is_alone = || self.now >= self.fetched_by(self.majority() - 1) + timeout * 3 / 2;
-                (is_time && !alone && is_alone(), "kraft/check-quorum/1")
+        let is_same_epoch = epoch == self.model.election.epoch;
+        let stays = is == was && is_same_epoch && !matches!(step, Step::Start);
+        match is {
+            RoleName::Leader if !stays => {
+                let was_candidate = was == RoleName::Candidate && is_same_epoch;
+                let own = (campaigns || was_candidate).then_some(self.model.me());
+                let others = granted.iter().copied().filter(|_| was_candidate);
+                let votes: Vec<_> = own.into_iter().chain(others).map(member).collect();
+                Election { node: NODE, epoch: epoch.into(), votes: &votes, voters: VoterSet::Count(voters) }
+                    .check()?;
             }
-            RoleName::Follower => {
-                let is_silent = self.term.resigned || self.now >= self.seat.answered_at + timeout;
-                (is_silent && (is_time || campaigns), "kraft/prevote/1")
+            // The only voter may restart as a candidate, and then waits for its timeout.
+            RoleName::Candidate if voters == 1 => {}
+            RoleName::Prospective | RoleName::Candidate if stays && !self.model.awaits_flush() => {
+                OpenRound { role: is, votes: granted.len() + 1, voters }.check()?;
             }
-            RoleName::Prospective => {
-                let is_over = is_time && self.now >= self.seat.since + self.config.election_timeout;
-                (is_over || campaigns || is_lost || is == RoleName::Voted, "kraft/vote/7")
-            }
-            _ => (is_time || campaigns || is == RoleName::Voted, "kraft/liveness/1"),
-        };
-        rule!(has_reason, clause, "it goes from {was:?} to {is:?} for no reason");
+            _ => {}
+        }
         Ok(())
     }
 
-    fn judge_resignation(&self) -> CheckResult {
-        let reached = |id: &NodeId| self.seat.reached.get(id).copied().unwrap_or_default();
-        let names_successors = |effect: &&Effect| match effect {
-            Effect::Send { request: Request::EndQuorumEpoch(end), .. } => {
-                let is_sorted = end.successors.is_sorted_by(|one, next| reached(one).1 >= reached(next).0);
-                is_sorted && self.others.iter().all(|id| end.successors.contains(id))
-            }
-            _ => false,
-        };
-        let sent = self.effects.iter().filter(names_successors).count();
-        rule!(sent >= self.others.len(), "kraft/epoch/5", "a resignation with {:?}", self.effects);
-        Ok(())
-    }
-
-    fn judge_answer(&mut self, token: u64, request: &Request, is_valid: bool) -> CheckResult {
-        if matches!(request, Request::Fetch(_) | Request::FetchSnapshot(_)) {
-            return Ok(());
-        }
-        let reply = self.effects.iter().find_map(|effect| match effect {
+    fn observe_response(&mut self, token: Token, request: &Request) -> CheckResult {
+        let Some(claim) = self.claim(request) else { return Ok(()) };
+        let response = self.effects.iter().find_map(|effect| match effect {
             Effect::Reply { token: to, response } if *to == token => Some(response.clone()),
             _ => None,
         });
-        let (error, epoch, leader) = match (request, reply) {
-            (Request::Vote(asked), Some(Response::Vote(answer))) => {
-                self.judge_vote(asked, &answer, is_valid)?;
-                (answer.error, answer.epoch, answer.leader)
+        Reply { node: NODE, request, response: response.as_ref() }.check()?;
+        let (error, hint) = match (request, response) {
+            (Request::Vote(request), Some(Response::Vote(it))) => {
+                self.observe_vote(request, &it)?;
+                (it.error, (it.epoch, it.leader))
             }
-            (Request::BeginQuorumEpoch(_), Some(Response::BeginQuorumEpoch(it)))
-            | (Request::EndQuorumEpoch(_), Some(Response::EndQuorumEpoch(it))) => {
-                (it.error, it.epoch, it.leader)
+            (_, Some(Response::BeginQuorumEpoch(it) | Response::EndQuorumEpoch(it))) => {
+                (it.error, (it.epoch, it.leader))
             }
-            (_, other) => {
-                return Err(format!("kraft/liveness/1: the response {other:?}"));
-            }
+            _ => return Ok(()),
         };
-        rule!(error.is_none() == is_valid, "kraft/vote/6", "a response with the error {error:?}");
-        let is_true = (epoch, leader) == (self.core.epoch(), self.core.leader());
-        rule!(is_true, "kraft/epoch/6", "a response that names epoch {epoch} and leader {leader:?}");
-        Ok(())
+        ElectionError { defect: claim.err(), error }.check()?;
+        Ok(ResponseHint { hint, after: &self.core }.check()?)
     }
 
-    fn judge_vote(&mut self, asked: &VoteRequest, answer: &VoteResponse, is_valid: bool) -> CheckResult {
-        let (candidate, granted) = (asked.candidate.id, answer.granted);
-        let is_up_to_date = (asked.last_epoch, asked.last_offset) >= (self.log.last_epoch(), self.log.end());
-        rule!(!granted || is_valid && is_up_to_date, "kraft/vote/2", "a grant, at {:?}", self.log);
-        if !is_valid || !is_up_to_date {
-            return Ok(());
-        }
-        if asked.pre_vote {
-            let has_leader = match self.core.role() {
+    fn observe_vote(&mut self, request: &VoteRequest, response: &VoteResponse) -> CheckResult {
+        let candidate = request.candidate;
+        let has_leader = if request.pre_vote {
+            match self.core.role() {
                 RoleName::Leader => Some(true),
-                RoleName::Follower if self.term.leader != Some(candidate) => self.seat.heard,
+                RoleName::Follower if self.model.in_epoch.leader != Some(candidate.id) => {
+                    self.model.in_role.heard
+                }
                 _ => Some(false),
-            };
-            rule!(has_leader != Some(granted), "kraft/prevote/1", "a pre-vote with granted = {granted}");
-            return Ok(());
-        }
-        // If voters are configured without directories, the candidate may have asked earlier from another
-        // disk.
-        let is_other =
-            self.was.voted.is_some_and(|it| it != asked.candidate) && self.was.epoch == asked.epoch;
-        let is_free = self.term.leader.is_none() && self.term.voted.is_none_or(|voted| voted == candidate);
-        rule!(granted == is_free || is_other && !granted, "kraft/vote/1", "a vote with granted = {granted}");
-        if granted {
-            self.term.voted = Some(candidate);
-            self.seat.due = Some(self.now + 2 * self.config.election_timeout);
+            }
+        } else {
+            // If voters are configured without directories, the candidate may have asked earlier from another
+            // disk. A refusal then says nothing.
+            let has_voted_for_other = self.model.election.epoch == request.epoch
+                && self.model.election.voted.is_some_and(|it| it != candidate);
+            (response.granted || !has_voted_for_other).then_some(self.model.in_epoch.leader.is_some())
+        };
+        let exchange =
+            VoteExchange { node: NODE, receiver: self.receiver(), request, response: Some(response) };
+        exchange.check_with(&self.model.log, self.model.in_epoch.voted, has_leader)?;
+        if response.granted && !request.pre_vote {
+            self.model.in_epoch.voted = Some(candidate.id);
+            self.model.in_role.due = Some(self.model.now + 2 * self.model.config.election_timeout);
         }
         Ok(())
     }
 
     /// Records its role after the step. Returns whether that has changed.
-    pub(super) fn take_seat(&mut self, step: &Step) -> CheckResult<bool> {
-        let (now, before) = (self.now, (self.role, self.was.epoch, self.followed()));
+    pub(super) fn take_role(&mut self, step: &Step) -> CheckResult<bool> {
+        let (now, before) =
+            (self.model.now, (self.model.role, self.model.election.epoch, self.model.followed()));
         let successors = match step {
             Step::Input(Input::Request { request: Request::EndQuorumEpoch(end), .. }) => {
                 self.news(step).map(|_| &end.successors)
             }
             _ => None,
         };
-        (self.role, self.was) = (self.core.role(), self.core.election());
-        let is_new = matches!(step, Step::Start) || before != (self.role, self.was.epoch, self.followed());
+        (self.model.role, self.model.election) = (self.core.role(), self.core.election());
+        let is_new = matches!(step, Step::Start)
+            || before != (self.model.role, self.model.election.epoch, self.model.followed());
         if is_new {
-            let due = match self.role {
-                _ if self.followed().is_some() && !self.term.resigned => {
-                    Some(now + self.config.fetch_timeout)
+            let due = match self.model.role {
+                _ if self.model.followed().is_some() && !self.model.in_epoch.resigned => {
+                    Some(now + self.model.config.fetch_timeout)
                 }
                 RoleName::Leader | RoleName::Observer => None,
-                _ => Some(now + 2 * self.config.election_timeout),
+                _ => Some(now + 2 * self.model.config.election_timeout),
             };
-            self.seat = Seat { since: now, answered_at: now, due, heard: Some(false), ..Seat::default() };
+            self.model.in_role = RoleHistory {
+                since: now,
+                answered_at: now,
+                due,
+                heard: Some(false),
+                ..RoleHistory::default()
+            };
         }
-        if let Some(successors) = successors.filter(|_| self.role == RoleName::Follower) {
-            let place = successors.iter().position(|id| *id == self.me());
-            let due = Some(if place == Some(0) { now } else { now + self.config.election_backoff_max });
-            let is_eager = place > Some(0) && self.core.deadline() <= Some(now);
-            rule!(!is_eager, "kraft/epoch/5", "a later successor that does not wait for the first");
-            self.seat = Seat { since: now, due, heard: Some(false), ..Seat::default() };
+        if let Some(successors) = successors.filter(|_| self.model.role == RoleName::Follower) {
+            let place = successors.iter().position(|id| *id == self.model.me());
+            let due = Some(if place == Some(0) { now } else { now + self.model.config.election_backoff_max });
+            Successor { place, now, deadline: self.core.deadline() }.check()?;
+            self.model.in_role =
+                RoleHistory { since: now, due, heard: Some(false), ..RoleHistory::default() };
         }
         Ok(is_new)
     }

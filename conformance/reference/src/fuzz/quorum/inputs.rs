@@ -12,42 +12,48 @@ use crate::oracle::{epoch_before, fetch_response};
 
 impl Run<'_> {
     pub(super) fn act(&mut self) -> CheckResult {
-        let leads = self.role == RoleName::Leader;
+        let leads = self.model.role == RoleName::Leader;
         let input = match self.chance.below(40) {
             0 if self.chance.one_in(2) => return self.crash(),
             0 => Input::Resign,
             1 | 2 if self.chance.one_in(2) => {
                 let timers = [Timer::Election, Timer::Fetch];
-                let due =
-                    timers.into_iter().find_map(|timer| self.core.deadline_of(timer)).unwrap_or(self.now);
-                return self.wait(due.since(self.now).as_millis() as u64 + 1);
+                let due = timers
+                    .into_iter()
+                    .find_map(|timer| self.core.deadline_of(timer))
+                    .unwrap_or(self.model.now);
+                return self.wait(due.since(self.model.now).as_millis() as u64 + 1);
             }
             1..5 => {
                 let millis = self.chance.pick(&[1, 30, 200, 500, 900, 2100]);
                 return self.wait(millis);
             }
-            5..10 if !self.is_flushed() || self.flush.is_some() => {
-                let any = self.chance.between(self.log.flushed(), self.log.end());
-                Input::Flushed { through: self.flush.filter(|_| !self.chance.one_in(6)).unwrap_or(any) }
+            5..10 if !self.model.is_flushed() || self.model.flush.is_some() => {
+                let any = self.chance.between(self.model.log.flushed(), self.model.log.end());
+                Input::Flushed { through: self.model.flush.filter(|_| !self.chance.one_in(6)).unwrap_or(any) }
             }
             10 => {
-                let end = self.committed + self.chance.between(-1, 1);
-                let own = SnapshotId { end, epoch: epoch_before(&self.log, end) + self.chance.slip(8) };
+                let end = self.model.committed + self.chance.between(-1, 1);
+                let own = SnapshotId { end, epoch: epoch_before(&self.model.log, end) + self.chance.slip(8) };
                 Input::Snapshot(own)
             }
             11 => {
-                let start = self.chance.between(self.log.start(), self.log.end() + 1);
+                let start = self.chance.between(self.model.log.start(), self.model.log.end() + 1);
                 return self.step(&Step::ForgetBefore(start));
             }
-            12..16 if self.seat.complete.is_some() => {
-                Input::Snapshot(self.seat.complete.unwrap_or(SnapshotId { end: 0, epoch: 0 }))
+            12..16 if self.model.in_role.complete.is_some() => {
+                Input::Snapshot(self.model.in_role.complete.unwrap_or(SnapshotId { end: 0, epoch: 0 }))
             }
             12..16 if leads || self.chance.one_in(8) => {
-                let step = Step::Append(self.was.epoch + self.chance.slip(10), self.chance.pick(&[1, 2]));
+                let step =
+                    Step::Append(self.model.election.epoch + self.chance.slip(10), self.chance.pick(&[1, 2]));
                 return self.step(&step);
             }
             16 if leads && self.chance.one_in(3) => return self.idle(),
-            16..19 if self.seat.answered_at > self.seat.since || self.seat.heard == Some(true) => {
+            16..19
+                if self.model.in_role.answered_at > self.model.in_role.since
+                    || self.model.in_role.heard == Some(true) =>
+            {
                 self.pre_vote()
             }
             16..20 => self.request(false),
@@ -60,11 +66,11 @@ impl Run<'_> {
 
     /// For a long time, one fixed subset of the voters fetches and the others do not.
     fn idle(&mut self) -> CheckResult {
-        let voters = self.chance.most_of(&self.others);
+        let voters = self.chance.most_of(&self.model.others);
         for _ in 0..5 {
             self.wait(1400)?;
             for voter in &voters {
-                let request = self.fetch_by(key(voter.0), self.was.epoch);
+                let request = self.fetch_by(key(voter.0), self.model.election.epoch);
                 self.step(&Step::Input(Input::Request { token: self.chance.steps as u64, request }))?;
             }
         }
@@ -73,24 +79,24 @@ impl Run<'_> {
 
     /// A pre-vote request that may be refused only because of a responsive leader.
     fn pre_vote(&mut self) -> Input {
-        let (epoch, candidate, voter) = (self.was.epoch, self.sender(), self.config.me);
-        let (last_epoch, last_offset) = (self.log.last_epoch(), self.log.end());
+        let (epoch, candidate, voter) = (self.model.election.epoch, self.sender(), self.model.config.me);
+        let (last_epoch, last_offset) = (self.model.log.last_epoch(), self.model.log.end());
         let vote = VoteRequest { epoch, candidate, voter, last_epoch, last_offset, pre_vote: true };
         Input::Request { token: self.chance.steps as u64, request: Request::Vote(vote) }
     }
 
     /// Usually another voter. Rarely an outsider, or a voter on another disk.
     fn sender(&mut self) -> ReplicaKey {
-        if self.others.is_empty() || self.chance.one_in(20) {
+        if self.model.others.is_empty() || self.chance.one_in(20) {
             return key(8);
         }
-        let voter = key(self.chance.pick(&self.others).0);
+        let voter = key(self.chance.pick(&self.model.others).0);
         if self.chance.one_in(20) { ReplicaKey { directory: key(8).directory, ..voter } } else { voter }
     }
 
     fn alleged_leader(&mut self, epoch: Epoch) -> NodeId {
-        match self.was.leader.filter(|_| epoch == self.was.epoch) {
-            _ if self.chance.one_in(20) => self.me(),
+        match self.model.election.leader.filter(|_| epoch == self.model.election.epoch) {
+            _ if self.chance.one_in(20) => self.model.me(),
             Some(known) if !self.chance.one_in(5) => known,
             _ => self.sender().id,
         }
@@ -98,17 +104,17 @@ impl Run<'_> {
 
     fn request(&mut self, is_fetch: bool) -> Input {
         let from = self.sender();
-        let me = self.config.me;
+        let me = self.model.config.me;
         let voter = if self.chance.one_in(16) { ReplicaKey { id: me.id, ..key(7) } } else { me };
         let voter = if self.chance.one_in(40) { ReplicaKey { id: NodeId(7), ..voter } } else { voter };
-        let mut epoch = self.was.epoch + self.chance.pick(&[-1, 0, 0, 0, 0, 0, 1, 2]);
+        let mut epoch = self.model.election.epoch + self.chance.pick(&[-1, 0, 0, 0, 0, 0, 1, 2]);
         let request = match if is_fetch { 9 } else { self.chance.below(10) } {
             0..5 => Request::Vote(VoteRequest {
                 epoch,
                 candidate: from,
                 voter,
-                last_epoch: self.log.last_epoch() + self.chance.slip(3),
-                last_offset: self.log.end() + i64::from(self.chance.slip(3)),
+                last_epoch: self.model.log.last_epoch() + self.chance.slip(3),
+                last_offset: self.model.log.end() + i64::from(self.chance.slip(3)),
                 pre_vote: self.chance.one_in(2),
             }),
             5..7 => {
@@ -116,13 +122,13 @@ impl Run<'_> {
                 Request::BeginQuorumEpoch(BeginQuorumEpochRequest { epoch, leader, voter })
             }
             7 => {
-                let (leader, mut successors) = (self.alleged_leader(epoch), self.others.clone());
+                let (leader, mut successors) = (self.alleged_leader(epoch), self.model.others.clone());
                 successors.insert(self.chance.below(successors.len() + 1), me.id);
                 let successors = self.chance.most_of(&successors);
                 Request::EndQuorumEpoch(EndQuorumEpochRequest { epoch, leader, successors })
             }
             _ => {
-                epoch = self.was.epoch + self.chance.slip(12);
+                epoch = self.model.election.epoch + self.chance.slip(12);
                 self.fetch_by(from, epoch)
             }
         };
@@ -131,28 +137,29 @@ impl Run<'_> {
 
     fn fetch_by(&mut self, replica: ReplicaKey, epoch: Epoch) -> Request {
         if self.chance.one_in(10) {
-            let mut snapshot = self.snapshot.unwrap_or(SnapshotId { end: 1, epoch });
+            let mut snapshot = self.model.snapshot.unwrap_or(SnapshotId { end: 1, epoch });
             snapshot.end += i64::from(self.chance.slip(4));
             let position = self.chance.pick(&[0, 1]);
             return Request::FetchSnapshot(FetchSnapshotRequest { replica, epoch, snapshot, position });
         }
-        let (start, end) = (self.log.start(), self.log.end());
+        let (start, end) = (self.model.log.start(), self.model.log.end());
         let anywhere = self.chance.between(start - 1, end + 1);
-        let offset = self.chance.pick(&[end, end, end, end - 1, self.seat.start, start, anywhere]);
-        let last_epoch = epoch_before(&self.log, offset) + self.chance.slip(5);
+        let offset = self.chance.pick(&[end, end, end, end - 1, self.model.in_role.start, start, anywhere]);
+        let last_epoch = epoch_before(&self.model.log, offset) + self.chance.slip(5);
         Request::Fetch(FetchRequest {
             replica,
             epoch,
             offset,
             last_epoch: if self.chance.one_in(30) { self.chance.pick(&[-2, -1]) } else { last_epoch },
-            high_watermark: (!self.chance.one_in(6)).then_some(self.committed),
+            high_watermark: (!self.chance.one_in(6)).then_some(self.model.committed),
             max_wait_ms: self.chance.pick(&[0, 100, 600]),
         })
     }
 
     /// A response to one of its latest requests, which may already have been answered.
     fn answer(&mut self) -> Input {
-        let recent = self.chance.pick(&[1, 1, 1, self.others.len().max(1), self.others.len().max(1), 8]);
+        let recent =
+            self.chance.pick(&[1, 1, 1, self.model.others.len().max(1), self.model.others.len().max(1), 8]);
         let place = self.sent.len() - 1 - self.chance.below(recent.min(self.sent.len()));
         let (mut from, mut request) = self.sent[place].clone();
         if self.chance.one_in(20) {
@@ -167,7 +174,7 @@ impl Run<'_> {
                 _ => {}
             }
         }
-        if self.chance.one_in(12) && self.seat.complete.is_none() {
+        if self.chance.one_in(12) && self.model.in_role.complete.is_none() {
             return Input::Failed { to: from, request };
         }
         let asked_in = match &request {
@@ -180,7 +187,7 @@ impl Run<'_> {
         let epoch = match self.chance.below(30) {
             0 => asked_in + 1,
             1 if !matches!(request, Request::Vote(VoteRequest { pre_vote: true, .. })) => asked_in - 1,
-            2..5 => self.was.epoch,
+            2..5 => self.model.election.epoch,
             _ => asked_in,
         };
         let errors = [
@@ -220,18 +227,23 @@ impl Run<'_> {
     }
 
     fn records_for(&mut self, fetch: &FetchRequest, epoch: Epoch) -> FetchResponse {
-        let high_watermark = self.chance.between(self.committed - 1, fetch.offset + 3);
+        let high_watermark = self.chance.between(self.model.committed - 1, fetch.offset + 3);
         let mut response = fetch_response(epoch);
         response.high_watermark = self.chance.one_in(3).then_some(high_watermark);
         match self.chance.below(10) {
             0..2 => {
-                let end = self.chance.between(self.committed - 1, fetch.offset + 1);
+                let end = self.chance.between(self.model.committed - 1, fetch.offset + 1);
                 response.diverging =
                     Some(EpochEnd { epoch: fetch.last_epoch - self.chance.pick(&[0, 1]), end });
             }
             2..4 => {
-                let ends =
-                    [self.committed, self.committed + 1, fetch.offset + 2, fetch.offset + 2, Offset::MAX];
+                let ends = [
+                    self.model.committed,
+                    self.model.committed + 1,
+                    fetch.offset + 2,
+                    fetch.offset + 2,
+                    Offset::MAX,
+                ];
                 let epoch = self.chance.pick(&[epoch, epoch, epoch, 0, -1, epoch + 1]);
                 response.snapshot = Some(SnapshotId { end: self.chance.pick(&ends), epoch });
             }

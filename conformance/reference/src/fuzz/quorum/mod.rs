@@ -4,15 +4,22 @@ mod election;
 mod inputs;
 mod replication;
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use highwater_conformance_suite::checks::Observation;
 use highwater_core::quorum::{
-    Config, Effect, ElectionState, FetchRequest, Input, Quorum, ReplicaKey, Request, RoleName, Rules,
-    SnapshotId, Timer,
+    Config, Effect, ElectionState, Input, OpenError, Quorum, ReplicaKey, Request, Rules, SnapshotId, Timer,
 };
-use highwater_core::{Epoch, Extent, Instant, LogView, NodeId, Offset, Rng, Token, Uuid};
+use highwater_core::{Epoch, Extent, Instant, LogView, NodeId, Offset, Rng, Uuid};
 
 use super::{Chance, CheckResult, Wait, ms};
+use crate::checks::kraft::TIME_PASSES;
+use crate::checks::kraft::commit::{Append, LogAppend};
+use crate::checks::kraft::epoch::Start;
+use crate::checks::kraft::model::{EpochHistory, Model, RoleHistory};
+use crate::checks::kraft::snapshot::LogStart;
+use crate::checks::kraft::vote::ElectionTimeouts;
+
+/// What a finding calls the fuzzed node.
+pub(super) const NODE: &dyn std::fmt::Display = &"a node";
 
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "there is one at a time")]
@@ -24,75 +31,14 @@ enum Step {
     ForgetBefore(Offset),
 }
 
-/// What a voter has done or learned in its epoch.
-#[derive(Default)]
-struct Term {
-    voted: Option<NodeId>,
-    leader: Option<NodeId>,
-    /// Whether that leader has announced its resignation. A restart clears this.
-    resigned: bool,
-}
-
-/// A follower's request to its leader.
-#[derive(Clone, Copy, PartialEq)]
-enum Ask {
-    Records(Epoch, Offset, Epoch),
-    Part(Epoch, SnapshotId, u64),
-}
-
-/// What has happened since the role, the epoch or the followed leader changed.
-#[derive(Default)]
-struct Seat {
-    since: Instant,
-    /// When it must give up this role.
-    due: Option<Instant>,
-    /// When it last sent each voter a request, or had no reason to.
-    contact: BTreeMap<NodeId, Instant>,
-    granted: BTreeSet<NodeId>,
-    /// The voters that refused their vote or acknowledged the resignation.
-    answered: BTreeSet<NodeId>,
-    /// For a leader: the start of its epoch, each voter's last and highest valid offset, and when each
-    /// fetched.
-    start: Offset,
-    reached: BTreeMap<NodeId, (Offset, Offset)>,
-    fetched: BTreeMap<NodeId, Instant>,
-    /// For a follower: a request that is known to be outstanding.
-    asked: Option<Ask>,
-    /// Whether its leader has responded. `None` if it was free to accept or drop the response.
-    heard: Option<bool>,
-    answered_at: Instant,
-    /// How much of a snapshot it has written, and the snapshot that it has completed.
-    written: Option<(SnapshotId, u64)>,
-    complete: Option<SnapshotId>,
-}
-
 struct Run<'a> {
     chance: &'a mut Chance,
     rules: Rules,
-    config: Config,
-    is_voter: bool,
-    /// The other voters.
-    others: Vec<NodeId>,
     core: Quorum,
-    now: Instant,
-    saved: ElectionState,
-    log: LogView,
-    snapshot: Option<SnapshotId>,
-    /// The flush in progress.
-    flush: Option<Offset>,
-    committed: Offset,
-    /// Whether the state machine leads.
-    active: bool,
-    /// The role and the election state before the step.
-    role: RoleName,
-    was: ElectionState,
-    term: Term,
-    seat: Seat,
+    model: Model,
     effects: Vec<Effect>,
     /// Its latest requests.
     sent: Vec<(NodeId, Request)>,
-    /// Its pending fetches, each with its deadline.
-    held: Vec<(Token, FetchRequest, Instant)>,
 }
 
 pub(super) fn key(id: i32) -> ReplicaKey {
@@ -119,7 +65,8 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
 
     let mut log = LogView::default();
     for epoch in chance.most_of(&[0, 1, 3]) {
-        extend(&mut log, epoch, chance.between(1, 3))?;
+        let base = log.end();
+        append(&mut log, Extent { epoch, base, end: base + chance.between(1, 3) })?;
     }
     log.flush_to(log.end());
     // The state file may be older than the log.
@@ -134,20 +81,15 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
             open(&config, rules, ElectionState::default(), &log, None, Instant(at))
                 .map(|core| core.deadline_of(Timer::Election).map(|due| due.0 - at))
         };
-        let timeouts = (0..8).map(timeout).collect::<CheckResult<BTreeSet<_>>>()?;
-        rule!(timeouts.len() > 1, "kraft/vote/7", "the same election timeout {timeouts:?} at every start");
+        ElectionTimeouts(&(0..8).map(timeout).collect::<CheckResult<Vec<_>>>()?).check()?;
     }
     let (core, now) = (open(&config, rules, saved, &log, None, Instant(0))?, Instant(0));
     let epoch = saved.epoch.max(log.last_epoch());
     let was = if epoch == saved.epoch { saved } else { ElectionState { epoch, voted: None, leader: None } };
-    let mut run = Run {
-        chance,
-        rules,
+    let model = Model {
         is_voter: me == own,
         others: (1..=count).map(NodeId).filter(|id| *id != me.id).collect(),
         config,
-        role: core.role(),
-        core,
         now,
         saved,
         log,
@@ -155,13 +97,17 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
         flush: None,
         committed: 0,
         active: false,
-        was,
-        term: Term { voted: was.voted.map(|voted| voted.id), leader: was.leader, resigned: false },
-        seat: Seat::default(),
-        effects: Vec::new(),
-        sent: Vec::new(),
+        role: core.role(),
+        election: was,
+        in_epoch: EpochHistory {
+            voted: was.voted.map(|voted| voted.id),
+            leader: was.leader,
+            resigned: false,
+        },
+        in_role: RoleHistory::default(),
         held: Vec::new(),
     };
+    let mut run = Run { chance, rules, core, model, effects: Vec::new(), sent: Vec::new() };
     run.step(&Step::Start)?;
     while run.chance.goes_on() {
         run.act()?;
@@ -169,10 +115,15 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
     Ok(())
 }
 
-fn extend(log: &mut LogView, epoch: Epoch, count: i64) -> CheckResult<Extent> {
-    let extent = Extent { epoch, base: log.end(), end: log.end() + count };
-    rule!(log.append(extent).is_ok(), "kraft/safety/4", "records that do not fit the log: {extent:?}");
-    Ok(extent)
+fn append(log: &mut LogView, extent: Extent) -> CheckResult {
+    LogAppend { log, extent }.check()?;
+    log.append(extent).map_err(|error| format!("{error:?}"))
+}
+
+/// Observes a start from files that are consistent.
+pub(super) fn started(opened: Result<Quorum, OpenError>) -> CheckResult<Quorum> {
+    Start { node: NODE, is_damaged: false, error: opened.as_ref().err() }.check()?;
+    opened.map_err(|error| error.to_string())
 }
 
 fn open(
@@ -183,8 +134,7 @@ fn open(
     snapshot: Option<SnapshotId>,
     now: Instant,
 ) -> CheckResult<Quorum> {
-    Quorum::open(config.clone(), rules, saved, log.clone(), snapshot, Rng::new(now.0), now)
-        .map_err(|error| format!("kraft/epoch/9: a refusal to start: {error}"))
+    started(Quorum::open(config.clone(), rules, saved, log.clone(), snapshot, Rng::new(now.0), now))
 }
 
 fn refuses_bad_starts(config: &Config, rules: Rules, chance: &mut Chance) -> CheckResult {
@@ -210,97 +160,88 @@ fn refuses_bad_starts(config: &Config, rules: Rules, chance: &mut Chance) -> Che
             snapshot = chance.pick(&[None, Some(SnapshotId { end: 1, epoch: 0 })]);
         }
     }
-    let opened = open(&config, rules, saved, &log, snapshot, Instant(0));
-    rule!(opened.is_err(), "kraft/epoch/9", "a start from {saved:?}, {log:?} and {:?}", config.voters);
+    let opened = Quorum::open(config.clone(), rules, saved, log.clone(), snapshot, Rng::new(0), Instant(0));
+    Start {
+        node: &format_args!("a node with {saved:?}, {log:?} and the voters {:?}", config.voters),
+        is_damaged: true,
+        error: opened.as_ref().err(),
+    }
+    .check()?;
     Ok(())
 }
 
 impl Run<'_> {
-    fn me(&self) -> NodeId {
-        self.config.me.id
-    }
-
-    fn majority(&self) -> usize {
-        self.config.voters.len() / 2 + 1
-    }
-
-    fn is_flushed(&self) -> bool {
-        self.log.flushed() == self.log.end()
-    }
-
-    fn votes(&self, replica: ReplicaKey) -> bool {
-        self.config.voters.iter().any(|voter| names(*voter, replica))
-    }
-
-    /// The leader that it fetched from before the step.
-    fn followed(&self) -> Option<NodeId> {
-        self.was.leader.filter(|_| matches!(self.role, RoleName::Follower | RoleName::Observer))
-    }
-
     /// Loses some unflushed data and restarts.
     fn crash(&mut self) -> CheckResult {
-        self.log.truncate_to(self.chance.between(self.log.flushed(), self.log.end()));
-        self.log.flush_to(self.log.end());
+        self.model.log.truncate_to(self.chance.between(self.model.log.flushed(), self.model.log.end()));
+        self.model.log.flush_to(self.model.log.end());
         // A fetched snapshot is on disk before the log is emptied.
-        self.snapshot = self.seat.complete.filter(|it| it.end > self.log.end()).or(self.snapshot);
-        self.core = open(&self.config, self.rules, self.saved, &self.log, self.snapshot, self.now)?;
-        self.committed = self.snapshot.map_or(0, |snapshot| snapshot.end);
-        (self.flush, self.active, self.term.resigned) = (None, false, false);
-        self.held.clear();
+        self.model.snapshot =
+            self.model.in_role.complete.filter(|it| it.end > self.model.log.end()).or(self.model.snapshot);
+        self.core = open(
+            &self.model.config,
+            self.rules,
+            self.model.saved,
+            &self.model.log,
+            self.model.snapshot,
+            self.model.now,
+        )?;
+        self.model.committed = self.model.snapshot.map_or(0, |snapshot| snapshot.end);
+        (self.model.flush, self.model.active, self.model.in_epoch.resigned) = (None, false, false);
+        self.model.held.clear();
         self.step(&Step::Start)
     }
 
     /// Lets time pass, firing each timer on time.
     fn wait(&mut self, millis: u64) -> CheckResult {
-        let mut wait = Wait::new(self.now + ms(millis), "kraft/liveness/1");
-        while wait.advance(&mut self.now, self.core.deadline())? {
+        let mut wait = Wait::new(self.model.now + ms(millis), TIME_PASSES);
+        while wait.advance(&mut self.model.now, self.core.deadline())? {
             self.step(&Step::Time)?;
         }
         self.step(&Step::Time)
     }
 
     fn step(&mut self, step: &Step) -> CheckResult {
-        let (now, role, epoch) = (self.now, self.role, self.was.epoch);
+        let (now, role, epoch) = (self.model.now, self.model.role, self.model.election.epoch);
         self.chance.step(format_args!("{role:?} in epoch {epoch} at {} ms: {step:?}", now.0 / 1000));
         if !matches!(step, Step::Start) {
-            self.is_on_time()?;
+            self.observe_timers()?;
         }
         match *step {
             Step::Start => {}
             Step::Input(ref input) => self.core.handle(now, input.clone()),
             Step::Time => self.core.elapse(now),
-            Step::Append(asked, count) => {
-                let leads = role == RoleName::Leader && asked == epoch;
-                let expected = leads.then(|| extend(&mut self.log, epoch, count.into())).transpose()?;
-                let found = self.core.append(now, asked, count).ok();
-                rule!(found == expected, "kraft/activation/1", "{found:?} appended instead of {expected:?}");
+            Step::Append(decided_in, count) => {
+                let base = self.model.log.end();
+                let asked = Extent { epoch: decided_in, base, end: base + Offset::from(count) };
+                let appended = self.core.append(now, decided_in, count).ok();
+                Append { node: NODE, led_epoch: self.model.leads().then_some(epoch), asked, appended }
+                    .check()?;
+                appended.map_or(Ok(()), |extent| append(&mut self.model.log, extent))?;
             }
-            Step::ForgetBefore(start) => {
-                self.log.forget_before(start.min(self.snapshot.map_or(0, |snapshot| snapshot.end)));
-                let found = self.core.forget_before(start);
-                rule!(found == self.log.start(), "kraft/snapshot/2", "a log that starts at {found}");
+            Step::ForgetBefore(asked) => {
+                let after = self.core.forget_before(asked);
+                LogStart {
+                    node: NODE,
+                    before: self.model.log.start(),
+                    asked,
+                    snapshot: self.model.snapshot,
+                    after,
+                }
+                .check()?;
+                self.model.log.forget_before(after);
             }
         }
         if let Step::Input(Input::Flushed { through }) = *step {
-            self.log.flush_to(through);
-            self.flush.take_if(|asked| *asked <= through);
+            self.model.log.flush_to(through);
+            self.model.flush.take_if(|asked| *asked <= through);
         }
         self.effects.clear();
         while let Some(effect) = self.core.poll() {
             self.effects.push(effect);
         }
-        self.judge_election(step)?;
-        let is_new_seat = self.take_seat(step)?;
-        self.judge_replication(step, is_new_seat)
+        self.observe_election(step)?;
+        let is_new_role = self.take_role(step)?;
+        self.observe_replication(step, is_new_role)
     }
-}
-
-/// Whether a voter's key matches this replica.
-pub(super) fn names(voter: ReplicaKey, replica: ReplicaKey) -> bool {
-    voter.id == replica.id && (voter.directory == Uuid::ZERO || voter.directory == replica.directory)
-}
-
-/// Whether this is a valid log end.
-fn is_position(offset: Offset, last_epoch: Epoch) -> bool {
-    offset >= 0 && (last_epoch >= 0 || (offset, last_epoch) == (0, -1))
 }

@@ -1,14 +1,12 @@
-//! Valid and invalid requests to change the voters, and their expected results.
+//! Valid and invalid requests to change the voters.
 
+use highwater_conformance_suite::checks::Observation;
 use highwater_core::batch::Voter;
-use highwater_core::quorum::{ChangeError, ReplicaKey, RoleName, VoterChange};
+use highwater_core::quorum::{ReplicaKey, RoleName, VoterChange};
 use highwater_core::{NodeId, Uuid};
 
 use super::{CheckResult, NODES, Run, key, voter, wiped};
-
-fn is_valid(key: ReplicaKey) -> bool {
-    key.id.0 >= 0 && key.directory != Uuid::ZERO
-}
+use crate::checks::kraft::voters::{ChangeRequest, ChangeResponse};
 
 impl Run<'_> {
     /// A random node, sometimes with another disk.
@@ -45,49 +43,6 @@ impl Run<'_> {
         }
     }
 
-    /// The voter set after a change, or every reason to refuse it.
-    fn outcome(&self, change: &VoterChange) -> Result<Vec<Voter>, Vec<ChangeError>> {
-        let recorded = self.membership.history.last();
-        let mut set = recorded.map_or_else(Vec::new, |(_, set)| set.clone());
-        let has = |key: ReplicaKey| set.iter().any(|voter| voter.key == key);
-        let mut reasons = vec![
-            (self.role != RoleName::Leader, ChangeError::NotLeader),
-            (self.committed <= self.leader_state.start, ChangeError::EpochNotCommitted),
-            (recorded.is_some_and(|(offset, _)| *offset >= self.committed), ChangeError::Pending),
-            (recorded.is_none() && !matches!(change, VoterChange::Upgrade(_)), ChangeError::Static),
-        ];
-        match change {
-            VoterChange::Add(new) => {
-                reasons.push((!is_valid(new.key), ChangeError::InvalidKey));
-                let is_duplicate = set.iter().any(|voter| voter.key.id == new.key.id);
-                reasons.push((is_duplicate, ChangeError::Duplicate(new.key.id)));
-                set.push(new.clone());
-            }
-            VoterChange::Remove(key) => {
-                reasons.push((!is_valid(*key), ChangeError::InvalidKey));
-                reasons.push((!has(*key), ChangeError::NotFound));
-                set.retain(|voter| voter.key != *key);
-                reasons.push((set.is_empty(), ChangeError::LastVoter));
-            }
-            VoterChange::Update(new) => {
-                reasons.push((!has(new.key), ChangeError::NotFound));
-                set.iter_mut().filter(|voter| voter.key == new.key).for_each(|voter| *voter = new.clone());
-            }
-            VoterChange::Upgrade(given) => {
-                reasons.push((recorded.is_some(), ChangeError::Upgraded));
-                for ReplicaKey { id, .. } in self.voters() {
-                    let found = given.iter().find(|voter| voter.key.id == id && is_valid(voter.key));
-                    reasons.push((found.is_none(), ChangeError::Absent(id)));
-                    set.extend(found.cloned());
-                }
-            }
-            _ => unreachable!("the fuzzer draws no other change"),
-        }
-        let reasons: Vec<ChangeError> =
-            reasons.into_iter().filter(|(applies, _)| *applies).map(|(_, error)| error).collect();
-        if reasons.is_empty() { Ok(set) } else { Err(reasons) }
-    }
-
     pub(super) fn change(&mut self) -> CheckResult {
         let change = self.draw_change();
         // The driver always names the leader's own disk correctly.
@@ -95,33 +50,23 @@ impl Run<'_> {
         {
             return Ok(());
         }
-        let joins = if let VoterChange::Add(voter) = &change { Some(voter.key) } else { None };
-        rule!(
-            self.core.must_catch_up(&change) == joins,
-            "kraft/voters/5",
-            "the wrong node to wait for before {change:?}"
-        );
-        let (expected, end) = (self.outcome(&change), self.core.log().end());
-        match (self.core.change_voters(self.now, &change), expected) {
-            (Ok(extent), Ok(set)) => {
-                let count = if matches!(change, VoterChange::Upgrade(_)) { 2 } else { 1 };
-                rule!(
-                    (extent.base, extent.end) == (end, end + count),
-                    "kraft/voters/2",
-                    "{change:?} at {extent:?}"
-                );
-                self.membership.history.push((extent.end - 1, set));
-                let voters = self.voters();
-                self.leader_state.counted.retain(|key, _| voters.contains(key) && count == 1);
-                self.leader_state.since = self.now;
-            }
-            (Err(error), Err(reasons)) if reasons.contains(&error) => {}
-            (found, expected) => {
-                let is_early =
-                    expected.as_ref().is_err_and(|reasons| *reasons == [ChangeError::EpochNotCommitted]);
-                let clause = if is_early { "kraft/voters/3" } else { "kraft/voters/1" };
-                return Err(format!("{clause}: {found:?} for {change:?}, instead of {expected:?}"));
-            }
+        let request = ChangeRequest {
+            change: &change,
+            leads: self.role == RoleName::Leader,
+            committed: self.committed,
+            epoch_start: self.leader_state.start,
+            log_end: self.core.log().end(),
+            history: &self.membership.history,
+            voters: &self.voters(),
+        };
+        let awaited = self.core.must_catch_up(&change);
+        let result = self.core.change_voters(self.now, &change);
+        ChangeResponse { request: &request, awaited, result: &result }.check()?;
+        if let (Ok(extent), Ok(set)) = (result, request.new_voters()) {
+            self.membership.history.push((extent.end - 1, set));
+            let (voters, is_upgrade) = (self.voters(), matches!(change, VoterChange::Upgrade(_)));
+            self.leader_state.counted.retain(|key, _| voters.contains(key) && !is_upgrade);
+            self.leader_state.since = self.now;
         }
         self.step(format_args!("{change:?}"), |_| ())
     }

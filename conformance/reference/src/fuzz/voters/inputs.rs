@@ -1,7 +1,6 @@
-//! Generates inputs from the rest of the quorum, and checks the responses that some of them require.
+//! Generates inputs from the rest of the quorum, and observes what the node makes of some of them.
 
-use std::collections::BTreeSet;
-
+use highwater_conformance_suite::checks::Observation;
 use highwater_core::batch::Voter;
 use highwater_core::quorum::{
     BeginQuorumEpochRequest, Effect, EpochResponse, FetchRequest, FetchResponse, Input, QuorumError,
@@ -9,7 +8,10 @@ use highwater_core::quorum::{
 };
 use highwater_core::{EpochEnd, Extent, NodeId, Offset};
 
-use super::{CheckResult, NODES, Run, key, voter, wiped};
+use super::{CheckResult, NODE, NODES, Run, key, voter, wiped};
+use crate::checks::kraft::liveness::{LeaderSearch, QuorumCheck};
+use crate::checks::kraft::vote::{Receiver, VoteExchange};
+use crate::checks::kraft::voters::LeaderHint;
 use crate::oracle::{epoch_before, fetch_response, snapshot_byte};
 
 impl Run<'_> {
@@ -84,21 +86,28 @@ impl Run<'_> {
                 .flat_map(|id| [key(id), wiped(key(id))])
                 .filter(|replica| self.voter_for(*replica).is_none()),
         );
+        let mut majority_fetched = self.now;
         for _ in 0..5 {
             for replica in replicas.clone() {
                 let offset =
                     self.voter_for(replica).and_then(|voter| self.leader_state.counted.get(&voter).copied());
                 self.fetch_by(replica, offset.unwrap_or(0).max(self.core.log().start()))?;
             }
+            if is_enough {
+                majority_fetched = self.now;
+            }
             self.wait(1_400)?;
         }
-        let leads = self.role == RoleName::Leader;
-        rule!(
-            leads == is_enough || !self.may_lead(),
-            "kraft/check-quorum/1",
-            "a node that is {:?} after 7 s in which only {replicas:?} fetched, of {voters:?}",
-            self.role
-        );
+        if self.may_lead() {
+            QuorumCheck {
+                node: &format_args!("a node with the voters {voters:?}, of which only {replicas:?} fetch,"),
+                leads: self.role == RoleName::Leader,
+                now: self.now,
+                fetch_timeout: self.config.fetch_timeout,
+                majority_fetched: Some((majority_fetched, majority_fetched)),
+            }
+            .check()?;
+        }
         Ok(())
     }
 
@@ -111,31 +120,23 @@ impl Run<'_> {
         }
         let (leader, from) = (self.core.leader(), self.sent.len());
         self.wait(5_000)?;
-        let asked: BTreeSet<NodeId> = self.sent[from..].iter().map(|(to, _)| *to).chain(leader).collect();
+        let asked: Vec<NodeId> = self.sent[from..].iter().map(|(to, _)| *to).chain(leader).collect();
         let contacts = self.membership.contacts.iter().copied().filter(|_| self.is_dynamic());
-        let missed = self
-            .voters()
-            .into_iter()
-            .map(|voter| voter.id)
-            .chain(contacts)
-            .find(|id| *id != self.config.me.id && !asked.contains(id));
-        rule!(missed.is_none(), "kraft/voters/6", "a node without a leader that never asks {missed:?}");
-        Ok(())
+        let mut known: Vec<_> = self.voters().into_iter().map(|voter| voter.id).chain(contacts).collect();
+        known.retain(|id| *id != self.config.me.id);
+        Ok(LeaderSearch { node: NODE, known: &known, asked: &asked }.check()?)
+    }
+
+    /// Its voters, unless they can change.
+    fn static_voters(&self) -> Option<Vec<ReplicaKey>> {
+        (!self.is_dynamic()).then(|| self.voters())
     }
 
     fn begin_epoch(&mut self) -> CheckResult {
-        let (leader, epoch) = (self.other().id, self.core.epoch() + 1);
-        let follows = self.is_dynamic() || self.voters().iter().any(|voter| voter.id == leader);
+        let (leader, epoch, voters) = (self.other().id, self.core.epoch() + 1, self.static_voters());
         let begin = BeginQuorumEpochRequest { epoch, leader, voter: self.config.me };
         self.request(Request::BeginQuorumEpoch(begin))?;
-        let found = (self.core.epoch(), self.core.leader()) == (epoch, Some(leader));
-        rule!(
-            found == follows,
-            "kraft/voters/6",
-            "{:?} as the leader after {leader} announced epoch {epoch}",
-            self.core.leader()
-        );
-        Ok(())
+        Ok(LeaderHint { epoch, leader, voters: voters.as_deref(), after: &self.core }.check()?)
     }
 
     /// Sends a vote request from a candidate in a later epoch with an equal log.
@@ -143,24 +144,29 @@ impl Run<'_> {
         let (candidate, me) = (self.other(), self.config.me);
         let candidate = if self.chance.one_in(10) { wiped(me) } else { candidate };
         let voter = if self.chance.one_in(4) { wiped(me) } else { me };
-        let may_stand = candidate.id != me.id && (self.is_dynamic() || self.voter_for(candidate).is_some());
         if candidate.id == me.id && !self.is_dynamic() {
             return Ok(());
         }
-        let grants = self.may_be_counted() && may_stand && voter == me;
+        let voters = self.static_voters();
+        let receiver = Receiver {
+            me,
+            epoch: self.core.epoch(),
+            may_vote: self.may_be_counted(),
+            voters: voters.as_deref(),
+        };
         let (last_epoch, last_offset) = (self.core.log().last_epoch(), self.core.log().end());
         let epoch = self.core.epoch() + 1;
-        let vote = VoteRequest { epoch, candidate, voter, last_epoch, last_offset, pre_vote: false };
-        self.request(Request::Vote(vote.clone()))?;
-        let is_grant = |effect: &Effect| matches!(effect, Effect::Reply { response: Response::Vote(vote), .. } if vote.granted);
-        let clause = if voter == me { "kraft/voters/6" } else { "kraft/voters/8" };
-        rule!(
-            self.effects.iter().any(is_grant) == grants,
-            clause,
-            "the wrong response to {vote:?}, with the voters {:?}",
-            self.voters()
-        );
-        Ok(())
+        let request = &VoteRequest { epoch, candidate, voter, last_epoch, last_offset, pre_vote: false };
+        self.request(Request::Vote(request.clone()))?;
+        let response = self.effects.iter().find_map(|effect| match effect {
+            Effect::Reply { response: Response::Vote(response), .. } => Some(response),
+            _ => None,
+        });
+        Ok(VoteExchange { node: NODE, receiver, request, response }.check_with(
+            self.core.log(),
+            None,
+            Some(false),
+        )?)
     }
 
     fn compact(&mut self) -> CheckResult {
@@ -236,15 +242,10 @@ impl Run<'_> {
         {
             return Ok(());
         }
-        let leader = Some(self.other().id);
-        let refusal = VoteResponse { error: None, epoch: self.core.epoch(), leader, granted: false };
+        let (leader, epoch) = (self.other().id, self.core.epoch());
+        let refusal = VoteResponse { error: None, epoch, leader: Some(leader), granted: false };
         self.input(Input::Response { from, request, response: Response::Vote(refusal) })?;
-        rule!(
-            self.core.leader() == leader,
-            "kraft/voters/6",
-            "a node that does not follow {leader:?}, of which it was told"
-        );
-        Ok(())
+        Ok(LeaderHint { epoch, leader, voters: None, after: &self.core }.check()?)
     }
 
     /// Whether the leader is a new voter. Such a leader's log has the upgrade before its own records.

@@ -3,18 +3,22 @@
 
 mod changes;
 mod inputs;
-mod judge;
+mod observe;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_conformance_suite::checks::Observation;
 use highwater_core::batch::Voter;
 use highwater_core::quorum::{
     Config, Effect, ElectionState, Input, Membership, Quorum, ReplicaKey, Request, RoleName, SnapshotId,
 };
 use highwater_core::{Instant, LogView, NodeId, Offset, Rng, Uuid};
 
-use super::quorum::{key, names};
+use super::quorum::{NODE, key, started};
 use super::{Chance, CheckResult, Cores, Wait, ms};
+use crate::checks::kraft::vote::ElectionSaved;
+use crate::checks::kraft::voters::{OpeningRecords, ReceivedVoters, set_below};
+use crate::checks::kraft::{TIME_PASSES, names};
 
 /// Node ids run from 1 to this.
 const NODES: i32 = 5;
@@ -120,13 +124,21 @@ fn open(
     snapshot: Option<SnapshotId>,
     now: Instant,
 ) -> CheckResult<Quorum> {
-    Quorum::open_with(config.clone(), membership, cores.quorum, saved, log, snapshot, Rng::new(now.0), now)
-        .map_err(|error| format!("kraft/epoch/9: a refusal to start: {error}"))
+    started(Quorum::open_with(
+        config.clone(),
+        membership,
+        cores.quorum,
+        saved,
+        log,
+        snapshot,
+        Rng::new(now.0),
+        now,
+    ))
 }
 
 impl Run<'_> {
     fn set_below(&self, end: Offset) -> Option<&[Voter]> {
-        self.membership.history.iter().rev().find(|(offset, _)| *offset < end).map(|(_, set)| &set[..])
+        set_below(&self.membership.history, end)
     }
 
     /// Its effective voters, sorted by id.
@@ -155,16 +167,16 @@ impl Run<'_> {
         self.is_voter() || self.is_dynamic() && !self.membership.never_votes
     }
 
-    /// Whether it is a voter, or does not yet know that its removal is committed (`kraft/voters/4`).
+    /// Whether the last change removed it, and it does not yet know that this is committed (`kraft/voters/4`).
+    fn is_leaving(&self) -> bool {
+        let [.., (_, before), (offset, _)] = &self.membership.history[..] else { return false };
+        !self.membership.never_votes
+            && *offset >= self.core.high_watermark().unwrap_or(0)
+            && before.iter().any(|voter| voter.key == self.config.me)
+    }
+
     fn may_lead(&self) -> bool {
-        let is_leaving = match &self.membership.history[..] {
-            [.., (_, before), (offset, _)] => {
-                *offset >= self.core.high_watermark().unwrap_or(0)
-                    && before.iter().any(|voter| voter.key == self.config.me)
-            }
-            _ => false,
-        };
-        self.is_voter() || is_leaving && !self.membership.never_votes
+        self.is_voter() || self.is_leaving()
     }
 
     /// Loses some unflushed data, and restarts from the snapshot and the log.
@@ -191,14 +203,14 @@ impl Run<'_> {
 
     /// Lets time pass, firing each timer on time.
     fn wait(&mut self, millis: u64) -> CheckResult {
-        let mut wait = Wait::new(self.now + ms(millis), "kraft/liveness/1");
+        let mut wait = Wait::new(self.now + ms(millis), TIME_PASSES);
         while wait.advance(&mut self.now, self.core.deadline())? {
             self.elapse()?;
         }
         Ok(())
     }
 
-    /// Calls the core, carries out its effects as a driver would, and checks the result.
+    /// Calls the core, carries out its effects as a driver would, and observes the result.
     fn step(&mut self, what: std::fmt::Arguments<'_>, call: impl FnOnce(&mut Quorum)) -> CheckResult {
         let (role, epoch, now) = (self.role, self.core.epoch(), self.now);
         self.chance.step(format_args!("{role:?} in epoch {epoch} at {} ms: {what}", now.0 / 1000));
@@ -208,7 +220,7 @@ impl Run<'_> {
             self.apply(&effect)?;
             self.effects.push(effect);
         }
-        self.judge()?;
+        self.observe()?;
         (self.role, self.committed) = (self.core.role(), self.core.high_watermark().unwrap_or(0));
         Ok(())
     }
@@ -226,28 +238,17 @@ impl Run<'_> {
             }
             _ => None,
         };
-        rule!(
-            reported.is_none_or(|result| result.is_ok()),
-            "kraft/voters/2",
-            "a valid voter set that is refused"
-        );
+        reported.map_or(Ok(()), |result| ReceivedVoters(result).check())?;
         match effect {
             Effect::SaveElection(election) => {
-                let keeps = election.epoch > self.saved.epoch
-                    || self.saved.voted.is_none_or(|voted| election.voted == Some(voted));
-                rule!(keeps, "kraft/vote/1", "{election:?} stored over {:?}", self.saved);
+                ElectionSaved { old: self.saved, new: *election }.check()?;
                 self.saved = *election;
             }
             Effect::Truncate { end } => history.retain(|(offset, _)| offset < end),
             Effect::Send { to, request } => self.sent.push((*to, request.clone())),
             Effect::AppendLeaderChange { extent, .. } => {
                 let initial = history.last().filter(|(offset, _)| *offset < 0).map(|(_, set)| set.clone());
-                let count = extent.end - extent.base;
-                rule!(
-                    count == if initial.is_some() { 3 } else { 1 },
-                    "kraft/voters/7",
-                    "an epoch that opens with {count} records"
-                );
+                OpeningRecords { extent: *extent, has_initial_voters: initial.is_some() }.check()?;
                 history.extend(initial.map(|set| (extent.end - 1, set)));
                 self.leader_state =
                     LeaderState { start: extent.base, since: self.now, ..LeaderState::default() };

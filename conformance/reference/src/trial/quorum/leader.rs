@@ -2,11 +2,18 @@
 
 use std::time::Duration;
 
+use highwater_conformance_suite::checks::Observation;
 use highwater_core::quorum::{
     FetchRequest, FetchSnapshotRequest, Input, ReplicaKey, Request, Response, RoleName, SnapshotId, Timer,
 };
+use highwater_core::{Epoch, Extent, Instant, Offset};
 
 use super::{Check, CoreCopy, STRANGER, reformatted};
+use crate::checks::kraft::commit::{Append, FetchesCounted, LeaderCommit};
+use crate::checks::kraft::epoch::ResignationRetry;
+use crate::checks::kraft::fetch::{Answered, FetchExchange, Server};
+use crate::checks::kraft::liveness::{QuorumCheck, Reply};
+use crate::checks::kraft::snapshot::{LogStart, SnapshotExchange};
 
 impl CoreCopy {
     /// A fetch from its log end.
@@ -28,101 +35,98 @@ impl CoreCopy {
     fn bare_majority(&self) -> Vec<ReplicaKey> {
         self.others()[..self.core.voters().count() / 2].to_vec()
     }
+
+    /// Has it append a record that was decided in `epoch`.
+    fn observe_append(&mut self, epoch: Epoch, led_epoch: Option<Epoch>) -> Check {
+        let base = self.core.log().end();
+        let appended = self.core.append(self.now, epoch, 1).ok();
+        Ok(Append { node: self, led_epoch, asked: Extent { epoch, base, end: base + 1 }, appended }
+            .check()?)
+    }
+
+    /// Observes a copy that has flushed its log up to `flushed`, after `fetchers` have fetched all of `batch`.
+    fn observe_commit(&self, batch: Extent, flushed: Offset, fetchers: &[ReplicaKey]) -> Check {
+        let (mut after, mut log) = (self.clone(), self.core.log().clone());
+        after.give(Input::Flushed { through: flushed });
+        log.flush_to(flushed);
+        log.flushed_only_to(flushed);
+        after.is_fetched_by(fetchers, |_| {});
+        let reached = |key: &ReplicaKey| (0, if fetchers.contains(key) { batch.end } else { batch.base });
+        LeaderCommit {
+            node: self,
+            high_watermark: after.committed(),
+            before: self.committed(),
+            epoch_start: 0,
+            voters: self.core.voters().count(),
+            own: Some(&log),
+            fetched: &self.others().iter().map(reached).collect::<Vec<_>>(),
+        }
+        .check()?;
+        Ok(())
+    }
+
+    /// Observes a copy whose timers fire at `moment`, and that a majority last fetched from at `fetched`.
+    fn observe_quorum_check(&self, fetched: Instant, moment: Instant, since: &str) -> Check {
+        let mut core = self.core.clone();
+        core.elapse(moment);
+        QuorumCheck {
+            node: &format_args!("{self}, with {since} since,"),
+            leads: core.role() == RoleName::Leader,
+            now: moment + Duration::from_micros(1),
+            fetch_timeout: core.config().fetch_timeout,
+            majority_fetched: Some((fetched, fetched)),
+        }
+        .check()?;
+        Ok(())
+    }
+
+    /// The copy as the leader of its epoch, with this snapshot.
+    fn server(&self, snapshot: SnapshotId) -> Server<'_> {
+        let (epoch, log) = (self.core.epoch(), self.core.log());
+        Server { epoch, leads: true, log, snapshot: Some(snapshot), high_watermark: self.committed() }
+    }
 }
 
-/// A defect in a fetch, and the clause that forbids counting it.
-type Defect = (fn(&mut FetchRequest), &'static str, &'static str);
+type Change = fn(&mut FetchRequest);
 
 /// Fetches that do not even show that a follower is alive.
-const FOREIGN: [Defect; 3] = [
-    (|fetch| fetch.epoch += 1, "from a later epoch", "kraft/fetch/2"),
-    (|fetch| fetch.replica = STRANGER, "from an observer", "kraft/observers/1"),
-    (|fetch| fetch.replica = reformatted(fetch.replica), "from other disks", "kraft/epoch/3"),
+const FOREIGN: [(Change, &str); 3] = [
+    (|fetch| fetch.epoch += 1, "fetches from a later epoch"),
+    (|fetch| fetch.replica = STRANGER, "fetches from an observer"),
+    (|fetch| fetch.replica = reformatted(fetch.replica), "fetches from other disks"),
 ];
-const DIVERGING: [Defect; 2] = [
-    (|fetch| fetch.last_epoch -= 1, "that diverge", "kraft/fetch/1"),
-    (|fetch| fetch.offset += 1, "beyond its log", "kraft/fetch/1"),
-];
+const DIVERGING: [Change; 2] = [|fetch| fetch.last_epoch -= 1, |fetch| fetch.offset += 1];
 
-pub(super) fn counts_fetches(mut copy: CoreCopy, _: ReplicaKey) -> Check {
+pub(super) fn counts_fetches(mut copy: CoreCopy, other: ReplicaKey) -> Check {
     let (epoch, majority) = (copy.core.epoch(), copy.bare_majority());
-    demand!(
-        copy.core.append(copy.now, epoch - 1, 1).is_err(),
-        "kraft/activation/1",
-        "a refusal",
-        "{copy} appending what was decided in an earlier epoch"
-    );
+    copy.observe_append(epoch - 1, Some(epoch))?;
     let Ok(batch) = copy.core.append(copy.now, epoch, 2) else { return Ok(()) };
-    let mut early = copy.clone();
-    early.give(Input::Flushed { through: batch.base });
-    early.is_fetched_by(&majority, |_| {});
-    demand!(
-        early.committed() <= batch.base,
-        "kraft/flush/2",
-        "only flushed copies to count",
-        "{copy} committing a batch that it wrote after its flush began"
-    );
+    // The batch was written after the flush began.
+    copy.observe_commit(batch, batch.base, &majority)?;
     copy.flush();
-    for (change, defect, clause) in FOREIGN.into_iter().chain(DIVERGING) {
-        let mut after = copy.clone();
+    for change in FOREIGN.map(|(change, _)| change).into_iter().chain(DIVERGING) {
+        let (mut after, mut fetch) = (copy.clone(), copy.fetch_by(other));
         after.is_fetched_by(&majority, change);
-        demand!(
-            after.committed() == copy.committed(),
-            clause,
-            "them not to count",
-            "{copy} committing based on fetches {defect}"
-        );
+        change(&mut fetch);
+        FetchesCounted { node: &copy, fetch: &fetch, before: &copy.core, after: &after.core }.check()?;
     }
-    copy.is_fetched_by(&majority[1..], |_| {});
-    demand!(
-        copy.committed() <= batch.base,
-        "kraft/commit/3",
-        "a majority",
-        "{copy} committing based on repeated fetches from a minority"
-    );
-    Ok(())
+    copy.observe_commit(batch, batch.end, &majority[1..])
 }
 
 pub(super) fn checks_quorum(mut copy: CoreCopy, _: ReplicaKey) -> Check {
-    const CLAUSE: &str = "kraft/check-quorum/1";
-    let (timeout, majority) = (copy.core.config().fetch_timeout, copy.bare_majority());
-    let leads_at = |copy: &CoreCopy, moment| {
-        let mut core = copy.core.clone();
-        core.elapse(moment);
-        core.role() == RoleName::Leader
-    };
-    let limit = copy.now + timeout * 3 / 2;
-    demand!(
-        !leads_at(&copy, limit),
-        CLAUSE,
-        "it to resign",
-        "{copy} leading after 1.5 fetch timeouts of silence"
-    );
+    let (began, timeout, majority) = (copy.now, copy.core.config().fetch_timeout, copy.bare_majority());
+    let limit = began + timeout * 3 / 2;
+    copy.observe_quorum_check(began, limit, "no fetch")?;
     copy.is_fetched_by(&majority, |_| {});
-    demand!(
-        leads_at(&copy, copy.now + timeout),
-        CLAUSE,
-        "it to keep leading",
-        "{copy} resigning one fetch timeout after a majority fetched"
-    );
+    copy.observe_quorum_check(began, began + timeout, "no fetch")?;
     // The first fetches of a minority may complete a majority with earlier ones.
     copy.is_fetched_by(&majority[1..], |_| {});
     copy.now = copy.now + Duration::from_millis(1);
     copy.is_fetched_by(&majority[1..], |_| {});
-    demand!(
-        !leads_at(&copy, limit),
-        CLAUSE,
-        "it to resign",
-        "{copy} leading 1.5 fetch timeouts after a majority last fetched"
-    );
-    for (change, defect, _) in FOREIGN {
+    copy.observe_quorum_check(began, limit, "fetches from a minority")?;
+    for (change, fetches) in FOREIGN {
         copy.is_fetched_by(&majority, change);
-        demand!(
-            !leads_at(&copy, limit),
-            CLAUSE,
-            "it to resign",
-            "{copy} staying leader based on fetches {defect}"
-        );
+        copy.observe_quorum_check(began, limit, fetches)?;
     }
     Ok(())
 }
@@ -135,30 +139,22 @@ pub(super) fn serves_snapshots(mut copy: CoreCopy, replica: ReplicaKey) -> Check
     let (snapshot, uncommitted) = (SnapshotId { end, epoch }, SnapshotId { end: batch.end, epoch });
     copy.give(Input::Snapshot(snapshot));
     copy.give(Input::Snapshot(uncommitted));
-    let start = copy.core.forget_before(batch.end);
-    demand!(
-        start <= end,
-        "kraft/snapshot/2",
-        "a snapshot to replace only committed records",
-        "{copy} discarding its log before {start}, with {end} committed"
-    );
-    let behind = FetchRequest { offset: start - 1, ..copy.fetch_by(replica) };
-    let offers = matches!(copy.ask(Request::Fetch(behind)), Some(Response::Fetch(answer)) if answer.snapshot == Some(snapshot));
-    demand!(
-        offers,
-        "kraft/snapshot/1",
-        "its latest snapshot",
-        "{copy} not offering it to a follower behind its log start"
-    );
+    let (before, start) = (copy.core.log().start(), copy.core.forget_before(batch.end));
+    LogStart { node: &copy, before, asked: batch.end, snapshot: Some(snapshot), after: start }.check()?;
+    let behind = &FetchRequest { offset: start - 1, ..copy.fetch_by(replica) };
+    let request = Request::Fetch(behind.clone());
+    let response = copy.ask(request.clone());
+    Reply { node: &copy, request: &request, response: response.as_ref() }.check()?;
+    if let Some(Response::Fetch(response)) = &response {
+        let when = Answered::AtOnce(copy.core.leader());
+        FetchExchange { node: &copy, server: copy.server(snapshot), request: behind, response, when }
+            .check()?;
+    }
     for (asked_in, asked) in [(epoch - 1, snapshot), (epoch + 1, snapshot), (epoch, uncommitted)] {
-        let request = FetchSnapshotRequest { replica, epoch: asked_in, snapshot: asked, position: 0 };
-        let serves = matches!(copy.ask(Request::FetchSnapshot(request)), Some(Response::FetchSnapshot(answer)) if answer.error.is_none());
-        demand!(
-            !serves,
-            "kraft/fetch/2",
-            "a refusal",
-            "{copy} serving a request for another snapshot, or from another epoch"
-        );
+        let request = &FetchSnapshotRequest { replica, epoch: asked_in, snapshot: asked, position: 0 };
+        if let Some(Response::FetchSnapshot(response)) = &copy.ask(Request::FetchSnapshot(request.clone())) {
+            SnapshotExchange { node: &copy, server: copy.server(snapshot), request, response }.check()?;
+        }
     }
     Ok(())
 }
@@ -166,13 +162,6 @@ pub(super) fn serves_snapshots(mut copy: CoreCopy, replica: ReplicaKey) -> Check
 pub(super) fn resigns(mut copy: CoreCopy, _: ReplicaKey) -> Check {
     copy.give(Input::Resign);
     copy.expire(Timer::Retry);
-    demand!(
-        matches!(copy.sent(), Some((_, Request::EndQuorumEpoch(_)))),
-        "kraft/epoch/5",
-        "its followers to be told",
-        "{copy} not retrying an EndQuorumEpoch that got no response"
-    );
-    let appended = copy.core.append(copy.now, copy.core.epoch(), 1);
-    demand!(appended.is_err(), "kraft/epoch/5", "a refusal", "{copy} appending after it resigned");
-    Ok(())
+    ResignationRetry { node: &copy, sent: copy.sent().map(|(_, request)| request).as_ref() }.check()?;
+    copy.observe_append(copy.core.epoch(), None)
 }

@@ -101,10 +101,10 @@ impl CoreCopy {
         self.give(Input::Flushed { through: self.core.log().end() });
     }
 
-    fn ask(&mut self, request: Request) -> Option<&Response> {
+    fn ask(&mut self, request: Request) -> Option<Response> {
         self.give(Input::Request { token: TOKEN, request });
         self.effects.iter().find_map(|effect| match effect {
-            Effect::Reply { token: TOKEN, response } => Some(response),
+            Effect::Reply { token: TOKEN, response } => Some(response.clone()),
             _ => None,
         })
     }

@@ -1,12 +1,20 @@
 //! Trials of votes and announcements.
 
+use highwater_conformance_suite::checks::Observation;
+use highwater_conformance_suite::checks::kraft::vote::{Campaign, Election};
+use highwater_conformance_suite::checks::kraft::voters::VoterSet;
 use highwater_core::quorum::{
-    BeginQuorumEpochRequest, Effect, EndQuorumEpochRequest, Quorum, ReplicaKey, Request, Response, RoleName,
-    Rules, SnapshotId, Timer, VoteRequest, VoteResponse,
+    BeginQuorumEpochRequest, Effect, ElectionState, EndQuorumEpochRequest, Quorum, ReplicaKey, Request,
+    Response, RoleName, Rules, SnapshotId, Timer, VoteRequest, VoteResponse,
 };
-use highwater_core::{Epoch, Rng};
+use highwater_core::{Epoch, NodeId, Rng};
 
 use super::{Check, CoreCopy, STRANGER, reformatted};
+use crate::checks::kraft::epoch::{Announcement, Start};
+use crate::checks::kraft::liveness::LeaderSearch;
+use crate::checks::kraft::member;
+use crate::checks::kraft::snapshot::Reopened;
+use crate::checks::kraft::vote::{Receiver, VoteExchange, VoteMessage};
 
 impl CoreCopy {
     /// A vote request from a candidate with the same log.
@@ -15,8 +23,24 @@ impl CoreCopy {
         VoteRequest { epoch, candidate, voter: self.me(), last_epoch, last_offset, pre_vote: false }
     }
 
-    pub(super) fn grants(&mut self, request: VoteRequest) -> bool {
-        matches!(self.ask(Request::Vote(request)), Some(Response::Vote(answer)) if answer.granted)
+    /// Asks for its vote, observes the response, and returns whether it is a grant. `earlier_vote` and
+    /// `has_leader` are what the trial knows of the request's epoch.
+    pub(super) fn grants(
+        &mut self,
+        request: &VoteRequest,
+        earlier_vote: Option<NodeId>,
+        has_leader: Option<bool>,
+    ) -> Result<bool, String> {
+        let (epoch, answer) = (self.core.epoch(), self.ask(Request::Vote(request.clone())));
+        let response = if let Some(Response::Vote(response)) = &answer { Some(response) } else { None };
+        let voters = Some(self.core.voters().keys());
+        let receiver = Receiver { me: self.me(), epoch, may_vote: self.core.is_voter(), voters };
+        VoteExchange { node: self, receiver, request, response }.check_with(
+            self.core.log(),
+            earlier_vote,
+            has_leader,
+        )?;
+        Ok(response.is_some_and(|response| response.granted))
     }
 
     pub(super) fn announcement(&self, leader: ReplicaKey, epoch: Epoch) -> Request {
@@ -28,47 +52,36 @@ impl CoreCopy {
         Request::EndQuorumEpoch(EndQuorumEpochRequest { epoch, leader: leader.id, successors })
     }
 
-    /// Whether a message is sent before the current epoch and vote are stored.
-    fn speaks_before_saving(&self) -> bool {
-        let now = self.core.election();
-        let first = self.effects.iter().find_map(|effect| match effect {
-            Effect::SaveElection(saved) if (saved.epoch, saved.voted) == (now.epoch, now.voted) => {
-                Some(false)
+    /// Observes what it has stored when it first sends a message, after a step from `saved` in which it voted.
+    fn observe_first_message(&self, mut saved: ElectionState) -> Check {
+        let ElectionState { epoch, voted: vote, .. } = self.core.election();
+        for effect in &self.effects {
+            match effect {
+                Effect::SaveElection(election) => saved = *election,
+                Effect::Send { .. } | Effect::Reply { response: Response::Vote(_), .. } => {
+                    return Ok(VoteMessage { node: self, epoch, vote, saved }.check()?);
+                }
+                _ => {}
             }
-            Effect::Send { .. } | Effect::Reply { response: Response::Vote(_), .. } => Some(true),
-            _ => None,
-        });
-        first == Some(true)
+        }
+        Ok(())
+    }
+
+    fn other_ids(&self) -> Vec<NodeId> {
+        self.others().iter().map(|key| key.id).collect()
     }
 }
 
 pub(super) fn refuses_votes(copy: CoreCopy, other: ReplicaKey) -> Check {
     let fair = copy.ballot(other, copy.core.epoch() + 1);
-    for (request, clause, defect) in [
-        (VoteRequest { candidate: STRANGER, ..fair }, "kraft/observers/1", "from a node that is not a voter"),
-        (
-            VoteRequest { candidate: reformatted(other), ..fair },
-            "kraft/epoch/3",
-            "from a voter on another disk",
-        ),
-        (VoteRequest { voter: reformatted(copy.me()), ..fair }, "kraft/epoch/3", "addressed to another disk"),
-        (
-            VoteRequest { last_epoch: fair.epoch, last_offset: 1, ..fair },
-            "kraft/vote/6",
-            "with a log from the epoch being contested",
-        ),
-        (
-            VoteRequest { last_epoch: fair.epoch - 1, last_offset: -1, ..fair },
-            "kraft/vote/6",
-            "with a log end below 0",
-        ),
+    for request in [
+        VoteRequest { candidate: STRANGER, ..fair },
+        VoteRequest { candidate: reformatted(other), ..fair },
+        VoteRequest { voter: reformatted(copy.me()), ..fair },
+        VoteRequest { last_epoch: fair.epoch, last_offset: 1, ..fair },
+        VoteRequest { last_epoch: fair.epoch - 1, last_offset: -1, ..fair },
     ] {
-        demand!(
-            !copy.clone().grants(request),
-            clause,
-            "a refusal",
-            "{copy} granting a vote request {defect}"
-        );
+        copy.clone().grants(&request, None, None)?;
     }
     Ok(())
 }
@@ -82,42 +95,31 @@ pub(super) fn compares_logs(mut copy: CoreCopy, other: ReplicaKey) -> Check {
     for (epochs, records) in [(-1, 1), (0, -1), (0, 0), (1, -1)] {
         for pre_vote in [false, true] {
             let (last_epoch, last_offset) = (fair.last_epoch + epochs, fair.last_offset + records);
-            let granted = copy.clone().grants(VoteRequest { last_epoch, last_offset, pre_vote, ..fair });
-            demand!(
-                granted == ((epochs, records) >= (0, 0)),
-                "kraft/vote/2",
-                "logs to be compared by last epoch, then by end",
-                "{copy} at {}@{} {} a candidate at {last_offset}@{last_epoch}",
-                fair.last_offset,
-                fair.last_epoch,
-                if granted { "supporting" } else { "refusing" }
-            );
+            copy.clone().grants(
+                &VoteRequest { last_epoch, last_offset, pre_vote, ..fair },
+                None,
+                Some(false),
+            )?;
         }
     }
     Ok(())
 }
 
 pub(super) fn ignores_false_leaders(copy: CoreCopy, other: ReplicaKey) -> Check {
-    let before = copy.core.election();
-    let mut announced =
-        vec![(other, before.epoch - 1, "kraft/fetch/2"), (STRANGER, before.epoch, "kraft/observers/1")];
+    let (before, other_voters) = (copy.core.election(), &copy.other_ids());
+    let mut announced = vec![(other, before.epoch - 1), (STRANGER, before.epoch)];
     if before.leader.is_some_and(|leader| leader != other.id) {
-        announced.push((other, before.epoch, "kraft/safety/1"));
+        announced.push((other, before.epoch));
     }
-    for (leader, epoch, clause) in announced {
-        for (request, name) in
-            [(copy.announcement(leader, epoch), "Begin"), (copy.resignation(leader, epoch), "End")]
-        {
+    for (leader, epoch) in announced {
+        for (request, request_name) in [
+            (copy.announcement(leader, epoch), "BeginQuorumEpoch"),
+            (copy.resignation(leader, epoch), "EndQuorumEpoch"),
+        ] {
             let mut after = copy.clone();
             after.ask(request);
-            demand!(
-                (after.core.election(), after.core.leader()) == (before, copy.core.leader()),
-                clause,
-                "it to obey only the leader of its epoch or a later one",
-                "{copy} in epoch {} obeying {name}QuorumEpoch of {} for epoch {epoch}",
-                before.epoch,
-                leader.id
-            );
+            let (leader, before, after) = (leader.id, &copy.core, &after.core);
+            Announcement { node: &copy, request_name, epoch, leader, other_voters, before, after }.check()?;
         }
     }
     Ok(())
@@ -127,40 +129,23 @@ pub(super) fn ignores_false_leaders(copy: CoreCopy, other: ReplicaKey) -> Check 
 pub(super) fn keeps_its_vote(mut copy: CoreCopy, first: ReplicaKey) -> Check {
     let Some(rival) = copy.others().into_iter().find(|key| *key != first) else { return Ok(()) };
     copy.flush();
-    let epoch = copy.core.epoch() + 1;
-    if !copy.grants(copy.ballot(first, epoch)) {
+    let (before, epoch) = (copy.core.election(), copy.core.epoch() + 1);
+    if !copy.grants(&copy.ballot(first, epoch), None, None)? {
         return Ok(());
     }
-    demand!(
-        !copy.speaks_before_saving(),
-        "kraft/vote/3",
-        "the vote to be stored first",
-        "{copy} responding to a candidate before it stores its vote"
-    );
+    copy.observe_first_message(before)?;
     for turn in 0..6 {
+        let before = copy.core.election();
         match turn {
-            0 => _ = copy.grants(VoteRequest { pre_vote: true, ..copy.ballot(rival, epoch) }),
+            0 => _ = copy.ask(Request::Vote(VoteRequest { pre_vote: true, ..copy.ballot(rival, epoch) })),
             3 => _ = copy.ask(copy.resignation(first, epoch)),
             4 => copy.expire(Timer::Fetch),
             _ => copy.expire(Timer::Election),
         }
         if copy.core.epoch() > epoch {
-            demand!(
-                !copy.speaks_before_saving(),
-                "kraft/vote/3",
-                "the vote to be stored first",
-                "{copy} campaigning before it stores its own vote"
-            );
-            break;
+            return copy.observe_first_message(before);
         }
-        demand!(
-            !copy.clone().grants(copy.ballot(rival, epoch)),
-            "kraft/vote/1",
-            "one vote per epoch",
-            "{copy} voting for {} and later for {} in epoch {epoch}",
-            first.id,
-            rival.id
-        );
+        copy.clone().grants(&copy.ballot(rival, epoch), Some(first.id), None)?;
     }
     Ok(())
 }
@@ -171,39 +156,44 @@ pub(super) fn counts_votes(mut copy: CoreCopy, other: ReplicaKey) -> Check {
     let asked = VoteRequest { pre_vote: role == RoleName::Prospective, ..copy.ballot(copy.me(), epoch) };
     let grant = VoteResponse { error: None, epoch, leader: None, granted: true };
     let (strangers, again) = ([STRANGER; 3], [other; 3]);
+    // Its earlier votes are no majority, so each case lists only its own and those that the case adds.
+    let (own, with_other) = ([member(copy.me().id)], [member(copy.me().id), member(other.id)]);
     let mut answers = vec![
         (
             &others[..],
             VoteRequest { epoch: epoch - 1, ..asked },
             VoteResponse { epoch: epoch - 1, ..grant },
-            "kraft/vote/4",
+            &own[..],
             "votes from the previous epoch",
         ),
-        (&others, asked.clone(), VoteResponse { granted: false, ..grant }, "kraft/vote/5", "refusals"),
-        (
-            &strangers,
-            asked.clone(),
-            grant.clone(),
-            "kraft/observers/1",
-            "votes from a node that is not a voter",
-        ),
+        (&others, asked.clone(), VoteResponse { granted: false, ..grant }, &own, "refusals"),
+        (&strangers, asked.clone(), grant.clone(), &own, "votes from a node that is not a voter"),
     ];
     let has = others.iter().filter(|key| **key == other || copy.core.is_granted_by(key.id)).count();
     if 2 * (has + 1) <= others.len() + 1 {
-        answers.push((&again, asked, grant, "kraft/vote/5", "one vote that arrives three times"));
+        answers.push((&again, asked, grant, &with_other, "one vote that arrives three times"));
     }
-    for (voters, request, response, clause, what) in answers {
+    for (senders, request, response, votes, what) in answers {
         let mut after = copy.clone();
-        for voter in voters {
-            let request = Request::Vote(VoteRequest { voter: *voter, ..request });
-            after.respond(voter.id, request, Response::Vote(response.clone()));
+        for sender in senders {
+            let request = Request::Vote(VoteRequest { voter: *sender, ..request });
+            after.respond(sender.id, request, Response::Vote(response.clone()));
         }
-        demand!(
-            after.core.epoch() == epoch && after.core.role() != RoleName::Leader,
-            clause,
-            "a majority of this round's votes",
-            "{copy} winning its round with {what}"
-        );
+        let node = format_args!("{copy}, after {what},");
+        let (now, voters) = (after.core.epoch(), copy.core.voters().count());
+        if after.core.role() == RoleName::Leader {
+            Election { node: &node, epoch: now.into(), votes, voters: VoterSet::Count(voters) }.check()?;
+        }
+        if now != epoch {
+            Campaign {
+                node: &node,
+                epoch: now.into(),
+                has_flushed: true,
+                pre_votes: Some(votes.len()),
+                voters,
+            }
+            .check()?;
+        }
     }
     Ok(())
 }
@@ -213,21 +203,15 @@ pub(super) fn searches(mut copy: CoreCopy, _: ReplicaKey) -> Check {
     if matches!(copy.core.role(), RoleName::Candidate | RoleName::Prospective) {
         return Ok(());
     }
-    let mut unasked = copy.others();
+    let mut asked = Vec::new();
     for _ in 0..2 * copy.core.voters().count() {
         copy.expire(Timer::Retry);
-        for effect in &copy.effects {
-            unasked.retain(|key| !matches!(effect, Effect::Send { to, .. } if *to == key.id));
-        }
+        asked.extend(copy.effects.iter().filter_map(|effect| match effect {
+            Effect::Send { to, .. } => Some(*to),
+            _ => None,
+        }));
     }
-    demand!(
-        unasked.is_empty(),
-        "kraft/epoch/6",
-        "it to ask every voter in turn",
-        "{copy} never asking {} who leads",
-        unasked[0].id
-    );
-    Ok(())
+    Ok(LeaderSearch { node: &copy, known: &copy.other_ids(), asked: &asked }.check()?)
 }
 
 /// Restarts it from its current state, and also as if it had crashed between storing a fetched snapshot and
@@ -236,24 +220,14 @@ pub(super) fn restarts(copy: CoreCopy, other: ReplicaKey) -> Check {
     let (saved, log) = (copy.core.election(), copy.core.log());
     for snapshot in [copy.core.snapshot(), Some(SnapshotId { end: log.end() + 1, epoch: saved.epoch })] {
         let (config, rules) = (copy.core.config().clone(), Rules::default());
-        let core = Quorum::open(config, rules, saved, log.clone(), snapshot, Rng::new(0), copy.now)
-            .map_err(|error| format!("{copy} cannot restart from what it stored: {error}"))?;
-        let (end, covered) = (core.log().end(), snapshot.map_or(0, |it| it.end));
-        let mut after = CoreCopy { core, now: copy.now, effects: Vec::new() };
-        demand!(
-            end == log.end().max(covered) && after.committed() <= covered.max(copy.committed()),
-            "kraft/snapshot/2",
-            "its log and snapshot, and no new commit",
-            "{copy} restarting with log end {end} and high watermark {}",
-            after.committed()
-        );
-        let is_bound = saved.voted.is_some_and(|voted| voted != other);
-        demand!(
-            !is_bound || !after.grants(after.ballot(other, saved.epoch)),
-            "kraft/vote/1",
-            "one vote per epoch",
-            "{copy} voting again after a restart"
-        );
+        let opened = Quorum::open(config, rules, saved, log.clone(), snapshot, Rng::new(0), copy.now);
+        Start { node: &copy, is_damaged: false, error: opened.as_ref().err() }.check()?;
+        let core = opened.map_err(|error| error.to_string())?;
+        Reopened { node: &copy, snapshot, before: &copy.core, after: &core }.check()?;
+        if let Some(voted) = saved.voted.filter(|voted| *voted != other) {
+            let mut after = CoreCopy { core, now: copy.now, effects: Vec::new() };
+            after.grants(&after.ballot(other, saved.epoch), Some(voted.id), None)?;
+        }
     }
     Ok(())
 }

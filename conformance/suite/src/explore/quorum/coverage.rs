@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::explore::voters;
 use crate::play::Session;
-use crate::play::judge::{Seen, Stamp, Transition, Trigger};
+use crate::play::judge::{NodeState, Stamp, Transition, Trigger};
 use crate::scenario::{Kind, Member, Role};
 
 /// The states and classes that one run has reached, each with the number of steps it took.
@@ -23,12 +23,12 @@ fn mix(parts: &[u64]) -> u64 {
     hash
 }
 
-fn role(state: &Seen) -> &'static str {
+fn role(state: &NodeState) -> &'static str {
     if state.prospective { "prospective" } else { state.role.word() }
 }
 
 /// Compares the log of `theirs` with that of `mine`, returning an index into [`LOGS`].
-fn logs(theirs: &Seen, mine: &Seen) -> usize {
+fn logs(theirs: &NodeState, mine: &NodeState) -> usize {
     match (theirs.is_prefix_of(mine), mine.is_prefix_of(theirs)) {
         (true, true) => 0,
         (true, false) => 1,
@@ -49,7 +49,7 @@ fn message(stamp: &Stamp) -> &'static str {
     }
 }
 
-fn class(stamp: &Stamp, receiver: &Seen) -> String {
+fn class(stamp: &Stamp, receiver: &NodeState) -> String {
     let epoch = match stamp.sender.epoch.cmp(&receiver.epoch) {
         Ordering::Less => ", older epoch, ",
         Ordering::Equal => ", same epoch, ",
@@ -66,7 +66,7 @@ fn class(stamp: &Stamp, receiver: &Seen) -> String {
 }
 
 /// Abstracts a single node's state, without ids or numbers.
-fn shape(node: Member, state: &Seen) -> u64 {
+fn shape(node: Member, state: &NodeState) -> u64 {
     let vote = state.voted.map_or(0, |candidate| 1 + u64::from(candidate == node));
     let uncommitted =
         state.entry(state.committed).map_or(0, |entry| 1 + u64::from(entry.epoch < state.epoch));
@@ -134,7 +134,7 @@ impl Coverage {
     /// relative to its receiver.
     fn state(&mut self, session: &Session, steps: usize) {
         let judge = session.judge();
-        let nodes: Vec<(Member, &Seen)> =
+        let nodes: Vec<(Member, &NodeState)> =
             session.members().iter().filter_map(|node| Some((*node, &**judge.state(*node)?))).collect();
         let Some((_, best)) = nodes.iter().max_by_key(|(_, state)| (state.tail(), state.epoch)) else {
             return;

@@ -2,7 +2,7 @@
 //! target's steps in the search.
 
 use crate::explore::domain::hash;
-use crate::play::judge::{Seen, Transition, Trigger};
+use crate::play::judge::{NodeState, Transition, Trigger};
 use crate::scenario::Role;
 use crate::targets::voters::Voter;
 
@@ -24,7 +24,7 @@ pub struct Standing {
 }
 
 impl Standing {
-    fn of(state: &Seen) -> Option<Self> {
+    fn of(state: &NodeState) -> Option<Self> {
         let own = state.membership.as_ref()?;
         Some(Self {
             me: own.me,
@@ -111,6 +111,6 @@ pub(in crate::explore) fn classes_of(step: &Transition) -> Vec<String> {
 }
 
 /// Returns a node's part of an abstract state, or 0 with fixed voters.
-pub(in crate::explore) fn shape(state: &Seen) -> u64 {
+pub(in crate::explore) fn shape(state: &NodeState) -> u64 {
     Standing::of(state).map_or(0, |own| hash(&(own.name(), own.pending(), own.voters.len(), own.log.0 > 0)))
 }

@@ -4,7 +4,7 @@
 use fastrand::Rng;
 
 use crate::play::Session;
-use crate::play::judge::{Membership, Seen};
+use crate::play::judge::{Membership, NodeState};
 use crate::scenario::shorthand::{append, isolate, restart, start};
 use crate::scenario::{
     ExpectedOutcome, Kind, Member, MessageSelector, Role, Step, VoterRequest, VoterStep, Who,
@@ -24,7 +24,7 @@ pub(in crate::explore) fn next_move(at: &Session, rng: &mut Rng) -> Vec<Step> {
 #[derive(Clone, Copy)]
 struct Node<'a> {
     name: Member,
-    state: &'a Seen,
+    state: &'a NodeState,
     own: &'a Membership,
 }
 

@@ -1,13 +1,12 @@
-//! Checks each step of a quorum, so that a bug fails where it happens and not only once a record is lost.
+//! Observes each step of a quorum, so that a bug fails where it happens and not only once a record is lost.
 //!
 //! Messages are opaque. The judge keeps every observed state of each node, and stamps each message with its
 //! sender's state when it first appears. A message can only reflect states that its sender has been in by
-//! then, which bounds what the receiver can know. `safety` has the rules for every design, `kraft` those for
-//! targets that declare KRaft's design, and `voters` those for voter changes. `specs/search/quorums.md` lists
-//! them.
+//! then, which bounds what the receiver can know. `safety` builds the observations for every design,
+//! `declared` those that depend on a target's capabilities, and `voters` those of voter changes. The checks are in
+//! `checks::kraft`, and `specs/search/quorums.md` lists them.
 
-mod kraft;
-mod log;
+mod declared;
 mod safety;
 #[cfg(test)]
 mod tests;
@@ -17,97 +16,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::Views;
-use super::invariant::{Broken, broken};
-use super::steps::{log_text, post_of};
+use super::steps::post_of;
+use crate::checks::Violation;
+use crate::checks::kraft::shared_log::SharedLog;
+pub(crate) use crate::checks::kraft::state::{Membership, NodeState};
+use crate::checks::kraft::voters::VoterSet;
 use crate::scenario::{Kind, Member, MessageSelector, Role};
 use crate::targets::design::Design;
 use crate::targets::voters::VoterView;
 use crate::targets::{Capability, Entry, Envelope, NodeView};
-use log::SharedLog;
-pub(crate) use voters::{Ledger, Membership};
-
-/// An observed state of a node: a [`NodeView`], and what follows from the ones before it.
-#[derive(Debug)]
-pub(crate) struct Seen {
-    pub(crate) role: Role,
-    pub(crate) epoch: u64,
-    pub(crate) leader: Option<Member>,
-    pub(crate) voted: Option<Member>,
-    pub(crate) log_start: u64,
-    pub(crate) log: SharedLog,
-    pub(crate) committed: u64,
-    /// The first look (observation) at which the node was in this state.
-    since: usize,
-    /// Whether it is in pre-vote, meaning that it is a candidate but has not raised its epoch.
-    pub(crate) prospective: bool,
-    /// Whether it is the first state after a restart.
-    pub(crate) restarted: bool,
-    /// Its membership, when voters can change.
-    pub(crate) membership: Option<Membership>,
-}
-
-impl Seen {
-    fn is(&self, view: &NodeView) -> bool {
-        let NodeView { role, epoch, leader, voted, log_start, ref log, committed } = *view;
-        (self.role, self.epoch, self.leader, self.voted) == (role, epoch, leader, voted)
-            && (self.log_start, self.committed, self.log.len()) == (log_start, committed, log.len())
-            && self.log.iter().eq(log)
-    }
-
-    fn log_text(&self) -> String {
-        let Self { role, epoch, leader, voted, log_start, committed, .. } = *self;
-        log_text(&NodeView {
-            role,
-            epoch,
-            leader,
-            voted,
-            log_start,
-            log: self.log.iter().cloned().collect(),
-            committed,
-        })
-    }
-
-    pub(crate) fn log_end(&self) -> u64 {
-        self.log_start + self.log.len() as u64
-    }
-
-    /// Whether it knows a client's record to be committed.
-    pub(crate) fn has_committed_value(&self) -> bool {
-        (self.log_start..self.committed).zip(self.log.iter()).any(|(_, entry)| entry.value.is_some())
-    }
-
-    pub(crate) fn entry(&self, offset: u64) -> Option<&Entry> {
-        self.log.get(usize::try_from(offset.checked_sub(self.log_start)?).ok()?)
-    }
-
-    /// Whether it has this entry, or a snapshot that covers the offset.
-    fn holds(&self, offset: u64, entry: &Entry) -> bool {
-        offset < self.log_start || self.entry(offset) == Some(entry)
-    }
-
-    /// Whether `other` has its last entry, and so by log matching all its entries.
-    pub(crate) fn is_prefix_of(&self, other: &Self) -> bool {
-        self.log_end() <= other.log_end()
-            && self.log.last().is_none_or(|last| other.holds(self.log_end() - 1, last))
-    }
-
-    /// The last epoch and end offset, which votes use to compare logs. With fixed voters, this is unknown if
-    /// a snapshot has replaced the whole log.
-    pub(crate) fn tail(&self) -> Option<(u64, u64)> {
-        match self.log.last() {
-            Some(last) => Some((last.epoch, self.log_end())),
-            None if self.log_start == 0 => Some((0, 0)),
-            None => Some((self.membership.as_ref()?.base_epoch?, self.log_start)),
-        }
-    }
-}
+pub(crate) use voters::Ledger;
 
 /// What is known about a message.
 #[derive(Debug, Clone)]
 pub(crate) struct Stamp {
     pub(crate) post: MessageSelector,
     /// The sender's state when the message appeared.
-    pub(crate) sender: Rc<Seen>,
+    pub(crate) sender: Rc<NodeState>,
     /// Whether it is a pre-vote request or response.
     pub(crate) pre_vote: bool,
     /// Whether it has been delivered before.
@@ -139,8 +64,8 @@ pub(crate) enum Trigger {
 pub(crate) struct Transition {
     pub(crate) node: Member,
     pub(crate) trigger: Trigger,
-    pub(crate) before: Rc<Seen>,
-    pub(crate) after: Rc<Seen>,
+    pub(crate) before: Rc<NodeState>,
+    pub(crate) after: Rc<NodeState>,
     /// The number of other voters that have responded since its timer last fired or its role changed.
     pub(crate) answers: usize,
 }
@@ -148,7 +73,7 @@ pub(crate) struct Transition {
 /// The judge's record of one node.
 #[derive(Default)]
 struct Node {
-    states: Vec<Rc<Seen>>,
+    states: Vec<Rc<NodeState>>,
     down: bool,
     /// The look at which it first lost its disk.
     wiped: Option<usize>,
@@ -163,11 +88,11 @@ struct Node {
     /// Its latest vote that others may rely on: the epoch and the candidate.
     vote: Option<(u64, Member)>,
     /// Its state when it last reported a log to its leader that matches the leader's.
-    acknowledged: Option<Rc<Seen>>,
+    acknowledged: Option<Rc<NodeState>>,
     /// Whether a flush was in progress at the last look.
     flushing: bool,
     /// Its last state that may be on its disk.
-    flushed: Option<Rc<Seen>>,
+    flushed: Option<Rc<NodeState>>,
 }
 
 /// The step judge for one run.
@@ -180,7 +105,7 @@ pub(crate) struct StepJudge {
     nodes: BTreeMap<Member, Node>,
     stamps: BTreeMap<u64, Stamp>,
     /// The leader of each epoch, as last seen leading.
-    leaders: BTreeMap<u64, (Member, Rc<Seen>)>,
+    leaders: BTreeMap<u64, (Member, Rc<NodeState>)>,
     /// All observed entries, by offset and epoch.
     entries: BTreeMap<(u64, u64), Entry>,
     /// The highest high watermark reached by any node.
@@ -218,7 +143,7 @@ impl StepJudge {
     }
 
     /// The last state of a node, whether it is up or down.
-    pub(crate) fn state(&self, node: Member) -> Option<&Rc<Seen>> {
+    pub(crate) fn state(&self, node: Member) -> Option<&Rc<NodeState>> {
         self.nodes.get(&node)?.states.last()
     }
 
@@ -240,7 +165,7 @@ impl StepJudge {
     }
 
     /// The last state of a node in each epoch that it has led, oldest first.
-    pub(crate) fn terms_led(&self, node: Member) -> impl Iterator<Item = &Seen> {
+    pub(crate) fn terms_led(&self, node: Member) -> impl Iterator<Item = &NodeState> {
         self.leaders.values().filter(move |(leader, _)| *leader == node).map(|(_, state)| &**state)
     }
 
@@ -255,19 +180,21 @@ impl StepJudge {
         (node.down, node.vote, node.acknowledged) = (true, None, None);
     }
 
-    /// The number of voters according to a node in this state.
-    fn voter_count(&self, state: &Seen) -> usize {
-        state.membership.as_ref().map_or(self.nodes.len(), |membership| membership.voters().len())
-    }
-
-    /// Whether `others` voters, plus the node itself if it is a voter, form a majority.
-    fn is_majority_with(&self, state: &Seen, others: usize) -> bool {
-        let own = state.membership.as_ref().is_none_or(Membership::is_voter);
-        2 * (others + usize::from(own)) > self.voter_count(state)
+    /// The voters according to a node in this state.
+    fn voters<'a>(&self, state: &'a NodeState) -> VoterSet<'a> {
+        state
+            .membership
+            .as_ref()
+            .map_or(VoterSet::Count(self.nodes.len()), |own| VoterSet::Listed(own.voters()))
     }
 
     /// Observes and checks the result of `input`.
-    pub(super) fn look(&mut self, input: Input, views: &Views, pending: &[Envelope]) -> Result<(), Broken> {
+    pub(super) fn look(
+        &mut self,
+        input: Input,
+        views: &Views,
+        pending: &[Envelope],
+    ) -> Result<(), Violation> {
         self.looks += 1;
         let arrived = if let Input::Delivered(id) = input { self.arrive(id) } else { None };
         let mut verdict = Ok(());
@@ -302,7 +229,7 @@ impl StepJudge {
         let mut stamp = kept.clone();
         kept.duplicate = true;
         let MessageSelector { kind, from, to } = stamp.post;
-        let place = |state: &Seen| (state.epoch, state.role, state.log_end());
+        let place = |state: &NodeState| (state.epoch, state.role, state.log_end());
         stamp.late = place(self.state(from)?) != place(&stamp.sender);
         let node = self.nodes.get_mut(&to)?;
         if kind == Kind::Flush {
@@ -337,7 +264,7 @@ impl StepJudge {
                 reported.map(|(ledger, voters)| ledger.membership(member, node.disk, view, voters));
             let NodeView { role, epoch, leader, voted, log_start, ref log, committed } = *view;
             let log = SharedLog::new(log, before.as_ref().map(|before| &before.log));
-            let state = Seen {
+            let state = NodeState {
                 role,
                 epoch,
                 leader,
@@ -394,7 +321,7 @@ impl StepJudge {
     /// does not count, since it may cover different entries.
     fn matches_leader(&self, node: Member, leader: Member) -> bool {
         let Some(own) = self.state(node) else { return false };
-        let shows = |state: &Rc<Seen>| {
+        let shows = |state: &Rc<NodeState>| {
             state.epoch == own.epoch
                 && own.is_prefix_of(state)
                 && (own.log.is_empty() || state.log_start < own.log_end())
@@ -417,7 +344,7 @@ impl StepJudge {
             return;
         }
         // A node that finds its leader and appends records in one step may have fetched in between.
-        let differs = |last: &Rc<Seen>| (last.epoch, last.role) != (sender.epoch, sender.role);
+        let differs = |last: &Rc<NodeState>| (last.epoch, last.role) != (sender.epoch, sender.role);
         let joined = sender.since == self.looks
             && self.can.contains(&Capability::Pull)
             && node.states.iter().nth_back(1).is_some_and(differs);

@@ -1,18 +1,17 @@
-//! Invariants for a live library. Nodes are observed one after another while they run, so no rule compares
-//! them at a single instant.
+//! What clients and state machines of a live library have shown so far.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::play::invariant::{Broken, broken};
+use crate::checks::live::apply::{Applied, Read};
+use crate::checks::live::leader::TermLeaders;
+use crate::checks::{Observation, Violation};
 use crate::scenario::{Member, Value};
 use crate::targets::live::Status;
 
 /// A node counts as a term's leader only after claiming so for this long, because role and term may not be
 /// read atomically.
 const CONFIRMED_AFTER: Duration = Duration::from_millis(20);
-/// Maximum number of a list's records shown in a message.
-const SHOWN_MAX: usize = 8;
 
 /// Everything observed from clients and state machines so far.
 #[derive(Default)]
@@ -64,7 +63,7 @@ impl History {
         node: Member,
         status: Option<&Status>,
         now: Duration,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         match status.filter(|status| status.leads).and_then(|status| status.term) {
             Some(term) => self.leads(node, term, now)?,
             None => drop(self.claims.remove(&node)),
@@ -72,92 +71,41 @@ impl History {
         status.map_or(Ok(()), |status| self.applied(node, &status.applied))
     }
 
-    fn leads(&mut self, node: Member, term: u64, now: Duration) -> Result<(), Broken> {
+    fn leads(&mut self, node: Member, term: u64, now: Duration) -> Result<(), Violation> {
         let since = self.claim(node).filter(|(claimed, _)| *claimed == term).map_or(now, |(_, since)| since);
         self.claims.insert(node, (term, since));
         let leaders = self.leaders.entry(term).or_default();
         if now >= since + CONFIRMED_AFTER {
             leaders.insert(node);
         }
-        // openraft orders the candidates of a term by id, and lets a higher one replace a leader that has committed nothing.
-        let mut lower = leaders.iter().rev().skip(1);
-        match (lower.find(|lower| self.served.contains(&(term, **lower))), leaders.last()) {
-            (Some(one), Some(other)) => broken(
-                "live/leader/1",
-                format!("{one} and {other}, both leaders of term {term}"),
-                "one leader in a term",
-            ),
-            _ => Ok(()),
-        }
+        TermLeaders { term, leaders, served: &self.served }.check()
     }
 
-    fn applied(&mut self, node: Member, list: &[Value]) -> Result<(), Broken> {
-        for (place, value) in list.iter().enumerate() {
-            match self.sequence.get(place) {
-                Some((known, _)) if known == value => {}
-                _ if list[..place].contains(value) => {
-                    return broken(
-                        "live/apply/2",
-                        format!("{node} applying {value} twice: {}", shown(&list[..=place])),
-                        "each record once (does the adapter retry proposals, or keep a state machine that the library replays?)",
-                    );
-                }
-                Some((known, first)) => {
-                    return broken(
-                        "live/apply/1",
-                        format!("{node} with {value} as record {}: {}", place + 1, shown(&list[..=place])),
-                        format!("{known}, which {first} applied there"),
-                    );
-                }
-                None => self.extend(node, &list[..place], value)?,
+    fn applied(&mut self, node: Member, list: &[Value]) -> Result<(), Violation> {
+        for (index, value) in list.iter().enumerate() {
+            let first_seen = self.sequence.get(index);
+            // This record was checked when it first appeared.
+            if first_seen.is_some_and(|(known, _)| known == value) {
+                continue;
             }
+            let acknowledged_before = self.proposed.get(value).map(|count| &self.acknowledged[..*count]);
+            Applied { node, list, index, first_seen, acknowledged_before }.check()?;
+            self.sequence.push((value.clone(), node));
         }
-        Ok(())
-    }
-
-    fn extend(&mut self, node: Member, before: &[Value], value: &Value) -> Result<(), Broken> {
-        let Some(earlier) = self.proposed.get(value) else {
-            return broken(
-                "live/apply/2",
-                format!("{node} applying {value:?}, which nobody proposed"),
-                "only proposed records (does `build` leave old storage, or the adapter list the library's own entries?)",
-            );
-        };
-        if let Some(lost) = self.acknowledged[..*earlier].iter().find(|one| !before.contains(one)) {
-            let found = format!("{node} applying {value} after {}, without {lost}", shown(before));
-            let expected = format!("{lost} first: it was acknowledged before {value} was proposed");
-            return broken("live/commit/1", found, expected);
-        }
-        self.sequence.push((value.clone(), node));
         Ok(())
     }
 
     /// Checks a linearizable read that started after all acknowledgements so far.
-    pub(super) fn read(&mut self, node: Member, list: &[Value]) -> Result<(), Broken> {
+    pub(super) fn read(&mut self, node: Member, list: &[Value]) -> Result<(), Violation> {
         self.applied(node, list)?;
-        let expected = match self.acknowledged.iter().find(|one| !list.contains(one)) {
-            Some(missing) => format!("{missing} in it, which was acknowledged before"),
-            None if list.len() < self.longest_read => {
-                format!("{} in it, which an earlier read returned", self.sequence[list.len()].0)
-            }
-            None => {
-                self.longest_read = list.len();
-                return Ok(());
-            }
-        };
-        broken("live/read/1", format!("a read at {node} that returns {}", shown(list)), expected)
+        let longest_read = &self.sequence[..self.longest_read];
+        Read { node, list, acknowledged: &self.acknowledged, longest_read }.check()?;
+        self.longest_read = list.len();
+        Ok(())
     }
 
     pub(super) fn terms_led(&self) -> usize {
         self.leaders.values().filter(|leaders| !leaders.is_empty()).count()
-    }
-}
-
-/// Formats the tail of a list.
-pub(super) fn shown(list: &[Value]) -> String {
-    match list.len().checked_sub(SHOWN_MAX) {
-        Some(hidden @ 1..) => format!("[… {}]", list[hidden..].join(" ")),
-        _ => format!("[{}]", list.join(" ")),
     }
 }
 

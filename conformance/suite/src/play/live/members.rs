@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::{LOOK, Player, answered, names};
+use super::{LOOK, Player, answered};
+use crate::checks::live::progress::Awaited;
 use crate::play::End;
 use crate::play::ground::Grounded;
 use crate::play::steps::wrong;
 use crate::scenario::{Member, Who};
+use crate::wording::names;
 
 impl Player {
     /// Sends one request to one node. After this, the suite cannot know who the voters are.
@@ -24,7 +26,7 @@ impl Player {
             let found = "a node that is down, paused or cut off".to_owned();
             return Err(wrong(found, "all nodes running and connected, or `reconfigure … at NODE`"));
         }
-        let until = self.now + self.ground.within;
+        let since = self.now;
         loop {
             let leader = self.await_leader()?;
             self.request_voters(Who::Node(leader), voters)?;
@@ -37,11 +39,7 @@ impl Player {
                 self.voters = Some(voters.to_vec());
                 return Ok(());
             };
-            if self.now >= until {
-                let seconds = self.ground.within.as_secs();
-                let expected = format!("the voters {} at every node within {seconds} s", names(voters));
-                return Err(self.violation("live/members/2", &found, expected));
-            }
+            self.still_awaits(Awaited::Voters(voters, &found), since)?;
             self.pass(LOOK)?;
         }
     }
@@ -77,18 +75,14 @@ impl Player {
             let found = format!("{node} cut off, stopped or not known to be a voter");
             return Err(wrong(found, "a voter in a connected majority"));
         }
-        let until = self.now + self.ground.within;
+        let since = self.now;
         loop {
             self.settle()?;
             let leader = self.await_leader()?;
             if leader == node {
                 return Ok(());
             }
-            if self.now >= until {
-                let expected = format!("{node} to lead within {} s", self.ground.within.as_secs());
-                let situation = format!("transfers to {node} failing");
-                return Err(self.violation("live/transfer/1", &situation, expected));
-            }
+            self.still_awaits(Awaited::TransferTo(node), since)?;
             self.request_transfer(Who::Node(leader), node)?;
             self.pass(4 * LOOK)?;
         }

@@ -17,16 +17,18 @@ use std::time::{Duration, Instant};
 
 use super::ground::{Ground, Grounded};
 use super::improvise::{AT_THE_END, at_the_end};
-use super::invariant::Broken;
 use super::steps::wrong;
 use super::{Act, BEGINNING, End, Played, Verdict, caught, open, verdict, verdict_in};
+use crate::checks::Observation;
+use crate::checks::live::apply::shown;
+use crate::checks::live::progress::{Awaited, Wait};
 use crate::scenario::{
     ExpectedOutcome, Judge, Line, LiveStep, Member, Produce, Role, Scenario, Step, Value, Who,
 };
 use crate::targets::live::{Live, Status};
 use crate::targets::{Builder, Capability, Entry, Extension, Fault, NodeView};
-use crate::wording::{join, names, prefixed};
-use history::{History, shown};
+use crate::wording::{join, prefixed};
+use history::History;
 
 /// The polling interval.
 const LOOK: Duration = Duration::from_millis(25);
@@ -256,10 +258,10 @@ impl Player {
         join(self.ground.members.iter().map(state), "; ")
     }
 
-    fn stuck(&self, expected: &str) -> End {
-        let found = self.states() + &prefixed("; the last proposal: ", &self.last_error);
-        let expected = format!("{expected} within {} s", self.ground.within.as_secs());
-        Broken { invariant: "live/progress/1", found, expected }.into()
+    /// Observes that something has not happened yet. That fails once the time limit has passed.
+    fn still_awaits(&self, awaited: Awaited<'_>, since: Duration) -> Result<(), End> {
+        let (waited, within, last_error) = (self.now - since, self.ground.within, self.last_error.as_deref());
+        Ok(Wait { awaited, waited, within, nodes: &|| self.states(), last_error }.check()?)
     }
 
     /// Proposes a record once. Returns it if it is acknowledged.
@@ -284,9 +286,10 @@ impl Player {
 
     /// Proposes to whichever of `nodes` leads until a record is acknowledged.
     fn commit(&mut self, nodes: &[Member], name: &str) -> Result<Value, End> {
-        let (until, mut within, mut turn) = (self.now + self.ground.within, CALL, 0);
+        let (since, mut within, mut turn) = (self.now, CALL, 0);
         self.look()?;
-        while self.now < until {
+        loop {
+            self.still_awaits(Awaited::CommitBy(nodes), since)?;
             let Some(leader) = self.leader_among(nodes, turn) else {
                 self.pass(LOOK)?;
                 continue;
@@ -301,7 +304,6 @@ impl Player {
             turn += 1;
             self.pass(4 * LOOK)?;
         }
-        Err(self.stuck(&format!("{} to commit a record", names(nodes))))
     }
 
     fn propose(&mut self, Produce { to, values, fate, .. }: &Produce) -> Result<(), End> {
@@ -361,7 +363,7 @@ impl Player {
         self.read_early(&nodes)?;
         let goal = self.commit(&nodes, "s")?;
         self.read()?;
-        let (until, mut nudged) = (self.now + self.ground.within, self.now);
+        let (since, mut nudged) = (self.now, self.now);
         loop {
             let lacks =
                 |node: &Member| self.statuses.get(node).is_none_or(|one| !one.applied.contains(&goal));
@@ -369,9 +371,7 @@ impl Player {
             if behind.is_empty() {
                 return Ok(());
             }
-            if self.now >= until {
-                return Err(self.stuck(&format!("{} to apply the acknowledged {goal}", names(&behind))));
-            }
+            self.still_awaits(Awaited::Apply(&behind, &goal), since)?;
             // Some libraries propagate the commit index only with a later record.
             if let Some(leader) = self.leader_among(&nodes, 0).filter(|_| self.now >= nudged + CALL) {
                 self.attempt(leader, "s", CALL)?;
@@ -387,14 +387,14 @@ impl Player {
             let leader = self.leader_among(&self.ground.members, 0);
             return leader.ok_or_else(|| wrong("no leader and no connected majority", "a leader"));
         };
-        let until = self.now + self.ground.within;
-        while self.now < until {
+        let since = self.now;
+        loop {
+            self.still_awaits(Awaited::LeaderAmong(&nodes), since)?;
             if let Some(leader) = self.leader_among(&nodes, 0) {
                 return Ok(leader);
             }
             self.pass(LOOK)?;
         }
-        Err(self.stuck(&format!("a leader among {}", names(&nodes))))
     }
 }
 

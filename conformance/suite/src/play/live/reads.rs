@@ -1,8 +1,9 @@
 //! Reads that may block for a long time. They are used only in simulated time, where waiting is free.
 
 use super::{CALL, LOOK, Player};
+use crate::checks::Observation;
+use crate::checks::live::progress::Reads;
 use crate::play::End;
-use crate::play::invariant::Broken;
 use crate::scenario::Member;
 use crate::targets::Fault;
 
@@ -23,25 +24,22 @@ impl Player {
             return Ok(());
         }
         let tries = self.ground.within.as_secs().max(1);
-        let mut found = "every node refusing reads".to_owned();
-        for _ in 0..tries {
+        let mut refused_seconds = 0;
+        loop {
             let mut outcomes = Vec::new();
             for node in self.ground.members.clone() {
                 outcomes.push((node, self.read_at(node, tries)?));
             }
-            if let Some((node, Err(fault))) =
-                outcomes.iter().find(|one| matches!(one.1, Err(Fault::InDoubt(_))))
-            {
-                found = format!("no response to a read at {node} ({fault})");
-                break;
+            let all_refuse = outcomes.iter().all(|(_, outcome)| matches!(outcome, Err(Fault::Refused(_))));
+            if all_refuse {
+                self.pass(CALL)?;
+                refused_seconds += CALL.as_secs();
             }
-            if outcomes.iter().any(|(_, outcome)| outcome.is_ok()) {
+            Reads { outcomes: &outcomes, refused_seconds, within_seconds: tries }.check()?;
+            if !all_refuse {
                 return Ok(());
             }
-            self.pass(CALL)?;
         }
-        let expected = format!("a read to succeed within {tries} s once the faults have ended");
-        Err(Broken { invariant: "live/read/2", found, expected }.into())
     }
 
     /// Retries a read up to `tries` times until the node answers or refuses. Returns the last attempt's

@@ -14,7 +14,7 @@ pub(crate) struct SharedLog {
 }
 
 impl SharedLog {
-    pub(super) fn new(entries: &[Entry], before: Option<&Self>) -> Self {
+    pub(crate) fn new(entries: &[Entry], before: Option<&Self>) -> Self {
         let empty = Self::default();
         let before = before.unwrap_or(&empty);
         let share = |entries: &[Entry], old: Option<&Rc<[Entry]>>| {
