@@ -33,10 +33,20 @@ impl LeaderCommit<'_> {
     }
 }
 
-fn leader_counts_only_what_it_has_flushed(commit: &LeaderCommit<'_>) -> Outcome {
-    let LeaderCommit { node, high_watermark, before, .. } = *commit;
+fn leader_commits_its_own_epoch(commit: &LeaderCommit<'_>) -> Outcome {
+    let LeaderCommit { node, high_watermark, before, epoch_start, .. } = *commit;
     ensure!(
-        high_watermark <= before
+        high_watermark <= before || high_watermark > epoch_start,
+        "older records to be committed only with one of its own epoch",
+        "{node} committing up to {high_watermark} in an epoch that starts at {epoch_start}"
+    );
+    Ok(())
+}
+
+fn leader_counts_only_what_it_has_flushed(commit: &LeaderCommit<'_>) -> Outcome {
+    let LeaderCommit { node, high_watermark, own, .. } = *commit;
+    ensure!(
+        own.is_none_or(|log| high_watermark <= log.flushed())
             || high_watermark <= commit.counting(|it| it.1, LogView::flushed)
             || high_watermark > commit.counting(|it| it.1, LogView::end),
         "only flushed copies to count",
@@ -260,6 +270,7 @@ fn same_records_give_the_same_state(
 
 checks! {
     LeaderCommit<'_>: [
+        "kraft/commit/1" => leader_commits_its_own_epoch,
         "kraft/flush/2" => leader_counts_only_what_it_has_flushed,
         "kraft/commit/3" => high_watermark_is_on_a_majority,
     ];

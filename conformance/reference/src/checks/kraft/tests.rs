@@ -24,7 +24,7 @@ fn leader_commits_what_a_majority_has_flushed_beyond_its_epochs_start() {
     assert_eq!([commit(4, 0), commit(0, 4)], [None, None]);
     assert_eq!(commit(6, 0), Some("kraft/flush/2"));
     assert_eq!([commit(3, 0), commit(7, 0)], [Some("kraft/commit/3"); 2]);
-    assert!(commit(4, 4).is_some());
+    assert_eq!(commit(4, 4), Some("kraft/commit/1"));
 }
 
 #[test]
