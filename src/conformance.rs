@@ -15,8 +15,8 @@ use highwater_conformance_suite::random::{self, Of, Plan};
 use highwater_conformance_suite::report::{html, junit, terminal};
 use highwater_conformance_suite::results::{CaseReport, Outcome, Report};
 use highwater_conformance_suite::scenario::RequirementLevel;
+use highwater_conformance_suite::selection;
 use highwater_conformance_suite::suite::{self, Item, Observer, Options};
-use highwater_conformance_suite::targets::Extension;
 
 use self::interrupt::Collector;
 use crate::arguments::{ConformanceArguments, ConformanceSubcommand, RandomOf};
@@ -170,7 +170,7 @@ fn options(arguments: &ConformanceArguments, items: &[Item]) -> Result<Options, 
     let defaults = Options::default();
     let expected = match &arguments.expected_failures {
         None => defaults.expected,
-        Some(path) => suite::expected_failures(&read(path, input::SMALL)?, items)
+        Some(path) => selection::expected_failures(&read(path, input::SMALL)?, items)
             .map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?,
     };
     Ok(Options {
@@ -266,9 +266,7 @@ fn list(items: &[Item], parts: &[Part]) -> String {
         .set_content_arrangement(ContentArrangement::Dynamic)
         .set_header(["id", "demand", "title", "needs", "kills"]);
     for Item { id, scenario, .. } in items {
-        let extensions = scenario.needed_extensions().into_iter().map(Extension::word);
-        let needs: Vec<&str> =
-            extensions.chain(play::needs(scenario).iter().map(|need| need.word())).collect();
+        let needs: Vec<&str> = play::needs(scenario).iter().map(|need| need.word()).collect();
         let demand = match scenario.demand {
             RequirementLevel::Must => "MUST",
             RequirementLevel::Should => "SHOULD",
