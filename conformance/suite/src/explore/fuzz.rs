@@ -74,9 +74,9 @@ fn failure(finding: &str, inputs: &str) -> Failure {
         Some((clause, found)) if clause.contains('/') => (Some(clause.to_owned()), found),
         _ => (None, finding),
     };
-    let unstated = if invariant.is_some() { "the clause to hold" } else { "none" };
-    let stated = found.strip_prefix("found ").and_then(|text| text.rsplit_once("; expected "));
-    let (found, expected) = stated.unwrap_or((found, unstated));
+    let in_full = found.strip_prefix("found ").and_then(|rest| rest.rsplit_once("; expected "));
+    let (found, expected) =
+        in_full.unwrap_or((found, if invariant.is_some() { "the clause to hold" } else { "none" }));
     let step = if inputs.is_empty() { "an input" } else { inputs }.to_owned();
     Failure { line: 0, step, found: found.to_owned(), expected: expected.to_owned(), invariant }
 }
