@@ -10,7 +10,6 @@
 
 mod applications;
 mod clients;
-pub(super) mod errors;
 mod post;
 mod probes;
 mod watch;
@@ -32,6 +31,7 @@ use highwater_simulation::Violation;
 use highwater_simulation::scenario::Tail;
 use highwater_simulation::stage::{Cast, NoStage, Reply, Stage};
 
+use super::errors;
 use super::oracle::new_topic;
 use super::trial::Trials;
 use highwater_conformance_suite::scenario::Member;

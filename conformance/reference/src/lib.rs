@@ -14,6 +14,7 @@ macro_rules! demand {
 pub mod checks;
 mod cluster;
 mod ensemble;
+mod errors;
 mod fuzz;
 pub mod kill;
 mod oracle;

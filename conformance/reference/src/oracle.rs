@@ -1,86 +1,18 @@
-//! Code that the fuzzers, the trials and the monitors share: parts of clauses, and messages with default
-//! fields. It follows `specs/`, and calls none of the rules that it is used to check.
+//! Code that the fuzzers and the trials share: messages with default fields, and the replay of metadata.
 
-use highwater_core::controller::{Image, NewTopic};
-use highwater_core::partition::{
-    AlterPartition, LeaderRecovery, PartitionError, PartitionFetch, PartitionFetched, PartitionState, Role,
-};
+use std::fmt::Display;
+
+use highwater_conformance_suite::checks::{Observation, Violation};
+use highwater_core::controller::{Change, Image, MetadataRecord, NewTopic};
+use highwater_core::partition::PartitionFetched;
 use highwater_core::quorum::{FetchResponse, FetchSnapshotResponse, SnapshotId};
-use highwater_core::{Epoch, EpochEnd, LogView, NO_EPOCH, NodeId, Offset};
+use highwater_core::{Epoch, LogView, Offset};
+
+use crate::checks::controller::log::{Replay, Snapshot};
 
 /// The last epoch of a replica that has this log up to `offset`.
 pub(super) fn epoch_before(log: &LogView, offset: Offset) -> Epoch {
     log.epochs().epoch_at(offset - 1).unwrap_or(log.base_epoch())
-}
-
-pub(super) fn same_members(one: &[NodeId], other: &[NodeId]) -> bool {
-    one.len() == other.len() && one.iter().all(|node| other.contains(node))
-}
-
-pub(super) fn is_active(image: &Image, broker: NodeId) -> bool {
-    image.broker(broker).is_some_and(|broker| !broker.fenced && !broker.in_controlled_shutdown)
-}
-
-/// The role of a replica that is assigned to the partition.
-pub(super) fn role_of(node: NodeId, state: &PartitionState) -> Role {
-    match state.leader {
-        Some(leader) if leader == node => Role::Leader,
-        Some(leader) => Role::Follower { leader },
-        None => Role::Leaderless,
-    }
-}
-
-/// A partition fetch's position relative to a log.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Located {
-    Within,
-    Diverging(EpochEnd),
-    Refused(PartitionError),
-}
-
-/// Where an epoch ends in a replica's log. A leader knows its own epoch before it has a record in it.
-pub(super) fn end_of(log: &LogView, state: &PartitionState, role: Role, epoch: Epoch) -> EpochEnd {
-    let is_own = role == Role::Leader && epoch == state.leader_epoch;
-    if is_own { EpochEnd { epoch, end: log.end() } } else { log.end_of(epoch) }
-}
-
-pub(super) fn locate(log: &LogView, state: &PartitionState, role: Role, fetch: &PartitionFetch) -> Located {
-    let outside = Located::Refused(PartitionError::OffsetOutOfRange);
-    if fetch.offset < log.start() || fetch.last_epoch > state.leader_epoch {
-        return outside;
-    }
-    let mut shared = end_of(log, state, role, fetch.last_epoch);
-    if shared.epoch == NO_EPOCH && log.start() > 0 && log.base_epoch() == NO_EPOCH {
-        // The epochs of deleted records are unknown.
-        shared.epoch = fetch.last_epoch;
-    }
-    if fetch.last_epoch >= 0 && (shared.epoch < fetch.last_epoch || shared.end < fetch.offset) {
-        Located::Diverging(shared)
-    } else if fetch.offset > log.end() {
-        outside
-    } else {
-        Located::Within
-    }
-}
-
-/// The errors for a proposal that does not fit the partition's state, each with whether it applies.
-pub(super) fn proposal_errors(
-    state: &PartitionState,
-    proposal: &AlterPartition,
-) -> [(bool, PartitionError); 4] {
-    let AlterPartition { leader, leader_epoch, partition_epoch, ref isr, recovery, .. } = *proposal;
-    let count = |node| isr.iter().filter(|(id, _)| *id == node).count();
-    let is_invalid = state.leader != Some(leader)
-        || count(leader) == 0
-        || isr.iter().any(|(id, _)| count(*id) > 1 || !state.replicas.contains(id))
-        || recovery == LeaderRecovery::Recovering && (isr.len() > 1 || recovery != state.recovery);
-    let is_ahead = leader_epoch > state.leader_epoch || partition_epoch > state.partition_epoch;
-    [
-        (is_ahead, PartitionError::NotController),
-        (leader_epoch < state.leader_epoch, PartitionError::FencedLeaderEpoch),
-        (partition_epoch < state.partition_epoch, PartitionError::InvalidUpdateVersion),
-        (is_invalid, PartitionError::InvalidRequest),
-    ]
 }
 
 /// A quorum's fetch response with only its epoch.
@@ -116,4 +48,28 @@ pub(super) fn fetched(leader_epoch: Epoch, high_watermark: Offset, log_start: Of
 /// A topic with no settings, whose replicas the controller places.
 pub(super) fn new_topic(name: String, partitions: i32, replication_factor: i16) -> NewTopic {
     NewTopic { name, partitions, replication_factor, assignments: Vec::new(), configs: Vec::new() }
+}
+
+/// Applies a record that a controller wrote.
+pub(super) fn apply(image: &mut Image, record: &MetadataRecord) -> Result<Change, Violation> {
+    let result = image.apply(record);
+    Replay { records: std::slice::from_ref(record), error: result.as_ref().err() }.check()?;
+    Ok(result.unwrap_or(Change::Nothing))
+}
+
+pub(super) fn replay(image: &mut Image, records: &[MetadataRecord]) -> Result<(), Violation> {
+    records.iter().try_for_each(|record| apply(image, record).map(drop))
+}
+
+/// Takes a snapshot of an image, and restores it.
+pub(super) fn from_snapshot(image: &Image) -> Result<Image, Violation> {
+    let (records, mut restored) = (image.records(), Image::default());
+    replay(&mut restored, &records)?;
+    Snapshot { image, records: &records, restored: &restored }.check()?;
+    Ok(restored)
+}
+
+/// Adds to what was found where or when that was.
+pub(super) fn with_context(violation: Violation, context: impl Display) -> Violation {
+    Violation { found: format!("{}, {context}", violation.found), ..violation }
 }

@@ -8,7 +8,7 @@ use highwater_core::quorum::{
 };
 use highwater_core::{Epoch, NodeId, Offset, Uuid};
 
-use super::cluster::errors;
+use super::errors;
 use super::oracle::fetch_response;
 use highwater_conformance_suite::scenario::{Member, Value};
 use highwater_conformance_suite::targets::Fault;

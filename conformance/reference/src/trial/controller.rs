@@ -2,19 +2,31 @@
 
 use std::time::Duration;
 
+use highwater_conformance_suite::checks::{Observation, Violation};
 use highwater_core::controller::{
     BeginTransactionRecord, BrokerRegistration, ConfigChange, ConfigOperation, ConfigResource, Controller,
     ControllerRequest as Request, ControllerResponse as Response, Effect, ElectionKind, Heartbeat, Image,
-    MIN_ISR, MetadataRecord, MorePartitions, NewTopic, ProducerIdsRecord, RegisterBroker, Timer,
-    TopicReference,
+    MIN_ISR, MorePartitions, NewTopic, ProducerIdsRecord, RegisterBroker, Timer, TopicReference,
 };
 use highwater_core::partition::PartitionState;
 use highwater_core::{Epoch, Instant, NodeId, Rng, Uuid};
+use highwater_node::message::TopicPartition;
 
-use super::{Check, TOKEN, pick};
-use crate::oracle::{is_active, new_topic};
+use super::{TOKEN, pick};
+use crate::checks::controller::failover::{Deposed, OpenTransaction, Takeover};
+use crate::checks::controller::log::{DeposedReply, Replay, Reply, Standby};
+use crate::checks::controller::topic::Placement;
+use crate::checks::isr::broker::{
+    Departure, ExpiredSessions, HeartbeatResult, NewProcess, ReceivedHeartbeat, SecondRegistration,
+    StaleHeartbeat,
+};
+use crate::checks::isr::elect::{Elr, Isr, NewPartition, PreferredElection};
+use crate::checks::isr::idempotence::ProducerIds;
+use crate::checks::isr::metadata::{is_active, min_isr};
+use crate::oracle::{from_snapshot, new_topic, replay, with_context};
 
-const TWIN: &str = "a copy of the controller";
+type Check<T = ()> = Result<T, Violation>;
+
 /// Longer than any session.
 const SILENCE: Duration = Duration::from_secs(3600);
 
@@ -29,7 +41,12 @@ struct CoreCopy<'a> {
     standby: Image,
 }
 
-pub(super) fn run(core: &Controller, cluster: &str, now: Instant, rng: &mut Rng) -> Check {
+pub(super) fn run(core: &Controller, cluster: &str, now: Instant, rng: &mut Rng) -> super::Check {
+    Ok(run_on_copy(core, cluster, now, rng)
+        .map_err(|violation| with_context(violation, "on a copy of the controller"))?)
+}
+
+fn run_on_copy(core: &Controller, cluster: &str, now: Instant, rng: &mut Rng) -> Check {
     let brokers: Vec<_> = core.image().brokers().iter().collect();
     if brokers.is_empty() {
         return Ok(());
@@ -42,38 +59,16 @@ pub(super) fn run(core: &Controller, cluster: &str, now: Instant, rng: &mut Rng)
         [registers, registers, hears_heartbeats, removes_brokers, elects, creates, allocates, takes_over];
     pick(rng, &trials)(&mut copy, rng)?;
     copy.commit()?;
-    demand!(
-        copy.standby == *copy.core.image(),
-        "kraft/safety/6",
-        "a standby to reach the same metadata",
-        "{TWIN} with metadata that does not follow from its records"
-    );
-    let mut restored = Image::default();
-    apply(&mut restored, &copy.standby.records())?;
-    demand!(
-        restored == copy.standby,
-        "kraft/snapshot/2",
-        "the same metadata",
-        "a snapshot of {TWIN} that restores to different metadata"
-    );
-    Ok(())
-}
-
-fn apply(image: &mut Image, records: &[MetadataRecord]) -> Check {
-    for record in records {
-        image
-            .apply(record)
-            .map_err(|error| format!("{TWIN} writes a record that cannot be applied: {error}"))?;
-    }
-    Ok(())
+    Standby { core: &copy.core, image: &copy.standby, end: copy.core.applied() }.check()?;
+    from_snapshot(&copy.standby).map(drop)
 }
 
 impl CoreCopy<'_> {
-    fn drain(&mut self) -> Result<Option<Response>, String> {
+    fn drain(&mut self) -> Check<Option<Response>> {
         let mut answer = None;
         while let Some(effect) = self.core.poll() {
             match effect {
-                Effect::Append { records, .. } => apply(&mut self.standby, &records)?,
+                Effect::Append { records, .. } => replay(&mut self.standby, &records)?,
                 Effect::Reply { token: TOKEN, response } => answer = Some(response),
                 Effect::Reply { .. } => {}
             }
@@ -81,48 +76,42 @@ impl CoreCopy<'_> {
         Ok(answer)
     }
 
-    fn commit(&mut self) -> Result<Option<Response>, String> {
+    fn commit(&mut self) -> Check<Option<Response>> {
         self.core.committed(self.now, self.core.applied());
         self.drain()
     }
 
     /// Sends a request. A decision must be answered only once committed, and undone if the leadership ends
     /// first.
-    fn ask(&mut self, request: Request) -> Result<Option<Response>, String> {
+    fn ask(&mut self, request: Request) -> Check<Option<Response>> {
         self.commit()?;
         let start = self.core.applied();
         self.core.handle(self.now, TOKEN, request.clone());
         if self.core.applied() > start {
             let mut deposed = self.core.clone();
             deposed.unlead(self.now);
-            demand!(
-                *deposed.image() == self.standby && deposed.applied() == start,
-                "kraft/safety/6",
-                "it to be undone",
-                "{TWIN} keeping an uncommitted decision when it is deposed"
-            );
+            Deposed { core: &deposed, written: 0, committed: start..=start, image: &self.standby }.check()?;
             let last = std::iter::from_fn(|| deposed.poll()).last();
             // A retry may find nothing left to do, but its response still depends on the decision.
             let mut retried = self.core.clone();
             retried.handle(self.now, TOKEN, request);
-            retried.committed(self.now, self.core.applied() - 1);
-            let is_early =
-                std::iter::from_fn(|| retried.poll()).any(|effect| matches!(effect, Effect::Reply { .. }));
+            let end = self.core.applied();
+            retried.committed(self.now, end - 1);
+            while let Some(effect) = retried.poll() {
+                if let Effect::Reply { response, .. } = &effect {
+                    Reply { response, depends_on: Some(end), committed: end - 1 }.check()?;
+                }
+            }
             let answer = self.commit()?;
-            let is_false =
-                matches!(last, Some(Effect::Reply { response, .. }) if Some(&response) == answer.as_ref());
-            demand!(
-                !is_early && !is_false,
-                "kraft/safety/8",
-                "it to wait for the commit",
-                "{TWIN} responding with an uncommitted decision"
-            );
+            if let Some(Effect::Reply { response, .. }) = &last {
+                DeposedReply { response, if_committed: answer.as_ref() }.check()?;
+            }
             return Ok(answer);
         }
         self.commit()
     }
 
-    fn register(&mut self, incarnation: u128, previous_broker_epoch: i64) -> Result<Option<i64>, String> {
+    fn register(&mut self, incarnation: u128, previous_broker_epoch: i64) -> Check<Option<i64>> {
         let BrokerRegistration { endpoints: listeners, features, rack, directories, .. } =
             self.broker.clone();
         let (id, cluster, incarnation) = (self.id, self.cluster.to_owned(), Uuid(incarnation));
@@ -157,20 +146,17 @@ impl CoreCopy<'_> {
         topics.flat_map(|topic| topic.partitions.values().map(|it| it.state.clone())).collect()
     }
 
-    fn is_in_sync(&self) -> bool {
-        self.partitions().iter().any(|it| it.isr.contains(&self.id) || it.leader == Some(self.id))
+    /// Observes the metadata after the broker has left.
+    fn has_left(&self, was_unregistered: bool) -> Check {
+        let image = self.core.image();
+        Departure { broker: self.id, was_unregistered, image }.check()?;
+        self.partitions().iter().try_for_each(|state| Isr { image, state, restarted: &[] }.check())
     }
 
     fn end_all_sessions(&mut self) -> Check {
         self.now = self.now + SILENCE;
         self.core.elapse(self.now);
-        demand!(
-            self.core.image().brokers().values().all(|it| it.fenced),
-            "isr/broker/3",
-            "it to be fenced",
-            "{TWIN} keeping a broker that has been silent for an hour"
-        );
-        Ok(())
+        ExpiredSessions(self.core.image()).check()
     }
 }
 
@@ -179,49 +165,29 @@ fn registers(copy: &mut CoreCopy<'_>, rng: &mut Rng) -> Check {
     copy.end_all_sessions()?;
     let eligible = |copy: &CoreCopy<'_>| copy.partitions().iter().filter(|it| it.elr.contains(&id)).count();
     let (before, stated) = (eligible(copy), pick(rng, &[-1, old - 1, old, old + 1]));
-    let epoch = copy.register(1, stated)?.unwrap_or(-1);
-    demand!(
-        epoch == copy.core.applied() - 1,
-        "isr/broker/1",
-        "the offset of its registration",
-        "{TWIN} giving a new process of {id} broker epoch {epoch}"
-    );
-    demand!(
-        eligible(copy) == if stated == old { before } else { 0 },
-        "isr/elr/2",
-        "only a clean shutdown of that epoch to keep its place in the ELR",
-        "{TWIN} misjudging {id}, registered under epoch {old}, which reports a clean shutdown of {stated}"
-    );
-    let fair = copy.beat(epoch);
-    for (beat, defect) in [
-        (Heartbeat { broker_epoch: old, ..fair }, "of its former process"),
-        (
-            Heartbeat { metadata_offset: fair.metadata_offset - 1, ..fair },
-            "from before its registration was applied",
-        ),
-        (Heartbeat { want_fence: true, ..fair }, "that asks to stay fenced"),
+    let epoch = copy.register(1, stated)?;
+    let (offset, elrs) = (copy.core.applied() - 1, (before, eligible(copy)));
+    NewProcess { broker: id, former_epoch: old, clean_shutdown: stated, epoch, offset, elrs }.check()?;
+    let registered_epoch = offset;
+    let fair = copy.beat(registered_epoch);
+    for request in [
+        Heartbeat { broker_epoch: old, ..fair },
+        Heartbeat { metadata_offset: fair.metadata_offset - 1, ..fair },
+        Heartbeat { want_fence: true, ..fair },
     ] {
-        copy.ask(Request::Heartbeat(beat))?;
-        demand!(
-            !copy.is_active(id),
-            "isr/broker/3",
-            "it to stay fenced",
-            "{TWIN} unfencing {id} on a heartbeat {defect}"
-        );
+        let response = match copy.ask(Request::Heartbeat(request))? {
+            Some(Response::Heartbeat(result)) => result.ok(),
+            _ => None,
+        };
+        let heartbeat = ReceivedHeartbeat { request, registered_epoch, was_fenced: true };
+        HeartbeatResult { heartbeat, response, is_fenced: !copy.is_active(id) }.check()?;
     }
     copy.ask(Request::Heartbeat(fair))?;
-    demand!(
-        copy.register(2, epoch)?.is_none(),
-        "isr/broker/1",
-        "a refusal",
-        "{TWIN} registering a second process of {id} while the first is alive"
-    );
-    demand!(
-        copy.register(1, stated)? == Some(epoch) && copy.is_active(id),
-        "isr/broker/3",
-        "it to keep its epoch and stay unfenced",
-        "{TWIN} treating a repeated registration of {id} as a restart"
-    );
+    for (incarnation, stated) in [(2, registered_epoch), (1, stated)] {
+        let (epoch, is_same_process) = (copy.register(incarnation, stated)?, incarnation == 1);
+        SecondRegistration { broker: id, registered_epoch, is_same_process, epoch, image: copy.core.image() }
+            .check()?;
+    }
     Ok(())
 }
 
@@ -231,32 +197,16 @@ fn hears_heartbeats(copy: &mut CoreCopy<'_>, rng: &mut Rng) -> Check {
     for broker_epoch in [fair.broker_epoch - 1, fair.broker_epoch + 1] {
         let before = copy.core.clone();
         copy.ask(Request::Heartbeat(Heartbeat { broker_epoch, ..leaving }))?;
-        demand!(
-            copy.core == before,
-            "isr/broker/3",
-            "it to change nothing",
-            "{TWIN} counting a heartbeat of {id} under another broker epoch"
-        );
+        StaleHeartbeat { broker: id, before: &before, after: &copy.core }.check()?;
     }
     copy.ask(Request::Heartbeat(leaving))?;
-    demand!(
-        !copy.is_active(id) && !copy.is_in_sync(),
-        "isr/safety/10",
-        "it to leave every ISR",
-        "{TWIN} keeping {id}, which asks to leave"
-    );
-    Ok(())
+    copy.has_left(false)
 }
 
 fn removes_brokers(copy: &mut CoreCopy<'_>, rng: &mut Rng) -> Check {
     let id = copy.id;
     copy.ask(Request::UnregisterBroker(id))?;
-    demand!(
-        copy.core.image().broker(id).is_none() && !copy.is_in_sync(),
-        "isr/safety/10",
-        "it to be removed, and in no ISR",
-        "{TWIN} keeping {id}, which was unregistered"
-    );
+    copy.has_left(true)?;
     copy.end_all_sessions()?;
     let Some((name, topic)) = copy.standby.topic_names().iter().next().map(|(name, id)| (name.clone(), *id))
     else {
@@ -265,19 +215,14 @@ fn removes_brokers(copy: &mut CoreCopy<'_>, rng: &mut Rng) -> Check {
     let set = |operation| vec![ConfigChange { key: MIN_ISR.to_owned(), operation }];
     let operation =
         if rng.below(2) == 0 { ConfigOperation::Delete } else { ConfigOperation::Set("1".to_owned()) };
-    let is_lower = copy.standby.topic_config(&name, MIN_ISR) != Some("1");
+    let has_new_min_isr = copy.standby.topic_config(&name, MIN_ISR) != Some("1");
     copy.ask(Request::AlterConfigs {
         changes: vec![(ConfigResource::Topic(name), set(operation))],
         validate_only: false,
     })?;
-    let is_empty = copy.standby.partition(topic, 0).is_none_or(|it| it.elr.is_empty());
-    demand!(
-        is_empty || !is_lower,
-        "isr/elr/3",
-        "an empty ELR",
-        "{TWIN} keeping eligible replicas when min.insync.replicas changes"
-    );
-    Ok(())
+    let Some(state) = copy.standby.partition(topic, 0) else { return Ok(()) };
+    let min_isr = min_isr(&copy.standby, TopicPartition { topic, partition: 0 });
+    Elr { state, min_isr, has_new_min_isr, had_unclean_election: false }.check()
 }
 
 fn elects(copy: &mut CoreCopy<'_>, rng: &mut Rng) -> Check {
@@ -287,16 +232,7 @@ fn elects(copy: &mut CoreCopy<'_>, rng: &mut Rng) -> Check {
     } else {
         copy.ask(Request::ElectLeaders { kind: ElectionKind::Preferred, partitions: None })?;
     }
-    for (old, new) in before.iter().zip(copy.partitions()) {
-        let expected = old.replicas.first().copied().filter(|first| old.isr.contains(first)).or(old.leader);
-        demand!(
-            new.leader == expected && (new.leader == old.leader || new.leader_epoch > old.leader_epoch),
-            "isr/elect/2",
-            "the preferred replica in a new epoch if it is in the ISR, and otherwise no change",
-            "{TWIN} choosing a wrong leader in an election for all partitions"
-        );
-    }
-    Ok(())
+    before.iter().zip(&copy.partitions()).try_for_each(|(old, new)| PreferredElection { old, new }.check())
 }
 
 fn creates(copy: &mut CoreCopy<'_>, rng: &mut Rng) -> Check {
@@ -314,25 +250,17 @@ fn creates(copy: &mut CoreCopy<'_>, rng: &mut Rng) -> Check {
     let more = MorePartitions { name: NAME.to_owned(), count: 3, assignments: Vec::new() };
     copy.ask(Request::CreatePartitions { topics: vec![more], validate_only: false })?;
     for index in 0..3 {
-        let state = copy.standby.topic_id(NAME).and_then(|id| copy.standby.partition(id, index));
-        let is_sound = state.is_some_and(|PartitionState { replicas, isr, leader, .. }| {
-            replicas.len() == factor
-                && (0..factor).all(|at| !replicas[..at].contains(&replicas[at]))
-                && replicas.iter().all(|id| isr.contains(id) == copy.is_active(*id))
-                && leader.is_some_and(|leader| isr.contains(&leader))
-        });
-        demand!(
-            is_sound,
-            "isr/isr/6",
-            "distinct replicas, the active ones in the ISR, and a leader among them",
-            "{TWIN} misplacing a new partition of {factor} replicas"
-        );
+        let image = &copy.standby;
+        let state = image.topic_id(NAME).and_then(|id| image.partition(id, index));
+        let partitions = &[state.map(|state| state.replicas.clone()).unwrap_or_default()];
+        Placement { brokers: image.brokers(), partitions, replication_factor: factor }.check()?;
+        state.map_or(Ok(()), |state| NewPartition { image, state }.check())?;
     }
     copy.ask(Request::DeleteTopics(vec![TopicReference::Name(NAME.to_owned())])).map(drop)
 }
 
 fn allocates(copy: &mut CoreCopy<'_>, _: &mut Rng) -> Check {
-    let mut free = 0;
+    let mut used = 0;
     for _ in 0..2 {
         let block = match copy
             .ask(Request::AllocateProducerIds { broker: copy.id, broker_epoch: copy.broker.epoch })?
@@ -340,15 +268,9 @@ fn allocates(copy: &mut CoreCopy<'_>, _: &mut Rng) -> Check {
             Some(Response::AllocateProducerIds(Ok((first, count)))) => first..first + i64::from(count),
             _ => 0..0,
         };
-        demand!(
-            block.start >= free && !block.is_empty(),
-            "isr/produce/5",
-            "unused ids",
-            "{TWIN} handing out producer ids from {} to {}, with {free} used",
-            block.start,
-            block.end
-        );
-        free = block.end;
+        let ids = ProducerIds { block, used };
+        ids.check()?;
+        used = ids.block.end;
     }
     Ok(())
 }
@@ -362,21 +284,11 @@ fn takes_over(copy: &mut CoreCopy<'_>, _: &mut Rng) -> Check {
     for (end, records) in
         [(start + 1, [BeginTransactionRecord { name: None }.into()]), (start + 2, [block.into()])]
     {
-        demand!(
-            !copy.core.is_active(),
-            "kraft/activation/1",
-            "it to wait",
-            "{TWIN} deciding before it has applied all earlier records"
-        );
-        apply(&mut copy.standby, &records)?;
-        copy.core.replay(copy.now, end, Epoch::MAX - 1, &records).map_err(|error| error.to_string())?;
+        Takeover { core: &copy.core, replayed: end - 1, epoch_start: start + 2 }.check()?;
+        replay(&mut copy.standby, &records)?;
+        let error = copy.core.replay(copy.now, end, Epoch::MAX - 1, &records).err();
+        Replay { records: &records, error: error.as_ref() }.check()?;
     }
-    let image = copy.core.image();
-    demand!(
-        !image.is_in_transaction() && image.next_producer_id() == used,
-        "kraft/activation/1",
-        "it to be aborted",
-        "{TWIN} keeping its predecessor's unfinished transaction"
-    );
+    OpenTransaction { image: copy.core.image(), next_producer_id: used }.check()?;
     copy.end_all_sessions()
 }

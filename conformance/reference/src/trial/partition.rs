@@ -1,21 +1,33 @@
 //! Trials of a partition's replica.
 
-use std::fmt;
 use std::time::Duration;
 
+use highwater_conformance_suite::checks::{Observation, Violation};
 use highwater_core::partition::{
     Acks, AlterPartition, Effect, LeaderRecovery, Partition, PartitionError, PartitionFetch,
     PartitionFetched, PartitionState, Reader, Role,
 };
-use highwater_core::{EpochEnd, Extent, Instant, NodeId, Offset, Rng};
+use highwater_core::{EpochEnd, Extent, Instant, NodeId, Offset, Rng, Token};
 
-use super::{Check, TOKEN, pick};
-use crate::oracle::{epoch_before, fetched};
+use super::{TOKEN, pick};
+use crate::checks::isr::broker::AppliedMetadata;
+use crate::checks::isr::commit::{Commit, MaximalIsr};
+use crate::checks::isr::metadata::Registration;
+use crate::checks::isr::produce::{Admission, ProduceRequest, ProduceResponse, WaitingProducer, Write};
+use crate::checks::isr::proposal::{DroppedFollower, Expansion, KeptFollower, Lag};
+use crate::checks::isr::replica::ReplicaState;
+use crate::checks::isr::truncate::{FollowerStep, LogStart};
+use crate::oracle::{epoch_before, fetched, with_context};
+
+type Check = Result<(), Violation>;
 
 /// The broker epoch of all replicas in a trial.
 const INCARNATION: i64 = 1 << 40;
 /// Longer than any trial.
-const PATIENCE: Duration = Duration::from_secs(3600);
+const TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// A trial's batches have the tokens from here to `TOKEN`.
+const FIRST_TOKEN: Token = TOKEN - 99;
 
 /// A copy of a replica, and another replica of its partition.
 #[derive(Clone)]
@@ -23,26 +35,24 @@ struct CoreCopy {
     core: Partition,
     now: Instant,
     peer: NodeId,
+    /// The batches that it was given, and has not responded to.
+    writes: Vec<(Token, Write)>,
 }
 
-pub(super) fn run(core: &Partition, now: Instant, rng: &mut Rng) -> Check {
+pub(super) fn run(core: &Partition, now: Instant, rng: &mut Rng) -> super::Check {
     let mut peers = core.state().replicas.clone();
     peers.retain(|id| *id != core.config().me);
     if peers.is_empty() || core.role() == Role::Unassigned {
         return Ok(());
     }
-    let mut copy = CoreCopy { core: core.clone(), now, peer: pick(rng, &peers) };
+    let mut copy = CoreCopy { core: core.clone(), now, peer: pick(rng, &peers), writes: Vec::new() };
     copy.core.set_brokers(&[(copy.peer, INCARNATION, true)]);
     copy.core.set_min_isr(now, 1);
     let trials: [fn(CoreCopy) -> Check; 6] =
         [ignores_stale_answers, takes_answers, acknowledges, expands, keeps_proposals, shrinks];
-    pick(rng, &trials)(copy)
-}
-
-impl fmt::Display for CoreCopy {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "a copy of {}", self.me())
-    }
+    let me = copy.me();
+    Ok(pick(rng, &trials)(copy)
+        .map_err(|violation| with_context(violation, format_args!("on a copy of {me}")))?)
 }
 
 impl CoreCopy {
@@ -65,14 +75,34 @@ impl CoreCopy {
 
     /// Appends a batch of three records with acks=all.
     fn produce(&mut self) -> Check {
-        let appended = self.core.produce(self.now, TOKEN, Acks::All, 3, self.now + PATIENCE);
-        demand!(
-            appended.is_ok(),
-            "isr/produce/1",
-            "it to be appended",
-            "{self} rejecting a batch as the leader of a large enough ISR"
-        );
-        Ok(())
+        let (token, deadline, base) = (self.next_token(), self.now + TIMEOUT, self.end());
+        let result = self.core.produce(self.now, token, Acks::All, 3, deadline);
+        self.is_admitted(token, base, (base, result.err()))
+    }
+
+    /// Retries the batch at `base`.
+    fn repeat(&mut self, base: Offset) -> Check {
+        let (token, deadline, log_end) = (self.next_token(), self.now + TIMEOUT, self.end());
+        let result = self.core.repeat(token, Acks::All, (base, base + 3), deadline);
+        self.is_admitted(token, base, (log_end, result.err()))
+    }
+
+    fn next_token(&self) -> Token {
+        self.writes.last().map_or(TOKEN, |(token, _)| token - 1)
+    }
+
+    /// Observes the error, if any, for a batch that arrived at this log end.
+    fn is_admitted(
+        &mut self,
+        token: Token,
+        base: Offset,
+        (log_end, error): (Offset, Option<PartitionError>),
+    ) -> Check {
+        let deadline = (self.now + TIMEOUT).since(Instant(0));
+        self.writes.push((token, Write { acks: Acks::All, base, end: base + 3, deadline }));
+        let isr_size = self.core.state().isr.len();
+        let request = ProduceRequest { acks: Acks::All, role: Role::Leader, isr_size, min_isr: 1, log_end };
+        Admission { node: self.me(), request, error, log_end: self.end() }.check()
     }
 
     /// Makes it the leader, with the peer in the ISR and a batch that the peer lacks.
@@ -91,13 +121,41 @@ impl CoreCopy {
         self.core.fetch(self.now, reader, &self.position(offset));
     }
 
-    /// How many of the trial's batches were acknowledged since the last call.
-    fn acknowledged(&mut self) -> usize {
-        let mut count = 0;
+    /// Observes its responses to the trial's batches, of which those below `committed` are on both replicas.
+    fn responds(&mut self, committed: Offset) -> Check {
+        let (node, role) = (self.me(), self.core.role());
         while let Some(effect) = self.core.poll() {
-            count += usize::from(matches!(effect, Effect::Produced { token: TOKEN, result: Ok(_) }));
+            // The other tokens are those of the schedule.
+            let Effect::Produced { token: token @ FIRST_TOKEN.., result } = effect else { continue };
+            let place = self.writes.iter().position(|(waiting, _)| *waiting == token);
+            ProduceResponse {
+                node,
+                write: place.map(|place| self.writes.remove(place).1),
+                result,
+                high_watermark: committed,
+                has_batch: true,
+                was_deposed: role != Role::Leader,
+                is_below_min_isr: false,
+                now: self.now.since(Instant(0)),
+            }
+            .check()?;
         }
-        count
+        self.writes.iter().try_for_each(|&(_, write)| {
+            WaitingProducer { node, write, role, high_watermark: committed }.check()
+        })
+    }
+
+    /// Observes how far its high watermark has moved from `before`, with the peer at offset `fetched`.
+    fn commits(
+        &self,
+        state: &PartitionState,
+        proposal: Option<&AlterPartition>,
+        min_isr: usize,
+        (before, fetched): (Offset, Offset),
+    ) -> Check {
+        let (node, isr_size, high_watermark) = (self.me(), state.isr.len(), self.core.high_watermark());
+        Commit { node, state, proposal, isr_size, min_isr, before, high_watermark, fetched: &|_| fetched }
+            .check()
     }
 
     /// A response with no records and a high watermark beyond its log end.
@@ -105,11 +163,19 @@ impl CoreCopy {
         fetched(self.core.leader_epoch(), self.end() + 9, 0)
     }
 
-    /// Its log end and high watermark after a response.
-    fn after(&self, asked: PartitionFetch, answer: &PartitionFetched) -> (Offset, Offset) {
+    /// Gives a copy of it the response to a fetch.
+    fn takes(&self, asked: PartitionFetch, response: &PartitionFetched) -> Check {
         let mut core = self.core.clone();
-        core.fetched(self.now, self.peer, &asked, answer);
-        (core.log().end(), core.high_watermark())
+        core.fetched(self.now, self.peer, &asked, response);
+        let step = FollowerStep {
+            before: ReplicaState::of(&self.core),
+            response: Some(response),
+            request: Some((self.peer, asked)),
+            log_end: core.log().end(),
+            high_watermark: core.high_watermark(),
+        };
+        step.check()
+            .map_err(|violation| with_context(violation, format_args!("after {response:?} to {asked:?}")))
     }
 }
 
@@ -118,43 +184,24 @@ fn ignores_stale_answers(mut copy: CoreCopy) -> Check {
     copy.elect(&[copy.peer, copy.me()]);
     let (asked, old) = (copy.position(copy.end()), copy.core.state().clone());
     let diverging = Some(EpochEnd { epoch: asked.last_epoch, end: asked.offset - 3 });
-    let (cut, before) =
-        (PartitionFetched { diverging, ..copy.answer() }, (copy.end(), copy.core.high_watermark()));
-    for other in [
-        PartitionFetch { offset: asked.offset + 1, ..asked },
-        PartitionFetch { last_epoch: asked.last_epoch - 1, ..asked },
-    ] {
-        demand!(
-            copy.after(other, &cut) == before,
-            "isr/truncate/2",
-            "it to be dropped",
-            "{copy} accepting the response to a fetch from another position"
-        );
-    }
-    let refusal = PartitionFetched { error: Some(PartitionError::NotLeaderOrFollower), ..copy.answer() };
-    demand!(
-        copy.after(asked, &refusal) == before,
-        "isr/read/2",
-        "it to stay unchanged",
-        "{copy} adopting the high watermark of an error response"
-    );
+    let cut = PartitionFetched { diverging, ..copy.answer() };
+    copy.takes(PartitionFetch { offset: asked.offset + 1, ..asked }, &cut)?;
+    copy.takes(PartitionFetch { last_epoch: asked.last_epoch - 1, ..asked }, &cut)?;
+    copy.takes(
+        asked,
+        &PartitionFetched { error: Some(PartitionError::NotLeaderOrFollower), ..copy.answer() },
+    )?;
     for isr in [[copy.peer, copy.me()], [copy.me(), copy.peer]] {
+        let before = copy.core.clone();
         copy.elect(&isr);
-        demand!(
-            copy.after(asked, &cut) == before,
-            "isr/fetch/2",
-            "it to be dropped",
-            "{copy} accepting a response from an earlier leader epoch"
-        );
+        let before = ReplicaState::of(&before);
+        let (log_end, high_watermark) = (copy.end(), copy.core.high_watermark());
+        FollowerStep { before, response: None, request: None, log_end, high_watermark }.check()?;
+        copy.takes(asked, &cut)?;
     }
+    let newest = &copy.core.state().clone();
     copy.core.assign(copy.now, &old);
-    demand!(
-        copy.core.role() == Role::Leader,
-        "isr/elect/1",
-        "leader epochs that increase",
-        "{copy} going back to older metadata"
-    );
-    Ok(())
+    AppliedMetadata { replica: ReplicaState::of(&copy.core), newest, role: Role::Leader }.check()
 }
 
 fn takes_answers(mut copy: CoreCopy) -> Check {
@@ -162,120 +209,81 @@ fn takes_answers(mut copy: CoreCopy) -> Check {
     let (shared, epoch) = (copy.end(), copy.core.leader_epoch());
     copy.lead()?;
     copy.elect(&[copy.peer, copy.me()]);
-    let (asked, end, committed) = (copy.position(copy.end()), copy.end(), copy.core.high_watermark());
+    let (asked, end) = (copy.position(copy.end()), copy.end());
     for theirs in [shared - 3, shared + 2, end + 1] {
-        let answer = PartitionFetched { diverging: Some(EpochEnd { epoch, end: theirs }), ..copy.answer() };
-        let (cut, high_watermark) = copy.after(asked, &answer);
-        demand!(
-            cut == shared.min(theirs),
-            "isr/truncate/2",
-            "the smaller end offset",
-            "{copy} truncating to {cut}, where an epoch ends at {shared} and the leader's at {theirs}"
-        );
-        demand!(
-            high_watermark <= committed,
-            "isr/read/2",
-            "it to stay unchanged",
-            "{copy} adopting the high watermark of a diverging response"
-        );
+        copy.takes(
+            asked,
+            &PartitionFetched { diverging: Some(EpochEnd { epoch, end: theirs }), ..copy.answer() },
+        )?;
     }
-    for (epoch, base, expected) in [
-        (asked.leader_epoch, end, end + 3),
-        (asked.leader_epoch, end + 1, end),
-        (asked.leader_epoch + 1, end, end),
-    ] {
-        let answer =
-            PartitionFetched { records: vec![Extent { epoch, base, end: base + 3 }], ..copy.answer() };
-        let (found, high_watermark) = copy.after(asked, &answer);
-        demand!(
-            found == expected,
-            "isr/safety/6",
-            "only the next records, from no later epoch than its own",
-            "{copy} going from log end {end} to {found} on a batch at {base}@{epoch}"
-        );
-        demand!(
-            high_watermark <= found,
-            "isr/read/2",
-            "a high watermark within its log",
-            "{copy} committing records that it lacks"
-        );
+    for (epoch, base) in
+        [(asked.leader_epoch, end), (asked.leader_epoch, end + 1), (asked.leader_epoch + 1, end)]
+    {
+        copy.takes(
+            asked,
+            &PartitionFetched { records: vec![Extent { epoch, base, end: base + 3 }], ..copy.answer() },
+        )?;
     }
     Ok(())
 }
 
-/// A batch and its retry are acknowledged once the whole batch is committed, and not when the leadership
-/// ends.
+/// A batch and its retry are acknowledged once the whole batch is committed, and not when the request times
+/// out or the leadership ends.
 fn acknowledges(mut copy: CoreCopy) -> Check {
     copy.lead()?;
     let end = copy.end();
     copy.produce()?;
-    let repeated = copy.core.repeat(TOKEN, Acks::All, (end - 3, end), copy.now + PATIENCE);
-    copy.is_fetched(end - 1);
-    demand!(
-        copy.acknowledged() == 0,
-        "isr/produce/1",
-        "it to wait",
-        "{copy} acknowledging a batch, or its retry, before its last record is committed"
-    );
-    copy.is_fetched(end);
-    let count = copy.acknowledged();
-    demand!(
-        repeated.is_ok() && count == 2,
-        "isr/produce/1",
-        "two: the batch and its retry",
-        "{copy} sending {count} acknowledgements when one batch is committed"
-    );
+    copy.repeat(end - 3)?;
+    for offset in [end - 1, end] {
+        copy.is_fetched(offset);
+        copy.responds(offset)?;
+    }
     let mut late = copy.clone();
     late.core.forget_before(end + 1);
-    demand!(
-        late.core.log().start() <= end,
-        "isr/truncate/5",
-        "only committed records to be deleted",
-        "{copy} deleting beyond its high watermark"
-    );
-    late.core.elapse(copy.now + PATIENCE);
+    LogStart { node: copy.me(), start: late.core.log().start(), deletable: end }.check()?;
+    late.now = copy.now + TIMEOUT;
+    late.core.elapse(late.now);
+    late.responds(end)?;
     copy.elect(&[copy.peer]);
-    demand!(
-        copy.acknowledged() + late.acknowledged() == 0,
-        "isr/produce/1",
-        "an error",
-        "{copy} acknowledging an uncommitted batch when the request times out or its leadership ends"
-    );
-    Ok(())
+    copy.responds(end)
 }
 
 fn expands(mut copy: CoreCopy) -> Check {
     copy.lead()?;
+    let before = copy.core.high_watermark();
     copy.core.set_min_isr(copy.now, 2);
     copy.elect(&[copy.me()]);
     let end = copy.end();
     let mut ahead = copy.clone();
     ahead.core.set_min_isr(copy.now, 1);
     ahead.produce()?;
-    for (leader, offset, (incarnation, active), clause, defect) in [
-        (&copy, end - 1, (INCARNATION, true), "isr/isr/1", "short of the epoch's start"),
-        (&ahead, end + 2, (INCARNATION, true), "isr/isr/1", "short of the high watermark"),
-        (&copy, end, (INCARNATION + 1, true), "isr/fetch/3", "that has restarted since its fetch"),
-        (&copy, end, (INCARNATION, false), "isr/isr/4", "that is fenced"),
+    // A follower that is short of the epoch's start or of the high watermark, has restarted, or is fenced.
+    for (leader, offset, epoch, is_active) in [
+        (&copy, end - 1, INCARNATION, true),
+        (&ahead, end + 2, INCARNATION, true),
+        (&copy, end, INCARNATION + 1, true),
+        (&copy, end, INCARNATION, false),
     ] {
         let mut after = leader.clone();
-        after.core.set_brokers(&[(copy.peer, incarnation, active)]);
+        after.core.set_brokers(&[(copy.peer, epoch, is_active)]);
         after.is_fetched(offset);
-        demand!(
-            after.core.proposal().is_none(),
-            clause,
-            "it to stay outside the ISR",
-            "{copy} proposing a follower {defect}"
-        );
+        if after.core.proposal().is_some() {
+            Expansion {
+                node: copy.me(),
+                recovery: LeaderRecovery::Recovered,
+                // Alone in the ISR, it has committed all that it appended in this epoch.
+                high_watermark: leader.end(),
+                epoch_start: end,
+                follower: copy.peer,
+                broker_epoch: INCARNATION,
+                fetches: &[(offset, INCARNATION)],
+                registration: Some(Registration { epoch, is_active }),
+            }
+            .check()?;
+        }
     }
     copy.is_fetched(end);
-    demand!(
-        copy.core.high_watermark() < end,
-        "isr/commit/2",
-        "only the committed ISR to count",
-        "{copy} reaching min.insync.replicas by counting a proposed member"
-    );
-    Ok(())
+    copy.commits(copy.core.state(), copy.core.proposal(), 2, (before, end))
 }
 
 /// A proposed member counts as long as the controller may have accepted it.
@@ -302,61 +310,42 @@ fn keeps_proposals(mut copy: CoreCopy) -> Check {
         after.core.altered(copy.now, asked, result);
         after.core.assign(copy.now, &state);
         after.produce()?;
-        demand!(
-            after.core.high_watermark() <= copy.end(),
-            "isr/safety/7",
-            "it to count while the proposal may be granted",
-            "{copy} committing without a proposed member after {what} and unchanged metadata"
-        );
+        after.commits(&state, Some(&open), 1, (copy.core.high_watermark(), copy.end())).map_err(
+            |violation| with_context(violation, format_args!("after {what} and unchanged metadata")),
+        )?;
     }
-    let granted = PartitionState {
-        isr: vec![copy.me(), copy.peer],
-        partition_epoch: state.partition_epoch + 1,
-        ..state.clone()
-    };
+    let isr = [copy.me(), copy.peer];
+    let granted =
+        PartitionState { isr: isr.to_vec(), partition_epoch: state.partition_epoch + 1, ..state.clone() };
     copy.core.altered(copy.now, &open, Some(Ok(granted)));
     copy.core.assign(copy.now, &state);
-    demand!(
-        copy.core.maximal_isr().contains(&copy.peer),
-        "isr/safety/7",
-        "the newest ISR",
-        "{copy} undoing a grant because of older metadata"
-    );
-    Ok(())
+    MaximalIsr { node: copy.me(), members: &copy.core.maximal_isr(), isr: &isr }
+        .check()
+        .map_err(|violation| with_context(violation, "after a grant and older metadata"))
 }
 
 /// A follower that is always one fetch behind stays in the ISR. One that fetches without progress is dropped,
 /// but counts until the controller grants that.
 fn shrinks(mut copy: CoreCopy) -> Check {
     copy.lead()?;
-    let mut reached = copy.end();
+    let (state, before, time_max) =
+        (copy.core.state().clone(), copy.core.high_watermark(), copy.core.config().replica_lag_max);
+    let (mut reached, mut caught_up, mut last_fetch) = (copy.end(), copy.now, copy.now);
     for round in 0..10 {
-        let keeps_up = round < 5;
-        if keeps_up {
-            reached = copy.end();
+        if round < 5 {
+            (reached, caught_up) = (copy.end(), last_fetch);
         }
         copy.produce()?;
         copy.is_fetched(reached);
-        copy.now = copy.now + copy.core.config().replica_lag_max / 3;
+        (last_fetch, copy.now) = (copy.now, copy.now + time_max / 3);
         copy.core.elapse(copy.now);
-        demand!(
-            !keeps_up || copy.core.proposal().is_none(),
-            "isr/isr/5",
-            "it to stay unchanged",
-            "{copy} dropping a follower that keeps up with steady writes"
-        );
+        let (node, follower, time) = (copy.me(), copy.peer, copy.now.since(caught_up));
+        let lag = Lag { node, follower, time, time_max, fetched: Some(reached), log_end: copy.end() };
+        if copy.core.proposal().is_some() {
+            DroppedFollower(lag).check()?;
+        } else if round == 9 {
+            KeptFollower(lag).check()?;
+        }
     }
-    demand!(
-        copy.core.proposal().is_some(),
-        "isr/isr/5",
-        "a proposal to drop it",
-        "{copy} keeping a follower that fetches without progress"
-    );
-    demand!(
-        copy.core.high_watermark() <= reached,
-        "isr/commit/1",
-        "it to count until the grant",
-        "{copy} committing without a follower that it proposes to drop"
-    );
-    Ok(())
+    copy.commits(&state, None, 1, (before, reached))
 }

@@ -3,6 +3,7 @@
 use super::ground::not_yet;
 use super::steps::{down, wrong};
 use super::{Act, End, Player, ProbeExchange, unsupported};
+use crate::checks::isr::Exchange;
 use crate::scenario::{Base, Forged, Kind, Member, MessageSelector, ProbeStep, Sort, Term};
 use crate::targets::probe::{ProbeRequest, ProbeResponse, Probes};
 use crate::targets::{Capability, Fault, System};
@@ -40,7 +41,7 @@ pub(super) fn resolve(
 impl ProbeExchange {
     /// Describes the response as what was found.
     pub(super) fn finding(&self) -> String {
-        format!("{}, which responds to \"{}\" with: {}", self.node, self.question, self.answer)
+        Exchange { node: self.node, request: &self.question, response: &self.answer }.to_string()
     }
 }
 

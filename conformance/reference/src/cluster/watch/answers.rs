@@ -1,24 +1,27 @@
-//! Rules for a broker's responses, given the state of its replica.
+//! Observes a broker's responses, with the state of its replica.
 
-use std::cmp::Ordering;
 use std::time::Duration;
 
+use highwater_conformance_suite::checks::Observation;
+use highwater_conformance_suite::explore::cluster::class::{Class, Position};
 use highwater_core::batch::RecordBatch;
 use highwater_core::controller::{ControllerRequest, ElectionKind};
 use highwater_core::partition::{Acks, PartitionError, PartitionFetch, PartitionFetched, Role};
-use highwater_core::{Epoch, EpochEnd, NO_EPOCH, NodeId, Offset, Token};
+use highwater_core::{Epoch, NodeId, Offset, Token};
 use highwater_node::message::{
-    ClientRequest, ClientResponse, EpochQuery, FetchReader, ListedOffset, OffsetAt, OffsetQuery,
-    ReplicaFetch, ReplicaFetched, TopicPartition,
+    ClientRequest, ClientResponse, EpochQuery, FetchReader, OffsetQuery, ReplicaFetch, ReplicaFetched,
+    TopicPartition,
 };
-use highwater_simulation::stage::{Moment, Snapshot};
+use highwater_simulation::stage::Moment;
 
 use super::super::applications::PRODUCER;
 use super::replica::{Replica, noted};
-use super::words::Words;
-use super::{Check, Watch, answered, broker_epoch};
-use crate::oracle::{self, Located, end_of};
-use highwater_conformance_suite::explore::cluster::class::{Class, Position};
+use super::{Check, Watch, answered};
+use crate::checks::isr::fetch::{FetchHeader, FetchResponse, Fetcher, ListOffsets, OffsetForLeaderEpoch};
+use crate::checks::isr::metadata::broker_epoch;
+use crate::checks::isr::produce::{Admission, ProduceRequest, ProduceResponse, WaitingProducer, Write};
+use crate::checks::isr::replica::Located;
+use crate::checks::isr::truncate::{DeleteRecords, DeleteRecordsResponse};
 
 /// A pending request. The suite's clients ask for one partition at a time.
 pub(super) enum PendingRequest {
@@ -27,194 +30,54 @@ pub(super) enum PendingRequest {
 }
 
 pub(super) enum Query {
-    Write(Write),
+    Produce(Produce),
     Read(FetchReader, PartitionFetch),
     Offset(OffsetQuery),
     EpochEnd(EpochQuery),
-    /// The offset, and whether the replica may delete before it.
-    Delete(Offset, bool),
+    Delete(DeleteRecords),
 }
 
 /// A producer's record, and the replica's state when it arrived.
-pub(super) struct Write {
-    acks: Acks,
+pub(super) struct Produce {
+    request: ProduceRequest,
     /// Whether its producer retries, in which case the log may already have it.
     may_repeat: bool,
-    refusal: Option<PartitionError>,
-    offset: Offset,
     epoch: Epoch,
     deadline: Duration,
 }
 
-pub(super) fn locate(replica: &Snapshot, fetch: &PartitionFetch) -> Located {
-    oracle::locate(&replica.log, &replica.state, replica.role, fetch)
-}
-
-/// The error, if any, for a request that states this leader epoch.
-fn fence(replica: &Snapshot, stated: Epoch, needs_leader: bool) -> Option<PartitionError> {
-    match stated.cmp(&replica.state.leader_epoch) {
-        Ordering::Less if stated >= 0 => Some(PartitionError::FencedLeaderEpoch),
-        Ordering::Greater => Some(PartitionError::UnknownLeaderEpoch),
-        _ if needs_leader && replica.role != Role::Leader => Some(PartitionError::NotLeaderOrFollower),
-        _ => None,
+impl Produce {
+    fn write(&self, acks: Acks, base: Offset) -> Write {
+        Write { acks, base, end: base + 1, deadline: self.deadline }
     }
-}
 
-/// Checks the response to a fetch by a reader that is either `barred` or may read below `limit`.
-fn serves(
-    (node, replica): (NodeId, &Snapshot),
-    fetch: &PartitionFetch,
-    (barred, limit): (bool, Offset),
-    answer: &PartitionFetched,
-) -> Check {
-    let (epoch, error) = (replica.state.leader_epoch, answer.error);
-    let (barred, fenced) =
-        (barred || replica.role == Role::Unassigned, fence(replica, fetch.leader_epoch, false));
-    if barred || fenced.is_some() {
-        demand!(
-            error.is_some() && (barred || error == fenced),
-            "isr/fetch/1",
-            "an error for a wrong epoch, role or incarnation",
-            "{node}, {} in epoch {epoch}, responding to {} with {}",
-            replica.role.words(),
-            fetch.words(),
-            error.map_or("no error".to_owned(), |error| error.words())
-        );
-        return Ok(());
-    }
-    let expected = locate(replica, fetch);
-    let found = error.map(Located::Refused).or(answer.diverging.map(Located::Diverging));
-    let found = found.unwrap_or(Located::Within);
-    demand!(
-        found == expected,
-        "isr/truncate/2",
-        "the position to be checked against its log",
-        "{node} responding to {} with {} instead of {}",
-        fetch.words(),
-        found.words(),
-        expected.words()
-    );
-    let readable = expected == Located::Within && fetch.offset < limit;
-    let sent = answer.records.first().zip(answer.records.last()).map(|(first, last)| first.base..last.end);
-    demand!(
-        sent.as_ref().map_or(!readable, |sent| readable && sent.start == fetch.offset && sent.end <= limit),
-        "isr/read/1",
-        "the next records that the reader may see",
-        "{node} responding to {} with {}, where the limit is {limit}",
-        fetch.words(),
-        sent.map_or("no records".to_owned(), |sent| format!("offsets {} to {}", sent.start, sent.end - 1))
-    );
-    Ok(())
-}
-
-/// Checks what a fetch response reports about the replica itself.
-fn describes(node: NodeId, replica: &Snapshot, answer: &PartitionFetched) -> Check {
-    let own = (replica.state.leader_epoch, replica.log.start(), replica.high_watermark);
-    let stated = (answer.leader_epoch, answer.log_start, answer.high_watermark);
-    demand!(
-        answer.error.is_some() || stated == own,
-        "isr/read/2",
-        "its own epoch, log start and high watermark",
-        "{node} reporting {stated:?} instead of {own:?}"
-    );
-    Ok(())
-}
-
-fn lists(
-    replica: &Replica,
-    query: &OffsetQuery,
-    found: Result<Option<ListedOffset>, PartitionError>,
-) -> Check {
-    let (own, epoch) = (&*replica.now, replica.now.state.leader_epoch);
-    let start = own.log.start();
-    let expected = match (fence(own, query.leader_epoch, true), query.at) {
-        (Some(error), _) => Err(error),
-        (None, OffsetAt::Latest) if own.high_watermark < replica.epoch_start => {
-            Err(PartitionError::OffsetNotAvailable)
+    fn is_answered(
+        &self,
+        at: &Moment<'_>,
+        replica: &Replica,
+        result: Result<Offset, PartitionError>,
+    ) -> Check {
+        let (node, own, request) = (replica.node, &*replica.now, self.request);
+        if request.rejection().is_some() {
+            return Admission { node, request, error: result.err(), log_end: own.log.end() }.check();
         }
-        (None, OffsetAt::Latest) => Ok((own.high_watermark, epoch)),
-        (None, OffsetAt::Earliest) if start == own.log.end() => Ok((start, epoch)),
-        (None, OffsetAt::Earliest) => Ok((start, own.log.epochs().epoch_at(start).unwrap_or(NO_EPOCH))),
-        (None, _) => return Ok(()),
-    };
-    let found = found.map(|found| found.map_or((-1, NO_EPOCH), |found| (found.offset, found.leader_epoch)));
-    demand!(
-        found == expected,
-        "isr/read/3",
-        "an offset and epoch that never decrease, from the leader only",
-        "{} responding to ListOffsets of epoch {} with {} instead of {}",
-        replica.node,
-        query.leader_epoch,
-        found.words(),
-        expected.words()
-    );
-    Ok(())
-}
-
-fn ends_epoch(
-    replica: &Replica,
-    query: &EpochQuery,
-    found: Result<Option<EpochEnd>, PartitionError>,
-) -> Check {
-    let (own, epoch) = (&*replica.now, query.epoch);
-    let known =
-        (0..=own.state.leader_epoch).contains(&epoch).then(|| end_of(&own.log, &own.state, own.role, epoch));
-    let known = known.map(|end| if end.epoch == NO_EPOCH { EpochEnd { epoch, ..end } } else { end });
-    let expected = fence(own, query.current_leader_epoch, true).map_or(Ok(known), Err);
-    demand!(
-        found == expected,
-        "isr/fetch/5",
-        "the end of that epoch in the leader's log",
-        "{} responding to OffsetForLeaderEpoch({epoch}) with {} instead of {}",
-        replica.node,
-        found.words(),
-        expected.words()
-    );
-    Ok(())
-}
-
-fn acknowledges(
-    at: &Moment<'_>,
-    replica: &Replica,
-    write: &Write,
-    found: Result<Offset, PartitionError>,
-) -> Check {
-    let (node, own, Write { acks, refusal, offset, .. }) = (replica.node, &*replica.now, write);
-    if let Some(refusal) = refusal {
-        demand!(
-            found == Err(*refusal) && own.log.end() == *offset,
-            "isr/produce/3",
-            "an error, and nothing appended",
-            "{node} responding to a producer with {} instead of {}",
-            found.words(),
-            refusal.words()
-        );
-        return Ok(());
-    }
-    let (committed, enough) = (own.high_watermark > *offset, own.state.isr.len() >= replica.min_isr);
-    let justified = match found {
-        Ok(base) if write.may_repeat && base < *offset => own.high_watermark > base,
-        Ok(base) => {
-            base == *offset
-                && own.log.epochs().epoch_at(base) == Some(write.epoch)
-                && (*acks != Acks::All || committed)
+        let first_attempt = result.ok().filter(|base| self.may_repeat && *base < request.log_end);
+        let write = match first_attempt {
+            Some(base) => self.write(Acks::All, base),
+            None => self.write(request.acks, request.log_end),
+        };
+        ProduceResponse {
+            node,
+            write: Some(write),
+            result,
+            high_watermark: own.high_watermark,
+            has_batch: first_attempt.is_some() || own.log.epochs().epoch_at(write.base) == Some(self.epoch),
+            was_deposed: own.state.leader_epoch != self.epoch,
+            is_below_min_isr: own.state.isr.len() < replica.min_isr,
+            now: at.now,
         }
-        Err(PartitionError::NotEnoughReplicas) => false,
-        Err(PartitionError::NotEnoughReplicasAfterAppend) => !enough,
-        Err(PartitionError::NotLeaderOrFollower) => own.state.leader_epoch != write.epoch,
-        Err(PartitionError::RequestTimedOut) => *acks == Acks::All && at.now >= write.deadline,
-        Err(_) => true,
-    };
-    demand!(
-        justified,
-        "isr/produce/1",
-        "an acknowledgement exactly when acks is satisfied",
-        "{node} responding to the record at {offset}, {}, with {} at high watermark {}",
-        acks.words(),
-        found.words(),
-        own.high_watermark
-    );
-    Ok(())
+        .check()
+    }
 }
 
 impl Watch {
@@ -240,7 +103,7 @@ impl Watch {
             // Probes do not wait, and do not count as coverage.
             if fetch.max_wait_ms > 0 {
                 let own = &*replica.now;
-                let matches = locate(own, &part.fetch) == Located::Within;
+                let matches = replica.current().locate(&part.fetch) == Located::Within;
                 let (offset, end) = (part.fetch.offset, own.log.end());
                 self.classes.insert(Class::Fetch {
                     role: replica.role(at),
@@ -267,17 +130,16 @@ impl Watch {
             return Ok(());
         };
         let node = at.node.id();
-        for (id, answer, _) in &fetched.answers {
+        for (id, response, _) in &fetched.answers {
             let Some(replica) = self.replica(at, *id) else { continue };
-            replica.judge(at, |own| describes(node, own, answer))?;
+            replica.check_message(at, |own| FetchHeader { replica: replica.view(own), response }.check())?;
             // A fetch in a session names only the partitions whose position has changed.
-            let Some((_, fetch)) = parts.iter().find(|(named, _)| named == id) else { continue };
-            replica.judge(at, |own| {
-                let newest = broker_epoch(at.node.image(), from).max(noted(own, from).map_or(-1, |it| it.1));
-                let follows = from != node && own.state.replicas.contains(&from);
-                let barred =
-                    own.role != Role::Leader || !follows || incarnation != -1 && incarnation < newest;
-                serves((node, own), fetch, (barred, own.log.end()), answer)
+            let Some((_, request)) = parts.iter().find(|(named, _)| named == id) else { continue };
+            replica.check_message(at, |own| {
+                let newest_broker_epoch =
+                    broker_epoch(at.node.image(), from).max(noted(own, from).map_or(-1, |it| it.1));
+                let fetcher = Fetcher::Follower { id: from, broker_epoch: incarnation, newest_broker_epoch };
+                FetchResponse { replica: replica.view(own), fetcher, request, response }.check()
             })?;
         }
         // With several partitions, an empty response does not show which of them are in the session.
@@ -299,9 +161,11 @@ impl Watch {
             self.decisions.unclean_requests += usize::from(*kind == ElectionKind::Unclean);
         }
         let Some((id, query)) = self.query(at, request) else { return };
-        if let Query::Delete(before, true) = query {
+        if let Query::Delete(delete) = query
+            && delete.is_valid()
+        {
             let deletable = self.deletable.entry(id).or_default();
-            *deletable = before.max(*deletable);
+            *deletable = delete.before.max(*deletable);
         }
         self.asked.push((at.node.id(), token, PendingRequest::Client(id, query)));
     }
@@ -310,19 +174,20 @@ impl Watch {
         match request {
             ClientRequest::Produce(produce) => {
                 let replica = self.replica(at, produce.partitions.first()?.0)?;
-                let (own, acks) = (&*replica.now, produce.acks);
-                let too_few = acks == Acks::All && own.state.isr.len() < replica.min_isr;
-                let batch = RecordBatch::parse(&produce.partitions.first()?.1);
-                let write = Write {
-                    acks,
+                let (own, batch) = (&*replica.now, RecordBatch::parse(&produce.partitions.first()?.1));
+                let pending = Produce {
+                    request: ProduceRequest {
+                        acks: produce.acks,
+                        role: own.role,
+                        isr_size: own.state.isr.len(),
+                        min_isr: replica.min_isr,
+                        log_end: own.log.end(),
+                    },
                     may_repeat: batch.is_ok_and(|batch| batch.header().producer_id == PRODUCER),
-                    refusal: fence(own, NO_EPOCH, true)
-                        .or(too_few.then_some(PartitionError::NotEnoughReplicas)),
-                    offset: own.log.end(),
                     epoch: own.state.leader_epoch,
                     deadline: at.now + Duration::from_millis(produce.timeout_ms.into()),
                 };
-                Some((replica.id, Query::Write(write)))
+                Some((replica.id, Query::Produce(pending)))
             }
             ClientRequest::Fetch(fetch) => {
                 fetch.partitions.first().map(|part| (part.partition, Query::Read(fetch.reader, part.fetch)))
@@ -336,9 +201,9 @@ impl Watch {
             ClientRequest::DeleteRecords(asked) => {
                 let (id, before) = *asked.partitions.first()?;
                 let own = &self.replica(at, id)?.now;
-                let before = before.unwrap_or(own.high_watermark);
-                let allowed = own.role == Role::Leader && (0..=own.high_watermark).contains(&before);
-                Some((id, Query::Delete(before, allowed)))
+                let (was_leader, high_watermark) = (own.role == Role::Leader, own.high_watermark);
+                let before = before.unwrap_or(high_watermark);
+                Some((id, Query::Delete(DeleteRecords { before, was_leader, high_watermark })))
             }
             ClientRequest::Metadata | ClientRequest::Controller(_) => None,
         }
@@ -347,16 +212,13 @@ impl Watch {
     /// Checks the produce requests that a node has left pending.
     pub(super) fn producers_wait(&self, at: &Moment<'_>) -> Check {
         for (node, _, asked) in &self.asked {
-            if let PendingRequest::Client(id, Query::Write(Write { offset, .. })) = asked
+            if let PendingRequest::Client(id, Query::Produce(produce)) = asked
                 && *node == at.node.id()
                 && let Some(replica) = self.replica(at, *id)
             {
-                demand!(
-                    replica.now.role == Role::Leader && replica.now.high_watermark <= *offset,
-                    "isr/produce/1",
-                    "a response once the record is committed or the leadership ends",
-                    "{node} leaving the producer of offset {offset} waiting"
-                );
+                let write = produce.write(produce.request.acks, produce.request.log_end);
+                let (role, high_watermark) = (replica.now.role, replica.now.high_watermark);
+                WaitingProducer { node: *node, write, role, high_watermark }.check()?;
             }
         }
         Ok(())
@@ -370,41 +232,39 @@ impl Watch {
     ) -> Check {
         let Some(PendingRequest::Client(id, query)) = answered(&mut self.asked, token) else { return Ok(()) };
         let Some(replica) = self.replica(at, id) else { return Ok(()) };
-        let (node, own) = (replica.node, &*replica.now);
+        let (node, own) = (replica.node, replica.current());
         match (query, response) {
-            (Query::Write(write), ClientResponse::Produce(all)) => all.iter().try_for_each(|(_, found)| {
-                let found = found.as_ref().map(|produced| produced.base).map_err(|refusal| refusal.error);
-                acknowledges(at, replica, &write, found)
-            }),
+            (Query::Produce(produce), ClientResponse::Produce(all)) => {
+                all.iter().try_for_each(|(_, found)| {
+                    let result =
+                        found.as_ref().map(|produced| produced.base).map_err(|refusal| refusal.error);
+                    produce.is_answered(at, replica, result)
+                })
+            }
             (Query::Read(reader, fetch), ClientResponse::Fetch(all)) => all.iter().try_for_each(|found| {
-                let barred = reader == FetchReader::ConsumerOfLeader && own.role != Role::Leader;
-                let limit = if reader == FetchReader::Debug { own.log.end() } else { own.high_watermark };
-                serves((node, own), &fetch, (barred, limit), &found.answer)?;
-                describes(node, own, &found.answer)
+                let fetcher = match reader {
+                    FetchReader::ConsumerOfLeader => Fetcher::ConsumerOfLeader,
+                    FetchReader::Debug => Fetcher::Debug,
+                    _ => Fetcher::Consumer,
+                };
+                FetchResponse { replica: own, fetcher, request: &fetch, response: &found.answer }.check()?;
+                FetchHeader { replica: own, response: &found.answer }.check()
             }),
-            (Query::Offset(query), ClientResponse::ListOffsets(all)) => {
-                all.iter().try_for_each(|(_, found)| lists(replica, &query, *found))
+            (Query::Offset(ref query), ClientResponse::ListOffsets(all)) => {
+                all.iter().try_for_each(|&(_, result)| {
+                    ListOffsets { replica: own, epoch_start: replica.epoch_start, query, result }.check()
+                })
             }
-            (Query::EpochEnd(query), ClientResponse::OffsetsForLeaderEpoch(all)) => {
-                all.iter().try_for_each(|(_, found)| ends_epoch(replica, &query, *found))
-            }
-            (Query::Delete(before, allowed), ClientResponse::DeleteRecords(all)) => {
+            (Query::EpochEnd(ref query), ClientResponse::OffsetsForLeaderEpoch(all)) => all
+                .iter()
+                .try_for_each(|&(_, result)| OffsetForLeaderEpoch { replica: own, query, result }.check()),
+            (Query::Delete(request), ClientResponse::DeleteRecords(all)) => {
                 let lives = |node| at.node.image().broker(node).is_some_and(|broker| !broker.fenced);
-                let keeps = |other: &Replica| other.id == id && lives(other.node) && other.deleted < before;
-                for (_, found) in all {
-                    let justified = match found {
-                        Ok(_) => allowed && !self.replicas.iter().any(keeps),
-                        Err(error) => !allowed || *error != PartitionError::OffsetOutOfRange,
-                    };
-                    demand!(
-                        justified,
-                        "isr/truncate/5",
-                        "success only for committed records, once all live replicas have deleted them",
-                        "{node} responding to DeleteRecords({before}) with {}",
-                        found.words()
-                    );
-                }
-                Ok(())
+                let live = self.replicas.iter().filter(|other| other.id == id && lives(other.node));
+                let low_watermark = live.map(|other| other.deleted).min();
+                all.iter().try_for_each(|&(_, result)| {
+                    DeleteRecordsResponse { node, request, result, low_watermark }.check()
+                })
             }
             _ => Ok(()),
         }

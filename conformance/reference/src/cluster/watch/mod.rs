@@ -1,6 +1,6 @@
-//! Checks every step of the reference's brokers and controllers against `specs/isr.md`.
+//! Observes every step of the reference's brokers and controllers, for the checks of `specs/isr.md`.
 //!
-//! The simulation's invariants fire only once damage is done. These rules catch the step that could cause it.
+//! The simulation's invariants fire only once damage is done. These checks catch the step that could cause it.
 //! They need each message and the state around it, so they apply only to the simulated reference.
 //! `specs/search/clusters.md` lists them.
 
@@ -8,25 +8,26 @@ mod answers;
 mod decisions;
 mod replica;
 mod requests;
-mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_core::controller::{Image, MIN_ISR};
-use highwater_core::partition::{PartitionFetched, PartitionState};
+use highwater_core::controller::Image;
+use highwater_core::partition::PartitionFetched;
 use highwater_core::{NodeId, Offset, Token};
 use highwater_node::message::{Input, Output, PeerRequest, PeerResponse, TopicPartition};
 use highwater_simulation::stage::{Moment, Monitor, Snapshot};
 
-use crate::Check;
-use crate::oracle::is_active;
+use crate::checks::isr::metadata::state_of;
 use answers::PendingRequest;
 use decisions::Decisions;
+use highwater_conformance_suite::checks::Violation;
 use highwater_conformance_suite::explore::cluster::class::{Class, Content};
 use replica::Replica;
 use requests::Request;
+
+type Check = Result<(), Violation>;
 
 /// The monitor of one cluster.
 #[derive(Default)]
@@ -47,28 +48,6 @@ pub(super) struct Watch {
     decisions: Decisions,
 }
 
-fn state_of(image: &Image, id: TopicPartition) -> Option<&PartitionState> {
-    image.partition(id.topic, id.partition)
-}
-
-fn setting<'a>(image: &'a Image, id: TopicPartition, key: &str) -> Option<&'a str> {
-    image.topic_config(&image.topic(id.topic)?.name, key).map(str::trim)
-}
-
-/// The effective `min.insync.replicas`. The suite sets it on every topic.
-fn min_isr(image: &Image, id: TopicPartition) -> usize {
-    let configured = setting(image, id, MIN_ISR).and_then(|value| value.parse().ok()).unwrap_or(1);
-    state_of(image, id).map_or(1, |state| state.replicas.len()).min(configured)
-}
-
-fn broker_epoch(image: &Image, broker: NodeId) -> i64 {
-    image.broker(broker).map_or(-1, |broker| broker.epoch)
-}
-
-fn names(nodes: &[NodeId]) -> String {
-    format!("{{{}}}", nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(","))
-}
-
 impl Watch {
     /// `unclean` is the brokers' `unclean.leader.election.enable`.
     pub(super) fn new(unclean: bool) -> Self {
@@ -76,8 +55,8 @@ impl Watch {
     }
 
     fn note(&mut self, check: Check) {
-        if let Err(finding) = check {
-            self.finding.get_or_insert(finding);
+        if let Err(violation) = check {
+            self.finding.get_or_insert_with(|| violation.to_string());
         }
     }
 

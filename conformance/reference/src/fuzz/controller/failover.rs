@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use highwater_conformance_suite::checks::Observation;
 use highwater_core::controller::{
     AbortTransactionRecord, BeginTransactionRecord, BrokerRegistrationChangeRecord, Change, ClearElrRecord,
     Controller, ControllerError, ControllerRegistration, ControllerRequest, EndTransactionRecord,
@@ -11,28 +12,20 @@ use highwater_core::controller::{
 };
 use highwater_core::{NodeId, Rng, Token, Uuid};
 
-use super::brokers::listed;
-use super::model::{Model, VERSION};
-use super::{CheckResult, DueResponse, REBALANCE, Run, SESSION, Session, ms};
+use super::{CheckResult, DueResponse, Run, listed, ms};
+use crate::checks::controller::decision::{Decision, Input};
+use crate::checks::controller::failover::{Deposed, Takeover};
+use crate::checks::controller::log::{
+    AbortedTransaction, ForeignRecord, InconsistentRecord, Indexes, Replay,
+};
+use crate::checks::controller::model::{Model, VERSION};
+use crate::oracle::{from_snapshot, replay};
 
-const REPLAY: &str = "controller/log/5";
-
-fn replay(image: &mut Image, records: &[MetadataRecord]) -> CheckResult {
-    for record in records {
-        let applied = image.apply(record);
-        rule!(applied.is_ok(), "controller/log/2", "{record:?}, which cannot be applied: {applied:?}");
-    }
-    Ok(())
-}
-
-fn from_snapshot(image: &Image) -> CheckResult<Image> {
-    let (records, mut restored) = (image.records(), Image::default());
-    replay(&mut restored, &records)?;
-    rule!(restored == *image, "kraft/snapshot/2", "a snapshot that restores to different metadata");
-    let is_readable =
-        records.first().is_none_or(|it| matches!(it, MetadataRecord::FeatureLevel(it) if it.name == VERSION));
-    rule!(is_readable, "controller/features/1", "a snapshot that does not begin with {VERSION}");
-    Ok(restored)
+/// Offers an image a record that contradicts it.
+fn offer(image: &mut Image, record: &MetadataRecord) -> CheckResult {
+    let before = image.clone();
+    let result = &image.apply(record);
+    Ok(InconsistentRecord { record, result, before: &before, after: image }.check()?)
 }
 
 impl Run<'_> {
@@ -57,11 +50,11 @@ impl Run<'_> {
         // An active controller ignores snapshots and replayed records.
         if self.core.is_active() {
             self.core.restore(self.now, Image::default(), self.end + 1);
-            let replayed =
-                self.core.replay(self.now, self.end + 1, self.epoch, &[EndTransactionRecord {}.into()]);
-            rule!(replayed.is_ok(), "controller/log/2", "an active controller that replays a record");
-            self.settle("controller/log/2")?;
-            self.model.compare_indexes(self.core.image())?;
+            let records = &[EndTransactionRecord {}.into()];
+            let error = self.core.replay(self.now, self.end + 1, self.epoch, records).err();
+            Replay { records, error: error.as_ref() }.check()?;
+            self.settle(Input::ReplayWhileActive)?;
+            Indexes { image: self.core.image(), model: &self.model }.check()?;
         }
         let end = self.end;
         if self.chance.one_in(3) {
@@ -71,36 +64,31 @@ impl Run<'_> {
             let is_free = !self.model.brokers.contains_key(&id) && self.committed >= end;
             let code =
                 if is_free && self.core.is_active() { ControllerError::BROKER_ID_NOT_REGISTERED } else { 0 };
-            let verdicts = vec![Err(vec![code])];
-            self.owed.push(DueResponse { token: 0, after: 0, clause: "controller/log/3", verdicts });
+            let expected = vec![Err(vec![code])];
+            self.due.push(DueResponse { token: 0, after: 0, input: Input::LastRequest, expected });
             self.core.append_refused(self.now);
         } else {
             self.core.unlead(self.now);
         }
-        for owed in &mut self.owed {
-            if owed.token != 0 || owed.verdicts == [Err(vec![0])] {
-                (owed.after, owed.verdicts) = (0, vec![Err(vec![ControllerError::NOT_CONTROLLER])]);
+        for due in &mut self.due {
+            if due.token != 0 || due.expected == [Err(vec![0])] {
+                (due.after, due.expected) = (0, vec![Err(vec![ControllerError::NOT_CONTROLLER])]);
             }
         }
         self.drain()?;
-        rule!(
-            self.end == end && !self.core.is_active(),
-            "kraft/activation/1",
-            "decisions after it was deposed"
-        );
-        self.judge_replies()?;
         let (applied, mut expected) = (self.core.applied(), self.base.1.clone());
         let mut kept = self.batches.iter().filter(|(end, _)| *end <= applied);
         kept.try_for_each(|(_, records)| replay(&mut expected, records))?;
         let whole =
             self.marks.iter().copied().filter(|mark| *mark <= self.committed).max().unwrap_or(self.base.0);
-        let is_undone = (whole..=self.committed).contains(&applied) && *self.core.image() == expected;
-        rule!(
-            is_undone,
-            "kraft/safety/6",
-            "a deposed controller at offset {applied}, without the records committed there"
-        );
-        Ok(())
+        Deposed {
+            core: &self.core,
+            written: self.end - end,
+            committed: whole..=self.committed,
+            image: &expected,
+        }
+        .check()?;
+        self.observe_replies()
     }
 
     fn take_over(&mut self) -> CheckResult {
@@ -117,83 +105,59 @@ impl Run<'_> {
         self.core.lead(self.now, self.epoch, start);
         if self.core.applied() < start {
             self.core.restore(self.now, Image::default(), self.core.applied() - 1);
-            let verdicts = vec![Err(vec![ControllerError::NOT_CONTROLLER])];
-            self.owed.push(DueResponse {
-                token: Token::MAX,
-                after: 0,
-                clause: "kraft/activation/1",
-                verdicts,
-            });
+            let expected = vec![Err(vec![ControllerError::NOT_CONTROLLER])];
+            self.due.push(DueResponse { token: Token::MAX, after: 0, input: Input::EarlyRequest, expected });
             self.core.handle(self.now, Token::MAX, ControllerRequest::DeleteTopics(Vec::new()));
             if !image.is_in_transaction() && self.chance.one_in(3) {
                 self.core.restore(self.now, from_snapshot(&image)?, start);
-                rule!(
-                    self.core.is_active(),
-                    "kraft/activation/1",
-                    "no takeover after a snapshot of the whole log"
-                );
+                Takeover { core: &self.core, replayed: start, epoch_start: start }.check()?;
             }
         }
         for (end, records) in std::mem::take(&mut self.batches) {
-            let replayed = self.core.replay(self.now, end, self.epoch - 1, &records);
-            rule!(replayed.is_ok(), "controller/log/2", "{records:?} refused: {replayed:?}");
+            let error = self.core.replay(self.now, end, self.epoch - 1, &records).err();
+            Replay { records: &records, error: error.as_ref() }.check()?;
         }
-        rule!(self.core.is_active(), "kraft/activation/1", "no takeover once every record is applied");
+        Takeover { core: &self.core, replayed: start, epoch_start: start }.check()?;
         // The record that begins the epoch.
         (self.base, self.committed, self.end) = ((start, image), start, start + 1);
         self.batches.push((self.end, Vec::new()));
         self.marks.clear();
         self.core.committed(self.now, start);
 
-        self.sessions.clear();
-        for (&id, _) in self.model.brokers.iter().filter(|(_, broker)| !broker.fenced) {
-            let heard = former.filter(|(former, _)| *former == id).map_or(self.now, |(_, heard)| heard);
-            let ends = (heard + SESSION).max(self.now + SESSION / 4);
-            self.sessions.insert(id, Session { ends, applied: 0, moved_by: self.end });
-        }
-        self.rebalance_at = self.model.config.rebalance_interval.map(|_| self.now + REBALANCE);
         self.drain()?;
-        if self.model.features.is_empty() {
-            for (name, level) in self.model.config.bootstrap_features.clone() {
-                self.model.set_level(&name, level);
-            }
-        }
-        self.model.elect_leaderless(self.core.image());
-        self.settle("controller/broker/3")?;
-        from_snapshot(&self.standby).map(drop)
+        self.model.take_over(self.now, start + 1, former, self.core.image());
+        self.settle(Input::Takeover)?;
+        from_snapshot(&self.standby)?;
+        Ok(())
     }
 
     /// Appends records that only Kafka's controllers write, and tries some that no controller writes.
     fn write_as_another(&mut self) -> CheckResult {
         for _ in 0..3 {
-            let (record, before) = (self.nonsense(), self.standby.clone());
-            let is_refused = self.standby.apply(&record).is_err() && self.standby == before;
-            rule!(is_refused, REPLAY, "{record:?} applied");
+            let record = self.inconsistent_record();
+            offer(&mut self.standby, &record)?;
         }
         // A transaction that fails at its end changes nothing.
         let (mut image, (record, _)) = (self.standby.clone(), self.foreign_record());
         replay(&mut image, &[BeginTransactionRecord { name: None }.into(), record.clone()])?;
-        rule!(
-            image.apply(&BeginTransactionRecord { name: None }.into()).is_err(),
-            REPLAY,
-            "a nested transaction"
-        );
+        offer(&mut image, &BeginTransactionRecord { name: None }.into())?;
         replay(&mut image, &[RemoveTopicRecord { topic: Uuid(5) }.into()])?;
-        rule!(image.apply(&EndTransactionRecord {}.into()).is_err(), REPLAY, "an unknown topic removed");
+        offer(&mut image, &EndTransactionRecord {}.into())?;
         replay(&mut image, &[AbortTransactionRecord { reason: None }.into()])?;
-        rule!(image == self.standby, "controller/log/1", "part of an aborted transaction took effect");
+        AbortedTransaction { before: &self.standby, after: &image }.check()?;
         self.model = Model::of(self.model.config.clone(), &self.standby);
 
         for _ in 0..self.chance.below(4) {
             let (record, change) = self.foreign_record();
             self.chance.step(format_args!("another controller's {record:?}"));
-            let applied = self.standby.apply(&record);
-            rule!(applied.as_ref() == Ok(&change), REPLAY, "{applied:?} instead of {change:?}");
-            self.model.compare(&self.standby, REPLAY)?;
+            ForeignRecord { result: &self.standby.apply(&record), change: &change }.check()?;
+            self.model.adopt_choices(&self.standby);
+            Decision::Metadata { input: Input::ForeignRecord, image: &self.standby, model: &self.model }
+                .check()?;
             self.end += 1;
             self.batches.push((self.end, vec![record]));
         }
-        self.model.compare_indexes(&self.standby)
+        Ok(Indexes { image: &self.standby, model: &self.model }.check()?)
     }
 
     fn broker_change(&mut self, broker: NodeId) -> BrokerRegistrationChangeRecord {
@@ -307,7 +271,7 @@ impl Run<'_> {
     }
 
     /// Returns a record that is inconsistent with the metadata.
-    fn nonsense(&mut self) -> MetadataRecord {
+    fn inconsistent_record(&mut self) -> MetadataRecord {
         let (broker, partition) = (self.broker(), self.partition_change());
         let standing = self.broker_change(broker);
         let known = self.model.topics.iter().next().map(|(id, topic)| (*id, topic.name.clone()));

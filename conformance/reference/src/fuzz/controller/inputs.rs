@@ -10,9 +10,8 @@ use highwater_core::controller::{
 use highwater_core::partition::{AlterPartition, LeaderRecovery};
 use highwater_core::{NodeId, Uuid};
 
-use super::model::{ELR, NONSENSE, VERSION};
-use super::topics::PER_REQUEST;
 use super::{CLUSTER, CheckResult, Run};
+use crate::checks::controller::model::{ELR, INVALID_VALUE, PER_REQUEST, VERSION};
 use crate::oracle::new_topic;
 
 /// Above this many partitions, topics are deleted, because the cost of a step grows with their number.
@@ -41,8 +40,8 @@ impl Run<'_> {
             }
             6..8 => Request::UpdateFeatures { updates: self.updates(), validate_only },
             8..12 => Request::AlterConfigs { changes: self.some(Self::changes), validate_only },
-            12..22 => self.life_sign(),
-            22..40 if active < 3 && !self.chance.one_in(4) => self.life_sign(),
+            12..22 => self.heartbeat_or_registration(),
+            22..40 if active < 3 && !self.chance.one_in(4) => self.heartbeat_or_registration(),
             22..30 if partitions.len() > CROWDED || self.model.topics.len() > 3 => {
                 Request::DeleteTopics(self.some(Self::reference))
             }
@@ -57,7 +56,7 @@ impl Run<'_> {
                 let (topic, index) = self.chance.pick(&partitions);
                 Request::AlterPartitions(vec![self.proposal(topic, index)])
             }
-            _ => self.life_sign(),
+            _ => self.heartbeat_or_registration(),
         };
         self.ask(&request)?;
         match self.chance.below(4) {
@@ -86,14 +85,14 @@ impl Run<'_> {
     }
 
     /// A heartbeat or a registration, usually the one that a broker in that state would send.
-    fn life_sign(&mut self) -> Request {
+    fn heartbeat_or_registration(&mut self) -> Request {
         let id = self.broker();
         let known = self.model.brokers.get(&id);
         let is_over = known.is_none_or(|broker| broker.fenced && broker.in_controlled_shutdown);
         let registers = if is_over {
             !self.chance.one_in(8)
         } else {
-            self.chance.one_in(if self.sessions.contains_key(&id) { 10 } else { 2 })
+            self.chance.one_in(if self.model.has_session(id) { 10 } else { 2 })
         };
         if registers {
             return Request::RegisterBroker(self.faulty_registration(id));
@@ -175,7 +174,10 @@ impl Run<'_> {
         } else {
             (MIN_ISR, &["1", "2", "3"])
         };
-        (key.to_owned(), if self.chance.one_in(12) { NONSENSE } else { self.chance.pick(values) }.to_owned())
+        (
+            key.to_owned(),
+            if self.chance.one_in(12) { INVALID_VALUE } else { self.chance.pick(values) }.to_owned(),
+        )
     }
 
     fn changes(&mut self) -> (ConfigResource, Vec<ConfigChange>) {
@@ -272,7 +274,7 @@ impl Run<'_> {
             _ => {}
         }
         let recovers = !self.chance.one_in(if state.recovery == LeaderRecovery::Recovering { 2 } else { 12 });
-        let wish = AlterPartition {
+        let proposal = AlterPartition {
             leader,
             broker_epoch: self.broker_epoch(leader, 20),
             leader_epoch: state.leader_epoch + self.chance.slip(16),
@@ -283,6 +285,6 @@ impl Run<'_> {
                 .collect(),
             recovery: if recovers { LeaderRecovery::Recovered } else { LeaderRecovery::Recovering },
         };
-        (Uuid(topic.0 ^ u128::from(self.chance.one_in(40))), index + self.chance.slip(40), wish)
+        (Uuid(topic.0 ^ u128::from(self.chance.one_in(40))), index + self.chance.slip(40), proposal)
     }
 }

@@ -1,62 +1,36 @@
 //! Drives a controller over its log, and compares its metadata and responses with those of a [`Model`].
 
-mod brokers;
 mod failover;
 mod inputs;
-mod model;
-mod partitions;
-mod topics;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use highwater_conformance_suite::checks::Observation;
 use highwater_core::controller::{
-    BrokerStanding, Change, Config, Controller, ControllerError, ControllerRequest, ControllerResponse,
-    Effect, Image, MetadataRecord, MetadataVersion, Rules,
+    Change, Config, Controller, ControllerRequest, ControllerResponse, Effect, Image, MetadataRecord,
+    MetadataVersion, RegisterBroker, RegisterBrokerRecord, Rules, SupportedFeature,
 };
-use highwater_core::partition::{PartitionError, PartitionState};
-use highwater_core::{Epoch, Extent, Instant, NodeId, Offset, Rng, Token, Uuid};
+use highwater_core::{Epoch, Extent, Instant, Offset, Rng, Token};
 
 use super::{Chance, CheckResult, ms};
-use model::{ELR, Model};
+use crate::checks::controller::decision::{Decision, Input};
+use crate::checks::controller::log::{Batch, Reply, ReportedChanges, Standby, WaitingRequest, Written};
+use crate::checks::controller::model::{Context, ELR, Expected, Model};
+use crate::checks::controller::topic::FirstLeaders;
+use crate::checks::isr::broker::{ControllerTimer, Expiry};
+use crate::oracle::{apply, new_topic};
 
 const CLUSTER: &str = "fuzzed";
 const SESSION: Duration = ms(1000);
 const REBALANCE: Duration = ms(1700);
 
-/// The content of a successful response.
-#[derive(Debug, Clone, PartialEq)]
-enum Fact {
-    None,
-    Numbers(i64, i64),
-    Standing(BrokerStanding),
-    Topic(Uuid),
-    Partition(Uuid, i32, PartitionState),
-}
-
-/// A success, or every error code that applies.
-type Verdict = Result<Fact, Vec<i16>>;
-
-/// Fails with the codes of the conditions that hold, if any do.
-fn unless(defects: &[(bool, i16)]) -> Result<(), Vec<i16>> {
-    let codes: Vec<i16> = defects.iter().filter(|it| it.0).map(|it| it.1).collect();
-    if codes.is_empty() { Ok(()) } else { Err(codes) }
-}
-
 /// A response that is due once the log is committed up to `after`.
 struct DueResponse {
     token: Token,
     after: Offset,
-    clause: &'static str,
-    verdicts: Vec<Verdict>,
-}
-
-struct Session {
-    ends: Instant,
-    /// How far the broker has applied the metadata.
-    applied: Offset,
-    /// The end offset of the decision that moved its leaderships away.
-    moved_by: Offset,
+    input: Input,
+    expected: Vec<Expected>,
 }
 
 struct Run<'a> {
@@ -68,8 +42,6 @@ struct Run<'a> {
     /// How many racks the brokers are spread over.
     racks: i32,
     model: Model,
-    sessions: BTreeMap<NodeId, Session>,
-    rebalance_at: Option<Instant>,
     /// The image built from all records in the log.
     standby: Image,
     /// The image as of the last takeover, and the batches since, each with its end offset.
@@ -81,7 +53,7 @@ struct Run<'a> {
     marks: Vec<Offset>,
     /// The offset of the latest registration.
     registered_at: Offset,
-    owed: Vec<DueResponse>,
+    due: Vec<DueResponse>,
     replies: Vec<(Token, ControllerResponse)>,
 }
 
@@ -112,8 +84,6 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
         now: Instant(0),
         epoch: 0,
         model: Model::new(config),
-        sessions: BTreeMap::new(),
-        rebalance_at: None,
         standby: Image::default(),
         base: (0, Image::default()),
         batches: Vec::new(),
@@ -121,7 +91,7 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
         committed: 0,
         marks: Vec::new(),
         registered_at: -1,
-        owed: Vec::new(),
+        due: Vec::new(),
         replies: Vec::new(),
     };
     run.fail_over()?;
@@ -134,7 +104,7 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
 impl Run<'_> {
     /// Appends the core's decisions to the log, and collects its replies.
     fn drain(&mut self) -> CheckResult {
-        let (max, mut is_split) = (self.model.config.records_per_batch_max, false);
+        let mut is_in_transaction = false;
         while let Some(effect) = self.core.poll() {
             let (epoch, records, version) = match effect {
                 Effect::Append { epoch, records, metadata_version } => (epoch, records, metadata_version),
@@ -143,42 +113,33 @@ impl Run<'_> {
                     continue;
                 }
             };
-            let is_sound = epoch == self.epoch && (1..=max).contains(&records.len());
-            rule!(is_sound, "controller/log/1", "a batch of {} records for epoch {epoch}", records.len());
-            // The aborted transaction may be the one that would have set the level.
-            let is_current = Some(version) == self.core.image().metadata_version()
-                || matches!(records[..], [MetadataRecord::AbortTransaction(_)]);
-            rule!(is_current, "controller/features/1", "records written for metadata.version {version}");
+            is_in_transaction |=
+                records.iter().any(|record| matches!(record, MetadataRecord::BeginTransaction(_)));
+            Batch {
+                records: &records,
+                epoch,
+                version,
+                is_in_transaction,
+                leader_epoch: self.epoch,
+                records_max: self.model.config.records_per_batch_max,
+                image: self.core.image(),
+            }
+            .check()?;
             let base = self.end;
             for record in &records {
                 let clears =
                     matches!(record, MetadataRecord::ClearElr(_)) && !self.standby.is_in_transaction();
                 let before = clears.then(|| self.standby.clone());
-                let applied = self.standby.apply(record);
-                rule!(
-                    applied.is_ok(),
-                    "controller/log/2",
-                    "{record:?}, which cannot be applied: {applied:?}"
-                );
-                if let (Some(before), Ok(Change::Several(changes))) = (before, &applied) {
-                    let is_unsent = |&(topic, index): &(Uuid, i32)| {
-                        before.partition(topic, index) != self.standby.partition(topic, index)
-                            && !changes.contains(&Change::Partition(topic, index))
-                    };
-                    rule!(
-                        !self.model.partitions().iter().any(is_unsent),
-                        "controller/log/2",
-                        "a change that is not sent to the brokers"
-                    );
+                if let (Some(before), Change::Several(changes)) =
+                    (&before, &apply(&mut self.standby, record)?)
+                {
+                    ReportedChanges { before, after: &self.standby, changes }.check()?;
                 }
-                match record {
-                    MetadataRecord::RegisterBroker(_) => self.registered_at = self.end,
-                    MetadataRecord::BeginTransaction(_) => is_split = true,
-                    _ => {}
+                if matches!(record, MetadataRecord::RegisterBroker(_)) {
+                    self.registered_at = self.end;
                 }
                 self.end += 1;
             }
-            rule!(!is_split || version.0 >= 13, "controller/log/1", "a transaction before level 13");
             self.core.appended(Extent { epoch, base, end: self.end });
             self.batches.push((self.end, records));
         }
@@ -187,59 +148,38 @@ impl Run<'_> {
     }
 
     /// Checks the metadata after a decision, and the replies received.
-    fn settle(&mut self, clause: &'static str) -> CheckResult {
+    fn settle(&mut self, input: Input) -> CheckResult {
         let image = self.core.image();
-        self.model.compare(image, clause)?;
-        let is_logged =
-            *image == self.standby && self.core.applied() == self.end && !image.is_in_transaction();
-        rule!(is_logged, "controller/log/2", "metadata that does not follow from its records");
-        self.judge_replies()
+        self.model.adopt_choices(image);
+        Decision::Metadata { input, image, model: &self.model }.check()?;
+        Standby { core: &self.core, image: &self.standby, end: self.end }.check()?;
+        self.observe_replies()
     }
 
-    fn judge_replies(&mut self) -> CheckResult {
-        for (token, response) in std::mem::take(&mut self.replies) {
-            let Some(place) = self.owed.iter().position(|owed| owed.token == token) else {
-                return Err(format!("controller/log/3: a second response: {response:?}"));
-            };
-            let DueResponse { after, clause, verdicts, .. } = self.owed.remove(place);
-            rule!(after <= self.committed, "controller/log/3", "a response before the commit: {response:?}");
-            let found = facts(&response);
-            let fits = |pair: (&Result<Fact, i16>, &Verdict)| match pair {
-                (Ok(Fact::Topic(_)), Ok(Fact::None)) => true,
-                (Ok(fact), Ok(expected)) => fact == expected,
-                (Err(code), Err(codes)) => codes.contains(code),
-                _ => false,
-            };
-            let is_right = found.len() == verdicts.len() && found.iter().zip(&verdicts).all(fits);
-            rule!(
-                is_right,
-                clause,
-                "input {token} getting the response {response:?} instead of {verdicts:?}"
-            );
+    fn observe_replies(&mut self) -> CheckResult {
+        let committed = self.committed;
+        for (token, ref response) in std::mem::take(&mut self.replies) {
+            let due = self.due.iter().position(|due| due.token == token).map(|place| self.due.remove(place));
+            Reply { response, depends_on: due.as_ref().map(|due| due.after), committed }.check()?;
+            if let Some(DueResponse { input, ref expected, .. }) = due {
+                Decision::Response { input, token, response, expected }.check()?;
+            }
         }
-        let is_owed = self.owed.iter().any(|owed| owed.after <= self.committed);
-        rule!(!is_owed, "controller/log/3", "no response after the commit");
-        Ok(())
+        Ok(self.due.iter().try_for_each(|due| WaitingRequest { depends_on: due.after, committed }.check())?)
     }
 
     fn commit(&mut self, offset: Offset) -> CheckResult {
         self.committed = self.committed.max(offset);
         self.core.committed(self.now, offset);
         self.drain()?;
-        self.judge_replies()
+        self.observe_replies()
     }
 
     fn ask(&mut self, request: &ControllerRequest) -> CheckResult {
         self.chance.step(format_args!("at {} ms: {request:?}", self.now.0 / 1000));
-        let (token, first, start) = (self.chance.steps as Token, self.batches.len(), self.end);
+        let (token, first) = (self.chance.steps as Token, self.batches.len());
         self.core.handle(self.now, token, request.clone());
         self.drain()?;
-        let is_atomic = match &self.batches[first..] {
-            [(_, records), _, ..] => matches!(records[0], MetadataRecord::BeginTransaction(_)),
-            _ => true,
-        };
-        let has_transactions = self.core.image().metadata_version().is_some_and(|version| version.0 >= 13);
-        rule!(is_atomic || !has_transactions, "controller/log/1", "several batches without a transaction");
         let validates_only = matches!(
             request,
             ControllerRequest::CreateTopics { validate_only: true, .. }
@@ -248,133 +188,74 @@ impl Run<'_> {
                 | ControllerRequest::UpdateFeatures { validate_only: true, .. }
         );
         let before = validates_only.then(|| self.model.clone());
-        let (clause, verdicts) = self.decide(request, validates_only)?;
+        let image = self.core.image();
+        let context = Context { now: self.now, end: self.end, registered_at: self.registered_at, image };
+        let (input, expected) = self.model.decide(request, validates_only, context)?;
         if let Some(before) = before {
-            rule!(self.end == start, "controller/log/4", "records for a request that only validates");
             self.model = before;
         }
-        let uses_epoch = |codes: &Vec<i16>| codes.contains(&(PartitionError::IneligibleReplica as i16));
-        let is_refused = verdicts.iter().all(|verdict| {
-            verdict
-                .as_ref()
-                .is_err_and(|codes| !uses_epoch(codes) && *codes != [PartitionError::NewLeaderElected as i16])
-        });
-        rule!(
-            !is_refused || self.end == start,
-            "controller/log/4",
-            "records for a request that must be rejected"
-        );
-        self.owed.push(DueResponse { token, after: self.end, clause, verdicts });
-        self.settle(clause)
+        let (batches, version) = (&self.batches[first..], image.metadata_version());
+        Written { batches, version, validates_only, expected: &expected }.check()?;
+        self.due.push(DueResponse { token, after: self.end, input, expected });
+        self.settle(input)
     }
 
-    /// Applies a request to the model. Returns the clause and the expected responses.
-    fn decide(
-        &mut self,
-        request: &ControllerRequest,
-        validates_only: bool,
-    ) -> CheckResult<(&'static str, Vec<Verdict>)> {
-        let (model, image) = (&mut self.model, self.core.image());
-        let chosen = (!validates_only).then_some(image);
-        Ok(match request {
-            ControllerRequest::RegisterBroker(request) => {
-                ("controller/broker/1", vec![self.register(request)])
-            }
-            ControllerRequest::Heartbeat(request) => ("controller/broker/2", vec![self.heartbeat(request)]),
-            ControllerRequest::UnregisterBroker(id) => ("controller/broker/4", vec![self.unregister(*id)]),
-            ControllerRequest::AlterPartitions(wishes) => (
-                "isr/isr/2",
-                wishes.iter().map(|(topic, index, wish)| model.alter(*topic, *index, wish, image)).collect(),
-            ),
-            ControllerRequest::ElectLeaders { kind, partitions } => {
-                ("isr/elect/2", model.elect_leaders(*kind, partitions.as_deref(), image))
-            }
-            ControllerRequest::CreateTopics { topics, .. } => {
-                ("controller/topic/1", model.create_topics(topics, chosen)?)
-            }
-            ControllerRequest::CreatePartitions { topics, .. } => {
-                ("controller/topic/3", model.create_partitions(topics, chosen)?)
-            }
-            ControllerRequest::DeleteTopics(topics) => {
-                ("controller/topic/4", topics.iter().map(|topic| model.delete_topic(topic)).collect())
-            }
-            ControllerRequest::AlterConfigs { changes, .. } => {
-                ("controller/topic/5", model.alter_configs(changes, image))
-            }
-            ControllerRequest::UpdateFeatures { updates, .. } => {
-                ("controller/features/2", vec![model.update_features(updates)])
-            }
-            ControllerRequest::AllocateProducerIds { broker, broker_epoch } => {
-                ("isr/produce/5", vec![model.allocate_producer_ids(*broker, *broker_epoch, image)])
-            }
-        })
+    /// Admits a broker that has registered in ZooKeeper, which takes effect at once.
+    fn admit(&mut self, request: &RegisterBroker) -> CheckResult {
+        self.chance.step(format_args!("a registration elsewhere: {request:?}"));
+        let (id, epoch) = (request.id, self.end);
+        let record = RegisterBrokerRecord {
+            broker: id,
+            is_migrating: false,
+            incarnation: request.incarnation,
+            broker_epoch: epoch,
+            endpoints: request.listeners.clone(),
+            features: listed(&request.features),
+            rack: request.rack.clone(),
+            fenced: false,
+            in_controlled_shutdown: false,
+            directories: request.directories.clone(),
+            cordoned_directories: None,
+        };
+        self.core.admit(self.now, record);
+        self.drain()?;
+        let image = self.core.image();
+        self.model.admit(request, Context { now: self.now, end: self.end, registered_at: epoch, image });
+        self.settle(Input::ZooKeeperRegistration)
+    }
+
+    /// Creates many small topics on a copy. Needs two active brokers.
+    fn spreads_leaders(&self) -> CheckResult {
+        let topics = (0..80).map(|number| new_topic(number.to_string(), 1, 1)).collect();
+        let mut copy = self.core.clone();
+        copy.handle(self.now, 0, ControllerRequest::CreateTopics { topics, validate_only: false });
+        let leader =
+            |number: i32| copy.image().partition(copy.image().topic_id(&number.to_string())?, 0)?.leader;
+        Ok(FirstLeaders(&(0..80).map(leader).collect::<Vec<_>>()).check()?)
     }
 
     /// Lets time pass, and checks that each session expires on time.
     fn wait(&mut self, millis: u64) -> CheckResult {
         let until = self.now + ms(millis);
         loop {
-            let ends =
-                self.sessions.iter().filter(|(id, _)| !self.model.brokers[id].fenced).map(|it| it.1.ends);
-            let (due, deadline) = (ends.chain(self.rebalance_at).min(), self.core.deadline());
-            rule!(
-                due.is_none() || deadline.is_some() && deadline <= due,
-                "isr/broker/3",
-                "no timer for {due:?}"
-            );
+            let deadline = self.core.deadline();
+            ControllerTimer { deadline, due: self.model.deadline() }.check()?;
             let Some(now) = deadline.filter(|deadline| *deadline <= until) else { break };
             self.chance.step(format_args!("the time is {} ms", now.0 / 1000));
             self.now = self.now.max(now);
             self.core.elapse(self.now);
-            rule!(self.core.deadline() != deadline, "isr/liveness/1", "a timer that keeps expiring");
+            Expiry { repeats: usize::from(self.core.deadline() == deadline), timers: 1 }.check()?;
             self.drain()?;
-            for (id, _) in self.sessions.iter().filter(|(_, session)| session.ends <= now) {
-                self.model.fence(*id, self.core.image());
-            }
-            self.sessions.retain(|_, session| session.ends > now);
-            if self.rebalance_at.is_some_and(|at| at <= now) {
-                self.rebalance_at = Some(now + REBALANCE);
-                self.model.rebalance(self.core.image());
-            }
-            self.settle("isr/broker/2")?;
+            self.model.elapse(now, self.core.image());
+            self.settle(Input::Timer)?;
         }
         self.now = until;
         Ok(())
     }
 }
 
-/// One result per item of a request, or one for the whole request.
-fn facts(response: &ControllerResponse) -> Vec<Result<Fact, i16>> {
-    fn one<T>(result: &Result<T, ControllerError>, fact: fn(&T) -> Fact) -> Result<Fact, i16> {
-        result.as_ref().map(fact).map_err(|error| error.code)
-    }
-    fn each<T>(
-        results: &Result<Vec<T>, ControllerError>,
-        fact: fn(&T) -> Result<Fact, i16>,
-    ) -> Vec<Result<Fact, i16>> {
-        results.as_ref().map_or_else(|error| vec![Err(error.code)], |all| all.iter().map(fact).collect())
-    }
-    match response {
-        ControllerResponse::RegisterBroker(result) => vec![one(result, |epoch| Fact::Numbers(*epoch, 0))],
-        ControllerResponse::Heartbeat(result) => vec![one(result, |standing| Fact::Standing(*standing))],
-        ControllerResponse::AllocateProducerIds(result) => {
-            vec![one(result, |it| Fact::Numbers(it.0, it.1.into()))]
-        }
-        ControllerResponse::UnregisterBroker(result) | ControllerResponse::UpdateFeatures(result) => {
-            vec![one(result, |()| Fact::None)]
-        }
-        ControllerResponse::AlterPartitions(results) => {
-            each(results, |(topic, index, result)| match result {
-                Ok(state) => Ok(Fact::Partition(*topic, *index, state.clone())),
-                Err(error) => Err(*error as i16),
-            })
-        }
-        ControllerResponse::CreateTopics(results) => {
-            each(results, |result| one(result, |id| Fact::Topic(*id)))
-        }
-        ControllerResponse::ElectLeaders(results) => each(results, |it| one(&it.2, |()| Fact::None)),
-        ControllerResponse::DeleteTopics(results)
-        | ControllerResponse::CreatePartitions(results)
-        | ControllerResponse::AlterConfigs(results) => each(results, |result| one(result, |()| Fact::None)),
-    }
+fn listed(features: &BTreeMap<String, (i16, i16)>) -> Vec<SupportedFeature> {
+    let feature =
+        |(name, &(lowest, highest)): (&String, _)| SupportedFeature { name: name.clone(), lowest, highest };
+    features.iter().map(feature).collect()
 }

@@ -10,23 +10,23 @@ use crate::oracle::{epoch_before, fetched};
 
 impl Run<'_> {
     pub(super) fn act(&mut self) -> CheckResult {
-        let (start, end, leads) = (self.log.start(), self.log.end(), self.leads());
+        let (start, end, leads) = (self.model.log.start(), self.model.log.end(), self.model.leads());
         let acks = self.chance.pick(&[Acks::All, Acks::All, Acks::All, Acks::Leader, Acks::None]);
-        let deadline = self.now + ms(self.chance.pick(&[300, 700, 5000]));
+        let deadline = self.model.now + ms(self.chance.pick(&[300, 700, 5000]));
         let step = match self.chance.below(50) {
-            _ if self.brokers.is_empty() => Step::Brokers(self.other_brokers()),
+            _ if self.model.brokers.is_empty() => Step::Brokers(self.other_brokers()),
             0 if self.chance.one_in(3) => {
                 self.crash();
                 return Ok(());
             }
             0 if self.chance.one_in(2) => Step::Unassign,
-            0 => Step::BrokerEpoch(self.config.broker_epoch + 1),
+            0 => Step::BrokerEpoch(self.model.config.broker_epoch + 1),
             1 => Step::MinIsr(self.chance.pick(&[1, 2, 3])),
             2 | 3 => Step::Brokers(self.other_brokers()),
             4 => Step::Flushed(self.chance.between(start, end)),
-            5 => Step::ForgetBefore(self.chance.between(start, self.high_watermark + 1)),
+            5 => Step::ForgetBefore(self.chance.between(start, self.model.high_watermark + 1)),
             6..10 => Step::Metadata(self.metadata()),
-            10..30 if matches!(self.role, Role::Unassigned | Role::Leaderless) => {
+            10..30 if matches!(self.model.role, Role::Unassigned | Role::Leaderless) => {
                 Step::Metadata(self.metadata())
             }
             10..15 if leads => {
@@ -40,11 +40,11 @@ impl Run<'_> {
                 let base = self.chance.between(start, end - 1);
                 Step::Repeat(acks, base, self.chance.between(base + 1, end), deadline)
             }
-            22 if !self.waiting.is_empty() => Step::Forget(self.chance.pick(&self.waiting).0),
-            23 | 24 if leads => Step::FollowedUntil(self.chance.pick(&self.replicas), self.now),
+            22 if !self.model.waiting.is_empty() => Step::Forget(self.chance.pick(&self.model.waiting).0),
+            23 | 24 if leads => Step::FollowedUntil(self.chance.pick(&self.replicas), self.model.now),
             25..31
                 if !self.proposed.is_empty()
-                    && (self.leader_state.proposal.is_some() || self.chance.one_in(6)) =>
+                    && (self.model.leader.proposal.is_some() || self.chance.one_in(6)) =>
             {
                 self.altered()
             }
@@ -58,7 +58,8 @@ impl Run<'_> {
     fn other_brokers(&mut self) -> Vec<(NodeId, i64, bool)> {
         let mut brokers = Vec::new();
         for id in (2..=4).rev().map(NodeId) {
-            let epoch = self.brokers.get(&id).map_or(0, |known| known.0) + i64::from(self.chance.one_in(5));
+            let epoch =
+                self.model.brokers.get(&id).map_or(0, |known| known.epoch) + i64::from(self.chance.one_in(5));
             if id.0 == 4 || !self.chance.one_in(10) {
                 brokers.push((id, epoch, !self.chance.one_in(6)));
             }
@@ -67,14 +68,14 @@ impl Run<'_> {
     }
 
     fn metadata(&mut self) -> PartitionState {
-        let mut state = PartitionState { replicas: self.replicas.clone(), ..self.state.clone() };
+        let mut state = PartitionState { replicas: self.replicas.clone(), ..self.model.state.clone() };
         state.partition_epoch = (state.partition_epoch + self.chance.pick(&[-1, 0, 1, 1, 1, 1, 1, 2])).max(0);
         state.isr = self.chance.most_of(&self.replicas);
-        if self.role == Role::Unassigned || self.chance.one_in(2) {
+        if self.model.role == Role::Unassigned || self.chance.one_in(2) {
             let step = self.chance.pick(&[-1, 1, 1, 1, 1, 1, 2]);
             // A log is never ahead of the first metadata that its process receives.
-            state.leader_epoch = if self.state.leader_epoch < 0 {
-                self.log.last_epoch() + 1
+            state.leader_epoch = if self.model.state.leader_epoch < 0 {
+                self.model.log.last_epoch() + 1
             } else {
                 state.leader_epoch + step
             };
@@ -97,39 +98,41 @@ impl Run<'_> {
     fn fetch(&mut self) -> CheckResult {
         let id = NodeId(self.chance.between(2, self.replicas.len() as i64 + 1) as i32);
         let id = if self.chance.one_in(4) || self.replicas.contains(&id) { id } else { NodeId(2) };
-        let known = self.brokers.get(&id).map_or(0, |known| known.0) + i64::from(self.chance.slip(14));
-        let reader = match self.chance.below(if self.leads() { 14 } else { 5 }) {
+        let known =
+            self.model.brokers.get(&id).map_or(0, |known| known.epoch) + i64::from(self.chance.slip(14));
+        let reader = match self.chance.below(if self.model.leads() { 14 } else { 5 }) {
             0 | 1 => Reader::Consumer,
             2 => Reader::Debug,
             3 => Reader::Replica { id, broker_epoch: -1 },
             _ => Reader::Replica { id, broker_epoch: known },
         };
-        let (start, end) = (self.log.start(), self.log.end());
+        let (start, end) = (self.model.log.start(), self.model.log.end());
         let any = self.chance.between(start - 1, end + 1);
-        let earlier = self.leader_state.followers.get(&id).map_or(end, |follower| follower.leader_end);
-        let offset = self.chance.pick(&[end, end, end, earlier, earlier, self.high_watermark, any, any]);
+        let earlier = self.model.leader.followers.get(&id).map_or(end, |follower| follower.leader_end);
+        let offset =
+            self.chance.pick(&[end, end, end, earlier, earlier, self.model.high_watermark, any, any]);
         let mut fetch = PartitionFetch {
-            leader_epoch: self.state.leader_epoch + self.chance.slip(12),
+            leader_epoch: self.model.state.leader_epoch + self.chance.slip(12),
             offset,
-            last_epoch: epoch_before(&self.log, offset) + self.chance.slip(6),
+            last_epoch: epoch_before(&self.model.log, offset) + self.chance.slip(6),
         };
         match self.chance.below(20) {
             0 => fetch.leader_epoch = -1,
             1 | 2 => fetch.last_epoch = -1,
-            3 => fetch.last_epoch = self.state.leader_epoch + self.chance.pick(&[0, 1]),
+            3 => fetch.last_epoch = self.model.state.leader_epoch + self.chance.pick(&[0, 1]),
             _ => {}
         }
         self.step(&Step::Fetch(reader, fetch))?;
-        let may_wait =
-            self.role != Role::Unassigned && (self.leads() || !matches!(reader, Reader::Replica { .. }));
-        if may_wait && offset >= start && self.waiting.len() < 4 && self.chance.one_in(4) {
+        let may_wait = self.model.role != Role::Unassigned
+            && (self.model.leads() || !matches!(reader, Reader::Replica { .. }));
+        if may_wait && offset >= start && self.model.waiting.len() < 4 && self.chance.one_in(4) {
             self.step(&Step::Wait(reader, fetch))?;
         }
         Ok(())
     }
 
     fn altered(&mut self) -> Step {
-        let asked = match &self.leader_state.proposal {
+        let asked = match &self.model.leader.proposal {
             Some(open) if !self.chance.one_in(6) => open.clone(),
             _ => self.chance.pick(&self.proposed),
         };
@@ -139,7 +142,7 @@ impl Run<'_> {
             leader_epoch: asked.leader_epoch + self.chance.slip(12),
             partition_epoch: asked.partition_epoch + self.chance.pick(&[-1, 0, 1, 1, 1, 1, 1, 1]),
             recovery: asked.recovery,
-            ..self.state.clone()
+            ..self.model.state.clone()
         };
         if self.chance.one_in(2) {
             // As on the wire.
@@ -170,9 +173,9 @@ impl Run<'_> {
         let (mut leader, mut asked) = self.positions[place];
         leader.0 += self.chance.slip(20);
         asked.last_epoch += self.chance.slip(20);
-        let (start, end) = (self.log.start(), asked.offset);
+        let (start, end) = (self.model.log.start(), asked.offset);
         let leader_epoch = asked.leader_epoch + self.chance.slip(16);
-        let high_watermark = self.chance.between(self.high_watermark - 1, end + 4);
+        let high_watermark = self.chance.between(self.model.high_watermark - 1, end + 4);
         let log_start = self.chance.pick(&[0, start, start, start, start + 1, end + 1]);
         let mut answer = fetched(leader_epoch, high_watermark, log_start);
         let epoch = asked.last_epoch - self.chance.pick(&[0, 0, 1, 2]);

@@ -1,20 +1,22 @@
-//! Drives one replica of a partition, and tracks the state that the clauses say it must have.
+//! Drives one replica of a partition, beside a model of the state that the clauses say it must have.
 
 mod inputs;
-mod leader;
 mod replica;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use highwater_conformance_suite::checks::Observation;
 use highwater_core::partition::{
-    Acks, AlterPartition, AlterPartitionResult, Config, LeaderRecovery, Partition, PartitionFetch,
-    PartitionFetched, PartitionState, Reader, Role, Rules,
+    Acks, AlterPartition, AlterPartitionResult, Config, Partition, PartitionFetch, PartitionFetched,
+    PartitionState, Reader, Rules,
 };
 use highwater_core::{Instant, LogView, NodeId, Offset, Token};
 
-use super::{Chance, CheckResult, Wait, ms};
-use leader::LeaderState;
+use super::{Chance, CheckResult, ms};
+use crate::checks::isr::broker::Expiry;
+use crate::checks::isr::model::Model;
+use crate::checks::isr::proposal::KeptFollower;
+use crate::checks::isr::step::Idle;
 
 const ME: NodeId = NodeId(1);
 const LAG_MAX: Duration = ms(1000);
@@ -43,46 +45,15 @@ enum Step {
     Time,
 }
 
-/// A pending produce request.
-struct Producer {
-    token: Token,
-    base: Offset,
-    /// The high watermark that it waits for.
-    needs: Offset,
-    deadline: Instant,
-}
-
 struct Run<'a> {
     chance: &'a mut Chance,
     rules: Rules,
-    config: Config,
     replicas: Vec<NodeId>,
     core: Partition,
-    now: Instant,
-    log: LogView,
-    high_watermark: Offset,
-    state: PartitionState,
-    role: Role,
-    brokers: BTreeMap<NodeId, (i64, bool)>,
-    leader_state: LeaderState,
-    producers: Vec<Producer>,
-    waiting: Vec<(Token, Reader, Offset)>,
+    model: Model,
     /// Its latest proposals and positions, to be answered late.
     proposed: Vec<AlterPartition>,
     positions: Vec<(NodeId, PartitionFetch)>,
-}
-
-fn unknown() -> PartitionState {
-    PartitionState {
-        replicas: Vec::new(),
-        isr: Vec::new(),
-        elr: Vec::new(),
-        last_known_elr: Vec::new(),
-        leader: None,
-        leader_epoch: -1,
-        partition_epoch: -1,
-        recovery: LeaderRecovery::Recovered,
-    }
 }
 
 pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
@@ -99,16 +70,7 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
         chance,
         rules,
         core: Partition::open(config.clone(), rules, LogView::default(), 0, Instant(0)),
-        config,
-        now: Instant(0),
-        log: LogView::default(),
-        high_watermark: 0,
-        state: unknown(),
-        role: Role::Unassigned,
-        brokers: BTreeMap::new(),
-        leader_state: LeaderState::default(),
-        producers: Vec::new(),
-        waiting: Vec::new(),
+        model: Model::new(config, LogView::default(), 0, Instant(0)),
         proposed: Vec::new(),
         positions: Vec::new(),
     };
@@ -119,34 +81,31 @@ pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
 }
 
 impl Run<'_> {
-    fn leads(&self) -> bool {
-        self.role == Role::Leader
-    }
-
-    fn is_below_min_isr(&self) -> bool {
-        self.state.isr.len() < self.config.min_isr.min(self.state.replicas.len())
-    }
-
     /// Loses some unflushed data, and restarts from a checkpoint that may be beyond the log end.
     fn crash(&mut self) {
         self.chance.step(format_args!("a restart"));
-        self.log.truncate_to(self.chance.between(self.log.flushed(), self.log.end()));
-        let checkpoint = self.chance.pick(&[0, self.high_watermark]);
-        self.high_watermark = checkpoint.clamp(self.log.start(), self.log.end());
-        self.core = Partition::open(self.config.clone(), self.rules, self.log.clone(), checkpoint, self.now);
-        (self.state, self.role, self.leader_state) = (unknown(), Role::Unassigned, LeaderState::default());
-        self.brokers.clear();
-        self.producers.clear();
-        self.waiting.clear();
+        let Model { config, now, log, high_watermark, .. } = &mut self.model;
+        log.truncate_to(self.chance.between(log.flushed(), log.end()));
+        let checkpoint = self.chance.pick(&[0, *high_watermark]);
+        self.core = Partition::open(config.clone(), self.rules, log.clone(), checkpoint, *now);
+        self.model = Model::new(config.clone(), log.clone(), checkpoint, *now);
     }
 
     /// Lets time pass, firing each timer on time.
     fn wait(&mut self, millis: u64) -> CheckResult {
-        let mut wait = Wait::new(self.now + ms(millis), "isr/liveness/1");
-        while wait.advance(&mut self.now, self.core.deadline())? {
+        let (until, mut repeats) = (self.model.now + ms(millis), 0);
+        while let Some(due) = self.core.deadline().filter(|due| *due <= until) {
+            repeats = if due > self.model.now { 0 } else { repeats + 1 };
+            Expiry { repeats, timers: 20 }.check()?;
+            self.model.now = due.max(self.model.now);
             self.step(&Step::Time)?;
         }
-        // No timer is due, so no work may be pending.
-        self.is_on_time()
+        self.model.now = until;
+        Idle(&self.model).check()?;
+        self.model.lags().try_for_each(|lag| KeptFollower(lag).check())?;
+        if self.model.leads() {
+            self.model.replication().check()?;
+        }
+        Ok(())
     }
 }

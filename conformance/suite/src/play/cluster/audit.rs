@@ -10,7 +10,10 @@ use std::collections::BTreeMap;
 use fastrand::Rng;
 
 use super::{PartitionReport, Player};
-use crate::play::invariant::Broken;
+use crate::checks::Observation;
+use crate::checks::isr::Exchange;
+use crate::checks::isr::fetch::{BadRequest, Defect, DivergingFetch, EpochEnd, FetchFromEmptyLog};
+use crate::checks::isr::read::{ConsumerRead, LatestOffset};
 use crate::play::probe::probes;
 use crate::play::{Act, End, ProbeExchange};
 use crate::scenario::Member;
@@ -130,38 +133,39 @@ impl Player {
         Ok(())
     }
 
-    /// Sends one probe. An error response is always allowed, and any other must satisfy `holds`.
+    /// Sends one probe, and passes its response to `observe` unless it is an error, which is always allowed.
     fn probe(
         &mut self,
         node: Member,
         question: ProbeRequest,
-        (clause, expected): (&'static str, &str),
-        holds: impl FnOnce(&mut Self, &ProbeResponse) -> Result<bool, End>,
+        observe: impl FnOnce(&mut Self, Exchange<'_>) -> Result<(), End>,
     ) -> Result<Option<ProbeResponse>, End> {
         let answer = if_answered(probes(self.ground.system.as_mut())?.ask(node, &question))?;
         let Some(answer) = answer else { return Ok(None) };
-        if matches!(answer, ProbeResponse::Refused { .. }) || holds(self, &answer)? {
-            return Ok(Some(answer));
+        if !matches!(answer, ProbeResponse::Refused { .. })
+            && let Err(end) = observe(self, Exchange { node, request: &question, response: &answer })
+        {
+            if matches!(end, End::Broken(_)) {
+                self.ground.acts.push(Act::Asked(ProbeExchange { node, question, answer }));
+            }
+            return Err(end);
         }
-        let asked = ProbeExchange { node, question, answer };
-        let found = asked.finding();
-        self.ground.acts.push(Act::Asked(asked));
-        Err(Broken { invariant: clause, found, expected: expected.to_owned() }.into())
+        Ok(Some(answer))
     }
 
-    fn must_refuse(&mut self, node: Member, question: ProbeRequest, clause: &'static str) -> Result<(), End> {
-        self.probe(node, question, (clause, "a refusal"), |_, _| Ok(false)).map(drop)
+    fn probe_with_defect(&mut self, node: Member, question: ProbeRequest, defect: Defect) -> Result<(), End> {
+        self.probe(node, question, |_, exchange| Ok(BadRequest { exchange, defect }.check()?)).map(drop)
     }
 
-    /// Whether a leader's high watermark has reached `offset`. True if that can no longer be determined.
-    fn has_committed(&mut self, leader: &Subject<'_>, offset: i64) -> Result<bool, End> {
+    /// A leader's high watermark, or `None` if it can no longer be determined.
+    fn high_watermark(&mut self, leader: &Subject<'_>) -> Result<Option<i64>, End> {
         if !self.is_simulated {
-            return Ok(true);
+            return Ok(None);
         }
         let partitions = self.partitions()?;
         let committed = partitions.replica(leader.node, leader.topic)?.and_then(|it| it.high_watermark);
-        Ok(committed.is_none_or(|committed| offset <= committed.cast_signed())
-            || partitions.partition(leader.node, leader.topic)?.as_ref() != Some(leader.view))
+        let is_unchanged = partitions.partition(leader.node, leader.topic)?.as_ref() == Some(leader.view);
+        Ok(committed.filter(|_| is_unchanged).map(u64::cast_signed))
     }
 
     /// Checks that the end offset never decreases. Returns whether the node confirms that it leads the epoch.
@@ -170,12 +174,10 @@ impl Player {
         let since = if self.history.may_lose(topic) { epoch } else { 0 };
         let told = self.audit.latest.get(topic).into_iter().flat_map(|told| told.range(since..=epoch));
         let least = told.map(|(_, offset)| *offset).max().unwrap_or(0);
-        let expected = format!("a committed offset of at least {least}, which clients were told before");
-        let question = leader.list(Edge::Latest, epoch);
-        let answer = self.probe(node, question, ("isr/read/3", &expected), |player, answer| {
-            let ProbeResponse::Offset { offset, .. } = *answer else { return Ok(false) };
-            let kept = offset >= least || player.partitions()?.lost_by_right(topic).is_some();
-            Ok(kept && player.has_committed(leader, offset)?)
+        let answer = self.probe(node, leader.list(Edge::Latest, epoch), |player, exchange| {
+            let may_have_lost_records = player.partitions()?.lost_by_right(topic).is_some();
+            let high_watermark = player.high_watermark(leader)?;
+            Ok(LatestOffset { exchange, least, may_have_lost_records, high_watermark }.check()?)
         })?;
         if let Some(ProbeResponse::Offset { offset, .. }) = answer {
             self.audit.latest.entry(topic.to_owned()).or_default().insert(epoch, offset);
@@ -186,15 +188,20 @@ impl Player {
 
     /// Sends a leader-only request for an epoch that the node does not lead.
     fn probe_fence(&mut self, subject: &Subject<'_>, epoch: i64, rng: &mut Rng) -> Result<(), End> {
-        let (question, clause) = match rng.u8(..5) {
+        let (question, defect) = match rng.u8(..5) {
             0 | 1 if subject.peer.is_some() => {
-                (subject.fetch(subject.peer, epoch, subject.end, None), "isr/fetch/1")
+                (subject.fetch(subject.peer, epoch, subject.end, None), Defect::FollowerEpoch)
             }
-            2 if epoch != subject.epoch => (subject.fetch(None, epoch, subject.end, None), "isr/fetch/5"),
-            3 => (subject.end_of(subject.epoch, epoch), "isr/fetch/5"),
-            _ => (subject.list(if rng.bool() { Edge::Latest } else { Edge::Earliest }, epoch), "isr/fetch/5"),
+            2 if epoch != subject.epoch => {
+                (subject.fetch(None, epoch, subject.end, None), Defect::ClientEpoch)
+            }
+            3 => (subject.end_of(subject.epoch, epoch), Defect::ClientEpoch),
+            _ => (
+                subject.list(if rng.bool() { Edge::Latest } else { Edge::Earliest }, epoch),
+                Defect::ClientEpoch,
+            ),
         };
-        self.must_refuse(subject.node, question, clause)
+        self.probe_with_defect(subject.node, question, defect)
     }
 
     fn probe_leader(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
@@ -207,30 +214,23 @@ impl Player {
             6 => {
                 let question =
                     ProbeRequest::DeleteRecords { topic: leader.topic.to_owned(), before: end + FAR_AHEAD };
-                return self.must_refuse(node, question, "isr/truncate/5");
+                return self.probe_with_defect(node, question, Defect::BeyondLog);
             }
             7 => leader.list(Edge::Earliest, epoch),
             8 => return self.probe_as_member(leader, rng),
             _ => leader.fetch(None, epoch, offset, Some(rng.i64(-1..=epoch + 1)).filter(|last| *last >= 0)),
         };
-        let rule = ("isr/read/1", "nothing beyond the high watermark");
-        let holds = |player: &mut Self, answer: &ProbeResponse| match answer {
-            ProbeResponse::Records { values } if !values.is_empty() => {
-                player.has_committed(leader, offset + values.len() as i64)
-            }
-            ProbeResponse::Offset { offset, .. } => player.has_committed(leader, *offset),
-            _ => Ok(true),
+        let observe = |player: &mut Self, exchange: Exchange<'_>| {
+            Ok(ConsumerRead { exchange, high_watermark: player.high_watermark(leader)? }.check()?)
         };
-        self.probe(node, question, rule, holds).map(drop)
+        self.probe(node, question, observe).map(drop)
     }
 
     /// OffsetForLeaderEpoch and a diverging fetch must agree on where an epoch ends.
     fn probe_epoch_end(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
         let (asked, current) = (rng.i64(0..=leader.epoch + 1), leader.epoch);
-        let rule = ("isr/fetch/5", "an epoch up to the one asked for, and the log end for its own");
-        let answer = self.probe(leader.node, leader.end_of(asked, current), rule, |_, answer| {
-            let ProbeResponse::EpochEnd { epoch, end } = *answer else { return Ok(false) };
-            Ok(epoch <= asked.min(current) && (asked != current || end >= leader.end))
+        let answer = self.probe(leader.node, leader.end_of(asked, current), |_, exchange| {
+            Ok(EpochEnd { exchange, asked, leader_epoch: current, log_end: leader.end }.check()?)
         })?;
         let Some(ProbeResponse::EpochEnd { epoch, end }) = answer else { return Ok(()) };
         if asked >= current || end < 0 {
@@ -238,11 +238,10 @@ impl Player {
         }
         let offset = if epoch < asked { rng.i64(end.min(1)..=end + 1) } else { end + 1 };
         let question = leader.fetch(leader.peer, current, offset.max(1), Some(asked));
-        let expected = format!("a divergence at offset {end}, where it says that epoch {asked} ends");
-        let holds = |_: &mut Self, answer: &ProbeResponse| {
-            Ok(matches!(*answer, ProbeResponse::Diverging { epoch, end: at } if at == end && epoch <= asked))
+        let observe = |_: &mut Self, exchange: Exchange<'_>| {
+            Ok(DivergingFetch { exchange, last_epoch: asked, epoch_end: end }.check()?)
         };
-        self.probe(leader.node, question, ("isr/truncate/2", &expected), holds).map(drop)
+        self.probe(leader.node, question, observe).map(drop)
     }
 
     /// Sends a fetch with no leader epoch, or from an older incarnation. It claims no records, so it may be
@@ -256,11 +255,7 @@ impl Player {
         let (topic, reader, broker_epoch) = (leader.topic.to_owned(), Some(member), Some(stated));
         let question =
             ProbeRequest::Fetch { topic, reader, epoch, offset: 0, last_epoch: None, broker_epoch };
-        let rule = ("isr/truncate/2", "an empty log to match any other");
-        self.probe(leader.node, question, rule, |_, answer| {
-            Ok(matches!(answer, ProbeResponse::Records { .. }))
-        })
-        .map(drop)
+        self.probe(leader.node, question, |_, exchange| Ok(FetchFromEmptyLog(exchange).check()?)).map(drop)
     }
 
     fn landmark(&mut self, node: Member, topic: &str, landmark: &Landmark) -> Result<Option<i64>, End> {
@@ -298,6 +293,7 @@ impl Player {
         let (topic, broker_epoch) = (leader.topic.to_owned(), (from == leader.node).then_some(stated));
         let question =
             ProbeRequest::AlterPartition { topic, from, leader_epoch, partition_epoch, broker_epoch, isr };
-        self.must_refuse(controller, question, if defect < 2 { "isr/isr/2" } else { "isr/isr/8" })
+        let defect = if defect < 2 { Defect::OutdatedProposal } else { Defect::InvalidProposal };
+        self.probe_with_defect(controller, question, defect)
     }
 }

@@ -33,9 +33,14 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::View;
+use crate::checks::Observation;
+use crate::checks::isr::elect::ReportedLeader;
+use crate::checks::isr::produce::{AcknowledgedRecord, Acknowledgement, Record, Records};
+use crate::checks::isr::read::ReportedReplica;
+use crate::checks::isr::safety::{Committed, FinalRead, Reread};
 use crate::play::End;
 use crate::play::ground::not_yet;
-use crate::play::invariant::{Broken, broken};
+use crate::play::invariant::Broken;
 use crate::scenario::{Member, Value};
 use crate::targets::cluster::Acks;
 
@@ -113,7 +118,7 @@ pub struct History {
 struct Topic {
     sent: BTreeMap<Value, Sent>,
     /// Records that were acknowledged with acks=all or read, by offset.
-    kept: BTreeMap<u64, Kept>,
+    committed: BTreeMap<u64, Committed>,
     /// The highest offset acknowledged with acks=all.
     last: Option<u64>,
     read: Vec<(u64, Value)>,
@@ -122,15 +127,9 @@ struct Topic {
 #[derive(Debug, Default)]
 struct Sent {
     /// How many times it may have been written.
-    taken: u32,
+    writes: u32,
     /// Its offset, if it was acknowledged with acks=all.
     at: Option<u64>,
-}
-
-#[derive(Debug)]
-struct Kept {
-    value: Value,
-    acknowledged: bool,
 }
 
 impl History {
@@ -166,32 +165,15 @@ impl History {
     /// The first violated invariant.
     pub fn look(&mut self, view: &View) -> Result<(), Broken> {
         for (topic, nodes) in &view.topics {
-            for (node, said) in nodes {
+            for (&node, report) in nodes {
                 if let Some((epoch, leader)) =
-                    said.partition.as_ref().and_then(|it| Some((it.leader_epoch, it.leader?)))
+                    report.partition.as_ref().and_then(|it| Some((it.leader_epoch, it.leader?)))
                 {
                     let first = *self.leaders.entry((topic.clone(), epoch)).or_insert(leader);
-                    if first != leader {
-                        return broken(
-                            "isr/elect/1",
-                            format!(
-                                "{first} and {leader}, both leaders of {topic} in epoch {epoch}, the latter as {node} says"
-                            ),
-                            "one leader an epoch",
-                        );
-                    }
+                    ReportedLeader { topic, node, epoch, leader, first }.check()?;
                 }
-                if let Some(replica) = said.replica
-                    && let (Some(end), Some(high_watermark)) = (replica.log_end, replica.high_watermark)
-                    && high_watermark > end
-                {
-                    return broken(
-                        "isr/commit/1",
-                        format!(
-                            "{topic} at {node} with the high watermark {high_watermark} and the log end {end}"
-                        ),
-                        "a high watermark within the log",
-                    );
+                if let Some(replica) = report.replica {
+                    ReportedReplica { topic, node, replica }.check()?;
                 }
             }
         }
@@ -201,7 +183,7 @@ impl History {
     /// Notes that a record is about to be sent.
     pub fn sends(&mut self, topic: &str, value: &Value) {
         let topic = self.topics.entry(topic.to_owned()).or_default();
-        topic.sent.entry(value.clone()).or_default().taken += 1;
+        topic.sent.entry(value.clone()).or_default().writes += 1;
     }
 
     /// Checks and records the outcome of sending a record.
@@ -214,7 +196,7 @@ impl History {
         let sent = topic.sent.entry(produced.value.clone()).or_default();
         let offset = match produced.outcome {
             Outcome::Refused => {
-                sent.taken = sent.taken.saturating_sub(1);
+                sent.writes = sent.writes.saturating_sub(1);
                 return Ok(());
             }
             Outcome::Acknowledged { offset } if produced.acks == Acks::All => offset,
@@ -225,21 +207,10 @@ impl History {
             return Ok(());
         }
         let value = &produced.value;
-        if let Some(last) = topic.last
-            && offset <= last
-        {
-            let found = format!("{value} acknowledged at offset {offset}");
-            let expected = format!("one beyond {last}, which was acknowledged before it was sent");
-            return broken("isr/produce/1", found, expected);
-        }
+        let read = topic.committed.get(&offset).map(|committed| &committed.value);
+        Acknowledgement { value, offset, last: topic.last, read }.check()?;
         topic.last = Some(offset);
-        let kept =
-            topic.kept.entry(offset).or_insert_with(|| Kept { value: value.clone(), acknowledged: true });
-        kept.acknowledged = true;
-        if kept.value != *value {
-            let found = format!("{value} acknowledged at offset {offset}");
-            return broken("isr/safety/6", found, format!("{}, which was read there before", kept.value));
-        }
+        topic.committed.insert(offset, Committed { value: value.clone(), acknowledged: true });
         Ok(())
     }
 
@@ -263,41 +234,19 @@ impl History {
         let Some(known) = self.topics.get(topic).filter(|_| !self.loses.contains(topic)) else {
             return Ok(());
         };
-        let read: BTreeSet<u64> = known.read.iter().map(|(offset, _)| *offset).collect();
-        let Some((offset, kept)) = known.kept.iter().find(|(offset, _)| !read.contains(offset)) else {
-            return Ok(());
-        };
-        let found = format!("a consumer of {topic} that is not given {} at offset {offset}", kept.value);
-        Err(not_yet(
-            found,
-            if kept.acknowledged { "all that was acknowledged" } else { "all that was read before" },
-        ))
+        let read = FinalRead { topic, committed: &known.committed, read: &known.read };
+        read.check().map_err(|violation| not_yet(violation.found, violation.expected))
     }
 }
 
 impl Topic {
     /// Checks the invariants that hold even if records may be lost.
     fn well_formed(&self, records: &[(u64, Value)]) -> Result<(), Broken> {
-        if let Some(pair) = records.windows(2).find(|pair| pair[0].0 >= pair[1].0) {
-            let found = format!("a consumer that is given offset {} after offset {}", pair[1].0, pair[0].0);
-            return broken("isr/produce/1", found, "offsets that grow");
-        }
+        Records(records).check()?;
         let mut seen: BTreeMap<&Value, u64> = BTreeMap::new();
-        for (offset, value) in records {
-            let Some(sent) = self.sent.get(value) else {
-                let found = format!("{value} read at offset {offset}");
-                return broken("isr/safety/6", found, "what somebody sent there");
-            };
-            if sent.taken == 0 {
-                let found = format!("{value} read at offset {offset}, which was refused");
-                return broken("isr/produce/3", found, "nothing that was refused");
-            }
-            if let Some(first) = seen.insert(value, *offset)
-                && sent.taken == 1
-            {
-                let found = format!("{value} read at offset {first} and at offset {offset}");
-                return broken("isr/produce/1", found, "each record to be read once");
-            }
+        for &(offset, ref value) in records {
+            let writes = self.sent.get(value).map(|sent| sent.writes);
+            Record { value, offset, writes, also_at: seen.insert(value, offset) }.check()?;
         }
         Ok(())
     }
@@ -306,26 +255,16 @@ impl Topic {
     fn keeps(&mut self, records: &[(u64, Value)]) -> Result<(), Broken> {
         let end = records.last().map_or(0, |(offset, _)| offset + 1);
         let given: BTreeMap<u64, &Value> = records.iter().map(|(offset, value)| (*offset, value)).collect();
-        for (offset, kept) in self.kept.range(..end) {
-            let before = if kept.acknowledged { "was acknowledged there" } else { "was read there before" };
-            let (clause, found) = match given.get(offset) {
-                Some(value) if **value == kept.value => continue,
-                Some(value) => ("isr/safety/6", format!("{value} read at offset {offset}")),
-                None => {
-                    let clause = if kept.acknowledged { "isr/safety/3" } else { "isr/safety/5" };
-                    (clause, format!("nothing read at offset {offset}, and more beyond"))
-                }
-            };
-            return broken(clause, found, format!("{}, which {before}", kept.value));
+        for (&offset, committed) in self.committed.range(..end) {
+            Reread { offset, committed, read: given.get(&offset).copied() }.check()?;
         }
-        for (offset, value) in records {
-            let elsewhere = self.sent.get(value).filter(|sent| sent.taken == 1).and_then(|sent| sent.at);
-            if let Some(at) = elsewhere.filter(|at| at != offset) {
-                let found = format!("{value} read at offset {offset}");
-                let expected = format!("it at offset {at}, where it was acknowledged");
-                return broken("isr/produce/1", found, expected);
+        for &(offset, ref value) in records {
+            if let Some(&Sent { writes, at: Some(acknowledged_at) }) = self.sent.get(value) {
+                AcknowledgedRecord { value, offset, writes, acknowledged_at }.check()?;
             }
-            self.kept.entry(*offset).or_insert_with(|| Kept { value: value.clone(), acknowledged: false });
+            self.committed
+                .entry(offset)
+                .or_insert_with(|| Committed { value: value.clone(), acknowledged: false });
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! Plays a cluster with each step chosen from the current state, judged only by what clients observed.
 
 use super::{IN_THE_END, Player, View, creations};
+use crate::checks::isr::is_record_loss;
 use crate::play::ground::Grounded;
 use crate::play::improvise::{Improvised, Situation, StepOutcome};
 use crate::play::{Act, End, Played, Verdict, caught, verdict};
@@ -116,10 +117,7 @@ impl Player {
     /// is determined afterwards. Violations reported by the target itself still count.
     fn unless_by_right(&mut self, verdict: Verdict) -> Verdict {
         let Verdict::Fail(failure) = &verdict else { return verdict };
-        let is_loss = |clause: &String| {
-            ["isr/safety/4", "isr/safety/5", "isr/safety/6", "isr/produce/1"].contains(&clause.as_str())
-        };
-        if self.target_objects || !failure.invariant.as_ref().is_some_and(is_loss) {
+        if self.target_objects || !failure.invariant.as_deref().is_some_and(is_record_loss) {
             return verdict;
         }
         let topics: Vec<String> = self.topics.iter().map(|topic| topic.name.clone()).collect();

@@ -1,11 +1,15 @@
-//! Rules on how the nodes' reported state may change from one step to the next.
+//! Observes how the nodes' reported state changes from one step to the next.
 //!
-//! They need a view of all nodes at one instant, so the player applies them only in simulated time.
+//! This needs a view of all nodes at one instant, so the player does it only in simulated time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{PartitionReport, View};
-use crate::play::invariant::{Broken, broken};
+use crate::checks::Observation;
+use crate::checks::isr::elect::ReportedPartition;
+use crate::checks::isr::read::LeaderOffsets;
+use crate::checks::isr::safety::IsrMember;
+use crate::play::invariant::Broken;
 use crate::scenario::Member;
 
 /// Checks the view after a step. `restarted` are the nodes whose process has ever stopped, and `wiped` is the
@@ -18,10 +22,10 @@ pub(super) fn step(
 ) -> Result<(), Broken> {
     for (topic, nodes) in &after.topics {
         let earlier = before.topics.get(topic);
-        for (node, said) in nodes {
+        for (node, report) in nodes {
             let was = earlier.and_then(|nodes| nodes.get(node)).filter(|_| wiped != Some(*node));
-            if was != Some(said) {
-                of_node(topic, *node, was, said)?;
+            if was != Some(report) {
+                of_node(topic, *node, was, report)?;
             }
         }
         // Only under these conditions is the reported ISR certain to be the latest.
@@ -41,38 +45,19 @@ fn of_node(
     topic: &str,
     node: Member,
     was: Option<&PartitionReport>,
-    said: &PartitionReport,
+    report: &PartitionReport,
 ) -> Result<(), Broken> {
-    let Some(now) = &said.partition else { return Ok(()) };
-    let epoch = now.leader_epoch;
-    if let Some(leader) = now.leader.filter(|leader| !now.isr.contains(leader)) {
-        let found = format!("{leader} leading {topic} from outside the ISR, as {node} says");
-        return broken("isr/elect/1", found, "a leader in the ISR");
-    }
-    if let Some(both) = now.elr.iter().find(|member| now.isr.contains(member)) {
-        let found = format!("{both} in the ISR and the ELR of {topic}, as {node} says");
-        return broken("isr/elr/1", found, "an ELR of replicas that have left the ISR");
-    }
-    let Some(PartitionReport { partition: Some(before), replica }) = was else { return Ok(()) };
-    if epoch < before.leader_epoch {
-        let found = format!("{node} going from epoch {} of {topic} to {epoch}", before.leader_epoch);
-        return broken("isr/elect/1", found, "leader epochs that grow");
-    }
-    let (Some(old), Some(new)) = (replica, said.replica) else { return Ok(()) };
-    if now.leader != Some(node) || epoch != before.leader_epoch {
+    let Some(now) = &report.partition else { return Ok(()) };
+    ReportedPartition { topic, node, before: was.and_then(|was| was.partition.as_ref()), now }.check()?;
+    let Some(PartitionReport { partition: Some(before), replica: Some(old) }) = was else { return Ok(()) };
+    let Some(new) = report.replica else { return Ok(()) };
+    if now.leader != Some(node) || now.leader_epoch != before.leader_epoch {
         return Ok(());
     }
-    let marks = [
-        ("isr/safety/9", "log end", old.log_end, new.log_end),
-        ("isr/read/3", "high watermark", old.high_watermark, new.high_watermark),
-    ];
-    for (clause, mark, old, new) in marks {
-        if let Some((old, new)) = old.zip(new).filter(|(old, new)| new < old) {
-            let found = format!("the {mark} of {topic} falling from {old} to {new} at its leader {node}");
-            return broken(clause, found, "it never to fall within an epoch");
-        }
-    }
-    Ok(())
+    let both = |old: Option<u64>, new: Option<u64>| old.map(u64::cast_signed).zip(new.map(u64::cast_signed));
+    let (log_end, high_watermark) =
+        (both(old.log_end, new.log_end), both(old.high_watermark, new.high_watermark));
+    LeaderOffsets { topic, node: &node, log_end, high_watermark }.check()
 }
 
 fn members_hold_committed(
@@ -80,19 +65,19 @@ fn members_hold_committed(
     nodes: &BTreeMap<Member, PartitionReport>,
     restarted: &BTreeSet<Member>,
 ) -> Result<(), Broken> {
-    let Some(agreed) = nodes.values().next().and_then(|said| said.partition.as_ref()) else { return Ok(()) };
-    let replica = |node: &Member| nodes.get(node)?.replica;
-    let Some(committed) = agreed.leader.and_then(|leader| replica(&leader)?.high_watermark) else {
+    let Some(agreed) = nodes.values().next().and_then(|report| report.partition.as_ref()) else {
         return Ok(());
     };
-    for member in agreed.isr.iter().filter(|member| !restarted.contains(member)) {
-        if let Some(end) = replica(member).and_then(|replica| replica.log_end)
-            && end < committed
-            && nodes.values().all(|said| said.partition.as_ref() == Some(agreed))
-        {
-            let found = format!("{member} in the ISR of {topic} with log end {end}");
-            let expected = format!("every record below the leader's high watermark, {committed}");
-            return broken("isr/safety/1", found, expected);
+    let replica = |node: &Member| nodes.get(node)?.replica;
+    let Some(high_watermark) = agreed.leader.and_then(|leader| replica(&leader)?.high_watermark) else {
+        return Ok(());
+    };
+    if nodes.values().any(|report| report.partition.as_ref() != Some(agreed)) {
+        return Ok(());
+    }
+    for &member in agreed.isr.iter().filter(|member| !restarted.contains(member)) {
+        if let Some(log_end) = replica(&member).and_then(|replica| replica.log_end) {
+            IsrMember { topic, member, log_end, high_watermark }.check()?;
         }
     }
     Ok(())

@@ -33,6 +33,7 @@ use serde::{Deserialize, Serialize};
 use super::ground::{Ground, Grounded, polled};
 use super::steps::wrong;
 use super::{End, Played, Verdict, unsupported, verdict};
+use crate::checks::isr::safety::FinalRead;
 use crate::scenario::{Line, Member, MessageSelector, PartitionExpectation, Scenario, Step, Who};
 use crate::targets::cluster::{Clients, PartitionView, Partitions, ReplicaView, Topic};
 use crate::targets::{Capability, Fault, System};
@@ -242,7 +243,7 @@ impl Player {
                 player.history.is_complete(&topic.name)
             });
             // The record is not merely late. It is lost.
-            read.map_err(|end| end.violating("isr/safety/4"))?;
+            read.map_err(|end| end.violating(FinalRead::CLAUSE))?;
         }
         Ok(())
     }

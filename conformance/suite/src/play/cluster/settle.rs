@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use super::Player;
+use crate::checks::Observation;
+use crate::checks::isr::liveness::ReplicaOffsets;
 use crate::play::End;
-use crate::play::ground::{Grounded, met};
+use crate::play::ground::{Grounded, not_yet};
 use crate::play::post::HoldsMessages;
 use crate::scenario::{Expectation, Member, MessageSelector, OfTopic, PartitionExpectation, Step};
 use crate::targets::Fault;
@@ -56,7 +58,7 @@ impl Player {
         for topic in self.topics.clone() {
             if self.history.knows(&topic.name) && self.can_have_isr(&topic.name, &topic.replicas)? {
                 self.wait(|player| player.has_converged(&topic))
-                    .map_err(|end| end.violating("isr/liveness/1"))?;
+                    .map_err(|end| end.violating(ReplicaOffsets::CLAUSE))?;
             }
         }
         Ok(())
@@ -84,7 +86,7 @@ impl Player {
             offsets.extend(replica.log_end);
             offsets.extend(replica.high_watermark.filter(|_| self.is_simulated || leader == Some(*node)));
         }
-        let found = format!("the log ends and high watermarks {offsets:?} of {}", topic.name);
-        met(offsets.windows(2).all(|pair| pair[0] == pair[1]), found, "equal logs, fully committed")
+        let replicas = ReplicaOffsets { topic: &topic.name, offsets: &offsets };
+        replicas.check().map_err(|violation| not_yet(violation.found, violation.expected))
     }
 }

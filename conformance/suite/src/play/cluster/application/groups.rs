@@ -1,6 +1,8 @@
 //! Consumer groups: committed offsets, and the single member that the suite simulates.
 
-use super::{error_name, tried, violation};
+use super::{error_name, tried};
+use crate::checks::Observation;
+use crate::checks::clients::group::{Assignment, EVICTED, FetchedOffset, MemberError, Rejoin};
 use crate::play::End;
 use crate::play::cluster::Player;
 use crate::play::ground::{Grounded, not_yet, polled};
@@ -9,15 +11,10 @@ use crate::scenario::Member;
 use crate::targets::Fault;
 use crate::targets::cluster::application::Groups;
 
-/// Errors meaning that a member is not in the generation it named.
-const EVICTED: [&str; 4] =
-    ["UNKNOWN_MEMBER_ID", "ILLEGAL_GENERATION", "REBALANCE_IN_PROGRESS", "GROUP_ID_NOT_FOUND"];
-
 /// Like [`tried`], for a group member's request.
 fn tried_as_member<T>(node: Member, request: &str, answer: Result<T, Fault>) -> Result<T, End> {
-    if let Some(name) = error_name(&answer).filter(|name| EVICTED.contains(name)) {
-        let found = format!("the coordinator {node}, which responds to the member's {request} with {name}");
-        return violation("clients/group/2", found, "the member to stay in its generation");
+    if let Some(error) = error_name(&answer) {
+        MemberError { node, request, error }.check()?;
     }
     tried(node, request, answer)
 }
@@ -61,11 +58,8 @@ impl Player {
             return Err(not_yet(found, "its success"));
         }
         let member = tried(node, "JoinGroup", answer)?;
-        if let Some(before) =
-            before.filter(|before| before.id == member.id && member.generation < before.generation)
-        {
-            let found = format!("the member of {group} in generation {}", member.generation);
-            return violation("clients/group/2", found, format!("at least {}, as before", before.generation));
+        if let Some(before) = &before {
+            Rejoin { group, before, now: &member }.check()?;
         }
         self.memory.members.insert(group.to_owned(), member);
         Ok(())
@@ -82,12 +76,8 @@ impl Player {
             let found = format!("the coordinator {node}, which rebalances {group}");
             return Err(not_yet(found, "the member in its generation"));
         }
-        if !tried_as_member(node, "Heartbeat or SyncGroup", answer)? {
-            let found =
-                format!("the coordinator {node}, which gives the member of {group} another assignment");
-            return violation("clients/group/2", found, format!("{topic}, as before"));
-        }
-        Ok(())
+        let has_topic = tried_as_member(node, "Heartbeat or SyncGroup", answer)?;
+        Ok(Assignment { node, group, topic, has_topic }.check()?)
     }
 
     pub(super) fn commit(&mut self, group: &str, topic: &str, offset: u64) -> Result<(), End> {
@@ -103,15 +93,11 @@ impl Player {
 
     pub(super) fn is_committed(&mut self, group: &str, topic: &str, offset: u64) -> Result<(), End> {
         let node = self.coordinator(group)?;
-        let committed = match self.groups()?.committed(node, group, topic) {
+        let fetched = match self.groups()?.committed(node, group, topic) {
             answer if error_name(&answer) == Some("GROUP_ID_NOT_FOUND") => None,
             answer => tried(node, "OffsetFetch", answer)?,
         };
-        if committed != Some(offset) {
-            let told = committed.map_or_else(|| "no offset".to_owned(), |offset| format!("offset {offset}"));
-            let found = format!("the coordinator {node}, which has {told} of {group} for {topic}");
-            return violation("clients/group/1", found, format!("offset {offset}"));
-        }
+        FetchedOffset { node, group, topic, committed: offset, fetched }.check()?;
         // A client with a stale coordinator must be redirected, not given a fatal error.
         for other in self.ground.in_touch().into_iter().filter(|other| *other != node) {
             drop(polled(tried(other, "OffsetFetch", self.groups()?.committed(other, group, topic)))?);

@@ -13,38 +13,13 @@ mod tests;
 use std::collections::BTreeMap;
 
 use super::Player;
+use crate::checks::Observation;
+use crate::checks::clients::errors::ErrorResponse;
 use crate::play::End;
 use crate::play::ground::{Grounded, not_yet, polled, retried};
-use crate::play::invariant::Broken;
 use crate::scenario::{Action, Member, Usage};
 use crate::targets::Fault;
 use crate::targets::cluster::application::{Applications, Membership};
-
-/// The errors that Kafka's clients retry.
-const RETRIABLE: [&str; 22] = [
-    "BROKER_NOT_AVAILABLE",
-    "COORDINATOR_LOAD_IN_PROGRESS",
-    "COORDINATOR_NOT_AVAILABLE",
-    "CORRUPT_MESSAGE",
-    "FENCED_LEADER_EPOCH",
-    "INCONSISTENT_TOPIC_ID",
-    "KAFKA_STORAGE_ERROR",
-    "LEADER_NOT_AVAILABLE",
-    "LISTENER_NOT_FOUND",
-    "NETWORK_EXCEPTION",
-    "NOT_COORDINATOR",
-    "NOT_ENOUGH_REPLICAS",
-    "NOT_ENOUGH_REPLICAS_AFTER_APPEND",
-    "NOT_LEADER_OR_FOLLOWER",
-    "OFFSET_NOT_AVAILABLE",
-    "REPLICA_NOT_AVAILABLE",
-    "REQUEST_TIMED_OUT",
-    "THROTTLING_QUOTA_EXCEEDED",
-    "UNKNOWN_LEADER_EPOCH",
-    "UNKNOWN_TOPIC_ID",
-    "UNKNOWN_TOPIC_OR_PARTITION",
-    "UNSTABLE_OFFSET_COMMIT",
-];
 
 /// Client-side state of a scenario's applications.
 #[derive(Default)]
@@ -70,15 +45,10 @@ fn error_name<T>(answer: &Result<T, Fault>) -> Option<&str> {
 
 /// Interprets a node's response the way a client would.
 fn tried<T>(node: Member, request: &str, answer: Result<T, Fault>) -> Result<T, End> {
-    if let Some(name) = error_name(&answer).filter(|name| !RETRIABLE.contains(name)) {
-        let found = format!("{node}, which responds to {request} with {name}");
-        return violation("clients/errors/1", found, "success, or an error that clients retry");
+    if let Some(error) = error_name(&answer) {
+        ErrorResponse { node, request, error }.check()?;
     }
     retried(answer, &format!("{request} failing at {node}: "), "its success")
-}
-
-fn violation<T>(invariant: &'static str, found: String, expected: impl Into<String>) -> Result<T, End> {
-    Err(Broken { invariant, found, expected: expected.into() }.into())
 }
 
 impl Player {

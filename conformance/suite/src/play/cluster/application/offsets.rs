@@ -3,10 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{error_name, tried, violation};
+use super::{error_name, tried};
+use crate::checks::Observation;
+use crate::checks::clients::offsets::{EndOffset, FetchedRecord, Lookup, PositionValidation};
+use crate::checks::isr::Exchange;
+use crate::play::End;
 use crate::play::cluster::Player;
 use crate::play::ground::{Grounded, LOOK, not_yet, polled};
-use crate::play::{End, ProbeExchange};
 use crate::scenario::Member;
 use crate::targets::Fault;
 use crate::targets::cluster::application::Position;
@@ -29,12 +32,7 @@ pub(super) struct Reported {
 impl Reported {
     /// Checks an end offset. `acknowledged` is the end of all records acknowledged to producers.
     pub(super) fn end(&mut self, node: Member, end: i64, acknowledged: i64) -> Result<(), End> {
-        let least = self.end.max(acknowledged);
-        if end < least {
-            let before = if self.end == least { "consumers were told" } else { "was acknowledged" };
-            let found = format!("{node}, which leads and gives {end} as the end offset");
-            return violation("clients/offsets/1", found, format!("at least {least}, which {before} before"));
-        }
+        EndOffset { node, end, reported: self.end, acknowledged }.check()?;
         self.end = end;
         Ok(())
     }
@@ -42,22 +40,10 @@ impl Reported {
     /// Checks the timestamps and epochs of the records returned to a consumer.
     pub(super) fn records(&mut self, records: &[Position]) -> Result<(), End> {
         let mut floor = -1;
-        for record @ Position { offset, time, epoch } in records {
-            let first = *self.records.entry(*offset).or_insert(*record);
-            if first.time != *time {
-                let found = format!("the record at offset {offset} with the timestamp {time}");
-                return violation("clients/offsets/2", found, format!("{}, as before", first.time));
-            }
-            if first.epoch != *epoch || (0..floor).contains(epoch) {
-                let found = format!("the record at offset {offset} in leader epoch {epoch}");
-                let expected = if first.epoch == *epoch {
-                    format!("at least {floor}, as before it")
-                } else {
-                    format!("{}, as before", first.epoch)
-                };
-                return violation("clients/offsets/3", found, expected);
-            }
-            floor = floor.max(*epoch);
+        for &record in records {
+            let first = *self.records.entry(record.offset).or_insert(record);
+            FetchedRecord { record, first, floor }.check()?;
+            floor = floor.max(record.epoch);
         }
         Ok(())
     }
@@ -68,21 +54,10 @@ impl Reported {
         node: Member,
         records: &[Position],
         time: i64,
-        answer: Position,
+        response: Position,
     ) -> Result<(), End> {
-        let first = records.iter().find(|record| record.time >= time).map_or(-1, |record| record.offset);
-        if answer.offset != first {
-            let found = format!("{node}, which gives offset {} for the time of a record", answer.offset);
-            let expected = format!("{first}, the first record at or after that time");
-            return violation("clients/offsets/2", found, expected);
-        }
-        match self.epochs.insert(time, answer.epoch) {
-            Some(before) if answer.epoch < before => {
-                let found = format!("{node}, which gives leader epoch {} for offset {first}", answer.epoch);
-                violation("clients/offsets/3", found, format!("{before}, as before"))
-            }
-            _ => Ok(()),
-        }
+        let epoch_before = self.epochs.insert(time, response.epoch);
+        Ok(Lookup { node, records, time, response, epoch_before }.check()?)
     }
 }
 
@@ -138,8 +113,7 @@ impl Player {
         Ok(())
     }
 
-    /// Checks the epoch's end offset for a consumer that has read offset `last`. An earlier end makes the
-    /// consumer think that the log was truncated (KIP-320).
+    /// Checks the epoch's end offset for a consumer that has read offset `last`.
     fn epoch_holds(&mut self, node: Member, topic: &str, epoch: i32, last: i64) -> Result<(), End> {
         let question =
             ProbeRequest::EndOffset { topic: topic.to_owned(), epoch: epoch.into(), current: None };
@@ -149,12 +123,7 @@ impl Player {
             Some(Ok(ProbeResponse::Refused { error })) => Err(Fault::Refused(error)),
             Some(answer) => answer,
         };
-        match tried(node, "OffsetForLeaderEpoch", answer)? {
-            ProbeResponse::EpochEnd { end, .. } if end > last => Ok(()),
-            answer => {
-                let expected = format!("an end after offset {last}, which is in that epoch");
-                violation("clients/offsets/3", ProbeExchange { node, question, answer }.finding(), expected)
-            }
-        }
+        let response = &tried(node, "OffsetForLeaderEpoch", answer)?;
+        Ok(PositionValidation { exchange: Exchange { node, request: &question, response }, last }.check()?)
     }
 }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use super::{error_name, names_leader, tried, violation};
+use super::{error_name, names_leader, tried};
+use crate::checks::Observation;
+use crate::checks::clients::producer::{ProduceError, Retry};
 use crate::play::cluster::{Outcome, Player, Produced, REQUEST};
 use crate::play::ground::{Grounded, not_yet, polled};
 use crate::play::steps::wrong;
@@ -14,9 +16,6 @@ use crate::targets::cluster::application::Sequence;
 
 /// Timeout for a request that is allowed to fail.
 const ONE_TRY: Duration = Duration::from_secs(2);
-
-/// Errors meaning that the broker has forgotten the producer or its batches.
-const FORGOTTEN: [&str; 2] = ["OUT_OF_ORDER_SEQUENCE_NUMBER", "UNKNOWN_PRODUCER_ID"];
 
 pub(super) struct Producer {
     first: Sequence,
@@ -118,20 +117,15 @@ impl Player {
         let (to, acks) = (Some(node), Acks::All);
         let produced = Produced { topic: topic.to_owned(), to, acks, value: value.clone(), outcome, told };
         self.ground.note_once(Act::Produced(produced.clone()));
-        if let Some(name) = error_name(&answer).filter(|name| FORGOTTEN.contains(name)) {
-            let found =
-                format!("{node}, which responds to {value}, batch {index} of its producer, with {name}");
-            return violation("clients/producer/2", found, "a leader that remembers the producer's batches");
+        if let Some(error) = error_name(&answer) {
+            ProduceError { node, value, sequence: index, error }.check()?;
         }
         let offset = tried(node, "Produce", answer)?;
         let end = self.history.acknowledged_end(topic);
         let batch = &mut self.producer(topic)?.batches[index];
         batch.is_acknowledged = true;
         match (batch.offset, offset) {
-            (Some(first), Some(again)) if first != again => {
-                let found = format!("the retry of {value} acknowledged at offset {again}");
-                return violation("clients/producer/1", found, format!("offset {first}, as the first time"));
-            }
+            (Some(first), Some(again)) => Retry { value, first, again }.check()?,
             (None, Some(_)) => {
                 batch.offset = offset;
                 // If other producers have written in the meantime, its first attempt may precede their

@@ -1,36 +1,19 @@
-//! Topics in the model, and the rules for replica placement.
+//! Topics in the model.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_conformance_suite::checks::{Observation, Violation};
 use highwater_core::controller::{
-    ControllerError as Error, ControllerRequest, INTERNAL_TOPICS, Image, METADATA_TOPIC, MorePartitions,
-    NewTopic, PartitionRegistration, Topic, TopicReference,
+    ControllerError as Error, INTERNAL_TOPICS, Image, METADATA_TOPIC, MorePartitions, NewTopic,
+    PartitionRegistration, Topic, TopicReference,
 };
 use highwater_core::partition::{LeaderRecovery, PartitionState};
 use highwater_core::{NodeId, Uuid};
 
-use super::model::{Model, NONSENSE, of_topic};
-use super::{CheckResult, Fact, Run, Verdict, unless};
-use crate::oracle::new_topic;
+use super::{Content, Expected, INVALID_VALUE, Model, of_topic, unless};
+use crate::checks::controller::topic::{Placement, TopicId};
 
-pub(super) const PER_REQUEST: i32 = 10_000;
-
-impl Run<'_> {
-    /// Checks that many small topics, created on a copy, get different leaders. Needs two active brokers.
-    pub(super) fn spreads_leaders(&self) -> CheckResult {
-        let topics = (0..80).map(|number| new_topic(number.to_string(), 1, 1)).collect();
-        let mut copy = self.core.clone();
-        copy.handle(self.now, 0, ControllerRequest::CreateTopics { topics, validate_only: false });
-        let leader =
-            |number: i32| copy.image().partition(copy.image().topic_id(&number.to_string())?, 0)?.leader;
-        rule!(
-            (1..80).any(|number| leader(number) != leader(0)),
-            "controller/topic/2",
-            "80 new topics with the same leader"
-        );
-        Ok(())
-    }
-}
+pub(crate) const PER_REQUEST: i32 = 10_000;
 
 /// The new partitions of a topic.
 struct Wanted<'a> {
@@ -47,7 +30,7 @@ impl Model {
         &mut self,
         topics: &[NewTopic],
         chosen: Option<&Image>,
-    ) -> CheckResult<Vec<Verdict>> {
+    ) -> Result<Vec<Expected>, Violation> {
         let (partitions, replicas) = (self.config.default_partitions, self.config.default_replication_factor);
         let size =
             |topic: &NewTopic| match (&topic.assignments[..], topic.partitions, topic.replication_factor) {
@@ -60,26 +43,25 @@ impl Model {
         if topics.iter().map(|topic| size(topic).0.max(0)).sum::<i32>() > PER_REQUEST {
             return Ok(vec![Err(vec![Error::POLICY_VIOLATION])]);
         }
-        let mut verdicts = Vec::new();
+        let mut results = Vec::new();
         for (at, topic) in topics.iter().enumerate() {
             let (count, factor) = size(topic);
             let wanted =
                 Wanted { first: 0, count, factor: factor.max(0) as usize, assignments: &topic.assignments };
             let is_repeated = topics.iter().filter(|other| other.name == topic.name).count() > 1;
             if let Err(codes) = self.check_topic(topic, &wanted, is_repeated) {
-                verdicts.push(Err(codes));
+                results.push(Err(codes));
                 continue;
             }
             let id = chosen.map_or(Some(Uuid(2 + at as u128)), |image| image.topic_id(&topic.name));
-            // In the text form of Kafka's tools, 62 is a dash.
-            let id = id.filter(|id| id.0 > 1 && id.0 >> 122 != 62 && !self.topics.contains_key(id));
-            let id = id.ok_or_else(|| format!("controller/topic/1: no new id for {topic:?}"))?;
+            TopicId { name: &topic.name, id, topics: &self.topics }.check()?;
+            let id = id.unwrap_or_default();
             self.topics.insert(id, Topic { name: topic.name.clone(), partitions: BTreeMap::new() });
             topic.configs.iter().for_each(|(key, value)| self.set(&of_topic(&topic.name), key, Some(value)));
             self.add_partitions(id, &wanted, chosen)?;
-            verdicts.push(Ok(if chosen.is_some() { Fact::Topic(id) } else { Fact::None }));
+            results.push(Ok(if chosen.is_some() { Content::Topic(id) } else { Content::None }));
         }
-        Ok(verdicts)
+        Ok(results)
     }
 
     fn check_topic(&self, topic: &NewTopic, wanted: &Wanted<'_>, is_repeated: bool) -> Result<(), Vec<i16>> {
@@ -98,7 +80,7 @@ impl Model {
                 Error::INVALID_TOPIC,
             ),
             (self.topic_id(name).is_some(), Error::TOPIC_ALREADY_EXISTS),
-            (topic.configs.iter().any(|(_, value)| value == NONSENSE), Error::INVALID_CONFIG),
+            (topic.configs.iter().any(|(_, value)| value == INVALID_VALUE), Error::INVALID_CONFIG),
             (wanted.count <= 0, Error::INVALID_PARTITIONS),
             (is_misplaced, misplacement),
         ])
@@ -127,33 +109,38 @@ impl Model {
         &mut self,
         topics: &[MorePartitions],
         chosen: Option<&Image>,
-    ) -> CheckResult<Vec<Verdict>> {
-        let (mut verdicts, mut left) = (Vec::new(), PER_REQUEST);
+    ) -> Result<Vec<Expected>, Violation> {
+        let (mut results, mut left) = (Vec::new(), PER_REQUEST);
         for more in topics {
             let Some(id) = self.topic_id(&more.name) else {
-                verdicts.push(Err(vec![Error::UNKNOWN_TOPIC_OR_PARTITION]));
+                results.push(Err(vec![Error::UNKNOWN_TOPIC_OR_PARTITION]));
                 continue;
             };
             let partitions = &self.topics[&id].partitions;
             let factor = partitions.get(&0).map_or(1, |first| first.state.replicas.len());
             let first = partitions.len() as i32;
             let wanted = Wanted { first, count: more.count - first, factor, assignments: &more.assignments };
-            let verdict = unless(&[
+            let result = unless(&[
                 (wanted.count <= 0, Error::INVALID_PARTITIONS),
                 (INTERNAL_TOPICS.contains(&more.name.as_str()), Error::INVALID_TOPIC),
                 (wanted.count > left, Error::POLICY_VIOLATION),
             ])
             .and_then(|()| unless(&[self.misplacement(&wanted)]));
-            if verdict.is_ok() {
+            if result.is_ok() {
                 left -= wanted.count;
                 self.add_partitions(id, &wanted, chosen)?;
             }
-            verdicts.push(verdict.map(|()| Fact::None));
+            results.push(result.map(|()| Content::None));
         }
-        Ok(verdicts)
+        Ok(results)
     }
 
-    fn add_partitions(&mut self, topic: Uuid, wanted: &Wanted<'_>, chosen: Option<&Image>) -> CheckResult {
+    fn add_partitions(
+        &mut self,
+        topic: Uuid,
+        wanted: &Wanted<'_>,
+        chosen: Option<&Image>,
+    ) -> Result<(), Violation> {
         let mut placed = wanted.assignments.to_vec();
         if placed.is_empty() {
             let indexes = wanted.first..wanted.first + wanted.count;
@@ -161,7 +148,8 @@ impl Model {
                 |index| chosen.and_then(|image| image.partition(topic, index)).map(|it| it.replicas.clone());
             placed = indexes.map(|index| found(index).unwrap_or(vec![NodeId(0); wanted.factor])).collect();
             if chosen.is_some() {
-                self.judge_placement(&placed, wanted.factor)?;
+                Placement { brokers: &self.brokers, partitions: &placed, replication_factor: wanted.factor }
+                    .check()?;
             }
         }
         for (index, replicas) in (wanted.first..).zip(placed) {
@@ -185,54 +173,7 @@ impl Model {
         Ok(())
     }
 
-    fn judge_placement(&self, placed: &[Vec<NodeId>], factor: usize) -> CheckResult {
-        const CLAUSE: &str = "controller/topic/2";
-        let mut racks: BTreeMap<_, Vec<NodeId>> = BTreeMap::new();
-        for (id, broker) in self.brokers.iter().filter(|(_, broker)| !broker.in_controlled_shutdown) {
-            racks.entry(&broker.rack).or_default().push(*id);
-        }
-        for replicas in placed {
-            let taken = |rack: &[NodeId]| rack.iter().filter(|id| replicas.contains(id)).count();
-            let is_distinct = racks.values().map(|rack| taken(rack)).sum::<usize>() == factor;
-            rule!(
-                replicas.len() == factor && is_distinct && self.is_active(replicas[0]),
-                CLAUSE,
-                "the replicas {replicas:?}"
-            );
-            let most = racks.values().map(|rack| taken(rack)).max().unwrap_or(0);
-            for rack in racks.values() {
-                rule!(
-                    taken(rack) == rack.len() || taken(rack) + 1 >= most,
-                    CLAUSE,
-                    "{replicas:?}, in too few racks"
-                );
-                let active = rack.iter().filter(|id| self.is_active(**id));
-                let used = active.clone().filter(|id| replicas.contains(id)).count();
-                rule!(
-                    used == taken(rack).min(active.count()),
-                    CLAUSE,
-                    "{replicas:?}, needlessly on a fenced broker"
-                );
-            }
-        }
-        let brokers: Vec<NodeId> = racks.values().flatten().copied().collect();
-        let is_even = racks.values().all(|rack| rack.len() * racks.len() == brokers.len());
-        if is_even && brokers.iter().all(|id| self.is_active(*id)) {
-            for round in placed.chunks_exact(brokers.len()) {
-                let leads = |id: &NodeId| round.iter().any(|replicas| replicas[0] == *id);
-                let holds =
-                    |id: &NodeId| round.iter().filter(|replicas| replicas.contains(id)).count() == factor;
-                rule!(
-                    brokers.iter().all(|id| leads(id) && holds(id)),
-                    CLAUSE,
-                    "the unbalanced placement {placed:?}"
-                );
-            }
-        }
-        Ok(())
-    }
-
-    pub(super) fn delete_topic(&mut self, topic: &TopicReference) -> Verdict {
+    pub(super) fn delete_topic(&mut self, topic: &TopicReference) -> Expected {
         let id = match topic {
             TopicReference::Name(name) => {
                 self.topic_id(name).ok_or(vec![Error::UNKNOWN_TOPIC_OR_PARTITION])?
@@ -241,6 +182,6 @@ impl Model {
         };
         let topic = self.topics.remove(&id).ok_or(vec![Error::UNKNOWN_TOPIC_ID])?;
         self.settings.remove(&of_topic(&topic.name));
-        Ok(Fact::None)
+        Ok(Content::None)
     }
 }

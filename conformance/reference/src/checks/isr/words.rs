@@ -1,10 +1,14 @@
 //! Formats requests and responses for findings.
 
-use highwater_core::partition::{Acks, PartitionError, PartitionFetch, Role};
-use highwater_core::{Epoch, EpochEnd, Offset};
+use highwater_core::partition::{Acks, PartitionError, PartitionFetch, PartitionState, Role};
+use highwater_core::{Epoch, EpochEnd, NodeId, Offset};
 
-use super::super::errors;
-use crate::oracle::Located;
+use super::replica::Located;
+use crate::errors;
+
+pub(super) fn names(nodes: &[NodeId]) -> String {
+    format!("{{{}}}", nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(","))
+}
 
 pub(super) trait Words {
     fn words(&self) -> String;
@@ -19,6 +23,13 @@ impl Words for PartitionError {
 impl Words for PartitionFetch {
     fn words(&self) -> String {
         format!("a fetch from {}@{} in epoch {}", self.offset, self.last_epoch, self.leader_epoch)
+    }
+}
+
+impl Words for PartitionState {
+    fn words(&self) -> String {
+        let (leader, isr, elr) = (names(self.leader.as_slice()), names(&self.isr), names(&self.elr));
+        format!("leader {leader} in epoch {}, ISR {isr}, ELR {elr}", self.leader_epoch)
     }
 }
 

@@ -4,9 +4,9 @@ use highwater_core::controller::{ControllerError as Error, ElectionKind, Image, 
 use highwater_core::partition::{AlterPartition, LeaderRecovery, PartitionError, PartitionState};
 use highwater_core::{NodeId, Uuid};
 
-use super::model::Model;
-use super::{Fact, Verdict, unless};
-use crate::oracle::proposal_errors;
+use super::{Content, Expected, Model, unless};
+use crate::checks::isr::metadata::Registration;
+use crate::checks::isr::proposal::proposal_errors;
 
 /// Why a partition is being reviewed.
 #[derive(Clone, Copy)]
@@ -23,16 +23,16 @@ pub(super) enum Cause<'a> {
 }
 
 impl Model {
-    pub(super) fn partitions(&self) -> Vec<(Uuid, i32)> {
+    pub(crate) fn partitions(&self) -> Vec<(Uuid, i32)> {
         let topics = self.topics.iter();
         topics.flat_map(|(id, topic)| topic.partitions.keys().map(|index| (*id, *index))).collect()
     }
 
-    pub(super) fn state(&self, topic: Uuid, index: i32) -> Option<&PartitionState> {
+    pub(crate) fn state(&self, topic: Uuid, index: i32) -> Option<&PartitionState> {
         Some(&self.topics.get(&topic)?.partitions.get(&index)?.state)
     }
 
-    pub(super) fn hosted_by(&self, broker: NodeId) -> Vec<(Uuid, i32)> {
+    pub(crate) fn hosted_by(&self, broker: NodeId) -> Vec<(Uuid, i32)> {
         let mut hosted = self.partitions();
         hosted.retain(|&(topic, index)| {
             self.state(topic, index).is_some_and(|it| it.replicas.contains(&broker))
@@ -40,7 +40,7 @@ impl Model {
         hosted
     }
 
-    pub(super) fn leads_anything(&self, broker: NodeId) -> bool {
+    pub(crate) fn leads_anything(&self, broker: NodeId) -> bool {
         self.topics.values().any(|topic| topic.partitions.values().any(|it| it.state.leader == Some(broker)))
     }
 
@@ -89,8 +89,9 @@ impl Model {
             Cause::Review => {}
             Cause::Leaves { broker, unclean } => (gone, lost) = (Some(broker), unclean.then_some(broker)),
             Cause::Election(kind) => unclean = kind == ElectionKind::Unclean,
-            Cause::Proposal(wish) => {
-                (state.isr, state.recovery) = (wish.isr.iter().map(|it| it.0).collect(), wish.recovery);
+            Cause::Proposal(proposal) => {
+                (state.isr, state.recovery) =
+                    (proposal.isr.iter().map(|it| it.0).collect(), proposal.recovery);
                 for (id, directory) in state.replicas.iter().zip(&mut new.directories) {
                     if state.isr.contains(id) && self.has_lost_disk(topic, index, *id) {
                         *directory = self.new_directory(*id);
@@ -194,7 +195,7 @@ impl Model {
         kind: ElectionKind,
         named: Option<&[(String, i32)]>,
         image: &Image,
-    ) -> Vec<Verdict> {
+    ) -> Vec<Expected> {
         let partitions = match named {
             Some(named) => {
                 named.iter().map(|(name, index)| (self.topic_id(name).unwrap_or_default(), *index)).collect()
@@ -211,34 +212,38 @@ impl Model {
             };
             unless(&[(is_needless, Error::ELECTION_NOT_NEEDED)])?;
             unless(&[(!self.review(topic, index, Cause::Election(kind), image), failure)])
-                .map(|()| Fact::None)
+                .map(|()| Content::None)
         };
-        let verdicts = partitions.into_iter().map(&mut elect);
-        verdicts
-            .filter(|verdict| named.is_some() || *verdict != Err(vec![Error::ELECTION_NOT_NEEDED]))
-            .collect()
+        let results = partitions.into_iter().map(&mut elect);
+        results.filter(|result| named.is_some() || *result != Err(vec![Error::ELECTION_NOT_NEEDED])).collect()
     }
 
-    pub(super) fn alter(&mut self, topic: Uuid, index: i32, wish: &AlterPartition, image: &Image) -> Verdict {
-        let is_stale = self.check_broker_epoch(wish.leader, wish.broker_epoch).is_err();
+    pub(super) fn alter(
+        &mut self,
+        topic: Uuid,
+        index: i32,
+        proposal: &AlterPartition,
+        image: &Image,
+    ) -> Expected {
+        let is_stale = self.check_broker_epoch(proposal.leader, proposal.broker_epoch).is_err();
         unless(&[
             (is_stale, PartitionError::StaleBrokerEpoch as i16),
             (!self.topics.contains_key(&topic), PartitionError::UnknownTopicId as i16),
         ])?;
         let state = self.state(topic, index).ok_or(vec![PartitionError::UnknownTopicOrPartition as i16])?;
-        unless(&proposal_errors(state, wish).map(|(applies, error)| (applies, error as i16)))?;
+        unless(&proposal_errors(state, proposal).map(|(applies, error)| (applies, error as i16)))?;
         let is_eligible = |&(id, epoch): &(NodeId, i64)| {
-            self.is_active(id) && (epoch == -1 || epoch == self.brokers[&id].epoch)
+            self.brokers.get(&id).is_some_and(|broker| Registration::of(broker).is_eligible(epoch))
         };
-        if !wish.isr.iter().all(is_eligible) {
+        if !proposal.isr.iter().all(is_eligible) {
             let partition = self.topics.get_mut(&topic).and_then(|topic| topic.partitions.get_mut(&index));
             partition.into_iter().for_each(|partition| partition.state.partition_epoch += 1);
             return Err(vec![PartitionError::IneligibleReplica as i16]);
         }
-        self.review(topic, index, Cause::Proposal(wish), image);
-        let state = image.partition(topic, index).filter(|state| state.leader == Some(wish.leader));
+        self.review(topic, index, Cause::Proposal(proposal), image);
+        let state = image.partition(topic, index).filter(|state| state.leader == Some(proposal.leader));
         state
-            .map(|state| Fact::Partition(topic, index, state.clone()))
+            .map(|state| Content::Partition(topic, index, state.clone()))
             .ok_or(vec![PartitionError::NewLeaderElected as i16])
     }
 }

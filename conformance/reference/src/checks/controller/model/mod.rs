@@ -1,37 +1,77 @@
 //! The metadata that the clauses require, with its configuration and feature levels.
 
+mod brokers;
+mod partitions;
+mod topics;
+
 use std::collections::BTreeMap;
 
+use highwater_conformance_suite::checks::Violation;
 use highwater_core::controller::{
-    BrokerRegistration, Config, ConfigChange, ConfigKey, ConfigOperation, ConfigResource,
-    ControllerError as Error, ControllerRegistration, Image, MIN_ISR, MetadataVersion, Topic,
-    UNCLEAN_ELECTION,
+    BrokerRegistration, BrokerStanding, Config, ConfigChange, ConfigKey, ConfigOperation, ConfigResource,
+    ControllerError as Error, ControllerRegistration, ControllerRequest, Image, MIN_ISR, MetadataVersion,
+    Topic, UNCLEAN_ELECTION,
 };
-use highwater_core::{NodeId, Uuid};
+use highwater_core::partition::PartitionState;
+use highwater_core::{Instant, NodeId, Offset, Uuid};
 
-use super::{CheckResult, Fact, Verdict, unless};
-use crate::oracle::same_members;
+use super::decision::Input;
+use crate::checks::isr::metadata::{Registration, same_members};
+use brokers::Session;
+pub(crate) use topics::PER_REQUEST;
 
-pub(super) const ELR: &str = "eligible.leader.replicas.version";
-pub(super) const VERSION: &str = MetadataVersion::FEATURE;
+pub(crate) const ELR: &str = "eligible.leader.replicas.version";
+pub(crate) const VERSION: &str = MetadataVersion::FEATURE;
 /// No setting accepts this value.
-pub(super) const NONSENSE: &str = "nonsense";
+pub(crate) const INVALID_VALUE: &str = "nonsense";
+
+/// The content of a successful response.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Content {
+    None,
+    Numbers(i64, i64),
+    Standing(BrokerStanding),
+    Topic(Uuid),
+    Partition(Uuid, i32, PartitionState),
+}
+
+/// A success, or every error code that applies.
+pub(crate) type Expected = Result<Content, Vec<i16>>;
+
+/// Fails with the codes of the conditions that hold, if any do.
+fn unless(defects: &[(bool, i16)]) -> Result<(), Vec<i16>> {
+    let codes: Vec<i16> = defects.iter().filter(|it| it.0).map(|it| it.1).collect();
+    if codes.is_empty() { Ok(()) } else { Err(codes) }
+}
+
+/// The controller and its log, just after it has handled an input.
+#[derive(Clone, Copy)]
+pub(crate) struct Context<'a> {
+    pub(crate) now: Instant,
+    /// The end of the log.
+    pub(crate) end: Offset,
+    /// The offset of the latest registration.
+    pub(crate) registered_at: Offset,
+    pub(crate) image: &'a Image,
+}
 
 /// Where the controller has a choice, such as among several eligible leaders, the model follows the
 /// controller's image.
 #[derive(Clone)]
-pub(super) struct Model {
-    pub(super) config: Config,
-    pub(super) brokers: BTreeMap<NodeId, BrokerRegistration>,
-    pub(super) controllers: BTreeMap<NodeId, ControllerRegistration>,
-    pub(super) topics: BTreeMap<Uuid, Topic>,
-    pub(super) settings: BTreeMap<ConfigKey, BTreeMap<String, String>>,
-    pub(super) features: BTreeMap<String, i16>,
-    pub(super) next_producer_id: i64,
+pub(crate) struct Model {
+    pub(crate) config: Config,
+    pub(crate) brokers: BTreeMap<NodeId, BrokerRegistration>,
+    pub(crate) controllers: BTreeMap<NodeId, ControllerRegistration>,
+    pub(crate) topics: BTreeMap<Uuid, Topic>,
+    pub(crate) settings: BTreeMap<ConfigKey, BTreeMap<String, String>>,
+    pub(crate) features: BTreeMap<String, i16>,
+    pub(crate) next_producer_id: i64,
+    sessions: BTreeMap<NodeId, Session>,
+    rebalance_at: Option<Instant>,
 }
 
 /// The key of a topic's settings.
-pub(super) fn of_topic(name: &str) -> ConfigKey {
+fn of_topic(name: &str) -> ConfigKey {
     ConfigKey { kind: ConfigKey::TOPIC, name: name.to_owned() }
 }
 
@@ -41,11 +81,11 @@ fn of_broker(id: Option<NodeId>) -> ConfigKey {
 }
 
 impl Model {
-    pub(super) fn new(config: Config) -> Self {
+    pub(crate) fn new(config: Config) -> Self {
         Self::of(config, &Image::default())
     }
 
-    pub(super) fn of(config: Config, image: &Image) -> Self {
+    pub(crate) fn of(config: Config, image: &Image) -> Self {
         Self {
             config,
             brokers: image.brokers().clone(),
@@ -54,21 +94,63 @@ impl Model {
             settings: image.configs().clone(),
             features: image.features().clone(),
             next_producer_id: image.next_producer_id(),
+            sessions: BTreeMap::new(),
+            rebalance_at: None,
         }
     }
 
-    /// Compares the model with the image, which may have higher epochs and list replicas in a different
-    /// order.
-    pub(super) fn compare(&mut self, image: &Image, clause: &'static str) -> CheckResult {
-        let (brokers, settings) = (image.brokers(), image.configs());
-        rule!(self.brokers == *brokers, clause, "{brokers:?} instead of {:?}", self.brokers);
-        rule!(self.settings == *settings, clause, "{settings:?} instead of {:?}", self.settings);
-        let is_same = (&self.features, &self.controllers, self.next_producer_id)
-            == (image.features(), image.controllers(), image.next_producer_id());
-        rule!(is_same, clause, "unexpected features, controllers or producer ids");
-        if self.topics == *image.topics() {
-            return Ok(());
-        }
+    /// Applies a request. Returns its kind, and what is expected for each of its items.
+    pub(crate) fn decide(
+        &mut self,
+        request: &ControllerRequest,
+        validates_only: bool,
+        context: Context<'_>,
+    ) -> Result<(Input, Vec<Expected>), Violation> {
+        let image = context.image;
+        let chosen = (!validates_only).then_some(image);
+        Ok(match request {
+            ControllerRequest::RegisterBroker(request) => {
+                (Input::RegisterBroker, vec![self.register(request, context)])
+            }
+            ControllerRequest::Heartbeat(request) => {
+                (Input::Heartbeat, vec![self.heartbeat(request, context)])
+            }
+            ControllerRequest::UnregisterBroker(id) => {
+                (Input::UnregisterBroker, vec![self.unregister(*id, image)])
+            }
+            ControllerRequest::AlterPartitions(proposals) => (
+                Input::AlterPartition,
+                proposals
+                    .iter()
+                    .map(|(topic, index, proposal)| self.alter(*topic, *index, proposal, image))
+                    .collect(),
+            ),
+            ControllerRequest::ElectLeaders { kind, partitions } => {
+                (Input::ElectLeaders, self.elect_leaders(*kind, partitions.as_deref(), image))
+            }
+            ControllerRequest::CreateTopics { topics, .. } => {
+                (Input::CreateTopics, self.create_topics(topics, chosen)?)
+            }
+            ControllerRequest::CreatePartitions { topics, .. } => {
+                (Input::CreatePartitions, self.create_partitions(topics, chosen)?)
+            }
+            ControllerRequest::DeleteTopics(topics) => {
+                (Input::DeleteTopics, topics.iter().map(|topic| self.delete_topic(topic)).collect())
+            }
+            ControllerRequest::AlterConfigs { changes, .. } => {
+                (Input::AlterConfigs, self.alter_configs(changes, image))
+            }
+            ControllerRequest::UpdateFeatures { updates, .. } => {
+                (Input::UpdateFeatures, vec![self.update_features(updates)])
+            }
+            ControllerRequest::AllocateProducerIds { broker, broker_epoch } => {
+                (Input::AllocateProducerIds, vec![self.allocate_producer_ids(*broker, *broker_epoch, image)])
+            }
+        })
+    }
+
+    /// Follows the image where it has higher epochs, or lists the members of an ISR or ELR in a different order.
+    pub(crate) fn adopt_choices(&mut self, image: &Image) {
         for (id, topic) in &mut self.topics {
             for (index, expected) in &mut topic.partitions {
                 let Some(found) = image.registration(*id, *index) else { continue };
@@ -78,42 +160,27 @@ impl Model {
                 }
                 state.leader_epoch = state.leader_epoch.max(actual.leader_epoch);
                 state.partition_epoch = state.partition_epoch.max(actual.partition_epoch);
-                rule!(expected == found, clause, "{found:?} instead of {expected:?}");
             }
         }
-        rule!(self.topics == *image.topics(), clause, "unexpected topics or partitions");
-        Ok(())
     }
 
-    /// Checks that an image's indexes of names, hosts and leaders agree with its topics.
-    pub(super) fn compare_indexes(&self, image: &Image) -> CheckResult {
-        let names: BTreeMap<_, _> = self.topics.iter().map(|(id, topic)| (topic.name.clone(), *id)).collect();
-        let is_led =
-            |&(topic, index): &(Uuid, i32)| self.state(topic, index).is_some_and(|it| it.leader.is_some());
-        let is_right = names == *image.topic_names()
-            && image.leaderless().eq(self.partitions().into_iter().filter(|it| !is_led(it)))
-            && (0..5).map(NodeId).all(|id| image.hosted_by(id).eq(self.hosted_by(id)));
-        rule!(is_right, "controller/log/2", "a stale index of topics or partitions");
-        Ok(())
-    }
-
-    pub(super) fn version(&self) -> i16 {
+    pub(crate) fn version(&self) -> i16 {
         self.features.get(VERSION).copied().unwrap_or(0)
     }
 
-    pub(super) fn has_elr(&self) -> bool {
+    fn has_elr(&self) -> bool {
         self.features.contains_key(ELR)
     }
 
-    pub(super) fn topic_id(&self, name: &str) -> Option<Uuid> {
+    pub(crate) fn topic_id(&self, name: &str) -> Option<Uuid> {
         self.topics.iter().find(|(_, topic)| topic.name == name).map(|(id, _)| *id)
     }
 
-    pub(super) fn is_active(&self, id: NodeId) -> bool {
-        self.brokers.get(&id).is_some_and(|broker| !broker.fenced && !broker.in_controlled_shutdown)
+    pub(crate) fn is_active(&self, id: NodeId) -> bool {
+        self.brokers.get(&id).is_some_and(|broker| Registration::of(broker).is_active)
     }
 
-    pub(super) fn check_broker_epoch(&self, id: NodeId, epoch: i64) -> Result<(), Vec<i16>> {
+    fn check_broker_epoch(&self, id: NodeId, epoch: i64) -> Result<(), Vec<i16>> {
         let known = self.brokers.get(&id).ok_or(vec![Error::BROKER_ID_NOT_REGISTERED])?;
         unless(&[(known.epoch != epoch, Error::STALE_BROKER_EPOCH)])
     }
@@ -123,12 +190,12 @@ impl Model {
     }
 
     /// The topic's own value, or else the cluster-wide one.
-    pub(super) fn setting(&self, topic: Uuid, key: &str) -> Option<&str> {
+    fn setting(&self, topic: Uuid, key: &str) -> Option<&str> {
         let own = self.own_setting(&of_topic(&self.topics[&topic].name), key);
         own.or_else(|| self.own_setting(&of_broker(None), key))
     }
 
-    pub(super) fn set(&mut self, resource: &ConfigKey, key: &str, value: Option<&str>) {
+    fn set(&mut self, resource: &ConfigKey, key: &str, value: Option<&str>) {
         let values = self.settings.entry(resource.clone()).or_default();
         match value {
             Some(value) => values.insert(key.to_owned(), value.to_owned()),
@@ -137,23 +204,23 @@ impl Model {
         self.settings.retain(|_, values| !values.is_empty());
     }
 
-    pub(super) fn alter_configs(
+    fn alter_configs(
         &mut self,
         changes: &[(ConfigResource, Vec<ConfigChange>)],
         image: &Image,
-    ) -> Vec<Verdict> {
-        let (mut verdicts, mut elects) = (Vec::new(), false);
+    ) -> Vec<Expected> {
+        let (mut results, mut elects) = (Vec::new(), false);
         for (at, (resource, changed)) in changes.iter().enumerate() {
             let is_repeated = changes[..at].iter().any(|(other, _)| other == resource);
-            let verdict = unless(&[(is_repeated, Error::INVALID_REQUEST)])
+            let result = unless(&[(is_repeated, Error::INVALID_REQUEST)])
                 .and_then(|()| self.configure(resource, changed));
-            elects |= verdict == Ok(true);
-            verdicts.push(verdict.map(|_| Fact::None));
+            elects |= result == Ok(true);
+            results.push(result.map(|_| Content::None));
         }
         if elects {
             self.elect_leaderless(image);
         }
-        verdicts
+        results
     }
 
     /// Returns whether `unclean.leader.election.enable` has changed.
@@ -173,12 +240,13 @@ impl Model {
         let value = |change: &ConfigChange| match &change.operation {
             ConfigOperation::Set(value) => Some(value.clone()),
             ConfigOperation::Delete => None,
-            ConfigOperation::Append(_) | ConfigOperation::Subtract(_) => Some(NONSENSE.to_owned()),
+            ConfigOperation::Append(_) | ConfigOperation::Subtract(_) => Some(INVALID_VALUE.to_owned()),
         };
         // With eligible leader replicas, all brokers must agree on min.insync.replicas.
         let is_invalid = |change: &ConfigChange| {
             let is_shared = change.key == MIN_ISR && topic.is_none() && self.has_elr();
-            value(change).map_or(is_shared, |value| value == NONSENSE || is_shared && !key.name.is_empty())
+            value(change)
+                .map_or(is_shared, |value| value == INVALID_VALUE || is_shared && !key.name.is_empty())
         };
         unless(&[
             (changes.iter().any(is_invalid), Error::INVALID_CONFIG),
@@ -200,7 +268,7 @@ impl Model {
         Ok(elects)
     }
 
-    pub(super) fn update_features(&mut self, updates: &[(String, i16)]) -> Verdict {
+    fn update_features(&mut self, updates: &[(String, i16)]) -> Expected {
         let wanted = |name: &str| {
             let update = updates.iter().find(|update| update.0 == name);
             update.map_or(self.features.get(name).copied().unwrap_or(0), |update| update.1)
@@ -217,10 +285,10 @@ impl Model {
         let is_sound = updates.iter().all(is_possible) && (wanted(ELR) <= 0 || wanted(VERSION) >= 23);
         unless(&[(!is_sound, Error::INVALID_UPDATE_VERSION)])?;
         updates.iter().for_each(|(name, level)| self.set_level(name, *level));
-        Ok(Fact::None)
+        Ok(Content::None)
     }
 
-    pub(super) fn set_level(&mut self, name: &str, level: i16) {
+    fn set_level(&mut self, name: &str, level: i16) {
         if name == ELR && level > 0 && !self.has_elr() {
             let all = of_broker(None);
             let shared =
@@ -232,16 +300,16 @@ impl Model {
         self.features.retain(|_, level| *level != 0);
     }
 
-    pub(super) fn allocate_producer_ids(&mut self, broker: NodeId, epoch: i64, image: &Image) -> Verdict {
+    fn allocate_producer_ids(&mut self, broker: NodeId, epoch: i64, image: &Image) -> Expected {
         self.check_broker_epoch(broker, epoch)?;
         let first = self.next_producer_id;
         self.next_producer_id = image.next_producer_id().max(first + 1);
-        Ok(Fact::Numbers(first, self.next_producer_id - first))
+        Ok(Content::Numbers(first, self.next_producer_id - first))
     }
 }
 
 /// A node that does not list a feature supports only its level 0.
-pub(super) fn supports(features: &BTreeMap<String, (i16, i16)>, name: &str, level: i16) -> bool {
+fn supports(features: &BTreeMap<String, (i16, i16)>, name: &str, level: i16) -> bool {
     let (lowest, highest) = features.get(name).copied().unwrap_or((0, 0));
     (lowest..=highest).contains(&level)
 }
