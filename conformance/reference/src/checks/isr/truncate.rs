@@ -124,13 +124,27 @@ fn log_follows_response(step: &FollowerStep<'_>) -> Outcome {
     Ok(())
 }
 
-fn high_watermark_follows_response(step: &FollowerStep<'_>) -> Outcome {
+fn high_watermark_is_confirmed(step: &FollowerStep<'_>) -> Outcome {
     let (FollowerStep { before, high_watermark, .. }, (_, allowed)) = (step, step.required());
     ensure!(
-        allowed.contains(high_watermark),
-        "what its leader has confirmed and committed: {allowed:?}",
+        high_watermark <= allowed.end(),
+        "no more than its leader has confirmed and committed",
         "the follower {} with high watermark {high_watermark}",
         before.node
+    );
+    Ok(())
+}
+
+/// A follower's step in which the core got the response, and no other input.
+pub(crate) struct CoreFollowerStep<'a>(pub(crate) &'a FollowerStep<'a>);
+
+fn high_watermark_keeps_up(CoreFollowerStep(step): &CoreFollowerStep<'_>) -> Outcome {
+    let (found, least) = (step.high_watermark, *step.required().1.start());
+    ensure!(
+        found >= least,
+        "at least {least}",
+        "the follower {} with high watermark {found}",
+        step.before.node
     );
     Ok(())
 }
@@ -213,8 +227,9 @@ checks! {
     FollowerStep<'_>: [
         "isr/fetch/2" => accepts_only_its_epoch,
         "isr/truncate/2" => log_follows_response,
-        "isr/read/2" => high_watermark_follows_response,
+        "isr/read/2" => high_watermark_is_confirmed,
     ];
+    CoreFollowerStep<'_>: ["isr/read/2" => high_watermark_keeps_up];
     Restart<'_>: ["isr/truncate/4" => deleted_records_stay_deleted];
     LogStart: ["isr/truncate/5" => deletes_only_on_request];
     DeleteRecordsResponse: ["isr/truncate/5" => deletion_waits_for_replicas];

@@ -216,7 +216,8 @@ impl Watch {
                 && *node == at.node.id()
                 && let Some(replica) = self.replica(at, *id)
             {
-                let write = produce.write(produce.request.acks, produce.request.log_end);
+                // Whatever its acks, the response is due at the latest when the record is committed.
+                let write = produce.write(Acks::All, produce.request.log_end);
                 let (role, high_watermark) = (replica.now.role, replica.now.high_watermark);
                 WaitingProducer { node: *node, write, role, high_watermark }.check()?;
             }

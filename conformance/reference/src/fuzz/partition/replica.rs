@@ -19,7 +19,7 @@ use crate::checks::isr::replica::{Located, ReplicaState};
 use crate::checks::isr::step::{
     Append, AppendFetched, NewProposal, ProduceError, RepeatedProposal, StepEnd, Wake,
 };
-use crate::checks::isr::truncate::FollowerStep;
+use crate::checks::isr::truncate::{CoreFollowerStep, FollowerStep};
 
 /// Adds an item to a list of the last four.
 fn remember<T>(latest: &mut Vec<T>, item: T) {
@@ -208,6 +208,7 @@ impl Run<'_> {
             high_watermark: self.core.high_watermark(),
         };
         step.check()?;
+        CoreFollowerStep(&step).check()?;
         (required.log, required.high_watermark) = (step.required().0, step.high_watermark);
         Ok(())
     }
