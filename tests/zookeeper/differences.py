@@ -66,6 +66,7 @@ REWRITES: list[tuple[str, str, Rewrite]] = [
     ("gauges-only", "mntr", gauges),
     ("smaller-proposals", "srvr stat mntr", smaller),
     ("failed-auth-counts", "mntr", both(r"(?<=auth_failed_count\t)\d+")),
+    ("invalid-messages", "mntr", both(r"(?m)^zk_invalid_peer_messages\t\d+\n")),
     ("no-java", "envi", both(r"(?m)^(java\.|os\.memory\.).*\n|(?<=os\.name=).*|(?<=os\.arch=).*|(?<=host\.name=).*|(?<=user\.name=).*|(?<=user\.home=).*")),
     ("listen-backlog", "conf", both(r"(?<=clientPortListenBacklog=)(-1|1024)")),
     ("finer-expiry", "dump", both(r"(?m)^\d+ expire at DATE:\n|(?<=Sets \()\d+")),

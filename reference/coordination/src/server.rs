@@ -159,7 +159,7 @@ impl Server {
         Err(self.ended().await.err().unwrap_or_default())
     }
 
-    /// Waits until the server stops on its own, after a disk failure.
+    /// Waits until the server stops on its own, after a disk failure or a broken invariant.
     ///
     /// # Errors
     /// The reason that it stopped.
@@ -216,4 +216,28 @@ fn open_port(host: &str, port: u16, backlog: u32, key: &str) -> Result<TcpListen
             bracketed(host)
         ))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn broken_invariant_stops_the_server_with_its_clause() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let text = format!("dataDir={}\nclientPort=0\n", directory.path().display());
+        let config = ServiceConfig::read("zoo.cfg", text.as_bytes(), &[]).expect("a configuration");
+        let mut server = Server::start(config).await.expect("it starts");
+        server.serves().await.expect("it serves");
+        let replica = server.context.replica.clone();
+        let broken = replica.look(|_| highwater_core::invariant!(false, "zab/log/3", "epochs out of order"));
+        assert!(broken.await.is_err());
+        let ended = timeout(Duration::from_secs(60), server.ended()).await;
+        let why = ended.expect("it stops").expect_err("it fails");
+        assert!(
+            why.ends_with("a bug in Highwater: broken invariant zab/log/3: epochs out of order"),
+            "{why}"
+        );
+        assert!(replica.look(|_| ()).await.is_err(), "it takes no more jobs");
+    }
 }

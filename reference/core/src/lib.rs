@@ -23,8 +23,10 @@
 //!    is flushed, and where each leader epoch begins. The bytes stay with the driver, which appends,
 //!    truncates and reads as instructed. This keeps a core small and cheap to copy and compare, and lets the
 //!    same code run over files, over a simulated disk and under the checker.
-//! 4. **A core never fails.** An input that cannot be served gets a response with Kafka's own error.
-//!    Impossible states are assertions.
+//! 4. **A core never fails.** An input that cannot be served gets a response with Kafka's own error. A
+//!    message that no correct peer sends is refused, and reported as an [`InvalidMessage`].
+//! 5. **A core asserts its invariants**, in release builds too. A broken one is a bug in the core or its
+//!    driver. The core panics with the clause, and the driver must stop without performing its effects.
 //!
 //! # Flaws
 //! With the `flaws` feature, each core's `Rules` can be changed to break one rule at a time, as some real
@@ -37,9 +39,12 @@
 
 #[cfg(feature = "flaws")]
 pub use highwater_core_base::Flaw;
-pub use highwater_core_base::{Epoch, Instant, NO_EPOCH, NodeId, Offset, Rng, ServerId, Token, Uuid, Zxid};
+pub use highwater_core_base::{
+    Epoch, Instant, InvalidMessage, InvalidMessages, NO_EPOCH, NodeId, Offset, Rng, ServerId, Token, Uuid,
+    Zxid,
+};
 #[doc(hidden)]
-pub use highwater_core_base::{collect, rules};
+pub use highwater_core_base::{collect, invariant, rules};
 pub use highwater_core_kafka::{
     EpochCache, EpochEnd, EpochStart, Extent, LogView, OutOfOrder, batch, controller, group, partition,
     producer, quorum,

@@ -591,3 +591,22 @@ fn snapshot_that_cannot_be_read_is_not_passed_over() {
     let error = Replica::open(config(), disk, 1, Instant(0)).unwrap_err().to_string();
     assert!(error.contains("a log that goes on from 1.4 to 1.9"), "{error}");
 }
+
+#[test]
+fn invalid_messages_from_other_servers_are_reported_and_counted() {
+    let mut server = Server::new();
+    let from = highwater_core::ServerId(9);
+    server.handle(Input::Notification { from, frame: vec![0; 8].into() });
+    server.handle(Input::Notification { from, frame: vec![0; 36].into() });
+    let link = highwater_ensemble::LinkId(1);
+    server.handle(Input::LinkOpened { link, dialled: None });
+    server.handle(Input::LinkBytes { link, bytes: vec![0x7f; 64].into() });
+    assert_eq!(
+        (server.replica.metrics().invalid_messages, server.reports.len()),
+        (3, 3),
+        "{:?}",
+        server.reports
+    );
+    assert!(server.reports[1].contains("s9, which is not another server"), "{:?}", server.reports);
+    assert_eq!(server.stopped, None);
+}

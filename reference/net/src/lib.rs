@@ -11,4 +11,4 @@ pub use frames::Incoming;
 pub use log_limit::LogLimit;
 pub use slots::{Refusal, Slot, Slots};
 pub use socket::{accept, bind, prepare};
-pub use task::spawn;
+pub use task::{catch_panic, spawn};

@@ -1,6 +1,10 @@
-//! Spawning a task without compiling tokio's task machinery for each future.
+//! Spawning a task without compiling tokio's task machinery for each future, and catching its panics.
 
+use std::any::Any;
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
+use std::task::Poll;
 
 use tokio::task::JoinHandle;
 
@@ -12,4 +16,23 @@ pub fn spawn(future: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()
 #[inline(never)]
 fn spawn_boxed(future: Pin<Box<dyn Future<Output = ()> + Send>>) -> JoinHandle<()> {
     tokio::spawn(future)
+}
+
+/// Runs a future to its end, or until it panics. The error is then the panic's message, which is also logged.
+///
+/// Tokio would end only that task, and leave the process running without it. The caller must stop whatever the
+/// future was changing.
+pub async fn catch_panic<T>(mut future: Pin<Box<dyn Future<Output = T> + Send + '_>>) -> Result<T, String> {
+    let caught = poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context))) {
+        Ok(polled) => polled.map(Ok),
+        Err(panic) => Poll::Ready(Err(panic)),
+    });
+    caught.await.map_err(|panic| describe(&*panic))
+}
+
+fn describe(panic: &(dyn Any + Send)) -> String {
+    let text = panic.downcast_ref::<&str>().copied().or(panic.downcast_ref::<String>().map(String::as_str));
+    let why = format!("a bug in Highwater: {}", text.unwrap_or("a panic without a message"));
+    tracing::error!("stopping after {why}");
+    why
 }

@@ -100,7 +100,7 @@ impl<D: Disk> Broker<D> {
                 Some(told) => self.take(ports, config, leader, &told.fetch, answer)?,
                 None => {
                     let what = store::told(leader, id.topic, id.partition);
-                    ports.report(format!("dropped {what}: it was not requested"));
+                    ports.report_invalid(format_args!("{what}: it was not requested"));
                     self.fetchers.begin_anew(leader);
                     self.fetchers.pause(leader, ports.now + config.replica_fetch_backoff, ports);
                 }
@@ -138,7 +138,7 @@ impl<D: Disk> Broker<D> {
             Ok(extents) => fetched.records = extents,
             Err(why) => {
                 let what = store::told(leader, id.topic, id.partition);
-                ports.report(format!("dropped {what}: {why}"));
+                ports.report_invalid(format_args!("{what}: {why}"));
                 self.pause_partition(leader, id, retry);
                 return Ok(());
             }

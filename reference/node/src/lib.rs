@@ -92,6 +92,7 @@ mod fetcher;
 mod fetching;
 mod follow;
 mod foreign;
+mod invalid;
 mod lead;
 mod lifecycle;
 pub mod message;

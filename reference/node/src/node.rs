@@ -235,8 +235,7 @@ impl<D: Disk> Node<D> {
             }
             (asked, _) => {
                 let to = sent.to;
-                self.ports
-                    .report(format!("dropped a response from {to}: it does not match the request type"));
+                self.ports.report_invalid(format_args!("a response of another kind from {to}"));
                 self.unanswered(correlation, to, asked)
             }
         }

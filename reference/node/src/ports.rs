@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use highwater_core::controller::ControllerResponse;
-use highwater_core::{Instant, NodeId, Rng, Token, quorum};
+use highwater_core::{Instant, InvalidMessages, NodeId, Rng, Token, quorum};
 
 use crate::disk_work::Awaiting;
 use crate::message::{ClientResponse, LogId, Output, PeerRequest, PeerResponse};
@@ -72,6 +72,8 @@ pub(crate) struct Ports {
     pub(crate) ranges: BTreeMap<Token, FetchRanges>,
     /// What waits for the disk.
     pub(crate) awaiting: Awaiting,
+    /// The invalid messages, except those that the quorum counts.
+    pub(crate) invalid: InvalidMessages,
     outputs: VecDeque<Output>,
     outstanding: BTreeMap<u64, Sent>,
     correlation: u64,
@@ -87,6 +89,7 @@ impl Ports {
             timers: Timers::default(),
             ranges: BTreeMap::new(),
             awaiting: Awaiting::default(),
+            invalid: InvalidMessages::default(),
             outputs: VecDeque::new(),
             outstanding: BTreeMap::new(),
             correlation,

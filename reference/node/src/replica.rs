@@ -140,6 +140,9 @@ impl<D: Disk> Replica<D> {
             self.carry_out(effect, incoming, ports, emitted)
                 .map_err(|Fatal(why)| Fatal::new(format!("{}-{}", self.topic, id.partition), why))?;
         }
+        if let Some(invalid) = self.core.take_invalid_message() {
+            ports.report_invalid(format_args!("a message about {}-{}: {invalid}", self.topic, id.partition));
+        }
         if ports.awaiting.is_on {
             self.await_disk(id, fetchers, ports);
         }

@@ -94,10 +94,22 @@ fn now(origin: Clock) -> Instant {
 
 impl Driver {
     async fn run(mut self, mut jobs: mpsc::Receiver<Job<Disks>>) -> Result<(), String> {
+        let end = highwater_net::catch_panic(Box::pin(self.serve(&mut jobs))).await.flatten();
+        // Queued responses are still written.
+        for client in self.clients.values() {
+            client.outbox.close();
+        }
+        for link in self.links.values() {
+            link.close();
+        }
+        end
+    }
+
+    async fn serve(&mut self, jobs: &mut mpsc::Receiver<Job<Disks>>) -> Result<(), String> {
         let mut batch = Vec::with_capacity(BATCH_MAX);
         // Reset only when the deadline changes, which most steps do not cause.
         let mut alarm = pin!(tokio::time::sleep_until(self.origin.into()));
-        let end = loop {
+        loop {
             if let Some(end) = self.hand_out() {
                 break end;
             }
@@ -124,15 +136,7 @@ impl Driver {
                 self.replica.elapse(now);
             }
             self.release_held(now);
-        };
-        // Queued responses are still written.
-        for client in self.clients.values() {
-            client.outbox.close();
         }
-        for link in self.links.values() {
-            link.close();
-        }
-        end
     }
 
     /// Handles a job. Returns whether to stop.

@@ -93,6 +93,7 @@ pub(super) fn pairs(text: &mut String, context: &Context, seen: &Seen) -> fmt::R
     pair("global_sessions", &status.sessions)?;
     pair("uptime", &context.began.elapsed().as_millis())?;
     pair("auth_failed_count", &metrics.auth_failed)?;
+    pair("invalid_peer_messages", &metrics.invalid_messages)?;
     pair("last_client_response_size", &responses.last)?;
     pair("min_client_response_size", &responses.min)?;
     pair("max_client_response_size", &responses.max)?;

@@ -13,5 +13,8 @@ pub mod quorum;
 
 #[cfg(feature = "flaws")]
 use highwater_core_base::Flaw;
-use highwater_core_base::{Epoch, Instant, NO_EPOCH, NodeId, Offset, Rng, Token, Uuid, collect, rules};
+use highwater_core_base::{
+    Epoch, Instant, InvalidMessage, LastInvalid, NO_EPOCH, NodeId, Offset, Rng, Token, Uuid, collect,
+    invariant, rules,
+};
 pub use log_view::{EpochCache, EpochEnd, EpochStart, Extent, LogView, OutOfOrder};

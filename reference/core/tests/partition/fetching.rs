@@ -87,6 +87,40 @@ fn records_of_several_epochs_are_appended_at_once() {
 }
 
 #[test]
+fn responses_that_no_leader_sends_are_reported() {
+    let nothing_to_truncate = Some(EpochEnd { epoch: 5, end: 30 });
+    for (response, clause) in [
+        (answer(vec![Extent { epoch: 6, base: 31, end: 32 }]), "isr/safety/6"),
+        (answer(vec![Extent { epoch: 7, base: 30, end: 32 }]), "isr/safety/6"),
+        (PartitionFetched { diverging: nothing_to_truncate, ..answer(Vec::new()) }, "isr/truncate/2"),
+        (PartitionFetched { leader_epoch: 7, ..answer(Vec::new()) }, "isr/fetch/2"),
+    ] {
+        let mut core = follower();
+        assert_eq!(take(&mut core, &response), [], "{response:?}");
+        assert_eq!(core.take_invalid_message().map(|invalid| invalid.clause), Some(clause), "{response:?}");
+        assert_eq!(core, follower());
+    }
+}
+
+#[test]
+fn truncation_below_high_watermark_after_unclean_election_is_valid() {
+    let mut core = follower();
+    let response = PartitionFetched { diverging: Some(EpochEnd { epoch: 2, end: 12 }), ..answer(Vec::new()) };
+    assert_eq!(take(&mut core, &response), [Effect::Truncate { end: 12 }, Effect::HighWatermark(12)]);
+    assert_eq!(core.take_invalid_message(), None);
+}
+
+#[test]
+fn newer_metadata_with_an_older_leader_epoch_is_reported() {
+    let mut core = follower();
+    core.assign(NOW, &state(Some(3), 5, 2));
+    assert_eq!(core.take_invalid_message(), None, "it is only late");
+    core.assign(NOW, &state(Some(3), 5, 4));
+    assert_eq!(core.take_invalid_message().map(|invalid| invalid.clause), Some("isr/elect/1"));
+    assert_eq!(core, follower());
+}
+
+#[test]
 fn records_below_the_end_are_there_already() {
     let mut core = follower();
     let done = take(&mut core, &answer(vec![Extent { epoch: 5, base: 28, end: 31 }]));

@@ -148,6 +148,13 @@ fn check_quorum_absent_leads_for_ever() {
 }
 
 #[test]
+fn committed_records_are_truncated_only_under_flaws_that_lose_them() {
+    let refuses = |id: &&str| single::after_truncation_below_high_watermark(rules(id)).log().end() == 3;
+    let harmless = ["A35", "A36", "A43", "E02", "E08", "E42", "E44", "E46", "E47"];
+    assert_eq!(FLAWS.iter().map(|flaw| flaw.id).filter(refuses).collect::<Vec<_>>(), harmless);
+}
+
+#[test]
 fn promise_that_binds_is_a_vote() {
     assert_eq!(single::after_promise(Rules::default()), RoleName::Unattached);
     assert_eq!(single::after_promise(rules("E47")), RoleName::Voted);

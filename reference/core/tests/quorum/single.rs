@@ -1,5 +1,6 @@
 //! Individual behaviours of one core that no transcript covers.
 
+use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use highwater_core::quorum::{
@@ -8,7 +9,8 @@ use highwater_core::quorum::{
     VoteRequest, VoteResponse,
 };
 use highwater_core::{
-    Epoch, EpochCache, EpochEnd, EpochStart, Extent, Instant, LogView, NO_EPOCH, NodeId, Offset, Rng, Uuid,
+    Epoch, EpochCache, EpochEnd, EpochStart, Extent, Instant, InvalidMessages, LogView, NO_EPOCH, NodeId,
+    Offset, Rng, Uuid,
 };
 
 const NOW: Instant = Instant(0);
@@ -166,15 +168,65 @@ fn flush_under_way_takes_in_what_follows() {
     assert_eq!(effects(&mut quorum), [Effect::Flush { through: 3 }, Effect::Committed { high_watermark: 2 }]);
 }
 
-#[test]
-fn truncation_below_high_watermark_refused() {
-    let mut quorum = follower();
+/// A follower with the high watermark 2, after its leader has told it to truncate to 1.
+pub(crate) fn after_truncation_below_high_watermark(rules: Rules) -> Quorum {
+    let mut quorum = follower_under(rules);
     let request = asked(&mut quorum);
     answer(&mut quorum, request, answered(2));
     assert_eq!(quorum.high_watermark(), Some(2));
     let request = asked(&mut quorum);
     let diverging = Some(EpochEnd { epoch: 1, end: 1 });
     answer(&mut quorum, request, FetchResponse { diverging, ..answered(2) });
+    quorum
+}
+
+fn invalid_clause(quorum: &mut Quorum) -> Option<&'static str> {
+    quorum.take_invalid_message().map(|invalid| invalid.clause)
+}
+
+#[test]
+fn invalid_message_is_reported_once_and_is_no_part_of_the_state() {
+    let reporting = after_truncation_below_high_watermark(Rules::default());
+    let mut taken = reporting.clone();
+    assert_eq!(
+        taken.take_invalid_message().expect("a report").to_string(),
+        "a response from n2 that would truncate the log to 1, below the high watermark 2 (kraft/safety/6)"
+    );
+    assert_eq!(taken.take_invalid_message(), None);
+    assert_eq!(reporting, taken);
+    let hasher = RandomState::new();
+    assert_eq!(hasher.hash_one(&reporting), hasher.hash_one(&taken));
+}
+
+#[test]
+fn responses_that_no_leader_sends_are_reported() {
+    let (diverging, snapshot) = (Some(EpochEnd { epoch: 1, end: 3 }), Some(SnapshotId { end: 9, epoch: 3 }));
+    for (response, clause) in [
+        (answered(3), None),
+        (FetchResponse { epoch: 1, leader: Some(NodeId(3)), ..answered(3) }, None),
+        (FetchResponse { diverging, ..answered(3) }, Some("kraft/fetch/3")),
+        (FetchResponse { snapshot, ..answered(3) }, Some("kraft/snapshot/1")),
+        (FetchResponse { leader: Some(NodeId(3)), ..answered(3) }, Some("kraft/safety/1")),
+    ] {
+        let mut quorum = follower();
+        let request = asked(&mut quorum);
+        answer(&mut quorum, request, response.clone());
+        assert_eq!(invalid_clause(&mut quorum), clause, "{response:?}");
+        assert_eq!((quorum.leader(), quorum.log().end()), (Some(NodeId(2)), 3), "{response:?}");
+    }
+}
+
+#[test]
+fn invalid_messages_are_all_counted_and_ten_a_minute_are_logged() {
+    let mut messages = InvalidMessages::default();
+    let logged = (0..120).filter(|second| messages.record(Instant(second * 1_000_000), &"it").is_some());
+    assert_eq!(logged.collect::<Vec<_>>(), (0..10).chain(60..70).collect::<Vec<_>>());
+    assert_eq!(messages.count(), 120);
+}
+
+#[test]
+fn truncation_below_high_watermark_refused() {
+    let mut quorum = after_truncation_below_high_watermark(Rules::default());
     assert_eq!(effects(&mut quorum), []);
     assert_eq!(quorum.log().end(), 3);
     assert!(!quorum.is_fetching() && quorum.timers().any(|timer| timer == Timer::Retry), "it asks again");
@@ -206,6 +258,7 @@ fn records_that_do_not_follow_refused() {
         );
         assert_eq!(effects(&mut quorum), [], "{base} to {end} of epoch {epoch}");
         assert_eq!((quorum.log().end(), quorum.high_watermark()), (3, None));
+        assert_eq!(invalid_clause(&mut quorum), Some("kraft/fetch/6"));
     }
 }
 
@@ -380,6 +433,7 @@ fn vote_that_contradicts_itself_refused_and_epoch_unchanged() {
         let text = format!("{request:?}");
         assert_eq!(error_of(&mut quorum, request), Some(QuorumError::InvalidRequest), "{text}");
         assert_eq!((quorum.epoch(), quorum.role()), (2, RoleName::Follower), "{text}");
+        assert_eq!(invalid_clause(&mut quorum), Some("kraft/vote/6"), "{text}");
     }
     let mut quorum = follower();
     effects(&mut quorum);
@@ -397,6 +451,7 @@ fn fetch_that_contradicts_itself_refused_before_its_epoch_is_looked_at() {
     {
         let text = format!("{invalid:?}");
         assert_eq!(error_of(&mut quorum, invalid), Some(QuorumError::InvalidRequest), "{text}");
+        assert_eq!(invalid_clause(&mut quorum), Some("kraft/fetch/5"), "{text}");
     }
     assert_eq!(error_of(&mut quorum, fetch(1, 0, NO_EPOCH)), None, "the position of an empty log");
     assert_eq!(error_of(&mut quorum, fetch(1, 0, 0)), None, "the same, in Kafka's words");

@@ -296,7 +296,11 @@ impl World {
         if quorum.log().last_epoch() > quorum.epoch() {
             return Err(format!("epoch: {id} has records of a later epoch than its own"));
         }
-        if self.rules == Rules::default() && quorum.election() != host.election {
+        #[cfg(feature = "flaws")]
+        let is_durable = self.rules.durable_vote && self.rules.durable_epoch;
+        #[cfg(not(feature = "flaws"))]
+        let is_durable = true;
+        if is_durable && quorum.election() != host.election {
             return Err(format!("durable: {id} is {:?}, saved is {:?}", quorum.election(), host.election));
         }
         if quorum.role() == RoleName::Leader {

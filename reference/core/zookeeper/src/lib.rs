@@ -8,4 +8,4 @@ pub mod zab;
 
 #[cfg(feature = "flaws")]
 use highwater_core_base::Flaw;
-use highwater_core_base::{Instant, ServerId, Token, Zxid, rules};
+use highwater_core_base::{Instant, InvalidMessage, LastInvalid, ServerId, Token, Zxid, invariant, rules};

@@ -129,7 +129,7 @@ impl<D: Disk> Replica<D> {
         }
         self.links.insert(link, state);
         if !is_whole {
-            self.refuse_link(link, "it needs transactions that are no longer in the log")?;
+            self.close_link(link, "it needs transactions that are no longer in the log")?;
         }
         Ok(())
     }
@@ -304,9 +304,14 @@ impl<D: Disk> Replica<D> {
 
     /// Closes a link that received invalid data.
     pub(super) fn refuse_link(&mut self, link: Link, found: &str) -> Result<(), LogError> {
+        self.metrics.invalid_messages += 1;
+        self.close_link(link, &format!("found {found}"))
+    }
+
+    fn close_link(&mut self, link: Link, why: &str) -> Result<(), LogError> {
         if self.drop_link(link)? {
             self.outputs.push_back(Output::CloseLink { link: LinkId(link.0) });
-            self.report(format!("closed a connection to another server: found {found}"));
+            self.report(format!("closed a connection to another server: {why}"));
             self.zab.handle(self.now, ZabInput::Broken { link });
             self.has_news = true;
         }

@@ -40,6 +40,8 @@ impl BufferStats {
 pub struct Metrics {
     /// The number of failed authentications.
     pub auth_failed: u64,
+    /// The number of notifications and packets from other servers that were refused as invalid.
+    pub invalid_messages: u64,
     /// On a leader, the sizes of its proposals.
     pub proposals: BufferStats,
     /// On a leader, the number of connected learners, in sync or not.

@@ -269,7 +269,9 @@ impl<D: Disk> Replica<D> {
             }
             Input::Notification { from, frame } => match read_notification(&frame) {
                 Ok(notification) => self.zab.handle(self.now, ZabInput::Notification { from, notification }),
-                Err(found) => self.report(format!("dropped a notification from server {}: {found}", from.0)),
+                Err(found) => {
+                    self.report_invalid(format!("dropped a notification from server {}: {found}", from.0))
+                }
             },
             Input::Unreachable { server } => self.zab.handle(self.now, ZabInput::Unreachable { server }),
             Input::LinkOpened { link: LinkId(link), dialled } => {
@@ -299,6 +301,12 @@ impl<D: Disk> Replica<D> {
         self.outputs.push_back(Output::Report(what));
     }
 
+    /// Counts and reports an invalid message from another server.
+    fn report_invalid(&mut self, what: String) {
+        self.metrics.invalid_messages += 1;
+        self.report(what);
+    }
+
     /// Reports a misbehaving client.
     fn report_of(&mut self, client: ClientId, what: impl std::fmt::Display) {
         self.report(format!("a client at {} {what}", self.clients.place(client)));
@@ -314,6 +322,9 @@ impl<D: Disk> Replica<D> {
     fn carry_out_all(&mut self) -> Result<(), LogError> {
         while let Some(effect) = self.zab.poll() {
             self.carry_out(effect)?;
+        }
+        if let Some(invalid) = self.zab.take_invalid_message() {
+            self.report_invalid(format!("dropped {invalid}"));
         }
         Ok(())
     }
@@ -354,9 +365,7 @@ impl<D: Disk> Replica<D> {
                 self.send_link(link)?;
                 if self.drop_link(link)? {
                     self.outputs.push_back(Output::CloseLink { link: LinkId(link.0) });
-                    if !matches!(reason, Reason::RoleChanged | Reason::NotLeading) {
-                        self.report(format!("closed a connection to another server: {reason}"));
-                    }
+                    self.report_closed(reason);
                 }
             }
             Effect::Lead { epoch } => self.begin_leading(epoch),
@@ -370,6 +379,21 @@ impl<D: Disk> Replica<D> {
             Effect::Synced { token } => self.synced(token),
         }
         Ok(())
+    }
+
+    fn report_closed(&mut self, reason: Reason) {
+        let what = format!("closed a connection to another server: {reason}");
+        match reason {
+            Reason::RoleChanged | Reason::NotLeading => {}
+            Reason::Replaced
+            | Reason::Silent
+            | Reason::Unacknowledged
+            | Reason::OldEpoch
+            | Reason::AheadOfLeader => self.report(what),
+            Reason::UnknownServer | Reason::Gap | Reason::CannotTruncate | Reason::Unexpected => {
+                self.report_invalid(what);
+            }
+        }
     }
 
     /// Learners whose log ends before this zxid are sent the tree, because the log would be larger

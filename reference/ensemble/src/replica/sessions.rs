@@ -92,15 +92,16 @@ impl<D: Disk> Replica<D> {
             Role::Leading(leading) => {
                 let (mut rest, via) = (data, self.links.get(&link).and_then(|link| link.server));
                 let (session, timeout) = (i64::read(&mut rest), i32::read(&mut rest));
-                let (Ok(session_id), Ok(timeout), Some(via)) = (session, timeout, via) else { return };
+                let (Ok(session_id), Ok(timeout), Some(via)) = (session, timeout, via) else {
+                    return self.report_invalid("dropped an invalid REVALIDATE from a learner".to_owned());
+                };
                 let valid = leading.proposer.adopt(session_id, timeout, via, self.now);
                 self.write_link(link, packet::REVALIDATE, &encode(&Revalidation { session_id, valid }), &[]);
             }
-            Role::Following(leader) if *leader == link => {
-                if let Ok(Revalidation { session_id, valid }) = Record::read(&mut &data[..]) {
-                    self.revalidated(session_id, valid);
-                }
-            }
+            Role::Following(leader) if *leader == link => match Record::read(&mut &data[..]) {
+                Ok(Revalidation { session_id, valid }) => self.revalidated(session_id, valid),
+                Err(error) => self.report_invalid(format!("dropped a REVALIDATE from the leader: {error}")),
+            },
             _ => {}
         }
     }

@@ -49,6 +49,28 @@ fn fetched_metadata_with_a_wrong_checksum_is_dropped_and_fetched_again() {
 }
 
 #[test]
+fn leader_that_keeps_asking_to_truncate_committed_metadata_is_counted_without_flooding_the_log() {
+    let mut cluster = settled();
+    let (_, victim) = cluster.active_and_another();
+    assert_eq!(cluster.node(victim).invalid_messages(), 0);
+    let end = cluster.node(victim).quorum().log().end();
+    cluster.tamper_with(30, move |to, response| {
+        let PeerResponse::Quorum(Response::Fetch(fetched), bytes) = response else { return false };
+        let meant = to == NodeId(victim) && fetched.error.is_none();
+        if meant {
+            fetched.diverging = Some(highwater_core::EpochEnd { epoch: 0, end: 0 });
+            (fetched.records, *bytes) = (Vec::new(), Bytes::new());
+        }
+        meant
+    });
+    cluster.run_until("all are refused", Duration::from_secs(50), |cluster| {
+        cluster.node(victim).invalid_messages() == 30
+    });
+    assert_eq!(cluster.reports.iter().filter(|(_, what)| what.contains("(kraft/safety/6)")).count(), 10);
+    assert!(!cluster.node(victim).stopped() && cluster.node(victim).quorum().log().end() >= end);
+}
+
+#[test]
 fn answer_of_another_kind_is_dropped() {
     let (mut cluster, partition) = orders(&[1, 2, 3]);
     cluster.tamper_with(3, |_, response| {

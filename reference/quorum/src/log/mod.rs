@@ -8,6 +8,7 @@
 //! - `incoming` is empty except while a response is being handled.
 
 mod followers;
+mod invalid;
 mod voters;
 
 use std::collections::VecDeque;
@@ -17,7 +18,7 @@ use highwater_core::batch::ControlRecord;
 use highwater_core::quorum::{
     self, Effect, FetchSnapshotResponse, Quorum, QuorumError, ReplicaKey, SnapshotId,
 };
-use highwater_core::{Epoch, Extent, Instant, NodeId, Offset, Token};
+use highwater_core::{Epoch, Extent, Instant, InvalidMessages, NodeId, Offset, Token};
 use highwater_log::disk::{Disk, Order};
 use highwater_log::files::quorum_state;
 use highwater_log::files::snapshot::{self, SnapshotReader, SnapshotWriter};
@@ -92,6 +93,7 @@ pub struct QuorumLog<D: Disk> {
     /// The fetching replicas, while this node leads.
     followers: Followers,
     flush_asked: bool,
+    invalid: InvalidMessages,
     left: VecDeque<Left>,
 }
 
@@ -112,6 +114,7 @@ impl<D: Disk> QuorumLog<D> {
             incoming_voters: Vec::new(),
             followers: Followers::none(),
             flush_asked: false,
+            invalid: InvalidMessages::default(),
             left: VecDeque::new(),
         }
     }
@@ -199,8 +202,7 @@ impl<D: Disk> QuorumLog<D> {
         self.incoming_voters = match voters {
             Ok(voters) => voters,
             Err(why) => {
-                let report = format!("dropped a response from {from} on the quorum's log: {why}");
-                self.left.push_back(Left::Report(report));
+                self.report_invalid(now, format_args!("a response from {from} on the quorum's log: {why}"));
                 return self.handle(now, quorum::Input::Failed { to: from, request });
             }
         };
@@ -273,6 +275,9 @@ impl<D: Disk> QuorumLog<D> {
     pub fn drain(&mut self, now: Instant) -> Result<(), Fatal> {
         while let Some(effect) = self.core.poll() {
             self.carry_out(now, effect)?;
+        }
+        if let Some(invalid) = self.core.take_invalid_message() {
+            self.report_invalid(now, format_args!("a message about the quorum's log: {invalid}"));
         }
         Ok(())
     }
@@ -439,7 +444,7 @@ impl<D: Disk> QuorumLog<D> {
             }
             // The leader's fault, not the disk's. The core times out on it as on any response.
             Err(LogError::Damaged(damage)) => {
-                self.left.push_back(Left::Report(format!("dropped a snapshot that was fetched: {damage}")));
+                self.report_invalid(now, format_args!("a snapshot that was fetched: {damage}"));
                 Ok(())
             }
             Err(error) => Err(error.into()),

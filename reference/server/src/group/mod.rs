@@ -194,7 +194,7 @@ impl CoordinatorManager {
                 let core = self.core.clone();
                 let coordinator =
                     Coordinator::new(partition, node, leads, jobs, core, self.commit_timeout, self.origin);
-                highwater_net::spawn(coordinator.run());
+                self.node.spawn_essential(Box::pin(coordinator.run()));
                 sender
             });
         }

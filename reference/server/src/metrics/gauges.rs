@@ -58,6 +58,7 @@ gauges! {
     quorum_end: "kafka_server_raftmetrics_log_end_offset", "The end of the metadata log";
     quorum_end_epoch: "kafka_server_raftmetrics_log_end_epoch", "The epoch of the last record of the metadata log";
     metadata_applied: "kafka_server_brokermetadatametrics_last_applied_record_offset", "The last metadata record that this node has applied";
+    invalid_messages: "highwater_invalid_peer_messages", "Messages from other nodes that were refused as invalid, since the start";
 }
 
 fn count(number: usize) -> i64 {
@@ -69,6 +70,7 @@ fn count(number: usize) -> i64 {
 pub(super) fn look(node: &Node<RealDisk>) -> Seen {
     let mut seen = Seen::default();
     see_quorum(node, &mut seen);
+    seen.invalid_messages = i64::try_from(node.invalid_messages()).unwrap_or(i64::MAX);
     see_replicas(node, &mut seen);
     let is_elected = node.config().zookeeper && node.active_controller() == Some(node.id());
     if node.quorum().is_active() || is_elected {

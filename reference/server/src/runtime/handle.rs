@@ -46,6 +46,8 @@ pub(super) enum Job {
     Call(Call),
     /// Stop as in a crash, without sending or writing anything.
     Abandon,
+    /// Stop likewise, and report this failure.
+    Fail(String),
 }
 
 /// A handle to the node. Clones refer to the same node.
@@ -124,7 +126,7 @@ impl NodeHandle {
         Ok(Pending { answer, open: Some((token, self.jobs.clone())) })
     }
 
-    async fn send(&self, job: Job) -> Result<(), Stopped> {
+    pub(super) async fn send(&self, job: Job) -> Result<(), Stopped> {
         self.jobs.send(job).await.map_err(|_| Stopped)
     }
 

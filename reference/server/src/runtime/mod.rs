@@ -22,6 +22,7 @@ mod catalog;
 mod disk;
 mod handle;
 mod leads;
+mod panics;
 mod task;
 mod trace;
 

@@ -133,7 +133,7 @@ pub(crate) fn now(origin: Clock) -> Instant {
 impl<P: Peers> Driver<P> {
     async fn run(mut self, mut jobs: mpsc::Receiver<Job>) -> Result<(), String> {
         self.node.queue_disk_work();
-        let end = self.serve(&mut jobs).await;
+        let end = highwater_net::catch_panic(Box::pin(self.serve(&mut jobs))).await.flatten();
         // The directory stays locked until the last work has let go of it.
         self.node.abandon_disk_work();
         while self.workers.next().await.is_some() {}
@@ -172,10 +172,11 @@ impl<P: Peers> Driver<P> {
                 return Err("all handles to the node were dropped".to_owned());
             }
             for job in batch.drain(..) {
-                if let Job::Abandon = job {
-                    return Ok(());
+                match job {
+                    Job::Abandon => return Ok(()),
+                    Job::Fail(why) => return Err(why),
+                    job => self.take(job),
                 }
-                self.take(job);
                 self.record()?;
             }
             let now = now(self.origin);
@@ -231,7 +232,7 @@ impl<P: Peers> Driver<P> {
                 look(&self.node);
             }
             Job::Call(call) => call(&mut self.node, now),
-            Job::Abandon => {}
+            Job::Abandon | Job::Fail(_) => {}
         }
     }
 

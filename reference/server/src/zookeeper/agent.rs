@@ -66,7 +66,7 @@ pub(crate) fn start(surroundings: Dependencies, handle: &Handle, jobs: mpsc::Unb
         stopping: HashMap::new(),
         next: 0,
     };
-    highwater_net::spawn(driver.run(jobs, zookeeper, client));
+    driver.node.clone().spawn_essential(Box::pin(driver.run(jobs, zookeeper, client)));
 }
 
 struct Driver {

@@ -148,6 +148,7 @@ fn metrics_are_read_by_http() {
             "kafka_controller_kafkacontroller_activecontrollercount 1",
             "kafka_controller_kafkacontroller_activebrokercount 1",
             "kafka_server_raftmetrics_current_leader 1",
+            "highwater_invalid_peer_messages 0",
             "kafka_server_socketservermetrics_connection_count 1",
             "kafka_network_requestmetrics_requests_total{request=\"ApiVersions\"} 1",
             "kafka_server_brokertopicmetrics_messagesin_total 0",

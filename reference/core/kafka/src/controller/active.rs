@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::image::Undo;
 use super::message::ControllerResponse;
-use crate::{Epoch, Instant, NodeId, Offset, Token};
+use crate::{Epoch, Instant, NodeId, Offset, Token, invariant};
 
 /// A controller's current role.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -90,6 +90,32 @@ impl Active {
         while self.decisions.front().is_some_and(|decided| decided.end <= high_watermark) {
             self.decisions.pop_front();
         }
+    }
+
+    /// Asserts that the image holds exactly the decisions so far, so that the next one builds on them.
+    pub(super) fn assert_applied(&self, applied: Offset) {
+        let (next, last) = (self.next, self.decisions.back().map(|decided| decided.end));
+        invariant!(
+            applied == next && last.is_none_or(|end| end == next),
+            "controller/log/2",
+            "decided up to {next}, applied up to {applied}, and able to undo up to {last:?}"
+        );
+    }
+
+    /// Asserts that every uncommitted decision can be undone, and that responses wait only for those.
+    pub(super) fn assert_uncommitted(&self, high_watermark: Offset) {
+        let next = self.next;
+        invariant!(
+            next <= high_watermark || !self.decisions.is_empty(),
+            "controller/log/2",
+            "decisions from {high_watermark} to {next} cannot be undone"
+        );
+        let waits = self.answers.front().map(|answer| answer.after);
+        invariant!(
+            waits.is_none_or(|after| high_watermark < after && after <= next),
+            "controller/log/3",
+            "a response waits for {waits:?}, with {high_watermark} of {next} records committed"
+        );
     }
 
     /// Takes the oldest response, if it can be sent now.

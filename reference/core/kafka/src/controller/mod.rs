@@ -103,7 +103,7 @@ pub use topic_config::{
     UNCLEAN_ELECTION, topic_config_key, topic_config_of_broker,
 };
 
-use crate::{Epoch, Extent, Instant, NodeId, Offset, Rng, Token};
+use crate::{Epoch, Extent, Instant, NodeId, Offset, Rng, Token, invariant};
 
 /// Controller settings.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -295,7 +295,12 @@ impl Controller {
     /// previous ones.
     pub fn appended(&mut self, extent: Extent) {
         if let Role::Active(active) = &mut self.role {
-            assert_eq!(extent.base, active.appended, "nobody but the active controller appends metadata");
+            let expected = active.appended;
+            invariant!(
+                extent.base == expected,
+                "controller/log/1",
+                "a decision is at {extent:?}, not {expected}"
+            );
             active.appended = extent.end;
         }
     }
@@ -306,7 +311,12 @@ impl Controller {
             Role::Standby => {}
             Role::Claiming(claim) => claim.start = extent.end - 1,
             Role::Active(active) => {
-                assert_eq!(extent.base, active.next, "every decision was appended before");
+                let next = active.next;
+                invariant!(
+                    extent.base == next,
+                    "controller/log/1",
+                    "{extent:?} splits decisions up to {next}"
+                );
                 active.decisions.push_back(Decided {
                     start: extent.base,
                     end: extent.end,
@@ -426,6 +436,7 @@ impl Controller {
     /// Makes a decision, applies it and appends it. Returns `None` unless this controller is active.
     fn decide<T>(&mut self, decide: impl FnOnce(&mut Decision<'_>) -> T) -> Option<T> {
         let Role::Active(active) = &mut self.role else { return None };
+        active.assert_applied(self.applied);
         let mut decision = Decision {
             config: &self.config,
             rules: self.rules,
@@ -584,6 +595,8 @@ impl Controller {
         while let Some(Answer { token, response, .. }) = active.ready(self.high_watermark) {
             self.effects.push_back(Effect::Reply { token, response });
         }
+        active.assert_applied(self.applied);
+        active.assert_uncommitted(self.high_watermark);
     }
 }
 

@@ -439,6 +439,7 @@ impl Groups {
     /// After a group changes, drops it if it holds no state, or else schedules its next wake-up.
     fn settle(&mut self, id: &str) {
         let Some(group) = self.groups.get(id) else { return };
+        group.assert_invariants();
         if group.is_forgettable() {
             self.remove(id);
         } else {

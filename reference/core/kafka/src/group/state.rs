@@ -14,7 +14,7 @@ use super::offsets::Offsets;
 use super::record::{GroupMetadataValue, GroupRecord, MemberMetadata};
 use super::subscription;
 use crate::collect::CollectTree;
-use crate::{Instant, Token};
+use crate::{Instant, Token, invariant};
 
 /// The protocol type of consumers, whose subscriptions the coordinator can read.
 pub(super) const CONSUMER: &str = "consumer";
@@ -380,9 +380,35 @@ impl Group {
         millis(self.members.values().map(|member| member.rebalance_timeout_ms).max().unwrap_or(0))
     }
 
+    /// Moves on in a rebalance. Only the join phase ends a generation, and only assignments make it stable.
     pub(super) fn enter(&mut self, state: State, wall: i64) {
+        let is_valid = match state {
+            State::PreparingRebalance(_) => !matches!(self.state, State::Dead { .. }),
+            State::Empty | State::CompletingRebalance(_) => {
+                matches!(self.state, State::PreparingRebalance(_))
+            }
+            State::Stable(_) => matches!(self.state, State::CompletingRebalance(_)),
+            State::Dead { .. } => matches!(self.state, State::Empty),
+        };
+        invariant!(is_valid, "clients/group/2", "{:?} goes from {} to {state:?}", self.id, self.state_name());
         self.state = state;
         self.since = Some(wall);
+    }
+
+    /// Runs after each change to the members or the state.
+    pub(super) fn assert_invariants(&self) {
+        let (id, count, leader) = (&self.id, self.members.len(), &self.leader);
+        invariant!(
+            count == 0 || !matches!(self.state, State::Empty | State::Dead { .. }),
+            "clients/group/2",
+            "{id:?} is {} with {count} members",
+            self.state_name()
+        );
+        invariant!(
+            leader.as_ref().map_or(count == 0, |leader| self.members.contains_key(leader)),
+            "clients/group/2",
+            "the leader of {id:?} is {leader:?}, which is none of its {count} members"
+        );
     }
 
     /// Recomputes the topics that the generation's members subscribe to.

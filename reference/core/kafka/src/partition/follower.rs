@@ -48,10 +48,15 @@ impl Follower {
         let answered_in_it = answer.error.is_some()
             || answer.leader_epoch == epoch
             || replica.rules.fetch_fence() == Fence::Open;
-        let current = leader == self.leader && *asked == self.position(replica) && answered_in_it;
+        let is_awaited = leader == self.leader && *asked == self.position(replica);
         let late = replica.rules.response_fence() == Fence::Open && asked.offset == replica.log.end();
-        if current || late {
+        if is_awaited && answered_in_it || late {
             replica.take_answer(answer);
+        } else if is_awaited {
+            let theirs = answer.leader_epoch;
+            let reason =
+                format_args!("a response from {leader} in epoch {theirs} to a fetch in epoch {epoch}");
+            replica.invalid.set("isr/fetch/2", reason);
         }
     }
 }

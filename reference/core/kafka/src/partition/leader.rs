@@ -10,7 +10,7 @@ use super::{
     HighWatermarkGate, HighWatermarkOver, LeaderRecovery, MemberEpoch, Pace, PartitionError, PartitionFetch,
     PartitionFetched, PartitionState, ReadLimit, Recovery, Refusal, Timer,
 };
-use crate::{EpochEnd, Extent, Instant, NodeId, Offset, Token};
+use crate::{EpochEnd, Extent, Instant, NodeId, Offset, Token, invariant};
 
 /// A leader's state for one leader epoch.
 ///
@@ -336,6 +336,8 @@ impl Leader {
     }
 
     fn propose(&mut self, replica: &mut Replica, isr: Vec<NodeId>) {
+        // The high watermark would stop waiting for the members of the first.
+        invariant!(self.proposal.is_none(), "isr/commit/1", "{isr:?} is proposed during {:?}", self.proposal);
         let member = |id: NodeId| (id, self.stated_epoch(replica, id));
         let recovering = replica.is_recovering() && replica.rules.recovery() == Recovery::Open;
         let request = AlterPartition {

@@ -90,6 +90,7 @@
 #[cfg(feature = "flaws")]
 mod flaws;
 mod follower;
+mod invariants;
 mod leader;
 mod message;
 mod pace;
@@ -107,7 +108,7 @@ pub use flaws::FLAWS;
 pub use message::*;
 pub use rules::*;
 
-use crate::{Epoch, Extent, Instant, LogView, NodeId, Offset, Token};
+use crate::{Epoch, Extent, Instant, InvalidMessage, LastInvalid, LogView, NodeId, Offset, Token};
 
 use follower::Follower;
 use leader::Leader;
@@ -203,6 +204,7 @@ impl Partition {
             waiting: Vec::new(),
             former: Vec::new(),
             effects: VecDeque::new(),
+            invalid: LastInvalid::default(),
         };
         Self { replica, role: Current::Unassigned }
     }
@@ -213,9 +215,15 @@ impl Partition {
     /// epoch that it led before it stopped, but with a different log (isr/broker/1).
     pub fn assign(&mut self, now: Instant, state: &PartitionState) {
         let known = &self.replica.state;
-        if state.partition_epoch > known.partition_epoch && state.leader_epoch >= known.leader_epoch {
-            self.adopt(now, state.clone());
+        if state.partition_epoch <= known.partition_epoch {
+            return;
         }
+        if state.leader_epoch < known.leader_epoch {
+            let (was, is) = (known.leader_epoch, state.leader_epoch);
+            let reason = format_args!("newer metadata that takes the leader epoch back from {was} to {is}");
+            return self.replica.invalid.set("isr/elect/1", reason);
+        }
+        self.step(|core| core.adopt(now, state.clone()));
     }
 
     /// Adopts the controller's current state of the partition.
@@ -293,9 +301,7 @@ impl Partition {
     /// Sets `min.insync.replicas`.
     pub fn set_min_isr(&mut self, now: Instant, min_isr: usize) {
         self.replica.config.min_isr = min_isr;
-        if let Current::Leader(leader) = &mut self.role {
-            leader.advance_high_watermark(&mut self.replica, now);
-        }
+        self.step_as_leader(|leader, replica| leader.advance_high_watermark(replica, now));
     }
 
     /// Appends `count` records from a producer. The driver writes them at the returned extent, then polls for
@@ -312,10 +318,8 @@ impl Partition {
         count: u32,
         deadline: Instant,
     ) -> Result<Extent, PartitionError> {
-        match &mut self.role {
-            Current::Leader(leader) => leader.produce(&mut self.replica, now, token, acks, count, deadline),
-            _ => Err(PartitionError::NotLeaderOrFollower),
-        }
+        self.step_as_leader(|leader, replica| leader.produce(replica, now, token, acks, count, deadline))
+            .unwrap_or(Err(PartitionError::NotLeaderOrFollower))
     }
 
     /// Checks whether a produce with these acks is allowed now. Returns the same error as
@@ -341,14 +345,17 @@ impl Partition {
         deadline: Instant,
     ) -> Result<(), PartitionError> {
         self.admit(acks)?;
-        if let Current::Leader(leader) = &mut self.role {
-            leader.repeat(&mut self.replica, acks, WaitingProduce { token, base, end, deadline });
-        }
+        let waiting = WaitingProduce { token, base, end, deadline };
+        self.step_as_leader(|leader, replica| leader.repeat(replica, acks, waiting));
         Ok(())
     }
 
     /// Answers a fetch with the records available now.
     pub fn fetch(&mut self, now: Instant, reader: Reader, fetch: &PartitionFetch) -> PartitionFetched {
+        self.step(|core| core.answer_fetch(now, reader, fetch))
+    }
+
+    fn answer_fetch(&mut self, now: Instant, reader: Reader, fetch: &PartitionFetch) -> PartitionFetched {
         let replica = &mut self.replica;
         match (&mut self.role, reader) {
             (Current::Leader(leader), Reader::Replica { id, broker_epoch }) => {
@@ -406,19 +413,18 @@ impl Partition {
         asked: &PartitionFetch,
         answer: &PartitionFetched,
     ) {
-        match &self.role {
-            Current::Follower(follower) => follower.fetched(&mut self.replica, leader, asked, answer),
-            _ => self.replica.take_late(asked, answer),
-        }
+        self.step(|core| match &core.role {
+            Current::Follower(follower) => follower.fetched(&mut core.replica, leader, asked, answer),
+            _ => core.replica.take_late(asked, answer),
+        });
     }
 
     /// Handles the outcome of an AlterPartition, or `None` if it is unknown. The driver must eventually call
     /// this for every request, even if no response arrives, because nothing else is proposed until then.
     pub fn altered(&mut self, now: Instant, asked: &AlterPartition, result: Option<AlterPartitionResult>) {
-        if let Current::Leader(leader) = &mut self.role
-            && let Some(state) = leader.altered(&mut self.replica, now, asked, result)
-        {
-            self.adopt(now, state);
+        let state = self.step_as_leader(|leader, replica| leader.altered(replica, now, asked, result));
+        if let Some(state) = state.flatten() {
+            self.step(|core| core.adopt(now, state));
         }
     }
 
@@ -429,12 +435,18 @@ impl Partition {
 
     /// Deletes records before `start` for retention, but only those below the high watermark.
     pub fn forget_before(&mut self, start: Offset) {
-        self.replica.forget_before(start);
+        self.step(|core| core.replica.forget_before(start));
     }
 
     /// Returns the next effect.
     pub fn poll(&mut self) -> Option<Effect> {
         self.replica.effects.pop_front()
+    }
+
+    /// Takes the latest response or metadata that was refused as invalid. Call it after each input, to log and
+    /// count them.
+    pub fn take_invalid_message(&mut self) -> Option<InvalidMessage> {
+        self.replica.invalid.take()
     }
 
     /// When [`Partition::elapse`] next has something to do.
@@ -447,9 +459,7 @@ impl Partition {
 
     /// Handles the timers that are due.
     pub fn elapse(&mut self, now: Instant) {
-        if let Current::Leader(leader) = &mut self.role {
-            leader.elapse(&mut self.replica, now);
-        }
+        self.step_as_leader(|leader, replica| leader.elapse(replica, now));
     }
 
     /// The timers that could fire, regardless of the time.
@@ -463,9 +473,15 @@ impl Partition {
 
     /// Fires a timer, regardless of the time.
     pub fn expire(&mut self, _now: Instant, timer: Timer) {
-        if let Current::Leader(leader) = &mut self.role {
-            leader.expire(&mut self.replica, timer);
-        }
+        self.step_as_leader(|leader, replica| leader.expire(replica, timer));
+    }
+
+    /// Handles an input that only concerns a leader. Returns `None` in any other role.
+    fn step_as_leader<T>(&mut self, handle: impl FnOnce(&mut Leader, &mut Replica) -> T) -> Option<T> {
+        self.step(|core| match &mut core.role {
+            Current::Leader(leader) => Some(handle(leader, &mut core.replica)),
+            _ => None,
+        })
     }
 
     // ---- views ----

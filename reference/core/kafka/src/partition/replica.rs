@@ -9,7 +9,7 @@ use super::{
     Config, Divergence, Effect, Fence, FollowerHighWatermark, LeaderRecovery, PartitionError, PartitionFetch,
     PartitionFetched, PartitionState, Reader, Rules,
 };
-use crate::{Epoch, EpochEnd, Extent, LogView, NO_EPOCH, NodeId, Offset, Token};
+use crate::{Epoch, EpochEnd, Extent, LastInvalid, LogView, NO_EPOCH, NodeId, Offset, Token};
 
 /// The part of a partition core that outlives its roles.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,6 +26,7 @@ pub(super) struct Replica {
     /// Its followers' progress from when it last led. Always empty under the correct rules.
     pub(super) former: Vec<Progress>,
     pub(super) effects: VecDeque<Effect>,
+    pub(super) invalid: LastInvalid,
 }
 
 /// A broker's metadata.
@@ -137,8 +138,7 @@ impl Replica {
     pub(super) fn locate(&self, fetch: &PartitionFetch) -> Position {
         // A future epoch has nothing to be compared with (as in Kafka's epoch cache).
         let is_ahead = fetch.last_epoch > self.state.leader_epoch;
-        let compares = self.rules.divergence() == Divergence::EpochAndEnd;
-        if fetch.offset < self.log.start() || is_ahead && compares {
+        if fetch.offset < self.log.start() || is_ahead {
             return Position::OutOfRange;
         }
         if fetch.last_epoch >= 0
@@ -227,7 +227,14 @@ impl Replica {
             (None, Some(end)) if self.diverges_before_start(end) => {
                 self.restart_at(answer.log_start.clamp(0, self.log.start()));
             }
-            (None, Some(end)) => self.truncate_by(end),
+            (None, Some(diverging)) => {
+                let end = self.log.end();
+                self.truncate_by(diverging);
+                if self.log.end() == end {
+                    let reason = format_args!("{diverging:?}, which leaves nothing to truncate at {end}");
+                    self.invalid.set("isr/truncate/2", reason);
+                }
+            }
             (Some(PartitionError::OffsetOutOfRange), end) => self.take_out_of_range(answer, end),
             (Some(_), _) => {}
         }
@@ -235,13 +242,19 @@ impl Replica {
 
     fn take_records(&mut self, answer: &PartitionFetched) {
         let from = self.log.end();
-        let sound = answer.records.iter().all(|extent| self.take_extent(*extent));
+        let refused = answer.records.iter().find(|extent| !self.take_extent(**extent));
         let end = self.log.end();
         if end > from {
             self.emit(Effect::AppendFetched { from, end });
             self.wake_to_log_end();
         }
-        if sound {
+        if let Some(extent) = refused {
+            let (epoch, last_epoch) = (self.state.leader_epoch, self.log.last_epoch());
+            let reason = format_args!(
+                "{extent:?} in leader epoch {epoch}, for a log that ends at {end} in epoch {last_epoch}"
+            );
+            self.invalid.set("isr/safety/6", reason);
+        } else {
             self.set_high_watermark(answer.high_watermark);
             self.forget_before(answer.log_start);
         }

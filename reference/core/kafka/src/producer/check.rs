@@ -126,7 +126,7 @@ impl Producer {
     }
 
     /// The original of this batch, if it is a duplicate of a remembered one.
-    fn duplicate(&self, batch: &BatchHeader) -> Option<Appended> {
+    pub(super) fn duplicate(&self, batch: &BatchHeader) -> Option<Appended> {
         if self.epoch() != batch.producer_epoch {
             return None;
         }

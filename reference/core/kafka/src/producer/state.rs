@@ -3,8 +3,8 @@
 use alloc::collections::BTreeMap;
 
 use super::Snapshot;
-use crate::Offset;
 use crate::batch::{BatchHeader, ControlRecord, HEADER_SIZE, Records};
+use crate::{Offset, invariant};
 
 /// How many batches are remembered per producer: as many as it may have in flight
 /// (`max.in.flight.requests.per.connection`).
@@ -249,6 +249,11 @@ impl Producer {
         self.enter(header.producer_epoch);
         let batch = Appended::of(header);
         self.remember(batch);
+        invariant!(
+            header.base_sequence < 0 || self.duplicate(header).is_some(),
+            "isr/produce/5",
+            "a retry of {header:?} would be appended again, after {self:?}"
+        );
         self.last_timestamp = batch.timestamp;
         if header.is_transactional() && self.transaction_start.is_none() {
             self.transaction_start = Some(header.base_offset);

@@ -31,6 +31,9 @@ impl Quorum {
 
     fn handle_vote(&mut self, now: Instant, request: &VoteRequest) -> VoteResponse {
         let error = self.check_vote(request);
+        if error == Some(QuorumError::InvalidRequest) {
+            self.invalid.set("kraft/vote/6", format_args!("a request that contradicts itself: {request:?}"));
+        }
         let granted = error.is_none() && {
             self.hear(now, request.epoch);
             self.grants(request)
@@ -177,15 +180,29 @@ impl Quorum {
     }
 
     /// Validates a leader's announcement about its epoch, and returns the error, if any.
-    fn check_leader(&self, epoch: Epoch, leader: NodeId) -> Option<QuorumError> {
+    fn check_leader(&mut self, epoch: Epoch, leader: NodeId) -> Option<QuorumError> {
         if epoch < self.epoch {
             return Some(QuorumError::FencedLeaderEpoch);
         }
         if !self.is_dynamic() && self.voters().index(leader).is_none() {
             return Some(QuorumError::InconsistentVoterSet);
         }
-        let other = epoch == self.epoch && self.election().leader.is_some_and(|known| known != leader);
-        (other || leader == self.me().id).then_some(QuorumError::InvalidRequest)
+        if leader == self.me().id {
+            let reason = format_args!("an announcement of epoch {epoch} from a node with this node's id");
+            self.invalid.set("kraft/epoch/3", reason);
+            return Some(QuorumError::InvalidRequest);
+        }
+        self.refuse_second_leader(epoch, leader).then_some(QuorumError::InvalidRequest)
+    }
+
+    /// Reports a message that names another leader for this epoch than the known one. Returns whether it does.
+    pub(super) fn refuse_second_leader(&mut self, epoch: Epoch, leader: NodeId) -> bool {
+        let known = self.election().leader.filter(|&known| epoch == self.epoch && known != leader);
+        if let Some(known) = known {
+            let reason = format_args!("a claim that {leader} leads epoch {epoch}, whose leader is {known}");
+            self.invalid.set("kraft/safety/1", reason);
+        }
+        known.is_some()
     }
 
     /// The first successor campaigns immediately. The others wait, each twice as long as the one before. A
@@ -422,6 +439,7 @@ impl Quorum {
 impl Quorum {
     fn win(&mut self, now: Instant) {
         let Role::Candidate(candidate) = &self.role else { return };
+        self.assert_elected(candidate.ballots);
         let granting = self.voter_ids(candidate.ballots.granted);
         let start = self.log.end();
         let mut leader = candidate.win(start, self.voters().count());

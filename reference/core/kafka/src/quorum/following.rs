@@ -5,7 +5,7 @@ use core::time::Duration;
 use super::role::{ElectionTimer, Follower, InFlightRequest, Observer, Pull, Role};
 use super::{
     Effect, FetchCorrelation, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse,
-    FollowerHighWatermark, Quorum, QuorumError, Request, Response, Rules, SnapshotId,
+    FollowerHighWatermark, Quorum, QuorumError, Request, Response, SnapshotId,
 };
 use crate::{Epoch, EpochEnd, Extent, Instant, LogView, NodeId, Offset};
 
@@ -33,6 +33,10 @@ impl Quorum {
         let is_doubted = self.is_dynamic()
             && epoch == self.epoch
             && matches!(&self.role, Role::Prospective(prospective) if prospective.leader == leader);
+        if let Some(leader) = leader {
+            // `learn` keeps the known leader.
+            self.refuse_second_leader(epoch, leader);
+        }
         self.learn(now, epoch, leader.filter(|_| !is_grant && !is_doubted));
         match (&request, response, voter) {
             (Request::Vote(request), Response::Vote(response), Some(voter)) => {
@@ -50,8 +54,14 @@ impl Quorum {
             (Request::FetchSnapshot(request), Response::FetchSnapshot(response), _) => {
                 self.handle_snapshot_part(now, from, request, &response);
             }
-            // Ignore a response of a different kind than the request.
-            _ => {}
+            // The sender is no longer a voter.
+            (Request::Vote(_), Response::Vote(_), None)
+            | (Request::BeginQuorumEpoch(_), Response::BeginQuorumEpoch(_), None)
+            | (Request::EndQuorumEpoch(_), Response::EndQuorumEpoch(_), None) => {}
+            _ => {
+                let reason = format_args!("a response of another kind from {from} to {request:?}");
+                self.invalid.set("kraft/fetch/4", reason);
+            }
         }
     }
 
@@ -106,9 +116,9 @@ impl Quorum {
         }
         self.note_answer(now);
         let taken = match (response.diverging, response.snapshot) {
-            (Some(diverging), _) => self.truncate(response, diverging),
-            (None, Some(snapshot)) => self.begin_snapshot(snapshot),
-            (None, None) => self.append_fetched(&response.records),
+            (Some(diverging), _) => self.truncate(from, response, diverging),
+            (None, Some(snapshot)) => self.begin_snapshot(from, snapshot),
+            (None, None) => self.append_fetched(from, &response.records),
         };
         if taken {
             if response.diverging.is_none() && response.snapshot.is_none() {
@@ -209,7 +219,7 @@ impl Quorum {
     }
 
     /// Truncates the records that the leader does not have, and returns whether there were any.
-    fn truncate(&mut self, response: &FetchResponse, diverging: EpochEnd) -> bool {
+    fn truncate(&mut self, leader: NodeId, response: &FetchResponse, diverging: EpochEnd) -> bool {
         if self.rules().follower_high_watermark() == FollowerHighWatermark::LogEnd {
             self.learn_high_watermark(response.high_watermark);
         }
@@ -217,11 +227,17 @@ impl Quorum {
         // after it.
         let end = self.log.end_of(diverging.epoch).end.min(diverging.end).max(self.log.start());
         if end >= self.log.end() {
+            let reason =
+                format_args!("{diverging:?} from {leader}, which leaves nothing to truncate at {end}");
+            self.invalid.set("kraft/fetch/3", reason);
             return false;
         }
-        // No leader can ask to truncate committed records. If a rule is broken on purpose, let the damage
-        // show.
-        if self.rules() == Rules::default() && end < self.committed_end() {
+        let committed = self.committed_end();
+        if end < committed && self.rules().leaders_have_committed_records() {
+            let reason = format_args!(
+                "a response from {leader} that would truncate the log to {end}, below the high watermark {committed}"
+            );
+            self.invalid.set("kraft/safety/6", reason);
             return false;
         }
         self.log.truncate_to(end);
@@ -235,17 +251,24 @@ impl Quorum {
 
     /// Appends records up to the first that does not continue the log, and drops the rest. Returns whether
     /// all were appended.
-    fn append_fetched(&mut self, records: &[Extent]) -> bool {
+    fn append_fetched(&mut self, leader: NodeId, records: &[Extent]) -> bool {
         let from = self.log.end();
-        let sound = records.iter().all(|extent| self.append_extent(*extent));
+        let refused = records.iter().find(|extent| !self.append_extent(**extent));
         let end = self.log.end();
+        if let Some(extent) = refused {
+            let (epoch, last_epoch) = (self.epoch, self.log.last_epoch());
+            let reason = format_args!(
+                "{extent:?} from {leader} in epoch {epoch}, for a log that ends at {end} in epoch {last_epoch}"
+            );
+            self.invalid.set("kraft/fetch/6", reason);
+        }
         if from < end {
             self.effects.push_back(Effect::AppendFetched { end });
             if self.may_be_counted() {
                 self.flush();
             }
         }
-        sound
+        refused.is_none()
     }
 
     /// Appends one extent. Fails if it would leave a gap, or if no leader of the fetch's epoch could have
@@ -336,9 +359,14 @@ impl Quorum {
 /// Snapshots.
 impl Quorum {
     /// Starts fetching a snapshot because the log ends before the leader's start.
-    fn begin_snapshot(&mut self, snapshot: SnapshotId) -> bool {
+    fn begin_snapshot(&mut self, leader: NodeId, snapshot: SnapshotId) -> bool {
         let is_later = self.committed_end() < snapshot.end && snapshot.end <= OFFSET_MAX;
         if !is_later || snapshot.epoch > self.epoch || snapshot.epoch < 0 {
+            let (epoch, committed) = (self.epoch, self.committed_end());
+            let reason = format_args!(
+                "{snapshot:?} from {leader} in epoch {epoch}, at the high watermark {committed}"
+            );
+            self.invalid.set("kraft/snapshot/1", reason);
             return false;
         }
         if let Some(pull) = self.pull_mut() {
@@ -382,6 +410,7 @@ impl Quorum {
         let end = position.checked_add(response.length).filter(|&end| end <= response.size);
         let fits = (response.snapshot, response.position, response.epoch) == (snapshot, position, self.epoch);
         let Some(end) = end.filter(|&end| fits && (response.length > 0 || end == response.size)) else {
+            self.invalid.set("kraft/snapshot/1", format_args!("{response:?} from {from} to {request:?}"));
             return self.put_off_pull(now);
         };
         self.note_answer(now);

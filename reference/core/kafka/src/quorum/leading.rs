@@ -7,7 +7,7 @@ use super::{
     CommitGate, Effect, FetchCount, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse,
     Identity, LeaderFlush, Quorum, QuorumError, ReplicaKey, Response, SnapshotId,
 };
-use crate::{Epoch, EpochEnd, Extent, Instant, Offset, Token};
+use crate::{Epoch, EpochEnd, Extent, Instant, Offset, Token, invariant};
 use core::time::Duration;
 
 /// The maximum number of fetches a leader holds. Any more are answered immediately.
@@ -27,12 +27,17 @@ impl Quorum {
     /// Appends to the leader's log.
     pub(super) fn append_own(&mut self, extent: Extent) {
         let appended = self.log.append(extent);
-        assert!(appended.is_ok(), "a leader's epoch is the latest of its log: {appended:?}");
+        invariant!(
+            appended.is_ok(),
+            "kraft/safety/2",
+            "a leader's records do not continue its log: {appended:?}"
+        );
         self.flush();
     }
 
     pub(super) fn handle_fetch(&mut self, now: Instant, token: Token, request: &FetchRequest) {
         if request.contradicts_itself() {
+            self.invalid.set("kraft/fetch/5", format_args!("a request that contradicts itself: {request:?}"));
             return self.refuse_fetch(token, QuorumError::InvalidRequest);
         }
         if let Some(error) = self.check_fetch(request.epoch) {

@@ -258,14 +258,15 @@ impl Quorum {
     pub fn change_voters(&mut self, now: Instant, change: &VoterChange) -> Result<Extent, ChangeError> {
         let voters = self.voters_after(change)?;
         let count = if matches!(change, VoterChange::Upgrade(_)) { 2 } else { 1 };
-        let base = self.log.end();
+        let (before, base) = (self.before(), self.log.end());
         let extent = Extent { epoch: self.epoch, base, end: base + count };
         self.append_own(extent);
-        let before = self.voters().clone();
+        let former = self.voters().clone();
         self.constant.edit_history(|history| history.push((extent.end - 1, voters)));
-        self.recount(now, &before);
+        self.recount(now, &former);
         self.advance();
         self.answer_held();
+        self.assert_invariants(before);
         Ok(extent)
     }
 
@@ -319,8 +320,10 @@ impl Quorum {
         voters: Vec<Voter>,
     ) -> Result<(), OpenError> {
         Voters::recorded(&voters)?;
+        let before = self.before();
         self.constant.edit_history(|history| history.push((offset, voters)));
         self.stop_observing(now);
+        self.assert_invariants(before);
         Ok(())
     }
 

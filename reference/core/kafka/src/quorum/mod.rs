@@ -47,7 +47,7 @@
 //! - **A voter sends its next fetch, or campaigns, only once its whole log is flushed** (kraft/flush/1, /3).
 //! - **A response is accepted only if it matches the outstanding fetch** in leader, epoch and position
 //!   (kraft/fetch/4). A follower never truncates below its high watermark, and rejects a response that asks
-//!   it to.
+//!   it to ([`Quorum::take_invalid_message`]).
 //! - **The state machine leads only once its epoch's own record is committed** ([`Effect::Lead`],
 //!   KAFKA-15345).
 //!
@@ -94,6 +94,7 @@ mod election;
 #[cfg(feature = "flaws")]
 mod flaws;
 mod following;
+mod invariants;
 mod leading;
 mod membership;
 mod message;

@@ -16,7 +16,7 @@ use super::{
     ReplicaKey, Request, Response, RestartRole, Rules, SnapshotId, VoteMemory,
 };
 use crate::batch::Voter;
-use crate::{Epoch, Extent, Instant, LogView, NodeId, Offset, Rng, Token};
+use crate::{Epoch, Extent, Instant, InvalidMessage, LastInvalid, LogView, NodeId, Offset, Rng, Token};
 
 /// One node of the quorum, either a voter or an observer.
 ///
@@ -42,6 +42,7 @@ pub struct Quorum {
     pub(super) role: Role,
     pub(super) saved: ElectionState,
     pub(super) effects: VecDeque<Effect>,
+    pub(super) invalid: LastInvalid,
 }
 
 /// State that changes only with the voter set, shared between clones of a core. Only the recorded voter sets
@@ -179,6 +180,7 @@ impl Quorum {
             role,
             saved,
             effects: VecDeque::new(),
+            invalid: LastInvalid::default(),
         };
         if let Some(snapshot) = installing {
             quorum.log = LogView::empty_from(snapshot.end, snapshot.epoch);
@@ -186,11 +188,13 @@ impl Quorum {
         }
         quorum.resume(now, search);
         quorum.save_election();
+        quorum.assert_invariants(quorum.before());
         Ok(quorum)
     }
 
     /// Handles an input.
     pub fn handle(&mut self, now: Instant, input: Input) {
+        let before = self.before();
         match input {
             Input::Request { token, request } => self.handle_request(now, token, request),
             Input::Response { from, request, response } => self.handle_response(now, from, request, response),
@@ -200,6 +204,7 @@ impl Quorum {
             Input::Resign => self.resign(now),
         }
         self.resign_if_removed(now);
+        self.assert_invariants(before);
     }
 
     /// Appends `count` (non-zero) state machine records, if this node leads exactly this epoch. The driver
@@ -212,25 +217,32 @@ impl Quorum {
         if !matches!(self.role, Role::Leader(_)) || epoch != self.epoch {
             return Err(NotLeader { epoch: self.epoch, leader: self.leader() });
         }
-        let base = self.log.end();
+        let (before, base) = (self.before(), self.log.end());
         let extent = Extent { epoch, base, end: base.saturating_add(i64::from(count)) };
         self.append_own(extent);
         self.answer_held();
+        self.assert_invariants(before);
         Ok(extent)
     }
 
     /// Drops the records before `start` that the latest snapshot covers, and returns the new log start. The
     /// driver may delete everything before it.
     pub fn forget_before(&mut self, start: Offset) -> Offset {
-        let held = self.snapshot.map_or(0, |snapshot| snapshot.end);
+        let (before, held) = (self.before(), self.snapshot.map_or(0, |snapshot| snapshot.end));
         self.log.forget_before(start.min(held).min(self.log.end()));
         self.forget_old_voters();
+        self.assert_invariants(before);
         self.log.start()
     }
 
     /// Returns the next effect.
     pub fn poll(&mut self) -> Option<Effect> {
         self.effects.pop_front()
+    }
+
+    /// Takes the latest message that was refused as invalid. Call it after each input, to log and count them.
+    pub fn take_invalid_message(&mut self) -> Option<InvalidMessage> {
+        self.invalid.take()
     }
 }
 
@@ -427,10 +439,12 @@ impl Quorum {
     }
 
     pub(super) fn send(&mut self, to: NodeId, request: Request) {
+        self.assert_may_send(&request);
         self.effects.push_back(Effect::Send { to, request });
     }
 
     pub(super) fn reply(&mut self, token: Token, response: Response) {
+        self.assert_saved();
         self.effects.push_back(Effect::Reply { token, response });
     }
 
@@ -648,12 +662,9 @@ fn check_saved(
     if saved.epoch < 0 {
         return Err(OpenError::NegativeEpoch(saved.epoch));
     }
-    if rules.candidates() == Candidates::Anyone {
-        return Ok(());
-    }
     let foreign = saved.voted.filter(|voted| voted.id == me.id && voted.directory != me.directory);
     let foreign = foreign.map_or(Ok(()), |found| Err(OpenError::ForeignVote { found, expected: me }));
-    let Some(voters) = voters else { return foreign };
+    let Some(voters) = voters.filter(|_| rules.candidates() == Candidates::Voters) else { return foreign };
     let ids = || voters.ids().collect::<Vec<_>>();
     let names_me = saved.leader == Some(me.id) || saved.voted.is_some_and(|voted| voted.id == me.id);
     if names_me && voters.index(me.id).is_none() {

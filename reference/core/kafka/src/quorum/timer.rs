@@ -65,6 +65,7 @@ impl Quorum {
     /// Fires a timer regardless of the time. Does nothing if it is not armed.
     pub fn expire(&mut self, now: Instant, timer: Timer) {
         let Some(deadline) = self.deadline_of(timer) else { return };
+        let before = self.before();
         match timer {
             Timer::Election if matches!(self.role, Role::Prospective(_)) => self.give_up(now),
             Timer::Election => self.stand(now),
@@ -80,6 +81,7 @@ impl Quorum {
             }
             Timer::Hold => self.answer_held_until(deadline),
         }
+        self.assert_invariants(before);
     }
 
     fn has_others(&self) -> bool {

@@ -26,7 +26,7 @@ use super::acl::{allows, resolve};
 use super::expiry::Expiry;
 use super::tree::{Owner, TTL_MAX};
 use super::{ClosingSession, Database, is_valid_path, path};
-use crate::{Instant, ServerId, Zxid};
+use crate::{Instant, ServerId, Zxid, invariant};
 
 /// The maximum bytes of identities that `auth` may expand to in one transaction. Without this limit and the
 /// next, small requests could produce a transaction too large to be read back from the log.
@@ -167,9 +167,27 @@ impl Proposer {
             Request::CloseSession(()) => Ok(self.close(&turn)),
             request => self.write(&turn, request),
         };
+        self.assert_invariants(txn.as_ref().err());
         let txn = txn.unwrap_or_else(error);
         header.op = txn.op().number();
         Transaction { header, txn, digest: None }
+    }
+
+    /// Runs after each request, with its error if it was rejected.
+    fn assert_invariants(&self, rejected: Option<&ErrorCode>) {
+        invariant!(
+            rejected.is_none() || self.undo.is_empty(),
+            "coordination/node/3",
+            "a request changed {} nodes, and was rejected with {rejected:?}",
+            self.undo.len()
+        );
+        // A change that is not queued would hide its node from all later requests.
+        let (ephemerals, changes, queued) = (self.ephemerals.len(), self.changes.len(), self.queue.len());
+        invariant!(
+            ephemerals <= changes && changes <= queued,
+            "coordination/node/3",
+            "{ephemerals} ephemeral nodes among {changes} changes in flight, of which {queued} are queued"
+        );
     }
 
     /// Builds the error transaction `zxid` for a write that cannot be decoded, or is rejected for an external

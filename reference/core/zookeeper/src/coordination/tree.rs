@@ -23,6 +23,7 @@ use highwater_jute::{Acl, Stat};
 
 use super::acl::{self, ListId, Lists};
 use super::path;
+use crate::invariant;
 
 /// Identifies a node. The ids of deleted nodes are reused.
 pub(super) type NodeId = u32;
@@ -295,6 +296,12 @@ impl Tree {
     }
 
     fn remove_leaf(&mut self, id: NodeId, path: &str) {
+        let Node { children, below, .. } = *self.node(id);
+        invariant!(
+            children == 0 && below == 0,
+            "coordination/node/8",
+            "{path:?} is removed with {children} children and {below} descendants"
+        );
         let after = self.after(id);
         for (_, next) in self.walkers.iter_mut().filter(|(_, next)| *next == id) {
             *next = after;

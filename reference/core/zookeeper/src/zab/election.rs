@@ -10,7 +10,9 @@ use crate::{Instant, ServerId};
 impl Zab {
     pub(super) fn handle_notification(&mut self, now: Instant, from: ServerId, notification: &Notification) {
         if from == self.me() || !self.servers().knows(from) {
-            return;
+            let reason =
+                format_args!("a notification from {from}, which is not another server of the ensemble");
+            return self.invalid.set("zab/vote/13", reason);
         }
         self.unreachable.remove(from);
         let asks = notification.state == ServerState::Looking;
@@ -28,6 +30,14 @@ impl Zab {
                 self.answer(from);
             }
             return;
+        }
+        if let Some(Vote { leader, .. }) = notification.vote
+            && !self.servers().participates(leader)
+        {
+            self.invalid.set(
+                "zab/vote/11",
+                format_args!("a vote from {from} for {leader}, which is not a participant"),
+            );
         }
         if let Some(vote) = notification.vote.filter(|vote| self.is_possible(vote)) {
             let ballot = Ballot { from, state: notification.state, vote, round: notification.round };

@@ -3,7 +3,7 @@
 use super::role::{Early, Leading, Learner, Phase, Role, Step};
 use super::servers::{EPOCH_MAX, ServerSet};
 use super::{Commits, Effect, EpochProposal, Forwarding, Link, NotLeader, Packet, Reason, Run, Zab};
-use crate::{Instant, Token, Zxid};
+use crate::{Instant, Token, Zxid, invariant};
 
 /// How to synchronise a learner's history with its leader's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,6 +22,7 @@ impl Zab {
     pub(super) fn lead(&mut self, now: Instant, mut expected: ServerSet) {
         let (me, deadline, beat) = (self.me(), now + self.init_limit(), now + self.config().tick / 2);
         let (initial, current) = (self.history.last(), self.epochs.current);
+        invariant!(self.is_participant(), "zab/vote/11", "the observer {me} is elected");
         expected.remove(me);
         let Role::Looking(looking) = &mut self.role else { return };
         let early = core::mem::take(&mut looking.early);
@@ -287,7 +288,7 @@ impl Zab {
     /// epoch has too few counters left (`zab/broadcast/2`).
     pub fn append(&mut self, now: Instant, count: u32) -> Result<Run, NotLeader> {
         assert!(count > 0, "a run is never empty");
-        let last = self.history.last();
+        let (before, last) = (self.before(), self.history.last());
         let epoch = match &self.role {
             Role::Leading(Leading { phase: Phase::Broadcast { epoch }, .. }) => *epoch,
             _ => return Err(NotLeader { leader: self.leader() }),
@@ -303,9 +304,10 @@ impl Zab {
         }
         let Some(run) = run else { return Err(NotLeader { leader: self.leader() }) };
         let appended = self.history.append(run);
-        assert!(appended.is_ok(), "a leader's epoch is the latest of its log: {appended:?}");
+        invariant!(appended.is_ok(), "zab/broadcast/1", "a proposal does not continue the log: {appended:?}");
         self.forward(run);
         self.flush();
+        self.assert_invariants(before);
         Ok(run)
     }
 

@@ -83,6 +83,7 @@ mod election;
 #[cfg(feature = "flaws")]
 mod flaws;
 mod history;
+mod invariants;
 mod leading;
 mod learning;
 mod message;

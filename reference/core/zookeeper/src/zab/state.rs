@@ -11,12 +11,12 @@ use super::{
     Config, Effect, Epochs, FailedSync, History, Input, Link, OpenError, Packet, Reason, RoleName, Rules,
     Saved, Vote,
 };
-use crate::{Instant, ServerId, Zxid};
+use crate::{Instant, InvalidMessage, LastInvalid, ServerId, Zxid, invariant};
 
 /// One server of the ensemble, either a participant or an observer.
 ///
-/// - `committed <= history.last()`. Committed transactions are never truncated, and are replaced only by a
-///   snapshot that includes them.
+/// - `committed <= history.last()`. Committed transactions are never truncated. Only a leader's snapshot
+///   replaces them, and it includes them unless a quorum has lost its disks.
 /// - `epochs.current <= epochs.accepted`. Neither moves back, and each is saved by an effect before anything
 ///   that depends on it.
 /// - A serving leader, and a learner that has acknowledged NEWLEADER, had its whole history on disk at that
@@ -48,6 +48,7 @@ pub struct Zab {
     /// How many times the log was truncated or replaced during a flush.
     turn: u32,
     pub(super) effects: VecDeque<Effect>,
+    pub(super) invalid: LastInvalid,
 }
 
 /// State that never changes while a core is open. It is shared between clones and not hashed.
@@ -121,6 +122,7 @@ impl Zab {
             flushing: false,
             turn: 0,
             effects: VecDeque::new(),
+            invalid: LastInvalid::default(),
         };
         if found.accepted > epochs.accepted {
             zab.save_accepted(found.accepted);
@@ -131,12 +133,18 @@ impl Zab {
         if current > epochs.current {
             zab.save_current(current);
         }
+        let before = zab.before();
         zab.start_round(now);
+        zab.assert_invariants(before);
         Ok(zab)
     }
 
     /// Handles an input.
     pub fn handle(&mut self, now: Instant, input: Input) {
+        let mut before = self.before();
+        if let Input::Packet { packet: Packet::Snapshot { through }, .. } = input {
+            before.committed = before.committed.min(through);
+        }
         match input {
             Input::Notification { from, notification } => self.handle_notification(now, from, &notification),
             Input::Unreachable { server } => self.miss(now, server),
@@ -154,12 +162,15 @@ impl Zab {
             Input::Sync { token } => self.handle_sync(token),
             Input::Resign => self.resign(now),
         }
+        self.assert_invariants(before);
     }
 
     /// Drops the committed transactions up to `base`, and returns the new base. The driver has them in a
     /// snapshot and may delete the files.
     pub fn forget_through(&mut self, base: Zxid) -> Zxid {
+        let before = self.before();
         self.history.forget_through(base.min(self.committed));
+        self.assert_invariants(before);
         self.history.base()
     }
 
@@ -173,6 +184,12 @@ impl Zab {
     /// Returns the next effect.
     pub fn poll(&mut self) -> Option<Effect> {
         self.effects.pop_front()
+    }
+
+    /// Takes the latest notification that was refused as invalid. Call it after each input, to log and count
+    /// them. An invalid packet closes its connection instead, with a [`Reason`].
+    pub fn take_invalid_message(&mut self) -> Option<InvalidMessage> {
+        self.invalid.take()
     }
 }
 
@@ -277,6 +294,7 @@ impl Zab {
     }
 
     pub(super) fn send(&mut self, link: Link, packet: Packet) {
+        self.assert_may_send(packet);
         self.effects.push_back(Effect::Send { link, packet });
     }
 
@@ -302,6 +320,7 @@ impl Zab {
 
     /// Commits everything up to `through`.
     pub(super) fn commit(&mut self, through: Zxid) {
+        invariant!(self.established().is_some(), "zab/sync/13", "it commits {through} as {:?}", self.role());
         if through > self.committed {
             self.committed = through;
             self.effects.push_back(Effect::Committed { through });

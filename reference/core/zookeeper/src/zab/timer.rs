@@ -57,6 +57,7 @@ impl Zab {
         if self.runs_out(timer).is_none() {
             return;
         }
+        let before = self.before();
         match timer {
             Timer::Notify => self.notify_again(now),
             Timer::Conclude => self.conclude(now),
@@ -65,5 +66,6 @@ impl Zab {
             Timer::Establish => self.look(now),
             Timer::Beat => self.beat(now),
         }
+        self.assert_invariants(before);
     }
 }

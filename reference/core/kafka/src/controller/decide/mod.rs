@@ -19,7 +19,7 @@ use super::image::{Image, Undo};
 use super::message::ControllerError;
 use super::record::{MetadataRecord, MetadataVersion};
 use super::{Config, Rules};
-use crate::{NodeId, Offset, Rng, Uuid};
+use crate::{NodeId, Offset, Rng, Uuid, invariant};
 pub(super) use brokers::Standing;
 use features::ELIGIBLE_LEADER_REPLICAS;
 use partition_change::ElectionRule;
@@ -53,7 +53,7 @@ impl Decision<'_> {
     pub(super) fn record(&mut self, record: impl Into<MetadataRecord>) {
         let record = record.into();
         let applied = self.image.apply_noting(&record, &mut self.journal);
-        assert!(applied.is_ok(), "a controller decides what can be applied: {applied:?} of {record:?}");
+        invariant!(applied.is_ok(), "controller/log/2", "it decided {record:?}, which gives {applied:?}");
         self.records.push(record);
     }
 

@@ -8,7 +8,7 @@ use crate::controller::record::{
 };
 use crate::controller::rules::{Election, ElrLife, LastMember, Rules};
 use crate::partition::LeaderRecovery;
-use crate::{NodeId, Uuid};
+use crate::{NodeId, Uuid, invariant};
 
 /// How a leader is chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,6 +105,19 @@ impl PartitionChange<'_> {
         }
         if !self.has_elr {
             elr.clear();
+        }
+        if let Some(leader) = elected.leader.filter(|_| is_elected) {
+            let isr = &self.isr;
+            invariant!(
+                may_lead(leader) && isr.contains(&leader) && !elr.contains(&leader),
+                "isr/elect/1",
+                "{leader} is elected with the ISR {isr:?} and the ELR {elr:?}, after {old:?}"
+            );
+            invariant!(
+                !elected.unclean || isr.len() == 1 && recovery == LeaderRecovery::Recovering,
+                "isr/elect/3",
+                "{leader} is elected uncleanly with the ISR {isr:?}, and is {recovery:?}"
+            );
         }
         let shrinks = old.isr.iter().any(|member| !self.isr.contains(member));
         let bumps = is_elected || shrinks && self.version.bumps_epoch_on_shrink();
