@@ -5,11 +5,14 @@ Nothing is timed: a stalled operation never returns until the check is over, so 
 """
 
 import os
+import socket
+import struct
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -74,6 +77,19 @@ log.cleaner.backoff.ms=200
     def produce(self, topic: str, lines: str = "k:v\n") -> None:
         self.tool("produce", topic, "--property", "parse.key=true", "--property", "key.separator=:", stdin=lines)
 
+    def consume(self, topic: str, count: int) -> list[str]:
+        return self.tool("consume", topic, "--partition=0", "--offset=earliest", f"--max-messages={count}").split()
+
+    def offset_at(self, topic: str, timestamp: int) -> int:
+        """Asks for partition 0 with ListOffsets, version 1."""
+        header = struct.pack(">hhih", 2, 1, 0, -1)
+        request = header + struct.pack(f">iih{len(topic)}siiq", -1, 1, len(topic), topic.encode(), 1, 0, timestamp)
+        with socket.create_connection(("127.0.0.1", self.port), PATIENCE) as connection:
+            connection.sendall(struct.pack(">i", len(request)) + request)
+            with connection.makefile("rb") as stream:
+                response = stream.read(int.from_bytes(stream.read(4), "big"))
+        return int.from_bytes(response[-8:], "big", signed=True)
+
     def files(self, pattern: str) -> list[Path]:
         return list((self.work / "data").glob(pattern))
 
@@ -99,16 +115,17 @@ log.cleaner.backoff.ms=200
             process.wait()
 
     @contextmanager
-    def stalling(self, text: str) -> Iterator[None]:
+    def stalling(self, text: str, control: str = "stall") -> Iterator[None]:
         """Stalls the paths that contain `text`, which the body must touch. Other logs must keep working."""
-        self.control("stall", text)
+        self.control(control, text)
         (self.work / "stalled").unlink(missing_ok=True)
         yield
         wait_until(f"an operation on {text} stalls", (self.work / "stalled").exists)
         self.produce("other")
+        assert self.consume("other", 1) == ["v"]
         self.create(f"new{len(self.files('new*'))}")
-        (self.work / "stall").unlink()
-        print(f"ok: the broker serves while {text} stalls")
+        (self.work / control).unlink()
+        print(f"ok: the broker serves while {text} stalls ({control})")
 
 
 def check_disk(machine: Machine) -> None:
@@ -129,6 +146,25 @@ def check_disk(machine: Machine) -> None:
     wait_until("the deleted topic is removed", lambda: not machine.files("rolled-0*"))
 
 
+def check_reads(machine: Machine) -> None:
+    machine.create("old", "segment.bytes=1048576")
+    machine.produce("old", MEGABYTES)
+    expected = ["v", *(line.removeprefix("k:") for line in MEGABYTES.split())]
+    first = f"/old-0/{0:020}"
+    with ThreadPoolExecutor() as clients:
+        for suffix in (".log", ".index"):
+            with machine.stalling(first + suffix, "unread"):
+                consumed = clients.submit(machine.consume, "old", len(expected))
+            assert consumed.result() == expected
+        with machine.stalling(first + ".timeindex", "unread"):
+            listed = clients.submit(machine.offset_at, "old", 1)
+        assert listed.result() == 0
+    with machine.stalling(first + ".log", "unread"):
+        configs = "cleanup.policy=compact,min.cleanable.dirty.ratio=0.01"
+        machine.tool("configs", "old", "--alter", f"--add-config={configs}")
+    wait_until("the cleaner goes on", lambda: machine.consume("old", 1) != ["v"])
+
+
 def check_clock(machine: Machine) -> None:
     machine.create("aged", "retention.ms=3600000")
     with machine.stalling("/aged-0"):
@@ -145,6 +181,7 @@ def main() -> None:
         machine = Machine(Path(work))
         with machine.broker():
             check_disk(machine)
+            check_reads(machine)
             check_clock(machine)
         with machine.broker():
             machine.produce("other")

@@ -53,11 +53,12 @@ pub(crate) struct TimeEntry {
 pub(crate) struct Index<E, D: Disk> {
     path: String,
     disk: D,
-    /// All entries, while the segment is active.
-    memory: Option<Vec<E>>,
+    /// All entries, while the segment is active. A search on another thread may share them.
+    memory: Option<Arc<Vec<E>>>,
     count: usize,
     /// How many of them are in the file.
     written: usize,
+    is_created: bool,
 }
 
 /// A reader's handle to an index that no longer grows.
@@ -115,7 +116,33 @@ impl<E: Entry, D: Disk> Index<E, D> {
     /// Creates an empty index for an active segment.
     pub(crate) fn create(disk: &D, path: String) -> Result<Self, LogError> {
         disk.create_at_once(&path).map_err(LogError::io(&path, "create it"))?;
-        Ok(Self { path, disk: disk.clone(), memory: Some(Vec::new()), count: 0, written: 0 })
+        Ok(Self { is_created: true, ..Self::in_memory(disk, path) })
+    }
+
+    /// An empty index whose file is not created until it is flushed.
+    pub(crate) fn in_memory(disk: &D, path: String) -> Self {
+        Self {
+            path,
+            disk: disk.clone(),
+            memory: Some(Arc::default()),
+            count: 0,
+            written: 0,
+            is_created: false,
+        }
+    }
+
+    /// A copy for a reader.
+    pub(crate) fn copy(&self, disk: &D) -> Self {
+        Self { path: self.path.clone(), disk: disk.clone(), memory: self.memory.clone(), ..*self }
+    }
+
+    /// A copy for a reader that needs no more than `count` entries, from [the last before](Index::last_before) `after`
+    /// on. It shares nothing, so the next entry that is added does not have to copy them all.
+    pub(crate) fn copy_near(&self, disk: &D, after: impl Fn(&E) -> bool, count: usize) -> Self {
+        let Some(memory) = &self.memory else { return self.copy(disk) };
+        let first = memory.partition_point(|entry| !after(entry)).saturating_sub(1);
+        let near: Vec<E> = memory[first..].iter().copied().take(count).collect();
+        Self { count: near.len(), memory: Some(Arc::new(near)), ..self.copy(disk) }
     }
 
     /// Opens an existing index. Returns `None` if it is missing, or if its size or last entries are invalid.
@@ -138,7 +165,7 @@ impl<E: Entry, D: Disk> Index<E, D> {
             }
         }
         let disk = disk.clone();
-        Ok(Some(Self { path, disk, memory: None, count, written: count }))
+        Ok(Some(Self { path, disk, memory: None, count, written: count, is_created: true }))
     }
 
     fn file(&self) -> Result<D::File, LogError> {
@@ -188,14 +215,14 @@ impl<E: Entry, D: Disk> Index<E, D> {
 
     /// The entries from `index` on, if the index is in memory.
     pub(crate) fn entries_from(&self, index: usize) -> impl Iterator<Item = E> + '_ {
-        self.memory.as_deref().and_then(|memory| memory.get(index..)).unwrap_or_default().iter().copied()
+        self.memory.as_ref().and_then(|memory| memory.get(index..)).unwrap_or_default().iter().copied()
     }
 
     /// Adds an entry if it may follow the last one.
     pub(crate) fn push(&mut self, entry: E) {
         let Some(memory) = &mut self.memory else { return };
         if memory.last().is_none_or(|last| last.precedes(&entry)) {
-            memory.push(entry);
+            Arc::make_mut(memory).push(entry);
             self.count += 1;
         }
     }
@@ -206,20 +233,30 @@ impl<E: Entry, D: Disk> Index<E, D> {
             let mut bytes = vec![0; self.count * E::SIZE];
             let file = self.file()?;
             let read = file.read_at(0, &mut bytes).map_err(LogError::io(&self.path, "read it"))?;
-            self.memory = Some(bytes[..read].chunks_exact(E::SIZE).map(E::get).collect());
+            self.memory = Some(Arc::new(bytes[..read].chunks_exact(E::SIZE).map(E::get).collect()));
             self.count = read / E::SIZE;
             self.written = self.count;
         }
         Ok(())
     }
 
+    /// Its entries, if they are in memory.
+    pub(crate) fn entries(&self) -> Option<Arc<Vec<E>>> {
+        self.memory.clone()
+    }
+
+    /// Like [`Index::thaw`], with the [entries](Index::entries) of a copy that was thawed.
+    pub(crate) fn thaw_from(&mut self, entries: &Option<Arc<Vec<E>>>) {
+        if let (None, Some(entries)) = (&self.memory, entries) {
+            (self.count, self.written) = (entries.len(), entries.len());
+            self.memory = Some(entries.clone());
+        }
+    }
+
     /// Drops the first entry that matches `from`, and all later ones. Does nothing unless the index is in
     /// memory.
     pub(crate) fn truncate(&mut self, from: impl Fn(&E) -> bool) -> Result<(), LogError> {
-        let Some(memory) = &mut self.memory else { return Ok(()) };
-        let kept = memory.iter().position(from).unwrap_or(memory.len());
-        memory.truncate(kept);
-        self.count = kept;
+        let Some(kept) = self.truncate_in_memory(from) else { return Ok(()) };
         if kept < self.written {
             let file = self.disk.open(&self.path).map_err(LogError::io(&self.path, "open it"))?;
             file.truncate((kept * E::SIZE) as u64).map_err(LogError::io(&self.path, "truncate it"))?;
@@ -228,12 +265,20 @@ impl<E: Entry, D: Disk> Index<E, D> {
         Ok(())
     }
 
+    /// Like [`Index::truncate`], but leaves the file. Returns how many entries are kept.
+    pub(crate) fn truncate_in_memory(&mut self, from: impl Fn(&E) -> bool) -> Option<usize> {
+        let memory = self.memory.as_mut()?;
+        self.count = memory.iter().position(from).unwrap_or(memory.len());
+        Arc::make_mut(memory).truncate(self.count);
+        Some(self.count)
+    }
+
     /// Replaces all entries.
     pub(crate) fn refill(&mut self, entries: Vec<E>) -> Result<(), LogError> {
         self.file()?.truncate(0).map_err(LogError::io(&self.path, "truncate it"))?;
         self.written = 0;
         self.count = entries.len();
-        self.memory = Some(entries);
+        self.memory = Some(Arc::new(entries));
         Ok(())
     }
 
@@ -253,7 +298,10 @@ impl<E: Entry, D: Disk> Index<E, D> {
     }
 
     fn write(&mut self) -> Result<D::File, LogError> {
-        let file = self.file()?;
+        let file = match std::mem::replace(&mut self.is_created, true) {
+            true => self.file()?,
+            false => self.disk.create(&self.path).map_err(LogError::io(&self.path, "create it"))?,
+        };
         if let Some(memory) = &self.memory
             && self.written < memory.len()
         {

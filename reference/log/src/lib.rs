@@ -81,6 +81,9 @@ pub use config::{FlushPolicy, LogConfig, Recorded, Retention};
 pub use directory::{DataDirectory, METADATA, PartitionDirectory, directory_name, has_metadata};
 pub use error::{Damage, LogError, cure};
 pub use join::{MainDirectory, join_directories, join_log_directories};
-pub use log::{CompactionStep, Cut, Flushed, Flusher, Log, Recovery, TimestampOffset};
+pub use log::{
+    CompactionStep, Cut, Flushed, Flusher, Log, LogRead, ReadLimits, ReadState, Recovery, TimestampOffset,
+    Truncation,
+};
 pub use producers::LogProducers;
 pub use range::{FileRange, Records};

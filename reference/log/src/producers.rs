@@ -1,11 +1,11 @@
 //! A log's producer state, which is derived from its batches.
 
-use highwater_core::Offset;
 use highwater_core::producer::Producers;
+use highwater_core::{EpochEnd, Offset};
 
 use crate::disk::Disk;
 use crate::files::producers as files;
-use crate::{Damage, Log, LogError};
+use crate::{Damage, Log, LogError, LogRead, Truncation};
 
 /// How many snapshots are kept: the newest and a fallback.
 const KEPT: usize = 2;
@@ -69,8 +69,29 @@ impl LogProducers {
         Ok(())
     }
 
+    /// Queues the reads for the truncation that a leader's answer calls for.
+    pub fn queue_truncation<D: Disk>(&self, log: &Log<D>, diverging: EpochEnd) -> LogRead<Truncation> {
+        let snapshots = (!self.state.is_empty()).then(|| self.snapshots.clone());
+        log.queue_search(move |log| {
+            let mut truncation = Truncation::read(log, diverging)?;
+            if let Some(snapshots) = snapshots.filter(|_| truncation.end < log.view().end()) {
+                truncation.producers = state_below(log, &snapshots, truncation.end)?;
+            }
+            Ok(truncation)
+        })
+    }
+
     /// Handles a truncation, before anything else is appended. Damaged snapshots are removed and returned.
     pub fn truncated<D: Disk>(&mut self, log: &Log<D>) -> Result<Vec<Damage>, LogError> {
+        self.truncated_with(log, None)
+    }
+
+    /// Like [`LogProducers::truncated`], after [`Log::truncate_with`].
+    pub fn truncated_with<D: Disk>(
+        &mut self,
+        log: &Log<D>,
+        read: Option<Truncation>,
+    ) -> Result<Vec<Damage>, LogError> {
         let end = log.view().end();
         self.drop_snapshots(log, |offset| offset > end)?;
         self.active = log.active_base();
@@ -82,7 +103,11 @@ impl LogProducers {
             self.state = Producers::new(end);
             return Ok(Vec::new());
         }
-        self.rebuild(log)
+        let Some(state) = read.filter(|read| read.end == end).and_then(|read| read.producers) else {
+            return self.rebuild(log);
+        };
+        self.state = state;
+        Ok(Vec::new())
     }
 
     /// Called before the log drops all of its records.
@@ -167,4 +192,29 @@ impl LogProducers {
         self.state.advance(log.view().end());
         Ok(damages)
     }
+}
+
+/// What [`LogProducers::rebuild`] will find once the log ends at `end`, or `None` if it will have to remove a snapshot.
+fn state_below<D: Disk>(
+    log: &Log<D>,
+    snapshots: &[Offset],
+    end: Offset,
+) -> Result<Option<Producers>, LogError> {
+    let start = log.view().start();
+    let mut state = match snapshots.iter().rfind(|offset| (start..=end).contains(*offset)) {
+        None => Producers::new(start),
+        Some(&offset) => match files::load(log.disk(), log.directory(), offset) {
+            Err(LogError::Damaged(_)) => return Ok(None),
+            snapshot => Producers::load(snapshot?, offset),
+        },
+    };
+    if state.end() < end {
+        log.replay(state.end(), |header, payload| {
+            if header.base_offset < end {
+                state.append_batch(header, payload);
+            }
+        })?;
+    }
+    state.advance(end);
+    Ok(Some(state))
 }

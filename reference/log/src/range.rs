@@ -11,12 +11,18 @@ use highwater_core::Offset;
 use highwater_core::batch::BatchHeader;
 
 use crate::LogError;
-use crate::disk::{Disk, File};
+use crate::disk::{Access, Disk, File};
 use crate::scan::{Scan, ScanError};
 use crate::segment::{LOCATE_CHUNK, Segment, SegmentFile};
 
+/// Before bytes are sent without waiting, one in so many is looked for in the page cache. Looking for every page
+/// would cost as much as copying them.
+const PROBE_EVERY: usize = 64 << 10;
+/// How many bytes are sent at once in that way.
+const PROBED_MAX: usize = 1 << 20;
+
 /// The result of [`Log::read_or_range`](crate::Log::read_or_range).
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub enum Records {
     /// The batches themselves.
     Bytes(Bytes),
@@ -25,13 +31,15 @@ pub enum Records {
 }
 
 /// Whole batches in a segment file. The range stays readable if retention or compaction removes the segment.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct FileRange {
     file: Arc<dyn Source>,
     truncations: u64,
     position: u64,
     remaining: usize,
     end: Offset,
+    /// How its first and last batch were found.
+    access: Access,
 }
 
 /// What a segment file shares with its ranges.
@@ -46,11 +54,17 @@ pub(crate) struct Sending {
 /// A segment file without its disk's type.
 trait Source: fmt::Debug + Send + Sync {
     fn parts(&self) -> (&str, Option<BorrowedFd<'_>>, &Sending);
+
+    fn is_cached(&self, position: u64) -> bool;
 }
 
 impl<D: Disk> Source for SegmentFile<D> {
     fn parts(&self) -> (&str, Option<BorrowedFd<'_>>, &Sending) {
         (&self.path, self.file.descriptor(), &self.sending)
+    }
+
+    fn is_cached(&self, position: u64) -> bool {
+        self.file.read_cached_at(position, &mut [0]).is_ok()
     }
 }
 
@@ -77,11 +91,27 @@ impl FileRange {
         self.end
     }
 
-    /// Sends as much as the socket takes, and returns the number of bytes.
+    /// Sends as much as the socket takes, and returns the number of bytes. It may wait for the disk.
     ///
     /// # Errors
     /// If the socket would block or is broken, the file cannot be read, or the log was truncated after the range was taken.
     pub fn send_to(&mut self, socket: BorrowedFd<'_>) -> io::Result<usize> {
+        self.send(socket, self.remaining)
+    }
+
+    /// Like [`FileRange::send_to`], but returns `None` if the next bytes do not seem to be in the page cache.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn send_cached_to(&mut self, socket: BorrowedFd<'_>) -> io::Result<Option<usize>> {
+        let count = self.remaining.min(PROBED_MAX);
+        let mut probes = (0..count).step_by(PROBE_EVERY).chain(count.checked_sub(1));
+        let is_cached =
+            self.access == Access::Cached && probes.all(|at| self.file.is_cached(self.position + at as u64));
+        is_cached.then(|| self.send(socket, count)).transpose()
+    }
+
+    fn send(&mut self, socket: BorrowedFd<'_>, count: usize) -> io::Result<usize> {
         use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, Interrupted, WouldBlock};
 
         let (path, file, sending) = self.file.parts();
@@ -91,7 +121,7 @@ impl FileRange {
         }
         let file = file.ok_or(io::ErrorKind::Unsupported)?;
         let error = loop {
-            match sendfile(socket, file, self.position, self.remaining) {
+            match sendfile(socket, file, self.position, count) {
                 Ok(0) if self.remaining > 0 => break io::ErrorKind::UnexpectedEof.into(),
                 Ok(sent) => {
                     self.position += sent as u64;
@@ -129,6 +159,7 @@ impl<D: Disk> Segment<D> {
     /// The batches that [`SegmentFile::read`] would return, as a range. Returns `None` if they should be read instead.
     pub(crate) fn range(
         &self,
+        access: Access,
         position: u64,
         first: &BatchHeader,
         limit: Offset,
@@ -149,7 +180,7 @@ impl<D: Disk> Segment<D> {
         };
         let near = self.offsets.last_before(is_past)?.map_or(0, |entry| u64::from(entry.position));
         let near = near.max(position);
-        let mut scan = Scan::new(&log.file, near, self.size, LOCATE_CHUNK);
+        let mut scan = Scan::new(&log.file, near, self.size, LOCATE_CHUNK).with_access(access);
         let end = loop {
             match scan.header() {
                 // The index or the segment is damaged. A read does not use the index, and reports damage.
@@ -168,7 +199,7 @@ impl<D: Disk> Segment<D> {
         };
         let remaining = (scan.position() - position) as usize;
         let truncations = *log.sending.truncations.read().unwrap_or_else(PoisonError::into_inner);
-        let range = FileRange { file: log.clone(), truncations, position, remaining, end };
+        let range = FileRange { file: log.clone(), truncations, position, remaining, end, access };
         Ok((remaining >= FileRange::MIN && scan.position() <= bound).then_some(range))
     }
 }

@@ -4,7 +4,7 @@ use std::io;
 
 use highwater_core::batch::{BatchError, BatchHeader, HEADER_SIZE, RecordBatch};
 
-use crate::disk::File;
+use crate::disk::{Access, File};
 
 /// A buffered cursor in a file of batches.
 ///
@@ -18,6 +18,7 @@ pub(crate) struct Scan<'f, F: File> {
     /// The file position of the buffer.
     buffered_from: u64,
     chunk: usize,
+    access: Access,
 }
 
 /// Why a scan cannot continue.
@@ -40,7 +41,12 @@ impl<'f, F: File> Scan<'f, F> {
             buffer: Vec::new(),
             buffered_from: position,
             chunk: chunk.max(HEADER_SIZE),
+            access: Access::Blocking,
         }
+    }
+
+    pub(crate) fn with_access(self, access: Access) -> Self {
+        Self { access, ..self }
     }
 
     /// The current position.
@@ -82,7 +88,8 @@ impl<'f, F: File> Scan<'f, F> {
         if behind.saturating_add(count) > self.buffer.len() {
             let wanted = self.chunk.max(count).min(left);
             self.buffer.resize(wanted, 0);
-            let read = self.file.read_at(self.position, &mut self.buffer).map_err(ScanError::Io)?;
+            let read =
+                self.access.read_at(self.file, self.position, &mut self.buffer).map_err(ScanError::Io)?;
             self.buffer.truncate(read);
             self.buffered_from = self.position;
             return Ok(&self.buffer[..count.min(read)]);

@@ -7,7 +7,7 @@ use highwater_core::Offset;
 use highwater_core::batch::BatchHeader;
 
 use crate::buffer;
-use crate::disk::{Disk, File, join};
+use crate::disk::{Access, Disk, File, join};
 use crate::index::{Entry, Index, OffsetEntry, TimeEntry};
 use crate::range::Sending;
 use crate::scan::{Scan, ScanError};
@@ -24,6 +24,9 @@ pub(crate) const SIZE_MAX: u64 = i32::MAX as u64;
 pub(crate) const LOCATE_CHUNK: usize = 4096;
 /// How much is read at a time where a whole segment is gone through.
 pub(crate) const SCAN_CHUNK: usize = 1 << 20;
+
+/// How many index entries a read on another thread takes along. They cover 16 MiB by default; beyond them it scans.
+const NEAR_ENTRIES: usize = 4096;
 
 /// The file of a segment's batches; shared with readers.
 #[derive(Debug)]
@@ -59,6 +62,16 @@ pub(crate) struct Notes {
     pub(crate) latest: Option<TimeEntry>,
     /// Bytes since the last index entry.
     since_entry: u64,
+}
+
+/// What [`Segment::truncate`] would have to read.
+#[derive(Debug, Clone)]
+pub(crate) struct Remainder {
+    /// The indexes before the truncation.
+    offsets: Option<Arc<Vec<OffsetEntry>>>,
+    times: Option<Arc<Vec<TimeEntry>>>,
+    /// See [`Segment::notes_before`].
+    notes: (Notes, Offset),
 }
 
 impl Notes {
@@ -122,6 +135,36 @@ impl<D: Disk> Segment<D> {
         let file = disk.create_at_once(&log_path).map_err(LogError::io(&log_path, "create it"))?;
         let log = SegmentFile::new(base, log_path, file);
         Ok(Self { log, size: 0, end: base, offsets, times, notes: Notes::default(), last: None })
+    }
+
+    /// Like `create_as`, but in the order of the directory's queue. The indexes are created when it is sealed.
+    pub(crate) fn create_queued(
+        disk: &D,
+        directory: &str,
+        base: Offset,
+        stage: &str,
+    ) -> Result<Self, LogError> {
+        let path = |kind: &str| file_path(directory, base, kind, stage);
+        let file = disk.create(&path(LOG)).map_err(LogError::io(&path(LOG), "create it"))?;
+        let indexes = (Index::in_memory(disk, path(OFFSET_INDEX)), Index::in_memory(disk, path(TIME_INDEX)));
+        Ok(Self::found(SegmentFile::new(base, path(LOG), file), 0, base, indexes, Notes::default()))
+    }
+
+    /// A copy for a reader on another thread.
+    pub(crate) fn copy(&self, disk: &D) -> Self {
+        Self {
+            log: self.log.clone(),
+            offsets: self.offsets.copy(disk),
+            times: self.times.copy(disk),
+            ..*self
+        }
+    }
+
+    /// A copy that serves only a read from this offset.
+    pub(crate) fn copy_near(&self, disk: &D, offset: Offset) -> Self {
+        let is_after = |entry: &OffsetEntry| self.base() + i64::from(entry.relative) > offset;
+        let offsets = self.offsets.copy_near(disk, is_after, NEAR_ENTRIES);
+        Self { log: self.log.clone(), offsets, times: self.times.copy_near(disk, |_| true, 0), ..*self }
     }
 
     /// Wraps an existing segment that recovery has inspected.
@@ -201,24 +244,42 @@ impl<D: Disk> Segment<D> {
 
     /// Finds the first batch that ends after `offset`, and its position.
     pub(crate) fn locate(&self, offset: Offset) -> Result<Option<(u64, BatchHeader)>, LogError> {
+        self.locate_with(Access::Blocking, offset)
+    }
+
+    /// Like `locate`. `access` does not apply to the index, which only the active segment has in memory.
+    pub(crate) fn locate_with(
+        &self,
+        access: Access,
+        offset: Offset,
+    ) -> Result<Option<(u64, BatchHeader)>, LogError> {
         if let Some((base, position)) = self.last
             && offset >= base
         {
-            return self.log.locate(position, self.size, offset);
+            return self.log.locate(access, position, self.size, offset);
         }
         let relative = u32::try_from(offset.saturating_sub(self.base())).unwrap_or(u32::MAX);
         let near = self.offsets.last_before(|entry| entry.relative > relative)?;
         let position = near.map_or(0, |entry| u64::from(entry.position));
-        self.log.locate(position, self.size, offset)
+        self.log.locate(access, position, self.size, offset)
     }
 
     /// Truncates the segment at `position`, making `offset` its end, and lets the indexes grow again. Returns
     /// where its last batch ends, which is before `offset` if that is in a gap.
-    pub(crate) fn truncate(&mut self, position: u64, offset: Offset) -> Result<Offset, LogError> {
+    pub(crate) fn truncate(
+        &mut self,
+        position: u64,
+        offset: Offset,
+        read: Option<&Remainder>,
+    ) -> Result<Offset, LogError> {
         self.log.sending.invalidate();
         let file = &self.log.file;
         file.truncate(position).map_err(LogError::io(&self.log.path, "truncate it"))?;
         file.sync().map_err(LogError::io(&self.log.path, "sync it"))?;
+        if let Some(read) = read {
+            self.offsets.thaw_from(&read.offsets);
+            self.times.thaw_from(&read.times);
+        }
         self.offsets.thaw()?;
         self.times.thaw()?;
         let from = u32::try_from(offset - self.base()).unwrap_or(u32::MAX);
@@ -227,7 +288,24 @@ impl<D: Disk> Segment<D> {
         self.size = position;
         self.end = offset;
         self.last = None;
-        // Recompute the notes from the last index entry on.
+        let last_end;
+        (self.notes, last_end) = read.map_or_else(|| self.notes_before(position), |read| Ok(read.notes))?;
+        Ok(last_end)
+    }
+
+    /// On a [copy](Segment::copy), reads what a truncation needs. It changes no file.
+    pub(crate) fn remainder(mut self, position: u64, offset: Offset) -> Result<Remainder, LogError> {
+        self.offsets.thaw()?;
+        self.times.thaw()?;
+        let (offsets, times) = (self.offsets.entries(), self.times.entries());
+        let from = u32::try_from(offset - self.base()).unwrap_or(u32::MAX);
+        self.offsets.truncate_in_memory(|entry| entry.relative >= from);
+        self.times.truncate_in_memory(|entry| entry.relative >= from);
+        Ok(Remainder { offsets, times, notes: self.notes_before(position)? })
+    }
+
+    /// The notes of the batches before `position`, and where those end. The indexes must end before it.
+    fn notes_before(&self, position: u64) -> Result<(Notes, Offset), LogError> {
         let near = self.offsets.last()?.map_or(0, |entry| u64::from(entry.position));
         let mut notes = Notes { latest: self.times.last()?, ..Notes::default() };
         let mut scan = Scan::new(&self.log.file, 0, position, LOCATE_CHUNK);
@@ -241,8 +319,7 @@ impl<D: Disk> Segment<D> {
             last_end = batch.end_offset();
             scan.pass(batch.size);
         }
-        self.notes = notes;
-        Ok(last_end)
+        Ok((notes, last_end))
     }
 }
 
@@ -256,11 +333,12 @@ impl<D: Disk> SegmentFile<D> {
     /// position of some batch.
     pub(crate) fn locate(
         &self,
+        access: Access,
         near: u64,
         size: u64,
         offset: Offset,
     ) -> Result<Option<(u64, BatchHeader)>, LogError> {
-        let mut scan = Scan::new(&self.file, near, size, LOCATE_CHUNK);
+        let mut scan = Scan::new(&self.file, near, size, LOCATE_CHUNK).with_access(access);
         let mut is_first = true;
         loop {
             match scan.header() {
@@ -268,12 +346,12 @@ impl<D: Disk> SegmentFile<D> {
                 Ok(Some(header)) if header.last_offset() >= offset => {
                     // Ignore an index entry that points too far, or not at a batch.
                     if is_first && near > 0 && header.base_offset > offset {
-                        return self.locate(0, size, offset);
+                        return self.locate(access, 0, size, offset);
                     }
                     return Ok(Some((scan.position(), header)));
                 }
                 Ok(Some(header)) => scan.pass(header.size),
-                Err(ScanError::Batch(_)) if near > 0 => return self.locate(0, size, offset),
+                Err(ScanError::Batch(_)) if near > 0 => return self.locate(access, 0, size, offset),
                 Err(error) => return Err(self.fault(error, scan.position())),
             }
             is_first = false;
@@ -284,6 +362,7 @@ impl<D: Disk> SegmentFile<D> {
     /// at `position`, whose header is `first`, is included regardless of its size.
     pub(crate) fn read(
         &self,
+        access: Access,
         position: u64,
         first: &BatchHeader,
         size: u64,
@@ -292,7 +371,8 @@ impl<D: Disk> SegmentFile<D> {
     ) -> Result<Bytes, LogError> {
         let left = usize::try_from(size - position).unwrap_or(usize::MAX);
         buffer::filled(bytes_max.max(first.size).min(left), &|bytes| {
-            let read = self.file.read_at(position, bytes).map_err(LogError::io(&self.path, "read it"))?;
+            let read =
+                access.read_at(&self.file, position, bytes).map_err(LogError::io(&self.path, "read it"))?;
             self.whole_batches(&bytes[..read], position, limit)
         })
     }

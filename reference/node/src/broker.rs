@@ -19,6 +19,7 @@ use crate::lifecycle::{Call, Lifecycle};
 use crate::message::TopicPartition;
 use crate::ports::{Caller, Fatal, Ports};
 use crate::produce::Produces;
+use crate::reads::Reads;
 use crate::replica::{Emitted, Replica};
 use crate::sessions::Sessions;
 use crate::waiting::WaitingFetches;
@@ -45,6 +46,7 @@ pub(crate) struct Broker<D: Disk> {
     pub(crate) fetchers: Fetchers,
     pub(crate) sessions: Sessions,
     pub(crate) waiting: WaitingFetches,
+    pub(crate) reads: Reads,
     pub(crate) produces: Produces,
     pub(crate) deletes: Deletes,
     /// Waiting fetches, each with a partition that has new data for it.
@@ -134,6 +136,7 @@ impl<D: Disk> Broker<D> {
             fetchers: Fetchers::default(),
             sessions: Sessions::default(),
             waiting: WaitingFetches::default(),
+            reads: Reads::default(),
             produces: Produces::default(),
             deletes: Deletes::default(),
             woken: VecDeque::new(),

@@ -67,6 +67,15 @@ impl Cleaner {
         }
     }
 
+    /// Called when one of its queued reads has run.
+    pub(crate) fn has_read(&mut self, ports: &mut Ports) {
+        if self.running.is_none() && self.armed.is_some() {
+            // The read says whether a pass is due, so another round follows without the backoff.
+            self.round.began_pass |= self.round.last.is_some();
+            self.sleep(PAUSE, ports);
+        }
+    }
+
     fn sleep(&mut self, time: Duration, ports: &mut Ports) {
         ports.timers.arm(Timer::Clean, &mut self.armed, Some(ports.now + time.max(PAUSE)));
     }

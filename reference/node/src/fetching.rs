@@ -13,9 +13,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_core::controller::Image;
 use highwater_core::partition::{Partition, PartitionError, PartitionFetch, PartitionFetched, Reader, Role};
-use highwater_core::{NO_EPOCH, NodeId, Offset, Token};
+use highwater_core::{Instant, NO_EPOCH, NodeId, Offset, Token};
 use highwater_log::disk::Disk;
-use highwater_log::{FileRange, Records, records};
+use highwater_log::{Records, records};
 
 use crate::broker::Broker;
 use crate::config::NodeConfig;
@@ -25,7 +25,9 @@ use crate::message::{
 };
 use crate::ports::{Fatal, Ports};
 use crate::ranges::FetchRanges;
+use crate::reads::Parked;
 use crate::replica::Replica;
+use crate::room::{FetchReads, Room};
 use crate::waiting::{Reading, Requester};
 
 /// A leader's response to a follower for one partition, with its record bytes.
@@ -35,26 +37,12 @@ pub(crate) type Answer = (TopicPartition, PartitionFetched, Bytes);
 struct Evaluated {
     answers: Vec<FetchedPartition>,
     ranges: FetchRanges,
-    bytes: u64,
     /// Whether there is an error or a divergence to report.
     says: bool,
-}
-
-/// The byte budget of a response.
-pub(crate) struct Room {
-    left: usize,
-    total: usize,
-    /// Whether large reads may stay in their files.
-    takes_ranges: bool,
-    /// The last partition's records, if they did.
-    range: Option<FileRange>,
-}
-
-impl Room {
-    /// Creates a budget of `max_bytes`.
-    pub(crate) fn new(max_bytes: u32) -> Self {
-        Self { left: max_bytes as usize, total: 0, takes_ranges: false, range: None }
-    }
+    /// Each partition's [`estimate`].
+    estimates: Vec<u64>,
+    /// The response lacks records if any reads were queued for it.
+    room: Room,
 }
 
 impl Evaluated {
@@ -77,13 +65,31 @@ impl<D: Disk> Broker<D> {
         reading: Reading,
         max_wait_ms: u32,
     ) -> Result<(), Fatal> {
-        let evaluated = self.evaluate(ports, image, &reading)?;
+        let deadline = ports.now + Duration::from_millis(max_wait_ms.into());
+        self.fetch_until(ports, config, image, reading, deadline, FetchReads::new())
+    }
+
+    /// Like [`Broker::fetch`], with the reads of its earlier attempts.
+    pub(crate) fn fetch_until(
+        &mut self,
+        ports: &mut Ports,
+        config: &NodeConfig,
+        image: &Image,
+        reading: Reading,
+        deadline: Instant,
+        reads: FetchReads,
+    ) -> Result<(), Fatal> {
+        let evaluated = self.evaluate(ports, image, &reading, reads)?;
+        if !evaluated.room.begun.is_empty() {
+            self.await_reads(reading, deadline, evaluated.room);
+            return Ok(());
+        }
+        let parts = || reading.partitions.iter().zip(evaluated.estimates.iter().copied());
         let enough = evaluated.says
-            || evaluated.bytes >= u64::from(reading.min_bytes)
-            || evaluated.bytes > 0
-                && self.holds_minimum(reading.reader, &reading.partitions, reading.min_bytes)?;
+            || evaluated.room.total >= reading.min_bytes as usize
+            || evaluated.room.total > 0 && self.holds_minimum(reading.reader, parts(), reading.min_bytes)?;
         if enough
-            || max_wait_ms == 0
+            || deadline <= ports.now
             || reading.partitions.is_empty()
             || self.waiting.len() >= config.waiting_requests_max
         {
@@ -91,28 +97,32 @@ impl<D: Disk> Broker<D> {
             return Ok(());
         }
         let mut available = BTreeMap::new();
-        for part in &reading.partitions {
+        for (part, estimate) in parts() {
             let Some(replica) = self.replicas.get_mut(&part.partition) else { continue };
-            if let Some(bytes) = wait(replica, &reading, part)?.filter(|bytes| *bytes > 0) {
+            if let bytes @ 1.. = wait(replica, &reading, part)?.or(estimate) {
                 available.insert(part.partition, bytes);
             }
         }
-        let deadline = ports.now + Duration::from_millis(max_wait_ms.into());
         self.waiting.insert(reading, available, deadline, ports);
         Ok(())
     }
 
-    /// Whether the logs already hold a fetch's minimum of bytes.
+    fn await_reads(&mut self, reading: Reading, deadline: Instant, room: Room) {
+        let numbers: Vec<u64> = room.begun.iter().map(|(number, _)| *number).collect();
+        self.reads.park(reading.token, Parked::Fetch(reading, deadline, room.reads), &numbers);
+    }
+
+    /// Whether the logs already hold a fetch's minimum of bytes. Each partition comes with its [`estimate`].
     pub(crate) fn holds_minimum<'a>(
         &self,
         reader: Reader,
-        parts: impl IntoIterator<Item = &'a FetchPartition>,
+        parts: impl IntoIterator<Item = (&'a FetchPartition, u64)>,
         min_bytes: u32,
     ) -> Result<bool, Fatal> {
         let mut bytes = 0;
-        for part in parts {
+        for (part, estimate) in parts {
             if let Some(replica) = self.replicas.get(&part.partition) {
-                bytes += available(replica, reader, part, min_bytes)?.unwrap_or(0);
+                bytes += available(replica, reader, part, min_bytes)?.or(estimate);
             }
         }
         Ok(bytes >= u64::from(min_bytes))
@@ -122,6 +132,7 @@ impl<D: Disk> Broker<D> {
     pub(crate) fn wake(
         &mut self,
         ports: &mut Ports,
+        config: &NodeConfig,
         image: &Image,
         token: Token,
         by: TopicPartition,
@@ -136,10 +147,16 @@ impl<D: Disk> Broker<D> {
                 waiting.reading.leaders_only,
                 &part.fetch,
             )
-            && let Some(bytes) = wait(replica, &waiting.reading, part)?
-            && !waiting.note(by, bytes)
         {
-            return Ok(());
+            match wait(replica, &waiting.reading, part)? {
+                Available::Bytes(bytes) if !waiting.note(by, bytes) => return Ok(()),
+                Available::Unknown => {
+                    let deadline = waiting.deadline().unwrap_or(ports.now);
+                    let Some(reading) = self.forget_fetch(ports, token) else { return Ok(()) };
+                    return self.fetch_until(ports, config, image, reading, deadline, FetchReads::new());
+                }
+                Available::Bytes(_) | Available::OutOfRange => {}
+            }
         }
         self.answer_waiting(ports, image, token)
     }
@@ -155,8 +172,12 @@ impl<D: Disk> Broker<D> {
             return self.answer_waiting_in_session(ports, image, follower);
         }
         let Some(reading) = self.forget_fetch(ports, token) else { return Ok(()) };
-        let evaluated = self.evaluate(ports, image, &reading)?;
-        evaluated.answer(ports, &reading);
+        let evaluated = self.evaluate(ports, image, &reading, FetchReads::new())?;
+        if evaluated.room.begun.is_empty() {
+            evaluated.answer(ports, &reading);
+        } else {
+            self.await_reads(reading, ports.now, evaluated.room);
+        }
         Ok(())
     }
 
@@ -176,24 +197,32 @@ impl<D: Disk> Broker<D> {
     }
 
     /// Builds the response that a fetch would get now.
-    fn evaluate(&mut self, ports: &mut Ports, image: &Image, reading: &Reading) -> Result<Evaluated, Fatal> {
+    fn evaluate(
+        &mut self,
+        ports: &mut Ports,
+        image: &Image,
+        reading: &Reading,
+        reads: FetchReads,
+    ) -> Result<Evaluated, Fatal> {
         let mut answers = Vec::with_capacity(reading.partitions.len());
-        let (mut says, mut room) = (false, Room::new(reading.max_bytes));
+        let (mut says, mut room) = (false, Room::new(reading.max_bytes, reads));
         // Only committed records stay in files: the others are truncated at every change of leader.
         room.takes_ranges = reading.reader == Reader::Consumer && ports.ranges.contains_key(&reading.token);
-        let mut ranges = Vec::new();
+        let (mut ranges, mut estimates) = (Vec::new(), Vec::with_capacity(answers.capacity()));
         for part in &reading.partitions {
-            let (seen, _) =
+            let before = room.total;
+            let (seen, end) =
                 self.look(ports, image, (reading.reader, reading.leaders_only), part, &mut room)?;
+            estimates.push(estimate(part, &seen, end, room.total - before));
             says |= seen.answer.error.is_some() || seen.answer.diverging.is_some();
             ranges.extend(room.range.take().map(|range| (answers.len(), range)));
             answers.push(seen);
         }
-        Ok(Evaluated { answers, ranges, bytes: room.total as u64, says })
+        Ok(Evaluated { answers, ranges, says, estimates, room })
     }
 
-    /// Builds the response for one partition. Also returns whether it has records, even if they do not fit.
-    /// For a follower, this records its progress.
+    /// Builds the response for one partition. Also returns where its records end, if it has any, even if they are
+    /// not sent. For a follower, this records its progress.
     pub(crate) fn look(
         &mut self,
         ports: &mut Ports,
@@ -201,9 +230,9 @@ impl<D: Disk> Broker<D> {
         (reader, leaders_only): (Reader, bool),
         part: &FetchPartition,
         room: &mut Room,
-    ) -> Result<(FetchedPartition, bool), Fatal> {
+    ) -> Result<(FetchedPartition, Option<Offset>), Fatal> {
         let id = part.partition;
-        let Some(replica) = self.replicas.get_mut(&id) else { return Ok((absent(image, id), false)) };
+        let Some(replica) = self.replicas.get_mut(&id) else { return Ok((absent(image, id), None)) };
         let mut fetched = replica.core.fetch(ports.now, reader, &part.fetch);
         // A consumer that heard OFFSET_OUT_OF_RANGE from a lagging follower would reset its position.
         let is_from_log = matches!(fetched.error, None | Some(PartitionError::OffsetOutOfRange));
@@ -211,35 +240,50 @@ impl<D: Disk> Broker<D> {
             fetched = refused(PartitionError::NotLeaderOrFollower, replica.core.leader_epoch());
         }
         let mut bytes = Bytes::new();
-        let has_records = !fetched.records.is_empty();
-        if let (Some(first), Some(last)) = (fetched.records.first(), fetched.records.last())
-            && (room.left > 0 || room.total == 0)
-        {
-            let (from, to, max) = (first.base, last.end, room.left.min(part.max_bytes as usize));
-            let read = if room.takes_ranges {
-                replica.log.read_or_range(from, to, max.max(1))
-            } else {
-                replica.log.read(from, to, max.max(1)).map(Records::Bytes)
-            };
+        let end = fetched.records.last().map(|last| last.end);
+        if let (Some(first), Some(end)) = (fetched.records.first(), end) {
             let failed = |error| Fatal::new(format!("reading {}-{}", replica.topic, id.partition), error);
-            // A batch that is larger than what may be sent goes first or not at all: nobody is stuck before it.
-            let fits = |size: usize| size <= max || room.total == 0;
-            match read.map_err(failed)? {
-                Records::Bytes(read) if fits(read.len()) => bytes = read,
-                Records::Range(range) if fits(range.remaining()) => room.range = Some(range),
-                _ => {}
+            match room.read(&replica.log, part, first.base, end).map_err(failed)? {
+                Some(Records::Bytes(read)) => bytes = read,
+                Some(Records::Range(range)) => room.range = Some(range),
+                None => {}
             }
         }
-        let (size, sent) = match &room.range {
-            Some(range) => (range.remaining(), range.end()),
-            None => (bytes.len(), records::end(&bytes).unwrap_or(Offset::MIN)),
-        };
-        records::cut(&mut fetched.records, sent);
-        room.left = room.left.saturating_sub(size);
-        room.total += size;
+        let sent = room.range.as_ref().map(|range| range.end()).or_else(|| records::end(&bytes));
+        records::cut(&mut fetched.records, sent.unwrap_or(Offset::MIN));
         let leader = replica.core.state().leader;
         self.drain(ports, id, &Bytes::new())?;
-        Ok((FetchedPartition { partition: id, answer: fetched, leader, records: bytes }, has_records))
+        Ok((FetchedPartition { partition: id, answer: fetched, leader, records: bytes }, end))
+    }
+}
+
+/// What a partition counts towards a fetch's minimum if its log cannot say without waiting: the `size` that is sent,
+/// or its maximum if records before `end` were left out.
+pub(crate) fn estimate(
+    part: &FetchPartition,
+    seen: &FetchedPartition,
+    end: Option<Offset>,
+    size: usize,
+) -> u64 {
+    if seen.answer.records.last().map(|last| last.end) < end { part.max_bytes.into() } else { size as u64 }
+}
+
+/// What a partition counts towards a fetch's minimum.
+enum Available {
+    Bytes(u64),
+    /// The fetch offset is not in the log.
+    OutOfRange,
+    /// Its log cannot say without waiting for the disk.
+    Unknown,
+}
+
+impl Available {
+    fn or(self, estimate: u64) -> u64 {
+        match self {
+            Self::Bytes(bytes) => bytes,
+            Self::OutOfRange => 0,
+            Self::Unknown => estimate,
+        }
     }
 }
 
@@ -259,27 +303,27 @@ pub(crate) fn says_nothing_else(
         && (core.log().start()..=core.log().end()).contains(&fetch.offset)
 }
 
-/// Returns the number of bytes between a follower's fetch offset and the log end.
+/// Returns the number of bytes between a follower's fetch offset and the log end, or `None` if that might
+/// have to wait for the disk.
 pub(crate) fn bytes_from<D: Disk>(
     replica: &mut Replica<D>,
     id: TopicPartition,
     fetch: &PartitionFetch,
-) -> Result<u64, Fatal> {
+) -> Result<Option<u64>, Fatal> {
     let (from, end) = (fetch.offset, replica.core.log().end());
     if from >= end {
-        return Ok(0);
+        return Ok(Some(0));
     }
-    let bytes = replica.log.bytes_between(from, end);
+    let bytes = replica.log.try_bytes_between(from, end);
     bytes.map_err(|error| Fatal::new(format!("reading {}-{}", replica.topic, id.partition), error))
 }
 
-/// Makes a fetch wait for new data in one partition. Returns the bytes available now, or `None` if the offset
-/// is not in the log.
+/// Makes a fetch wait for new data in one partition. Returns what is available now.
 fn wait<D: Disk>(
     replica: &mut Replica<D>,
     reading: &Reading,
     part: &FetchPartition,
-) -> Result<Option<u64>, Fatal> {
+) -> Result<Available, Fatal> {
     let offset = part.fetch.offset.max(readable_end(&replica.core, reading.reader));
     replica.core.wait(reading.token, reading.reader, &PartitionFetch { offset, ..part.fetch });
     available(replica, reading.reader, part, reading.min_bytes)
@@ -292,30 +336,28 @@ fn readable_end(core: &Partition, reader: Reader) -> Offset {
     }
 }
 
-/// Returns how many bytes one partition counts towards a fetch's minimum, or `None` if the offset is not in
-/// the log.
 fn available<D: Disk>(
     replica: &Replica<D>,
     reader: Reader,
     part: &FetchPartition,
     min_bytes: u32,
-) -> Result<Option<u64>, Fatal> {
+) -> Result<Available, Fatal> {
     let (from, limit) = (part.fetch.offset, readable_end(&replica.core, reader));
     if from < replica.core.log().start() {
-        return Ok(None);
+        return Ok(Available::OutOfRange);
     }
     if from >= limit {
-        return Ok(Some(0));
+        return Ok(Available::Bytes(0));
     }
     if replica.log.segment_bases().any(|base| from < base && base <= limit) {
         // The fetch reads a closed segment, which waiting cannot make longer.
-        return Ok(Some(min_bytes.into()));
+        return Ok(Available::Bytes(min_bytes.into()));
     }
-    let bytes = replica.log.bytes_between(from, limit);
+    let bytes = replica.log.try_bytes_between(from, limit);
     let bytes = bytes.map_err(|error| {
         Fatal::new(format!("reading {}-{}", replica.topic, part.partition.partition), error)
     })?;
-    Ok(Some(bytes.min(part.max_bytes.into())))
+    Ok(bytes.map_or(Available::Unknown, |bytes| Available::Bytes(bytes.min(part.max_bytes.into()))))
 }
 
 /// Answers a fetch.

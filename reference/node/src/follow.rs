@@ -1,9 +1,10 @@
 //! A broker as a follower: sends fetches to leaders and handles their responses.
 
-use highwater_core::partition::{PartitionError, PartitionFetch};
+use bytes::Bytes;
+use highwater_core::partition::{PartitionError, PartitionFetch, PartitionFetched};
 use highwater_core::{EpochEnd, Instant, NO_EPOCH, NodeId, Offset};
 use highwater_log::disk::Disk;
-use highwater_log::records;
+use highwater_log::{LogRead, ReadState, Truncation, records};
 
 use crate::broker::Broker;
 use crate::config::NodeConfig;
@@ -14,6 +15,15 @@ use crate::message::{
 };
 use crate::ports::{Fatal, Ports, RequestContext};
 use crate::store;
+
+/// A leader's response that says where the logs diverge, and the queued reads for the truncation.
+#[derive(Debug)]
+pub(crate) struct Diverged {
+    leader: NodeId,
+    fetch: PartitionFetch,
+    fetched: PartitionFetched,
+    read: LogRead<Truncation>,
+}
 
 impl<D: Disk> Broker<D> {
     /// Sends the fetches that are due.
@@ -158,10 +168,54 @@ impl<D: Disk> Broker<D> {
             self.pause_partition(leader, id, retry);
         }
         let Some(replica) = self.replicas.get_mut(&id) else { return Ok(()) };
+        if let Some(diverging) = fetched.diverging.filter(|_| replica.log.queues_reads() && bytes.is_empty())
+        {
+            let read = replica.producers.queue_truncation(&replica.log, diverging);
+            self.reads.await_truncation(read.number(), id);
+            replica.diverged = Some(Box::new(Diverged { leader, fetch: *fetch, fetched, read }));
+            return Ok(());
+        }
         records::align(&replica.log, &mut fetched.diverging)?;
+        self.apply_fetched(ports, leader, fetch, (id, fetched, bytes))
+    }
+
+    /// Handles the response that waited for the read with this number, as if it had been delayed.
+    pub(crate) fn resume_truncation(
+        &mut self,
+        ports: &mut Ports,
+        id: TopicPartition,
+        number: u64,
+    ) -> Result<(), Fatal> {
+        let Some(replica) = self.replicas.get_mut(&id) else { return Ok(()) };
+        let Some(diverged) = replica.diverged.take_if(|it| it.read.number() == number) else { return Ok(()) };
+        let Diverged { leader, fetch, mut fetched, read } = *diverged;
+        match read.state(&replica.log)? {
+            ReadState::Done(truncation) if truncation.fits(&replica.log) => {
+                fetched.diverging = truncation.diverging();
+                replica.truncation = Some(Box::new(truncation.clone()));
+            }
+            // The cleaner or retention has changed the log, and might do so again. The step reads what was just read.
+            _ => records::align(&replica.log, &mut fetched.diverging)?,
+        }
+        self.apply_fetched(ports, leader, &fetch, (id, fetched, Bytes::new()))?;
+        if let Some(turn) = self.replicas.get(&id).and_then(|replica| replica.turn) {
+            self.fetchers.hurry(turn.leader, id, ports);
+        }
+        Ok(())
+    }
+
+    fn apply_fetched(
+        &mut self,
+        ports: &mut Ports,
+        leader: NodeId,
+        fetch: &PartitionFetch,
+        (id, fetched, bytes): Answer,
+    ) -> Result<(), Fatal> {
+        let Some(replica) = self.replicas.get_mut(&id) else { return Ok(()) };
         replica.core.fetched(ports.now, leader, fetch, &fetched);
         self.drain(ports, id, &bytes)?;
         if let Some(replica) = self.replicas.get_mut(&id) {
+            replica.truncation = None;
             replica.flush_if_due(id, ports);
         }
         Ok(())

@@ -10,12 +10,13 @@ use highwater_log::disk::Disk;
 
 use crate::broker::Broker;
 use crate::config::NodeConfig;
-use crate::fetching::{self, Room};
+use crate::fetching;
 use crate::message::{
     FetchPartition, FetchSessionError, FetchedPartition, PeerResponse, ReplicaFetch, ReplicaFetched,
     TopicPartition,
 };
 use crate::ports::{Fatal, Ports};
+use crate::room::{FetchReads, Room};
 
 /// The current responses for a session's queued partitions.
 struct Looked {
@@ -29,6 +30,8 @@ struct Looked {
 struct Part {
     asked: FetchPartition,
     seen: FetchedPartition,
+    /// See [`fetching::estimate`].
+    estimate: u64,
     /// Whether rechecking is pointless until the partition changes.
     settled: bool,
 }
@@ -53,6 +56,7 @@ impl<D: Disk> Broker<D> {
         } else if fetch.session.is_full() {
             let waited = self.sessions.end_this(follower, fetch.session.id, ports);
             refuse(ports, waited);
+            self.reads.take_session(follower);
             self.note_starts(ports, image, follower, fetch);
             let (reading, max_wait_ms) = fetching::of_replica(token, follower, fetch);
             return self.fetch(ports, config, image, reading, max_wait_ms);
@@ -63,7 +67,7 @@ impl<D: Disk> Broker<D> {
         self.note_starts(ports, image, follower, fetch);
         let looked = self.look_at_line(ports, image, follower)?;
         let reader = Reader::Replica { id: follower, broker_epoch: fetch.broker_epoch };
-        let asked = looked.parts.iter().map(|part| &part.asked);
+        let asked = looked.parts.iter().map(|part| (&part.asked, part.estimate));
         let enough = looked.says
             || looked.bytes >= u64::from(fetch.min_bytes)
             || looked.bytes > 0 && self.holds_minimum(reader, asked, fetch.min_bytes)?;
@@ -105,12 +109,11 @@ impl<D: Disk> Broker<D> {
         let reader = Reader::Replica { id: follower, broker_epoch };
         if let Some(replica) = self.replicas.get_mut(&id)
             && fetching::says_nothing_else(&replica.core, reader, true, &fetch)
+            && let Some(bytes) = fetching::bytes_from(replica, id, &fetch)?
+            && !self.sessions.note(follower, id, bytes)
         {
-            let bytes = fetching::bytes_from(replica, id, &fetch)?;
-            if !self.sessions.note(follower, id, bytes) {
-                replica.watch(follower);
-                return Ok(());
-            }
+            replica.watch(follower);
+            return Ok(());
         }
         self.answer_waiting_in_session(ports, image, follower)
     }
@@ -132,6 +135,7 @@ impl<D: Disk> Broker<D> {
     pub(crate) fn end_sessions_of_the_gone(&mut self, ports: &mut Ports, image: &Image) {
         let gone: Vec<NodeId> = self.sessions.followers().filter(|id| image.broker(*id).is_none()).collect();
         for follower in gone {
+            self.reads.take_session(follower);
             let waited = self.sessions.end(follower, ports);
             refuse(ports, waited);
         }
@@ -142,19 +146,33 @@ impl<D: Disk> Broker<D> {
         let mut looked = Looked { parts: Vec::new(), bytes: 0, says: false };
         let Some((broker_epoch, limits)) = self.sessions.terms(follower) else { return Ok(looked) };
         let reader = Reader::Replica { id: follower, broker_epoch };
-        let mut room = Room::new(limits.max_bytes);
+        let mut room = Room::new(limits.max_bytes, self.reads.take_session(follower));
+        let mut unsent = FetchReads::new();
         let mut behind = None;
         while let Some(next) = self.sessions.next_in_line(follower, behind) {
             behind = Some(next.place);
             let id = next.partition;
             let part = FetchPartition { partition: id, fetch: next.fetch, max_bytes: next.max_bytes };
-            let (seen, has_records) = self.look(ports, image, (reader, true), &part, &mut room)?;
+            let (seen, end) = self.look(ports, image, (reader, true), &part, &mut room)?;
             let says = seen.answer.error.is_some() || seen.answer.diverging.is_some();
             let in_isr = self.replicas.get(&id).is_some_and(|replica| replica.core.isr().contains(&follower));
             looked.says |= says;
             looked.bytes += seen.records.len() as u64;
-            looked.parts.push(Part { asked: part, seen, settled: in_isr && !says && !has_records });
+            let estimate = fetching::estimate(&part, &seen, end, seen.records.len());
+            looked.parts.push(Part {
+                asked: part,
+                seen,
+                estimate,
+                settled: in_isr && !says && end.is_none(),
+            });
         }
+        if !room.reads.is_empty() {
+            // A read is kept until the follower has moved on, since this response may not be sent.
+            for Part { asked, .. } in looked.parts.iter().filter(|part| !part.settled) {
+                unsent.extend(room.reads.remove_entry(&(asked.partition, asked.fetch.offset)));
+            }
+        }
+        self.reads.keep_session(follower, unsent, &room.begun);
         Ok(looked)
     }
 

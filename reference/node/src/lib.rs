@@ -23,6 +23,7 @@
 //! | deletes | deletions waiting for followers | DeleteRecords (KIP-107) |
 //! | cleaner | the current replica | compacts logs, one small step at a time |
 //! | disk_work | what waits for the disk | keeps syncs, renames and removals out of the steps |
+//! | reads, room | requests that wait for a read | keeps reads that may wait for the disk out of the steps |
 //! | clock | | follows the wall clock |
 //! | settings | | topic configs: their values, sources and effects |
 //! | voters | | quorum voter changes (KIP-853), and controller registration |
@@ -40,6 +41,7 @@
 //!   before the message is output.
 //! - After [`Node::queue_disk_work`], no step waits for a sync, a rename or a removal. The exceptions are the last
 //!   step of a shutdown, reading a directory whose renaming is queued, and more than 256 MiB of queued writes.
+//! - After [`Node::queue_disk_work_and_reads`], no request and no step of the cleaner waits for a read.
 //! - A disk error stops the node. [`message::Output::Stopped`] is its last output, and pending outputs are
 //!   discarded. The only exception is the cleaner, which abandons a copy of a segment that it cannot read or
 //!   write, and reports the error.
@@ -78,8 +80,6 @@
 //!   (KIP-405).
 //! - `settings` lists the topic configs that have no effect.
 //! - A limit on the producers waiting for one partition's ISR. Each is bounded only by its own timeout.
-//! - Small reads outside the step. One that misses the page cache stalls the node. A consumer's large reads
-//!   can be left to the driver ([`Node::allow_ranges`]).
 
 mod broker;
 mod cleaner;
@@ -105,7 +105,9 @@ mod produce;
 mod producers;
 mod publish;
 mod ranges;
+mod reads;
 mod replica;
+mod room;
 mod serve;
 mod sessions;
 mod settings;

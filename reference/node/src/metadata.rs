@@ -135,8 +135,7 @@ impl<D: Disk> Node<D> {
             let bytes = self
                 .metadata
                 .quorum
-                .log()
-                .read(from, to, APPLY_BYTES)
+                .read_to_apply(from, APPLY_BYTES)
                 .map_err(|error| Fatal::new("reading the metadata log", error))?;
             self.apply(&bytes)
                 .map_err(|error| Fatal::new(format!("applying the metadata log from {from} on"), error.0))?;

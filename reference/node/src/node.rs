@@ -159,8 +159,10 @@ impl<D: Disk> Node<D> {
             },
             Input::Client { token, request } => self.take_client(token, request),
             Input::Forget { token } => {
+                self.metadata.quorum.forget_reply(token);
                 if let Some(broker) = &mut self.broker {
                     broker.forget_fetch(&mut self.ports, token);
+                    broker.reads.forget(token);
                     broker.produces.forget(token);
                     broker.deletes.forget(token, &mut self.ports);
                 }
@@ -268,9 +270,7 @@ impl<D: Disk> Node<D> {
                 broker.fetch(ports, &self.config, image, reading, max_wait_ms)
             }
             ClientRequest::ListOffsets(asked) => {
-                let response = broker.list_offsets(image, &asked)?;
-                ports.answer(token, response);
-                Ok(())
+                broker.list_offsets(ports, image, token, asked, BTreeMap::new())
             }
             ClientRequest::OffsetsForLeaderEpoch(asked) => {
                 let response = broker.offsets_for_leader_epoch(image, &asked);
@@ -393,7 +393,7 @@ impl<D: Disk> Node<D> {
         };
         let image = &self.metadata.image;
         while let Some((token, by)) = broker.woken.pop_front() {
-            broker.wake(&mut self.ports, image, token, by)?;
+            broker.wake(&mut self.ports, &self.config, image, token, by)?;
             busy = true;
         }
         while let Some((follower, id)) = broker.sessions.next_stirred() {
@@ -656,7 +656,7 @@ impl<D: Disk> Node<D> {
     }
 
     /// Reads whole batches, starting with the one that contains `from`, as (base offset, leader epoch,
-    /// bytes). Returns at most `max_bytes`, but at least one batch.
+    /// bytes). Returns at most `max_bytes`, but at least one batch. It waits for the disk.
     ///
     /// # Errors
     /// If there is no such log, or the disk fails. The node keeps running.

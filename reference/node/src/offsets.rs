@@ -1,40 +1,77 @@
 //! Offset lookups: log starts and ends, timestamps, and the ends of leader epochs.
 
+use std::collections::BTreeMap;
+
 use highwater_compression::{DECOMPRESSED_MAX, decompress};
 use highwater_core::batch::{Codec, RecordBatch, Records};
 use highwater_core::controller::Image;
 use highwater_core::partition::{Partition, PartitionError, Role};
-use highwater_core::{Epoch, EpochEnd, NO_EPOCH, Offset};
+use highwater_core::{Epoch, EpochEnd, NO_EPOCH, Offset, Token};
 use highwater_log::disk::Disk;
-use highwater_log::{Log, LogError, TimestampOffset};
+use highwater_log::{Log, LogError, LogRead, ReadState, TimestampOffset};
 
 use crate::broker::Broker;
 use crate::fetching::absence;
 use crate::message::{
     ClientResponse, EpochQuery, ListOffsets, ListedOffset, OffsetAt, OffsetQuery, OffsetReader,
 };
-use crate::ports::Fatal;
+use crate::ports::{Fatal, Ports};
+use crate::reads::Parked;
 use crate::replica::Replica;
 
 /// The ListOffsets result for one partition.
 type Listed = Result<Option<ListedOffset>, PartitionError>;
 
+/// The queued lookups by timestamp of a ListOffsets, by the index of their partition in it.
+pub(crate) type Searches = BTreeMap<usize, LogRead<Option<TimestampOffset>>>;
+
 impl<D: Disk> Broker<D> {
-    /// Handles ListOffsets.
-    pub(crate) fn list_offsets(&self, image: &Image, asked: &ListOffsets) -> Result<ClientResponse, Fatal> {
-        let mut found = Vec::with_capacity(asked.partitions.len());
-        for query in &asked.partitions {
+    /// Handles ListOffsets, or parks it if that queues lookups. `searches` are those of its earlier attempts.
+    pub(crate) fn list_offsets(
+        &mut self,
+        ports: &mut Ports,
+        image: &Image,
+        token: Token,
+        asked: ListOffsets,
+        mut searches: Searches,
+    ) -> Result<(), Fatal> {
+        let (mut found, mut begun) = (Vec::with_capacity(asked.partitions.len()), Vec::new());
+        for (index, query) in asked.partitions.iter().enumerate() {
+            let search = |replica: &Replica<D>, since: Option<i64>| {
+                let (start, is_compacted) =
+                    (replica.core.log().start(), replica.settings.compaction.is_some());
+                let search = move |log: &Log<D>| match since {
+                    Some(timestamp) => first_since(log, start, timestamp),
+                    None => newest(log, start, is_compacted),
+                };
+                if !replica.log.queues_reads() {
+                    return search(&replica.log);
+                }
+                let earlier = searches.get(&index).map(|read| read.state(&replica.log)).transpose()?;
+                if let Some(ReadState::Done(found)) = earlier {
+                    return Ok(*found);
+                }
+                let read = replica.log.queue_search(search);
+                begun.push(read.number());
+                searches.insert(index, read);
+                Ok(None)
+            };
             let id = query.partition;
             let listed = match self.replicas.get(&id) {
                 None => Err(absence(image, id)),
                 Some(replica) => match may_ask(&replica.core, asked.reader, query.leader_epoch) {
                     Some(error) => Err(error),
-                    None => list(replica, asked.reader, query)?,
+                    None => list(replica, asked.reader, query, search)?,
                 },
             };
             found.push((id, listed));
         }
-        Ok(ClientResponse::ListOffsets(found))
+        if begun.is_empty() {
+            ports.answer(token, ClientResponse::ListOffsets(found));
+        } else {
+            self.reads.park(token, Parked::ListOffsets(asked, searches), &begun);
+        }
+        Ok(())
     }
 
     /// Handles OffsetsForLeaderEpoch.
@@ -74,7 +111,13 @@ fn may_ask(core: &Partition, reader: OffsetReader, epoch: Epoch) -> Option<Parti
     }
 }
 
-fn list<D: Disk>(replica: &Replica<D>, reader: OffsetReader, query: &OffsetQuery) -> Result<Listed, Fatal> {
+/// `search` finds the first record since a timestamp, or without one the newest.
+fn list<D: Disk>(
+    replica: &Replica<D>,
+    reader: OffsetReader,
+    query: &OffsetQuery,
+    search: impl FnOnce(&Replica<D>, Option<i64>) -> Result<Option<TimestampOffset>, LogError>,
+) -> Result<Listed, Fatal> {
     let core = &replica.core;
     let is_client = reader == OffsetReader::Client;
     let end = if is_client { core.high_watermark() } else { core.log().end() };
@@ -99,10 +142,8 @@ fn list<D: Disk>(replica: &Replica<D>, reader: OffsetReader, query: &OffsetQuery
             };
             return Ok(Ok(Some(ListedOffset { timestamp: -1, offset, leader_epoch })));
         }
-        OffsetAt::Timestamp(timestamp) => {
-            first_since(&replica.log, core.log().start(), timestamp).map_err(failed)?
-        }
-        OffsetAt::MaxTimestamp => newest(replica).map_err(failed)?,
+        OffsetAt::Timestamp(timestamp) => search(replica, Some(timestamp)).map_err(failed)?,
+        OffsetAt::MaxTimestamp => search(replica, None).map_err(failed)?,
     };
     Ok(match found {
         Some(found) if found.offset < end => {
@@ -115,11 +156,14 @@ fn list<D: Disk>(replica: &Replica<D>, reader: OffsetReader, query: &OffsetQuery
 }
 
 /// Finds the first record with the largest timestamp.
-fn newest<D: Disk>(replica: &Replica<D>) -> Result<Option<TimestampOffset>, LogError> {
-    let (log, start) = (&replica.log, replica.core.log().start());
+fn newest<D: Disk>(
+    log: &Log<D>,
+    start: Offset,
+    is_compacted: bool,
+) -> Result<Option<TimestampOffset>, LogError> {
     let Some(latest) = log.latest_timestamp()? else { return Ok(None) };
     let found = first_since(log, start, latest)?;
-    if found.is_some() || replica.settings.compaction.is_none() {
+    if found.is_some() || !is_compacted {
         return Ok(found);
     }
     // The indexes hold the timestamp of a batch that compaction emptied, so scan the batches.

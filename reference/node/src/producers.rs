@@ -63,8 +63,12 @@ impl<D: Disk> Replica<D> {
 
     /// Truncates the log at the offset where the core believes it now ends.
     pub(crate) fn truncate(&mut self, end: Offset, ports: &mut Ports) -> Result<(), Fatal> {
-        records::truncate(&mut self.log, end)?;
-        report(&self.producers.truncated(&self.log)?, ports);
+        let read = self.truncation.take().map(|read| *read);
+        let cut = self.log.truncate_with(end, read.as_ref())?;
+        if cut != end {
+            return Err(LogError::NoBoundary { wanted: end, end: cut }.into());
+        }
+        report(&self.producers.truncated_with(&self.log, read)?, ports);
         Ok(())
     }
 

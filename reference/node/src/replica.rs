@@ -6,10 +6,11 @@ use bytes::Bytes;
 use highwater_core::partition::{self, AlterPartition, Partition, PartitionError};
 use highwater_core::{Epoch, Instant, NodeId, Offset, Token};
 use highwater_log::disk::{Backlog, Disk};
-use highwater_log::{Flushed, Flusher, Log, LogProducers};
+use highwater_log::{Flushed, Flusher, Log, LogProducers, Truncation};
 
 use crate::deletes::FollowerStarts;
 use crate::fetcher::{Fetchers, SentFetch, Turn};
+use crate::follow::Diverged;
 use crate::message::{LogId, TopicPartition};
 use crate::ports::{Fatal, Ports};
 use crate::sessions::Sessions;
@@ -40,6 +41,10 @@ pub(crate) struct Replica<D: Disk> {
     pub(crate) waits_for_disk: bool,
     /// Whether it has declined fetched records since it began to wait.
     has_declined: bool,
+    /// A leader's response that waits for the reads of its truncation.
+    pub(crate) diverged: Option<Box<Diverged>>,
+    /// The result of those reads, while that response is handled.
+    pub(crate) truncation: Option<Box<Truncation>>,
     /// The log start that a crash cannot undo, if the disk is queued.
     pub(crate) saved_start: Option<Offset>,
     /// The state as of the last drain.
@@ -93,6 +98,8 @@ impl<D: Disk> Replica<D> {
             topic,
             waits_for_disk: false,
             has_declined: false,
+            diverged: None,
+            truncation: None,
             saved_start: None,
             log,
             moved: Moved::of(&core),
@@ -180,7 +187,7 @@ impl<D: Disk> Replica<D> {
     /// Whether it may send a fetch. A new replica does so while its files are being created, or it would miss its
     /// leader's first fetch and wait for the end of that.
     pub(crate) fn may_fetch(&self) -> bool {
-        !self.waits_for_disk || self.core.log().end() == 0 && !self.has_declined
+        self.diverged.is_none() && (!self.waits_for_disk || self.core.log().end() == 0 && !self.has_declined)
     }
 
     /// Whether fetched records must be dropped, because they could only be kept in memory. They are fetched again.

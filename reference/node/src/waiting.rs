@@ -49,6 +49,11 @@ pub(crate) struct WaitingFetches {
 }
 
 impl WaitingFetch {
+    /// The end of its maximum wait.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.armed
+    }
+
     /// Records the bytes available for one partition, and returns whether the total is enough.
     pub(crate) fn note(&mut self, id: TopicPartition, bytes: u64) -> bool {
         let before = if bytes == 0 { self.available.remove(&id) } else { self.available.insert(id, bytes) };

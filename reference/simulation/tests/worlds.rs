@@ -172,3 +172,23 @@ fn crashes_between_queued_disk_operations_lose_nothing() {
         assert_eq!(swept.failed.and_then(|(_, outcome)| outcome.violation), None, "seed {seed}");
     }
 }
+
+#[test]
+fn no_step_waits_for_a_read_where_page_caches_keep_nothing() {
+    let mut counts = Counts::default();
+    for seed in 0..40 {
+        let mut scenario = Scenario::from_seed(seed, &wishes());
+        if scenario.shape.profile == Profile::Calm.name() {
+            // Its deadlines leave no time for a disk.
+            continue;
+        }
+        scenario.shape.evict_page_caches();
+        let outcome = run(&scenario, false).expect("runs");
+        assert_eq!(outcome.violation, None, "seed {seed}");
+        counts.add(&outcome.counts);
+    }
+    assert!(
+        counts.faults["cold read"] >= 1_000 && counts.read >= 500 && counts.truncations >= 10,
+        "{counts:?}"
+    );
+}

@@ -9,6 +9,8 @@
 //! one. [`replace`] uses this to replace a small file atomically.
 
 mod lock;
+mod page_cache;
+mod read;
 mod real;
 mod simulated;
 pub(crate) mod spread;
@@ -20,6 +22,8 @@ use std::io;
 use std::os::fd::BorrowedFd;
 
 pub use queued::{DiskWork, QueuedDisk, QueuedFile};
+pub(crate) use read::Access;
+pub use read::{DiskRead, QueuedRead};
 pub use real::{RealDisk, RealFile};
 pub use simulated::{Failure, Loss, Operation, Operations, SimulatedDisk, SimulatedFile};
 
@@ -86,6 +90,30 @@ pub trait Disk: fmt::Debug + Clone + Send + Sync + 'static {
     fn backlog(&self, _directory: &str) -> Backlog {
         Backlog::Empty
     }
+
+    /// Whether reads that may wait for the disk are left to other threads ([`QueuedDisk::queue_reads`]).
+    fn queues_reads(&self) -> bool {
+        false
+    }
+
+    /// Has a read run, and returns its number. Use [`QueuedRead::begin`].
+    fn queue_read(&self, read: DiskRead) -> u64 {
+        read.run();
+        read.number()
+    }
+
+    /// A handle through which another thread may list directories and read files.
+    fn for_reader(&self) -> Self {
+        self.clone()
+    }
+
+    /// Notes the contents of a checkpoint that was just read or replaced.
+    fn cache_checkpoint(&self, _name: &str, _bytes: &[u8]) {}
+
+    /// The contents last noted, if the disk queues its reads.
+    fn cached_checkpoint(&self, _name: &str) -> Option<Vec<u8>> {
+        None
+    }
 }
 
 /// What the operations on a directory of a [`QueuedDisk`] must wait for.
@@ -122,6 +150,12 @@ pub trait File: fmt::Debug + Send + Sync + 'static {
 
     /// Reads from `position` until the buffer is full or the file ends. Returns the number of bytes read.
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize>;
+
+    /// Like [`File::read_at`] for bytes that exist, but fails with [`io::ErrorKind::WouldBlock`] if it might have to
+    /// wait for the disk.
+    fn read_cached_at(&self, _position: u64, _buffer: &mut [u8]) -> io::Result<usize> {
+        Err(io::ErrorKind::WouldBlock.into())
+    }
 
     /// Writes all of `bytes` at `position`, which is at most the file's size.
     fn write_at(&self, position: u64, bytes: &[u8]) -> io::Result<()>;

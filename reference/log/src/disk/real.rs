@@ -7,12 +7,13 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::UNIX_EPOCH;
+use std::time::{Instant, UNIX_EPOCH};
 
 use highwater_core::Uuid;
 use rustix::process::{Resource, getrlimit};
 
 use super::lock::Lock;
+use super::page_cache::PageCache;
 use super::spread::Spread;
 use super::{Disk, File, TEMPORARY, with_suffix};
 use crate::join::is_in_every_directory;
@@ -47,6 +48,7 @@ pub struct RealFile {
     descriptor: Descriptor,
     path: PathBuf,
     root: Arc<Root>,
+    cache: PageCache,
 }
 
 #[derive(Debug)]
@@ -60,6 +62,15 @@ enum Descriptor {
 }
 
 impl RealFile {
+    fn new(file: fs::File, path: PathBuf, root: &Arc<Root>) -> Self {
+        Self {
+            descriptor: Descriptor::Uncounted(file),
+            path,
+            root: root.clone(),
+            cache: PageCache::default(),
+        }
+    }
+
     fn with<T>(&self, act: impl FnOnce(&fs::File) -> io::Result<T>) -> io::Result<T> {
         match &self.descriptor {
             Descriptor::Uncounted(file) | Descriptor::Counted(file) => act(file),
@@ -191,7 +202,7 @@ impl Disk for RealDisk {
 
     fn open(&self, path: &str) -> io::Result<RealFile> {
         let path = self.at(path);
-        Ok(RealFile { descriptor: Descriptor::Uncounted(open(&path)?), path, root: self.root.clone() })
+        Ok(RealFile::new(open(&path)?, path, &self.root))
     }
 
     fn create(&self, path: &str) -> io::Result<RealFile> {
@@ -204,7 +215,7 @@ impl Disk for RealDisk {
             }
             created => created?,
         };
-        Ok(RealFile { descriptor: Descriptor::Uncounted(file), path, root: self.root.clone() })
+        Ok(RealFile::new(file, path, &self.root))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -309,7 +320,21 @@ impl File for RealFile {
         Ok(filled)
     }
 
+    fn read_cached_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        if let Descriptor::Uncounted(file) | Descriptor::Counted(file) = &self.descriptor
+            && let Some(read) = self.cache.read(file, position, buffer)
+        {
+            return read;
+        }
+        if self.cache.is_recent(position, Instant::now()) {
+            self.read_at(position, buffer)
+        } else {
+            Err(io::ErrorKind::WouldBlock.into())
+        }
+    }
+
     fn write_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
+        self.cache.written(position, Instant::now());
         self.with(|file| file.write_all_at(bytes, position))
     }
 

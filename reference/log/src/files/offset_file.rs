@@ -4,7 +4,7 @@ use highwater_core::Offset;
 
 use super::offsets::{self, OffsetMap};
 use crate::LogError;
-use crate::disk::{Disk, replace};
+use crate::disk::Disk;
 
 /// One checkpoint file, as last read or written here.
 ///
@@ -73,7 +73,7 @@ impl OffsetFile {
 
     fn save<D: Disk>(&mut self, disk: &D) -> Result<(), LogError> {
         self.bytes = offsets::encode(&self.offsets);
-        replace(disk, self.name, &self.bytes).map_err(LogError::io(self.name, "replace it"))
+        offsets::write(disk, self.name, &self.bytes)
     }
 }
 

@@ -65,8 +65,19 @@ pub fn load<D: Disk>(disk: &D, name: &str) -> Result<OffsetMap, LogError> {
 }
 
 pub(super) fn read<D: Disk>(disk: &D, name: &str) -> Result<Vec<u8>, LogError> {
+    if let Some(bytes) = disk.cached_checkpoint(name) {
+        return Ok(bytes);
+    }
     let bytes = read_whole(disk, name, checkpoint::SIZE_MAX).map_err(LogError::io(name, "read it"))?;
-    Ok(bytes.unwrap_or_default())
+    let bytes = bytes.unwrap_or_default();
+    disk.cache_checkpoint(name, &bytes);
+    Ok(bytes)
+}
+
+pub(super) fn write<D: Disk>(disk: &D, name: &str, bytes: &[u8]) -> Result<(), LogError> {
+    replace(disk, name, bytes).map_err(LogError::io(name, "replace it"))?;
+    disk.cache_checkpoint(name, bytes);
+    Ok(())
 }
 
 pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<OffsetMap, LogError> {
@@ -81,7 +92,7 @@ pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<OffsetMap, LogError> {
 
 /// Replaces one of these files.
 pub fn save<D: Disk>(disk: &D, name: &str, offsets: &OffsetMap) -> Result<(), LogError> {
-    replace(disk, name, &encode(offsets)).map_err(LogError::io(name, "replace it"))
+    write(disk, name, &encode(offsets))
 }
 
 /// Lowers the offset of one log, if it is above `offset`.

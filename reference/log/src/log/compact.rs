@@ -1,16 +1,20 @@
 //! Compacts a log in small steps: decides when a pass is due, and feeds [the cleaner](crate::cleaner) one group of segments at a time.
+//!
+//! On a disk that [queues its reads](Disk::queues_reads), another thread reads the input of each step, and a step whose
+//! input has not arrived does nothing.
 
 use std::io;
 
+use bytes::Bytes;
 use highwater_core::Offset;
 use highwater_core::batch::BatchHeader;
 use highwater_core::producer::Producers;
 
-use super::Log;
 use super::swap::{CLEANED, TRANSACTION_INDEX};
+use super::{Log, LogRead, ReadState};
 use crate::LogError;
 use crate::cleaner::{Compaction, Compression, Pass, STEP_BYTES};
-use crate::disk::{Backlog, Disk, File, join};
+use crate::disk::{Backlog, Disk, File, QueuedRead, join};
 use crate::files::offsets::{CLEANER_OFFSETS, RECOVERY_POINTS};
 use crate::index::{Entry, OffsetEntry, TimeEntry};
 use crate::segment::{SIZE_MAX, Segment, parse_name};
@@ -41,6 +45,8 @@ pub(super) struct Cleaning<D: Disk> {
     /// Whether a segment was replaced since the log was opened.
     has_swapped: bool,
     running: Option<Box<Running<D>>>,
+    /// The queued read of the first dirty batch's timestamp, with the offsets that it reads between.
+    first_dirty: Option<((Offset, Offset), LogRead<Option<i64>>)>,
 }
 
 #[derive(Debug)]
@@ -49,7 +55,13 @@ struct Running<D: Disk> {
     /// Bases of the segments that have Kafka's index of aborted transactions. They keep their names, so that it stays valid.
     pinned: Vec<Offset>,
     group: Option<Group<D>>,
+    /// The queued listing of the directory, until `pinned` is known.
+    listing: Option<QueuedRead<Vec<String>>>,
+    input: Input,
 }
+
+/// The queued read of a step's input, with the offsets that it reads between.
+type Input = Option<((Offset, Offset), LogRead<Bytes>)>;
 
 /// The segments from `output`'s base to `end`, and the one that will replace them.
 #[derive(Debug)]
@@ -62,7 +74,7 @@ struct Group<D: Disk> {
 
 impl<D: Disk> Default for Cleaning<D> {
     fn default() -> Self {
-        Self { cleaned_to: 0, goal: 0, has_swapped: false, running: None }
+        Self { cleaned_to: 0, goal: 0, has_swapped: false, running: None, first_dirty: None }
     }
 }
 
@@ -130,15 +142,67 @@ impl<D: Disk> Log<D> {
         let is_due = dirty < self.cleaning.goal
             || dirty_bytes as f64 > settings.min_dirty_ratio * (clean_bytes + dirty_bytes) as f64
             || settings.max_lag_ms.is_some()
-                && BatchHeader::parse(&self.read(dirty, end, 1)?)
-                    .is_ok_and(|first| is_overdue(settings, first.max_timestamp, now_ms));
+                && self.timestamp_at(dirty, end)?.is_some_and(|first| is_overdue(settings, first, now_ms));
         if is_due {
-            let pinned = self.sweep()?;
+            let (pinned, listing) = if self.queues_reads() {
+                let directory = self.directory.clone();
+                let read = move |disk: &D| list(disk, &directory);
+                (Vec::new(), Some(QueuedRead::begin(&self.disk, &self.directory, read)))
+            } else {
+                (self.sweep()?, None)
+            };
             let pass = Pass::new(&self.directory, settings, (dirty, end), high_watermark, now_ms);
             self.cleaning.goal = end;
-            self.cleaning.running = Some(Box::new(Running { pass, pinned, group: None }));
+            self.cleaning.running =
+                Some(Box::new(Running { pass, pinned, group: None, listing, input: None }));
         }
         Ok(is_due)
+    }
+
+    /// The timestamp of the first batch between two offsets. `None` if there is none, or its read is queued.
+    fn timestamp_at(&mut self, from: Offset, end: Offset) -> Result<Option<i64>, LogError> {
+        let read = move |log: &Self| {
+            Ok(BatchHeader::parse(&log.read(from, end, 1)?).ok().map(|first| first.max_timestamp))
+        };
+        if !self.queues_reads() {
+            return read(self);
+        }
+        let mut timestamp = None;
+        let mut queued = self.cleaning.first_dirty.take().filter(|(between, _)| *between == (from, end));
+        match queued.as_ref().map(|(_, queued)| queued.state(self)).transpose()? {
+            Some(ReadState::Done(found)) => timestamp = *found,
+            Some(ReadState::Running) => {}
+            Some(ReadState::Stale) | None => queued = Some(((from, end), self.queue_at(from, read))),
+        }
+        self.cleaning.first_dirty = queued;
+        Ok(timestamp)
+    }
+
+    /// The input of a step, or `None` while its read is queued.
+    fn input(&self, input: &mut Input, from: Offset, limit: Offset) -> Result<Option<Bytes>, LogError> {
+        if !self.queues_reads() {
+            return self.read(from, limit, STEP_BYTES).map(Some);
+        }
+        if let Some((_, read)) = input.as_ref().filter(|(between, _)| *between == (from, limit)) {
+            match read.state(self)? {
+                ReadState::Done(bytes) => return Ok(Some(bytes.clone())),
+                ReadState::Running => return Ok(None),
+                ReadState::Stale => {}
+            }
+        }
+        *input = Some(((from, limit), self.queue_read(from, limit, STEP_BYTES)));
+        Ok(None)
+    }
+
+    /// Queues the read for the next step, so that it runs during the pause before that.
+    fn read_ahead(&self, running: &mut Running<D>) -> Result<(), LogError> {
+        let limit = running.pass.maps_to().or(running.group.as_ref().map(|group| group.end));
+        match limit.filter(|_| self.queues_reads()) {
+            Some(limit) => {
+                self.input(&mut running.input, running.pass.next.max(self.view.start()), limit).map(drop)
+            }
+            None => Ok(()),
+        }
     }
 
     /// Does a bounded part of the running pass. The log may be used freely between steps, but a truncation
@@ -161,18 +225,25 @@ impl<D: Disk> Log<D> {
         let Some(mut running) = self.cleaning.running.take() else {
             return Ok(CompactionStep { bytes: 0, is_done: true });
         };
-        let step = match running.pass.maps_to() {
-            Some(limit) => {
-                running.pass.next = running.pass.next.max(self.view.start());
-                let bytes = self.read(running.pass.next, limit, STEP_BYTES)?;
-                running.pass.map(&bytes, codecs)?;
-                CompactionStep { bytes: bytes.len() as u64, is_done: false }
+        let step = match (&running.listing, running.pass.maps_to()) {
+            (Some(listing), _) => {
+                if let Some(names) = listing.result()? {
+                    (running.pinned, running.listing) = (self.sweep_among(names)?, None);
+                }
+                CompactionStep::default()
             }
-            None => self.copy(&mut running, producers, codecs)?,
+            (None, Some(limit)) => {
+                running.pass.next = running.pass.next.max(self.view.start());
+                let bytes = self.input(&mut running.input, running.pass.next, limit)?;
+                bytes.iter().try_for_each(|bytes| running.pass.map(bytes, codecs))?;
+                CompactionStep { bytes: bytes.map_or(0, |bytes| bytes.len() as u64), is_done: false }
+            }
+            (None, None) => self.copy(&mut running, producers, codecs)?,
         };
         if step.is_done {
             self.cleaning.cleaned_to = running.pass.end;
         } else {
+            self.read_ahead(&mut running)?;
             self.cleaning.running = Some(running);
         }
         Ok(step)
@@ -209,12 +280,16 @@ impl<D: Disk> Log<D> {
 
     /// Removes unfinished files, which would make recovery discard a later swap. Returns [`Running::pinned`].
     fn sweep(&self) -> Result<Vec<Offset>, LogError> {
+        self.sweep_among(&list(&self.disk, &self.directory)?)
+    }
+
+    fn sweep_among(&self, names: &[String]) -> Result<Vec<Offset>, LogError> {
         let mut pinned = Vec::new();
-        for name in self.disk.list(&self.directory).map_err(LogError::io(&self.directory, "list it"))? {
+        for name in names {
             if name.ends_with(CLEANED) {
-                let path = join(&self.directory, &name);
+                let path = join(&self.directory, name);
                 self.disk.remove(&path).map_err(LogError::io(&path, "remove it"))?;
-            } else if let Some((base, TRANSACTION_INDEX)) = parse_name(&name) {
+            } else if let Some((base, TRANSACTION_INDEX)) = parse_name(name) {
                 pinned.push(base);
             }
         }
@@ -223,7 +298,7 @@ impl<D: Disk> Log<D> {
 
     fn copy(
         &mut self,
-        Running { pass, pinned, group: slot }: &mut Running<D>,
+        Running { pass, pinned, group: slot, input, .. }: &mut Running<D>,
         producers: &Producers,
         codecs: &dyn Compression,
     ) -> Result<CompactionStep, LogError> {
@@ -240,10 +315,19 @@ impl<D: Disk> Log<D> {
                     return Ok(CompactionStep { bytes: 0, is_done: true });
                 }
                 pass.next = self.segments[first].base();
-                self.group(first, pass.end, pinned)?
+                let group = self.group(first, pass.end, pinned)?;
+                if self.queues_reads() {
+                    // Its file is not there until the queue has run.
+                    *slot = Some(group);
+                    return Ok(CompactionStep::default());
+                }
+                group
             }
         };
-        let bytes = self.read(pass.next.max(self.view.start()), group.end, STEP_BYTES)?;
+        let Some(bytes) = self.input(input, pass.next.max(self.view.start()), group.end)? else {
+            *slot = Some(group);
+            return Ok(CompactionStep::default());
+        };
         let mut kept = Vec::new();
         if !bytes.is_empty() {
             group.differs |= pass.copy(&bytes, producers, codecs, &mut kept)?;
@@ -279,9 +363,14 @@ impl<D: Disk> Log<D> {
             }
             count += 1;
         }
-        let output = Segment::create_as(&self.disk, &self.directory, base, CLEANED)?;
+        let create = if self.queues_reads() { Segment::create_queued } else { Segment::create_as };
+        let output = create(&self.disk, &self.directory, base, CLEANED)?;
         Ok(Group { output, end: self.segments[first + count].base(), differs: count > 1 })
     }
+}
+
+fn list<D: Disk>(disk: &D, directory: &str) -> Result<Vec<String>, LogError> {
+    disk.list(directory).map_err(LogError::io(directory, "list it"))
 }
 
 fn is_overdue(settings: &Compaction, timestamp: i64, now_ms: i64) -> bool {

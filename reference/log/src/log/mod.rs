@@ -2,11 +2,13 @@
 
 mod compact;
 mod flush;
+mod queued_read;
 mod read;
 mod recovered;
 mod recovery;
 mod replay;
 mod swap;
+mod truncate;
 mod unsynced;
 
 use std::sync::Arc;
@@ -16,10 +18,13 @@ use highwater_core::{Epoch, Extent, LogView, NO_EPOCH, Offset, OutOfOrder};
 
 pub use compact::CompactionStep;
 pub use flush::{Flushed, Flusher};
+pub use queued_read::{LogRead, ReadState};
+pub use read::ReadLimits;
 pub use recovery::{Cut, Recovery};
+pub use truncate::Truncation;
 
 use crate::LogError;
-use crate::cleaner::{delete_horizon, placeholder};
+use crate::cleaner::delete_horizon;
 use crate::config::{LogConfig, Recorded};
 use crate::disk::{Disk, File, Order, parent};
 use crate::files::epochs;
@@ -277,58 +282,6 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    /// Cuts the log at `end`, durably, and says where it ends now: that is before `end` if a batch would have to be torn apart.
-    pub fn truncate(&mut self, end: Offset) -> Result<Offset, LogError> {
-        self.sound()?;
-        if end >= self.view.end() {
-            return Ok(self.view.end());
-        }
-        if end < self.view.start() {
-            let (start, log_end) = (self.view.start(), self.view.end());
-            return Err(LogError::OutOfRange { offset: end, start, end: log_end });
-        }
-        self.truncations += 1;
-        self.changing_bytes(|log| log.cut(end))
-    }
-
-    fn cut(&mut self, end: Offset) -> Result<Offset, LogError> {
-        let kept = self.segments.partition_point(|segment| segment.base() < end).max(1);
-        let found = self.segments[kept - 1].locate(end)?;
-        let end = found.map_or(end, |(_, header)| header.base_offset.min(end));
-        if end <= self.view.start() {
-            // The log start may be inside a batch that must be removed. The next batch then begins at the log
-            // start.
-            let (start, base_epoch) = (self.view.start(), self.view.base_epoch());
-            self.drop_all(start, base_epoch)?;
-            return Ok(start);
-        }
-        self.settle()?;
-        self.reopening(self.segments[kept - 1].base())?;
-        self.lower_recorded(end)?;
-        while self.segments.len() > kept {
-            if let Some(last) = self.segments.pop() {
-                self.remove_files(last.base())?;
-            }
-        }
-        let active = self.active_mut();
-        let position = found.map_or(active.size, |(position, _)| position);
-        let ends_in_gap = active.truncate(position, end)? < end;
-        self.view.truncate_to(end);
-        if ends_in_gap {
-            // `compaction/replica/2`: only a batch tells recovery, followers and consumers where the log ends.
-            let batch = placeholder(end - 1, self.view.last_epoch());
-            self.view.truncate_to(end - 1);
-            self.write(&batch)?;
-            self.active().sync()?;
-        }
-        // The truncation has flushed the segment up to here, even if it was not before.
-        self.view.flush_to(end);
-        self.epochs_changed = true;
-        self.save_epochs()?;
-        self.dirty_since_ms = None;
-        Ok(end)
-    }
-
     /// Lowers the checkpointed recovery point and high watermark before anything at or after `end` changes.
     /// New records there are at first neither flushed nor committed, and have other leader epochs than the
     /// recovery point vouches for.
@@ -573,11 +526,8 @@ impl<D: Disk> Log<D> {
     /// Makes the log's existence and its topic id durable.
     fn settle(&mut self) -> Result<(), LogError> {
         if !self.is_settled {
-            partition_metadata::sync_soon(&self.disk, &self.directory)?;
-            for directory in [&self.directory, parent(&self.directory)] {
-                let synced = self.disk.sync_directory_soon(directory);
-                synced.map_err(LogError::io(directory, "sync the directory"))?;
-            }
+            let directories = [&self.directory, parent(&self.directory)];
+            sync_existence(&self.disk, &self.directory, &directories, D::sync_directory_soon)?;
             self.disk.order(&self.directory, Order::BeforeFlushes);
             self.is_settled = true;
         }
@@ -657,6 +607,17 @@ impl<D: Disk> Log<D> {
         }
         Ok(done)
     }
+}
+
+/// Syncs the topic id of the log in `directory`, and then the `directories` that lead to it.
+fn sync_existence<D: Disk>(
+    disk: &D,
+    directory: &str,
+    directories: &[&str],
+    sync: fn(&D, &str) -> std::io::Result<()>,
+) -> Result<(), LogError> {
+    partition_metadata::sync_soon(disk, directory)?;
+    directories.iter().try_for_each(|path| sync(disk, path).map_err(LogError::io(path, "sync the directory")))
 }
 
 /// The epoch and offset range of a batch.

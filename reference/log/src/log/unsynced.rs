@@ -7,11 +7,10 @@
 
 use highwater_core::Offset;
 
-use super::Log;
+use super::{Log, sync_existence};
 use crate::LogError;
 use crate::config::Recorded;
 use crate::disk::{Disk, File, Order, parent};
-use crate::files::partition_metadata;
 use crate::scan::{Scan, ScanError};
 use crate::segment::{LOG, SCAN_CHUNK, file_path, parse_name};
 
@@ -84,10 +83,9 @@ pub(super) fn recover<D: Disk>(
                 return Ok(removed);
             }
         }
-        // The log's first roll also had to make its existence and its topic id durable.
-        partition_metadata::sync_soon(disk, directory)?;
-        disk.sync_directory(parent(directory))
-            .map_err(LogError::io(parent(directory), "sync the directory"))?;
+        // The log's first roll also had to make its existence and its topic id durable. The removal syncs its
+        // own directory.
+        sync_existence(disk, directory, &[parent(directory)], D::sync_directory)?;
         remove(&path(directory, base))?;
     }
     Ok(removed)

@@ -10,7 +10,7 @@ use highwater_core::Offset;
 
 use super::published::{Bounds, Published};
 use crate::LogError;
-use crate::disk::{Disk, QueuedDisk};
+use crate::disk::{Access, Disk, QueuedDisk};
 use crate::index::{Frozen, OffsetEntry};
 use crate::segment::{Segment, SegmentFile};
 use crate::sync::{RwLock, moment};
@@ -138,11 +138,11 @@ impl<D: Disk> Found<D> {
     fn read(&self, from: Offset, limit: Offset, bytes_max: usize) -> Result<Bytes, LogError> {
         let limit = limit.min(self.end);
         moment();
-        let located = self.log.locate(self.near, self.size, from)?;
+        let located = self.log.locate(Access::Blocking, self.near, self.size, from)?;
         moment();
         match located {
             Some((position, header)) if header.end_offset() <= limit => {
-                self.log.read(position, &header, self.size, limit, bytes_max)
+                self.log.read(Access::Blocking, position, &header, self.size, limit, bytes_max)
             }
             _ => Ok(Bytes::new()),
         }

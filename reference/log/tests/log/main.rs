@@ -13,6 +13,7 @@ mod operations;
 mod producers;
 mod properties;
 mod queued;
+mod queued_reads;
 #[cfg(target_os = "linux")]
 mod ranges;
 mod recorded;

@@ -3,6 +3,7 @@
 
 mod beside_kafka;
 mod cluster;
+mod cold_reads;
 mod compaction;
 mod controllers;
 mod directories;

@@ -8,19 +8,19 @@
 //! - `incoming` is empty except while a response is being handled.
 
 mod followers;
+mod payloads;
+mod unapplied;
 mod voters;
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 use highwater_core::batch::ControlRecord;
-use highwater_core::quorum::{
-    self, Effect, FetchSnapshotResponse, Quorum, QuorumError, ReplicaKey, SnapshotId,
-};
+use highwater_core::quorum::{self, Effect, Quorum, ReplicaKey, SnapshotId};
 use highwater_core::{Epoch, Extent, Instant, NodeId, Offset, Token};
 use highwater_log::disk::{Disk, Order};
 use highwater_log::files::quorum_state;
-use highwater_log::files::snapshot::{self, SnapshotReader, SnapshotWriter};
+use highwater_log::files::snapshot::{self, SnapshotWriter};
 use highwater_log::{Flushed, Flusher, Log, LogError, METADATA, records};
 
 use crate::config::Fatal;
@@ -92,6 +92,9 @@ pub struct QuorumLog<D: Disk> {
     /// The fetching replicas, while this node leads.
     followers: Followers,
     flush_asked: bool,
+    /// The responses that wait for a queued read.
+    unread: Vec<(Token, payloads::Unread)>,
+    unapplied: unapplied::Unapplied,
     left: VecDeque<Left>,
 }
 
@@ -112,6 +115,8 @@ impl<D: Disk> QuorumLog<D> {
             incoming_voters: Vec::new(),
             followers: Followers::none(),
             flush_asked: false,
+            unread: Vec::new(),
+            unapplied: Default::default(),
             left: VecDeque::new(),
         }
     }
@@ -283,8 +288,11 @@ impl<D: Disk> QuorumLog<D> {
                 self.disk.order(METADATA, Order::Hold);
                 quorum_state::save(&self.disk, METADATA, &state)?;
             }
-            Effect::Truncate { end } => records::truncate(&mut self.log, end)
-                .map_err(|error| Fatal::new(format!("truncating the quorum's log to {end}"), error))?,
+            Effect::Truncate { end } => {
+                self.unapplied.truncate(end);
+                records::truncate(&mut self.log, end)
+                    .map_err(|error| Fatal::new(format!("truncating the quorum's log to {end}"), error))?;
+            }
             Effect::AppendLeaderChange { extent, leader, voters, granting } => {
                 let record = self.leader_change(leader, &voters, &granting);
                 self.write_control(now, extent, vec![record])?;
@@ -304,6 +312,7 @@ impl<D: Disk> QuorumLog<D> {
                 self.write_part(now, snapshot, position, complete)?;
             }
             Effect::RestartFromSnapshot(snapshot) => {
+                self.unapplied = Default::default();
                 self.log.restart(snapshot.end, snapshot.epoch)?;
                 self.note_restored_voters(now, snapshot)?;
                 delete_other_snapshots(&self.disk, snapshot)?;
@@ -312,10 +321,7 @@ impl<D: Disk> QuorumLog<D> {
                 self.left.push_back(Left::Restarted(snapshot));
             }
             Effect::Send { to, request } => self.left.push_back(Left::Send(to, request)),
-            Effect::Reply { token, response } => {
-                let (response, bytes) = self.with_bytes(response)?;
-                self.left.push_back(Left::Reply(token, response, bytes));
-            }
+            Effect::Reply { token, response } => self.reply(token, response)?,
             Effect::Committed { high_watermark } => {
                 self.committed = self.committed.max(high_watermark);
                 self.left.push_back(Left::Committed);
@@ -329,6 +335,9 @@ impl<D: Disk> QuorumLog<D> {
     fn write(&mut self, bytes: &[u8]) -> Result<(), Fatal> {
         self.log.append(bytes).map_err(|error| Fatal::new("appending to the quorum's log", error))?;
         self.grown += bytes.len() as u64;
+        if self.disk.queues_reads() {
+            self.unapplied.append(bytes);
+        }
         Ok(())
     }
 
@@ -344,24 +353,6 @@ impl<D: Disk> QuorumLog<D> {
             voters: voters.iter().map(key).collect(),
             granting: granting.iter().map(key).collect(),
         }
-    }
-
-    /// Reads a response's payload, and adjusts the response to match what was read.
-    fn with_bytes(&self, mut response: quorum::Response) -> Result<(quorum::Response, Bytes), Fatal> {
-        let bytes = match &mut response {
-            quorum::Response::Fetch(fetch) => match (fetch.records.first(), fetch.records.last()) {
-                (Some(first), Some(last)) => {
-                    let (from, to) = (first.base, last.end);
-                    let bytes = self.log.read(from, to, self.settings.fetch_bytes_max as usize)?;
-                    records::cut(&mut fetch.records, records::end(&bytes).unwrap_or(from));
-                    bytes
-                }
-                _ => Bytes::new(),
-            },
-            quorum::Response::FetchSnapshot(part) => self.read_part(part)?,
-            _ => Bytes::new(),
-        };
-        Ok((response, bytes))
     }
 
     // ---- snapshots (KIP-630) ----
@@ -393,24 +384,6 @@ impl<D: Disk> QuorumLog<D> {
             delete_other_snapshots(&self.disk, id)?;
         }
         Ok(())
-    }
-
-    fn read_part(&self, part: &mut FetchSnapshotResponse) -> Result<Bytes, Fatal> {
-        if part.error.is_some() {
-            return Ok(Bytes::new());
-        }
-        let Some(reader) = SnapshotReader::open(&self.disk, METADATA, part.snapshot)? else {
-            part.error = Some(QuorumError::SnapshotNotFound);
-            return Ok(Bytes::new());
-        };
-        part.size = reader.size();
-        if part.position > part.size {
-            part.error = Some(QuorumError::PositionOutOfRange);
-            return Ok(Bytes::new());
-        }
-        let bytes = reader.read_at(part.position, self.settings.snapshot_part_bytes as usize)?;
-        part.length = bytes.len() as u64;
-        Ok(bytes.into())
     }
 
     fn write_part(

@@ -3,13 +3,12 @@
 use std::collections::HashSet;
 
 use highwater_compression::DECOMPRESSED_MAX;
+use highwater_core::NO_EPOCH;
 use highwater_core::batch::{Codec, RecordBatch};
-use highwater_core::partition::PartitionError;
-use highwater_log::disk::RealDisk;
-use highwater_node::Node;
+use highwater_core::partition::{PartitionError, PartitionFetch};
 use highwater_node::message::{
-    ClientRequest, ClientResponse, ListOffsets, ListedOffset, LogId, OffsetAt, OffsetQuery, OffsetReader,
-    TopicPartition,
+    ClientRequest, ClientResponse, Fetch, FetchPartition, FetchReader, ListOffsets, ListedOffset, OffsetAt,
+    OffsetQuery, OffsetReader, TopicPartition,
 };
 use highwater_wire::messages::list_offsets::request::ListOffsetsPartition;
 use highwater_wire::messages::list_offsets::response::{
@@ -160,10 +159,13 @@ async fn exact(
         OffsetAt::MaxTimestamp => found.timestamp,
         OffsetAt::Earliest | OffsetAt::Latest => return Ok(found),
     };
-    let read = move |node: &Node<RealDisk>| node.read(LogId::Partition(partition), found.offset, 1);
-    let Some((_, _, bytes)) = context.node.look(read).await?.unwrap_or_default().into_iter().next() else {
+    let fetch = PartitionFetch { leader_epoch: NO_EPOCH, offset: found.offset, last_epoch: NO_EPOCH };
+    let partitions = vec![FetchPartition { partition, fetch, max_bytes: 1 }];
+    let fetch = Fetch { reader: FetchReader::Debug, max_wait_ms: 0, min_bytes: 0, max_bytes: 1, partitions };
+    let ClientResponse::Fetch(mut fetched) = context.node.ask(ClientRequest::Fetch(fetch)).await? else {
         return Ok(found);
     };
+    let Some(bytes) = fetched.pop().map(|fetched| fetched.records) else { return Ok(found) };
     let opened = tokio::task::spawn_blocking(move || first_since(&bytes, found, since)).await;
     // If the records are unreadable or too large, answer with the start of the batch. No earlier record is as
     // new.

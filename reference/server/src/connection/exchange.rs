@@ -16,6 +16,7 @@ use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
+use super::files::Sending;
 use super::memory::{MemoryPool, SILENCE_MAX};
 use super::{Files, Outgoing};
 use super::{IDLE_QUEUE, PIPELINE_MAX, Stage, UNWRITTEN_MAX, WRITE_TIMEOUT};
@@ -154,8 +155,14 @@ pub(super) async fn run(
     let mut cut = stage.clone();
     let mut cut = pin!(cut.wait_for(|stage| *stage == Stage::Cut));
     let mut reading = pin!(read(&context, &mut client, reader, &answers, terms, &clock, stage));
-    let mut writing =
-        Writing { context: &context, writer, out: Outgoing::default(), answers: &answers, clock: &clock };
+    let mut writing = Writing {
+        context: &context,
+        writer,
+        out: Outgoing::default(),
+        sending: None,
+        answers: &answers,
+        clock: &clock,
+    };
     // Why reading has stopped, once it has.
     let mut end: Option<End> = None;
     let exchange = poll_fn(|poller| {
@@ -280,6 +287,7 @@ struct Writing<'a> {
     context: &'a Context,
     writer: WriteHalf<'a>,
     out: Outgoing,
+    sending: Option<Sending>,
     answers: &'a Answers,
     clock: &'a Mutex<Clock>,
 }
@@ -298,7 +306,7 @@ impl Writing<'_> {
             let mut slices = [io::IoSlice::new(&[]); SLICES_MAX];
             let count = self.out.chunks_vectored(&mut slices);
             let written = match self.answers.files.first_in(&slices[..count]).unwrap_or(count) {
-                0 => self.answers.files.poll_send(poller, self.writer.as_ref()),
+                0 => self.answers.files.poll_send(poller, self.writer.as_ref(), &mut self.sending),
                 count => Pin::new(&mut self.writer).poll_write_vectored(poller, &slices[..count]),
             };
             let mut clock = self.clock.lock().unwrap_or_else(PoisonError::into_inner);

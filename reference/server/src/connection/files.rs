@@ -3,18 +3,31 @@
 //! A response is encoded with a placeholder of the right length for each file range. The encoder shares long byte
 //! strings instead of copying them, so each placeholder becomes a piece of the frame. The writer recognises it by its
 //! address, and sends the range in its place.
+//!
+//! `sendfile` waits for the disk, and a connection may share its thread with the node. So what does not seem to be in the
+//! page cache is sent from another thread.
 
 use std::collections::VecDeque;
 use std::io;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
+use std::pin::Pin;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use highwater_log::FileRange;
 use highwater_node::FetchRanges;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+
+/// Limits the threads that send, so that a stalled disk leaves enough for the other disks' work.
+static SENDERS: Semaphore = Semaphore::const_new(128);
+
+/// A part of a range that another thread is sending. It yields the rest of the range.
+pub(super) type Sending = Pin<Box<dyn Future<Output = io::Result<FileRange>> + Send>>;
 
 /// Every placeholder is a prefix of this. Nothing touches these pages, so they take no memory.
 static PLACEHOLDER: LazyLock<Bytes> = LazyLock::new(|| vec![0; FileRange::MAX].into());
@@ -49,21 +62,68 @@ impl Files {
         pieces.iter().position(|piece| PLACEHOLDER.as_ptr_range().contains(&piece.as_ptr()))
     }
 
-    /// Sends a part of the first range, and returns the number of bytes.
-    pub(super) fn poll_send(&self, poller: &mut Context<'_>, socket: &TcpStream) -> Poll<io::Result<usize>> {
+    /// Sends a part of the first range, and returns the number of bytes. `sending` holds its state between calls.
+    pub(super) fn poll_send(
+        &self,
+        poller: &mut Context<'_>,
+        socket: &TcpStream,
+        sending: &mut Option<Sending>,
+    ) -> Poll<io::Result<usize>> {
         let mut ranges = self.ranges();
         let Some(range) = ranges.front_mut() else { return Poll::Ready(Ok(0)) };
-        loop {
-            ready!(socket.poll_write_ready(poller))?;
-            match socket.try_io(Interest::WRITABLE, || range.send_to(socket.as_fd())) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                sent => {
-                    if range.remaining() == 0 {
-                        ranges.pop_front();
+        let before = range.remaining();
+        while range.remaining() == before {
+            if let Some(elsewhere) = sending {
+                let rest = ready!(elsewhere.as_mut().poll(poller));
+                *sending = None;
+                match rest {
+                    // Room may have been made since. Only a call under `try_io` clears the readiness without losing that.
+                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                        match socket.try_io(Interest::WRITABLE, || has_room(socket)) {
+                            Err(error) if error.kind() != io::ErrorKind::WouldBlock => {
+                                return Poll::Ready(Err(error));
+                            }
+                            _ => {}
+                        }
                     }
-                    return Poll::Ready(sent);
+                    rest => *range = rest?,
                 }
+                continue;
+            }
+            ready!(socket.poll_write_ready(poller))?;
+            match socket.try_io(Interest::WRITABLE, || range.send_cached_to(socket.as_fd())) {
+                Ok(Some(_)) => {}
+                Ok(None) => {
+                    *sending = Some(Box::pin(send(range.clone(), socket.as_fd().try_clone_to_owned()?)))
+                }
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                Err(error) => return Poll::Ready(Err(error)),
             }
         }
+        let sent = before - range.remaining();
+        if range.remaining() == 0 {
+            ranges.pop_front();
+        }
+        Poll::Ready(Ok(sent))
+    }
+}
+
+/// Sends a part of a range from another thread. That has its own descriptor of the socket, since it may outlive the
+/// connection.
+async fn send(mut range: FileRange, socket: OwnedFd) -> io::Result<FileRange> {
+    let permit = SENDERS.acquire().await.map_err(io::Error::other)?;
+    let sent = spawn_blocking(move || {
+        let _permit = permit;
+        range.send_to(socket.as_fd()).map(|_| range)
+    });
+    sent.await?
+}
+
+/// Fails with [`io::ErrorKind::WouldBlock`] if the socket takes no bytes now.
+fn has_room(socket: &TcpStream) -> io::Result<()> {
+    match poll(&mut [PollFd::new(socket, PollFlags::OUT)], Some(&Timespec::default())) {
+        Ok(0) => Err(io::ErrorKind::WouldBlock.into()),
+        Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
+        Err(error) => Err(error.into()),
     }
 }

@@ -15,7 +15,7 @@
 //! - A caller waiting for a response gets [`Stopped`] if the node stops.
 //! - Leadership changes in `__consumer_offsets` are published before any other output of the step that caused
 //!   them.
-//! - No sync, rename or removal blocks the node's task: other threads perform them and report back.
+//! - No sync, rename or removal, and no read for a request, blocks the node's task: other threads perform them and report back.
 //! - Time is monotonic and starts near zero. The wall clock is read anew for every job.
 
 mod catalog;

@@ -13,7 +13,7 @@ use rustc_hash::FxHashMap;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::catalog::Catalog;
-use super::disk::Workers;
+use super::disk::{Done, Workers};
 use super::handle::{Job, NodeHandle};
 use super::leads::Observer;
 use super::trace::TraceFile;
@@ -132,10 +132,11 @@ pub(crate) fn now(origin: Clock) -> Instant {
 
 impl<P: Peers> Driver<P> {
     async fn run(mut self, mut jobs: mpsc::Receiver<Job>) -> Result<(), String> {
-        self.node.queue_disk_work();
+        self.node.queue_disk_work_and_reads();
         let end = self.serve(&mut jobs).await;
         // The directory stays locked until the last work has let go of it.
         self.node.abandon_disk_work();
+        self.workers.cancel_reads();
         while self.workers.next().await.is_some() {}
         end
     }
@@ -154,9 +155,12 @@ impl<P: Peers> Driver<P> {
             }
             let received = tokio::select! {
                 biased;
-                Some(work) = self.workers.next() => {
+                Some(done) = self.workers.next() => {
                     let now = self.read_clocks();
-                    self.node.disk_worked(now, work?);
+                    match done? {
+                        Done::Work(work) => self.node.disk_worked(now, work),
+                        Done::Read(read) => self.node.disk_has_read(now, &read),
+                    }
                     self.record()?;
                     continue;
                 }
@@ -265,6 +269,9 @@ impl<P: Peers> Driver<P> {
     fn hand_out(&mut self) -> Option<Result<(), String>> {
         while let Some(work) = self.node.disk_work() {
             self.workers.begin(work);
+        }
+        while let Some(read) = self.node.disk_read() {
+            self.workers.begin_read(read);
         }
         self.publish();
         self.observer.look(&self.node);

@@ -72,3 +72,21 @@ fn limit_of_the_request_counts_records_in_files() {
         }
     });
 }
+
+/// Closed segments are sent from other threads. The responses overfill the socket, so those find it full too.
+#[test]
+fn pipelined_fetches_of_closed_segments_get_their_own_records() {
+    with_node(&[("log.segment.bytes", "1048576")], async |_server, mut connection| {
+        let mut request = filled(&mut connection).await;
+        request.topics[0].partitions.retain(|partition| [0, 2, 3].contains(&partition.partition));
+        for partition in [0, 2, 3] {
+            append(&mut connection, request.topics[0].topic_id, partition).await;
+        }
+        for _ in 0..10 {
+            connection.send(&request, 18).await;
+        }
+        for _ in 0..10 {
+            assert_eq!(with_records(&connection.receive::<FetchRequest>(18).await), [0, 2, 3]);
+        }
+    });
+}

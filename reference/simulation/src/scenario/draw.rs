@@ -81,8 +81,21 @@ const ANSWER_US: u64 = 40_000;
 const IMPERFECT_PERMILLE: u32 = 400;
 /// The end of such a world's [`Shape::profile`].
 const IMPERFECT: &str = "+imperfect";
+/// The end of the profile of an imperfect world whose page caches keep nothing. No seed draws it.
+const COLD: &str = "+cold+imperfect";
 
 impl Shape {
+    /// Makes its machines imperfect, and lets their page caches keep nothing from one step to the next.
+    pub fn evict_page_caches(&mut self) {
+        if !self.has_cold_reads() {
+            self.profile = format!("{}{COLD}", self.profile.trim_end_matches(IMPERFECT));
+        }
+    }
+
+    pub(crate) fn has_cold_reads(&self) -> bool {
+        self.profile.ends_with(COLD)
+    }
+
     /// Whether its disks stall and its wall clocks jump.
     pub(crate) fn has_imperfect_machines(&self) -> bool {
         self.profile.ends_with(IMPERFECT)

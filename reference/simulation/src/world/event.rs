@@ -1,7 +1,7 @@
 //! The events of a world.
 
 use highwater_core::NodeId;
-use highwater_log::disk::{DiskWork, SimulatedDisk};
+use highwater_log::disk::{DiskRead, DiskWork, SimulatedDisk};
 use highwater_node::Flusher;
 use highwater_node::message::{ClientRequest, ClientResponse, LogId, PeerRequest, PeerResponse};
 
@@ -31,6 +31,8 @@ pub(crate) enum Event {
     Flushed { node: usize, life: u32, log: LogId, flusher: Option<Flusher<SimulatedDisk>> },
     /// The next operation of queued disk work completes.
     Works { node: usize, life: u32, work: DiskWork<SimulatedDisk> },
+    /// A queued read completes.
+    Reads { node: usize, life: u32, read: DiskRead },
     /// A cut ends.
     Heals { from: Vec<usize>, to: Vec<usize>, both_ways: bool },
     /// A node that should have stopped by now is killed.
@@ -80,9 +82,10 @@ impl Event {
             | Event::Failed { to, .. }
             | Event::Asked { to, .. }
             | Event::Probed { to, .. } => Some(*to),
-            Event::Timer { node, .. } | Event::Flushed { node, .. } | Event::Works { node, .. } => {
-                Some(*node)
-            }
+            Event::Timer { node, .. }
+            | Event::Flushed { node, .. }
+            | Event::Works { node, .. }
+            | Event::Reads { node, .. } => Some(*node),
             _ => None,
         }
     }
@@ -115,6 +118,7 @@ impl World {
             Event::Killed { node, .. } => format!("{} is killed if it has not stopped", name(node)),
             Event::Happens(happening) => format!("* {:?}", happening.what),
             Event::Works { .. }
+            | Event::Reads { .. }
             | Event::Look
             | Event::GivesUp { .. }
             | Event::Timer { .. }

@@ -1,11 +1,11 @@
 //! Imperfect machines: their disks stall, and their wall clocks jump apart from the monotonic ones.
 //!
 //! Their nodes queue their disk work, as in the server. Each queued operation is an event, so a crash can fall
-//! between any two.
+//! between any two. If their page caches keep nothing, they queue their reads too.
 
 use highwater_core::batch::BatchHeader;
 use highwater_core::partition::PartitionError;
-use highwater_log::disk::{DiskWork, SimulatedDisk};
+use highwater_log::disk::{DiskRead, DiskWork, SimulatedDisk};
 use highwater_log::files::quorum_state;
 use highwater_node::Node;
 use highwater_node::message::ClientResponse;
@@ -55,7 +55,11 @@ impl World {
     pub(super) fn power_on(&mut self, index: usize) {
         if self.is_imperfect() {
             let running = &mut self.nodes[index];
-            running.node.iter_mut().for_each(Node::queue_disk_work);
+            running.node.iter_mut().for_each(match self.scenario.shape.has_cold_reads() {
+                true => Node::queue_disk_work_and_reads,
+                false => Node::queue_disk_work,
+            });
+            running.cold_reads = running.disk.cold_reads();
             running.slow_operations = running.disk.slow_operations();
         }
     }
@@ -76,7 +80,15 @@ impl World {
         while let Some(work) = self.nodes[index].node.as_mut().and_then(Node::disk_work) {
             self.schedule_work(index, work);
         }
+        while let Some(read) = self.nodes[index].node.as_mut().and_then(Node::disk_read) {
+            let (micros, life) = (self.disk_us(index), self.lab.incarnation(index));
+            self.lab.schedule_in(micros, Event::Reads { node: index, life, read });
+        }
         let running = &self.nodes[index];
+        if running.disk.cold_reads() > running.cold_reads {
+            let found = format!("{} waits for a read in a step", self.ledger.ids[index]);
+            return Invariant::Disk.fails(found, "steps that leave such reads to other threads");
+        }
         let count = running.disk.slow_operations() - running.slow_operations;
         if count == 0 || running.node.as_ref().is_none_or(Node::stopped) {
             return Ok(());
@@ -86,20 +98,50 @@ impl World {
         Invariant::Disk.fails(found, "steps that leave them to the disk's queues")
     }
 
+    /// Empties the page cache of a node's partitions, once the world has read what it needs to check a step. That of the
+    /// metadata log stays, since a node reads it in its steps to replay it after a start, and to truncate it.
+    pub(super) fn evict(&mut self, index: usize) {
+        if self.scenario.shape.has_cold_reads() {
+            let running = &mut self.nodes[index];
+            running.disk.evict(|path| !path.starts_with(highwater_log::METADATA));
+            running.cold_reads = running.disk.cold_reads();
+        }
+    }
+
+    /// Carries out a queued read.
+    pub(super) fn read(&mut self, index: usize, read: &DiskRead) -> Check {
+        read.run();
+        self.count();
+        *self.counts.faults.entry("cold read").or_default() += 1;
+        self.read_clock(index);
+        let (name, now) = (self.ledger.ids[index], self.lab.time_of(index));
+        self.note(|| format!("{name} has read in {:?}", read.directory()));
+        let running = &mut self.nodes[index];
+        running.cold_reads = running.disk.cold_reads();
+        let Some(node) = &mut running.node else { return Ok(()) };
+        node.disk_has_read(now, read);
+        self.after(index)
+    }
+
     fn schedule_work(&mut self, index: usize, work: DiskWork<SimulatedDisk>) {
+        let (micros, life) = (self.disk_us(index), self.lab.incarnation(index));
+        self.lab.schedule_in(micros, Event::Works { node: index, life, work });
+    }
+
+    /// How long a node's next disk operation takes, in microseconds.
+    fn disk_us(&mut self, index: usize) -> u64 {
         let (seed, disk, life) = (self.scenario.seed, &self.scenario.shape.disk, self.lab.incarnation(index));
         let running = &mut self.nodes[index];
         running.flushes += 1;
         let mut rng = keyed(seed, Purpose::Stall, index as u64 | u64::from(life) << 16, running.flushes);
         let stalls = keyed(seed, Purpose::Machine, 1, index as u64).below(20);
-        let micros = if self.part == Part::Faults && rng.below(2_000) < stalls {
+        if self.part == Part::Faults && rng.below(2_000) < stalls {
             *self.counts.faults.entry("stalled disk").or_default() += 1;
             rng.between(disk.flush_us_max.min(STALL_US_MAX), STALL_US_MAX)
         } else {
             // A flush is three events, and the replacement of a file is seven.
             rng.between(disk.flush_us_min, disk.flush_us_max) / 5
-        };
-        self.lab.schedule_in(micros, Event::Works { node: index, life, work });
+        }
     }
 
     /// Carries out one queued operation, or tells the node that there is none left.

@@ -39,6 +39,8 @@ pub(crate) struct Running {
     pub(super) flushes: u64,
     /// Its disk's count of slow operations before its step.
     pub(super) slow_operations: u64,
+    /// The same for its reads of evicted bytes.
+    pub(super) cold_reads: u64,
     /// How many times its disk was wiped.
     pub(super) wiped: u32,
 }
@@ -66,6 +68,7 @@ impl Running {
             leaving: None,
             flushes: 0,
             slow_operations: 0,
+            cold_reads: 0,
             wiped: 0,
         }
     }
@@ -145,6 +148,7 @@ impl World {
             | Event::Timer { node, life }
             | Event::Flushed { node, life, .. }
             | Event::Works { node, life, .. }
+            | Event::Reads { node, life, .. }
             | Event::Killed { node, life, .. }
                 if !self.lab.lives(node, life) => {}
             Event::Asked { to, .. } | Event::Probed { to, .. } if !self.nodes[to].is_up() => {}
@@ -170,6 +174,7 @@ impl World {
                 None => self.input(node, Input::Flush(log))?,
             },
             Event::Works { node, work, .. } => self.work(node, work)?,
+            Event::Reads { node, read, .. } => self.read(node, &read)?,
             Event::Heals { .. } if self.part != Part::Faults => {}
             Event::Heals { from, to, both_ways } => self.cut(&from, &to, both_ways, false),
             Event::Killed { node, down_us, .. } => {
@@ -285,6 +290,7 @@ impl World {
     pub(super) fn after(&mut self, index: usize) -> Check {
         self.begin_work(index)?;
         self.observe(index)?;
+        self.evict(index);
         while let Some(output) = self.nodes[index].node.as_mut().and_then(Node::poll) {
             self.show_output(index, &output);
             self.output(index, output)?;

@@ -5,7 +5,7 @@ use std::os::fd::BorrowedFd;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use super::queues::{self, Action, Queues};
-use crate::disk::{Disk, File};
+use crate::disk::{Access, Disk, File};
 
 /// With more bytes than this waiting in memory, a write that must be queued blocks until they are written.
 const QUEUED_BYTES_MAX: usize = 256 << 20;
@@ -112,6 +112,29 @@ impl<D: Disk> QueuedFile<D> {
         queues::of_file(&self.path)
     }
 
+    /// Does not hold the lock while it waits for the disk, since the owner's appends need it.
+    fn read(&self, access: Access, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        let contents = lock(&self.inode.contents);
+        if contents.changes == 0 {
+            drop(contents);
+            return self.inode.with(|file| access.read_at(file, position, buffer));
+        }
+        let on_disk = contents.unchanged.saturating_sub(position).min(buffer.len() as u64) as usize;
+        let (front, back) = buffer.split_at_mut(on_disk);
+        let from = usize::try_from(position.saturating_sub(contents.unchanged)).unwrap_or(usize::MAX);
+        let tail = contents.tail.get(from..).unwrap_or_default();
+        let count = tail.len().min(back.len());
+        back[..count].copy_from_slice(&tail[..count]);
+        drop(contents);
+        if on_disk > 0 {
+            let read = self.inode.with(|file| access.read_at(file, position, front))?;
+            if read < on_disk {
+                return Ok(read);
+            }
+        }
+        Ok(on_disk + count)
+    }
+
     /// Queues a change of the contents, so that whoever opens the path meanwhile sees it.
     fn queue_change(&self, action: Action<D>) {
         let mut state = self.queues.lock();
@@ -135,24 +158,11 @@ impl<D: Disk> File for QueuedFile<D> {
     }
 
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
-        let contents = lock(&self.inode.contents);
-        if contents.changes == 0 {
-            drop(contents);
-            return self.inode.with(|file| file.read_at(position, buffer));
-        }
-        let on_disk = contents.unchanged.saturating_sub(position).min(buffer.len() as u64) as usize;
-        let (front, back) = buffer.split_at_mut(on_disk);
-        if on_disk > 0 {
-            let read = self.inode.with(|file| file.read_at(position, front))?;
-            if read < on_disk {
-                return Ok(read);
-            }
-        }
-        let from = usize::try_from(position.saturating_sub(contents.unchanged)).unwrap_or(usize::MAX);
-        let tail = contents.tail.get(from..).unwrap_or_default();
-        let count = tail.len().min(back.len());
-        back[..count].copy_from_slice(&tail[..count]);
-        Ok(on_disk + count)
+        self.read(Access::Blocking, position, buffer)
+    }
+
+    fn read_cached_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        self.read(Access::Cached, position, buffer)
     }
 
     fn write_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {

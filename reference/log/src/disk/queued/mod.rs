@@ -19,6 +19,7 @@ mod queues;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use file::Inode;
 pub use file::QueuedFile;
@@ -27,19 +28,21 @@ use queues::{Action, Queues};
 
 #[cfg(doc)]
 use super::File;
-use super::{Backlog, Disk, Order, parent};
+use super::{Backlog, Disk, DiskRead, Order, parent};
 use crate::LogError;
 
 /// A disk whose slow operations are queued, from [`QueuedDisk::start`] on. Before, it passes every call on.
 #[derive(Debug, Clone)]
 pub struct QueuedDisk<D: Disk> {
     queues: Arc<Queues<D>>,
+    /// Whether this handle is for another thread than the owner's, which must not carry out queued operations.
+    is_reader: bool,
 }
 
 impl<D: Disk> QueuedDisk<D> {
     /// Wraps a disk.
     pub fn new(disk: D) -> Self {
-        Self { queues: Arc::new(Queues::new(disk)) }
+        Self { queues: Arc::new(Queues::new(disk)), is_reader: false }
     }
 
     /// The wrapped disk, which lacks what is still queued.
@@ -50,6 +53,16 @@ impl<D: Disk> QueuedDisk<D> {
     /// Queues operations from now on. Only one thread may then call the methods of [`Disk`].
     pub fn start(&self) {
         self.queues.set_active(true);
+    }
+
+    /// From [`QueuedDisk::start`] on, logs leave reads that may wait for the disk to other threads too.
+    pub fn queue_reads(&self) {
+        self.queues.queues_reads.store(true, Ordering::Release);
+    }
+
+    /// Returns the next queued read.
+    pub fn read(&self) -> Option<DiskRead> {
+        self.queues.lock().reads.pop_front()
     }
 
     /// Returns work that can begin now. Pass it to [`QueuedDisk::worked`] when it has run.
@@ -114,7 +127,7 @@ impl<D: Disk> QueuedDisk<D> {
     /// The files of a directory that is being renamed cannot be read under the new name, so this blocks.
     fn await_arrival(&self, directory: &str) -> io::Result<()> {
         let is_arriving = self.queues.lock().queues.get(directory).is_some_and(|queue| queue.is_arriving);
-        if is_arriving {
+        if is_arriving && !self.is_reader {
             self.queues.catch_up();
             self.check().map_err(io::Error::other)?;
         }
@@ -223,7 +236,8 @@ impl<D: Disk> Disk for QueuedDisk<D> {
         if !self.is_queued() {
             return self.inner().rename(from, to);
         }
-        if parent(from).is_empty() && self.list(from).is_ok() {
+        let is_known_file = self.queues_reads() && matches!(self.expected(from), Some(Some(_)));
+        if parent(from).is_empty() && !is_known_file && self.list(from).is_ok() {
             // The new name may still belong to a directory that is being removed.
             let last = self.last_queued();
             self.queues.lock().push(from, from, Action::Wait(to.into(), last));
@@ -301,5 +315,32 @@ impl<D: Disk> Disk for QueuedDisk<D> {
 
     fn backlog(&self, directory: &str) -> Backlog {
         if self.is_queued() { self.queues.lock().backlog(directory) } else { Backlog::Empty }
+    }
+
+    fn queues_reads(&self) -> bool {
+        self.is_queued() && self.queues.queues_reads.load(Ordering::Acquire)
+    }
+
+    fn queue_read(&self, mut read: DiskRead) -> u64 {
+        if !self.queues_reads() {
+            return self.inner().queue_read(read);
+        }
+        let mut state = self.queues.lock();
+        state.last_read += 1;
+        read.number = state.last_read;
+        state.reads.push_back(read);
+        state.last_read
+    }
+
+    fn for_reader(&self) -> Self {
+        Self { queues: self.queues.clone(), is_reader: true }
+    }
+
+    fn cache_checkpoint(&self, name: &str, bytes: &[u8]) {
+        self.queues.lock().checkpoints.insert(name.to_owned(), bytes.to_vec());
+    }
+
+    fn cached_checkpoint(&self, name: &str) -> Option<Vec<u8>> {
+        if self.queues_reads() { self.queues.lock().checkpoints.get(name).cloned() } else { None }
     }
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
 use super::file::Inode;
 use crate::LogError;
-use crate::disk::{Backlog, Disk, File, Order, parent};
+use crate::disk::{Backlog, Disk, DiskRead, File, Order, parent};
 
 /// The queue of the data directory's own files.
 const CHECKPOINTS: &str = "";
@@ -95,6 +95,11 @@ pub(super) struct State<D: Disk> {
     /// The size of the queued writes.
     pub(super) bytes: usize,
     pub(super) failed: Option<LogError>,
+    /// The reads that nobody has taken yet. They wait for nothing.
+    pub(super) reads: VecDeque<DiskRead>,
+    pub(super) last_read: u64,
+    /// See [`Disk::cache_checkpoint`].
+    pub(super) checkpoints: BTreeMap<String, Vec<u8>>,
 }
 
 /// What a disk, its files and its work share. No disk operation runs under the lock.
@@ -102,6 +107,7 @@ pub(super) struct State<D: Disk> {
 pub(super) struct Queues<D: Disk> {
     pub(super) disk: D,
     is_active: AtomicBool,
+    pub(super) queues_reads: AtomicBool,
     state: Mutex<State<D>>,
     progress: Condvar,
 }
@@ -149,8 +155,17 @@ impl<D: Disk> Queues<D> {
             last_queue: CHECKPOINTS.into(),
             bytes: 0,
             failed: None,
+            reads: VecDeque::new(),
+            last_read: 0,
+            checkpoints: BTreeMap::new(),
         };
-        Self { disk, is_active: AtomicBool::new(false), state: Mutex::new(state), progress: Condvar::new() }
+        Self {
+            disk,
+            is_active: AtomicBool::new(false),
+            queues_reads: AtomicBool::new(false),
+            state: Mutex::new(state),
+            progress: Condvar::new(),
+        }
     }
 
     pub(super) fn is_active(&self) -> bool {

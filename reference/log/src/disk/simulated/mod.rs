@@ -112,6 +112,8 @@ struct State {
     operations: Operations,
     /// Renames, removals and truncations.
     removals: u64,
+    /// Reads of evicted bytes.
+    cold_reads: u64,
     /// Whether `_soon` syncs are being deferred.
     defers: bool,
 }
@@ -138,6 +140,8 @@ struct Inode {
     /// Otherwise, the durable contents.
     durable: Option<Arc<Vec<u8>>>,
     handles: u32,
+    /// How many bytes at its front are not in the page cache.
+    evicted: usize,
 }
 
 impl SimulatedDisk {
@@ -156,6 +160,7 @@ impl SimulatedDisk {
             power: u64::MAX,
             operations: Operations::default(),
             removals: 0,
+            cold_reads: 0,
             defers: false,
         };
         Self { state: Arc::new(Mutex::new(state)) }
@@ -236,6 +241,19 @@ impl SimulatedDisk {
         state.operations.syncs + state.removals
     }
 
+    /// Drops from the page cache what the files hold now, if their paths are meant. Reading does not bring it
+    /// back, as on a machine that is short of memory.
+    pub fn evict(&self, is_meant: impl Fn(&str) -> bool) {
+        for inode in self.state().inodes.values_mut().filter(|inode| is_meant(&inode.path)) {
+            inode.evicted = inode.bytes.len();
+        }
+    }
+
+    /// How many reads so far were of [evicted](SimulatedDisk::evict) bytes, and would wait for a real disk.
+    pub fn cold_reads(&self) -> u64 {
+        self.state().cold_reads
+    }
+
     /// All files and their contents.
     pub fn files(&self) -> BTreeMap<String, Vec<u8>> {
         let state = self.state();
@@ -308,7 +326,14 @@ impl Disk for SimulatedDisk {
         let id = state.next_inode;
         state.next_inode += 1;
         let path: Arc<str> = path.into();
-        let inode = Inode { path: path.clone(), bytes: Arc::default(), synced: 0, durable: None, handles: 0 };
+        let inode = Inode {
+            path: path.clone(),
+            bytes: Arc::default(),
+            synced: 0,
+            durable: None,
+            handles: 0,
+            evicted: 0,
+        };
         state.inodes.insert(id, inode);
         state.change(parent(&path), [(&*path, Some(Entry::File(id)))]);
         Ok(self.handle(&mut state, id))
@@ -422,12 +447,18 @@ impl File for SimulatedFile {
     }
 
     fn read_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
-        let state = self.begin(Operation::Read)?;
+        let mut state = self.begin(Operation::Read)?;
+        state.cold_reads += u64::from(position < state.inode(self.id)?.evicted as u64);
         let bytes = &state.inode(self.id)?.bytes;
         let from = usize::try_from(position).unwrap_or(usize::MAX).min(bytes.len());
         let count = buffer.len().min(bytes.len() - from);
         buffer[..count].copy_from_slice(&bytes[from..from + count]);
         Ok(count)
+    }
+
+    fn read_cached_at(&self, position: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        let is_evicted = position < lock(&self.state).inode(self.id)?.evicted as u64;
+        if is_evicted { Err(io::ErrorKind::WouldBlock.into()) } else { self.read_at(position, buffer) }
     }
 
     fn write_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
@@ -495,6 +526,7 @@ impl Drop for SimulatedFile {
 impl Inode {
     fn write(&mut self, from: usize, bytes: &[u8]) {
         self.keep_durable(from);
+        self.evicted = self.evicted.min(from);
         let all = Arc::make_mut(&mut self.bytes);
         let over = bytes.len().min(all.len() - from);
         all[from..from + over].copy_from_slice(&bytes[..over]);

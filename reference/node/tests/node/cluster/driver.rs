@@ -6,7 +6,7 @@ use std::time::Duration;
 use highwater_core::controller::{ControllerRequest, ControllerResponse, NewTopic};
 use highwater_core::{Instant, NodeId};
 use highwater_lab::{Driver, Lab};
-use highwater_log::disk::{Disk, DiskWork};
+use highwater_log::disk::{Disk, DiskRead, DiskWork};
 use highwater_node::message::{
     ClientRequest, ClientResponse, Input, LogId, Output, PeerRequest, PeerResponse, TopicPartition,
 };
@@ -48,6 +48,12 @@ pub(crate) struct Cluster<D: Disk> {
     pub(crate) work: BTreeMap<NodeId, Work>,
     /// Set if the nodes queue their disk work. It counts a disk's slow operations, which no step may then add to.
     pub(crate) slow_operations: Option<fn(&D) -> u64>,
+    /// Set if they queue their reads too. It counts a disk's reads of evicted bytes, which no step may then add to.
+    pub(crate) cold_reads: Option<fn(&D) -> u64>,
+    /// The node and directory whose reads do not run.
+    pub(crate) unread: Option<(i32, &'static str)>,
+    /// The queued reads of each node. They take no time.
+    pub(crate) reads: BTreeMap<NodeId, Vec<DiskRead>>,
     /// The node and directory whose disk work does not run.
     pub(crate) stalled: Option<(i32, &'static str)>,
     /// The disk work of each node, and when it is done.
@@ -78,10 +84,16 @@ impl<D: Disk> Driver for Cluster<D> {
 
     fn deadline(&self, id: NodeId) -> Option<Instant> {
         let work = self.next_disk_work(id).map(|(_, at)| at);
-        self.nodes.get(&id)?.deadline().into_iter().chain(work).min()
+        let read = self.next_read(id).map(|_| self.lab.now);
+        self.nodes.get(&id)?.deadline().into_iter().chain(work).chain(read).min()
     }
 
     fn wake(&mut self, id: NodeId) {
+        if let Some(index) = self.next_read(id) {
+            let read = self.reads.get_mut(&id).expect("reads").remove(index);
+            read.run();
+            return self.act(id, |node, now| node.disk_has_read(now, &read));
+        }
         match self.next_disk_work(id).filter(|(_, at)| *at <= self.lab.now) {
             Some((index, _)) => {
                 let (_, work) = self.disk_work.get_mut(&id).expect("work").remove(index);
@@ -113,6 +125,9 @@ impl<D: Disk> Cluster<D> {
             keeps_requests: true,
             work: BTreeMap::new(),
             slow_operations: None,
+            cold_reads: None,
+            unread: None,
+            reads: BTreeMap::new(),
             stalled: None,
             disk_work: BTreeMap::new(),
             answers: BTreeMap::new(),
@@ -126,9 +141,12 @@ impl<D: Disk> Cluster<D> {
         self.starts += 1;
         let (config, disk) = (self.configs[&NodeId(id)].clone(), self.disks[&NodeId(id)].clone());
         let mut node = Node::open(config, Rules::default(), disk, self.starts, self.lab.now)?;
-        if self.slow_operations.is_some() {
+        if self.cold_reads.is_some() {
+            node.queue_disk_work_and_reads();
+        } else if self.slow_operations.is_some() {
             node.queue_disk_work();
         }
+        self.reads.remove(&NodeId(id));
         self.disk_work.remove(&NodeId(id));
         self.stopped.remove(&NodeId(id));
         self.requests.clear();
@@ -173,9 +191,16 @@ impl<D: Disk> Cluster<D> {
         Some((index, works[index].0))
     }
 
+    /// The position of a node's first read that is not stalled.
+    fn next_read(&self, id: NodeId) -> Option<usize> {
+        self.reads.get(&id)?.iter().position(|read| self.unread != Some((id.0, read.directory())))
+    }
+
     /// Calls a running node, and handles its outputs.
     fn act(&mut self, id: NodeId, action: impl FnOnce(&mut Node<D>, Instant)) {
         let slow_operations = |cluster: &Self| Some(cluster.slow_operations?(cluster.nodes[&id].disk()));
+        let cold_reads = |cluster: &Self| Some(cluster.cold_reads?(cluster.nodes[&id].disk()));
+        let cold_before = cold_reads(self);
         let (began, before) = (std::time::Instant::now(), slow_operations(self));
         action(self.nodes.get_mut(&id).expect("a running node"), self.lab.now);
         let (took, work) = (began.elapsed(), self.work.entry(id).or_default());
@@ -183,6 +208,10 @@ impl<D: Disk> Cluster<D> {
         while let Some(work) = self.nodes.get_mut(&id).and_then(Node::disk_work) {
             self.disk_work.entry(id).or_default().push((self.lab.now + Duration::from_millis(1), work));
         }
+        while let Some(read) = self.nodes.get_mut(&id).and_then(Node::disk_read) {
+            self.reads.entry(id).or_default().push(read);
+        }
+        assert_eq!(cold_reads(self), cold_before, "{id} waited for a read");
         assert!(slow_operations(self) == before || self.nodes[&id].stopped(), "{id} waited for its disk");
         while let Some(output) = self.nodes.get_mut(&id).and_then(Node::poll) {
             self.take(id, output);

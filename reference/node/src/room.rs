@@ -1,0 +1,124 @@
+//! The byte budget of a fetch response, and the reads that fill it.
+
+use std::collections::BTreeMap;
+
+use highwater_core::Offset;
+use highwater_log::disk::Disk;
+use highwater_log::{FileRange, Log, LogError, LogRead, ReadLimits, ReadState, Records};
+
+use crate::message::{FetchPartition, TopicPartition};
+
+/// How many queued reads one fetch or session may hold.
+const READS_MAX: usize = 256;
+
+/// How many of them may find a batch that does not fit. An almost full response does not try all other partitions.
+const MISSES_MAX: usize = 8;
+
+/// The queued reads of a fetch or a session, by partition and fetch offset.
+pub(crate) type FetchReads = BTreeMap<(TopicPartition, Offset), (ReadLimits, LogRead<Records>)>;
+
+/// The byte budget of a response.
+pub(crate) struct Room {
+    left: usize,
+    /// The bytes in the response so far.
+    pub(crate) total: usize,
+    /// How much of `left` the reads that have not ended may need.
+    reserved: usize,
+    /// How many queued reads found a batch that does not fit.
+    misses: usize,
+    /// Whether large reads may stay in their files.
+    pub(crate) takes_ranges: bool,
+    /// The last partition's records, if they did.
+    pub(crate) range: Option<FileRange>,
+    pub(crate) reads: FetchReads,
+    /// The numbers and partitions of those that were queued for this response.
+    pub(crate) begun: Vec<(u64, TopicPartition)>,
+}
+
+impl Room {
+    /// Creates a budget of `max_bytes`. `reads` were queued by earlier attempts to respond.
+    pub(crate) fn new(max_bytes: u32, reads: FetchReads) -> Self {
+        let left = max_bytes as usize;
+        Self {
+            left,
+            total: 0,
+            reserved: 0,
+            misses: 0,
+            takes_ranges: false,
+            range: None,
+            reads,
+            begun: Vec::new(),
+        }
+    }
+
+    /// Reads one partition's records between two offsets, and counts them. Returns `None` if they do not fit, or have
+    /// to be read on another thread first.
+    pub(crate) fn read<D: Disk>(
+        &mut self,
+        log: &Log<D>,
+        part: &FetchPartition,
+        from: Offset,
+        to: Offset,
+    ) -> Result<Option<Records>, LogError> {
+        if self.left == 0 && self.total > 0 {
+            return Ok(None);
+        }
+        let max = self.left.min(part.max_bytes as usize);
+        let mut limits = ReadLimits::new(to, max.max(1));
+        limits.takes_range = self.takes_ranges;
+        let Some(records) = self.read_or_queue(log, part, from, limits)? else { return Ok(None) };
+        let size = size_of(&records);
+        // A batch that is larger than what may be sent goes first or not at all: nobody is stuck before it.
+        if size > max && self.total > 0 {
+            return Ok(None);
+        }
+        self.left = self.left.saturating_sub(size);
+        self.total += size;
+        Ok(Some(records))
+    }
+
+    fn read_or_queue<D: Disk>(
+        &mut self,
+        log: &Log<D>,
+        part: &FetchPartition,
+        from: Offset,
+        mut limits: ReadLimits,
+    ) -> Result<Option<Records>, LogError> {
+        let (key, is_first) = ((part.partition, part.fetch.offset), self.total == 0 && self.reserved == 0);
+        if let Some((earlier, read)) = self.reads.get(&key).filter(|(earlier, _)| earlier.end <= limits.end) {
+            match read.state(log)? {
+                ReadState::Running => {
+                    self.reserved += earlier.bytes_max;
+                    return Ok(None);
+                }
+                // If its batch was too large to follow others and may now go first, it is read again.
+                ReadState::Done(records) if size_of(records) > 0 || earlier.at_least_one || !is_first => {
+                    self.misses += usize::from(size_of(records) == 0);
+                    return Ok(Some(records.clone()));
+                }
+                _ => {}
+            }
+        }
+        self.reads.remove(&key);
+        if let Some(records) = log.try_records(from, limits)? {
+            return Ok(Some(records));
+        }
+        // Behind a read that has not ended, the limit is known only if there is room for both.
+        let knows_limit = self.reserved == 0 || self.reserved + part.max_bytes as usize <= self.left;
+        if knows_limit && (self.reads.len() < READS_MAX && self.misses < MISSES_MAX || is_first) {
+            limits.at_least_one = is_first;
+            let read = log.queue_records(from, limits);
+            self.reserved += limits.bytes_max;
+            self.begun.push((read.number(), part.partition));
+            self.reads.insert(key, (limits, read));
+        }
+        Ok(None)
+    }
+}
+
+fn size_of(records: &Records) -> usize {
+    match records {
+        Records::Bytes(bytes) => bytes.len(),
+        Records::Range(range) => range.remaining(),
+    }
+}
