@@ -175,7 +175,7 @@ fn crashes_between_queued_disk_operations_lose_nothing() {
 
 #[test]
 fn no_step_waits_for_a_read_where_page_caches_keep_nothing() {
-    let mut counts = Counts::default();
+    let (mut counts, mut failed) = (Counts::default(), Vec::new());
     for seed in 0..40 {
         let mut scenario = Scenario::from_seed(seed, &wishes());
         if scenario.shape.profile == Profile::Calm.name() {
@@ -184,9 +184,10 @@ fn no_step_waits_for_a_read_where_page_caches_keep_nothing() {
         }
         scenario.shape.evict_page_caches();
         let outcome = run(&scenario, false).expect("runs");
-        assert_eq!(outcome.violation, None, "seed {seed}");
         counts.add(&outcome.counts);
+        failed.extend(outcome.violation.map(|violation| (seed, violation)));
     }
+    assert_eq!(failed, []);
     assert!(
         counts.faults["cold read"] >= 1_000 && counts.read >= 500 && counts.truncations >= 10,
         "{counts:?}"

@@ -59,7 +59,6 @@ impl World {
                 true => Node::queue_disk_work_and_reads,
                 false => Node::queue_disk_work,
             });
-            running.cold_reads = running.disk.cold_reads();
             running.slow_operations = running.disk.slow_operations();
         }
     }

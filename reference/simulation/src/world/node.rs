@@ -252,6 +252,7 @@ impl World {
         self.counts.restarts += u64::from(life > 1);
         self.power_on(index);
         self.reopened(index, fresh)?;
+        self.evict(index);
         self.after(index)
     }
 
