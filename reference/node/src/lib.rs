@@ -42,6 +42,7 @@
 //! - After [`Node::queue_disk_work`], no step waits for a sync, a rename or a removal. The exceptions are the last
 //!   step of a shutdown, reading a directory whose renaming is queued, and more than 256 MiB of queued writes.
 //! - After [`Node::queue_disk_work_and_reads`], no request and no step of the cleaner waits for a read.
+//!   `specs/data-directories.md` lists what stays in the steps.
 //! - A disk error stops the node. [`message::Output::Stopped`] is its last output, and pending outputs are
 //!   discarded. The only exception is the cleaner, which abandons a copy of a segment that it cannot read or
 //!   write, and reports the error.

@@ -67,7 +67,7 @@ impl Room {
         let mut limits = ReadLimits::new(to, max.max(1));
         limits.takes_range = self.takes_ranges;
         let Some(records) = self.read_or_queue(log, part, from, limits)? else { return Ok(None) };
-        let size = size_of(&records);
+        let size = length(&records);
         // A batch that is larger than what may be sent goes first or not at all: nobody is stuck before it.
         if size > max && self.total > 0 {
             return Ok(None);
@@ -92,8 +92,8 @@ impl Room {
                     return Ok(None);
                 }
                 // If its batch was too large to follow others and may now go first, it is read again.
-                ReadState::Done(records) if size_of(records) > 0 || earlier.at_least_one || !is_first => {
-                    self.misses += usize::from(size_of(records) == 0);
+                ReadState::Done(records) if length(records) > 0 || earlier.at_least_one || !is_first => {
+                    self.misses += usize::from(length(records) == 0);
                     return Ok(Some(records.clone()));
                 }
                 _ => {}
@@ -116,7 +116,7 @@ impl Room {
     }
 }
 
-fn size_of(records: &Records) -> usize {
+fn length(records: &Records) -> usize {
     match records {
         Records::Bytes(bytes) => bytes.len(),
         Records::Range(range) => range.remaining(),

@@ -45,8 +45,8 @@ pub(super) struct Cleaning<D: Disk> {
     /// Whether a segment was replaced since the log was opened.
     has_swapped: bool,
     running: Option<Box<Running<D>>>,
-    /// The queued read of the first dirty batch's timestamp, with the offsets that it reads between.
-    first_dirty: Option<((Offset, Offset), LogRead<Option<i64>>)>,
+    /// The queued read of the first dirty batch's timestamp.
+    first_dirty: Option<ReadBetween<Option<i64>>>,
 }
 
 #[derive(Debug)]
@@ -60,8 +60,11 @@ struct Running<D: Disk> {
     input: Input,
 }
 
-/// The queued read of a step's input, with the offsets that it reads between.
-type Input = Option<((Offset, Offset), LogRead<Bytes>)>;
+/// A queued read, with the offsets that it reads between.
+type ReadBetween<T> = ((Offset, Offset), LogRead<T>);
+
+/// The queued read of a step's input.
+type Input = Option<ReadBetween<Bytes>>;
 
 /// The segments from `output`'s base to `end`, and the one that will replace them.
 #[derive(Debug)]

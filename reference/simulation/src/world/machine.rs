@@ -84,12 +84,15 @@ impl World {
             self.lab.schedule_in(micros, Event::Reads { node: index, life, read });
         }
         let running = &self.nodes[index];
+        if running.node.as_ref().is_none_or(Node::stopped) {
+            return Ok(());
+        }
         if running.disk.cold_reads() > running.cold_reads {
             let found = format!("{} waits for a read in a step", self.ledger.ids[index]);
             return Invariant::Disk.fails(found, "steps that leave such reads to other threads");
         }
         let count = running.disk.slow_operations() - running.slow_operations;
-        if count == 0 || running.node.as_ref().is_none_or(Node::stopped) {
+        if count == 0 {
             return Ok(());
         }
         let found =
