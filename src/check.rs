@@ -51,7 +51,7 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
         let counted = shown.represented().map(|states| states.load(Relaxed));
         let counted = counted.filter(|states| *states > 0 && run.verdict == Verdict::Holds);
         if !sinks.takes_stdout() {
-            output::print(&told(&run, counted))?;
+            output::print_styled(&told(&run, counted))?;
         }
         represented.push(counted);
         report.runs.push(run);

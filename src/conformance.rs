@@ -86,7 +86,7 @@ pub(crate) fn run(arguments: &ConformanceArguments) -> Result<Exit, Failure> {
             Failure::usage(format!("--target {}: cannot be reached: {error}", target.name))
         })?;
         if !sinks.take_stdout() {
-            output::print(&terminal::render(&report))?;
+            output::print_styled(&terminal::render(&report))?;
         }
         let exit = exit(report.outcome);
         sinks.files.write(explore::shortest_failure(&report), explored)?;
@@ -140,7 +140,7 @@ fn write_random(
         if let (Some(found), None) = (&outcome.found, &sinks.files.scenario) {
             told = format!("{}\n{told}", found.scenario);
         }
-        output::print(&told)?;
+        output::print_styled(&told)?;
     }
     // A schedule that failed is written even if it did not fail again.
     sinks.files.write(outcome.found.as_ref().and(report.cases.first()), Explored::default())?;
@@ -207,7 +207,7 @@ fn show(arguments: &ConformanceArguments, reports: Vec<Report>) -> Result<Exit, 
         return Err(Failure::usage(format!("{} reports on a run, so it needs a --target", flag.0)));
     }
     for report in &reports {
-        output::say(&terminal::summary(report));
+        output::say_styled(&terminal::summary(report));
     }
     let worst = reports.iter().map(|report| report.outcome).max();
     sinks.write_page(&reports)?;

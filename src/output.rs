@@ -1,6 +1,7 @@
 //! The command's output: text, files and exit codes.
 //!
-//! Any text may hold names from outside, so nothing but colours reaches a terminal as a control sequence.
+//! Any text may hold names from outside, so no control sequence reaches a terminal. Only the `_styled` functions pass
+//! colours, for the renderers that escape such names themselves.
 
 use std::borrow::Cow;
 use std::fs::{self, OpenOptions};
@@ -78,7 +79,16 @@ impl From<Usage> for Failure {
 
 /// Prints to standard output. A closed pipe is not an error, since the reader wants no more.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
-    let shown = io::stdout().is_terminal().then(|| printable_styled(&with_words_escaped(text)));
+    print_escaped(text, |text| printable_lines(text).into_owned())
+}
+
+/// Like [`print()`], but keeps colours.
+pub(crate) fn print_styled(text: &str) -> Result<(), Failure> {
+    print_escaped(text, printable_styled)
+}
+
+fn print_escaped(text: &str, escape: fn(&str) -> String) -> Result<(), Failure> {
+    let shown = io::stdout().is_terminal().then(|| escape(&with_words_escaped(text)));
     let text = shown.as_deref().unwrap_or(text);
     let mut out = anstream::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
@@ -98,18 +108,23 @@ pub(crate) fn text_style() -> TextStyle {
 
 /// Prints a line to standard error. Failures are ignored, because there is nowhere to report them.
 pub(crate) fn say(text: &str) {
+    say_styled(&printable_lines(&with_words_escaped(text)));
+}
+
+/// Like [`say`], but keeps colours.
+pub(crate) fn say_styled(text: &str) {
     let _ = writeln!(anstream::stderr(), "{}", printable_styled(&with_words_escaped(text)));
 }
 
 /// Prints an error or warning to standard error.
 pub(crate) fn complain(text: &str) {
-    say(&format!("highwater: {}", printable_lines(&with_words_escaped(text))));
+    say(&format!("highwater: {text}"));
 }
 
 /// Prints the help, the version, or why the command line is invalid.
 pub(crate) fn refuse(refusal: &clap::Error) {
     if refusal.use_stderr() {
-        say(refusal.render().ansi().to_string().trim_end());
+        say_styled(refusal.render().ansi().to_string().trim_end());
     } else {
         // A closed pipe is not an error.
         let _ = refusal.print();

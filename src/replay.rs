@@ -64,7 +64,7 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<Exit, Failure> {
             told.push_str(&terminal::failure(case));
             told.push('\n');
         }
-        output::print(&format!("{told}{}\n", terminal::summary(&report)))?;
+        output::print_styled(&format!("{told}{}\n", terminal::summary(&report)))?;
     }
     if let Some(sink) = &json {
         sink.write(&report.json())?;

@@ -53,16 +53,16 @@ pub(crate) fn run(page: &Option<PathBuf>, chosen: &[Item]) -> Result<Exit, Failu
         story.as_ref().map(|story| text::render(story, &output::text_style()) + "\n").unwrap_or_default();
     let told = format!("{told}{}\n", lines.join("\n"));
     match (&page, &story) {
-        (None, _) => output::print(&told)?,
+        (None, _) => output::print_styled(&told)?,
         (Some(page), Some(story)) => {
             page.write(&html::render(story))?;
             if !page.is_stdout() {
-                output::print(&told)?;
+                output::print_styled(&told)?;
             }
         }
         (Some(page), None) => {
             page.leave("a page shows one execution: name a single case that has one")?;
-            output::print(&told)?;
+            output::print_styled(&told)?;
         }
     }
     Ok(match (unexplained, found.len()) {

@@ -51,7 +51,7 @@ pub(super) fn run(
     }
     let report = Report { runs: vec![run?] };
     if !sinks.takes_stdout() {
-        output::print(&told(&report.runs[0], None))?;
+        output::print_styled(&told(&report.runs[0], None))?;
         output::print(&summary(&report, 1))?;
     }
     sinks.write(&report, &[], 1)?;

@@ -62,7 +62,7 @@ impl Unwritten {
         let Report { target, flaw, seed, strict, cases, .. } = self.report;
         let report = Report::of(&target, flaw.as_deref(), seed, strict, cases);
         if !self.sinks.take_stdout() {
-            output::print(&format!("\n{}", terminal::render(&report)))?;
+            output::print_styled(&format!("\n{}", terminal::render(&report)))?;
         }
         self.sinks.files.write_failure(super::explore::shortest_failure(&report))?;
         self.sinks.files.leave_search_results("the run was interrupted twice")?;
