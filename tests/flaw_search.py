@@ -23,8 +23,8 @@ KINDS = {
 MODELS = {"quorums": ["kraft", "raft"], "voters": ["kraft-voters"], "clusters": ["isr"], "ensembles": ["zab", "zk-controller"]}
 # These count against the score. A sample only guards against regressions, so it leaves them out.
 KNOWN_SURVIVORS = {"B15", "C30", "E06"}
-KILLED_GOAL = 0.95
-SPEED_GOAL = 10
+KILLED_MIN = 0.95
+SPEED_MIN = 10
 
 
 def safety_flaws() -> dict[str, str]:
@@ -70,8 +70,8 @@ def kill(binary: str, flaws: dict[str, str], seed: str) -> bool:
         how, used = hunt(binary, flaw, ["--seed", seed, "--fail-fast", *parts], 600)
         killed += how is not None
         print(f"{flaw:5} {used:6.2f} s  {how or 'SURVIVES'}", flush=True)
-    print(f"{killed} of {len(flaws)} safety flaws are killed; the goal is {KILLED_GOAL:.0%}")
-    return killed >= KILLED_GOAL * len(flaws)
+    print(f"{killed} of {len(flaws)} safety flaws are killed; the minimum is {KILLED_MIN:.0%}")
+    return killed >= KILLED_MIN * len(flaws)
 
 
 def race(binary: str, old: str, flaws: dict[str, str], seed: str, limit: int) -> bool:
@@ -88,8 +88,8 @@ def race(binary: str, old: str, flaws: dict[str, str], seed: str, limit: int) ->
         print(f"{flaw:5} random {'' if found else '>'}{slow:.2f} s, search {'' if how else '>'}{fast:.2f} s", flush=True)
     if not ratios:
         sys.exit("--random finds each of these flaws within a second, so there is nothing to compare")
-    print(f"median over {len(ratios)} flaws: at least {statistics.median(ratios):.1f} times sooner; the goal is {SPEED_GOAL}")
-    return statistics.median(ratios) >= SPEED_GOAL
+    print(f"median over {len(ratios)} flaws: at least {statistics.median(ratios):.1f} times sooner; the minimum is {SPEED_MIN}")
+    return statistics.median(ratios) >= SPEED_MIN
 
 
 def main() -> None:

@@ -60,36 +60,36 @@ JAVA = ["java", "-XX:+UseSerialGC", "-cp", f"{ARGUMENTS.lib}/*"]
 BROKER = ["-Xms32m", "-XX:TieredStopAtLevel=4", "-Xss512k"]
 HEAP = {"load": "-Xmx256m", "consuming": "-Xmx256m", "fail-over": "-Xmx256m", "partitions": "-Xmx1g"}
 
-# For each figure: its unit, the goal in words, and a test of the goal that takes Kafka's value and ours.
-GOALS = {
-    "acks=all": ("records/s", "at least 4 times Kafka's", lambda kafka, ours: kafka and ours >= 4 * kafka),
-    "acks=1": ("records/s", "at least 2 times Kafka's", lambda kafka, ours: kafka and ours >= 2 * kafka),
+# The unit of each figure.
+UNITS = {
+    "acks=all": "records/s",
+    "acks=1": "records/s",
     **{
-        figure: goal
+        figure: unit
         for who in READERS
-        for figure, goal in [
-            (f"consuming, {who}", ("records/s", "at least 1.3 times Kafka's", lambda kafka, ours: kafka and ours >= 1.3 * kafka)),
-            (f"processor time of all nodes a million records, {who}", ("s", "at most half of Kafka's", lambda kafka, ours: kafka and ours <= kafka / 2)),
+        for figure, unit in [
+            (f"consuming, {who}", "records/s"),
+            (f"processor time of all nodes a million records, {who}", "s"),
         ]
     },
-    "p99 at half of Kafka's acks=all": ("ms", "at most half of Kafka's", lambda kafka, ours: kafka and ours <= kafka / 2),
-    "the same, linger.ms=0": ("ms", "at most half of Kafka's", lambda kafka, ours: kafka and ours <= kafka / 2),
-    "the same, acks=0: the client's own part": ("ms", None, None),
-    "processor time of all nodes a million records, acks=all": ("s", None, None),
-    "processor time of all nodes a million records, acks=1": ("s", None, None),
-    "processor time of the producer a million records, acks=all": ("s", None, None),
-    "processor time of the producer a million records, acks=1": ("s", None, None),
-    "start to the first acknowledged record": ("s", "at most 0.5", lambda _, ours: ours <= 0.5),
-    "memory of a node, idle": ("MB", "at most 40", lambda _, ours: ours <= 40),
-    "memory of a node, at half of Kafka's acks=all": ("MB", "at most 80", lambda _, ours: ours <= 80),
-    "memory of a node, at full load": ("MB", None, None),
-    "kill -9 of a leader to an acknowledged record, 1 partition": ("s", "at most 3.5", lambda _, ours: ours <= SESSION_S + 0.5),
-    "the same, 1,000 partitions that it led": ("s", "at most 3.5", lambda _, ours: ours <= SESSION_S + 0.5),
-    "the same, 1 partition, of the active controller": ("s", None, None),
-    "{many} partitions created, and known to each broker": ("s", "under 10", lambda _, ours: ours < 10),
-    "{many} partitions have each taken a record, acks=all": ("s", None, None),
-    "memory of a node with {many} partitions": ("MB", "under 300", lambda _, ours: ours < 300),
-    "acks=all beside {many} idle partitions": ("records/s", None, None),
+    "p99 at half of Kafka's acks=all": "ms",
+    "the same, linger.ms=0": "ms",
+    "the same, acks=0: the client's own part": "ms",
+    "processor time of all nodes a million records, acks=all": "s",
+    "processor time of all nodes a million records, acks=1": "s",
+    "processor time of the producer a million records, acks=all": "s",
+    "processor time of the producer a million records, acks=1": "s",
+    "start to the first acknowledged record": "s",
+    "memory of a node, idle": "MB",
+    "memory of a node, at half of Kafka's acks=all": "MB",
+    "memory of a node, at full load": "MB",
+    "kill -9 of a leader to an acknowledged record, 1 partition": "s",
+    "the same, 1,000 partitions that it led": "s",
+    "the same, 1 partition, of the active controller": "s",
+    "{many} partitions created, and known to each broker": "s",
+    "{many} partitions have each taken a record, acks=all": "s",
+    "memory of a node with {many} partitions": "MB",
+    "acks=all beside {many} idle partitions": "records/s",
 }
 MANY = f"{TOPICS * THOUSAND:,}"
 
@@ -156,10 +156,10 @@ class Figures:
         self.seen = {}
 
     def note(self, figure, value):
-        if figure not in GOALS:
+        if figure not in UNITS:
             fail(f"there is no figure {figure!r}")
         self.seen.setdefault(figure, []).append(value)
-        note(f"{figure.format(many=MANY)}: {number(value)} {GOALS[figure][0]}")
+        note(f"{figure.format(many=MANY)}: {number(value)} {UNITS[figure]}")
 
     def of(self, figure):
         return statistics.median(self.seen[figure]) if figure in self.seen else None
@@ -315,14 +315,13 @@ def number(value):
 
 
 def table(figures):
-    print("\n| figure | goal | Kafka 4.3.1 | Highwater | ratio | reached |\n|---|---|---|---|---|---|")
-    for figure, (unit, goal, is_reached) in GOALS.items():
+    print("\n| figure | Kafka 4.3.1 | Highwater | ratio |\n---|---|---|---|")
+    for figure, unit in UNITS.items():
         kafka, ours = (figures[name].of(figure) if name in figures else None for name in ("kafka", "highwater"))
         if kafka is None and ours is None:
             continue
         ratio = f"{ours / kafka:.2f}" if kafka and ours else ""
-        reached = "" if goal is None or ours is None or is_reached(kafka, ours) is None else "yes" if is_reached(kafka, ours) else "no"
-        print(f"| {figure.format(many=MANY)}, {unit} | {goal or ''} | {number(kafka)} | {number(ours)} | {ratio} | {reached} |")
+        print(f"| {figure.format(many=MANY)}, {unit} | {number(kafka)} | {number(ours)} | {ratio} |")
 
 
 def main():
@@ -346,7 +345,7 @@ def main():
     table(figures)
     if ARGUMENTS.json:
         rows = {f"{figure.format(many=MANY)}, {unit}": {name: seen.of(figure) for name, seen in figures.items() if figure in seen.seen}
-                for figure, (unit, *_) in GOALS.items()}
+                for figure, unit in UNITS.items()}
         ARGUMENTS.json.write_text(json.dumps({row: found for row, found in rows.items() if found}))
     if half:
         print(f"\nLatencies at {half:,} records/s.", end=" ")

@@ -1,6 +1,6 @@
 """The share of mechanical mutants that the default conformance run kills; specs/mutants.md has the method.
 
-Exit code 1: the goal is missed or a survivor has no label; 2: no score could be given.
+Exit code 1: the share is too low or a survivor has no label; 2: no score could be given.
 """
 
 import argparse

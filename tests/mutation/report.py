@@ -11,7 +11,7 @@ from .listing import Mutant
 SURVIVORS = ROOT / "tests/mutants.survivors"
 EXCUSED = ("equivalent:", "harmless:")
 UNLABELLED = "UNLABELLED"
-GOAL = 0.98
+SHARE_MIN = 0.98
 
 
 def read_labels() -> dict[str, str]:
@@ -46,7 +46,7 @@ def print_table(results: dict[Mutant, Result]) -> None:
 
 
 def report(results: dict[Mutant, Result], labels: dict[str, str]) -> bool:
-    """Prints survivors and shares. Returns whether the goal is met and the labels are in order."""
+    """Prints survivors and shares. Returns whether the share is high enough and the labels are in order."""
     excused = no_clause = unlabelled = mislabelled = 0
     for mutant, result in sorted(results.items(), key=lambda item: item[0].number):
         label = labels.get(mutant.name, UNLABELLED)
@@ -68,8 +68,8 @@ def report(results: dict[Mutant, Result], labels: dict[str, str]) -> bool:
     print(f"in executed functions: {share(killed, total - outcomes['unreached'])}")
     print(f"adjusted: {share(killed, total - excused)}")
     breaking = total - excused - no_clause
-    print(f"clause-breaking, without {no_clause} in features that have no clause: {share(killed, breaking)}; the goal is {GOAL:.0%}")
+    print(f"clause-breaking, without {no_clause} in features that have no clause: {share(killed, breaking)}; the minimum is {SHARE_MIN:.0%}")
     print(f"{excused} survivors are model-labelled equivalent or harmless, {unlabelled} are unlabelled")
     if mislabelled:
         print(f"{mislabelled} mutants labelled equivalent were killed: correct {SURVIVORS.name}")
-    return killed > 0 and killed >= GOAL * breaking and not unlabelled and not mislabelled
+    return killed > 0 and killed >= SHARE_MIN * breaking and not unlabelled and not mislabelled
