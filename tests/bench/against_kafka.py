@@ -54,7 +54,6 @@ READERS = {"one consumer": (1, False), "ten consumers": (10, False), "one raw re
 HALF_LOAD_S, WARM_S = (8, 3) if QUICK else (20, 5)
 THOUSAND = 1_000
 TOPICS = 1 if QUICK else 10  # Kafka rejects a request that creates 10,000 partitions at once.
-SESSION_S = 3.0
 STARTED = time.strftime("%m%d-%H%M%S")
 JAVA = ["java", "-XX:+UseSerialGC", "-cp", f"{ARGUMENTS.lib}/*"]
 BROKER = ["-Xms32m", "-XX:TieredStopAtLevel=4", "-Xss512k"]
