@@ -24,7 +24,8 @@ fn code(folder: &str) -> Vec<(PathBuf, String)> {
     paths
         .retain(|path| !path.strip_prefix(root()).is_ok_and(|path| path.to_string_lossy().contains("tests")));
     let code = |path: &Path| {
-        let source = read(path).replace("#[cfg(doc)]\nuse", "//");
+        let source =
+            read(path).replace("#[cfg(doc)]\nuse", "//").replace("pub(crate) mod testing {", "mod tests {");
         let lines = source.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default().lines();
         lines.filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n")
     };
@@ -126,9 +127,7 @@ fn suite_builds_without_the_reference() {
 #[test]
 fn only_the_tables_of_checks_name_clauses() {
     let defined = defined();
-    // The translation of counterexamples lists the models' properties that the checks also have.
-    let is_exempt =
-        |path: &Path| path.iter().any(|part| part == "checks") || path.ends_with("counterexample.rs");
+    let is_exempt = |path: &Path| path.iter().any(|part| part == "checks");
     for (path, code) in [SUITE, "conformance/reference/src"].into_iter().flat_map(code) {
         let strings = code.split('"').filter_map(|text| text.split(':').next());
         let named: Vec<&str> =

@@ -1,16 +1,6 @@
 //! The conformance suite's targets that know the reference's internals: the shipped code, in simulated time on simulated
 //! disks, with the fuzzers of its cores and the kill matrix. [`textbook`] stands in for what KRaft lacks.
 
-/// Returns a finding unless the condition holds.
-macro_rules! demand {
-    ($holds:expr, $clause:expr, $expected:literal, $($found:tt)+) => {{
-        let holds: bool = $holds;
-        if !holds {
-            return Err(format!("{}: found {}; expected {}", $clause, format_args!($($found)+), $expected));
-        }
-    }};
-}
-
 pub mod checks;
 mod cluster;
 mod ensemble;

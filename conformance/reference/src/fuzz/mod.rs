@@ -1,16 +1,6 @@
 //! Fuzzing of the reference's cores. One core gets random inputs, most of them plausible and some wrong in
 //! one field, and each step is checked against the clauses. `specs/search/fuzzing.md` describes the method.
 
-/// Unless the condition holds, fails with the clause and what was found.
-macro_rules! rule {
-    ($holds:expr, $clause:expr, $($found:tt)+) => {{
-        let holds: bool = $holds;
-        if !holds {
-            return Err(format!("{}: {}", $clause, format_args!($($found)+)));
-        }
-    }};
-}
-
 mod controller;
 mod partition;
 mod quorum;
@@ -22,7 +12,10 @@ mod zab;
 use std::fmt;
 use std::time::Duration;
 
+use highwater_conformance_suite::checks::Observation;
 use highwater_core::{Instant, Rng};
+
+use crate::checks::kraft::timers::Timers;
 
 /// How many inputs one run gives a core.
 const STEPS: usize = 250;
@@ -127,14 +120,12 @@ impl Chance {
 /// Lets time pass from one of a core's timers to the next.
 struct Wait {
     until: Instant,
-    /// The clause that a core breaks if time cannot pass.
-    clause: &'static str,
     at_once: usize,
 }
 
 impl Wait {
-    fn new(until: Instant, clause: &'static str) -> Self {
-        Self { until, clause, at_once: 0 }
+    fn new(until: Instant) -> Self {
+        Self { until, at_once: 0 }
     }
 
     /// Moves `now` to the core's deadline and returns true, or to the end of the wait and returns false.
@@ -144,7 +135,7 @@ impl Wait {
             return Ok(false);
         };
         self.at_once = if due > *now { 0 } else { self.at_once + 1 };
-        rule!(self.at_once < 20, self.clause, "a timer that keeps expiring at the same instant");
+        Timers { expired_at_once: self.at_once }.check()?;
         *now = due.max(*now);
         Ok(true)
     }

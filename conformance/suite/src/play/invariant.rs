@@ -153,14 +153,6 @@ impl History {
     }
 }
 
-pub(super) fn broken(
-    invariant: &'static str,
-    found: String,
-    expected: impl Into<String>,
-) -> Result<(), Broken> {
-    Err(Broken { invariant, found, expected: expected.into() })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -12,6 +12,7 @@ pub(crate) mod model;
 pub(crate) mod snapshot;
 #[cfg(test)]
 mod tests;
+pub(crate) mod timers;
 pub(crate) mod vote;
 pub(crate) mod voters;
 
@@ -27,12 +28,10 @@ pub(super) const ALL: &[&[Check]] = &[
     follower::CHECKS,
     liveness::CHECKS,
     snapshot::CHECKS,
+    timers::CHECKS,
     vote::CHECKS,
     voters::CHECKS,
 ];
-
-/// The clause that a core violates if its timers keep time from passing.
-pub(crate) const TIME_PASSES: &str = "kraft/liveness/1";
 
 /// A node in the suite's terms.
 pub(crate) fn member(id: NodeId) -> Member {

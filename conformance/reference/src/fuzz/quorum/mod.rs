@@ -11,7 +11,6 @@ use highwater_core::quorum::{
 use highwater_core::{Epoch, Extent, Instant, LogView, NodeId, Offset, Rng, Uuid};
 
 use super::{Chance, CheckResult, Wait, ms};
-use crate::checks::kraft::TIME_PASSES;
 use crate::checks::kraft::commit::{Append, LogAppend};
 use crate::checks::kraft::epoch::Start;
 use crate::checks::kraft::model::{EpochHistory, Model, RoleHistory};
@@ -194,7 +193,7 @@ impl Run<'_> {
 
     /// Lets time pass, firing each timer on time.
     fn wait(&mut self, millis: u64) -> CheckResult {
-        let mut wait = Wait::new(self.model.now + ms(millis), TIME_PASSES);
+        let mut wait = Wait::new(self.model.now + ms(millis));
         while wait.advance(&mut self.model.now, self.core.deadline())? {
             self.step(&Step::Time)?;
         }

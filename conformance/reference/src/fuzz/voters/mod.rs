@@ -16,9 +16,9 @@ use highwater_core::{Instant, LogView, NodeId, Offset, Rng, Uuid};
 
 use super::quorum::{NODE, key, started};
 use super::{Chance, CheckResult, Cores, Wait, ms};
+use crate::checks::kraft::names;
 use crate::checks::kraft::vote::ElectionSaved;
 use crate::checks::kraft::voters::{OpeningRecords, ReceivedVoters, set_below};
-use crate::checks::kraft::{TIME_PASSES, names};
 
 /// Node ids run from 1 to this.
 const NODES: i32 = 5;
@@ -203,7 +203,7 @@ impl Run<'_> {
 
     /// Lets time pass, firing each timer on time.
     fn wait(&mut self, millis: u64) -> CheckResult {
-        let mut wait = Wait::new(self.now + ms(millis), TIME_PASSES);
+        let mut wait = Wait::new(self.now + ms(millis));
         while wait.advance(&mut self.now, self.core.deadline())? {
             self.elapse()?;
         }
