@@ -4,6 +4,8 @@ mod bounds;
 mod checker;
 #[cfg(feature = "suite")]
 mod modes;
+#[cfg(all(test, feature = "full"))]
+mod released;
 #[cfg(feature = "full")]
 mod servers;
 #[cfg(feature = "suite")]

@@ -428,3 +428,17 @@ fn acls(text: &str) -> Result<Acls, String> {
     };
     text.split_terminator(',').map(entry).collect::<Result<_, String>>().map(Acls)
 }
+
+#[cfg(test)]
+mod tests {
+    /// `tests/api/flags.txt` does not reach into the shell.
+    #[test]
+    fn released_commands_parse() {
+        let lines = "ls -s -R /a; get -s /a; create -s -e /a; create /a b; set -s -v 1 /a b; delete -v 1 /a; \
+            deleteall /a; stat /a; sync /a; quit; exit";
+        for line in lines.split("; ") {
+            let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            assert!(matches!(super::parse(&words), Ok(Some(_))), "{line}");
+        }
+    }
+}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import io
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -14,15 +15,17 @@ from pathlib import Path
 from typing import Any
 
 from api_compiler import Compiler, built, packages, select
-from api_record import describe, record
+from api_record import command_lines, describe, record
 
 ROOT = Path(__file__).resolve().parents[2]
 ARCHIVE = ROOT / "tests/api/generated.tar.xz"
+FLAGS = ROOT / "tests/api/flags.txt"
 SCRATCH = ROOT / "target/api"
 
-CHECK = ["check", "--workspace", "--lib", "--examples", "--all-features"]
-# The same as in .ci/run, so that cargo finds nothing to do.
-CLIPPY = ["clippy", "--workspace", "--all-targets", "--all-features", "--", "-D", "warnings"]
+# For each build, the cargo command that writes its metadata.
+CHECK = {"all-features": "check --workspace --lib --examples --all-features", "default-features": "check --workspace --lib"}
+# The same as in .ci/run, so that each is compiled once.
+CLIPPY = {"all-features": "clippy --workspace --all-targets --all-features -- -D warnings", "default-features": "clippy --workspace -- -D warnings"}
 
 
 def emptied(folder: Path) -> Path:
@@ -61,12 +64,12 @@ def broken_packages(release: Any) -> Iterator[str]:
                 yield f"the feature {feature} of {name} no longer enables {', '.join(sorted(lost))}"
 
 
-def broken_items(compiler: Compiler, folder: Path) -> Iterator[str]:
-    lines = [line.partition(" // ") for line in (folder / "api.rs").read_text().splitlines()[1:]]
-    failed = compiler.failing_lines(folder / "modules.rs", [code for code, _, _ in lines])
+def broken_items(compiler: Compiler, program: Path) -> Iterator[str]:
+    lines = [line.partition(" // ") for line in program.read_text().splitlines()[1:]]
+    failed = compiler.failing_lines(program.with_name("modules.rs"), [code for code, _, _ in lines])
     for number, error in sorted(failed.items()):
-        yield f"{lines[number][2]}\n    {error}\n    {(folder / 'api.rs').relative_to(ROOT)}:{number + 2}"
-    print(f"{len(lines) - len(failed)} of {len(lines)} uses of public items compile")
+        yield f"{lines[number][2]}\n    {error}\n    {program.relative_to(ROOT)}:{number + 2}"
+    print(f"{program.stem}: {len(lines) - len(failed)} of {len(lines)} uses of public items compile")
 
 
 def broken_examples(compiler: Compiler, folder: Path, examples: list[str]) -> Iterator[str]:
@@ -75,33 +78,53 @@ def broken_examples(compiler: Compiler, folder: Path, examples: list[str]) -> It
             yield f"the example {example}\n" + "".join(error["rendered"] for error in errors)
 
 
-def check(command: list[str]) -> int:
+def check(commands: dict[str, str]) -> int:
     folder = emptied(SCRATCH / "release")
-    subprocess.run(["tar", "-xf", ARCHIVE, "-C", folder], check=True)
+    subprocess.run(["tar", "-xmf", ARCHIVE, "-C", folder], check=True)
     release = json.loads((folder / "release.json").read_text())
     own = [package["library"] for package in release["packages"].values() if package["library"]]
-    compiler = Compiler(ROOT, select(built(ROOT, command), own, release["dependencies"]))
-    breaks = [*broken_packages(release), *broken_items(compiler, folder), *broken_examples(compiler, folder, release["examples"])]
-    for one in breaks:
-        print(f"broken: {one}")
-    if breaks:
-        print(f"FAILED: {len(breaks)} breaks of what {release['commit']} offered", file=sys.stderr)
-        return 1
-    print(f"{len(release['packages'])} packages and {len(release['examples'])} examples of {release['commit']} are still supported")
+    breaks = list(broken_packages(release))
+    for build, command in commands.items():
+        compiler = Compiler(ROOT, select(built(ROOT, command.split()), own, release["dependencies"]))
+        breaks += broken_items(compiler, folder / f"{build}.rs")
+        if build == "all-features":
+            breaks += broken_examples(compiler, folder, release["examples"])
+        if breaks:
+            # The next build would mostly repeat them.
+            print("".join(f"broken: {one}\n" for one in breaks) + f"FAILED: {len(breaks)} breaks of what {release['commit']} offered")
+            return 1
+    print(f"nothing that {release['commit']} offered is broken")
     return 0
+
+
+def record_commit(commit: str) -> None:
+    checkout = emptied(SCRATCH / "checkout")
+    sources = subprocess.run(["git", "archive", commit], cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
+    subprocess.run(["tar", "-xC", checkout], input=sources, check=True)
+    # In a shared target folder, cargo could mistake today's crates for the release's.
+    os.environ["CARGO_TARGET_DIR"] = str(checkout / "target")
+    record_checkout(checkout, commit)
+    shutil.rmtree(checkout)
+
+
+def record_checkout(checkout: Path, commit: str) -> None:
+    scratch = emptied(SCRATCH / "record")
+    files, lines = record(checkout, commit, scratch), command_lines(checkout, scratch)
+    write_archive(files)
+    FLAGS.write_text(f"# @generated by `.ci/api --record {commit}`. A line that ends in ... lacks required arguments.\n{lines}")
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog=".ci/api", description=__doc__)
-    choice = parser.add_mutually_exclusive_group()
-    choice.add_argument("--after-clippy", action="store_true", help="use what the clippy step of .ci/run has compiled")
-    choice.add_argument("--record", metavar="COMMIT", help="make COMMIT the release to compare with")
-    parser.add_argument("--checkout", type=Path, help="with --record: an existing checkout of COMMIT")
+    parser.add_argument("--build", choices=CHECK, help="check only this build")
+    parser.add_argument("--clippy", action="store_true", help="compile with the clippy commands of .ci/run, to share their output")
+    parser.add_argument("--record", metavar="COMMIT", help="make COMMIT the release to compare with")
     arguments = parser.parse_args()
-    if not arguments.record:
-        return check(CLIPPY if arguments.after_clippy else CHECK)
-    write_archive(record(arguments.checkout.resolve(), arguments.record, emptied(SCRATCH / "record")))
-    return 0
+    if arguments.record:
+        record_commit(arguments.record)
+        return 0
+    commands = CLIPPY if arguments.clippy else CHECK
+    return check({build: command for build, command in commands.items() if arguments.build in (None, build)})
 
 
 if __name__ == "__main__":

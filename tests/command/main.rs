@@ -11,7 +11,6 @@ mod coordination;
 mod files;
 mod flags;
 mod formats;
-mod former_names;
 mod init;
 mod launch;
 mod reports;
