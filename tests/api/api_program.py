@@ -228,7 +228,8 @@ def trait_uses(printer: Printer, export: Export) -> Iterator[Use]:
         # A user's implementation would overlap with the one for all types.
         return
     required = list(filter(is_required, items))
-    yield Use(f"implementing the required items of {path}", implementation(printer, trait, inner, required))
+    for other in export.paths:
+        yield Use(f"implementing the required items of {other}", implementation(printer, other + angled(own.names), inner, required))
     if required != items:
         yield Use(f"implementing all items of {path}", implementation(printer, trait, inner, items))
 

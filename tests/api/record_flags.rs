@@ -9,7 +9,7 @@ use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, Command};
 
 /// Values to try where none are listed.
-const SAMPLES: [&str; 6] = ["3", "3s", "a=b", "3GiB", "127.0.0.1:3", "AAAAAAAAAAAAAAAAAAADAA"];
+const SAMPLES: [&str; 6] = ["3", "3s", "a=3", "3GiB", "127.0.0.1:3", "AAAAAAAAAAAAAAAAAAADAA"];
 
 /// The line as it is recorded, if the release accepts it. It ends in `...` if it needs more arguments.
 fn accepted(line: &str) -> Option<String> {
@@ -34,7 +34,9 @@ fn values(argument: &Arg) -> Vec<String> {
     }
     let alone = Arg::new("value").value_parser(argument.get_value_parser().clone());
     let parses = |sample: &&str| Command::new("x").arg(&alone).try_get_matches_from(["x", sample]).is_ok();
-    let sample = SAMPLES.into_iter().find(parses);
+    // A release may check a pair's form only after parsing.
+    let is_pair = argument.get_value_names().unwrap_or_default().iter().any(|name| name.contains('='));
+    let sample = is_pair.then_some("a=3").into_iter().chain(SAMPLES).find(parses);
     vec![sample.unwrap_or_else(|| panic!("add a value for {argument} to SAMPLES")).to_owned()]
 }
 
