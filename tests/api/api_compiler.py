@@ -40,7 +40,7 @@ def built(root: Path, command: list[str]) -> dict[str, dict[str, Path]]:
         if message["reason"] == "compiler-artifact" and not message["profile"]["test"]:
             kinds, files = message["target"]["kind"], message["filenames"]
             # A library with an rlib was built for a macro or a build script.
-            if "proc-macro" in kinds or ("lib" in kinds and len(files) == 1):
+            if "proc-macro" in kinds or ("lib" in kinds and all(file.endswith(".rmeta") for file in files)):
                 version = message["package_id"].replace("#", "@").split("@")[-1]
                 found.setdefault(message["target"]["name"], {})[series(version)] = Path(files[0])
     return found
