@@ -147,3 +147,19 @@ fn checks_belong_to_clauses_in_specs() {
         assert!(defined.contains_key(check.clause), "{check:?}: no page of specs/ defines its clause");
     }
 }
+
+#[test]
+fn examples_of_a_step_and_a_check_are_from_the_code() {
+    let page = read(&root().join("specs/manual/developing.md"));
+    let examples: Vec<&str> =
+        page.split("```diff\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
+    assert_eq!(examples.len(), 2);
+    for (file, added) in
+        examples.iter().flat_map(|example| example.split("--- ").filter_map(|part| part.split_once('\n')))
+    {
+        let source = read(&root().join(file));
+        for line in added.lines() {
+            assert!(source.contains(&line[1..]), "specs/manual/developing.md: {file} has no line {line}");
+        }
+    }
+}
