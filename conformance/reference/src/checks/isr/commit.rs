@@ -136,7 +136,10 @@ checks! {
         "isr/commit/3" => counts_only_matching_fetches,
         "isr/fetch/3" => counts_only_newest_incarnation,
     ];
-    Commit<'_>: ["isr/commit/2" => commits_only_with_min_isr, "isr/commit/1" => commits_only_with_maximal_isr];
+    Commit<'_>: [
+        "isr/commit/2" => commits_only_with_min_isr,
+        "isr/commit/1" => commits_only_with_maximal_isr,
+    ];
     Replication: ["isr/commit/1" => commits_what_is_replicated];
     MaximalIsr<'_>: ["isr/safety/7" => maximal_isr_contains_isr];
 }

@@ -138,6 +138,9 @@ fn waits_only_for_commit(
 
 checks! {
     Admission: ["isr/produce/3" => admits_only_as_leader_with_min_isr];
-    ProduceResponse: ["isr/produce/6" => responds_once, "isr/produce/1" => acknowledges_when_acks_is_satisfied];
+    ProduceResponse: [
+        "isr/produce/6" => responds_once,
+        "isr/produce/1" => acknowledges_when_acks_is_satisfied,
+    ];
     WaitingProducer: ["isr/produce/6" => waits_only_for_commit];
 }

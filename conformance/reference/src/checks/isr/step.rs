@@ -247,7 +247,10 @@ checks! {
     AppendFetched: ["isr/safety/6" => appends_what_was_fetched];
     ProduceError: ["isr/produce/6" => fails_only_on_timeout_or_new_role];
     Wake<'_>: ["isr/fetch/6" => wakes_only_waiting_fetches];
-    RepeatedProposal<'_>: ["isr/isr/2" => one_proposal_at_a_time, "isr/isr/9" => repeats_only_undecided_proposals];
+    RepeatedProposal<'_>: [
+        "isr/isr/2" => one_proposal_at_a_time,
+        "isr/isr/9" => repeats_only_undecided_proposals,
+    ];
     NewProposal<'_>: [
         "isr/isr/5" => shrink_is_due,
         "isr/isr/1" => expansion_is_due,
