@@ -96,13 +96,13 @@ fn fetch_of_many_partitions_gets_what_it_would_get_from_the_page_cache() {
         (0..3).for_each(|_| cluster.commit(1, *partition, &"x".repeat(size)));
     }
     let ClientRequest::Fetch(mut fetch) = fetch_request(partitions[0], 0, 0) else { panic!() };
-    let first = fetch.partitions[0].clone();
+    let first = fetch.partitions[0];
     let mut requests = Vec::new();
     for (max_bytes, of_each) in
         [(1, 1), (700, 400), (1_000, 1_000), (1_500, 200), (1 << 20, 1), (1 << 20, 600)]
     {
         fetch.max_bytes = max_bytes;
-        fetch.partitions = vec![first.clone(); partitions.len()];
+        fetch.partitions = vec![first; partitions.len()];
         for (part, partition) in fetch.partitions.iter_mut().zip(&partitions) {
             (part.partition, part.max_bytes) = (*partition, of_each);
         }
