@@ -12,7 +12,7 @@ use crate::LogError;
 use crate::config::Recorded;
 use crate::disk::{Disk, File, Order, parent};
 use crate::scan::{Scan, ScanError};
-use crate::segment::{LOG, SCAN_CHUNK, file_path, parse_name};
+use crate::segment::{LOG, SCAN_CHUNK, TIME_INDEX, file_path, parse_name};
 
 const SUFFIX: &str = ".unsynced";
 
@@ -63,7 +63,7 @@ pub(super) fn recover<D: Disk>(
     };
     let mut bases = bases_of(LOG);
     for base in bases_of(SUFFIX) {
-        // A marker below the recovery point is stale: Kafka or an earlier version has used the log since.
+        // Records below the recovery point are durable, whatever a marker says.
         if let Ok(index) = bases.binary_search(&base)
             && let Some(&next) = bases.get(index + 1).filter(|next| **next > recorded.recovery_point)
         {
@@ -82,6 +82,9 @@ pub(super) fn recover<D: Disk>(
                 // Flushed records are damaged. Recovery reports that, and changes nothing.
                 return Ok(removed);
             }
+        } else if bases.last().is_some_and(|last| *last > base) && bases_of(TIME_INDEX).contains(&base) {
+            // Its records were flushed, so recovery would trust its indexes, which the roll wrote. Without one it rebuilds both.
+            remove(&file_path(directory, base, TIME_INDEX, ""))?;
         }
         // The log's first roll also had to make its existence and its topic id durable. The removal syncs its
         // own directory.

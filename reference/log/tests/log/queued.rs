@@ -217,3 +217,19 @@ fn sample_of_an_unsynced_roll_ends_at_the_lost_records() {
     let (log, _) = Log::open(&disk, NAME, small(), Default::default()).expect("it opens");
     assert_eq!(crate::support::shape(&all(&log)), [(0, 0, 3)]);
 }
+
+/// The segment's records were flushed before it rolled, but its indexes were written only then.
+#[test]
+fn indexes_of_an_unsynced_roll_are_not_trusted_below_the_recovery_point() {
+    let disk = SimulatedDisk::new(1);
+    let config = LogConfig { segment_bytes: 1, ..small() };
+    let (mut log, _) = Log::open(&disk, NAME, config, Default::default()).expect("opened");
+    (0..2).for_each(|base| log.append(&batch(base, 0, 1, 10)).expect("appended"));
+    drop(log);
+    for suffix in ["timeindex", "unsynced"] {
+        crate::support::write(&disk, &format!("{NAME}/00000000000000000000.{suffix}"), &[]);
+    }
+    let recorded = highwater_log::Recorded { recovery_point: 1, ..Default::default() };
+    let (log, _) = Log::open(&disk, NAME, config, recorded).expect("it opens");
+    assert_eq!(log.offset_for_timestamp(0).expect("a lookup").map(|found| found.offset), Some(0));
+}
