@@ -56,7 +56,7 @@ fn errors_name_line_and_cure() {
     assert_eq!(
         error(HEAD, "campain n1"),
         "line 3: found \"campain\", expected a step: add-voter, append, ask, beat, bring, campaign, commit, configure, connect, copy, crash, create, cut, delete, deliver, \
-         drop, elect, exchange, expect, expire, forge, heal, hold, isolate, join, kill, locate, multi, offer, pass, pause, produce, propose, race, reconfigure, remove-voter, replicate, resign, restart, \
+         drop, elect, exchange, expect, expire, forge, heal, hold, isolate, join, kill, locate, multi, offer, pass, pause, produce, propose, race, read, reconfigure, remove-voter, replicate, resign, restart, \
          resume, retry, send, set, settle, snapshot, start, stop, transfer, wipe"
     );
     assert_eq!(
