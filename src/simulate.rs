@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use highwater_simulation::report::{Counts, Outcome};
-use highwater_simulation::{Scenario, ScenarioOptions, Shrunk, Sweep, kill, pace, run, shrink, sweep};
+use highwater_simulation::{Scenario, ScenarioOptions, Shrunk, Sweep, kill, recovery_times, run, shrink, sweep};
 use serde_json::json;
 
 use crate::arguments::SimulateArguments;
@@ -60,8 +60,8 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
 fn pace(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     let expected = expected(arguments)?;
     let threads = arguments.threads.map_or_else(searching::cores, usize::from);
-    match pace::measure(threads) {
-        Ok(rows) => compared(arguments, expected.as_deref(), &pace::table(&rows)),
+    match recovery_times::measure(threads) {
+        Ok(rows) => compared(arguments, expected.as_deref(), &recovery_times::table(&rows)),
         Err((trouble, violation)) => {
             output::complain(&format!("violation under this fault: {trouble}: {violation}"));
             Ok(Exit::Violated)

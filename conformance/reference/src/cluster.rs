@@ -10,7 +10,7 @@
 
 mod applications;
 mod clients;
-mod post;
+mod held_messages;
 mod probes;
 mod watch;
 

@@ -33,12 +33,12 @@
 
 mod flow;
 mod link;
-mod meeting;
+mod connect;
 mod packet;
 
 pub use flow::{Flow, Lost};
 pub use highwater_search::Peers;
-pub use meeting::{ConnectOptions, meet};
+pub use connect::{ConnectOptions, meet};
 
 // The former name.
 #[doc(hidden)]

@@ -1,6 +1,6 @@
 #![doc = include_str!("../README.md")]
 
-pub mod chance;
+pub mod random;
 mod clock;
 mod cluster;
 mod driver;
@@ -22,3 +22,7 @@ pub use holds::Holds;
 pub use lab::{Lab, Story};
 pub use log::{Log, log_view};
 pub use queue::Queue;
+
+// The former name.
+#[doc(hidden)]
+pub use self::random as chance;

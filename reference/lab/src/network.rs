@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use highwater_core::Rng;
 
 use crate::Lab;
-use crate::chance::{Draw, keyed};
+use crate::random::{Draw, keyed};
 
 /// The stream of [`keyed`] from which the fates of messages are drawn.
 const STREAM: u64 = 4;

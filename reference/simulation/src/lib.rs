@@ -25,14 +25,14 @@
 //! Transactions, consumer groups, voter changes and replica reassignment.
 //! A disk that loses only part of its flushed data; a network that corrupts messages.
 
-mod chance;
+mod random;
 mod history;
 mod invariant;
 pub mod kill;
 mod ledger;
 mod named;
 mod numbered;
-pub mod pace;
+pub mod recovery_times;
 pub mod report;
 mod rules;
 mod run;
@@ -48,6 +48,6 @@ pub use scenario::{Profile, Scenario, ScenarioOptions};
 pub use shrink::{Shrunk, shrink};
 pub use violation::{Invariant, Violation};
 
-// The former name.
+// The former names.
 #[doc(hidden)]
-pub use ScenarioOptions as Wishes;
+pub use {ScenarioOptions as Wishes, self::recovery_times as pace};

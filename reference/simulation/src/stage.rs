@@ -8,7 +8,7 @@
 //! Disk faults and clock jumps (seeded worlds have those), and holding individual quorum messages other than
 //! fetches.
 
-mod post;
+mod held_messages;
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -16,7 +16,7 @@ use crate::elected::{Elected, not_controller};
 use crate::member::{self, Look, Seat};
 use crate::message::{Effect, Input, Node, Order, StillLed, Watched, ZkRequest, ZkResponse};
 use crate::rules::Rules;
-use crate::subject::Subject;
+use crate::broker::Subject;
 use crate::tree;
 
 /// The delay before a retry.

@@ -74,7 +74,7 @@ mod flaws;
 mod member;
 mod message;
 mod rules;
-mod subject;
+mod broker;
 pub mod tree;
 
 pub use agent::{Agent, Config};

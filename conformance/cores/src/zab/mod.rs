@@ -32,7 +32,7 @@
 //! (the model's `full-election` granularity and simulated ensembles cover that), and time and hence liveness.
 
 mod bounds;
-mod meeting;
+mod election;
 mod properties;
 mod server;
 mod state;
@@ -141,7 +141,7 @@ impl ZabCores {
             delivered: server.delivered(),
             ..bytemuck::Zeroable::zeroed()
         };
-        let answer = meeting::answer(&self.ensemble, &server);
+        let answer = election::answer(&self.ensemble, &server);
         self.servers.name(Kept { server, picture, answer })
     }
 

@@ -3,7 +3,7 @@
 use highwater_core::zab::{Packet, Reason, RoleName};
 use highwater_model::zab::state::{HISTORY_MAX, ghost, phase};
 
-use super::meeting::{Stepped, elect, join, looks};
+use super::election::{Stepped, elect, join, looks};
 use super::server::{Ensemble, Event, Output, Server};
 use super::state::State;
 use super::{Kept, Line, ZabCores};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use highwater_conformance_suite::targets::Fault;
 use highwater_election::zookeeper_client::{Acls, CreateMode, Error as Cause};
 
-use super::edition::Edition;
+use super::version::Edition;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const NODE_BYTES: usize = 1_000_000;

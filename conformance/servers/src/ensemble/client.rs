@@ -14,7 +14,7 @@ use highwater_election::{Election, Offer, Rules};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use super::edition::Edition;
+use super::version::Edition;
 use super::line::Line;
 use crate::settings::ClientSettings;
 

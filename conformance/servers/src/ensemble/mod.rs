@@ -11,7 +11,7 @@
 
 mod burst;
 mod client;
-mod edition;
+mod version;
 mod line;
 mod server;
 mod system;

@@ -16,7 +16,7 @@ use highwater_election::zookeeper_client::{Acls, Client as Session, CreateMode, 
 use tokio::runtime::Runtime;
 
 use super::client::{Client, Shared};
-use super::edition::Edition;
+use super::version::Edition;
 use super::server::{Server, expire};
 use crate::faults::{Injection, impl_faults};
 use crate::nodes::Nodes;

@@ -40,7 +40,7 @@ macro_rules! requests {
 mod check;
 mod cluster;
 mod ensemble;
-mod ground;
+mod environment;
 mod live;
 mod process;
 pub mod protocol;
@@ -58,7 +58,7 @@ use serde::de::DeserializeOwned;
 pub use check::{Finding, Report, Validity, check};
 pub use cluster::ClusterAct;
 pub use ensemble::{EnsembleAct, ReportedLeadership};
-pub use ground::GroundAct;
+pub use environment::GroundAct;
 pub use live::LiveAct;
 use process::{Exchange, MisbehaviourKind, Process, lock, shown};
 pub use process::{Limits, Misbehaviour, end_all};

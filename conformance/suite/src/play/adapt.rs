@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::improvise::at_the_end;
+use super::online::at_the_end;
 use super::steps::is_same;
 use super::{Act, End, Player, Verdict, Views, caught};
 use crate::scenario::{Expectation, Kind, Member, Role, Step, Who};

@@ -20,13 +20,13 @@ mod calibrate;
 pub mod cluster;
 pub mod ensemble;
 mod expect;
-mod ground;
-mod improvise;
+mod environment;
+mod online;
 pub mod invariant;
 pub(crate) mod judge;
 pub(crate) mod live;
 mod needs;
-mod post;
+mod held_messages;
 mod probe;
 mod recovery;
 pub(crate) mod scenes;
@@ -52,7 +52,7 @@ use crate::targets::design::Design;
 use crate::targets::probe::{ProbeRequest, ProbeResponse};
 use crate::targets::{Builder, Capability, Envelope, Fault, NodeView, Setup, System};
 pub(crate) use calibrate::calibrate;
-pub use improvise::{Improvised, Situation, improvise};
+pub use online::{Improvised, Situation, improvise};
 use invariant::{Broken, History};
 use judge::{Input, Ledger, StepJudge};
 pub use needs::needs;
@@ -489,7 +489,7 @@ impl Player {
 
     /// Records the scene of the final checks.
     fn record_last_scene(&mut self) {
-        self.record_scene(improvise::AT_THE_END.to_owned(), &Rc::clone(&self.checked));
+        self.record_scene(online::AT_THE_END.to_owned(), &Rc::clone(&self.checked));
     }
 
     fn record_scene(&mut self, step: String, views: &Views) {

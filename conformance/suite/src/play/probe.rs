@@ -1,6 +1,6 @@
 //! Probes of a quorum, and code shared with cluster probes.
 
-use super::ground::not_yet;
+use super::environment::not_yet;
 use super::steps::{down, wrong};
 use super::{Act, End, Player, ProbeExchange, unsupported};
 use crate::checks::isr::Exchange;

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use super::improvise::at_the_end;
+use super::online::at_the_end;
 use super::judge::{StepJudge, Transition};
 use super::steps::post_of;
 use super::{Player, Verdict, caught, open, verdict_in};

@@ -67,7 +67,7 @@ mod ensemble;
 mod json;
 mod live;
 mod member;
-mod post;
+mod selector;
 mod probe;
 mod request;
 pub(crate) mod shorthand;
@@ -91,7 +91,7 @@ pub use ensemble::{
 };
 pub use live::LiveStep;
 pub use member::Member;
-pub use post::{Kind, MessageSelector};
+pub use selector::{Kind, MessageSelector};
 pub use probe::{Base, ProbeStep, Reckon, Sort, Term};
 pub use request::{Edge, Landmark, ProbeRequest, ProbeResponse};
 #[doc(hidden)]

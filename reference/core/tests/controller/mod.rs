@@ -12,5 +12,5 @@ mod requests;
 mod roles;
 mod samples;
 mod script;
-mod tell;
+mod show;
 mod world;

@@ -12,7 +12,7 @@ use highwater_lab::transcript::{Args, Outcome, Script, check_folder};
 
 use crate::controller::invariants::{self, Before};
 use crate::controller::requests::{broker_epoch, registration};
-use crate::controller::tell;
+use crate::controller::show;
 use crate::controller::world::{Event, World, config, config_with_elr};
 
 /// Checks the invariants after every command.
@@ -66,7 +66,7 @@ impl Script for Session {
             self.before.clear();
         }
         invariants::check(&self.world, &mut self.before)?;
-        Ok(events.iter().map(|event| tell::event(self.world.image(), event)).collect())
+        Ok(events.iter().map(|event| show::event(self.world.image(), event)).collect())
     }
 }
 
@@ -243,7 +243,7 @@ impl Session {
         for topic in image.topics().values().filter(|topic| what.is_none_or(|name| name == topic.name)) {
             for (index, partition) in &topic.partitions {
                 let (replicas, state) =
-                    (tell::ids(&partition.state.replicas), tell::partition(&partition.state));
+                    (show::ids(&partition.state.replicas), show::partition(&partition.state));
                 text += &format!("{}-{index} replicas={replicas} {state}\n", topic.name);
             }
         }

@@ -6,5 +6,5 @@ mod bytes;
 mod partition;
 mod random;
 mod script;
-mod tell;
+mod show;
 mod world;

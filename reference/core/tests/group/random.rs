@@ -21,7 +21,7 @@ use highwater_core::group::{
 use highwater_core::partition::PartitionError;
 use proptest::prelude::*;
 
-use crate::group::tell;
+use crate::group::show;
 use crate::group::world::{World, group_ids, look, offset_commit, one_offset};
 
 const GROUPS: [&str; 2] = ["g", "h"];
@@ -292,7 +292,7 @@ impl Run {
                     }
                 }
                 (GroupRequest::Sync(request), GroupResponse::Sync(response)) => {
-                    let assignment = tell::text(&response.assignment);
+                    let assignment = show::text(&response.assignment);
                     let whose = request.group_instance_id.as_ref().unwrap_or(&request.member_id);
                     let of = format!("/{}/{whose}", request.generation_id);
                     // A generation that was formed without its leader's knowing everybody leaves nobody out.

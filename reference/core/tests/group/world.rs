@@ -11,7 +11,7 @@ use highwater_core::partition::PartitionError;
 use highwater_core::{Instant, Rng, Token};
 use highwater_lab::Story;
 
-use crate::group::tell::{self, Names};
+use crate::group::show::{self, Names};
 
 /// The wall-clock time at the start, in milliseconds since 1970.
 pub(crate) const DAY_ONE: i64 = 1_700_000_000_000;
@@ -89,7 +89,7 @@ impl World {
         while let Some(effect) = self.core.poll() {
             match effect {
                 Effect::Append { write, records, .. } => {
-                    self.tell(|names| tell::append(names, write, &records));
+                    self.tell(|names| show::append(names, write, &records));
                     self.asked.push_back((write, records));
                     if !self.holds {
                         self.complete();
@@ -97,7 +97,7 @@ impl World {
                 }
                 Effect::Reply { token, response } => match self.waiting.remove(&token) {
                     Some((who, request)) => {
-                        self.tell(|names| tell::response(names, &who, &response));
+                        self.tell(|names| show::response(names, &who, &response));
                         self.answers.push_back((who, request, response));
                     }
                     None => self.answered_twice = true,

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep_until;
 use zookeeper_client::Client;
 
-use super::orders::{self, ControllerChannelManager};
+use super::channel::{self, ControllerChannelManager};
 use super::{Handle, Job, client, open};
 use crate::config::ZooKeeper;
 use crate::peer::TcpPeers;
@@ -46,7 +46,7 @@ pub(crate) struct Dependencies {
 pub(crate) fn start(surroundings: Dependencies, handle: &Handle, jobs: mpsc::UnboundedReceiver<Job>) {
     let Dependencies { config, zookeeper, client, origin, node, peers, .. } = surroundings;
     let (setup, answer) = (surroundings.connection_setup_timeout, surroundings.request_timeout);
-    let patience = orders::RequestTimeouts { setup, answer };
+    let patience = channel::RequestTimeouts { setup, answer };
     let me = config.node.node_id;
     let (asked, answers) = mpsc::unbounded_channel();
     highwater_net::spawn(wait_for_answers(answers, handle.jobs.clone()));
@@ -81,7 +81,7 @@ struct Driver {
     /// Feeds the task that awaits ZooKeeper's responses.
     asked: mpsc::UnboundedSender<(u64, client::PendingResponse)>,
     orders: ControllerChannelManager,
-    patience: orders::RequestTimeouts,
+    patience: channel::RequestTimeouts,
     /// Controller requests awaiting a response.
     obeyed: HashMap<Token, oneshot::Sender<ErrorCode>>,
     /// Controlled shutdown requests awaiting a response.
@@ -267,7 +267,7 @@ impl Driver {
             });
             let request = ControlledShutdownRequest { broker_id: me.0, broker_epoch };
             let still_led = match address.await {
-                Ok(Some(address)) => match orders::ask_once(&address, &request, me, patience).await {
+                Ok(Some(address)) => match channel::ask_once(&address, &request, me, patience).await {
                     Ok(response) if response.error_code == 0 => Ok(response
                         .remaining_partitions
                         .into_iter()

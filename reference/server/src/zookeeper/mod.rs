@@ -17,7 +17,7 @@
 
 mod agent;
 mod client;
-mod orders;
+mod channel;
 
 use std::sync::OnceLock;
 use std::time::Duration;

@@ -7,10 +7,10 @@ use highwater_core::Rng;
 use serde::{Deserialize, Serialize};
 
 use super::ScenarioOptions;
-use super::happening::{Fault, Operation, ScriptEntry, Tail, What};
+use super::script::{Fault, Operation, ScriptEntry, Tail, What};
 use super::rates::rates;
 use super::shape::{Disk, Limits, Network, NodeSetup, Rates, Shape, Timing, Topics, bound_us, plenty};
-use crate::chance::{Draw, Purpose, keyed};
+use crate::random::{Draw, Purpose, keyed};
 use crate::named::named;
 
 named! {

@@ -5,13 +5,13 @@
 //! fault ([`Script`]), so that the list can be shrunk and still run.
 
 mod draw;
-mod happening;
+mod script;
 mod rates;
 mod shape;
 
 pub(crate) use draw::Drawing;
 pub use draw::Profile;
-pub use happening::{Fault, FaultKind, MessageFault, MessageFaultKind, Operation, ScriptEntry, Tail, What};
+pub use script::{Fault, FaultKind, MessageFault, MessageFaultKind, Operation, ScriptEntry, Tail, What};
 pub(crate) use shape::bound_us;
 pub use shape::{Disk, Limits, Network, NodeSetup, Rates, Shape, Timing, Topics};
 

@@ -4,7 +4,7 @@ use highwater_core::Rng;
 
 use super::draw::Profile;
 use super::shape::Rates;
-use crate::chance::Draw;
+use crate::random::Draw;
 
 /// Returns a value between `low` and `high` in `permille` of 1,000 worlds, and 0 in the rest.
 fn on(rng: &mut Rng, permille: u32, low: u64, high: u64) -> u64 {

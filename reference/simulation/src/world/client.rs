@@ -18,10 +18,10 @@ use highwater_node::message::{
 use rustc_hash::FxHashMap;
 
 use super::event::Event;
-use super::guest::GUEST;
+use super::external_client::GUEST;
 use super::idempotent::Producer;
 use super::{Part, World};
-use crate::chance::{Draw, Purpose, keyed};
+use crate::random::{Draw, Purpose, keyed};
 use crate::ledger::{Batch, LogIndex};
 use crate::scenario::Operation;
 use crate::violation::Check;

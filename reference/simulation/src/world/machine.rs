@@ -13,7 +13,7 @@ use highwater_node::message::ClientResponse;
 use super::event::Event;
 use super::{Part, World};
 use crate::Invariant;
-use crate::chance::{Draw, Purpose, keyed};
+use crate::random::{Draw, Purpose, keyed};
 use crate::ledger::METADATA;
 use crate::violation::Check;
 

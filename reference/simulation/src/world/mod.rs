@@ -6,18 +6,18 @@
 //! 2. **Faults**: the scenario runs for its number of steps. After each step the invariants are checked on what changed.
 //! 3. **Settling**: all faults are healed, and the cluster must converge and serve within a time limit.
 
-mod calm;
+mod fault_free;
 mod client;
 mod event;
 mod faults;
-mod guest;
+mod external_client;
 mod idempotent;
 mod machine;
 mod monitor;
 mod network;
 mod node;
 mod observe;
-mod pace;
+mod recovery_times;
 mod settle;
 
 use std::iter::Peekable;
@@ -42,7 +42,7 @@ pub use monitor::{Moment, Monitor, Snapshot};
 pub(crate) use network::Way;
 pub use network::{Delivery, MessageKind};
 use node::Running;
-pub(crate) use pace::{Seen, Standing};
+pub(crate) use recovery_times::{Seen, Standing};
 
 /// How long a cluster may take to form, in microseconds.
 const FORMING_US: u64 = 60_000_000;
@@ -74,11 +74,11 @@ pub(crate) struct World {
     /// Whether unclean elections are allowed.
     pub(crate) unclean_allowed: bool,
     /// The client of a stage.
-    guest: guest::ExternalClient,
+    guest: external_client::ExternalClient,
     /// Held messages between nodes.
     pub(crate) holds: Holds<Way, Message>,
     /// Latency measurements, if requested.
-    watch: Option<pace::Watch>,
+    watch: Option<recovery_times::Watch>,
     monitored: Option<monitor::Monitored>,
 }
 
@@ -155,7 +155,7 @@ impl World {
             settling: settle::Settling::default(),
             counts: Counts { worlds: 1, ..Counts::default() },
             unclean_allowed: shape.topics.unclean || shape.loss_is_legal,
-            guest: guest::ExternalClient::default(),
+            guest: external_client::ExternalClient::default(),
             holds: Holds::default(),
             watch: None,
             monitored: None,

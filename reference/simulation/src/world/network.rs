@@ -12,7 +12,7 @@ use highwater_node::message::{PeerRequest, PeerResponse};
 use super::World;
 use super::event::{Body, Event, Message};
 use crate::Violation;
-use crate::chance::{Draw, Purpose, keyed};
+use crate::random::{Draw, Purpose, keyed};
 use crate::scenario::{MessageFault, MessageFaultKind, Rates, bound_us};
 
 /// The kind of a message between nodes.

@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 
 use super::event::{Body, Event, Message};
 use super::{Part, World};
-use crate::chance::{Draw, Purpose, keyed};
+use crate::random::{Draw, Purpose, keyed};
 use crate::ledger;
 use crate::scenario::{Scenario, What};
 use crate::violation::Check;

@@ -16,7 +16,7 @@
 
 pub(crate) mod restore;
 mod size;
-mod tell;
+mod notify;
 mod write;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -35,7 +35,7 @@ use crate::message::{Effect, Op, StillLed, Watched, ZkRequest, ZkResponse};
 use crate::rules::{EpochSource, Rules, StaleVersion, TreeFence};
 use crate::tree;
 use restore::{Restore, Restored};
-use tell::{Changes, RequestBuilder};
+use notify::{Changes, RequestBuilder};
 use write::{Notes, Writer, transactions};
 
 /// The delay before the tree is reloaded after a failure.

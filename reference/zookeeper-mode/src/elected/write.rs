@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_core::controller::{ApplyError, ConfigKey, Image, MetadataRecord};
 use highwater_core::{NodeId, Uuid};
 
-use super::tell::Changes;
+use super::notify::Changes;
 use crate::message::{Mode, Op};
 use crate::tree;
 

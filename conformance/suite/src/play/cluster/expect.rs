@@ -1,8 +1,8 @@
 //! Checks expectations about a cluster.
 
 use super::{Player, REQUEST};
-use crate::play::ground::{Grounded, met, not_yet, retried};
-use crate::play::post::HoldsMessages;
+use crate::play::environment::{Grounded, met, not_yet, retried};
+use crate::play::held_messages::HoldsMessages;
 use crate::play::{Act, End};
 use crate::scenario::{Content, Expectation, Member, PartitionExpectation, Who};
 use crate::targets::cluster::PartitionView;

@@ -39,7 +39,7 @@ use crate::checks::isr::produce::{AcknowledgedRecord, Acknowledgement, Record, R
 use crate::checks::isr::read::ReportedReplica;
 use crate::checks::isr::safety::{Committed, FinalRead, Reread};
 use crate::play::End;
-use crate::play::ground::not_yet;
+use crate::play::environment::not_yet;
 use crate::play::invariant::Broken;
 use crate::scenario::{Member, Value};
 use crate::targets::cluster::Acks;

@@ -16,7 +16,7 @@ mod application;
 mod audit;
 mod expect;
 pub mod history;
-mod improvise;
+mod online;
 mod judge;
 mod probe;
 mod settle;
@@ -30,7 +30,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::ground::{Ground, Grounded, polled};
+use super::environment::{Ground, Grounded, polled};
 use super::steps::wrong;
 use super::{End, Played, Verdict, unsupported, verdict};
 use crate::checks::isr::safety::FinalRead;
@@ -39,8 +39,8 @@ use crate::targets::cluster::{Clients, PartitionView, Partitions, ReplicaView, T
 use crate::targets::{Capability, Fault, System};
 use history::History;
 pub use history::{Consumed, Outcome, Produced};
-pub(super) use improvise::improvise;
-pub(crate) use improvise::{Observed, drive};
+pub(super) use online::improvise;
+pub(crate) use online::{Observed, drive};
 
 /// Timeout for one producer or consumer request.
 const REQUEST: Duration = Duration::from_secs(6);
@@ -83,7 +83,7 @@ pub use PartitionReport as Said;
 /// Plays a scenario.
 pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
     if !scenario.judge.is_steps() {
-        return improvise::play_what_can_be(system, scenario);
+        return online::play_what_can_be(system, scenario);
     }
     let mut player = Player::new(system, scenario);
     let lines: Vec<Line> = creations(scenario).chain(scenario.steps.iter().cloned()).collect();

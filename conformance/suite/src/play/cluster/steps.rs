@@ -2,8 +2,8 @@
 
 use super::history::{Outcome, Produced};
 use super::{Player, REQUEST};
-use crate::play::ground::{Grounded, met, not_yet, retried};
-use crate::play::post::HoldsMessages;
+use crate::play::environment::{Grounded, met, not_yet, retried};
+use crate::play::held_messages::HoldsMessages;
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
 use crate::scenario::{ExpectedOutcome, Member, PartitionExpectation, Produce, Step, Value};

@@ -29,7 +29,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::ground::{Ground, Grounded, polled};
+use super::environment::{Ground, Grounded, polled};
 use super::invariant::Broken;
 use super::steps::wrong;
 use super::{End, Played, Verdict, unsupported, verdict};

@@ -7,9 +7,9 @@ use super::{Outcome, REQUEST};
 use crate::checks::Observation;
 use crate::checks::zab::liveness::NewWrite;
 use crate::checks::zab::safety::TreeRead;
-use crate::play::ground::{Grounded, LOOK};
+use crate::play::environment::{Grounded, LOOK};
 use crate::play::invariant::Broken;
-use crate::play::post::HoldsMessages;
+use crate::play::held_messages::HoldsMessages;
 use crate::play::{Act, End};
 use crate::scenario::{Change, Changes, Client, ClientAction, ExpectedOutcome, Step};
 

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Player, View};
-use crate::play::ground::Grounded;
-use crate::play::post::HoldsMessages;
+use crate::play::environment::Grounded;
+use crate::play::held_messages::HoldsMessages;
 use crate::play::{Act, BEGINNING, End, Improvised, Played, Verdict, caught, open, verdict};
 use crate::scenario::{
     Client, ClientAction, ClientMessage, Expectation, Kind, Line, Member, MessageSelector, Role, Scenario,

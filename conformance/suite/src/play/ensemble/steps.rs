@@ -2,8 +2,8 @@
 
 use super::history::{Changed, Outcome};
 use super::{Player, REQUEST};
-use crate::play::ground::{Grounded, LOOK, met};
-use crate::play::post::HoldsMessages;
+use crate::play::environment::{Grounded, LOOK, met};
+use crate::play::held_messages::HoldsMessages;
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
 use crate::scenario::{

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{LOOK, Player, answered};
 use crate::checks::live::progress::Awaited;
 use crate::play::End;
-use crate::play::ground::Grounded;
+use crate::play::environment::Grounded;
 use crate::play::steps::wrong;
 use crate::scenario::{Member, Who};
 use crate::wording::names;

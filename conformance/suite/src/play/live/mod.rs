@@ -15,8 +15,8 @@ mod steady;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use super::ground::{Ground, Grounded};
-use super::improvise::{AT_THE_END, at_the_end};
+use super::environment::{Ground, Grounded};
+use super::online::{AT_THE_END, at_the_end};
 use super::steps::wrong;
 use super::{Act, BEGINNING, End, Played, Verdict, caught, open, verdict, verdict_in};
 use crate::checks::Observation;

@@ -93,7 +93,7 @@ mod follower;
 mod invariants;
 mod leader;
 mod message;
-mod pace;
+mod lag;
 mod produces;
 mod proposal;
 mod replica;
@@ -112,7 +112,7 @@ use crate::{Epoch, Extent, Instant, InvalidMessage, LastInvalid, LogView, NodeId
 
 use follower::Follower;
 use leader::Leader;
-use pace::Pace;
+use lag::Pace;
 use produces::{Produces, WaitingProduce};
 use replica::{Broker, Replica, WaitingFetch};
 

@@ -1,7 +1,7 @@
 //! The independent streams of random numbers in a world.
 
 use highwater_core::Rng;
-pub(crate) use highwater_lab::chance::Draw;
+pub(crate) use highwater_lab::random::Draw;
 
 /// What random numbers are drawn for. Streams of different purposes are independent. Stream 4 is the network's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,5 +27,5 @@ pub(crate) enum Purpose {
 
 /// An RNG for a purpose and a key.
 pub(crate) fn keyed(seed: u64, purpose: Purpose, which: u64, number: u64) -> Rng {
-    highwater_lab::chance::keyed(seed, [purpose as u64, which, number])
+    highwater_lab::random::keyed(seed, [purpose as u64, which, number])
 }

@@ -1,4 +1,4 @@
-//! Measures what clients notice; see [`pace`](crate::pace).
+//! Measures what clients notice; see [`recovery_times`](crate::recovery_times).
 
 use super::{Part, Source, World};
 use crate::Violation;

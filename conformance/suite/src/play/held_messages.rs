@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::ground::{Grounded, LOOK, met};
+use super::environment::{Grounded, LOOK, met};
 use super::steps::wrong;
 use super::{End, unsupported};
 use crate::scenario::{MessageSelector, Step};

@@ -2,8 +2,8 @@
 
 use super::{IN_THE_END, Player, View, creations};
 use crate::checks::isr::is_record_loss;
-use crate::play::ground::Grounded;
-use crate::play::improvise::{Improvised, Situation, StepOutcome};
+use crate::play::environment::Grounded;
+use crate::play::online::{Improvised, Situation, StepOutcome};
 use crate::play::{Act, End, Played, Verdict, caught, verdict};
 use crate::scenario::{Line, MessageSelector, Scenario, Step};
 use crate::targets::probe::ProbeRequest;
