@@ -11,7 +11,7 @@ use comfy_table::{ContentArrangement, Table, presets};
 use highwater_conformance_reference::kill;
 use highwater_conformance_suite::explore::{Explored, Part, unfinished};
 use highwater_conformance_suite::play;
-use highwater_conformance_suite::random::{self, Of, Plan};
+use highwater_conformance_suite::random::{self, ScheduleKind, Plan};
 use highwater_conformance_suite::report::{html, junit, terminal};
 use highwater_conformance_suite::results::{CaseReport, Outcome, Report};
 use highwater_conformance_suite::scenario::RequirementLevel;
@@ -103,8 +103,8 @@ fn random(arguments: &ConformanceArguments, schedules: u32) -> Result<Exit, Fail
     prepare()?;
     let plan = Plan {
         of: match arguments.of {
-            RandomOf::Quorums => Of::Quorums,
-            RandomOf::Clusters => Of::Clusters,
+            RandomOf::Quorums => ScheduleKind::Quorums,
+            RandomOf::Clusters => ScheduleKind::Clusters,
         },
         schedules,
         seed: arguments.on.seed,

@@ -87,7 +87,7 @@ pub mod explore {
 pub mod play {
     pub use highwater_conformance_suite::play::*;
 
-    pub use crate::compat::play::{Improvised, improvise, needs, play};
+    pub use crate::compat::play::{OnlineRun, improvise, needs, play};
 }
 
 /// Unguided random schedules.

@@ -9,7 +9,7 @@ use highwater_conformance::play::{Verdict, needs, play};
 use highwater_conformance::scenario::{LiveStep, Member, Scenario, Step, parse};
 use highwater_conformance::suite::Registry;
 use highwater_conformance::targets::cluster::{Election, PartitionView, Partitions, ReplicaView, Topic};
-use highwater_conformance::targets::exec::GroundAct;
+use highwater_conformance::targets::exec::EnvironmentAct;
 use highwater_conformance::targets::exec::protocol::Act;
 use highwater_conformance::targets::{Builder, Capability, Extension, Fault, Setup, System};
 use highwater_conformance_suite as suite;
@@ -40,8 +40,8 @@ fn later_steps_and_capabilities_are_where_the_first_releases_had_them() {
 
 #[test]
 fn acts_promise_frozen_capabilities() {
-    let (word, capabilities) = suite::adapter::protocol::Act::from(GroundAct::Pass { ms: 1 }).promise();
-    let frozen = Act::from(GroundAct::Pass { ms: 1 }).promise();
+    let (word, capabilities) = suite::adapter::protocol::Act::from(EnvironmentAct::Pass { ms: 1 }).promise();
+    let frozen = Act::from(EnvironmentAct::Pass { ms: 1 }).promise();
     assert_eq!(frozen.0, word);
     assert!(!frozen.1.is_empty() && frozen.1.iter().all(|one| capabilities.contains(&(*one).into())));
 }

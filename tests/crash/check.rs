@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use highwater_core::batch::batches;
 
-use crate::load::{DeliveryMode, Notes, RecordOutcome, parse};
+use crate::load::{DeliveryMode, WriterHistory, RecordOutcome, parse};
 
 /// The offset and value of each record of a partition, in log order.
 pub(crate) type Found = Vec<(i64, Vec<u8>)>;
@@ -28,7 +28,7 @@ pub(crate) struct Summary {
 }
 
 /// Returns a summary, or a description of each problem.
-pub(crate) fn check(notes: &[Notes], logs: &BTreeMap<i32, Found>) -> Result<Summary, Vec<String>> {
+pub(crate) fn check(notes: &[WriterHistory], logs: &BTreeMap<i32, Found>) -> Result<Summary, Vec<String>> {
     let mut wrong = Vec::new();
     let mut summary = Summary::default();
     // Where each record is, by partition and writer.
@@ -44,7 +44,7 @@ pub(crate) fn check(notes: &[Notes], logs: &BTreeMap<i32, Found>) -> Result<Summ
         }
     }
     for note in notes {
-        let Notes { writer, partition, manner, fates } = note;
+        let WriterHistory { writer, partition, manner, fates } = note;
         let found = places.remove(&(*partition, writer)).unwrap_or_default();
         for pair in found.windows(2) {
             let [(before, at), (number, offset)] = pair else { continue };
@@ -147,7 +147,7 @@ mod tests {
         let (unknown, refused) =
             (RecordOutcome::Unknown("silence".to_owned()), RecordOutcome::Refused("no leader".to_owned()));
         let fates = vec![RecordOutcome::Acknowledged(0), RecordOutcome::Acknowledged(1), unknown, refused];
-        let notes = Notes { writer: "w".to_owned(), partition: 0, manner: DeliveryMode::Hasty, fates };
+        let notes = WriterHistory { writer: "w".to_owned(), partition: 0, manner: DeliveryMode::Hasty, fates };
         let log = log.iter().map(|(offset, value)| (*offset, value.as_bytes().to_vec())).collect();
         check(&[notes], &BTreeMap::from([(0, log)])).map_err(|wrong| wrong.join("; "))
     }

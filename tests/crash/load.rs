@@ -42,7 +42,7 @@ pub(crate) enum DeliveryMode {
 
 /// A writer's history. `fates[n]` is the outcome of record `n`.
 #[derive(Debug)]
-pub(crate) struct Notes {
+pub(crate) struct WriterHistory {
     pub(crate) writer: String,
     pub(crate) partition: i32,
     pub(crate) manner: DeliveryMode,
@@ -63,7 +63,7 @@ pub(crate) fn parse(value: &[u8]) -> Option<(&str, usize)> {
 /// The running writers.
 pub(crate) struct Load {
     stop: watch::Sender<bool>,
-    writers: Vec<JoinHandle<Notes>>,
+    writers: Vec<JoinHandle<WriterHistory>>,
     /// The number of patient writers' records acknowledged, by partition.
     acknowledged: Arc<Vec<AtomicU64>>,
 }
@@ -78,7 +78,7 @@ impl Load {
         for &manner in manners {
             for partition in 0..PARTITIONS {
                 let writer = format!("{manner:?}-{partition}").to_lowercase();
-                let notes = Notes { writer, partition, manner, fates: Vec::new() };
+                let notes = WriterHistory { writer, partition, manner, fates: Vec::new() };
                 let cluster = nodes.client().await;
                 writers.push(tokio::spawn(write(cluster, notes, stopped.clone(), acknowledged.clone())));
             }
@@ -102,7 +102,7 @@ impl Load {
     }
 
     /// Stops the writers, and waits for the outcome of every record.
-    pub(crate) async fn end(self) -> Vec<Notes> {
+    pub(crate) async fn end(self) -> Vec<WriterHistory> {
         self.stop.send_replace(true);
         let mut notes = Vec::new();
         for writer in self.writers {
@@ -136,10 +136,10 @@ fn config(manner: DeliveryMode) -> ProducerConfig {
 
 async fn write(
     cluster: Cluster,
-    mut notes: Notes,
+    mut notes: WriterHistory,
     stopped: watch::Receiver<bool>,
     acknowledged: Arc<Vec<AtomicU64>>,
-) -> Notes {
+) -> WriterHistory {
     let (writer, partition, manner) = (notes.writer.clone(), notes.partition, notes.manner);
     let (hand_on, mut taken) = mpsc::channel::<Result<Delivery, ClientError>>(WINDOW);
     let noting = tokio::spawn(async move {

@@ -187,7 +187,7 @@ impl Example {
 }
 
 /// The environment for examples: a private directory, substitute ports, and the commands still running.
-pub(crate) struct Scene {
+pub(crate) struct Sandbox {
     /// The directory that holds the command.
     programs: PathBuf,
     directory: TempDir,
@@ -197,7 +197,7 @@ pub(crate) struct Scene {
     _ports: Reservations,
 }
 
-impl Scene {
+impl Sandbox {
     /// Creates a scene. The README's `/tmp/` becomes its directory, and ports that begin with `909` or `919`
     /// become free ones. `highwater` is the one in `programs`.
     pub(crate) fn new(programs: &Path) -> Self {

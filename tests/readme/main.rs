@@ -8,7 +8,7 @@
 //!
 //! Examples run in bash. Those in a chapter run in sequence in one directory, and chapters run in parallel.
 //! Two things differ from the README: `/tmp/` is a test directory, and ports 909x and 919x are replaced with
-//! free ones ([`examples::Scene::new`]).
+//! free ones ([`examples::Sandbox::new`]).
 //!
 //! | example | is run by |
 //! |---|---|
@@ -28,7 +28,7 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::thread;
 
-use examples::{Example, Scene, chapters, examples, pages, readme, root};
+use examples::{Example, Sandbox, chapters, examples, pages, readme, root};
 
 /// The directory of the command that `cargo test` built.
 fn programs() -> &'static Path {
@@ -58,7 +58,7 @@ fn run_examples(with_clients: bool) {
 }
 
 fn run_chapter(chapter: &[Example]) {
-    let mut scene = Scene::new(programs());
+    let mut scene = Sandbox::new(programs());
     for example in chapter {
         scene.run(example);
         if example.command == "highwater man ." {
@@ -87,7 +87,7 @@ fn what_ships_prints_what_the_readme_shows() {
         .args(["build", "--release", "--package", "highwater"])
         .status();
     assert!(built.expect("cargo runs").success(), "what ships is built");
-    let mut scene = Scene::new(&programs().with_file_name("release"));
+    let mut scene = Sandbox::new(&programs().with_file_name("release"));
     let mut of_what_ships = examples();
     of_what_ships.retain(Example::is_of_what_ships);
     of_what_ships.retain(|example| !example.is_main_job());
@@ -113,7 +113,7 @@ fn what_ships_as_the_checker_alone_runs_its_examples() {
         let said = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.code() == Some(2) && said.contains(remedy), "{words}: {said}");
     }
-    let mut scene = Scene::new(&target.join("release"));
+    let mut scene = Sandbox::new(&target.join("release"));
     let mut of_the_checker = examples();
     of_the_checker.retain(|example| example.command.starts_with("cargo checker ") && !example.is_main_job());
     assert!(!of_the_checker.is_empty());

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use highwater_conformance_suite::explore::domain::scenario;
 use highwater_conformance_suite::explore::set::Set;
-use highwater_conformance_suite::explore::voters::{Standing, classes, head};
+use highwater_conformance_suite::explore::voters::{VoterStatus, classes, head};
 use highwater_conformance_suite::scenario::{
-    ExpectedOutcome, Kind, Member, MessageSelector, Step, VoterRequest, VoterStep, Who,
+    ExpectedOutcome, Kind, Member, MessageSelector, Step, VoterRequest, VoterStep, NodeRef,
 };
 use highwater_conformance_suite::targets::voters::Voter;
 use highwater_model::check::Spec;
@@ -70,7 +70,7 @@ fn set(voters: Voters) -> Vec<Voter> {
 }
 
 fn named((node, before, after, restarted): Change) -> Vec<String> {
-    let standing = |outline: Outline| Standing {
+    let standing = |outline: Outline| VoterStatus {
         me: Voter { node: member(node), disk: outline.has_new_disk.into() },
         leads: outline.leads,
         epoch: outline.epoch.into(),
@@ -90,7 +90,7 @@ fn steps(nodes: u8, walk: &Walk) -> Vec<Step> {
         match *action {
             Action::Elect { node, votes } => {
                 let absent = (0..nodes).filter(|other| *other != node && votes >> other & 1 == 0);
-                steps.extend(absent.map(|other| Step::Isolate { node: Who::Node(member(other)) }));
+                steps.extend(absent.map(|other| Step::Isolate { node: NodeRef::Node(member(other)) }));
                 steps.extend(before.outline(node).leads.then_some(Step::Resign { node: member(node) }));
                 steps
                     .extend([Step::Campaign { node: member(node), loses: false }, Step::Heal { node: None }]);
@@ -133,7 +133,7 @@ fn steps(nodes: u8, walk: &Walk) -> Vec<Step> {
                 let changed = |from: &[Voter], to: &[Voter]| {
                     let voter = to.iter().find(|voter| !from.contains(voter))?;
                     Some(VoterRequest {
-                        voter: Who::Node(voter.node),
+                        voter: NodeRef::Node(voter.node),
                         at: Some(member(leader)),
                         fate: ExpectedOutcome::Acknowledged,
                     })
@@ -147,13 +147,13 @@ fn steps(nodes: u8, walk: &Walk) -> Vec<Step> {
             }
             Action::Restart(node) => {
                 steps.extend([
-                    Step::Kill { node: Who::Node(member(node)) },
-                    Step::Start { node: Who::Node(member(node)) },
+                    Step::Kill { node: NodeRef::Node(member(node)) },
+                    Step::Start { node: NodeRef::Node(member(node)) },
                 ]);
             }
             Action::Wipe(node) => {
                 attached.retain(|(other, _)| *other != node);
-                steps.push(Step::Wipe { node: Who::Node(member(node)) });
+                steps.push(Step::Wipe { node: NodeRef::Node(member(node)) });
             }
             Action::Snapshot(node) => steps.push(VoterStep::Snapshot(member(node)).into()),
             // These bounds allow no records and no timers.

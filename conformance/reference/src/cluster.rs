@@ -29,7 +29,7 @@ use highwater_node::message::{ClientRequest, ClientResponse, TopicPartition};
 use highwater_node::{Node, Role};
 use highwater_simulation::Violation;
 use highwater_simulation::scenario::Tail;
-use highwater_simulation::stage::{Cast, NoStage, Reply, Stage};
+use highwater_simulation::stage::{StageSetup, NoStage, Reply, Stage};
 
 use super::errors;
 use super::oracle::new_topic;
@@ -97,7 +97,7 @@ impl Builder for ReferenceCluster {
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         let ids = |members: &[Member]| members.iter().map(|member| member.0.into()).collect();
         let controllers = if setup.controllers.is_empty() { &setup.cluster } else { &setup.controllers };
-        let mut cast = Cast {
+        let mut cast = StageSetup {
             nodes: ids(&setup.cluster),
             controllers: ids(controllers),
             seed: setup.seed,

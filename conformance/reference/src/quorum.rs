@@ -34,7 +34,7 @@ use super::probes::{forged_answer, quorum_answer, quorum_request};
 use super::trial::Trials;
 use crate::checks::kraft::commit::AppliedState;
 use highwater_conformance_suite::scenario::{Kind, Member, Role, Value};
-use highwater_conformance_suite::targets::probe::{Forgeries, Landmark, ProbeRequest, ProbeResponse, Probes};
+use highwater_conformance_suite::targets::probe::{Forgeries, ProbeParameter, ProbeRequest, ProbeResponse, Probes};
 use highwater_conformance_suite::targets::voters::Voters;
 use highwater_conformance_suite::targets::{
     Builder, Capability, Entry, Envelope, Fault, Lifecycle, Messages, NodeView, Progress, Quorum, Setup,
@@ -521,16 +521,16 @@ impl Probes for World {
         &mut self,
         node: Member,
         _topic: Option<&str>,
-        landmark: &Landmark,
+        landmark: &ProbeParameter,
     ) -> Result<Option<i64>, Fault> {
         let replica = self.node(node)?.replica.as_ref();
         let Some(status) = replica.map(Replica::status) else { return Ok(None) };
         Ok(match landmark {
-            Landmark::Epoch => Some(status.epoch.into()),
-            Landmark::Start => Some(status.log_start),
-            Landmark::End => Some(status.log_end),
-            Landmark::EpochOf(value) | Landmark::OffsetOf(value) => {
-                let is_offset = matches!(landmark, Landmark::OffsetOf(_));
+            ProbeParameter::Epoch => Some(status.epoch.into()),
+            ProbeParameter::Start => Some(status.log_start),
+            ProbeParameter::End => Some(status.log_end),
+            ProbeParameter::EpochOf(value) | ProbeParameter::OffsetOf(value) => {
+                let is_offset = matches!(landmark, ProbeParameter::OffsetOf(_));
                 let view = self.view(node)?;
                 view.and_then(|view| {
                     let at = view.log.iter().position(|entry| entry.value.as_ref() == Some(value))?;
@@ -538,7 +538,7 @@ impl Probes for World {
                     i64::try_from(number).ok()
                 })
             }
-            Landmark::PartitionEpoch | Landmark::BrokerEpoch(_) => None,
+            ProbeParameter::PartitionEpoch | ProbeParameter::BrokerEpoch(_) => None,
         })
     }
 }

@@ -10,7 +10,7 @@ use crate::Place;
 use crate::build::is_cluster;
 use crate::faults::Injection;
 use crate::settings::ClientSettings;
-use crate::system::{Cluster, Kept};
+use crate::system::{Cluster, ReusableNodes};
 use crate::wire::Wire;
 
 /// The capabilities that such an adapter can declare and the suite's client cannot detect itself.
@@ -67,7 +67,7 @@ impl Builder for Adapted {
         let ids = setup.cluster.iter().map(|node| i32::from(node.0));
         let places: BTreeMap<i32, Place> =
             ids.zip(self.0.brokers(setup.cluster.len())?.into_iter().map(place)).collect();
-        let cluster = Cluster::new(Wire::new(&places), None, Kept::default())?;
+        let cluster = Cluster::new(Wire::new(&places), None, ReusableNodes::default())?;
         let injector = Injector { system, down: BTreeSet::new(), paused: BTreeSet::new() };
         Ok(Box::new(cluster.behind(injector)?.with_clients(clients)))
     }

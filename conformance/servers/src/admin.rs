@@ -28,7 +28,7 @@ use highwater_wire::messages::{
 use highwater_wire::{ApiRequest, ErrorCode, Str};
 
 use crate::client::{GRACE, LOOK, milliseconds, name};
-use crate::wire::{Silence, Wire, if_any, metadata_request};
+use crate::wire::{NoResponse, Wire, if_any, metadata_request};
 
 /// How long the controller may take for a change. After that the outcome is unknown.
 const CHANGE: Duration = Duration::from_secs(20);
@@ -309,14 +309,14 @@ impl Wire {
                         let why = format!("the broker's response to {} is empty", R::API_KEY.name());
                         return Err(Fault::Unsupported(why));
                     }
-                    Err(silence @ Silence::Asking(ClientError::Unsupported { .. })) => {
+                    Err(silence @ NoResponse::Asking(ClientError::Unsupported { .. })) => {
                         return Err(silence.into());
                     }
-                    Err(Silence::Asking(error)) if error.is_in_doubt() => {
+                    Err(NoResponse::Asking(error)) if error.is_in_doubt() => {
                         return Err(Fault::InDoubt(error.to_string()));
                     }
-                    Err(Silence::Asking(error)) => last = error.to_string(),
-                    Err(Silence::Fault(fault)) => return Err(fault),
+                    Err(NoResponse::Asking(error)) => last = error.to_string(),
+                    Err(NoResponse::Fault(fault)) => return Err(fault),
                 }
             }
             if Instant::now() >= deadline {

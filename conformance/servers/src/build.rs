@@ -15,7 +15,7 @@ use crate::launch::file::Feature;
 use crate::nodes::{Nodes, Plan};
 use crate::settings::ClientSettings;
 use crate::starter::Starter;
-use crate::system::{Cluster, Kept, runtime};
+use crate::system::{Cluster, ReusableNodes, runtime};
 use crate::wire::{Wire, connection_config, describe_quorum};
 use crate::{Launch, Place, Product};
 
@@ -28,7 +28,7 @@ const PATIENCE: std::time::Duration = std::time::Duration::from_secs(5);
 /// Starts clusters of a product on this machine: `launch:FILE`, `reference-tcp` and `kafka-real`.
 pub struct Started {
     starter: Starter,
-    kept: Kept,
+    kept: ReusableNodes,
     reuses: bool,
 }
 
@@ -50,7 +50,7 @@ impl Started {
         if launch.is_ensemble() {
             return Err(Fault::Unsupported(format!("{} as a cluster of brokers", launch.name())));
         }
-        Ok(Self { reuses: launch.file.reuse, starter: Starter::new(launch)?, kept: Kept::default() })
+        Ok(Self { reuses: launch.file.reuse, starter: Starter::new(launch)?, kept: ReusableNodes::default() })
     }
 
     /// Starts the cluster for the first scenario now, so that a product that does not start gives one error
@@ -93,7 +93,7 @@ impl Started {
 
     fn afresh(&self, ids: &[i32], config: &BTreeMap<String, String>) -> Result<Cluster, Fault> {
         self.starter.record_classes(|nodes| {
-            let mut cluster = serving(nodes, Kept::default())?;
+            let mut cluster = serving(nodes, ReusableNodes::default())?;
             // Do what every scenario does.
             let node = Member(1);
             let topic = Topic { name: "t".to_owned(), replicas: vec![node], min_isr: 1, unclean: None };
@@ -116,7 +116,7 @@ fn ids_of(setup: &Setup) -> Result<Vec<i32>, Fault> {
     Ok(ids)
 }
 
-fn serving(nodes: Nodes, kept: Kept) -> Result<Cluster, Fault> {
+fn serving(nodes: Nodes, kept: ReusableNodes) -> Result<Cluster, Fault> {
     let mut cluster = Cluster::new(Wire::new(&nodes.places()), Some(nodes), kept)?;
     cluster.serve()?;
     Ok(cluster)
@@ -142,7 +142,7 @@ impl Builder for Started {
         // Two clusters at once would need the same addresses.
         self.kept.borrow_mut().take();
         let plan = Plan { is_dynamic: true, ..self.starter.plan(&ids, &config) };
-        let mut cluster = self.starter.start_as(&plan, |nodes| serving(nodes, Kept::default()))?;
+        let mut cluster = self.starter.start_as(&plan, |nodes| serving(nodes, ReusableNodes::default()))?;
         let voters = setup.cluster.iter().filter(|node| !setup.observers.contains(node));
         cluster.establish(&voters.copied().collect::<Vec<_>>())?;
         Ok(Box::new(cluster.with_clients(clients)))
@@ -245,7 +245,7 @@ impl Builder for Reached {
             return Err(Fault::Unsupported(format!("{asked} nodes: the cluster has {found}")));
         }
         let clients = ClientSettings::of_guest(setup, "cluster")?;
-        Ok(Box::new(Cluster::new(Wire::new(&self.places), None, Kept::default())?.with_clients(clients)))
+        Ok(Box::new(Cluster::new(Wire::new(&self.places), None, ReusableNodes::default())?.with_clients(clients)))
     }
 }
 

@@ -22,9 +22,9 @@ use highwater_wire::ErrorCode;
 use highwater_wire::messages::ProduceRequest;
 use highwater_wire::messages::produce::request::{PartitionProduceData, TopicProduceData};
 
-use crate::compat::Broad;
+use crate::compat::AllVersions;
 use crate::records::{self, Draft, Stored};
-use crate::wire::{CONSUMER, EARLIEST, LATEST, Silence, Wire, connection_config};
+use crate::wire::{CONSUMER, EARLIEST, LATEST, NoResponse, Wire, connection_config};
 
 /// The newest version of Produce that identifies topics by name.
 const PRODUCE_BY_NAME: i16 = 12;
@@ -232,7 +232,7 @@ impl Wire {
 }
 
 /// Turns a missing response into a refusal, unless there will never be one.
-fn not_yet(silence: Silence) -> Fault {
+fn not_yet(silence: NoResponse) -> Fault {
     match silence.into() {
         Fault::InDoubt(why) => Fault::Refused(why),
         fault => fault,
@@ -279,7 +279,7 @@ pub(crate) async fn send(
     draft: &Draft<'_>,
     left: Duration,
 ) -> Result<Option<u64>, ClientError> {
-    let version = to.version::<Broad<ProduceRequest>>(PRODUCE_BY_NAME)?;
+    let version = to.version::<AllVersions<ProduceRequest>>(PRODUCE_BY_NAME)?;
     let data = PartitionProduceData { index: 0, records: Some(draft.bytes(version).into()) };
     let topic_data =
         vec![TopicProduceData { name: topic.into(), partition_data: vec![data], ..Default::default() }];
@@ -294,10 +294,10 @@ pub(crate) async fn send(
         topic_data,
     };
     if acks == Acks::None {
-        to.post(&Broad(request), version).await?;
+        to.post(&AllVersions(request), version).await?;
         return Ok(None);
     }
-    let answer = to.ask_for(&Broad(request), version, left + GRACE).await?.0;
+    let answer = to.ask_for(&AllVersions(request), version, left + GRACE).await?.0;
     let partition = answer.responses.into_iter().flat_map(|topic| topic.partition_responses).next();
     let empty = || ClientError::InDoubt {
         place: to.place().to_owned(),
@@ -318,7 +318,7 @@ pub(crate) async fn send(
 
 /// Classifies the failure of a Produce request that was sent.
 pub(crate) fn failed(acks: Acks, error: ClientError) -> Fault {
-    let Some(code) = error.code() else { return Silence::Asking(error).into() };
+    let Some(code) = error.code() else { return NoResponse::Asking(error).into() };
     // A leader can be deposed after the append only if it waits for other replicas.
     let before_append = matches!(code, ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH);
     if error.is_in_doubt() && !(before_append && acks != Acks::All) {

@@ -18,9 +18,9 @@ const TRIALS: u8 = 3;
 /// A message that also supports the versions that Kafka 4 dropped, and is parsed as leniently as by Kafka's
 /// Java client.
 #[derive(Debug, Default)]
-pub(crate) struct Broad<M>(pub(crate) M);
+pub(crate) struct AllVersions<M>(pub(crate) M);
 
-impl<M: Wire> Wire for Broad<M> {
+impl<M: Wire> Wire for AllVersions<M> {
     fn put(&self, form: Form, out: &mut Output) {
         self.0.put(form, out);
     }
@@ -30,7 +30,7 @@ impl<M: Wire> Wire for Broad<M> {
     }
 }
 
-impl<M: Message> Message for Broad<M> {
+impl<M: Message> Message for AllVersions<M> {
     const NAME: &'static str = M::NAME;
     const KEY: i16 = M::KEY;
     const VERSIONS: RangeInclusive<i16> = oldest(M::KEY, *M::VERSIONS.start())..=*M::VERSIONS.end();
@@ -41,9 +41,9 @@ impl<M: Message> Message for Broad<M> {
     }
 }
 
-impl<R: ApiRequest> ApiRequest for Broad<R> {
+impl<R: ApiRequest> ApiRequest for AllVersions<R> {
     const API_KEY: ApiKey = R::API_KEY;
-    type Response = Broad<R::Response>;
+    type Response = AllVersions<R::Response>;
 }
 
 /// The oldest version of an API that the suite speaks. The schemas of these four say which fields their old versions lack.
@@ -102,7 +102,7 @@ impl Dialect {
         if listener == Listener::Broker && self.given_up(R::API_KEY).is_some() {
             return Err(ClientError::Unsupported { place: to.place().to_owned(), api: R::API_KEY.name() });
         }
-        to.version::<Broad<R>>(highest)
+        to.version::<AllVersions<R>>(highest)
     }
 
     pub(crate) fn answered(&mut self, api: ApiKey) {
@@ -160,10 +160,10 @@ mod tests {
     fn old_versions_lack_the_later_fields() {
         // Length, key, version, correlation id and a null client id.
         const HEADER: usize = 14;
-        let produce = |version| Frame::request(&Broad(ProduceRequest::default()), version, 0, None);
+        let produce = |version| Frame::request(&AllVersions(ProduceRequest::default()), version, 0, None);
         assert_eq!(produce(2).map(|frame| frame.len() - HEADER), Ok(10));
         assert_eq!(produce(3).map(|frame| frame.len() - HEADER), Ok(12));
-        let fetch = |version| Frame::request(&Broad(FetchRequest::default()), version, 0, None);
+        let fetch = |version| Frame::request(&AllVersions(FetchRequest::default()), version, 0, None);
         assert_eq!(
             [2, 3, 4].map(|version| fetch(version).map(|frame| frame.len() - HEADER)),
             [16, 20, 21].map(Ok)
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn bytes_after_an_answer_are_ignored() {
-        assert!(Broad::<ProduceResponse>::decode(2, Bytes::from_static(&[0; 11])).is_ok());
+        assert!(AllVersions::<ProduceResponse>::decode(2, Bytes::from_static(&[0; 11])).is_ok());
     }
 
     #[test]

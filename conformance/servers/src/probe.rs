@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::Fault;
-use highwater_conformance_suite::targets::probe::{Edge, Landmark, ProbeRequest, ProbeResponse};
+use highwater_conformance_suite::targets::probe::{Edge, ProbeParameter, ProbeRequest, ProbeResponse};
 use highwater_core::batch::{BatchError, batches};
 use highwater_core::controller::{Image, MetadataRecord};
 use highwater_core::{NodeId, Uuid};
@@ -338,33 +338,33 @@ impl Wire {
         &mut self,
         node: Member,
         topic: Option<&str>,
-        landmark: &Landmark,
+        landmark: &ProbeParameter,
     ) -> Result<Option<i64>, Fault> {
-        if let Landmark::BrokerEpoch(member) = landmark {
+        if let ProbeParameter::BrokerEpoch(member) = landmark {
             let id = NodeId(self.broker_id(*member)?);
             return Ok(self.image(node).await?.broker(id).map(|broker| broker.epoch));
         }
         let Some(topic) = topic else { return self.landmark_of_quorum(node, landmark).await };
         let edge = match landmark {
-            Landmark::Epoch => {
+            ProbeParameter::Epoch => {
                 let view = self.partition(node, topic).await?;
                 if view.is_some() {
                     self.offers_epochs()?;
                 }
                 return Ok(view.and_then(|view| i64::try_from(view.leader_epoch).ok()));
             }
-            Landmark::PartitionEpoch => {
+            ProbeParameter::PartitionEpoch => {
                 let image = self.image(node).await?;
                 let state = image.topic_id(topic).and_then(|topic| image.partition(topic, 0));
                 return Ok(state.map(|state| state.partition_epoch.into()));
             }
-            Landmark::OffsetOf(value) | Landmark::EpochOf(value) => {
+            ProbeParameter::OffsetOf(value) | ProbeParameter::EpochOf(value) => {
                 let placed = self.find(node, topic, value).await?;
-                let is_epoch = matches!(landmark, Landmark::EpochOf(_));
+                let is_epoch = matches!(landmark, ProbeParameter::EpochOf(_));
                 return Ok(placed.map(|record| if is_epoch { record.epoch.into() } else { record.offset }));
             }
-            Landmark::Start => EARLIEST,
-            Landmark::End | Landmark::BrokerEpoch(_) => LATEST,
+            ProbeParameter::Start => EARLIEST,
+            ProbeParameter::End | ProbeParameter::BrokerEpoch(_) => LATEST,
         };
         self.offset(node, topic, edge).await
     }
@@ -375,14 +375,14 @@ impl Wire {
         Ok(found.filter(|found| found.error_code == 0).map(|found| found.offset))
     }
 
-    async fn landmark_of_quorum(&mut self, node: Member, landmark: &Landmark) -> Result<Option<i64>, Fault> {
+    async fn landmark_of_quorum(&mut self, node: Member, landmark: &ProbeParameter) -> Result<Option<i64>, Fault> {
         let Some((leader, epoch)) = self.controller(node).await? else { return Ok(None) };
         match landmark {
-            Landmark::Epoch => Ok(Some(epoch.into())),
-            Landmark::Start | Landmark::End if leader != node => Ok(None),
-            Landmark::Start | Landmark::End => {
+            ProbeParameter::Epoch => Ok(Some(epoch.into())),
+            ProbeParameter::Start | ProbeParameter::End if leader != node => Ok(None),
+            ProbeParameter::Start | ProbeParameter::End => {
                 let (_, end, start) = self.metadata_log(node, epoch).await?;
-                Ok(Some(if *landmark == Landmark::End { end } else { start }))
+                Ok(Some(if *landmark == ProbeParameter::End { end } else { start }))
             }
             _ => Ok(None),
         }

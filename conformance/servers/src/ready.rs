@@ -7,7 +7,7 @@ use highwater_conformance_suite::targets::Fault;
 use tokio::runtime::Runtime;
 
 use crate::nodes::Nodes;
-use crate::wire::{Silence, Wire};
+use crate::wire::{NoResponse, Wire};
 
 /// The polling interval.
 pub(crate) const LOOK: Duration = Duration::from_millis(30);
@@ -34,7 +34,7 @@ pub(crate) async fn unready(
     for &node in &members {
         let brokers = match wire.metadata(node, None).await {
             Ok(answer) => answer.brokers,
-            Err(Silence::Fault(fault)) => return Err(fault),
+            Err(NoResponse::Fault(fault)) => return Err(fault),
             Err(silence) => {
                 return Ok(Some((node, format!("it does not respond to Kafka's Metadata: {silence}"))));
             }

@@ -10,7 +10,7 @@ use highwater_conformance_suite::targets::cluster::application::Applications;
 use highwater_conformance_suite::targets::cluster::{
     Acks, Clients, Clock, Election, Links, PartitionView, Partitions, Pauses, ReplicaView, Topic,
 };
-use highwater_conformance_suite::targets::probe::{Landmark, ProbeRequest, ProbeResponse, Probes};
+use highwater_conformance_suite::targets::probe::{ProbeParameter, ProbeRequest, ProbeResponse, Probes};
 use highwater_conformance_suite::targets::voters::Voters;
 use highwater_conformance_suite::targets::{Fault, Lifecycle, System};
 use tokio::runtime::{Builder, Runtime};
@@ -26,7 +26,7 @@ use crate::wire::Wire;
 const SERVING: Duration = Duration::from_secs(60);
 
 /// Nodes left over from one scenario for the next, and the topics that remain on them.
-pub(crate) type Kept = Rc<RefCell<Option<(Nodes, Vec<String>)>>>;
+pub(crate) type ReusableNodes = Rc<RefCell<Option<(Nodes, Vec<String>)>>>;
 
 /// A cluster of real processes.
 pub(crate) struct Cluster {
@@ -40,7 +40,7 @@ pub(crate) struct Cluster {
     topics: BTreeMap<String, String>,
     /// Whether the nodes can be reused for another scenario.
     is_clean: bool,
-    kept: Kept,
+    kept: ReusableNodes,
 }
 
 pub(crate) fn runtime(builder: &mut Builder) -> Result<Runtime, Fault> {
@@ -49,7 +49,7 @@ pub(crate) fn runtime(builder: &mut Builder) -> Result<Runtime, Fault> {
 
 impl Cluster {
     /// Creates a cluster. `nodes` are those that the suite started, if any.
-    pub(crate) fn new(wire: Wire, nodes: Option<Nodes>, kept: Kept) -> Result<Self, Fault> {
+    pub(crate) fn new(wire: Wire, nodes: Option<Nodes>, kept: ReusableNodes) -> Result<Self, Fault> {
         let runtime = runtime(&mut Builder::new_current_thread())?;
         Ok(Self { wire, runtime, nodes, adapter: None, topics: BTreeMap::new(), is_clean: true, kept })
     }
@@ -295,7 +295,7 @@ impl Probes for Cluster {
         &mut self,
         node: Member,
         topic: Option<&str>,
-        landmark: &Landmark,
+        landmark: &ProbeParameter,
     ) -> Result<Option<i64>, Fault> {
         let topic = topic.map(|topic| self.real(topic));
         self.of_node(node, async |wire| wire.landmark(node, topic.as_deref(), landmark).await)

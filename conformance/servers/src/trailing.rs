@@ -11,7 +11,7 @@ use highwater_wire::messages::{MetadataRequest, MetadataResponse};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::compat::Broad;
+use crate::compat::AllVersions;
 use crate::wire::connection_config;
 
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -46,5 +46,5 @@ async fn exchange(
     stream.write_all(&frame).await?;
     let (length, mut answer) = (stream.read_u32().await?, Vec::new());
     stream.take(length.into()).read_to_end(&mut answer).await?;
-    Ok(decode_response::<Broad<MetadataRequest>>(version, answer.into())?.0)
+    Ok(decode_response::<AllVersions<MetadataRequest>>(version, answer.into())?.0)
 }

@@ -16,7 +16,7 @@ use crate::admin::{ATTEMPT, Refusal, check};
 use crate::client::{GRACE, milliseconds};
 use crate::ready::LOOK;
 use crate::system::Cluster;
-use crate::wire::{Silence, Wire, connection_config, describe_quorum, if_any};
+use crate::wire::{NoResponse, Wire, connection_config, describe_quorum, if_any};
 
 /// The name of the controllers' listener, which a launch file has to use.
 const LISTENER: Str = Str::from_static("CONTROLLER");
@@ -57,7 +57,7 @@ impl Wire {
     async fn ask_for_change<R: ApiRequest>(&mut self, at: Member, request: &R) -> Result<R::Response, Fault> {
         let connection = Connection::open(&self.address(at)?, &connection_config(ATTEMPT + GRACE)).await;
         let connection = connection.map_err(|error| Fault::Refused(error.to_string()))?;
-        connection.ask(request).await.map_err(|error| Silence::Asking(error).into())
+        connection.ask(request).await.map_err(|error| NoResponse::Asking(error).into())
     }
 }
 

@@ -37,7 +37,7 @@ use highwater_wire::messages::{
 use highwater_wire::{ApiKey, ApiRequest, ErrorCode, Str};
 
 use crate::Place;
-use crate::compat::{Broad, Dialect, LeaderCount};
+use crate::compat::{AllVersions, Dialect, LeaderCount};
 use crate::settings::ClientSettings;
 
 /// The response timeout for a node that has responded before.
@@ -70,7 +70,7 @@ pub(crate) enum Listener {
 
 /// A node's address and connections.
 #[derive(Debug)]
-struct Seat {
+struct NodeConnections {
     /// Its id in the protocol.
     broker_id: i32,
     place: Place,
@@ -82,7 +82,7 @@ struct Seat {
 /// The connections to all nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Wire {
-    seats: BTreeMap<Member, Seat>,
+    seats: BTreeMap<Member, NodeConnections>,
     /// The nodes that are running and not paused. Set before each operation that may use any node.
     pub(crate) awake: Vec<Member>,
     pub(crate) settings: ClientSettings,
@@ -118,7 +118,7 @@ pub(crate) fn metadata_request(topic: &str, allow_auto_topic_creation: bool) -> 
 impl Wire {
     /// Names the nodes in id order, so n1 has the lowest id.
     pub(crate) fn new(places: &BTreeMap<i32, Place>) -> Self {
-        let seat = |(&id, place): (&i32, &Place)| Seat {
+        let seat = |(&id, place): (&i32, &Place)| NodeConnections {
             broker_id: id,
             place: place.clone(),
             broker: None,
@@ -134,7 +134,7 @@ impl Wire {
         self.seats.keys().copied().collect()
     }
 
-    fn seat(&mut self, node: Member) -> Result<&mut Seat, Fault> {
+    fn seat(&mut self, node: Member) -> Result<&mut NodeConnections, Fault> {
         let known = self.seats.len();
         let unknown = || Fault::Unsupported(format!("{node}: there are {known} nodes"));
         self.seats.get_mut(&node).ok_or_else(unknown)
@@ -204,7 +204,7 @@ impl Wire {
         &mut self,
         node: Member,
         request: &R,
-    ) -> Result<R::Response, Silence> {
+    ) -> Result<R::Response, NoResponse> {
         self.ask_in(node, request, i16::MAX, None).await
     }
 
@@ -215,7 +215,7 @@ impl Wire {
         request: &R,
         highest: i16,
         wait: Option<Duration>,
-    ) -> Result<R::Response, Silence> {
+    ) -> Result<R::Response, NoResponse> {
         self.send_to(node, Listener::Broker, request, highest, wait).await
     }
 
@@ -226,12 +226,12 @@ impl Wire {
         request: &R,
         highest: i16,
         wait: Option<Duration>,
-    ) -> Result<R::Response, Silence> {
+    ) -> Result<R::Response, NoResponse> {
         let connection = self.connect(node, listener).await?;
         let version = self.dialect.version::<R>(&connection, listener, highest)?;
         let wait = wait.unwrap_or(self.seat(node)?.patience);
         let began = Instant::now();
-        let answer = connection.submit(&Broad(request.clone()), version).await?.within(wait).await;
+        let answer = connection.submit(&AllVersions(request.clone()), version).await?.within(wait).await;
         let timed_out = began.elapsed() >= wait;
         let seat = self.seat(node)?;
         match &answer {
@@ -252,7 +252,7 @@ impl Wire {
     }
 
     /// Returns the connection to a node, opening one if needed. A connection that timed out is closed.
-    pub(crate) async fn connect(&mut self, node: Member, listener: Listener) -> Result<Connection, Silence> {
+    pub(crate) async fn connect(&mut self, node: Member, listener: Listener) -> Result<Connection, NoResponse> {
         let seat = self.seat(node)?;
         let (held, place) = match listener {
             Listener::Broker => (&mut seat.broker, Some(seat.place.broker_address())),
@@ -277,7 +277,7 @@ impl Wire {
     /// Whether a node answers the one request that every broker supports.
     async fn serves(&mut self, node: Member) -> bool {
         let Ok(connection) = self.connect(node, Listener::Broker).await else { return false };
-        connection.ask_for(&Broad(MetadataRequest::default()), i16::MAX, PATIENCE).await.is_ok()
+        connection.ask_for(&AllVersions(MetadataRequest::default()), i16::MAX, PATIENCE).await.is_ok()
     }
 
     /// Whether the suite knows where the node's controller listens.
@@ -302,8 +302,8 @@ impl Wire {
             };
             let answer = match self.ask(node, &request).await {
                 Ok(answer) => answer,
-                Err(Silence::Fault(fault)) => return Err(fault),
-                Err(Silence::Asking(_)) => return Ok(None),
+                Err(NoResponse::Fault(fault)) => return Err(fault),
+                Err(NoResponse::Asking(_)) => return Ok(None),
             };
             let mut partitions = answer.topics.into_iter().flat_map(|topic| topic.partitions);
             if let Some(found) = partitions.find(|found| found.partition_index == 0) {
@@ -351,7 +351,7 @@ impl Wire {
         &mut self,
         node: Member,
         topic: Option<&str>,
-    ) -> Result<MetadataResponse, Silence> {
+    ) -> Result<MetadataResponse, NoResponse> {
         self.connect(node, Listener::Broker).await?;
         let mut request = metadata_request(topic.unwrap_or_default(), false);
         if topic.is_none() {
@@ -388,7 +388,7 @@ impl Wire {
         replica_id: i32,
         timestamp: i64,
         current_leader_epoch: i32,
-    ) -> Result<Option<ListOffsetsPartitionResponse>, Silence> {
+    ) -> Result<Option<ListOffsetsPartitionResponse>, NoResponse> {
         let partitions = vec![ListOffsetsPartition { partition_index: 0, current_leader_epoch, timestamp }];
         let mut request = ListOffsetsRequest {
             replica_id,
@@ -417,7 +417,7 @@ impl Wire {
         bytes: i32,
         rack: &str,
         max_wait_ms: i32,
-    ) -> Result<Option<Fetched>, Silence> {
+    ) -> Result<Option<Fetched>, NoResponse> {
         let partition = FetchPartition { fetch_offset, partition_max_bytes: bytes, ..Default::default() };
         let topic = FetchTopic { topic: topic.into(), partitions: vec![partition], ..Default::default() };
         let request = FetchRequest {
@@ -449,7 +449,7 @@ impl Wire {
         let request = FetchRequest { max_bytes: 1, topics: vec![topic], ..Default::default() };
         let answer = match self.send_to(node, Listener::Controller, &request, i16::MAX, None).await {
             Ok(answer) => answer,
-            Err(Silence::Asking(ClientError::Unsupported { .. })) => {
+            Err(NoResponse::Asking(ClientError::Unsupported { .. })) => {
                 return self.controller_by_quorum(node, Listener::Broker).await;
             }
             Err(silence) => return if_any(Err(silence)),
@@ -472,7 +472,7 @@ impl Wire {
     ) -> Result<Option<(Member, i32)>, Fault> {
         let answer = match self.send_to(node, listener, &describe_quorum(), i16::MAX, None).await {
             Ok(answer) => answer,
-            Err(Silence::Asking(ClientError::Unsupported { .. })) => {
+            Err(NoResponse::Asking(ClientError::Unsupported { .. })) => {
                 return self.controller_by_metadata(node).await;
             }
             Err(silence) => return if_any(Err(silence)),
@@ -508,47 +508,47 @@ impl Wire {
 
 /// Why there is no response.
 #[derive(Debug)]
-pub(crate) enum Silence {
+pub(crate) enum NoResponse {
     /// The request was sent, or sending it failed.
     Asking(ClientError),
     /// The request could not even be attempted.
     Fault(Fault),
 }
 
-impl From<ClientError> for Silence {
+impl From<ClientError> for NoResponse {
     fn from(error: ClientError) -> Self {
         Self::Asking(error)
     }
 }
 
-impl From<Fault> for Silence {
+impl From<Fault> for NoResponse {
     fn from(fault: Fault) -> Self {
         Self::Fault(fault)
     }
 }
 
 /// The fault says whether a response may come another time, or never will.
-impl From<Silence> for Fault {
-    fn from(silence: Silence) -> Self {
+impl From<NoResponse> for Fault {
+    fn from(silence: NoResponse) -> Self {
         match silence {
-            Silence::Fault(fault) => fault,
-            Silence::Asking(ClientError::Unsupported { api, .. }) => {
+            NoResponse::Fault(fault) => fault,
+            NoResponse::Asking(ClientError::Unsupported { api, .. }) => {
                 Self::Unsupported(format!("the broker has no {api}"))
             }
-            Silence::Asking(error) => Self::InDoubt(error.to_string()),
+            NoResponse::Asking(error) => Self::InDoubt(error.to_string()),
         }
     }
 }
 
 /// Treats a missing response as `None` instead of a fault, since the node may be starting or stopping.
-pub(crate) fn if_any<T>(response: Result<T, Silence>) -> Result<Option<T>, Fault> {
+pub(crate) fn if_any<T>(response: Result<T, NoResponse>) -> Result<Option<T>, Fault> {
     match response.map_err(Fault::from) {
         Err(Fault::InDoubt(_)) => Ok(None),
         response => response.map(Some),
     }
 }
 
-impl std::fmt::Display for Silence {
+impl std::fmt::Display for NoResponse {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Asking(error) => write!(f, "{error}"),

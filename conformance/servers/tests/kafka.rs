@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use highwater_conformance_servers::{Product, Started};
-use highwater_conformance_suite::scenario::About;
+use highwater_conformance_suite::scenario::ScenarioKind;
 
 /// All cases together take at most 15 minutes on a mostly idle machine. A run longer than this is hung.
 const WITHIN: Duration = Duration::from_secs(30 * 60);
@@ -40,5 +40,5 @@ fn kafka_does_as_the_plays_and_the_cases_say() {
     plays::controller_that_is_killed_is_followed(&mut kafka);
     plays::disk_that_is_lost_is_filled_again(&mut kafka);
     plays::follower_that_is_not_heard_leaves_the_isr_until_healed(&mut kafka);
-    plays::cases::hold(&mut kafka, About::Cluster, EXPECTED_FAILURES, WITHIN);
+    plays::cases::hold(&mut kafka, ScenarioKind::Cluster, EXPECTED_FAILURES, WITHIN);
 }

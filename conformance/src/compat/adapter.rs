@@ -7,11 +7,11 @@ use std::sync::{Mutex, PoisonError};
 
 use highwater_conformance_suite::adapter::protocol::{self, Response};
 use highwater_conformance_suite::adapter::{
-    self as current, ClusterAct, EnsembleAct, Finding, GroundAct, Limits, ReportedLeadership, Validity,
+    self as current, ClusterAct, EnsembleAct, Finding, EnvironmentAct, Limits, ReportedLeadership, Validity,
 };
 use highwater_conformance_suite::scenario::{Member, Value};
 use highwater_conformance_suite::targets::cluster::{PartitionView, ReplicaView};
-use highwater_conformance_suite::targets::ensemble::{ServerView, Standing, ZabView, Znode};
+use highwater_conformance_suite::targets::ensemble::{ServerView, CandidateStatus, ZabView, Znode};
 use highwater_conformance_suite::targets::events::Event;
 use highwater_conformance_suite::targets::{Envelope, NodeView, Setup, probe};
 use schemars::JsonSchema;
@@ -62,7 +62,7 @@ pub enum Outcome {
     /// For `znode`.
     Znode(Znode),
     /// For `standing`.
-    Standing(Standing),
+    Standing(CandidateStatus),
     /// For `beliefs`.
     Beliefs(Vec<ReportedLeadership>),
     /// For `ask`.
@@ -191,7 +191,7 @@ pub enum Act {
     Bye,
     /// An act on machines or the network between them.
     #[serde(untagged)]
-    Ground(GroundAct),
+    Ground(EnvironmentAct),
     /// An act on a cluster of brokers.
     #[serde(untagged)]
     Cluster(ClusterAct),
@@ -241,8 +241,8 @@ fn promise(act: protocol::Act) -> (&'static str, &'static [Capability]) {
     (word, LISTS.lock().unwrap_or_else(PoisonError::into_inner).entry(word).or_insert_with(list))
 }
 
-impl From<GroundAct> for Act {
-    fn from(act: GroundAct) -> Self {
+impl From<EnvironmentAct> for Act {
+    fn from(act: EnvironmentAct) -> Self {
         Self::Ground(act)
     }
 }

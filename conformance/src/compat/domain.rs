@@ -9,8 +9,8 @@ use highwater_conformance_suite::explore::domain::{self as current, Extend};
 use highwater_conformance_suite::explore::ensemble::clients;
 use highwater_conformance_suite::explore::{self, archive};
 use highwater_conformance_suite::play::Verdict;
-use highwater_conformance_suite::scenario::{About, Acks, Client, Election, Member};
-use highwater_conformance_suite::targets::ensemble::Standing;
+use highwater_conformance_suite::scenario::{ScenarioKind, Acks, Client, Election, Member};
+use highwater_conformance_suite::targets::ensemble::CandidateStatus;
 
 use super::capability::{self, Capability};
 use super::each;
@@ -56,11 +56,11 @@ impl<T: current::Domain> Domain for T {
 }
 
 /// See [`explore::domain_of`].
-pub fn domain_of(about: About) -> &'static dyn Domain {
+pub fn domain_of(about: ScenarioKind) -> &'static dyn Domain {
     match about {
-        About::Quorum => &explore::quorum::Quorums,
-        About::Cluster => &explore::cluster::Clusters,
-        About::Ensemble => &explore::ensemble::Ensembles,
+        ScenarioKind::Quorum => &explore::quorum::Quorums,
+        ScenarioKind::Cluster => &explore::cluster::Clusters,
+        ScenarioKind::Ensemble => &explore::ensemble::Ensembles,
     }
 }
 
@@ -232,7 +232,7 @@ pub struct Candidates(clients::Candidates);
 
 impl Candidates {
     /// The class of a step.
-    pub fn class(&mut self, step: &Step, standings: &BTreeMap<Client, Standing>) -> Option<String> {
+    pub fn class(&mut self, step: &Step, standings: &BTreeMap<Client, CandidateStatus>) -> Option<String> {
         self.0.class(&step.current(), standings)
     }
 }

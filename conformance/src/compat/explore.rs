@@ -8,7 +8,7 @@ use std::time::Duration;
 use highwater_conformance_suite as suite;
 use suite::explore::{self as current, Coverage, set};
 use suite::results::{CaseReport, Report};
-use suite::scenario::About;
+use suite::scenario::ScenarioKind;
 use suite::suite::{Known, Observer, Options};
 
 use super::each;
@@ -21,7 +21,7 @@ pub struct Part {
     /// Its id in reports.
     pub id: &'static str,
     /// The kind of system that it tests.
-    pub about: About,
+    pub about: ScenarioKind,
     inner: current::Part,
 }
 

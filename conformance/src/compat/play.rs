@@ -37,7 +37,7 @@ pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
 
 /// The result of an improvised run.
 #[derive(Debug, Clone)]
-pub struct Improvised {
+pub struct OnlineRun {
     /// What happened, and how it ended.
     pub played: Played,
     /// The steps as they were actually taken. They form a plain scenario in which no step needs skipping.
@@ -50,10 +50,10 @@ pub fn improvise(
     builder: &mut dyn Builder,
     seed: u64,
     next: &mut dyn FnMut(&Situation) -> Option<Step>,
-) -> Improvised {
+) -> OnlineRun {
     let mut next = |at: &Situation| next(at).map(Into::into);
     let run = suite::play::improvise(&head.current(), &mut AsCurrent(builder), seed, &mut next);
-    Improvised { taken: each(&run.taken), played: run.played }
+    OnlineRun { taken: each(&run.taken), played: run.played }
 }
 
 /// What a story is about.

@@ -10,7 +10,7 @@ use highwater_model::kraft::Rules;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use suite::scenario::{
-    About, Judge, Member, ParseError, RequirementLevel, Scenario as Current, Topic, stored,
+    ScenarioKind, Judge, Member, ParseError, RequirementLevel, Scenario as Current, Topic, stored,
 };
 
 use super::capability::{Capability, Extension};
@@ -134,7 +134,7 @@ impl Scenario {
     }
 
     /// The kind of system that the scenario tests.
-    pub fn about(&self) -> About {
+    pub fn about(&self) -> ScenarioKind {
         self.current().about()
     }
 

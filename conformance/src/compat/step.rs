@@ -4,7 +4,7 @@ use std::fmt;
 
 use highwater_conformance_suite::scenario::{
     ClientAction, Election, Expectation, Forged, ForgedNotification, LiveStep, Member, MessageSelector,
-    ProbeStep, Produce, Step as Current, Topic, Usage, Value, VoterStep, Who, stored,
+    ProbeStep, Produce, Step as Current, Topic, Usage, Value, VoterStep, NodeRef, stored,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -19,45 +19,45 @@ pub enum Step {
     /// Kills the process. Everything it wrote survives, flushed or not.
     Kill {
         /// The node.
-        node: Who,
+        node: NodeRef,
     },
     /// Crashes the machine. Unflushed data is lost.
     Crash {
         /// The node.
-        node: Who,
+        node: NodeRef,
     },
     /// Shuts the node down gracefully. Clusters only.
     Stop {
         /// The node.
-        node: Who,
+        node: NodeRef,
     },
     /// Restarts the node from its disk.
     Start {
         /// The node.
-        node: Who,
+        node: NodeRef,
     },
     /// Wipes the node's disk, so that it comes back empty.
     Wipe {
         /// The node.
-        node: Who,
+        node: NodeRef,
     },
     /// Cuts the link in one direction. Messages in flight on it are lost too.
     Cut {
         /// The sender.
-        from: Who,
+        from: NodeRef,
         /// The receiver.
-        to: Who,
+        to: NodeRef,
     },
     /// Cuts all links to and from the node.
     Isolate {
         /// The node.
-        node: Who,
+        node: NodeRef,
     },
     /// Restores the node's links, or all links if no node is given.
     Heal {
         /// The node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        node: Option<Who>,
+        node: Option<NodeRef>,
     },
     /// Fires the node's timeout for not hearing from a leader or a majority. The messages it sends stay in
     /// flight.
@@ -133,12 +133,12 @@ pub enum Step {
     /// Pauses the process. Clusters only, like all the following steps except expectations.
     Pause {
         /// The node.
-        node: Who,
+        node: NodeRef,
     },
     /// Resumes a paused process.
     Resume {
         /// The node.
-        node: Who,
+        node: NodeRef,
     },
     /// Creates a topic and waits until all running nodes know it.
     Create(Topic),

@@ -58,7 +58,7 @@ pub struct ConnectOptions<'a> {
 
 /// The handshake message in which a process describes itself.
 #[derive(Debug, Serialize, Deserialize)]
-struct Introduction {
+struct Handshake {
     index: usize,
     charter: SearchParameters,
 }
@@ -73,7 +73,7 @@ pub fn meet(meeting: ConnectOptions<'_>) -> Result<Flow, String> {
     let ConnectOptions { index, addresses, .. } = meeting;
     let mut charter = meeting.charter.clone();
     charter.add("the number of processes", addresses.len());
-    let introduction = Introduction { index, charter };
+    let introduction = Handshake { index, charter };
     let watch = Arc::new(Watch::default());
     let sockets = connect(&meeting, &introduction)?;
     let link = |(process, socket): (usize, Option<TcpStream>)| {
@@ -86,7 +86,7 @@ pub fn meet(meeting: ConnectOptions<'_>) -> Result<Flow, String> {
 
 fn connect(
     meeting: &ConnectOptions<'_>,
-    introduction: &Introduction,
+    introduction: &Handshake,
 ) -> Result<Vec<Option<TcpStream>>, String> {
     let ConnectOptions { index, addresses, .. } = *meeting;
     let own = &addresses[index];
@@ -174,10 +174,10 @@ fn call(address: &str) -> io::Result<TcpStream> {
 fn introduce(
     meeting: &ConnectOptions<'_>,
     mut socket: TcpStream,
-    own: &Introduction,
+    own: &Handshake,
     expected: Option<usize>,
 ) -> Result<Option<(usize, TcpStream)>, String> {
-    let mut exchange = || -> io::Result<Introduction> {
+    let mut exchange = || -> io::Result<Handshake> {
         socket.set_nonblocking(false)?;
         socket.set_read_timeout(Some(INTRODUCTION_MAX))?;
         let text = serde_json::to_vec(own)?;

@@ -1,6 +1,6 @@
 //! Which properties a safety search has decided, and by which states.
 
-use super::checkpoint::FoundBefore;
+use super::checkpoint::SavedDiscovery;
 use super::options::Options;
 use super::outcome::PropertyVerdict;
 use super::search::DEADLOCK;
@@ -80,8 +80,8 @@ impl Findings {
     }
 
     /// The sightings, for a checkpoint.
-    pub(crate) fn save(&self) -> Vec<FoundBefore> {
-        let save = |sighting: &Discovery| FoundBefore {
+    pub(crate) fn save(&self) -> Vec<SavedDiscovery> {
+        let save = |sighting: &Discovery| SavedDiscovery {
             claim: self.properties[sighting.property].name.to_owned(),
             fingerprint: sighting.fingerprint,
             level: sighting.level,
@@ -90,8 +90,8 @@ impl Findings {
     }
 
     /// Restores the sightings from a checkpoint.
-    pub(crate) fn restore(&mut self, found: &[FoundBefore]) {
-        for FoundBefore { claim, fingerprint, level } in found {
+    pub(crate) fn restore(&mut self, found: &[SavedDiscovery]) {
+        for SavedDiscovery { claim, fingerprint, level } in found {
             if let Some(property) = self.position(claim) {
                 self.sightings[property] =
                     Some(Discovery { property, fingerprint: *fingerprint, level: *level });

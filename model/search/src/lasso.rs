@@ -31,7 +31,7 @@ pub const BYTES_PER_STATE: u64 = 37;
 /// The fair behaviour that passes `from` and never reaches `to` afterwards, with the shortest path to its
 /// cycle; `None` if there is none.
 pub fn find(graph: &Edges, from: States<'_>, to: States<'_>) -> Option<Lasso> {
-    let owing = Owing::search(graph, from, to);
+    let owing = PendingStates::search(graph, from, to);
     let fair = fair_components(graph, &owing);
     // `owing` is ordered by distance, so the first hit is the nearest.
     let entry = *owing.order.iter().find(|&&state| fair.contains(state))?;
@@ -43,20 +43,20 @@ pub fn find(graph: &Edges, from: States<'_>, to: States<'_>) -> Option<Lasso> {
 ///
 /// [`find`] compares classes only within a component, so each component may number its classes in its own way.
 pub fn components(graph: &Edges, from: States<'_>, to: States<'_>) -> (Vec<u32>, Vec<u32>) {
-    let owing = Owing::search(graph, from, to);
+    let owing = PendingStates::search(graph, from, to);
     let component = fair_components(graph, &owing).component;
     (owing.order, component)
 }
 
 /// The states in which `to` may be pending: those reached from `from` without passing `to`.
-struct Owing {
+struct PendingStates {
     /// Sorted by the length of the shortest behaviour with `to` pending there, then by discovery.
     order: Vec<u32>,
     /// Each state's predecessor on that behaviour. A state is its own parent if `to` becomes pending there.
     parents: Vec<u32>,
 }
 
-impl Owing {
+impl PendingStates {
     fn search(graph: &Edges, from: States<'_>, to: States<'_>) -> Self {
         let avoids: Vec<bool> = (0..graph.len() as u32).map(|state| !to(state)).collect();
         let mut order: Vec<u32> = Vec::new();
@@ -125,7 +125,7 @@ impl Components {
 }
 
 /// Tarjan's algorithm with an explicit stack.
-fn fair_components(graph: &Edges, owing: &Owing) -> Components {
+fn fair_components(graph: &Edges, owing: &PendingStates) -> Components {
     const UNVISITED: u32 = 0;
     let mut found = Components { component: vec![NOWHERE; graph.len()], fair: Vec::new() };
     // Each state's visit number and lowlink.

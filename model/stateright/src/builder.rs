@@ -16,7 +16,7 @@ use crate::subject::Symmetry;
 use crate::{Checkable, Running, draw, run};
 
 /// Turns a path into a story.
-pub(crate) type Teller<M> = Box<dyn Fn(&M, Walk<M>, Heading) -> Story + Send + Sync>;
+pub(crate) type StoryBuilder<M> = Box<dyn Fn(&M, Walk<M>, Heading) -> Story + Send + Sync>;
 
 /// Receives the progress of a search.
 pub(crate) type Listener = Box<dyn Fn(&Progress) + Send + Sync>;
@@ -40,7 +40,7 @@ pub(crate) struct Settings<M: Checkable> {
     pub(crate) files: Vec<(Format, PathBuf)>,
     pub(crate) listener: Option<Listener>,
     pub(crate) visitor: Option<Box<dyn CheckerVisitor<M> + Send + Sync>>,
-    pub(crate) teller: Teller<M>,
+    pub(crate) teller: StoryBuilder<M>,
 }
 
 /// A search that has not started.

@@ -49,11 +49,11 @@ pub struct Layout {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zookeeper: Option<String>,
     /// The proxy from each node to each controller. Empty if nodes connect directly.
-    pub quorum_doors: Vec<QuorumDoor>,
+    pub quorum_doors: Vec<QuorumProxy>,
     /// The proxies from each node to each server of the built-in ensemble. Empty if there is no ensemble, or
     /// nodes connect directly.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub ensemble_doors: Vec<EnsembleDoor>,
+    pub ensemble_doors: Vec<EnsembleProxy>,
 }
 
 /// A node.
@@ -95,7 +95,7 @@ pub struct BrokerPorts {
 
 /// The proxy through which a node reaches a controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct QuorumDoor {
+pub struct QuorumProxy {
     /// The connecting node.
     pub from: i32,
     /// The controller.
@@ -106,7 +106,7 @@ pub struct QuorumDoor {
 
 /// The proxies through which a node reaches a coordination server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EnsembleDoor {
+pub struct EnsembleProxy {
     /// The connecting node.
     pub from: i32,
     /// The server.
@@ -117,7 +117,7 @@ pub struct EnsembleDoor {
 
 /// How the controller is elected.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Electorate {
+pub enum ControllerElection {
     /// By a quorum of this many dedicated controllers. With 0, every node is both broker and controller.
     Quorum(u16),
     /// By the ZooKeeper at this address.
@@ -132,7 +132,7 @@ pub struct Shape {
     /// The number of brokers.
     pub nodes: u16,
     /// How the controller is elected.
-    pub electorate: Electorate,
+    pub electorate: ControllerElection,
     /// Whether nodes connect directly, without proxies.
     pub direct: bool,
     /// The first broker's client port; the other brokers use the following ports. `None` picks free ports.
@@ -144,7 +144,7 @@ pub(crate) fn loopback(port: u16) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))
 }
 
-impl Electorate {
+impl ControllerElection {
     /// The number of nodes that are not brokers.
     fn others(&self) -> u16 {
         match self {
@@ -155,7 +155,7 @@ impl Electorate {
 }
 
 /// As spelled on the command line.
-impl fmt::Display for Electorate {
+impl fmt::Display for ControllerElection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Quorum(controllers) => write!(f, "--controllers {controllers}"),
@@ -244,8 +244,8 @@ impl Layout {
             // The dedicated nodes vote. If there are none, all nodes do.
             let elects = others == 0 || !is_broker;
             let (controller, coordination) = match shape.electorate {
-                Electorate::Quorum(_) if elects => (Some(ports.free()?), None),
-                Electorate::Ensemble(_) if elects => (None, Some(ports.of_server()?)),
+                ControllerElection::Quorum(_) if elects => (Some(ports.free()?), None),
+                ControllerElection::Ensemble(_) if elects => (None, Some(ports.of_server()?)),
                 _ => (None, None),
             };
             nodes.push(NodePlan { id, broker, controller, coordination });
@@ -255,17 +255,17 @@ impl Layout {
         for (from, to) in pairs.filter(|(from, to)| !shape.direct && from.id != to.id) {
             let (from, to_id) = (from.id, to.id);
             if to.controller.is_some() {
-                quorum_doors.push(QuorumDoor { from, to: to_id, port: ports.free()? });
+                quorum_doors.push(QuorumProxy { from, to: to_id, port: ports.free()? });
             }
             if to.coordination.is_some() {
-                ensemble_doors.push(EnsembleDoor { from, to: to_id, ports: ports.of_server()? });
+                ensemble_doors.push(EnsembleProxy { from, to: to_id, ports: ports.of_server()? });
             }
         }
         let cluster_id = uuid::format(storage::random_uuid());
         // Each cluster gets its own path in ZooKeeper, unless one is given.
         let zookeeper = match shape.electorate {
-            Electorate::ZooKeeper(servers) if servers.contains('/') => Some(servers),
-            Electorate::ZooKeeper(servers) => Some(format!("{servers}/highwater-{cluster_id}")),
+            ControllerElection::ZooKeeper(servers) if servers.contains('/') => Some(servers),
+            ControllerElection::ZooKeeper(servers) => Some(format!("{servers}/highwater-{cluster_id}")),
             _ => None,
         };
         Ok(Self { version: VERSION, cluster_id, nodes, zookeeper, quorum_doors, ensemble_doors })
@@ -295,9 +295,9 @@ impl Layout {
         Shape {
             nodes: count(|node| node.broker.is_some()),
             electorate: match &self.zookeeper {
-                Some(servers) => Electorate::ZooKeeper(servers.clone()),
-                None if self.has_ensemble() => Electorate::Ensemble(others),
-                None => Electorate::Quorum(others),
+                Some(servers) => ControllerElection::ZooKeeper(servers.clone()),
+                None if self.has_ensemble() => ControllerElection::Ensemble(others),
+                None => ControllerElection::Quorum(others),
             },
             direct: brokers.clone().all(|ports| ports.told == ports.internal),
             port: brokers.next().map(|ports| ports.client),
@@ -532,3 +532,7 @@ pub(crate) fn hold(directory: &Path) -> Result<File, ClusterError> {
         Err(fs::TryLockError::Error(error)) => Err(ClusterError::file(&path, "could not be locked", &error)),
     }
 }
+
+// The former names.
+#[doc(hidden)]
+pub use {ControllerElection as Electorate, EnsembleProxy as EnsembleDoor, QuorumProxy as QuorumDoor};

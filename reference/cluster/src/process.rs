@@ -21,11 +21,11 @@ pub(crate) struct ProcessEvent {
     pub(crate) node: i32,
     /// Which of the node's successive processes this is.
     pub(crate) generation: u64,
-    pub(crate) what: What,
+    pub(crate) what: ProcessEventKind,
 }
 
 #[derive(Debug)]
-pub(crate) enum What {
+pub(crate) enum ProcessEventKind {
     /// It reported that it is serving.
     Serves,
     /// It exited.
@@ -88,7 +88,7 @@ async fn attend(
                 None => return,
             },
             line = next(&mut lines), if lines.is_some() => match line {
-                Some(line) if line.contains(" serves ") => tell(What::Serves),
+                Some(line) if line.contains(" serves ") => tell(ProcessEventKind::Serves),
                 Some(_) => {}
                 None => lines = None,
             },
@@ -100,7 +100,7 @@ async fn attend(
         }
     };
     drop(child);
-    tell(What::Ended(ended));
+    tell(ProcessEventKind::Ended(ended));
 }
 
 async fn next(lines: &mut Option<Lines<BufReader<ChildStdout>>>) -> Option<String> {

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::arguments::{ClusterArguments, OrderArguments, RunArguments};
 use crate::control::{self, Command, Order};
-use crate::layout::{self, Electorate, EnsembleDoor, Layout, QuorumDoor, Shape, loopback};
+use crate::layout::{self, ControllerElection, EnsembleProxy, Layout, QuorumProxy, Shape, loopback};
 use crate::links::{Links, TrafficKind};
 use crate::ports::Ports;
 use crate::process::ProcessEvent;
@@ -104,14 +104,14 @@ fn printed(written: io::Result<()>) -> Result<(), ClusterError> {
 }
 
 /// A cluster's directory.
-struct Home {
+struct ClusterDirectory {
     path: PathBuf,
     /// Removed on drop.
     _temporary: Option<tempfile::TempDir>,
     _held: File,
 }
 
-impl Home {
+impl ClusterDirectory {
     fn open(directory: Option<&Path>) -> Result<Self, ClusterError> {
         let (path, temporary) = match directory {
             Some(path) => {
@@ -130,11 +130,11 @@ impl Home {
 }
 
 /// How the controller should be elected, if the arguments specify it.
-fn electorate(arguments: &RunArguments) -> Result<Option<Electorate>, ClusterError> {
+fn electorate(arguments: &RunArguments) -> Result<Option<ControllerElection>, ClusterError> {
     match (arguments.zookeeper.as_deref(), arguments.ensemble) {
-        (None, _) => Ok(arguments.controllers.map(Electorate::Quorum)),
-        (Some(""), servers) => Ok(Some(Electorate::Ensemble(servers.unwrap_or(0)))),
-        (Some(servers), None) => Ok(Some(Electorate::ZooKeeper(servers.to_owned()))),
+        (None, _) => Ok(arguments.controllers.map(ControllerElection::Quorum)),
+        (Some(""), servers) => Ok(Some(ControllerElection::Ensemble(servers.unwrap_or(0)))),
+        (Some(servers), None) => Ok(Some(ControllerElection::ZooKeeper(servers.to_owned()))),
         (Some(servers), Some(_)) => Err(ClusterError::Refused(format!(
             "--ensemble conflicts with --zookeeper {servers}: remove the address to use the built-in ZooKeeper, or \
              remove --ensemble to use yours"
@@ -149,7 +149,7 @@ fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Res
         let shape = layout.shape();
         let is_same = match (&asked, &shape.electorate) {
             (None, _) => true,
-            (Some(Electorate::ZooKeeper(asked)), Electorate::ZooKeeper(found)) => {
+            (Some(ControllerElection::ZooKeeper(asked)), ControllerElection::ZooKeeper(found)) => {
                 found.starts_with(asked.as_str())
             }
             (Some(asked), found) => asked == found,
@@ -177,7 +177,7 @@ fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Res
         ports.retake(&layout)?;
         return Ok(layout);
     }
-    let (nodes, electorate) = (arguments.nodes.unwrap_or(NODES), asked.unwrap_or(Electorate::Quorum(0)));
+    let (nodes, electorate) = (arguments.nodes.unwrap_or(NODES), asked.unwrap_or(ControllerElection::Quorum(0)));
     let shape = Shape { nodes, electorate, direct: arguments.direct, port: arguments.port };
     let layout = Layout::reserving(shape, ports)?;
     layout.save(directory)?;
@@ -193,11 +193,11 @@ pub(crate) async fn open_proxies(
     let mut ways = Vec::new();
     let mut route =
         |port, from, to, behind, talk| ways.push((port, Route { from, to, target: loopback(behind), talk }));
-    for QuorumDoor { from, to, port } in layout.quorum_doors.iter().copied() {
+    for QuorumProxy { from, to, port } in layout.quorum_doors.iter().copied() {
         let Some(behind) = layout.node(to).and_then(|node| node.controller) else { continue };
         route(port, Sender::Node(from), to, behind, TrafficKind::Quorum);
     }
-    for EnsembleDoor { from, to, ports } in layout.ensemble_doors.iter().copied() {
+    for EnsembleProxy { from, to, ports } in layout.ensemble_doors.iter().copied() {
         let Some(behind) = layout.node(to).and_then(|node| node.coordination) else { continue };
         route(ports.client, Sender::Node(from), to, behind.client, TrafficKind::Sessions);
         route(ports.learners, Sender::Node(from), to, behind.learners, TrafficKind::Ensemble);
@@ -262,7 +262,7 @@ async fn start(
     err: &mut dyn Write,
 ) -> Result<(), ClusterError> {
     let signals = Signals::listen()?;
-    let home = Home::open(arguments.dir.as_deref())?;
+    let home = ClusterDirectory::open(arguments.dir.as_deref())?;
     let mut ports = Ports::default();
     let layout = lay_out(arguments, &home.path, &mut ports)?;
     for node in &layout.nodes {

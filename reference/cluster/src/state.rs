@@ -52,7 +52,7 @@ pub struct NodeState {
     /// Its process id, if it has a process.
     pub pid: Option<u32>,
     /// Its view of the quorum; `None` if it does not respond.
-    pub quorum: Option<QuorumBelief>,
+    pub quorum: Option<QuorumView>,
     /// The state of its coordination server; `None` if it has none, or that does not respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coordination: Option<ServerState>,
@@ -101,7 +101,7 @@ impl fmt::Display for ProcessState {
 
 /// A node's view of who leads the quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct QuorumBelief {
+pub struct QuorumView {
     /// The leader, if it knows of one.
     pub leader: Option<i32>,
     /// Its epoch.
@@ -241,7 +241,7 @@ impl fmt::Display for Event {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Observation {
     /// Each node's view of the quorum.
-    pub beliefs: BTreeMap<i32, QuorumBelief>,
+    pub beliefs: BTreeMap<i32, QuorumView>,
     /// The quorum, as reported by the leader with the highest epoch.
     pub quorum: Option<QuorumState>,
     /// Coordination servers, by node.
@@ -369,6 +369,10 @@ pub(crate) fn listed(nodes: &[i32]) -> String {
     let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     format!("[{}]", nodes.join(","))
 }
+
+// The former name.
+#[doc(hidden)]
+pub use QuorumView as QuorumBelief;
 
 #[cfg(test)]
 mod tests {

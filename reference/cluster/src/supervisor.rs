@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use crate::control::{Command, Done, Order};
 use crate::layout::{self, Layout, NodePlan};
 use crate::links::{Link, Links};
-use crate::process::{Process, ProcessEvent, What};
+use crate::process::{Process, ProcessEvent, ProcessEventKind};
 use crate::state::{ClusterState, Event, Observation, ProcessState};
 
 /// A node that has not shut down cleanly within this time is killed.
@@ -296,7 +296,7 @@ impl Supervisor {
         let generation = running.generation;
         tokio::spawn(async move {
             sleep(GRACE).await;
-            let _ = news.send(ProcessEvent { node: id, generation, what: What::Overdue });
+            let _ = news.send(ProcessEvent { node: id, generation, what: ProcessEventKind::Overdue });
         });
         self.set(id, ProcessState::Stopping);
         self.tell(format!("node {id}: stopping"));
@@ -318,7 +318,7 @@ impl Supervisor {
             return;
         }
         match what {
-            What::Serves => {
+            ProcessEventKind::Serves => {
                 if self.state.node(id).is_some_and(|node| node.process == ProcessState::Starting) {
                     self.set(id, ProcessState::Running);
                 }
@@ -327,13 +327,13 @@ impl Supervisor {
                     self.serving.push(id);
                 }
             }
-            What::Overdue => {
+            ProcessEventKind::Overdue => {
                 if let Some(running) = self.running.get(&id) {
                     running.process.signal(Signal::KILL);
                 }
                 self.tell(format!("node {id}: did not stop within {} s; killing it", GRACE.as_secs()));
             }
-            What::Ended(status) => {
+            ProcessEventKind::Ended(status) => {
                 let Some(running) = self.running.remove(&id) else { return };
                 let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
                 let told = match running.expected {

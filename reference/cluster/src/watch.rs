@@ -40,7 +40,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::layout::{Layout, loopback};
 use crate::state::{
-    Observation, PartitionState, QuorumBelief, QuorumState, ReplicaState, ServerMode, ServerState,
+    Observation, PartitionState, QuorumView, QuorumState, ReplicaState, ServerMode, ServerState,
 };
 
 /// The polling interval.
@@ -80,7 +80,7 @@ struct Line {
 /// What one node reported.
 #[derive(Default)]
 struct Report {
-    belief: Option<QuorumBelief>,
+    belief: Option<QuorumView>,
     quorum: Option<QuorumState>,
     server: Option<ServerState>,
     controller: Option<i32>,
@@ -202,7 +202,7 @@ fn server_state(answer: &str) -> Option<ServerState> {
 }
 
 /// Queries a controller's view of the quorum, and the full quorum state if it is the leader.
-async fn quorum(line: &mut Line) -> Option<(QuorumBelief, Option<QuorumState>)> {
+async fn quorum(line: &mut Line) -> Option<(QuorumView, Option<QuorumState>)> {
     let connection = line.connection().await?;
     let topic = TopicData {
         topic_name: Str::from_static("__cluster_metadata"),
@@ -211,7 +211,7 @@ async fn quorum(line: &mut Line) -> Option<(QuorumBelief, Option<QuorumState>)> 
     let answer = connection.ask(&DescribeQuorumRequest { topics: vec![topic] }).await.ok()?;
     let report = answer.topics.into_iter().next()?.partitions.into_iter().next()?;
     let leader = (report.leader_id >= 0).then_some(report.leader_id);
-    let belief = QuorumBelief { leader, epoch: report.leader_epoch };
+    let belief = QuorumView { leader, epoch: report.leader_epoch };
     let leads = report.error_code == 0 && leader.is_some();
     let state = leads.then(|| QuorumState {
         leader: report.leader_id,

@@ -48,14 +48,14 @@ pub(crate) struct Segment<D: Disk> {
     pub(crate) end: Offset,
     pub(crate) offsets: Index<OffsetEntry, D>,
     pub(crate) times: Index<TimeEntry, D>,
-    pub(crate) notes: Notes,
+    pub(crate) notes: SegmentSummary,
     /// The base offset and position of the last appended batch, which most reads ask for.
     last: Option<(Offset, u64)>,
 }
 
 /// A running summary of a segment's batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Notes {
+pub(crate) struct SegmentSummary {
     /// The latest timestamp of the first batch.
     pub(crate) first_timestamp: Option<i64>,
     /// The latest timestamp, and the last offset of the batch that has it.
@@ -71,10 +71,10 @@ pub(crate) struct Remainder {
     offsets: Option<Arc<Vec<OffsetEntry>>>,
     times: Option<Arc<Vec<TimeEntry>>>,
     /// See [`Segment::notes_before`].
-    notes: (Notes, Offset),
+    notes: (SegmentSummary, Offset),
 }
 
-impl Notes {
+impl SegmentSummary {
     /// Records a batch at `position`. Returns the index entries to add, if any are due.
     pub(crate) fn note(
         &mut self,
@@ -134,7 +134,7 @@ impl<D: Disk> Segment<D> {
         // Create the log last. Recovery removes an index without a log, and rebuilds a log's missing index.
         let file = disk.create_at_once(&log_path).map_err(LogError::io(&log_path, "create it"))?;
         let log = SegmentFile::new(base, log_path, file);
-        Ok(Self { log, size: 0, end: base, offsets, times, notes: Notes::default(), last: None })
+        Ok(Self { log, size: 0, end: base, offsets, times, notes: SegmentSummary::default(), last: None })
     }
 
     /// Like `create_as`, but in the order of the directory's queue. The indexes are created when it is sealed.
@@ -147,7 +147,7 @@ impl<D: Disk> Segment<D> {
         let path = |kind: &str| file_path(directory, base, kind, stage);
         let file = disk.create(&path(LOG)).map_err(LogError::io(&path(LOG), "create it"))?;
         let indexes = (Index::in_memory(disk, path(OFFSET_INDEX)), Index::in_memory(disk, path(TIME_INDEX)));
-        Ok(Self::found(SegmentFile::new(base, path(LOG), file), 0, base, indexes, Notes::default()))
+        Ok(Self::found(SegmentFile::new(base, path(LOG), file), 0, base, indexes, SegmentSummary::default()))
     }
 
     /// A copy for a reader on another thread.
@@ -173,7 +173,7 @@ impl<D: Disk> Segment<D> {
         size: u64,
         end: Offset,
         indexes: (Index<OffsetEntry, D>, Index<TimeEntry, D>),
-        notes: Notes,
+        notes: SegmentSummary,
     ) -> Self {
         let (offsets, times) = indexes;
         Self { log, size, end, offsets, times, notes, last: None }
@@ -305,9 +305,9 @@ impl<D: Disk> Segment<D> {
     }
 
     /// The notes of the batches before `position`, and where those end. The indexes must end before it.
-    fn notes_before(&self, position: u64) -> Result<(Notes, Offset), LogError> {
+    fn notes_before(&self, position: u64) -> Result<(SegmentSummary, Offset), LogError> {
         let near = self.offsets.last()?.map_or(0, |entry| u64::from(entry.position));
-        let mut notes = Notes { latest: self.times.last()?, ..Notes::default() };
+        let mut notes = SegmentSummary { latest: self.times.last()?, ..SegmentSummary::default() };
         let mut scan = Scan::new(&self.log.file, 0, position, LOCATE_CHUNK);
         if let Some(first) = scan.header().map_err(|error| self.log.fault(error, 0))? {
             notes.first_timestamp = Some(first.max_timestamp);

@@ -48,13 +48,13 @@ pub(crate) struct Awaiting {
     /// The new starts in the queued checkpoint.
     starts: Vec<(TopicPartition, Offset)>,
     /// Produce requests in order of arrival, and all their partitions.
-    produces: VecDeque<Postponed>,
+    produces: VecDeque<DeferredProduce>,
     postponed: BTreeSet<TopicPartition>,
 }
 
 /// A produce request that nothing was appended of yet.
 #[derive(Debug)]
-struct Postponed {
+struct DeferredProduce {
     token: Token,
     produce: Produce,
     /// The epoch in which this broker led each of its partitions when it arrived.
@@ -167,13 +167,13 @@ impl<D: Disk> Node<D> {
         }
         awaiting.postponed.extend(produce.partitions.iter().map(|(id, _)| *id));
         let epochs = led_epochs(broker, &produce);
-        awaiting.produces.push_back(Postponed { token, produce, epochs });
+        awaiting.produces.push_back(DeferredProduce { token, produce, epochs });
         Ok(())
     }
 
     fn resume_produces(&mut self) -> Result<(), Fatal> {
         self.ports.awaiting.postponed.clear();
-        for Postponed { token, produce, epochs } in std::mem::take(&mut self.ports.awaiting.produces) {
+        for DeferredProduce { token, produce, epochs } in std::mem::take(&mut self.ports.awaiting.produces) {
             // The group coordinator relies on its records being appended in the epoch that it sent them in.
             if self.broker.as_ref().is_some_and(|broker| led_epochs(broker, &produce) == epochs) {
                 self.produce(token, produce)?;

@@ -23,7 +23,7 @@ use crate::timers::Timer;
 
 /// A partition's position in the fetch order of its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Turn {
+pub(crate) struct FetchOrder {
     /// The leader that it is fetched from.
     pub(crate) leader: NodeId,
     number: u64,
@@ -102,18 +102,18 @@ impl Fetcher {
 
 impl Fetchers {
     /// Starts following a partition from a leader, last in its fetch order.
-    pub(crate) fn follow(&mut self, partition: TopicPartition, leader: NodeId) -> Turn {
+    pub(crate) fn follow(&mut self, partition: TopicPartition, leader: NodeId) -> FetchOrder {
         self.number += 1;
         let number = self.number;
         let fetcher = self.by_leader.entry(leader).or_default();
         fetcher.turns.insert(number, partition);
         fetcher.changed.insert(partition);
         self.ready(leader);
-        Turn { leader, number }
+        FetchOrder { leader, number }
     }
 
     /// Stops following a partition.
-    pub(crate) fn unfollow(&mut self, turn: Turn, ports: &mut Ports) {
+    pub(crate) fn unfollow(&mut self, turn: FetchOrder, ports: &mut Ports) {
         let Some(fetcher) = self.by_leader.get_mut(&turn.leader) else { return };
         if let Some(partition) = fetcher.turns.remove(&turn.number) {
             fetcher.changed.insert(partition);
@@ -125,7 +125,7 @@ impl Fetchers {
     }
 
     /// Moves a partition that has just received records to the end of its leader's fetch order.
-    pub(crate) fn rotate(&mut self, turn: &mut Turn) {
+    pub(crate) fn rotate(&mut self, turn: &mut FetchOrder) {
         let Some(fetcher) = self.by_leader.get_mut(&turn.leader) else { return };
         if let Some(partition) = fetcher.turns.remove(&turn.number) {
             self.number += 1;

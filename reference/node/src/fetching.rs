@@ -27,11 +27,11 @@ use crate::ports::{Fatal, Ports};
 use crate::ranges::FetchRanges;
 use crate::reads::Parked;
 use crate::replica::Replica;
-use crate::room::{FetchReads, Room};
-use crate::waiting::{Reading, Requester};
+use crate::room::{FetchReads, ByteBudget};
+use crate::waiting::{DelayedFetch, Requester};
 
 /// A leader's response to a follower for one partition, with its record bytes.
-pub(crate) type Answer = (TopicPartition, PartitionFetched, Bytes);
+pub(crate) type PartitionResponse = (TopicPartition, PartitionFetched, Bytes);
 
 /// The response that a fetch would get now.
 struct Evaluated {
@@ -42,11 +42,11 @@ struct Evaluated {
     /// Each partition's [`estimate`].
     estimates: Vec<u64>,
     /// The response lacks records if any reads were queued for it.
-    room: Room,
+    room: ByteBudget,
 }
 
 impl Evaluated {
-    fn answer(self, ports: &mut Ports, reading: &Reading) {
+    fn answer(self, ports: &mut Ports, reading: &DelayedFetch) {
         if !self.ranges.is_empty() {
             ports.ranges.insert(reading.token, self.ranges);
         }
@@ -62,7 +62,7 @@ impl<D: Disk> Broker<D> {
         ports: &mut Ports,
         config: &NodeConfig,
         image: &Image,
-        reading: Reading,
+        reading: DelayedFetch,
         max_wait_ms: u32,
     ) -> Result<(), Fatal> {
         let deadline = ports.now + Duration::from_millis(max_wait_ms.into());
@@ -75,7 +75,7 @@ impl<D: Disk> Broker<D> {
         ports: &mut Ports,
         config: &NodeConfig,
         image: &Image,
-        reading: Reading,
+        reading: DelayedFetch,
         deadline: Instant,
         reads: FetchReads,
     ) -> Result<(), Fatal> {
@@ -107,7 +107,7 @@ impl<D: Disk> Broker<D> {
         Ok(())
     }
 
-    fn await_reads(&mut self, reading: Reading, deadline: Instant, room: Room) {
+    fn await_reads(&mut self, reading: DelayedFetch, deadline: Instant, room: ByteBudget) {
         let numbers: Vec<u64> = room.begun.iter().map(|(number, _)| *number).collect();
         self.reads.park(reading.token, Parked::Fetch(reading, deadline, room.reads), &numbers);
     }
@@ -182,7 +182,7 @@ impl<D: Disk> Broker<D> {
     }
 
     /// Removes a waiting fetch.
-    pub(crate) fn forget_fetch(&mut self, ports: &mut Ports, token: Token) -> Option<Reading> {
+    pub(crate) fn forget_fetch(&mut self, ports: &mut Ports, token: Token) -> Option<DelayedFetch> {
         if let Some(follower) = self.sessions.waits_under(token) {
             self.sessions.stop_waiting(follower, ports);
             return None;
@@ -201,11 +201,11 @@ impl<D: Disk> Broker<D> {
         &mut self,
         ports: &mut Ports,
         image: &Image,
-        reading: &Reading,
+        reading: &DelayedFetch,
         reads: FetchReads,
     ) -> Result<Evaluated, Fatal> {
         let mut answers = Vec::with_capacity(reading.partitions.len());
-        let (mut says, mut room) = (false, Room::new(reading.max_bytes, reads));
+        let (mut says, mut room) = (false, ByteBudget::new(reading.max_bytes, reads));
         // Only committed records stay in files: the others are truncated at every change of leader.
         room.takes_ranges = reading.reader == Reader::Consumer && ports.ranges.contains_key(&reading.token);
         let (mut ranges, mut estimates) = (Vec::new(), Vec::with_capacity(answers.capacity()));
@@ -229,7 +229,7 @@ impl<D: Disk> Broker<D> {
         image: &Image,
         (reader, leaders_only): (Reader, bool),
         part: &FetchPartition,
-        room: &mut Room,
+        room: &mut ByteBudget,
     ) -> Result<(FetchedPartition, Option<Offset>), Fatal> {
         let id = part.partition;
         let Some(replica) = self.replicas.get_mut(&id) else { return Ok((absent(image, id), None)) };
@@ -321,7 +321,7 @@ pub(crate) fn bytes_from<D: Disk>(
 /// Makes a fetch wait for new data in one partition. Returns what is available now.
 fn wait<D: Disk>(
     replica: &mut Replica<D>,
-    reading: &Reading,
+    reading: &DelayedFetch,
     part: &FetchPartition,
 ) -> Result<Available, Fatal> {
     let offset = part.fetch.offset.max(readable_end(&replica.core, reading.reader));
@@ -361,7 +361,7 @@ fn available<D: Disk>(
 }
 
 /// Answers a fetch.
-fn answer(ports: &mut Ports, reading: &Reading, answers: Vec<FetchedPartition>) {
+fn answer(ports: &mut Ports, reading: &DelayedFetch, answers: Vec<FetchedPartition>) {
     match reading.asker {
         Requester::Peer => {
             let answers = answers.into_iter().map(|part| (part.partition, part.answer, part.records));
@@ -373,7 +373,7 @@ fn answer(ports: &mut Ports, reading: &Reading, answers: Vec<FetchedPartition>) 
 }
 
 /// Rejects a fetch sent to a node that is not a broker.
-pub(crate) fn refuse(ports: &mut Ports, reading: &Reading) {
+pub(crate) fn refuse(ports: &mut Ports, reading: &DelayedFetch) {
     answer(ports, reading, reading.partitions.iter().map(|part| not_here(part.partition)).collect());
 }
 
@@ -416,14 +416,14 @@ fn refused(error: PartitionError, leader_epoch: i32) -> PartitionFetched {
     }
 }
 
-/// Converts a follower's fetch to a `Reading` and its maximum wait.
-pub(crate) fn of_replica(token: Token, from: NodeId, fetch: &ReplicaFetch) -> (Reading, u32) {
+/// Converts a follower's fetch to a `DelayedFetch` and its maximum wait.
+pub(crate) fn of_replica(token: Token, from: NodeId, fetch: &ReplicaFetch) -> (DelayedFetch, u32) {
     let part = |part: &crate::message::ReplicaFetchPartition| FetchPartition {
         partition: part.partition,
         fetch: part.fetch,
         max_bytes: part.max_bytes,
     };
-    let reading = Reading {
+    let reading = DelayedFetch {
         token,
         asker: Requester::Peer,
         reader: Reader::Replica { id: from, broker_epoch: fetch.broker_epoch },
@@ -435,8 +435,8 @@ pub(crate) fn of_replica(token: Token, from: NodeId, fetch: &ReplicaFetch) -> (R
     (reading, fetch.max_wait_ms)
 }
 
-/// Converts a client's fetch to a `Reading` and its maximum wait.
-pub(crate) fn of_client(token: Token, fetch: Fetch) -> (Reading, u32) {
+/// Converts a client's fetch to a `DelayedFetch` and its maximum wait.
+pub(crate) fn of_client(token: Token, fetch: Fetch) -> (DelayedFetch, u32) {
     let (reader, leaders_only) = match fetch.reader {
         FetchReader::ConsumerOfLeader => (Reader::Consumer, true),
         FetchReader::Consumer => (Reader::Consumer, false),
@@ -444,5 +444,5 @@ pub(crate) fn of_client(token: Token, fetch: Fetch) -> (Reading, u32) {
     };
     let Fetch { max_wait_ms, min_bytes, max_bytes, partitions, .. } = fetch;
     let asker = Requester::Client;
-    (Reading { token, asker, reader, leaders_only, partitions, min_bytes, max_bytes }, max_wait_ms)
+    (DelayedFetch { token, asker, reader, leaders_only, partitions, min_bytes, max_bytes }, max_wait_ms)
 }

@@ -9,7 +9,7 @@ use highwater_log::{LogRead, ReadState, Truncation, records};
 use crate::broker::Broker;
 use crate::config::NodeConfig;
 use crate::fetcher::SentFetch;
-use crate::fetching::Answer;
+use crate::fetching::PartitionResponse;
 use crate::message::{
     FetchSessionError, PeerRequest, ReplicaFetch, ReplicaFetchPartition, ReplicaFetched, TopicPartition,
 };
@@ -125,7 +125,7 @@ impl<D: Disk> Broker<D> {
         config: &NodeConfig,
         leader: NodeId,
         fetch: &PartitionFetch,
-        (id, mut fetched, bytes): Answer,
+        (id, mut fetched, bytes): PartitionResponse,
     ) -> Result<(), Fatal> {
         let Some(replica) = self.replicas.get_mut(&id) else { return Ok(()) };
         if !bytes.is_empty() && replica.declines_records() {
@@ -209,7 +209,7 @@ impl<D: Disk> Broker<D> {
         ports: &mut Ports,
         leader: NodeId,
         fetch: &PartitionFetch,
-        (id, fetched, bytes): Answer,
+        (id, fetched, bytes): PartitionResponse,
     ) -> Result<(), Fatal> {
         let Some(replica) = self.replicas.get_mut(&id) else { return Ok(()) };
         replica.core.fetched(ports.now, leader, fetch, &fetched);

@@ -16,10 +16,10 @@ use crate::message::{
     TopicPartition,
 };
 use crate::ports::{Fatal, Ports};
-use crate::room::{FetchReads, Room};
+use crate::room::{FetchReads, ByteBudget};
 
 /// The current responses for a session's queued partitions.
-struct Looked {
+struct SessionResponses {
     parts: Vec<Part>,
     bytes: u64,
     /// Whether there is an error or a divergence, which must be reported immediately.
@@ -142,11 +142,11 @@ impl<D: Disk> Broker<D> {
     }
 
     /// Evaluates each queued partition once.
-    fn look_at_line(&mut self, ports: &mut Ports, image: &Image, follower: NodeId) -> Result<Looked, Fatal> {
-        let mut looked = Looked { parts: Vec::new(), bytes: 0, says: false };
+    fn look_at_line(&mut self, ports: &mut Ports, image: &Image, follower: NodeId) -> Result<SessionResponses, Fatal> {
+        let mut looked = SessionResponses { parts: Vec::new(), bytes: 0, says: false };
         let Some((broker_epoch, limits)) = self.sessions.terms(follower) else { return Ok(looked) };
         let reader = Reader::Replica { id: follower, broker_epoch };
-        let mut room = Room::new(limits.max_bytes, self.reads.take_session(follower));
+        let mut room = ByteBudget::new(limits.max_bytes, self.reads.take_session(follower));
         let mut unsent = FetchReads::new();
         let mut behind = None;
         while let Some(next) = self.sessions.next_in_line(follower, behind) {
@@ -183,7 +183,7 @@ impl<D: Disk> Broker<D> {
         image: &Image,
         token: Token,
         follower: NodeId,
-        looked: Looked,
+        looked: SessionResponses,
     ) {
         let mut answers = Vec::with_capacity(looked.parts.len());
         for Part { seen, settled, .. } in looked.parts {

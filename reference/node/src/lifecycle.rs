@@ -20,7 +20,7 @@
 
 use std::time::Duration;
 
-use highwater_core::controller::{self, BrokerStanding, ControllerError, Heartbeat, RegisterBroker};
+use highwater_core::controller::{self, BrokerStatus, ControllerError, Heartbeat, RegisterBroker};
 use highwater_core::{Instant, Offset, Uuid};
 use highwater_log::disk::Disk;
 
@@ -63,7 +63,7 @@ pub(crate) struct Lifecycle {
     /// clean, and otherwise -1.
     newest: i64,
     state: State,
-    standing: BrokerStanding,
+    standing: BrokerStatus,
     caught_up: bool,
     attempt: u64,
     open: bool,
@@ -92,7 +92,7 @@ impl Lifecycle {
             incarnation,
             newest: previous_broker_epoch,
             state: State::Registering,
-            standing: BrokerStanding { caught_up: false, fenced: true, should_shut_down: false },
+            standing: BrokerStatus { caught_up: false, fenced: true, should_shut_down: false },
             caught_up: false,
             attempt: 0,
             open: false,
@@ -249,7 +249,7 @@ impl Lifecycle {
         &mut self,
         ports: &mut Ports,
         attempt: u64,
-        answer: Result<BrokerStanding, ControllerError>,
+        answer: Result<BrokerStatus, ControllerError>,
     ) {
         if !self.close(attempt) || self.state == State::Left {
             return;

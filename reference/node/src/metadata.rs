@@ -9,7 +9,7 @@ use highwater_core::controller::{Image, KeptKind, KeptRecords, MetadataRecord};
 use highwater_core::quorum::{self, SnapshotId};
 use highwater_core::{Epoch, NO_EPOCH, NodeId, Offset};
 use highwater_log::disk::Disk;
-use highwater_quorum::log::{Left, QuorumLog};
+use highwater_quorum::log::{OwnerAction, QuorumLog};
 
 use crate::message::{LogId, PeerRequest, PeerResponse};
 use crate::node::Node;
@@ -78,9 +78,9 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    fn carry_out(&mut self, left: Left) -> Result<(), Fatal> {
+    fn carry_out(&mut self, left: OwnerAction) -> Result<(), Fatal> {
         match left {
-            Left::Send(to, request) => {
+            OwnerAction::Send(to, request) => {
                 let wait = match &request {
                     quorum::Request::Fetch(fetch) => Duration::from_millis(fetch.max_wait_ms.into()),
                     _ => Duration::ZERO,
@@ -89,25 +89,25 @@ impl<D: Disk> Node<D> {
                 let asked = RequestContext::Quorum(request.clone());
                 self.ports.send(to, PeerRequest::Quorum(request), asked, patience);
             }
-            Left::Reply(token, response, bytes) => {
+            OwnerAction::Reply(token, response, bytes) => {
                 self.ports.reply(token, PeerResponse::Quorum(response, bytes));
             }
-            Left::Flush => self.ports.flush(LogId::Metadata),
-            Left::Committed => {}
-            Left::Lead { epoch, start } => {
+            OwnerAction::Flush => self.ports.flush(LogId::Metadata),
+            OwnerAction::Committed => {}
+            OwnerAction::Lead { epoch, start } => {
                 // A quorum's first leader records the voters after its LeaderChange record.
                 let start = self.quorum().recorded_voters().map_or(start, |(offset, _)| offset.max(start));
                 if let Some(control) = &mut self.control {
                     control.core.lead(self.ports.now, epoch, start);
                 }
             }
-            Left::Unlead => {
+            OwnerAction::Unlead => {
                 if let Some(control) = &mut self.control {
                     control.core.unlead(self.ports.now);
                 }
             }
-            Left::Restarted(snapshot) => self.restarted(snapshot)?,
-            Left::Report(what) => self.ports.report(what),
+            OwnerAction::Restarted(snapshot) => self.restarted(snapshot)?,
+            OwnerAction::Report(what) => self.ports.report(what),
         }
         Ok(())
     }

@@ -21,7 +21,7 @@ use crate::node::Node;
 use crate::offsets::Searches;
 use crate::ports::Fatal;
 use crate::room::FetchReads;
-use crate::waiting::Reading;
+use crate::waiting::DelayedFetch;
 
 /// A broker's queued reads, and what waits for them.
 #[derive(Debug, Default)]
@@ -45,7 +45,7 @@ enum Owner {
 #[derive(Debug)]
 pub(crate) enum Parked {
     /// A fetch, with the end of its maximum wait.
-    Fetch(Reading, Instant, FetchReads),
+    Fetch(DelayedFetch, Instant, FetchReads),
     ListOffsets(ListOffsets, Searches),
 }
 

@@ -9,7 +9,7 @@ use highwater_log::disk::{Backlog, Disk};
 use highwater_log::{Flushed, Flusher, Log, LogProducers, Truncation};
 
 use crate::deletes::FollowerStarts;
-use crate::fetcher::{Fetchers, SentFetch, Turn};
+use crate::fetcher::{Fetchers, SentFetch, FetchOrder};
 use crate::follow::Diverged;
 use crate::message::{LogId, TopicPartition};
 use crate::ports::{Fatal, Ports};
@@ -31,7 +31,7 @@ pub(crate) struct Replica<D: Disk> {
     /// The topic's effective settings, shared by all its replicas.
     pub(crate) settings: Arc<TopicSettings>,
     pub(crate) follower_starts: FollowerStarts,
-    pub(crate) turn: Option<Turn>,
+    pub(crate) turn: Option<FetchOrder>,
     /// Not fetched until this time, because the last response was an error.
     pub(crate) paused: Option<Instant>,
     pub(crate) armed: Option<Instant>,

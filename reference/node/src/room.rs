@@ -18,7 +18,7 @@ const MISSES_MAX: usize = 8;
 pub(crate) type FetchReads = BTreeMap<(TopicPartition, Offset), (ReadLimits, LogRead<Records>)>;
 
 /// The byte budget of a response.
-pub(crate) struct Room {
+pub(crate) struct ByteBudget {
     left: usize,
     /// The bytes in the response so far.
     pub(crate) total: usize,
@@ -35,7 +35,7 @@ pub(crate) struct Room {
     pub(crate) begun: Vec<(u64, TopicPartition)>,
 }
 
-impl Room {
+impl ByteBudget {
     /// Creates a budget of `max_bytes`. `reads` were queued by earlier attempts to respond.
     pub(crate) fn new(max_bytes: u32, reads: FetchReads) -> Self {
         let left = max_bytes as usize;

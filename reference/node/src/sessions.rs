@@ -126,7 +126,7 @@ pub(crate) struct Sessions {
 
 /// The fetch parameters of a queued partition.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct InLine {
+pub(crate) struct QueuedFetch {
     /// Its position in the queue.
     pub(crate) place: u64,
     /// The partition.
@@ -310,12 +310,12 @@ impl Sessions {
     }
 
     /// The next queued partition after position `behind`.
-    pub(crate) fn next_in_line(&self, follower: NodeId, behind: Option<u64>) -> Option<InLine> {
+    pub(crate) fn next_in_line(&self, follower: NodeId, behind: Option<u64>) -> Option<QueuedFetch> {
         let session = self.by_follower.get(&follower)?;
         let from = behind.map_or(0, |place| place + 1);
         let (place, partition) = session.line.range(from..).next()?;
         let held = session.held.get(partition)?;
-        Some(InLine { place: *place, partition: *partition, fetch: held.fetch, max_bytes: held.max_bytes })
+        Some(QueuedFetch { place: *place, partition: *partition, fetch: held.fetch, max_bytes: held.max_bytes })
     }
 
     /// The follower's fetch position for a partition.

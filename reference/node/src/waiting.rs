@@ -20,7 +20,7 @@ pub(crate) enum Requester {
 
 /// A fetch of any number of partitions.
 #[derive(Debug)]
-pub(crate) struct Reading {
+pub(crate) struct DelayedFetch {
     pub(crate) token: Token,
     pub(crate) asker: Requester,
     pub(crate) reader: Reader,
@@ -36,7 +36,7 @@ pub(crate) struct Reading {
 /// - `bytes` is the sum of `available`, which has an entry for each partition that has any bytes.
 #[derive(Debug)]
 pub(crate) struct WaitingFetch {
-    pub(crate) reading: Reading,
+    pub(crate) reading: DelayedFetch,
     available: BTreeMap<TopicPartition, u64>,
     bytes: u64,
     armed: Option<Instant>,
@@ -71,7 +71,7 @@ impl WaitingFetches {
     /// Parks a fetch until `deadline` at the latest. `available` gives the bytes already available.
     pub(crate) fn insert(
         &mut self,
-        reading: Reading,
+        reading: DelayedFetch,
         available: BTreeMap<TopicPartition, u64>,
         deadline: Instant,
         ports: &mut Ports,
@@ -89,7 +89,7 @@ impl WaitingFetches {
     }
 
     /// Removes a waiting fetch and cancels its timer.
-    pub(crate) fn take(&mut self, token: Token, ports: &mut Ports) -> Option<Reading> {
+    pub(crate) fn take(&mut self, token: Token, ports: &mut Ports) -> Option<DelayedFetch> {
         let mut waiting = self.fetches.remove(&token)?;
         ports.timers.arm(Timer::WaitingFetch(token), &mut waiting.armed, None);
         Some(waiting.reading)
@@ -97,7 +97,7 @@ impl WaitingFetches {
 
     /// The follower fetches waiting on this partition.
     pub(crate) fn of_followers(&self, id: TopicPartition) -> impl Iterator<Item = Token> {
-        let concerned = move |reading: &Reading| {
+        let concerned = move |reading: &DelayedFetch| {
             reading.asker == Requester::Peer && reading.partitions.iter().any(|part| part.partition == id)
         };
         self.fetches

@@ -16,7 +16,7 @@ use highwater_log::files::snapshot::{self, SnapshotReader};
 use highwater_log::{DataDirectory, Flushed, Flusher, Log, LogConfig, METADATA};
 
 use crate::config::{Config, Fatal, OpenError};
-use crate::log::{Left, QuorumLog, voter, voter_history};
+use crate::log::{OwnerAction, QuorumLog, voter, voter_history};
 use crate::machine::StateMachine;
 use crate::message::{Committed, Input, Output, ProposeError, Status};
 use crate::waiting::{Outstanding, Waiter, Waiting};
@@ -475,9 +475,9 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
         }
     }
 
-    fn carry_out(&mut self, left: Left) -> Result<(), Fatal> {
+    fn carry_out(&mut self, left: OwnerAction) -> Result<(), Fatal> {
         match left {
-            Left::Send(to, request) => {
+            OwnerAction::Send(to, request) => {
                 let wait = match &request {
                     Request::Fetch(fetch) => Duration::from_millis(fetch.max_wait_ms.into()),
                     _ => Duration::ZERO,
@@ -486,23 +486,23 @@ impl<D: Disk, S: StateMachine> Replica<D, S> {
                 let correlation = self.outstanding.send(to, request.clone(), deadline);
                 self.outputs.push_back(Output::Send { to, correlation, request });
             }
-            Left::Reply(token, response, bytes) => {
+            OwnerAction::Reply(token, response, bytes) => {
                 self.outputs.push_back(Output::Reply { token, response, bytes });
             }
-            Left::Flush => self.outputs.push_back(Output::Flush),
-            Left::Committed => {}
-            Left::Lead { .. } => {
+            OwnerAction::Flush => self.outputs.push_back(Output::Flush),
+            OwnerAction::Committed => {}
+            OwnerAction::Lead { .. } => {
                 self.apply_committed()?;
                 self.serves = self.log.core().is_active();
             }
-            Left::Unlead => {
+            OwnerAction::Unlead => {
                 self.serves = false;
                 // Complete the requests that are known to be committed first.
                 self.apply_committed()?;
                 self.give_up(self.not_leader());
             }
-            Left::Restarted(snapshot) => self.restarted(snapshot)?,
-            Left::Report(what) => self.outputs.push_back(Output::Report(what)),
+            OwnerAction::Restarted(snapshot) => self.restarted(snapshot)?,
+            OwnerAction::Report(what) => self.outputs.push_back(Output::Report(what)),
         }
         Ok(())
     }

@@ -27,8 +27,8 @@ use crate::controllers::Controllers;
 use crate::peer::TcpPeers;
 use crate::runtime::{NodeHandle, NodeTask, spawn};
 use crate::stopping::nobody_answers;
-use crate::translate::{FETCH_OF_KAFKA_3, Speaker};
-use crate::zookeeper::{self, Dependencies, Ways};
+use crate::translate::{FETCH_OF_KAFKA_3, SenderInfo};
+use crate::zookeeper::{self, Dependencies, Routes};
 use crate::{directories, metrics, voters};
 
 /// How long connections may take to drain once the node has stopped.
@@ -414,8 +414,8 @@ async fn open_node(
 ) -> Result<(NodeTask, Option<zookeeper::Handle>), StartError> {
     let origin = Instant::now();
     let node_config = NodeConfig { clock_origin_ms: wall_ms(), ..node_config };
-    let speaker = Speaker {
-        quorum: kafka::Speaker {
+    let speaker = SenderInfo {
+        quorum: kafka::SenderInfo {
             cluster: node_config.cluster_id.clone().into(),
             name: format!("node-{}", node_config.node_id.0).into(),
             snapshot_bytes_max: i32::try_from(node_config.quorum_snapshot_chunk_bytes).unwrap_or(i32::MAX),
@@ -435,13 +435,13 @@ async fn open_node(
     };
     let agent = client.map(|client| (client, zookeeper::Handle::new()));
     let handle = agent.as_ref().map(|(_, (handle, _))| handle.clone());
-    let ways = |node: NodeHandle| Ways { tcp: peers(node), agent: handle.clone() };
+    let routes = |node: NodeHandle| Routes { tcp: peers(node), agent: handle.clone() };
     let directory = config.log_directory.display();
     let contacts = controllers.contacts();
     let open =
         move |now| Node::open_with_contacts(node_config, contacts, Rules::default(), disk, seed(), now);
     let trace_file = config.quorum_trace_file.clone();
-    let node = spawn(origin, config.limits.queued_requests_max, trace_file, controllers, open, ways)
+    let node = spawn(origin, config.limits.queued_requests_max, trace_file, controllers, open, routes)
         .await
         .map_err(|error| StartError(format!("in {directory}: {error}")))?;
     if let (Some((client, (handle, jobs))), Some(zookeeper)) = (agent, &config.zookeeper) {

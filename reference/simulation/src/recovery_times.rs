@@ -14,9 +14,9 @@ use crate::Violation;
 use crate::numbered::numbered;
 use crate::scenario::{
     Fault, Limits, MessageFault, MessageFaultKind, Operation, Rates, SCENARIO_VERSION, Scenario, Script,
-    ScriptEntry, Shape, Tail, Timing, Topics, What,
+    ScriptEntry, Shape, Tail, Timing, Topics, ScriptAction,
 };
-use crate::world::{Seen, Standing, World};
+use crate::world::{Seen, ClusterRoles, World};
 
 /// The number of worlds per trouble.
 const WORLDS: usize = 20;
@@ -35,25 +35,25 @@ const SECOND_US: u64 = 1_000_000;
 pub struct FaultScenario {
     /// Its description.
     pub name: &'static str,
-    faults: fn(&Standing) -> Vec<Fault>,
+    faults: fn(&ClusterRoles) -> Vec<Fault>,
     /// The fault applied to every hundredth message, optionally only between controllers.
-    mischief: Option<(MessageFaultKind, Among)>,
+    mischief: Option<(MessageFaultKind, FaultScope)>,
     controllers: i32,
     /// Changes to Kafka's default timing.
     timing: fn(&mut Timing),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Among {
+enum FaultScope {
     Controllers,
     All,
 }
 
-const fn trouble(name: &'static str, faults: fn(&Standing) -> Vec<Fault>) -> FaultScenario {
+const fn trouble(name: &'static str, faults: fn(&ClusterRoles) -> Vec<Fault>) -> FaultScenario {
     FaultScenario { name, faults, mischief: None, controllers: 3, timing: |_| {} }
 }
 
-const fn without_pre_votes(faults: fn(&Standing) -> Vec<Fault>) -> FaultScenario {
+const fn without_pre_votes(faults: fn(&ClusterRoles) -> Vec<Fault>) -> FaultScenario {
     FaultScenario {
         timing: |timing| timing.quorum_pre_vote = false,
         ..trouble("the same, without pre-votes", faults)
@@ -89,7 +89,7 @@ pub const TROUBLES: &[FaultScenario] = &[
     trouble("all controllers are killed, and restart after 1 s", all_controllers_killed),
     without_pre_votes(all_controllers_killed),
     FaultScenario {
-        mischief: Some((MessageFaultKind::Lost, Among::Controllers)),
+        mischief: Some((MessageFaultKind::Lost, FaultScope::Controllers)),
         ..trouble("1% of the messages between controllers are lost", |_| Vec::new())
     },
     trouble("the partition's leader is killed", |it| vec![killed(it.leader, 20)]),
@@ -106,7 +106,7 @@ pub const TROUBLES: &[FaultScenario] = &[
         })
     },
     FaultScenario {
-        mischief: Some((MessageFaultKind::Broken, Among::All)),
+        mischief: Some((MessageFaultKind::Broken, FaultScope::All)),
         ..trouble("1% of the messages break their connection", |_| Vec::new())
     },
 ];
@@ -120,14 +120,14 @@ fn stopped(node: i32, seconds: u64) -> Fault {
 }
 
 /// The controller comes back with a log that is too short for it to be elected.
-fn cut_off(standing: &Standing) -> Vec<Fault> {
+fn cut_off(standing: &ClusterRoles) -> Vec<Fault> {
     let others = standing.voters.iter().skip(1).chain([&standing.controller]).copied().collect();
     let cut =
         Fault::Cut { from: vec![standing.voters[0]], to: others, both_ways: true, for_us: 15 * SECOND_US };
     vec![cut, killed(standing.followers[0], 20)]
 }
 
-fn all_controllers_killed(standing: &Standing) -> Vec<Fault> {
+fn all_controllers_killed(standing: &ClusterRoles) -> Vec<Fault> {
     let others = standing.voters.iter().map(|&voter| killed(voter, 1));
     others.chain([killed(standing.controller, 1)]).collect()
 }
@@ -164,7 +164,7 @@ fn play(trouble: &FaultScenario, seed: u64) -> Result<Seen, Violation> {
     let scenario = Scenario { version: SCENARIO_VERSION, seed, flaw: None, shape, script };
     let mut world = World::new(scenario, Rules::default(), false);
     world.watch(WRONG_MS * 1_000, |standing| {
-        let faults = (trouble.faults)(standing).into_iter().map(What::Fault);
+        let faults = (trouble.faults)(standing).into_iter().map(ScriptAction::Fault);
         let faults = faults.map(|what| ScriptEntry { at_us: WRONG_MS * 1_000, what });
         let mut happenings: Vec<ScriptEntry> = faults.chain(operations()).collect();
         happenings.sort_by_key(|happening| happening.at_us);
@@ -176,7 +176,7 @@ fn play(trouble: &FaultScenario, seed: u64) -> Result<Seen, Violation> {
 fn mischief(trouble: &FaultScenario, shape: &Shape, seed: u64) -> Vec<MessageFault> {
     let Some((kind, among)) = trouble.mischief else { return Vec::new() };
     let nodes =
-        || shape.nodes.iter().filter(|node| among == Among::All || node.controller).map(|node| node.id);
+        || shape.nodes.iter().filter(|node| among == FaultScope::All || node.controller).map(|node| node.id);
     let ways = nodes().flat_map(|from| nodes().map(move |to| (from, to))).filter(|(from, to)| from != to);
     let numbers = (seed * 7 % 100..MESSAGES).step_by(100);
     ways.flat_map(|(from, to)| numbers.clone().map(move |number| MessageFault { from, to, number, kind }))
@@ -190,7 +190,7 @@ fn operations() -> impl Iterator<Item = ScriptEntry> {
         let consume = Operation::Consume { partition: 0, from_start: false };
         [(0, produce), (1, consume)].map(|(client, wants)| ScriptEntry {
             at_us: at_ms * 1_000,
-            what: What::Operation { client, wants },
+            what: ScriptAction::Operation { client, wants },
         })
     })
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use crate::Invariant;
 use crate::report::Outcome;
 use crate::run::run;
-use crate::scenario::{Scenario, Script, What};
+use crate::scenario::{Scenario, Script, ScriptAction};
 
 /// The smallest failure found.
 #[derive(Debug, Clone)]
@@ -121,10 +121,10 @@ impl Shrinking {
 }
 
 /// The kind of an event.
-fn kind(what: &What) -> String {
+fn kind(what: &ScriptAction) -> String {
     match what {
-        What::Fault(fault) => fault.kind().name().to_owned(),
-        What::Operation { client, wants } => {
+        ScriptAction::Fault(fault) => fault.kind().name().to_owned(),
+        ScriptAction::Operation { client, wants } => {
             let text = format!("{wants:?}");
             let name = text.split([' ', '{']).next().unwrap_or_default();
             format!("client {client} {name}")

@@ -26,16 +26,16 @@ use crate::violation::Check;
 use crate::world::World;
 pub use crate::world::{Delivery, MessageKind, Moment, Monitor, Snapshot};
 
-// The former name.
+// The former names.
 #[doc(hidden)]
-pub use MessageKind as Letter;
+pub use {MessageKind as Letter, StageSetup as Cast};
 
 /// The downtime of a node that must not restart by itself.
 const NEVER_US: u64 = 1 << 60;
 
 /// The initial setup of a stage.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Cast {
+pub struct StageSetup {
     /// The nodes. All are brokers.
     pub nodes: Vec<i32>,
     /// The nodes that are also controllers.
@@ -81,7 +81,7 @@ impl Stage {
     ///
     /// # Errors
     /// See [`NoStage`].
-    pub fn new(cast: &Cast) -> Result<Self, NoStage> {
+    pub fn new(cast: &StageSetup) -> Result<Self, NoStage> {
         let rules = rules(cast.flaw.as_deref()).map_err(NoStage::Flaw)?;
         let mut world = World::new(scenario(cast), rules, false);
         for running in &mut world.nodes {
@@ -271,7 +271,7 @@ fn micros(time: Duration) -> u64 {
 
 /// A world without random events. Session and lag timeouts match those used to test real clusters, and no
 /// request timeout exceeds a session.
-fn scenario(cast: &Cast) -> Scenario {
+fn scenario(cast: &StageSetup) -> Scenario {
     let mut shape =
         Shape::plain("stage", cast.nodes.iter().map(|id| (*id, true, cast.controllers.contains(id))));
     shape.timing = Timing {
@@ -314,7 +314,7 @@ mod tests {
     /// Three brokers, of which these are controllers too.
     pub(super) fn stage(controllers: &[i32]) -> Stage {
         let (nodes, controllers) = (vec![1, 2, 3], controllers.to_vec());
-        let cast = Cast { nodes, controllers, seed: 1, flaw: None, min_insync_replicas: 1, unclean: false };
+        let cast = StageSetup { nodes, controllers, seed: 1, flaw: None, min_insync_replicas: 1, unclean: false };
         Stage::new(&cast).expect("a cluster")
     }
 

@@ -1,7 +1,7 @@
 //! Seeded worlds satisfy the invariants, are deterministic, and find planted flaws.
 
 use highwater_simulation::report::Counts;
-use highwater_simulation::scenario::What;
+use highwater_simulation::scenario::ScriptAction;
 use highwater_simulation::{Profile, Scenario, ScenarioOptions, UnknownFlaw, run, sweep};
 
 fn wishes() -> ScenarioOptions {
@@ -141,8 +141,8 @@ fn happenings_have_every_kind_of_fault() {
         let outcome = run(&Scenario::from_seed(seed, &wishes()), false).expect("runs");
         for happening in outcome.script.happenings {
             let text = match happening.what {
-                What::Fault(fault) => format!("{fault:?}"),
-                What::Operation { wants, .. } => format!("{wants:?}"),
+                ScriptAction::Fault(fault) => format!("{fault:?}"),
+                ScriptAction::Operation { wants, .. } => format!("{wants:?}"),
             };
             seen.extend(text.split(' ').next().map(str::to_owned));
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use highwater_core::controller::{
-    BrokerStanding, ConfigKey, ControllerError, ControllerRequest, ControllerResponse, Heartbeat,
+    BrokerStatus, ConfigKey, ControllerError, ControllerRequest, ControllerResponse, Heartbeat,
     RegisterBroker,
 };
 use highwater_core::{Instant, NodeId, Rng, Token, Uuid};
@@ -13,8 +13,8 @@ use highwater_node::message::MetadataUpdate;
 use highwater_wire::{ErrorCode, Str};
 
 use crate::elected::{Elected, not_controller};
-use crate::member::{self, Look, Seat};
-use crate::message::{Effect, Input, Node, Order, StillLed, Watched, ZkRequest, ZkResponse};
+use crate::member::{self, ControllerLookup, ControllerOwner};
+use crate::message::{Effect, Input, Node, Order, RemainingPartitions, Watched, ZkRequest, ZkResponse};
 use crate::rules::Rules;
 use crate::broker::Subject;
 use crate::tree;
@@ -39,7 +39,7 @@ pub(crate) struct Out {
     /// Orders that this broker, as the controller, sends to itself.
     pub(crate) own_orders: VecDeque<Order>,
     /// The response to its own controlled shutdown request.
-    own_still_led: Option<StillLed>,
+    own_still_led: Option<RemainingPartitions>,
 }
 
 impl Out {
@@ -59,7 +59,7 @@ impl Out {
     }
 
     /// Responds to a controlled shutdown request. Without a token, the request is this broker's own.
-    pub(crate) fn still_led(&mut self, token: Option<Token>, still_led: StillLed) {
+    pub(crate) fn still_led(&mut self, token: Option<Token>, still_led: RemainingPartitions) {
         match token {
             Some(token) => self.push(Effect::Shutdown { token, still_led }),
             None => self.own_still_led = Some(still_led),
@@ -101,7 +101,7 @@ pub struct Agent {
     /// The broker's details, from its last registration request.
     broker: tree::Broker,
     registered: Option<i64>,
-    seat: Seat,
+    seat: ControllerOwner,
     elected: Option<Elected>,
     subject: Subject,
     orders: VecDeque<(Option<Token>, Order)>,
@@ -127,7 +127,7 @@ impl Agent {
             asked: BTreeMap::new(),
             broker: tree::Broker::default(),
             registered: None,
-            seat: Seat::Unknown,
+            seat: ControllerOwner::Unknown,
             elected: None,
             subject: Subject::default(),
             orders: VecDeque::new(),
@@ -220,7 +220,7 @@ impl Agent {
     }
 
     fn resign(&mut self) {
-        self.seat = Seat::Unknown;
+        self.seat = ControllerOwner::Unknown;
         if let Some(elected) = self.elected.take() {
             self.out.report(format!("no longer the controller; was controller in epoch {}", elected.epoch()));
             elected.end(self.now, &mut self.out);
@@ -317,18 +317,18 @@ impl Agent {
     fn see_controller(&mut self, session: i64, answer: &ZkResponse) {
         let id = self.config.node.node_id;
         match member::looked(self.rules, id, session, self.timestamp_ms(), answer) {
-            Ok(Look::Won(win)) => {
-                if self.seat != Seat::Own {
-                    self.seat = Seat::Own;
+            Ok(ControllerLookup::Won(win)) => {
+                if self.seat != ControllerOwner::Own {
+                    self.seat = ControllerOwner::Own;
                     let rng = Rng::new(self.rng.roll());
                     self.elected = Some(Elected::new(self.rules, win, rng, &mut self.out));
                 }
             }
-            Ok(Look::Lost(other)) => {
+            Ok(ControllerLookup::Lost(other)) => {
                 self.resign();
-                self.seat = Seat::Of(other);
+                self.seat = ControllerOwner::Of(other);
             }
-            Ok(Look::Try(ops)) => {
+            Ok(ControllerLookup::Try(ops)) => {
                 self.resign();
                 self.ask(ZkRequest::Write(vec![ops]), Purpose::Race);
             }
@@ -346,9 +346,9 @@ impl Agent {
             ControllerRequest::RegisterBroker(wish) => self.register(token, wish),
             ControllerRequest::Heartbeat(heartbeat) => self.heartbeat(token, heartbeat),
             request => match self.seat {
-                Seat::Own => self.ask_controller(token, request),
-                Seat::Of(to) => self.out.push(Effect::Forward { token, to, request }),
-                Seat::Unknown => self.out.push(Effect::Reply { token, response: None }),
+                ControllerOwner::Own => self.ask_controller(token, request),
+                ControllerOwner::Of(to) => self.out.push(Effect::Forward { token, to, request }),
+                ControllerOwner::Unknown => self.out.push(Effect::Reply { token, response: None }),
             },
         }
     }
@@ -375,11 +375,11 @@ impl Agent {
         }
         self.stopping = Some(token);
         match self.seat {
-            Seat::Own => self.stop_broker(None, self.config.node.node_id, heartbeat.broker_epoch),
-            Seat::Of(to) => {
+            ControllerOwner::Own => self.stop_broker(None, self.config.node.node_id, heartbeat.broker_epoch),
+            ControllerOwner::Of(to) => {
                 self.out.push(Effect::AskToStop { to, broker_epoch: heartbeat.broker_epoch });
             }
-            Seat::Unknown => self.out.own_still_led = Some(Err(ErrorCode::NOT_CONTROLLER)),
+            ControllerOwner::Unknown => self.out.own_still_led = Some(Err(ErrorCode::NOT_CONTROLLER)),
         }
     }
 
@@ -541,6 +541,6 @@ fn registration(token: Token, registered: Result<i64, ControllerError>) -> Effec
 }
 
 fn standing(token: Token, fenced: bool, should_shut_down: bool) -> Effect {
-    let standing = BrokerStanding { caught_up: true, fenced, should_shut_down };
+    let standing = BrokerStatus { caught_up: true, fenced, should_shut_down };
     Effect::Reply { token, response: Some(ControllerResponse::Heartbeat(Ok(standing))) }
 }

@@ -30,7 +30,7 @@ pub(crate) struct Win {
 
 /// The known owner of `/controller`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Seat {
+pub(crate) enum ControllerOwner {
     /// Not read yet.
     #[default]
     Unknown,
@@ -42,7 +42,7 @@ pub(crate) enum Seat {
 
 /// The outcome of reading `/controller`.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Look {
+pub(crate) enum ControllerLookup {
     /// This session owns it.
     Won(Win),
     /// Another broker owns it. There is nothing to do until it is deleted.
@@ -95,7 +95,7 @@ pub(crate) fn looked(
     session: i64,
     timestamp_ms: i64,
     answer: &ZkResponse,
-) -> Result<Look, String> {
+) -> Result<ControllerLookup, String> {
     let ZkResponse::Nodes(nodes) = answer else { return Err(format!("an unexpected response: {answer:?}")) };
     let [seat, epoch] = &nodes[..] else { return Err(format!("an unexpected response: {answer:?}")) };
     let found = match epoch {
@@ -110,15 +110,15 @@ pub(crate) fn looked(
         let is_own = node.stat.owner == session;
         let is_known = rules.reelection() == Reelection::TakesOffice;
         return match found {
-            Some(win) if is_own && is_known => Ok(Look::Won(win)),
-            found if is_own => Ok(Look::Try(win(me, timestamp_ms, found))),
+            Some(win) if is_own && is_known => Ok(ControllerLookup::Won(win)),
+            found if is_own => Ok(ControllerLookup::Try(win(me, timestamp_ms, found))),
             _ => {
                 let id = tree::decode_controller(&node.data);
-                id.map(Look::Lost).map_err(|why| format!("{}: {why}", tree::CONTROLLER))
+                id.map(ControllerLookup::Lost).map_err(|why| format!("{}: {why}", tree::CONTROLLER))
             }
         };
     }
-    Ok(Look::Try(win(me, timestamp_ms, found)))
+    Ok(ControllerLookup::Try(win(me, timestamp_ms, found)))
 }
 
 /// The transaction that wins the race by creating `/controller` together with the next epoch

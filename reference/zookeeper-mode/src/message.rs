@@ -93,7 +93,7 @@ pub enum ZkResponse {
 
 // The former names.
 #[doc(hidden)]
-pub use {ZkRequest as Ask, ZkResponse as Answer};
+pub use {ZkRequest as Ask, ZkResponse as Answer, RemainingPartitions as StillLed};
 
 /// The paths that the driver watches while it has a session. It sends [`Input::Changed`] at the start of the
 /// session and after each change, in both cases after setting the watch for the next change.
@@ -134,7 +134,7 @@ pub enum Order {
 
 /// The partitions (topic and index) that a broker in controlled shutdown still leads, or the controller's
 /// error.
-pub type StillLed = Result<Vec<(String, i32)>, ErrorCode>;
+pub type RemainingPartitions = Result<Vec<(String, i32)>, ErrorCode>;
 
 /// An agent's input.
 #[derive(Debug, Clone, PartialEq)]
@@ -177,7 +177,7 @@ pub enum Input {
         broker_epoch: i64,
     },
     /// The controller's response to [`Effect::AskToStop`].
-    StillLed(StillLed),
+    StillLed(RemainingPartitions),
     /// A request from a controller to this broker.
     Order {
         /// Returned with the response.
@@ -220,7 +220,7 @@ pub enum Effect {
         /// The request's token.
         token: Token,
         /// The response.
-        still_led: StillLed,
+        still_led: RemainingPartitions,
     },
     /// Ask the controller to move this broker's leaderships. The response is [`Input::StillLed`].
     AskToStop {

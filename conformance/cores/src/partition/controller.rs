@@ -31,14 +31,14 @@ const START: Offset = 1000;
 pub(crate) struct Register {
     pub(crate) partition: PartitionState,
     /// Brokers by index.
-    pub(crate) brokers: Vec<Standing>,
+    pub(crate) brokers: Vec<RegistrationState>,
     /// The partition epoch at which the current leader epoch began.
     pub(crate) since: i32,
 }
 
 /// A broker's registration state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct Standing {
+pub(crate) struct RegistrationState {
     /// The broker epoch, starting at 1.
     pub(crate) epoch: u8,
     /// Whether the broker is fenced.
@@ -111,7 +111,7 @@ impl ControllerConfig {
                 partition_epoch: 0,
                 recovery: LeaderRecovery::Recovered,
             },
-            brokers: vec![Standing { epoch: 1, fenced: false }; self.replicas.into()],
+            brokers: vec![RegistrationState { epoch: 1, fenced: false }; self.replicas.into()],
             since: 0,
         }
     }
@@ -281,10 +281,10 @@ fn commit(controller: &mut Controller) -> Option<ControllerResponse> {
 /// Reads a register from `image`, continuing the broker epoch numbering of `before`.
 fn read(image: &Image, before: &Register) -> Register {
     let partition = sorted(image.partition(TOPIC, 0).expect("nobody deletes it").clone());
-    let standing = |(index, before): (u8, &Standing)| {
+    let standing = |(index, before): (u8, &RegistrationState)| {
         let broker = image.broker(id_of(index)).expect("nobody forgets it");
         let same = broker.epoch == i64::from(before.epoch);
-        Standing { epoch: before.epoch + u8::from(!same), fenced: broker.fenced }
+        RegistrationState { epoch: before.epoch + u8::from(!same), fenced: broker.fenced }
     };
     let same = partition.leader_epoch == before.partition.leader_epoch;
     let since = if same { before.since } else { partition.partition_epoch };

@@ -10,7 +10,7 @@ use highwater_core::{Epoch, NO_EPOCH};
 use highwater_lab::host::{Host, PartitionHost, PartitionRecord};
 use highwater_model::isr::state::{RECORDS_MAX, epoch_of, record, value_of};
 
-use super::controller::{Register, Standing};
+use super::controller::{Register, RegistrationState};
 use super::message::{Body, CONTROLLER, Message};
 use crate::numbering::{NOW, id_of, index_of, small};
 
@@ -36,7 +36,7 @@ pub(crate) struct Replica {
     /// The marker of a clean shutdown.
     pub(crate) clean: bool,
     /// The broker states that a leader was last given, which its core also holds. Empty for other roles.
-    pub(crate) brokers: Vec<Standing>,
+    pub(crate) brokers: Vec<RegistrationState>,
 }
 
 /// A replica's local events, which exclude messages and metadata.

@@ -7,7 +7,7 @@ use highwater_model::isr::state::{
 };
 
 use super::PartitionCores;
-use super::controller::{Register, Request, Standing};
+use super::controller::{Register, Request, RegistrationState};
 use super::message::{Body, CONTROLLER, Message};
 use super::properties::{self, StepViolations};
 use super::replica::{Event, Outcome, Replica, len, values_below};
@@ -220,7 +220,7 @@ impl PartitionCores {
             return self.learned(name, state.controller).replica != name;
         }
         // Learning late that a broker must not join is equivalent to never learning it.
-        let joins = |(index, (told, is)): (u8, (&Standing, &Standing))| {
+        let joins = |(index, (told, is)): (u8, (&RegistrationState, &RegistrationState))| {
             told != is && !is.fenced && !core.isr().contains(&id_of(index))
         };
         partition.partition_epoch > core.state().partition_epoch

@@ -97,7 +97,7 @@ pub struct QuorumCores {
     group: Group,
     kraft: Kraft,
     model_properties: Vec<Held<Kraft>>,
-    voters: Interner<Kept>,
+    voters: Interner<InternedVoter>,
     messages: Interner<Message>,
     sets: Interner<Vec<u64>>,
     /// Memoized reactions with deferred flushes, and with immediate flushes.
@@ -109,7 +109,7 @@ pub struct QuorumCores {
 
 /// A voter, with derived data and how it was first reached.
 #[derive(Debug)]
-struct Kept {
+struct InternedVoter {
     voter: Voter,
     /// The corresponding model node.
     picture: Node,
@@ -118,7 +118,7 @@ struct Kept {
     origin: Origin,
 }
 
-equal_by!(Kept, voter);
+equal_by!(InternedVoter, voter);
 
 impl QuorumCores {
     /// Creates cores with these rules. `bounds` must pass
@@ -164,7 +164,7 @@ impl QuorumCores {
     fn keep(&self, voter: Voter, origin: Origin) -> u64 {
         let picture = map::picture(&voter, self.bounds.voters);
         let signature = symmetry::signature(&picture, voter.index);
-        self.voters.name(Kept { voter, picture, signature, origin })
+        self.voters.name(InternedVoter { voter, picture, signature, origin })
     }
 }
 

@@ -8,7 +8,7 @@ use super::message::{Body, Message};
 use super::state::State;
 use super::symmetry::Origin;
 use super::voter::{Event, Group, Output, Voter};
-use super::{Kept, QuorumCores, properties};
+use super::{InternedVoter, QuorumCores, properties};
 
 /// One step of a voter or the environment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -400,7 +400,7 @@ impl QuorumCores {
         }
     }
 
-    fn kept(&self, state: &State, voter: u8) -> &Kept {
+    fn kept(&self, state: &State, voter: u8) -> &InternedVoter {
         self.voters.value(state.voters[usize::from(voter)])
     }
 

@@ -64,7 +64,7 @@ pub struct ZabCores {
     ensemble: Ensemble,
     zab: Zab,
     model_properties: Vec<Held<Zab>>,
-    servers: Interner<Kept>,
+    servers: Interner<InternedServer>,
     messages: Interner<Message>,
     lines: Interner<Line>,
     /// Sets of servers that hold an election.
@@ -79,7 +79,7 @@ pub struct ZabCores {
 
 /// A server with its derived data.
 #[derive(Debug)]
-struct Kept {
+struct InternedServer {
     server: Server,
     /// The corresponding server in the model.
     picture: Picture,
@@ -87,7 +87,7 @@ struct Kept {
     answer: Option<Notification>,
 }
 
-equal_by!(Kept, server);
+equal_by!(InternedServer, server);
 
 /// A learner's link and the packets in flight on it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -142,7 +142,7 @@ impl ZabCores {
             ..bytemuck::Zeroable::zeroed()
         };
         let answer = election::answer(&self.ensemble, &server);
-        self.servers.name(Kept { server, picture, answer })
+        self.servers.name(InternedServer { server, picture, answer })
     }
 
     /// Maps a state to a model state, filling in only what the properties read.

@@ -6,7 +6,7 @@ use highwater_model::zab::state::{HISTORY_MAX, ghost, phase};
 use super::election::{Stepped, elect, join, looks};
 use super::server::{Ensemble, Event, Output, Server};
 use super::state::State;
-use super::{Kept, Line, ZabCores};
+use super::{InternedServer, Line, ZabCores};
 use crate::numbering::small;
 use crate::properties;
 
@@ -302,7 +302,7 @@ impl ZabCores {
         }
     }
 
-    fn kept(&self, state: &State, server: u8) -> &Kept {
+    fn kept(&self, state: &State, server: u8) -> &InternedServer {
         self.servers.value(state.servers[usize::from(server)])
     }
 

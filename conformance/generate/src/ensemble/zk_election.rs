@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use highwater_conformance_suite::explore::ensemble::clients::Candidates;
-use highwater_conformance_suite::scenario::{Call, Client, ClientAction, ClientMessage, Step, Who};
-use highwater_conformance_suite::targets::ensemble::Standing;
+use highwater_conformance_suite::scenario::{Call, Client, ClientAction, ClientMessage, Step, NodeRef};
+use highwater_conformance_suite::targets::ensemble::CandidateStatus;
 use highwater_model::family::Family;
 use highwater_model::zk_election::{
     Action, Bounds, CANDIDATES_MAX, OFFERS_MAX, Phase, Rules, State, ZkElection,
@@ -74,7 +74,7 @@ impl Election {
     /// Returns the steps that can be applied to a candidate, each with its model actions.
     fn choices(&self, from: &Staged, client: u8) -> Vec<(Step, Vec<Action>)> {
         let (name, phase) = (Client(client + 1), from.model.clients[usize::from(client)].phase);
-        let (node, letter) = (Who::Client(name), |kind| ClientMessage { kind, client: name });
+        let (node, letter) = (NodeRef::Client(name), |kind| ClientMessage { kind, client: name });
         let (may_stall, has_room) =
             (self.stalls && from.stalled.is_none(), usize::from(from.model.created) + 1 < OFFERS_MAX);
         let own_stall = from.stalled.filter(|(stalled, _)| *stalled == client).map(|(_, kind)| kind);
@@ -125,9 +125,9 @@ impl Graph for Election {
 
     fn edges(&self, from: &Staged) -> Result<Vec<Edge<Staged>>, String> {
         let clients = 0..self.model.bounds().candidates;
-        let standing = |client: u8| Standing {
+        let standing = |client: u8| CandidateStatus {
             leads: from.model.clients[usize::from(client)].phase.believes().then_some(0),
-            ..Standing::default()
+            ..CandidateStatus::default()
         };
         let offering = clients.clone().filter(|client| from.offers[usize::from(*client)]);
         let standings: BTreeMap<_, _> =

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use highwater_conformance_suite::explore::cluster::class::{
-    Class, Content, Defect, Position, Role, Standing,
+    Class, Content, Defect, Position, Role, ReplicaStatus,
 };
 use highwater_model::isr::state::{DIVERGING, NOBODY, end_of_epoch, members};
 use highwater_model::isr::{Action, Bounds, Message, State};
@@ -15,16 +15,16 @@ fn role(state: &State, node: u8) -> Role {
     Role::of(own.leads(), own.epoch != 0, own.epoch < controller.epoch || controller.leader != node)
 }
 
-fn standing(state: &State, node: u8) -> Standing {
+fn standing(state: &State, node: u8) -> ReplicaStatus {
     let controller = &state.controller;
     if controller.leader == node {
-        Standing::Leader
+        ReplicaStatus::Leader
     } else if controller.isr >> node & 1 == 1 {
-        Standing::InSync
+        ReplicaStatus::InSync
     } else if controller.elr >> node & 1 == 1 {
-        Standing::Eligible
+        ReplicaStatus::Eligible
     } else {
-        Standing::Outside
+        ReplicaStatus::Outside
     }
 }
 

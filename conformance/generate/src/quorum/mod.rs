@@ -18,7 +18,7 @@ use highwater_conformance_suite::explore::domain::{Domain, Job, scenario};
 use highwater_conformance_suite::explore::quorum::{Quorums, head};
 use highwater_conformance_suite::explore::set::Set;
 use highwater_conformance_suite::play::Verdict;
-use highwater_conformance_suite::scenario::{Line, Member, Scenario, Step, Who};
+use highwater_conformance_suite::scenario::{Line, Member, Scenario, Step, NodeRef};
 use highwater_conformance_suite::targets::Builder;
 
 /// Exploration stops after this many schedules without a new class.
@@ -48,7 +48,7 @@ pub(crate) fn raft() -> Result<Set, String> {
 fn with_fifth_down((walk, classes): &Candidate) -> Candidate {
     let mut walk = walk.clone();
     walk.quorum.push(Member(5));
-    walk.steps.insert(0, Line { line: 0, step: Step::Kill { node: Who::Node(Member(5)) } });
+    walk.steps.insert(0, Line { line: 0, step: Step::Kill { node: NodeRef::Node(Member(5)) } });
     let sized = classes.iter().filter(|class| class.contains("among 4"));
     (walk, sized.map(|class| class.replace("among 4", "among 5")).collect())
 }

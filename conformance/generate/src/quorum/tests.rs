@@ -1,7 +1,7 @@
 //! The `raft` model's flaws stand in for bugs in push-based libraries.
 
 use highwater_conformance_suite::explore::{self, Plan};
-use highwater_conformance_suite::scenario::About;
+use highwater_conformance_suite::scenario::ScenarioKind;
 use highwater_conformance_suite::suite::{Options, Silent, Target};
 use highwater_model::family::Family;
 use highwater_model::raft::{Raft, Rules};
@@ -11,7 +11,7 @@ use super::raft::RaftModel;
 #[test]
 fn generated_tests_and_search_kill_the_flaws_of_raft() {
     let mut plan = Plan::default();
-    plan.parts.retain(|part| part.about == About::Quorum && part.id != "generated-kraft");
+    plan.parts.retain(|part| part.about == ScenarioKind::Quorum && part.id != "generated-kraft");
     (plan.shrink_runs, plan.schedules) = (0, Some(500));
     let options = Options { fail_fast: true, ..Options::default() };
     let mut survivors = Vec::new();

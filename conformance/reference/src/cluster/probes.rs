@@ -18,7 +18,7 @@ use crate::probes::{epoch, quorum_answer, quorum_request, records};
 use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::Fault;
 use highwater_conformance_suite::targets::cluster::application::Position;
-use highwater_conformance_suite::targets::probe::{Edge, Landmark, ProbeRequest, ProbeResponse, Probes};
+use highwater_conformance_suite::targets::probe::{Edge, ProbeParameter, ProbeRequest, ProbeResponse, Probes};
 
 /// The timeout for a node's response.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -145,33 +145,33 @@ impl Probes for Cluster {
         &mut self,
         node: Member,
         topic: Option<&str>,
-        landmark: &Landmark,
+        landmark: &ProbeParameter,
     ) -> Result<Option<i64>, Fault> {
-        if let Landmark::BrokerEpoch(member) = landmark {
+        if let ProbeParameter::BrokerEpoch(member) = landmark {
             return Ok(self.broker_epoch(node, *member));
         }
         let Some(known) = self.stage.node(node.0.into()) else { return Ok(None) };
         let Some(topic) = topic else {
             let view = known.metadata();
             return Ok(match landmark {
-                Landmark::Epoch => Some(view.epoch.into()),
-                Landmark::Start => Some(view.log.start()),
-                Landmark::End => Some(view.log.end()),
+                ProbeParameter::Epoch => Some(view.epoch.into()),
+                ProbeParameter::Start => Some(view.log.start()),
+                ProbeParameter::End => Some(view.log.end()),
                 _ => None,
             });
         };
         let Some(partition) = self.partition_of(node, topic) else { return Ok(None) };
         let state = known.image().partition(partition.topic, partition.partition);
         match landmark {
-            Landmark::Epoch => return Ok(state.map(|state| state.leader_epoch.into())),
-            Landmark::PartitionEpoch => return Ok(state.map(|state| state.partition_epoch.into())),
+            ProbeParameter::Epoch => return Ok(state.map(|state| state.leader_epoch.into())),
+            ProbeParameter::PartitionEpoch => return Ok(state.map(|state| state.partition_epoch.into())),
             _ => {}
         }
         let Some(log) = known.replica(partition).map(|view| view.log) else { return Ok(None) };
         let value = match landmark {
-            Landmark::Start => return Ok(Some(log.start())),
-            Landmark::End => return Ok(Some(log.end())),
-            Landmark::OffsetOf(value) | Landmark::EpochOf(value) => value,
+            ProbeParameter::Start => return Ok(Some(log.start())),
+            ProbeParameter::End => return Ok(Some(log.end())),
+            ProbeParameter::OffsetOf(value) | ProbeParameter::EpochOf(value) => value,
             _ => return Ok(None),
         };
         let records = self.scan(Led { node, partition, epoch: NO_EPOCH }, |cluster, fetch| {
@@ -179,7 +179,7 @@ impl Probes for Cluster {
         })?;
         let found = records.into_iter().find(|record| record.value == *value);
         Ok(found.map(|found| match landmark {
-            Landmark::EpochOf(_) => found.epoch.into(),
+            ProbeParameter::EpochOf(_) => found.epoch.into(),
             _ => found.offset,
         }))
     }

@@ -23,7 +23,7 @@ type Cuts = BTreeSet<(Member, Member)>;
 
 /// A one-way channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Way {
+pub(super) enum Channel {
     /// Election notifications.
     Election { from: Member, to: Member },
     /// To this end of a connection between a learner and its leader.
@@ -61,12 +61,12 @@ pub(super) struct End {
     pub(super) life: u32,
     pub(super) link: LinkId,
     is_open: bool,
-    cutter: Cutter,
+    cutter: PacketSplitter,
 }
 
 #[derive(Default)]
 pub(super) struct Network {
-    lines: BTreeMap<Way, Line>,
+    lines: BTreeMap<Channel, Line>,
     connections: BTreeMap<u64, [End; 2]>,
     /// The next message that matches each of these is held back.
     holding: Vec<MessageSelector>,
@@ -84,42 +84,42 @@ impl Network {
     /// Connects two servers, each given with its incarnation. The first is the one that dialled.
     pub(super) fn connect(&mut self, ends: [(Member, u32); 2]) -> [LinkId; 2] {
         let links = [LinkId(self.number()), LinkId(self.number())];
-        let end = |(node, life), link| End { node, life, link, is_open: true, cutter: Cutter::default() };
+        let end = |(node, life), link| End { node, life, link, is_open: true, cutter: PacketSplitter::default() };
         let connection = self.number();
         self.connections.insert(connection, [end(ends[0], links[0]), end(ends[1], links[1])]);
         links
     }
 
     /// The sender and receiver of a channel.
-    pub(super) fn ends_of(&self, way: Way) -> Option<(Member, Member)> {
+    pub(super) fn ends_of(&self, way: Channel) -> Option<(Member, Member)> {
         match way {
-            Way::Election { from, to } => Some((from, to)),
-            Way::Link { connection, to } => {
+            Channel::Election { from, to } => Some((from, to)),
+            Channel::Link { connection, to } => {
                 let ends = self.connections.get(&connection)?;
                 Some((ends[1 - to].node, ends[to].node))
             }
-            Way::Disk { node, .. } => Some((node, node)),
+            Channel::Disk { node, .. } => Some((node, node)),
         }
     }
 
     // ---- sending ----
 
     /// Splits the bytes that a server writes to a link into packets in flight.
-    pub(super) fn send(&mut self, link: LinkId, bytes: &Bytes) -> Result<Vec<(Way, Piece)>, String> {
+    pub(super) fn send(&mut self, link: LinkId, bytes: &Bytes) -> Result<Vec<(Channel, Piece)>, String> {
         let Some((connection, from)) = self.end_of(link) else {
             // The connection was severed while the server was paused. Its output is still checked, on a
             // channel that leads nowhere.
-            let nowhere = Way::Link { connection: 0, to: 0 };
-            return Ok(Cutter::default().cut(bytes)?.into_iter().map(|piece| (nowhere, piece)).collect());
+            let nowhere = Channel::Link { connection: 0, to: 0 };
+            return Ok(PacketSplitter::default().cut(bytes)?.into_iter().map(|piece| (nowhere, piece)).collect());
         };
         let Some(ends) = self.connections.get_mut(&connection) else { return Ok(Vec::new()) };
         let pieces = ends[from].cutter.cut(bytes)?;
-        let way = Way::Link { connection, to: 1 - from };
+        let way = Channel::Link { connection, to: 1 - from };
         Ok(pieces.into_iter().map(|piece| (way, piece)).collect())
     }
 
     /// Closes one server's end of a link.
-    pub(super) fn close(&mut self, link: LinkId) -> Option<(Way, Piece)> {
+    pub(super) fn close(&mut self, link: LinkId) -> Option<(Channel, Piece)> {
         let (connection, from) = self.end_of(link)?;
         self.close_end(connection, from)
     }
@@ -130,17 +130,17 @@ impl Network {
         self.connections.contains_key(&connection).then_some((connection, place as usize))
     }
 
-    fn close_end(&mut self, connection: u64, place: usize) -> Option<(Way, Piece)> {
+    fn close_end(&mut self, connection: u64, place: usize) -> Option<(Channel, Piece)> {
         let ends = self.connections.get_mut(&connection)?;
         let was_open = std::mem::replace(&mut ends[place].is_open, false);
-        self.lines.remove(&Way::Link { connection, to: place });
+        self.lines.remove(&Channel::Link { connection, to: place });
         if ends.iter().all(|end| !end.is_open) {
             self.connections.remove(&connection);
-            self.lines.remove(&Way::Link { connection, to: 1 - place });
+            self.lines.remove(&Channel::Link { connection, to: 1 - place });
             return None;
         }
         let end = Piece { kind: Kind::Other, load: Load::End };
-        was_open.then_some((Way::Link { connection, to: 1 - place }, end))
+        was_open.then_some((Channel::Link { connection, to: 1 - place }, end))
     }
 
     /// Keeps a notification for a server that is down.
@@ -149,22 +149,22 @@ impl Network {
     }
 
     /// Handles a server's start by sending the notifications kept for it.
-    pub(super) fn begins(&mut self, node: Member) -> Vec<(Way, Piece)> {
+    pub(super) fn begins(&mut self, node: Member) -> Vec<(Channel, Piece)> {
         let piece = |frame: &Bytes| Piece { kind: Kind::Notification, load: Load::Bytes(frame.clone()) };
         let own = self.kept.iter().filter(|((_, to), _)| *to == node);
-        let own = own.map(|(&(from, to), frame)| (Way::Election { from, to }, piece(frame))).collect();
+        let own = own.map(|(&(from, to), frame)| (Channel::Election { from, to }, piece(frame))).collect();
         self.kept.retain(|(_, to), _| *to != node);
         own
     }
 
     /// Handles a server's exit. Messages in flight to it are lost. Those it sent still arrive, and then its
     /// connections close.
-    pub(super) fn ends(&mut self, node: Member) -> Vec<(Way, Piece)> {
+    pub(super) fn ends(&mut self, node: Member) -> Vec<(Channel, Piece)> {
         self.kept.retain(|(from, _), _| *from != node);
         self.lines.retain(|way, _| match way {
-            Way::Election { to, .. } => *to != node,
-            Way::Disk { node: of, .. } => *of != node,
-            Way::Link { .. } => true,
+            Channel::Election { to, .. } => *to != node,
+            Channel::Disk { node: of, .. } => *of != node,
+            Channel::Link { .. } => true,
         });
         let own = |(connection, ends): (&u64, &[End; 2])| {
             Some((*connection, ends.iter().position(|end| end.node == node)?))
@@ -176,7 +176,7 @@ impl Network {
     // ---- receiving ----
 
     /// Handles an item that has reached the end of its channel. Returns it unless something blocks it.
-    pub(super) fn admit(&mut self, way: Way, piece: Piece, cuts: &Cuts) -> Option<Piece> {
+    pub(super) fn admit(&mut self, way: Channel, piece: Piece, cuts: &Cuts) -> Option<Piece> {
         let (from, to) = self.ends_of(way)?;
         let is_cut = cuts.contains(&(from, to));
         if !is_cut
@@ -186,7 +186,7 @@ impl Network {
             return Some(piece);
         }
         let line = self.lines.entry(way).or_default();
-        if is_cut && matches!(way, Way::Election { .. }) && !line.is_held {
+        if is_cut && matches!(way, Channel::Election { .. }) && !line.is_held {
             line.waiting.clear();
         }
         line.waiting.push_back(piece);
@@ -194,7 +194,7 @@ impl Network {
     }
 
     /// Takes the next item from a channel, unless it is blocked.
-    pub(super) fn next(&mut self, way: Way, cuts: &Cuts) -> Option<Piece> {
+    pub(super) fn next(&mut self, way: Channel, cuts: &Cuts) -> Option<Piece> {
         let (from, to) = self.ends_of(way)?;
         let line = self.lines.get_mut(&way)?;
         if line.is_held || cuts.contains(&(from, to)) {
@@ -212,8 +212,8 @@ impl Network {
 
     /// Returns the receiving end of a connection if it is open. Closes it if `is_end`, which means that the
     /// other end has closed.
-    pub(super) fn reach(&mut self, way: Way, is_end: bool) -> Option<(Member, u32, LinkId)> {
-        let Way::Link { connection, to } = way else { return None };
+    pub(super) fn reach(&mut self, way: Channel, is_end: bool) -> Option<(Member, u32, LinkId)> {
+        let Channel::Link { connection, to } = way else { return None };
         let end = self.connections.get(&connection)?.get(to).filter(|end| end.is_open)?;
         let reached = (end.node, end.life, end.link);
         if is_end {
@@ -223,7 +223,7 @@ impl Network {
     }
 
     /// The channels that have a queue, to be drained once a link is healed.
-    pub(super) fn ways(&self) -> Vec<Way> {
+    pub(super) fn ways(&self) -> Vec<Channel> {
         self.lines.keys().copied().collect()
     }
 
@@ -234,8 +234,8 @@ impl Network {
     }
 
     /// The channels on which a matching message is held back.
-    fn held_ways(&self, post: &MessageSelector) -> Vec<Way> {
-        let is_it = |(way, line): (&Way, &Line)| {
+    fn held_ways(&self, post: &MessageSelector) -> Vec<Channel> {
+        let is_it = |(way, line): (&Channel, &Line)| {
             let kind = line.waiting.front().filter(|_| line.is_held)?.kind;
             let is_so = kind == post.kind && self.ends_of(*way) == Some((post.from, post.to));
             is_so.then_some(*way)
@@ -253,7 +253,7 @@ impl Network {
     }
 
     /// Removes the oldest matching held message from its queue, and returns it with its channel.
-    pub(super) fn release(&mut self, post: &MessageSelector) -> Option<(Way, Piece)> {
+    pub(super) fn release(&mut self, post: &MessageSelector) -> Option<(Channel, Piece)> {
         let way = *self.held_ways(post).first()?;
         let line = self.lines.get_mut(&way)?;
         line.is_held = false;
@@ -261,10 +261,10 @@ impl Network {
     }
 
     /// Breaks a connection. Both ends notice at once.
-    pub(super) fn sever(&mut self, way: Way) -> Vec<(Member, u32, LinkId)> {
-        let Way::Link { connection, .. } = way else { return Vec::new() };
+    pub(super) fn sever(&mut self, way: Channel) -> Vec<(Member, u32, LinkId)> {
+        let Channel::Link { connection, .. } = way else { return Vec::new() };
         let ends = self.connections.remove(&connection).into_iter().flatten();
-        (0..2).for_each(|to| drop(self.lines.remove(&Way::Link { connection, to })));
+        (0..2).for_each(|to| drop(self.lines.remove(&Channel::Link { connection, to })));
         ends.filter(|end| end.is_open).map(|end| (end.node, end.life, end.link)).collect()
     }
 }
@@ -272,12 +272,12 @@ impl Network {
 /// Splits a server's output into packets. Except for snapshots, a server writes whole packets. Packets of one
 /// kind that are written together stay together, so a run of proposals is one message, as it is in the core.
 #[derive(Default)]
-struct Cutter {
+struct PacketSplitter {
     /// A SNAP with the part of its tree received so far, and how much of that has been parsed.
     tree: Option<(Vec<u8>, usize, Loader)>,
 }
 
-impl Cutter {
+impl PacketSplitter {
     fn cut(&mut self, bytes: &Bytes) -> Result<Vec<Piece>, String> {
         let mut pieces: Vec<Piece> = Vec::new();
         // Where the last piece begins, unless it is a snapshot.

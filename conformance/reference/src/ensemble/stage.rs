@@ -9,7 +9,7 @@ use highwater_log::disk::{Loss, SimulatedDisk};
 
 use super::clients::Clients;
 use super::monitor::{Monitor, Sent, view};
-use super::network::{Load, Network, Piece, Way};
+use super::network::{Load, Network, Piece, Channel};
 use crate::checks::zab::liveness::Connect;
 use highwater_conformance_suite::checks::Observation;
 use highwater_conformance_suite::scenario::{Kind, Member, MessageSelector, State};
@@ -67,7 +67,7 @@ pub(super) struct Server {
 /// A `life` is an incarnation of a server. Events for an earlier one are dropped.
 pub(super) enum Event {
     /// A message or flush arrives.
-    Arrives { way: Way, piece: Piece },
+    Arrives { way: Channel, piece: Piece },
     /// A server gets an input.
     Input { node: Member, life: u32, input: Input },
     /// A server's flush completes. The number is the log end at the time it began.
@@ -302,7 +302,7 @@ impl Stage {
                     if let Some(flusher) = replica.flusher() {
                         let piece =
                             Piece { kind: Kind::Flush, load: Load::Flush(flusher, view(&replica).logged) };
-                        self.push(FLUSH, Event::Arrives { way: Way::Disk { node, life }, piece });
+                        self.push(FLUSH, Event::Arrives { way: Channel::Disk { node, life }, piece });
                     }
                 }
                 output => self.carry_out(node, life, output)?,
@@ -354,7 +354,7 @@ impl Stage {
 
     // ---- between servers ----
 
-    fn send_all(&mut self, pieces: impl IntoIterator<Item = (Way, Piece)>) {
+    fn send_all(&mut self, pieces: impl IntoIterator<Item = (Channel, Piece)>) {
         pieces.into_iter().for_each(|(way, piece)| self.push(WAY, Event::Arrives { way, piece }));
     }
 
@@ -362,7 +362,7 @@ impl Stage {
         self.monitor.sent.push(Sent::Notification(to, frame.clone()));
         if self.is_up(to) {
             let piece = Piece { kind: Kind::Notification, load: Load::Bytes(frame) };
-            return self.push(WAY, Event::Arrives { way: Way::Election { from, to }, piece });
+            return self.push(WAY, Event::Arrives { way: Channel::Election { from, to }, piece });
         }
         self.network.keep(from, to, frame);
         self.push(WAY, Event::Unreachable { from, life, to });
@@ -406,21 +406,21 @@ impl Stage {
         self.give_input(from, life, Input::LinkOpened { link: own, dialled: Some(id(to)) })
     }
 
-    fn arrive(&mut self, way: Way, piece: Piece) -> Result<(), Fault> {
+    fn arrive(&mut self, way: Channel, piece: Piece) -> Result<(), Fault> {
         self.network.admit(way, piece, &self.lab.cuts).map_or(Ok(()), |piece| self.hand_over(way, piece))
     }
 
-    fn hand_over(&mut self, way: Way, piece: Piece) -> Result<(), Fault> {
+    fn hand_over(&mut self, way: Channel, piece: Piece) -> Result<(), Fault> {
         if !matches!(piece.kind, Kind::Ping | Kind::Notification | Kind::Other)
             && let Some((from, to)) = self.network.ends_of(way)
         {
             self.monitor.arrives(piece.kind, from, to);
         }
         match (way, piece.load) {
-            (Way::Disk { node, life }, Load::Flush(flusher, covers)) => {
+            (Channel::Disk { node, life }, Load::Flush(flusher, covers)) => {
                 self.happen(Event::Flushed { node, life, flusher, covers })
             }
-            (Way::Election { from, to }, Load::Bytes(frame)) => {
+            (Channel::Election { from, to }, Load::Bytes(frame)) => {
                 let life = self.lab.incarnation(to);
                 self.give_input(to, life, Input::Notification { from: id(from), frame })
             }
@@ -437,7 +437,7 @@ impl Stage {
     }
 
     /// Delivers the messages that were queued behind a held one.
-    fn go_on(&mut self, way: Way) -> Result<(), Fault> {
+    fn go_on(&mut self, way: Channel) -> Result<(), Fault> {
         while let Some(piece) = self.network.next(way, &self.lab.cuts) {
             self.hand_over(way, piece)?;
         }

@@ -48,7 +48,7 @@ impl Cores {
 
     /// Performs one run, determined by `seed`. Returns `None` if there is no such core.
     pub(super) fn fuzz(&self, core: &str, seed: u64) -> Option<Result<(), String>> {
-        let run = |chance: &mut Chance| match core {
+        let run = |chance: &mut FuzzRng| match core {
             "quorum" => Some(quorum::run(self.quorum, chance)),
             "voters" => Some(voters::run(*self, chance)),
             "partition" => Some(partition::run(self.partition, chance)),
@@ -56,10 +56,10 @@ impl Cores {
             "zab" => Some(zab::run(self.zab, chance)),
             _ => None,
         };
-        let mut chance = Chance { rng: Rng::new(seed), steps: 0, trail: None };
+        let mut chance = FuzzRng { rng: Rng::new(seed), steps: 0, trail: None };
         Some(run(&mut chance)?.map_err(|violation| {
             // Formatting costs more than a step, so the inputs are recorded only in a second run.
-            let mut again = Chance { rng: Rng::new(seed), steps: 0, trail: Some(Vec::new()) };
+            let mut again = FuzzRng { rng: Rng::new(seed), steps: 0, trail: Some(Vec::new()) };
             run(&mut again);
             let trail = again.trail.unwrap_or_default();
             format!("{violation}\n{}", trail[trail.len().saturating_sub(SHOWN)..].join("\n"))
@@ -71,13 +71,13 @@ impl Cores {
 type CheckResult<T = ()> = Result<T, String>;
 
 /// The RNG and step count of one run.
-struct Chance {
+struct FuzzRng {
     rng: Rng,
     steps: usize,
     trail: Option<Vec<String>>,
 }
 
-impl Chance {
+impl FuzzRng {
     fn goes_on(&self) -> bool {
         self.steps < STEPS
     }

@@ -91,7 +91,7 @@ fn generated_sets_parse_and_have_quorums_of_every_size() {
             "{}",
             part.id
         );
-        if part.about == highwater_conformance_suite::scenario::About::Quorum && !part.is_dynamic() {
+        if part.about == highwater_conformance_suite::scenario::ScenarioKind::Quorum && !part.is_dynamic() {
             let sizes: BTreeSet<usize> = set.scenarios.iter().map(|scenario| scenario.quorum.len()).collect();
             assert_eq!(sizes, (1..=5).collect(), "{}", part.id);
         }

@@ -120,7 +120,7 @@ fn no_flaw_of_the_election_recipe_survives_the_cases() {
     let cases = cases().expect("cases that can be read");
     let of_ensembles: Vec<&Case> = cases
         .iter()
-        .filter(|case| case.scenario.about() == highwater_conformance_suite::scenario::About::Ensemble)
+        .filter(|case| case.scenario.about() == highwater_conformance_suite::scenario::ScenarioKind::Ensemble)
         .collect();
     let model = |flaw: &str| ElectionModel::with_flaw(flaw).expect("the model has it");
     let flaws = highwater_model::zk_election::ZkElection::flaws().iter().map(|flaw| flaw.id);

@@ -7,7 +7,7 @@ use highwater_conformance_suite::random::*;
 use highwater_conformance_suite::scenario::Judge;
 use highwater_conformance_suite::scenario::parse;
 
-fn plan(of: Of, schedules: u32) -> Plan {
+fn plan(of: ScheduleKind, schedules: u32) -> Plan {
     Plan { of, schedules, seed: 1, threads: 2, shrink_max: 2_000 }
 }
 
@@ -26,15 +26,15 @@ fn holds(target: &str, plan: &Plan) {
 #[test]
 #[ignore = "slow: .ci/slow-tests"]
 fn slow_model_and_reference_hold() {
-    holds("model", &plan(Of::Quorums, 300));
-    holds("reference", &plan(Of::Quorums, 300));
-    holds("reference", &plan(Of::Clusters, 100));
+    holds("model", &plan(ScheduleKind::Quorums, 300));
+    holds("reference", &plan(ScheduleKind::Quorums, 300));
+    holds("reference", &plan(ScheduleKind::Clusters, 100));
 }
 
 #[test]
 fn flaw_of_the_model_is_found_and_its_scenario_fails_again_as_it_is_written() {
     for (flaw, schedules) in [("A03", 400), ("A06", 100), ("A08", 100), ("E07", 100), ("E40", 50)] {
-        let found = on("model", Some(flaw), &plan(Of::Quorums, schedules)).found;
+        let found = on("model", Some(flaw), &plan(ScheduleKind::Quorums, schedules)).found;
         let found = found.unwrap_or_else(|| panic!("{flaw} survives {schedules} schedules"));
         let text = found.scenario.to_string();
         let again =
@@ -67,23 +67,23 @@ fn flaws_of_the_reference_are_found_within_so_many_schedules() {
         ("E41", 50),
     ];
     for (flaw, schedules) in table {
-        let outcome = on("reference", Some(flaw), &Plan { shrink_max: 0, ..plan(Of::Quorums, schedules) });
+        let outcome = on("reference", Some(flaw), &Plan { shrink_max: 0, ..plan(ScheduleKind::Quorums, schedules) });
         assert!(outcome.found.is_some(), "{flaw} survives {schedules} schedules: {}", outcome.counts);
     }
 }
 
 #[test]
 fn same_seed_finds_the_same_whatever_the_number_of_threads() {
-    let with = |threads| on("model", Some("A06"), &Plan { threads, ..plan(Of::Quorums, 100) }).found;
+    let with = |threads| on("model", Some("A06"), &Plan { threads, ..plan(ScheduleKind::Quorums, 100) }).found;
     let (one, four) = (with(1).expect("a failure"), with(4).expect("a failure"));
     assert_eq!((one.number, one.scenario), (four.number, four.scenario));
-    let other = on("model", Some("A06"), &Plan { seed: 2, ..plan(Of::Quorums, 100) }).found;
+    let other = on("model", Some("A06"), &Plan { seed: 2, ..plan(ScheduleKind::Quorums, 100) }).found;
     assert_ne!(other.expect("a failure").number, 0);
 }
 
 #[test]
 fn schedule_is_short_so_that_no_step_can_be_left_out() {
-    let found = on("model", Some("E07"), &plan(Of::Quorums, 100)).found.expect("a failure");
+    let found = on("model", Some("E07"), &plan(ScheduleKind::Quorums, 100)).found.expect("a failure");
     assert!(found.scenario.steps.len() < found.steps, "{}", found.scenario);
     for place in 0..found.scenario.steps.len() {
         let mut fewer = found.scenario.clone();
@@ -96,11 +96,11 @@ fn schedule_is_short_so_that_no_step_can_be_left_out() {
 #[test]
 fn run_that_is_stopped_or_in_which_nothing_happens_is_no_pass() {
     let model = crate::registry().open("model", None).expect("the model");
-    let stopped = run(&model, &plan(Of::Quorums, 10), &|| false).expect("a run");
+    let stopped = run(&model, &plan(ScheduleKind::Quorums, 10), &|| false).expect("a run");
     assert_eq!(stopped.incomplete.as_deref(), Some("interrupted"));
-    let refused = run(&model, &plan(Of::Clusters, 10), &|| true).expect_err("no clusters");
+    let refused = run(&model, &plan(ScheduleKind::Clusters, 10), &|| true).expect_err("no clusters");
     assert_eq!(refused, "model has no cluster, which random schedules need");
-    let report = report(&model, &plan(Of::Quorums, 10), &stopped, 0.0);
+    let report = report(&model, &plan(ScheduleKind::Quorums, 10), &stopped, 0.0);
     assert_eq!(report.outcome, highwater_conformance_suite::results::Outcome::Incomplete);
 }
 
@@ -110,8 +110,8 @@ fn report_of_clusters_counts_records_sent_and_not_leaders() {
     let outcome = Outcome { counts, found: None, incomplete: None };
     let target = crate::registry().open("reference", None).expect("the reference");
     let title = |of| report(&target, &plan(of, 1), &outcome, 0.0).cases.remove(0).title;
-    assert!(title(Of::Clusters).contains("; 7 records sent, 5 records committed"));
-    assert!(title(Of::Quorums).contains("; 7 leaders, 5 records committed"));
+    assert!(title(ScheduleKind::Clusters).contains("; 7 records sent, 5 records committed"));
+    assert!(title(ScheduleKind::Quorums).contains("; 7 leaders, 5 records committed"));
 }
 
 #[test]

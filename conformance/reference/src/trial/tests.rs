@@ -4,15 +4,15 @@ use crate::Reference;
 use highwater_conformance_suite::explore::domain::{Extend, Job, scenario};
 use highwater_conformance_suite::explore::domain_of;
 use highwater_conformance_suite::play::{Verdict, play};
-use highwater_conformance_suite::scenario::About;
+use highwater_conformance_suite::scenario::ScenarioKind;
 use highwater_conformance_suite::targets::Builder;
 
 #[test]
 fn trials_find_stale_answers_and_a_counter_overflow_and_replay() {
     for (flaw, about, clause) in [
-        ("E06", About::Quorum, "kraft/fetch/4"),
-        ("B15", About::Cluster, "isr/truncate/2"),
-        ("C30", About::Ensemble, "zab/broadcast/"),
+        ("E06", ScenarioKind::Quorum, "kraft/fetch/4"),
+        ("B15", ScenarioKind::Cluster, "isr/truncate/2"),
+        ("C30", ScenarioKind::Ensemble, "zab/broadcast/"),
     ] {
         let (mut flawed, domain) = (Reference::with_flaw(flaw).expect("a flaw"), domain_of(about));
         let head = &domain.heads(&flawed.capabilities()).expect("heads")[0];

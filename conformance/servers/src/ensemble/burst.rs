@@ -5,7 +5,7 @@ use std::time::Duration;
 use highwater_conformance_suite::targets::Fault;
 use highwater_election::zookeeper_client::{Acls, CreateMode, Error as Cause};
 
-use super::version::Edition;
+use super::version::ProtocolVersion;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const NODE_BYTES: usize = 1_000_000;
@@ -15,7 +15,7 @@ const NODE_BYTES: usize = 1_000_000;
 const SMALL_REQUESTS: usize = 1000;
 
 /// Sends `count` reads of a large znode at once, in a separate session. Every read must be answered in full.
-pub(super) async fn read(edition: Edition, servers: &str, count: u16) -> Result<(), Fault> {
+pub(super) async fn read(edition: ProtocolVersion, servers: &str, count: u16) -> Result<(), Fault> {
     let found = match tokio::time::timeout(PATIENCE, answered(edition, servers, count)).await {
         Ok(Ok(answered)) if answered == count => return Ok(()),
         Ok(Ok(answered)) => format!("{answered} responses"),
@@ -25,7 +25,7 @@ pub(super) async fn read(edition: Edition, servers: &str, count: u16) -> Result<
     Err(Fault::Misbehaved { found, expected: format!("responses to {count} reads of {NODE_BYTES} bytes") })
 }
 
-async fn answered(edition: Edition, servers: &str, count: u16) -> Result<u16, Cause> {
+async fn answered(edition: ProtocolVersion, servers: &str, count: u16) -> Result<u16, Cause> {
     let session = edition.connector().with_session_timeout(PATIENCE).connect(servers).await?;
     let data = vec![7; NODE_BYTES];
     let options = CreateMode::EphemeralSequential.with_acls(Acls::anyone_all());

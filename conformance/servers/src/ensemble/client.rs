@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use highwater_conformance_suite::scenario::{Change, Client as Name};
 use highwater_conformance_suite::targets::Fault;
-use highwater_conformance_suite::targets::ensemble::{LeadershipInterval, Standing};
+use highwater_conformance_suite::targets::ensemble::{LeadershipInterval, CandidateStatus};
 use highwater_election::zookeeper_client::{
     Acls, Client as Session, CreateMode, EnsembleUpdate, Error as Cause, SessionState,
 };
@@ -14,7 +14,7 @@ use highwater_election::{Election, Offer, Rules};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use super::version::Edition;
+use super::version::ProtocolVersion;
 use super::line::Line;
 use crate::settings::ClientSettings;
 
@@ -30,7 +30,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 pub(crate) struct Shared {
     /// The parent of all the scenario's znodes.
     pub(crate) root: String,
-    pub(crate) edition: Edition,
+    pub(crate) edition: ProtocolVersion,
     /// The candidates' rules.
     rules: Rules,
     beliefs: Arc<Mutex<Vec<LeadershipInterval>>>,
@@ -40,7 +40,7 @@ pub(crate) struct Shared {
 impl Shared {
     pub(crate) fn new(rules: Rules) -> Self {
         let root = format!("/highwater-{:016x}", fastrand::u64(..));
-        Self { root, edition: Edition::Current, rules, beliefs: Arc::default(), began: Instant::now() }
+        Self { root, edition: ProtocolVersion::Current, rules, beliefs: Arc::default(), began: Instant::now() }
     }
 
     /// The intervals during which clients believed that they led.
@@ -98,11 +98,11 @@ impl Client {
         done.map(drop).map_err(|_| Fault::InDoubt(format!("{} failed to resign", self.actor.name)))
     }
 
-    pub(crate) fn standing(&self) -> Standing {
+    pub(crate) fn standing(&self) -> CandidateStatus {
         let beliefs = self.actor.shared.beliefs();
         let own = beliefs.iter().find(|belief| belief.client == self.actor.name && belief.until.is_none());
         let line = self.line.state.borrow();
-        Standing {
+        CandidateStatus {
             watches: line.watches,
             offers: self.actor.offers.load(Ordering::SeqCst),
             leads: own.map(|belief| belief.token),

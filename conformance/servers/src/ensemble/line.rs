@@ -92,7 +92,7 @@ async fn connect(near: TcpStream, server: &str, state: &watch::Sender<State>) ->
     near.set_nodelay(true)?;
     let mut readers = JoinSet::new();
     let requests = Arc::new(Mutex::new(BTreeMap::new()));
-    let way = |from_service: bool| Way {
+    let way = |from_service: bool| Direction {
         state: state.clone(),
         requests: requests.clone(),
         from_service,
@@ -133,7 +133,7 @@ async fn fate(states: &mut watch::Receiver<State>, call: Call) -> bool {
 }
 
 /// One direction of a connection.
-struct Way {
+struct Direction {
     state: watch::Sender<State>,
     /// The kind of each request, by xid.
     requests: Arc<Mutex<BTreeMap<i32, Call>>>,
@@ -142,7 +142,7 @@ struct Way {
     gone: Arc<AtomicBool>,
 }
 
-impl Way {
+impl Direction {
     /// Waits until the line is not isolated. Fails if the sender has disconnected in the meantime.
     async fn open(&self) -> io::Result<()> {
         if !self.state.borrow().isolated {

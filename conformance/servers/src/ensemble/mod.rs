@@ -30,7 +30,7 @@ use crate::settings::ClientSettings;
 use crate::starter::Starter;
 use crate::{Launch, Place, Product};
 use server::Server;
-use system::{Ensemble, Kept};
+use system::{Ensemble, ReusableNodes};
 
 /// The polling interval.
 const LOOK: Duration = Duration::from_millis(30);
@@ -40,7 +40,7 @@ const ATTEMPTS: usize = 9;
 /// Starts ensembles of a product on this machine: `launch:FILE`, `coordination-tcp` and `zookeeper-real`.
 pub struct StartedEnsemble {
     starter: Starter,
-    kept: Kept,
+    kept: ReusableNodes,
     /// The candidates' rules.
     rules: Rules,
 }
@@ -62,7 +62,7 @@ impl StartedEnsemble {
         if !launch.is_ensemble() {
             return Err(Fault::Unsupported(format!("{} as a coordination service", launch.name())));
         }
-        Ok(Self { starter: Starter::new(launch)?, kept: Kept::default(), rules: Rules::default() })
+        Ok(Self { starter: Starter::new(launch)?, kept: ReusableNodes::default(), rules: Rules::default() })
     }
 
     /// Starts the ensemble for the first scenario now, so that a product that does not start gives one error
@@ -199,7 +199,7 @@ impl Builder for ReachedEnsemble {
         let mut names = setup.ensemble.clone();
         names.sort_unstable();
         let addresses = names.into_iter().zip(self.addresses.iter().cloned()).collect();
-        Ok(Box::new(Ensemble::new(runtime()?, addresses, None, Kept::default(), Rules::default(), clients)?))
+        Ok(Box::new(Ensemble::new(runtime()?, addresses, None, ReusableNodes::default(), Rules::default(), clients)?))
     }
 }
 

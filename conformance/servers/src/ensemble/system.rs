@@ -8,7 +8,7 @@ use std::time::Duration;
 use highwater_conformance_suite::scenario::{Change, Client as Name, ClientMessage, Member};
 use highwater_conformance_suite::targets::cluster::{Clock, Links, Pauses};
 use highwater_conformance_suite::targets::ensemble::{
-    Candidates, LeadershipInterval, Lines, ServerView, Servers, Sessions, Standing, Znode,
+    Candidates, LeadershipInterval, Lines, ServerView, Servers, Sessions, CandidateStatus, Znode,
 };
 use highwater_conformance_suite::targets::{Fault, Lifecycle, System};
 use highwater_election::Rules;
@@ -16,14 +16,14 @@ use highwater_election::zookeeper_client::{Acls, Client as Session, CreateMode, 
 use tokio::runtime::Runtime;
 
 use super::client::{Client, Shared};
-use super::version::Edition;
+use super::version::ProtocolVersion;
 use super::server::{Server, expire};
 use crate::faults::{Injection, impl_faults};
 use crate::nodes::Nodes;
 use crate::settings::ClientSettings;
 
 /// Servers left over from one scenario for the next.
-pub(crate) type Kept = Rc<RefCell<Option<Nodes>>>;
+pub(crate) type ReusableNodes = Rc<RefCell<Option<Nodes>>>;
 
 /// The timeout for forcibly ending a client's session.
 const EXPIRING: Duration = Duration::from_secs(20);
@@ -40,7 +40,7 @@ pub(crate) struct Ensemble {
     nodes: Option<Nodes>,
     /// Whether the servers can be reused for another scenario.
     is_clean: bool,
-    kept: Kept,
+    kept: ReusableNodes,
     settings: ClientSettings,
 }
 
@@ -50,7 +50,7 @@ impl Ensemble {
         runtime: Runtime,
         addresses: BTreeMap<Member, String>,
         nodes: Option<Nodes>,
-        kept: Kept,
+        kept: ReusableNodes,
         rules: Rules,
         settings: ClientSettings,
     ) -> Result<Self, Fault> {
@@ -72,14 +72,14 @@ impl Ensemble {
 
     fn plant(&mut self) -> Result<(), Fault> {
         let (all, root) = (self.all(), self.shared.root.clone());
-        let plant = async |edition: Edition| {
+        let plant = async |edition: ProtocolVersion| {
             let session = edition.connector().connect(&all).await?;
             session.create(&root, &[], &CreateMode::Persistent.with_acls(Acls::anyone_all())).await.map(drop)
         };
-        let mut planted = self.runtime.block_on(plant(Edition::Current));
+        let mut planted = self.runtime.block_on(plant(ProtocolVersion::Current));
         if planted == Err(Cause::Unimplemented) {
-            self.shared.edition = Edition::Old;
-            planted = self.runtime.block_on(plant(Edition::Old));
+            self.shared.edition = ProtocolVersion::Old;
+            planted = self.runtime.block_on(plant(ProtocolVersion::Old));
         }
         planted.map_err(|cause: Cause| Fault::Broken(format!("{all}: {root} cannot be created: {cause}")))
     }
@@ -264,7 +264,7 @@ impl Candidates for Ensemble {
         self.runtime.block_on(client.resign(within))
     }
 
-    fn standing(&mut self, client: Name) -> Result<Standing, Fault> {
+    fn standing(&mut self, client: Name) -> Result<CandidateStatus, Fault> {
         Ok(self.clients.get(&client).map(Client::standing).unwrap_or_default())
     }
 

@@ -8,13 +8,13 @@ use crate::settings::ClientSettings;
 
 /// Which requests a service supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Edition {
+pub(crate) enum ProtocolVersion {
     /// As in 3.4: no `create2`, TTL nodes or `reconfig`.
     Old,
     Current,
 }
 
-impl Edition {
+impl ProtocolVersion {
     pub(crate) fn connector(self) -> Connector {
         match self {
             Self::Old => Client::connector().with_server_version(3, 4, 0),

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path};
 
 use super::file::{Feature, Injected, Program, Ready, Script, TextOr};
-use super::scope::{Layout, Scope, Site, Who};
-use super::template::Mistake;
+use super::scope::{Layout, Scope, Site, ProcessRef};
+use super::template::PlaceholderError;
 use super::{CLIENT, Launch, NODES_MAX};
 
 /// Checks all keys and templates of `launch`, which was read from `text`. Returns the placeholders that the nodes use.
 pub(super) fn check(launch: &Launch, text: &str) -> Result<BTreeSet<String>, String> {
     cluster(launch)?;
-    let everyone: Vec<Who> = [Who::Node(1), Who::Node(2)].into_iter().chain(launch.services()).collect();
-    let site = |who: &Who| {
+    let everyone: Vec<ProcessRef> = [ProcessRef::Node(1), ProcessRef::Node(2)].into_iter().chain(launch.services()).collect();
+    let site = |who: &ProcessRef| {
         let ports = launch.program(*who).ports.iter().map(|name| (name.clone(), 0)).collect();
         (*who, Site { ports, ..Site::default() })
     };
@@ -22,12 +22,12 @@ pub(super) fn check(launch: &Launch, text: &str) -> Result<BTreeSet<String>, Str
     for who in everyone {
         let table = launch.table(who);
         program(launch.program(who)).map_err(|why| format!("{table}.{why}"))?;
-        templates(Scope::new(launch, &layout, who)).map_err(|Mistake { written, why }| {
+        templates(Scope::new(launch, &layout, who)).map_err(|PlaceholderError { written, why }| {
             let line = text.lines().position(|line| !line.starts_with('#') && line.contains(&written));
             let place = line.map_or(table, |line| format!("line {}", line + 1));
             format!("{place}: {written} {why}")
         })?;
-        if who == Who::Node(1) {
+        if who == ProcessRef::Node(1) {
             used = layout.used.take();
         }
     }
@@ -134,7 +134,7 @@ fn program(program: &Program) -> Result<(), String> {
     }
 }
 
-fn templates(scope: Scope<'_>) -> Result<(), Mistake> {
+fn templates(scope: Scope<'_>) -> Result<(), PlaceholderError> {
     let program = scope.program();
     scripts(program).try_for_each(|(_, script)| scope.command(script).map(drop))?;
     program.files.values().try_for_each(|text| scope.file(&text.0).map(drop))?;

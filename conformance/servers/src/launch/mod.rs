@@ -15,7 +15,7 @@ use highwater_conformance_suite::targets::{Capability, Fault};
 use highwater_supervisor::network::Network;
 
 use file::{Feature, File, Injected, Method, Program, Protocol, Sizes};
-use scope::Who;
+use scope::ProcessRef;
 
 /// The port that the suite talks to.
 pub(crate) const CLIENT: &str = "client";
@@ -100,19 +100,19 @@ impl Launch {
         self.method().err().filter(|_| self.survives(Injected::Cut) && self.sizes() != [1])
     }
 
-    pub(crate) fn services(&self) -> impl Iterator<Item = Who> + use<> {
-        (0..self.file.services.len()).map(Who::Service)
+    pub(crate) fn services(&self) -> impl Iterator<Item = ProcessRef> + use<> {
+        (0..self.file.services.len()).map(ProcessRef::Service)
     }
 
-    pub(crate) fn program(&self, who: Who) -> &Program {
+    pub(crate) fn program(&self, who: ProcessRef) -> &Program {
         match who {
-            Who::Node(_) => &self.node,
-            Who::Service(position) => &self.file.services[position],
+            ProcessRef::Node(_) => &self.node,
+            ProcessRef::Service(position) => &self.file.services[position],
         }
     }
 
     /// The name of the table that describes `who`, for messages.
-    pub(crate) fn table(&self, who: Who) -> String {
+    pub(crate) fn table(&self, who: ProcessRef) -> String {
         self.program(who).name.as_ref().map_or_else(|| "node".to_owned(), |name| format!("services.{name}"))
     }
 

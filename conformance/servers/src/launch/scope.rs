@@ -10,7 +10,7 @@ use highwater_log::files::uuid;
 
 use super::Launch;
 use super::file::{Program, Script, TextOr};
-use super::template::{Mistake, Output, Purpose};
+use super::template::{PlaceholderError, Output, Purpose};
 
 /// The built-in placeholders, whose names no variable may use.
 pub(super) const BUILT_IN: [&str; 16] = [
@@ -34,7 +34,7 @@ pub(super) const BUILT_IN: [&str; 16] = [
 
 /// A node by its number, or a service by its position in the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Who {
+pub(crate) enum ProcessRef {
     Service(usize),
     Node(i32),
 }
@@ -68,7 +68,7 @@ pub(crate) enum Format {
 /// Everything that differs between two clusters of a product.
 #[derive(Debug, Default)]
 pub(crate) struct Layout {
-    pub(crate) sites: BTreeMap<Who, Site>,
+    pub(crate) sites: BTreeMap<ProcessRef, Site>,
     pub(crate) cluster_id: String,
     pub(crate) cache: PathBuf,
     /// The case's settings, under the product's names.
@@ -83,8 +83,8 @@ impl Layout {
     /// The nodes' numbers and sites.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = (i32, &Site)> {
         self.sites.iter().filter_map(|(who, site)| match who {
-            Who::Node(id) => Some((*id, site)),
-            Who::Service(_) => None,
+            ProcessRef::Node(id) => Some((*id, site)),
+            ProcessRef::Service(_) => None,
         })
     }
 }
@@ -94,14 +94,14 @@ impl Layout {
 pub(crate) struct Scope<'a> {
     launch: &'a Launch,
     layout: &'a Layout,
-    who: Who,
+    who: ProcessRef,
     /// The node whose list entry is being rendered.
     listed: Option<i32>,
     setting: Option<(&'a str, &'a str)>,
 }
 
 impl<'a> Scope<'a> {
-    pub(crate) fn new(launch: &'a Launch, layout: &'a Layout, who: Who) -> Self {
+    pub(crate) fn new(launch: &'a Launch, layout: &'a Layout, who: ProcessRef) -> Self {
         Self { launch, layout, who, listed: None, setting: None }
     }
 
@@ -110,15 +110,15 @@ impl<'a> Scope<'a> {
     }
 
     pub(crate) fn site(&self) -> &'a Site {
-        &self.layout.sites[&self.listed.map_or(self.who, Who::Node)]
+        &self.layout.sites[&self.listed.map_or(self.who, ProcessRef::Node)]
     }
 
-    pub(crate) fn word(&self, template: &str) -> Result<String, Mistake> {
+    pub(crate) fn word(&self, template: &str) -> Result<String, PlaceholderError> {
         self.render(template, Purpose::Word)
     }
 
     /// Renders a file. The case's settings replace the file's own lines with the same keys.
-    pub(crate) fn file(&self, template: &str) -> Result<String, Mistake> {
+    pub(crate) fn file(&self, template: &str) -> Result<String, PlaceholderError> {
         let is_settings = |line: &str| line.replace(' ', "").contains("{{settings}}");
         if !is_settings(template) {
             return self.render(template, Purpose::File);
@@ -136,7 +136,7 @@ impl<'a> Scope<'a> {
     }
 
     /// Builds a command with the program's environment and working directory.
-    pub(crate) fn command(&self, script: &Script) -> Result<Command, Mistake> {
+    pub(crate) fn command(&self, script: &Script) -> Result<Command, PlaceholderError> {
         let words = match script {
             TextOr::Text(line) => vec!["/bin/sh".into(), "-ec".into(), self.render(line, Purpose::Shell)?],
             TextOr::Other(words) => words.iter().map(|word| self.word(word)).collect::<Result<_, _>>()?,
@@ -148,7 +148,7 @@ impl<'a> Scope<'a> {
         for (name, value) in &self.program().env {
             command.env(name, self.word(&value.0)?);
         }
-        if let (Some(prefix), Who::Node(_)) = (&self.launch.file.settings.env_prefix, self.who) {
+        if let (Some(prefix), ProcessRef::Node(_)) = (&self.launch.file.settings.env_prefix, self.who) {
             for (key, value) in &self.layout.settings {
                 command.env(format!("{prefix}{}", key.to_uppercase().replace(['.', '-'], "_")), value);
             }
@@ -156,15 +156,15 @@ impl<'a> Scope<'a> {
         Ok(command)
     }
 
-    fn render(&self, template: &str, purpose: Purpose) -> Result<String, Mistake> {
+    fn render(&self, template: &str, purpose: Purpose) -> Result<String, PlaceholderError> {
         let mut output = Output::new(purpose);
         self.add(&mut output, template)?;
         Ok(output.text)
     }
 
-    fn add(&self, output: &mut Output, template: &str) -> Result<(), Mistake> {
+    fn add(&self, output: &mut Output, template: &str) -> Result<(), PlaceholderError> {
         output.template(template, |output, name, written| {
-            let mistake = |why: String| Mistake { written: written.to_owned(), why };
+            let mistake = |why: String| PlaceholderError { written: written.to_owned(), why };
             self.layout.used.borrow_mut().insert(name.to_owned());
             let is_nested = self.listed.is_some() || self.setting.is_some();
             match name.strip_prefix("list.") {
@@ -179,11 +179,11 @@ impl<'a> Scope<'a> {
         })
     }
 
-    fn add_list(&self, output: &mut Output, name: &str) -> Result<(), Mistake> {
+    fn add_list(&self, output: &mut Output, name: &str) -> Result<(), PlaceholderError> {
         let list = &self.launch.file.lists[name];
         let mut separator = "";
         for (id, _) in self.layout.nodes() {
-            let entry = list.own.as_ref().filter(|_| self.who == Who::Node(id)).unwrap_or(&list.each);
+            let entry = list.own.as_ref().filter(|_| self.who == ProcessRef::Node(id)).unwrap_or(&list.each);
             if !entry.is_empty() {
                 output.literal(separator);
                 Self { listed: Some(id), ..*self }.add(output, entry)?;
@@ -193,7 +193,7 @@ impl<'a> Scope<'a> {
         Ok(())
     }
 
-    fn add_settings(&self, output: &mut Output) -> Result<(), Mistake> {
+    fn add_settings(&self, output: &mut Output) -> Result<(), PlaceholderError> {
         let usual = if output.purpose == Purpose::File { "\n" } else { " " };
         let mut separator = "";
         for (key, value) in &self.layout.settings {
@@ -205,9 +205,9 @@ impl<'a> Scope<'a> {
     }
 
     fn value(&self, name: &str) -> Result<String, String> {
-        let id = || match self.listed.map_or(self.who, Who::Node) {
-            Who::Node(id) => Ok(id),
-            Who::Service(_) => Err("has no value in a service, which is not a node".to_owned()),
+        let id = || match self.listed.map_or(self.who, ProcessRef::Node) {
+            ProcessRef::Node(id) => Ok(id),
+            ProcessRef::Service(_) => Err("has no value in a service, which is not a node".to_owned()),
         };
         let setting = self.setting.ok_or("has a value only in `each` of [settings]");
         Ok(match name {
@@ -239,9 +239,9 @@ impl<'a> Scope<'a> {
         let position = self.launch.file.services.iter().position(|one| one.name.as_deref() == Some(name));
         let position =
             position.ok_or_else(|| format!("names no service; add [[services]] with name = {name:?}"))?;
-        let site = &self.layout.sites[&Who::Service(position)];
+        let site = &self.layout.sites[&ProcessRef::Service(position)];
         let proxy = match (self.who, key.strip_prefix("advertised.")) {
-            (Who::Node(id), Some(port)) => site.proxies_for.get(&(id, port.to_owned())),
+            (ProcessRef::Node(id), Some(port)) => site.proxies_for.get(&(id, port.to_owned())),
             _ => None,
         };
         proxy.map_or_else(|| self.of_site(site, key), |port| Ok(port.to_string()))

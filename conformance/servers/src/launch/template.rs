@@ -12,7 +12,7 @@ pub(crate) enum Purpose {
 
 /// A placeholder that cannot be filled in.
 #[derive(Debug)]
-pub(crate) struct Mistake {
+pub(crate) struct PlaceholderError {
     /// The placeholder as written.
     pub(crate) written: String,
     pub(crate) why: String,
@@ -45,8 +45,8 @@ impl Output {
     pub(crate) fn template(
         &mut self,
         mut rest: &str,
-        mut fill: impl FnMut(&mut Self, &str, &str) -> Result<(), Mistake>,
-    ) -> Result<(), Mistake> {
+        mut fill: impl FnMut(&mut Self, &str, &str) -> Result<(), PlaceholderError>,
+    ) -> Result<(), PlaceholderError> {
         while let Some(start) = rest.find("{{") {
             self.literal(&rest[..start]);
             rest = &rest[start..];
@@ -56,7 +56,7 @@ impl Output {
                 ("{", 1)
             } else {
                 let line = rest.lines().next().unwrap_or(rest);
-                let end = line.find("}}").ok_or_else(|| Mistake {
+                let end = line.find("}}").ok_or_else(|| PlaceholderError {
                     written: line.to_owned(),
                     why: "has no closing }}; write {{{{ for a literal {{".to_owned(),
                 })?;
@@ -109,7 +109,7 @@ impl Output {
 mod tests {
     use super::*;
 
-    fn filled(purpose: Purpose, template: &str, value: &str) -> Result<String, Mistake> {
+    fn filled(purpose: Purpose, template: &str, value: &str) -> Result<String, PlaceholderError> {
         let mut output = Output::new(purpose);
         output.template(template, |output, _, _| {
             output.value(value);

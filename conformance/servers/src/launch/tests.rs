@@ -13,7 +13,7 @@ fn settings(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
 fn layout(settings: BTreeMap<String, String>) -> Layout {
     let site = |id: u16| {
         let port = |first: u16| BTreeMap::from([(CLIENT.to_owned(), first + id)]);
-        (Who::Node(id.into()), Site { ports: port(9000), proxies: port(8000), ..Site::default() })
+        (ProcessRef::Node(id.into()), Site { ports: port(9000), proxies: port(8000), ..Site::default() })
     };
     Layout { sites: (1..=3).map(site).collect(), settings, ..Layout::default() }
 }
@@ -68,7 +68,7 @@ fn list_has_an_entry_for_each_node_and_another_for_its_own() {
                  [lists.others]\neach = '{{index}}'\nown = ''\nseparator = ' '";
     let (launch, layout) =
         (parse(&format!("[node]\ncommand = 'x'\n{lists}")).unwrap(), layout(settings(&[])));
-    let text = Scope::new(&launch, &layout, Who::Node(2)).word("{{list.all}} / {{list.others}} / {{nodes}}");
+    let text = Scope::new(&launch, &layout, ProcessRef::Node(2)).word("{{list.all}} / {{list.others}} / {{nodes}}");
     assert_eq!(text.unwrap(), "1@8001,2@9002,3@8003 / 0 2 / 3");
 }
 
@@ -77,7 +77,7 @@ fn settings_replace_lines_and_reach_the_environment() {
     let rules = "[settings]\neach = '{{key}}: {{value}}'\nenv_prefix = 'K_'\nrename = { 'x.y' = 'a.b' }";
     let launch = parse(&format!("[node]\ncommand = 'x'\n{rules}")).unwrap();
     let layout = layout(launch.admit(3, settings(&[("x.y", "new"), ("c", "3")])).unwrap());
-    let scope = Scope::new(&launch, &layout, Who::Node(1));
+    let scope = Scope::new(&launch, &layout, ProcessRef::Node(1));
     assert_eq!(scope.file("a.b: old\na.bc: 2\n{{settings}}\n").unwrap(), "a.bc: 2\na.b: new\nc: 3\n");
     let command = scope.command(&launch.node.command).unwrap();
     assert!(command.get_envs().any(|(name, value)| name == "K_A_B" && value == Some("new".as_ref())));

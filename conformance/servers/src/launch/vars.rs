@@ -6,7 +6,7 @@ use std::path::{Path, absolute};
 
 use super::file::{File, TextOr, Variable};
 use super::scope::BUILT_IN;
-use super::template::{Mistake, Output, Purpose};
+use super::template::{PlaceholderError, Output, Purpose};
 
 /// Resolves all variables, including `here` and `highwater`. `given` takes precedence over the environment.
 pub(super) fn resolve(
@@ -69,7 +69,7 @@ pub(super) fn filled(template: &str, own: &BTreeMap<String, String>) -> Result<S
     let mut output = Output::new(Purpose::Word);
     let filled = output.template(template, |output, name, written| {
         let why = format!("has no value here; available: {}", Vec::from_iter(own.keys().cloned()).join(", "));
-        output.value(own.get(name).ok_or_else(|| Mistake { written: written.to_owned(), why })?);
+        output.value(own.get(name).ok_or_else(|| PlaceholderError { written: written.to_owned(), why })?);
         Ok(())
     });
     filled.map(|()| output.text).map_err(|mistake| format!("{} {}", mistake.written, mistake.why))

@@ -16,8 +16,8 @@ use super::layout::label;
 use crate::Launch;
 use crate::launch::CLIENT;
 use crate::launch::file::{Ready, Script};
-use crate::launch::scope::{Layout, Scope, Who};
-use crate::launch::template::Mistake;
+use crate::launch::scope::{Layout, Scope, ProcessRef};
+use crate::launch::template::PlaceholderError;
 
 const CONNECTING: Duration = Duration::from_secs(1);
 
@@ -33,13 +33,13 @@ const LINES_MAX: usize = 20;
 pub(super) struct Instance<'a> {
     pub(super) launch: &'a Launch,
     pub(super) layout: &'a Layout,
-    pub(super) who: Who,
+    pub(super) who: ProcessRef,
     pub(super) logs: &'a Path,
     pub(super) network: Option<&'a Network>,
 }
 
-impl From<Mistake> for io::Error {
-    fn from(Mistake { written, why }: Mistake) -> Self {
+impl From<PlaceholderError> for io::Error {
+    fn from(PlaceholderError { written, why }: PlaceholderError) -> Self {
         Self::other(format!("{written} {why}"))
     }
 }
@@ -108,7 +108,7 @@ impl Instance<'_> {
         let directory = command.get_current_dir().unwrap_or(Path::new(".")).to_owned();
         let program = command.get_program().display().to_string();
         let mut spawn = || -> io::Result<Process> {
-            if let (Some(network), Who::Node(id)) = (self.network, self.who) {
+            if let (Some(network), ProcessRef::Node(id)) = (self.network, self.who) {
                 command = wrapped(&network.launcher(id)?, &command, &directory);
             }
             let log = OpenOptions::new().create(true).append(true).open(self.output())?;
@@ -167,8 +167,8 @@ impl Instance<'_> {
                     None => Some("the `ready` command does not finish".to_owned()),
                 });
             }
-            (None, Who::Node(_)) => CLIENT,
-            (None, Who::Service(_)) => &program.ports[0],
+            (None, ProcessRef::Node(_)) => CLIENT,
+            (None, ProcessRef::Service(_)) => &program.ports[0],
         };
         let address = format!("{}:{}", scope.site().host, scope.site().ports[port]);
         let parsed: SocketAddr =
@@ -249,8 +249,8 @@ impl Instance<'_> {
 
     pub(super) fn broken(&self, what: impl Display) -> Fault {
         Fault::Broken(match (self.who, &self.launch.program(self.who).name) {
-            (Who::Node(id), _) => format!("n{id} {what}"),
-            (Who::Service(_), name) => format!("the service {} {what}", name.as_deref().unwrap_or_default()),
+            (ProcessRef::Node(id), _) => format!("n{id} {what}"),
+            (ProcessRef::Service(_), name) => format!("the service {} {what}", name.as_deref().unwrap_or_default()),
         })
     }
 }

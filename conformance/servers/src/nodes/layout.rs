@@ -10,7 +10,7 @@ use highwater_supervisor::network::{OUTSIDE, address};
 use super::Plan;
 use crate::Launch;
 use crate::launch::file::Method;
-use crate::launch::scope::{Site, Who};
+use crate::launch::scope::{Site, ProcessRef};
 
 const LOOPBACK: &str = "127.0.0.1";
 
@@ -23,13 +23,13 @@ pub(super) fn sites(
     plan: &Plan<'_>,
     home: &Path,
     reserved: &mut Reservations,
-) -> io::Result<BTreeMap<Who, Site>> {
+) -> io::Result<BTreeMap<ProcessRef, Site>> {
     let mut sites = BTreeMap::new();
-    for who in launch.services().chain(plan.ids.iter().copied().map(Who::Node)) {
+    for who in launch.services().chain(plan.ids.iter().copied().map(ProcessRef::Node)) {
         let program = launch.program(who);
         let host = match (plan.method, who) {
-            (Some(Method::Namespaces), Who::Node(id)) => address(id),
-            (Some(Method::Namespaces), Who::Service(_)) => OUTSIDE.to_owned(),
+            (Some(Method::Namespaces), ProcessRef::Node(id)) => address(id),
+            (Some(Method::Namespaces), ProcessRef::Service(_)) => OUTSIDE.to_owned(),
             _ => LOOPBACK.to_owned(),
         };
         let mut site = Site { host, dir: home.join(label(launch, who)), ..Site::default() };
@@ -51,17 +51,17 @@ pub(super) fn sites(
 }
 
 /// The name used for an instance's directory and logs.
-pub(super) fn label(launch: &Launch, who: Who) -> String {
+pub(super) fn label(launch: &Launch, who: ProcessRef) -> String {
     match who {
-        Who::Node(id) => format!("n{id}"),
-        Who::Service(_) => format!("service-{}", launch.program(who).name.as_deref().unwrap_or_default()),
+        ProcessRef::Node(id) => format!("n{id}"),
+        ProcessRef::Service(_) => format!("service-{}", launch.program(who).name.as_deref().unwrap_or_default()),
     }
 }
 
-fn fixed(launch: &Launch, who: Who, name: &str, first: u16, reserved: &mut Reservations) -> io::Result<u16> {
+fn fixed(launch: &Launch, who: ProcessRef, name: &str, first: u16, reserved: &mut Reservations) -> io::Result<u16> {
     let port = match who {
-        Who::Node(id) => first + u16::try_from(id - 1).map_err(io::Error::other)?,
-        Who::Service(_) => first,
+        ProcessRef::Node(id) => first + u16::try_from(id - 1).map_err(io::Error::other)?,
+        ProcessRef::Service(_) => first,
     };
     if reserved.try_reserve(port)? {
         return Ok(port);
@@ -77,7 +77,7 @@ fn fixed(launch: &Launch, who: Who, name: &str, first: u16, reserved: &mut Reser
 fn add_proxies(
     launch: &Launch,
     plan: &Plan<'_>,
-    who: Who,
+    who: ProcessRef,
     site: &mut Site,
     reserved: &mut Reservations,
 ) -> io::Result<()> {

@@ -20,7 +20,7 @@ use highwater_supervisor::{Process, Scratch, Signal};
 use crate::faults::Injection;
 use crate::launch::CLIENT;
 use crate::launch::file::Method;
-use crate::launch::scope::{Format, Layout, Who, identity};
+use crate::launch::scope::{Format, Layout, ProcessRef, identity};
 use crate::{Launch, Place};
 use cuts::Cuts;
 use instance::Instance;
@@ -59,7 +59,7 @@ pub(crate) struct Nodes {
     /// Whether a scenario has used them.
     pub(crate) is_used: bool,
     // Fields are dropped in this order: processes before their network and their files.
-    processes: BTreeMap<Who, Process>,
+    processes: BTreeMap<ProcessRef, Process>,
     cuts: Option<Cuts>,
     _directories: (Scratch, Rc<Scratch>),
     _ports: Reservations,
@@ -69,7 +69,7 @@ impl Nodes {
     /// Starts the services and then the nodes, and waits until `ready` holds for each.
     pub(crate) fn launch(launch: &Arc<Launch>, cache: &Rc<Scratch>, plan: &Plan<'_>) -> Result<Self, Fault> {
         let mut nodes = Self::prepare(launch, cache, plan)?;
-        nodes.boot(&nodes.with_processes().into_iter().map(Who::Node).collect::<Vec<_>>())?;
+        nodes.boot(&nodes.with_processes().into_iter().map(ProcessRef::Node).collect::<Vec<_>>())?;
         Ok(nodes)
     }
 
@@ -81,7 +81,7 @@ impl Nodes {
             nodes.instance(service).prepare()?;
             nodes.boot(&[service])?;
         }
-        nodes.with_processes().into_iter().try_for_each(|id| nodes.instance(Who::Node(id)).prepare())?;
+        nodes.with_processes().into_iter().try_for_each(|id| nodes.instance(ProcessRef::Node(id)).prepare())?;
         Ok(nodes)
     }
 
@@ -115,7 +115,7 @@ impl Nodes {
     }
 
     /// Starts a group together and waits until it is ready.
-    fn boot(&mut self, group: &[Who]) -> Result<(), Fault> {
+    fn boot(&mut self, group: &[ProcessRef]) -> Result<(), Fault> {
         group.iter().try_for_each(|who| self.spawn(*who))?;
         for &who in group {
             let mut searched = [0; 2];
@@ -140,7 +140,7 @@ impl Nodes {
         Ok(())
     }
 
-    fn instance(&self, who: Who) -> Instance<'_> {
+    fn instance(&self, who: ProcessRef) -> Instance<'_> {
         let network = self.cuts.as_ref().and_then(|cuts| cuts.network.as_ref());
         Instance { launch: &self.launch, layout: &self.layout, who, logs: &self.logs, network }
     }
@@ -152,8 +152,8 @@ impl Nodes {
     }
 
     /// The node whose process serves this one.
-    fn server_of(&self, id: i32) -> Who {
-        Who::Node(if self.launch.file.single_process { self.with_processes()[0] } else { id })
+    fn server_of(&self, id: i32) -> ProcessRef {
+        ProcessRef::Node(if self.launch.file.single_process { self.with_processes()[0] } else { id })
     }
 
     /// The direct address of each node, bypassing any proxy.
@@ -177,13 +177,13 @@ impl Nodes {
 
     /// The ports that a node can advertise to clients, with its proxy's first.
     pub(crate) fn client_ports(&self, id: i32) -> Vec<u16> {
-        let site = &self.layout.sites[&Who::Node(id)];
+        let site = &self.layout.sites[&ProcessRef::Node(id)];
         site.proxies.get(CLIENT).into_iter().copied().chain([site.ports[CLIENT]]).collect()
     }
 
     /// The host and port at which other nodes reach a node's named port.
     pub(crate) fn advertised(&self, id: i32, port: &str) -> Option<(String, u16)> {
-        let site = self.layout.sites.get(&Who::Node(id))?;
+        let site = self.layout.sites.get(&ProcessRef::Node(id))?;
         Some((site.host.clone(), *site.proxies.get(port).or(site.ports.get(port))?))
     }
 
@@ -235,12 +235,12 @@ impl Nodes {
         self.instance(who).never_ready(why, self.processes.get(&who))
     }
 
-    fn spawn(&mut self, who: Who) -> Result<(), Fault> {
+    fn spawn(&mut self, who: ProcessRef) -> Result<(), Fault> {
         if self.processes.contains_key(&who) {
             return Err(self.instance(who).broken("runs already"));
         }
         let process = self.instance(who).start()?;
-        if let (Some(cuts), Who::Node(id)) = (&self.cuts, who) {
+        if let (Some(cuts), ProcessRef::Node(id)) = (&self.cuts, who) {
             cuts.owners.set(id, Some(process.tree().clone()));
         }
         self.processes.insert(who, process);
@@ -266,13 +266,13 @@ impl Nodes {
     }
 
     pub(crate) fn start(&mut self, id: i32) -> Result<(), Fault> {
-        self.spawn(Who::Node(id))
+        self.spawn(ProcessRef::Node(id))
     }
 
     /// Ends a node's process using `how`, and forgets it.
     fn end<T>(&mut self, id: i32, how: impl FnOnce(&mut Process) -> io::Result<T>) -> Result<T, Fault> {
         self.paused.remove(&id);
-        let mut process = self.processes.remove(&Who::Node(id)).ok_or_else(|| is_down(id))?;
+        let mut process = self.processes.remove(&ProcessRef::Node(id)).ok_or_else(|| is_down(id))?;
         let ended = how(&mut process);
         self.cuts.iter().for_each(|cuts| cuts.owners.set(id, None));
         ended.map_err(|error| Fault::Broken(format!("n{id} cannot be killed: {error}")))
@@ -286,25 +286,25 @@ impl Nodes {
         let (signal, within) = (self.launch.node.stop_signal.into(), self.launch.node.stop_timeout.0);
         match self.end(id, |process| process.stop(signal, within))? {
             true => Ok(()),
-            false => Err(self.instance(Who::Node(id)).never_stopped()),
+            false => Err(self.instance(ProcessRef::Node(id)).never_stopped()),
         }
     }
 
     fn wipe(&mut self, id: i32) -> Result<(), Fault> {
-        if self.processes.contains_key(&Who::Node(id)) {
+        if self.processes.contains_key(&ProcessRef::Node(id)) {
             self.kill(id)?;
         }
         if self.layout.format == Format::First {
             self.layout.format = Format::Later;
         }
-        let instance = self.instance(Who::Node(id));
+        let instance = self.instance(ProcessRef::Node(id));
         instance.run("wipe", self.launch.node.wipe.as_ref())?;
         instance.prepare()?;
         self.start(id)
     }
 
     fn set_paused(&mut self, id: i32, is_paused: bool) -> Result<(), Fault> {
-        let process = self.processes.get(&Who::Node(id)).ok_or_else(|| is_down(id))?;
+        let process = self.processes.get(&ProcessRef::Node(id)).ok_or_else(|| is_down(id))?;
         let sent = process.signal(if is_paused { Signal::STOP } else { Signal::CONT });
         sent.map_err(|error| Fault::Broken(format!("cannot signal n{id}: {error}")))?;
         self.paused.remove(&id);
@@ -327,8 +327,8 @@ impl Nodes {
     }
 
     fn refuse_bypass(&self, from: i32, to: i32) -> Result<(), Fault> {
-        let Some(process) = self.processes.get(&Who::Node(from)) else { return Ok(()) };
-        let site = &self.layout.sites[&Who::Node(to)];
+        let Some(process) = self.processes.get(&ProcessRef::Node(from)) else { return Ok(()) };
+        let site = &self.layout.sites[&ProcessRef::Node(to)];
         let mut peers = process.tree().peers();
         peers.retain(|peer| Some(peer.ip().to_string()) != site.proxy_host);
         match site.ports.iter().find(|(_, port)| peers.iter().any(|peer| peer.port() == **port)) {

@@ -11,7 +11,7 @@ use super::protocol::{Act, json, missing};
 use super::{Adapter, Remote, millis, typed};
 use crate::scenario::{Member, Value};
 use crate::targets::cluster::{Acks, Clients, Election, PartitionView, Partitions, ReplicaView, Topic};
-use crate::targets::probe::{Landmark, ProbeRequest, ProbeResponse, Probes};
+use crate::targets::probe::{ProbeParameter, ProbeRequest, ProbeResponse, Probes};
 use crate::targets::{Capability, Fault, System};
 
 /// Client operations and queries on a cluster of brokers.
@@ -107,7 +107,7 @@ pub enum ClusterAct {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         topic: Option<String>,
         /// The number to look up.
-        landmark: Landmark,
+        landmark: ProbeParameter,
     },
 }
 
@@ -275,7 +275,7 @@ impl Probes for Remote {
     requests! {
         fn ask(node: Member, question: &ProbeRequest) -> ProbeResponse =
             ClusterAct::Ask { node, question: question.clone() };
-        fn landmark(node: Member, topic: Option<&str>, landmark: &Landmark) -> Option<i64> =
+        fn landmark(node: Member, topic: Option<&str>, landmark: &ProbeParameter) -> Option<i64> =
             ClusterAct::Landmark { node, topic: topic.map(str::to_owned), landmark: landmark.clone() };
     }
 }

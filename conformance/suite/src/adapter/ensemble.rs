@@ -11,7 +11,7 @@ use super::protocol::{Act, json, missing};
 use super::{Remote, millis};
 use crate::scenario::{Change, Client, ClientMessage, Member};
 use crate::targets::ensemble::{
-    Candidates, LeadershipInterval, Lines, Notice, ServerView, Servers, Sessions, Standing, ZabView, Znode,
+    Candidates, LeadershipInterval, Lines, Notice, ServerView, Servers, Sessions, CandidateStatus, ZabView, Znode,
 };
 use crate::targets::{Capability, Fault, System};
 
@@ -85,7 +85,7 @@ pub enum EnsembleAct {
         /// The timeout in milliseconds.
         within_ms: u64,
     },
-    /// Returns a candidate's current [`Standing`].
+    /// Returns a candidate's current [`CandidateStatus`].
     Standing {
         /// The client.
         client: Client,
@@ -252,7 +252,7 @@ impl Candidates for Remote {
         fn offer(client: Client) = EnsembleAct::Offer { client };
         fn resign(client: Client, within: Duration) =
             EnsembleAct::Withdraw { client, within_ms: millis(within) };
-        fn standing(client: Client) -> Standing = EnsembleAct::Standing { client };
+        fn standing(client: Client) -> CandidateStatus = EnsembleAct::Standing { client };
     }
 
     fn beliefs(&mut self) -> Result<Vec<LeadershipInterval>, Fault> {

@@ -16,7 +16,8 @@ use crate::targets::{Capability, Fault, System};
 /// Acts on machines and the network between them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "do", rename_all = "kebab-case")]
-pub enum GroundAct {
+#[schemars(rename = "GroundAct")]
+pub enum EnvironmentAct {
     /// Lets time pass, on the wall clock or only in the system.
     Pass {
         /// Milliseconds.
@@ -60,7 +61,7 @@ pub enum GroundAct {
     Discard(MessageSelector),
 }
 
-impl GroundAct {
+impl EnvironmentAct {
     /// The act's name in `do`, and the capabilities that each imply support for it.
     pub(super) fn promise(&self) -> (&'static str, &'static [Capability]) {
         use Capability as C;
@@ -114,8 +115,8 @@ impl GroundAct {
     }
 }
 
-impl From<GroundAct> for Act {
-    fn from(act: GroundAct) -> Self {
+impl From<EnvironmentAct> for Act {
+    fn from(act: EnvironmentAct) -> Self {
         Self::Ground(act)
     }
 }
@@ -123,7 +124,7 @@ impl From<GroundAct> for Act {
 impl Clock for Remote {
     fn pass(&mut self, time: Duration) -> Result<(), Fault> {
         if !self.sleeps {
-            match self.ask(GroundAct::Pass { ms: millis(time) }) {
+            match self.ask(EnvironmentAct::Pass { ms: millis(time) }) {
                 Err(Fault::Unsupported(_)) if self.is_live() => self.sleeps = true,
                 passed => return passed,
             }
@@ -137,7 +138,7 @@ impl Clock for Remote {
             return None;
         }
         // An unresponsive adapter will fail the next act anyway.
-        let elapsed: Option<u64> = self.ask(GroundAct::Elapsed).ok().flatten();
+        let elapsed: Option<u64> = self.ask(EnvironmentAct::Elapsed).ok().flatten();
         self.is_on_wall_time = elapsed.is_none();
         elapsed.map(Duration::from_millis)
     }
@@ -145,24 +146,24 @@ impl Clock for Remote {
 
 impl Links for Remote {
     requests! {
-        fn cut(from: Member, to: Member) = GroundAct::Cut { from, to };
-        fn heal(from: Member, to: Member) = GroundAct::Heal { from, to };
+        fn cut(from: Member, to: Member) = EnvironmentAct::Cut { from, to };
+        fn heal(from: Member, to: Member) = EnvironmentAct::Heal { from, to };
     }
 }
 
 impl Pauses for Remote {
     requests! {
-        fn pause(node: Member) = GroundAct::Pause { node };
-        fn resume(node: Member) = GroundAct::Resume { node };
+        fn pause(node: Member) = EnvironmentAct::Pause { node };
+        fn resume(node: Member) = EnvironmentAct::Resume { node };
     }
 }
 
 impl HeldMessages for Remote {
     requests! {
-        fn hold(post: &MessageSelector) = GroundAct::Hold(*post);
-        fn copy(post: &MessageSelector) = GroundAct::Copy(*post);
-        fn held(post: &MessageSelector) -> usize = GroundAct::Held(*post);
-        fn deliver(post: &MessageSelector) = GroundAct::Release(*post);
-        fn lose(post: &MessageSelector) = GroundAct::Discard(*post);
+        fn hold(post: &MessageSelector) = EnvironmentAct::Hold(*post);
+        fn copy(post: &MessageSelector) = EnvironmentAct::Copy(*post);
+        fn held(post: &MessageSelector) -> usize = EnvironmentAct::Held(*post);
+        fn deliver(post: &MessageSelector) = EnvironmentAct::Release(*post);
+        fn lose(post: &MessageSelector) = EnvironmentAct::Discard(*post);
     }
 }

@@ -58,7 +58,7 @@ use serde::de::DeserializeOwned;
 pub use check::{Finding, Report, Validity, check};
 pub use cluster::ClusterAct;
 pub use ensemble::{EnsembleAct, ReportedLeadership};
-pub use environment::GroundAct;
+pub use environment::EnvironmentAct;
 pub use live::LiveAct;
 use process::{Exchange, MisbehaviourKind, Process, lock, shown};
 pub use process::{Limits, Misbehaviour, end_all};
@@ -101,7 +101,7 @@ impl From<Error> for Fault {
 pub struct Adapter {
     command: String,
     limits: Limits,
-    greeting: Greeting,
+    greeting: AdapterInfo,
     session: Arc<Mutex<Session>>,
 }
 
@@ -182,14 +182,14 @@ impl Adapter {
 
 /// An adapter's description of itself.
 #[derive(PartialEq)]
-struct Greeting {
+struct AdapterInfo {
     hello: Hello,
     /// Its differences from textbook Raft, if it declares them.
     declared: Option<BTreeSet<Quirk>>,
 }
 
 /// Starts an adapter and sends `hello`.
-fn greet(command: &str, limits: Limits) -> Result<(Process, Greeting), Misbehaviour> {
+fn greet(command: &str, limits: Limits) -> Result<(Process, AdapterInfo), Misbehaviour> {
     let mut process = Process::start(command, limits)?;
     let exchange = process.ask(Act::Hello { versions: vec![VERSION] })?;
     let greeting = hello_of(&exchange).map_err(|expected| process.rejects(&exchange, &expected))?;
@@ -200,7 +200,7 @@ fn greet(command: &str, limits: Limits) -> Result<(Process, Greeting), Misbehavi
 const NAME_MAX: usize = 60;
 
 /// Parses the response to `hello`. The error says what was expected.
-fn hello_of(exchange: &Exchange) -> Result<Greeting, String> {
+fn hello_of(exchange: &Exchange) -> Result<AdapterInfo, String> {
     let answer = exchange.answer.as_ref();
     let ok = answer.map_err(|error| format!("version {VERSION} to be spoken ({})", shown(&error.message)))?;
     let mut ok = ok.clone();
@@ -215,7 +215,7 @@ fn hello_of(exchange: &Exchange) -> Result<Greeting, String> {
     {
         return Err(format!("a name of 1 to {NAME_MAX} printable characters"));
     }
-    Ok(Greeting { hello, declared })
+    Ok(AdapterInfo { hello, declared })
 }
 
 /// Parses the result of an act. The error says what was expected.
@@ -406,4 +406,4 @@ impl Events for Remote {
 
 // The former names.
 #[doc(hidden)]
-pub use {ReportedLeadership as Reign, Validity as Judgement};
+pub use {ReportedLeadership as Reign, Validity as Judgement, EnvironmentAct as GroundAct};

@@ -8,11 +8,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::{ClusterAct, EnsembleAct, GroundAct, LiveAct, ReportedLeadership, VoterAct};
+use super::{ClusterAct, EnsembleAct, EnvironmentAct, LiveAct, ReportedLeadership, VoterAct};
 use crate::scenario::{Member, Value};
 use crate::targets::cluster::{PartitionView, ReplicaView};
 use crate::targets::design::Quirk;
-use crate::targets::ensemble::{ServerView, Standing, ZabView, Znode};
+use crate::targets::ensemble::{ServerView, CandidateStatus, ZabView, Znode};
 use crate::targets::events::Event;
 use crate::targets::live::{Status, Timing};
 use crate::targets::voters::VoterView;
@@ -149,7 +149,7 @@ pub enum Act {
     Live(LiveAct),
     /// An act on machines or the network between them.
     #[serde(untagged)]
-    Ground(GroundAct),
+    Ground(EnvironmentAct),
     /// An act on a cluster of brokers.
     #[serde(untagged)]
     Cluster(ClusterAct),
@@ -302,7 +302,7 @@ pub enum Outcome {
     /// For `znode`.
     Znode(Znode),
     /// For `standing`.
-    Standing(Standing),
+    Standing(CandidateStatus),
     /// For `beliefs`.
     Beliefs(Vec<ReportedLeadership>),
     /// For `ask`.
@@ -455,8 +455,8 @@ mod tests {
             Act::View { node },
             Act::Forge { message: 3, records: vec![("x".to_owned(), 2)] },
             Act::Events,
-            GroundAct::Pass { ms: 100 }.into(),
-            GroundAct::Release(MessageSelector { kind: Kind::Fetch, from: node, to: Member(2) }).into(),
+            EnvironmentAct::Pass { ms: 100 }.into(),
+            EnvironmentAct::Release(MessageSelector { kind: Kind::Fetch, from: node, to: Member(2) }).into(),
             ClusterAct::Consume { node: None, topic: "t".to_owned(), within_ms: 5 }.into(),
             ClusterAct::Ask { node, question: probe::ProbeRequest::Metadata { topic: "t".to_owned() } }
                 .into(),

@@ -3,7 +3,7 @@
 use super::domain::Domain;
 use super::set::Set;
 use super::{cluster, ensemble, quorum, voters};
-use crate::scenario::About;
+use crate::scenario::ScenarioKind;
 
 /// One model's generated tests, the search of one kind of system, or the fuzzing of one core. A report shows
 /// each part as one case.
@@ -12,7 +12,7 @@ pub struct Part {
     /// Such as `generated-kraft` or `search-quorums`.
     pub id: &'static str,
     /// The kind of system that it runs on.
-    pub about: About,
+    pub about: ScenarioKind,
     /// The model, and the text of its scenario set.
     generated: Option<(&'static str, &'static str)>,
     /// The core that it fuzzes, and the number of runs.
@@ -23,18 +23,18 @@ macro_rules! generated {
     ($model:literal, $about:ident) => {
         Part {
             id: concat!("generated-", $model),
-            about: About::$about,
+            about: ScenarioKind::$about,
             generated: Some(($model, include_str!(concat!("../../generated/", $model, ".scenarios")))),
             fuzzed: None,
         }
     };
 }
 
-const fn search(id: &'static str, about: About) -> Part {
+const fn search(id: &'static str, about: ScenarioKind) -> Part {
     Part { id, about, generated: None, fuzzed: None }
 }
 
-const fn fuzz(id: &'static str, about: About, runs: usize) -> Part {
+const fn fuzz(id: &'static str, about: ScenarioKind, runs: usize) -> Part {
     Part { fuzzed: Some((id.split_at("fuzz-".len()).1, runs)), ..search(id, about) }
 }
 
@@ -50,16 +50,16 @@ pub static PARTS: &[Part] = &[
     generated!("zab", Ensemble),
     generated!("zk-election", Ensemble),
     generated!("zk-controller", Ensemble),
-    search("search-quorums", About::Quorum),
-    search(SEARCH_LIVE, About::Quorum),
-    search("search-voters", About::Quorum),
-    search("search-clusters", About::Cluster),
-    search("search-ensembles", About::Ensemble),
-    fuzz("fuzz-quorum", About::Quorum, 3000),
-    fuzz("fuzz-voters", About::Quorum, 1500),
-    fuzz("fuzz-partition", About::Cluster, 2000),
-    fuzz("fuzz-controller", About::Cluster, 800),
-    fuzz("fuzz-zab", About::Ensemble, 4000),
+    search("search-quorums", ScenarioKind::Quorum),
+    search(SEARCH_LIVE, ScenarioKind::Quorum),
+    search("search-voters", ScenarioKind::Quorum),
+    search("search-clusters", ScenarioKind::Cluster),
+    search("search-ensembles", ScenarioKind::Ensemble),
+    fuzz("fuzz-quorum", ScenarioKind::Quorum, 3000),
+    fuzz("fuzz-voters", ScenarioKind::Quorum, 1500),
+    fuzz("fuzz-partition", ScenarioKind::Cluster, 2000),
+    fuzz("fuzz-controller", ScenarioKind::Cluster, 800),
+    fuzz("fuzz-zab", ScenarioKind::Ensemble, 4000),
 ];
 
 impl Part {
@@ -99,18 +99,18 @@ impl Part {
 }
 
 /// Returns the search domain for a kind of system.
-pub fn domain_of(about: About) -> &'static dyn Domain {
+pub fn domain_of(about: ScenarioKind) -> &'static dyn Domain {
     match about {
-        About::Quorum => &quorum::Quorums,
-        About::Cluster => &cluster::Clusters,
-        About::Ensemble => &ensemble::Ensembles,
+        ScenarioKind::Quorum => &quorum::Quorums,
+        ScenarioKind::Cluster => &cluster::Clusters,
+        ScenarioKind::Ensemble => &ensemble::Ensembles,
     }
 }
 
 /// A kind of system under search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Kind {
-    pub(super) about: About,
+    pub(super) about: ScenarioKind,
     pub(super) is_dynamic: bool,
 }
 

@@ -15,7 +15,7 @@ use super::shrink::shrink;
 use super::{Coverage, Explored, PARTS, Part, Plan};
 use crate::play::needs;
 use crate::results::Verdict;
-use crate::scenario::{About, Scenario};
+use crate::scenario::{ScenarioKind, Scenario};
 use crate::suite::{Observer, Options, Target};
 use crate::targets::Capability;
 
@@ -162,7 +162,7 @@ impl Runner<'_> {
     fn heads(&self, kind: Kind) -> Result<Vec<Scenario>, &'static str> {
         if kind.is_dynamic && !self.is_dynamic {
             Err(Capability::VoterChanges.word())
-        } else if kind.about == About::Quorum && !kind.is_dynamic && self.is_live {
+        } else if kind.about == ScenarioKind::Quorum && !kind.is_dynamic && self.is_live {
             Ok(super::quorum::live::heads())
         } else {
             kind.domain().heads(&self.can).map_err(Capability::word)
@@ -170,11 +170,11 @@ impl Runner<'_> {
     }
 
     /// The maximum number of schedules per part, unless the plan sets a time or a count.
-    fn default_limit(&self, about: About) -> usize {
+    fn default_limit(&self, about: ScenarioKind) -> usize {
         let is_default = self.plan.time.is_none() && self.plan.schedules.is_none();
-        if is_default && about == About::Quorum && self.is_live {
+        if is_default && about == ScenarioKind::Quorum && self.is_live {
             LIVE_RUNS
-        } else if !is_default || about == About::Quorum || self.target.at_once == usize::MAX {
+        } else if !is_default || about == ScenarioKind::Quorum || self.target.at_once == usize::MAX {
             usize::MAX
         } else if self.can.contains(&Capability::LateMessages) {
             EXTERNAL_SIMULATED_RUNS
@@ -183,7 +183,7 @@ impl Runner<'_> {
         }
     }
 
-    fn generated(&self, search: &mut Search<'_>, about: About, scenarios: &[Scenario]) -> String {
+    fn generated(&self, search: &mut Search<'_>, about: ScenarioKind, scenarios: &[Scenario]) -> String {
         let (mut jobs, limit) =
             (scenarios.iter().map(Job::of).collect::<Vec<_>>(), self.default_limit(about));
         if limit < jobs.len() {
@@ -235,7 +235,7 @@ impl Runner<'_> {
         let depths = search.exhaustive(&starts, runs / EXHAUSTIVE_SHARE as usize);
         search.deadline = end;
         // This takes as long as hundreds of other schedules, so only an adapter's full search plays it.
-        let is_library = about == About::Quorum
+        let is_library = about == ScenarioKind::Quorum
             && !kind.is_dynamic
             && !self.is_live
             && !self.can.contains(&Capability::Probes);

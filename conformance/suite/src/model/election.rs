@@ -23,7 +23,7 @@ use stateright::Model;
 
 use crate::scenario::{Client, Member};
 use crate::targets::cluster::Clock;
-use crate::targets::ensemble::{Candidates, LeadershipInterval, Sessions, Standing};
+use crate::targets::ensemble::{Candidates, LeadershipInterval, Sessions, CandidateStatus};
 use crate::targets::{Builder, Capability, Fault, Setup, System};
 
 /// The maximum number of actions before the model must settle.
@@ -65,7 +65,7 @@ impl Builder for ElectionModel {
         let (candidates, offers) = (CANDIDATES_MAX as u8, OFFERS_MAX as u8);
         let model = ZkElection::new(Bounds { candidates, offers, storms: 0, stabilise: 0 }, self.rules);
         let state = model.init_states().remove(0);
-        Ok(Box::new(Driven {
+        Ok(Box::new(ModelSystem {
             model,
             state,
             names: Vec::new(),
@@ -78,7 +78,7 @@ impl Builder for ElectionModel {
 }
 
 /// The model and its current state.
-struct Driven {
+struct ModelSystem {
     model: ZkElection,
     state: State,
     /// The client for each of the model's candidates.
@@ -90,7 +90,7 @@ struct Driven {
     now: Duration,
 }
 
-impl Driven {
+impl ModelSystem {
     fn index(&mut self, name: Client) -> Result<u8, Fault> {
         if let Some(place) = self.names.iter().position(|known| *known == name) {
             return Ok(place as u8);
@@ -186,7 +186,7 @@ impl Driven {
     }
 }
 
-impl System for Driven {
+impl System for ModelSystem {
     crate::accessors! {
         clock: Clock;
         sessions: Sessions;
@@ -194,7 +194,7 @@ impl System for Driven {
     }
 }
 
-impl Clock for Driven {
+impl Clock for ModelSystem {
     fn pass(&mut self, time: Duration) -> Result<(), Fault> {
         self.now += time;
         self.settle()
@@ -205,7 +205,7 @@ impl Clock for Driven {
     }
 }
 
-impl Sessions for Driven {
+impl Sessions for ModelSystem {
     fn connect(&mut self, client: Client, _to: Option<Member>, _within: Duration) -> Result<(), Fault> {
         self.index(client).map(drop)
     }
@@ -225,7 +225,7 @@ impl Sessions for Driven {
     }
 }
 
-impl Candidates for Driven {
+impl Candidates for ModelSystem {
     fn offer(&mut self, client: Client) -> Result<(), Fault> {
         let client = self.index(client)?;
         if usize::from(self.state.created) == OFFERS_MAX {
@@ -247,10 +247,10 @@ impl Candidates for Driven {
         self.take(Action::Leave { client: index })
     }
 
-    fn standing(&mut self, client: Client) -> Result<Standing, Fault> {
+    fn standing(&mut self, client: Client) -> Result<CandidateStatus, Fault> {
         let index = self.index(client)?;
         let is = self.state.clients[usize::from(index)];
-        Ok(Standing {
+        Ok(CandidateStatus {
             offers: is.own != 0 && is.link != Link::DOWN,
             watches: is.phase == Phase::WAITING,
             leads: is.phase.believes().then(|| u64::from(self.state.number(is.own))),

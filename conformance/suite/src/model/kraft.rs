@@ -85,7 +85,7 @@ impl Builder for KraftModel {
         let kraft = Kraft::new(bounds, self.rules);
         let state = kraft.init_states().remove(0);
         let members = setup.quorum.clone();
-        Ok(Box::new(Driven {
+        Ok(Box::new(ModelSystem {
             kraft,
             state,
             members,
@@ -100,7 +100,7 @@ impl Builder for KraftModel {
 }
 
 /// A quorum of the model and its current state.
-struct Driven {
+struct ModelSystem {
     kraft: Kraft,
     state: State,
     members: Vec<Member>,
@@ -125,7 +125,7 @@ enum Item {
     Announcement { leader: u8, voter: u8, epoch: u8, round: u8 },
 }
 
-impl Driven {
+impl ModelSystem {
     fn index(&self, node: Member) -> Result<u8, Fault> {
         let place = self.members.iter().position(|member| *member == node);
         let place = place.and_then(|place| u8::try_from(place).ok());
@@ -279,7 +279,7 @@ impl Driven {
     }
 }
 
-impl System for Driven {
+impl System for ModelSystem {
     crate::accessors! {
         lifecycle: Lifecycle;
         timers: Timers;
@@ -288,7 +288,7 @@ impl System for Driven {
     }
 }
 
-impl Lifecycle for Driven {
+impl Lifecycle for ModelSystem {
     fn kill(&mut self, node: Member) -> Result<(), Fault> {
         let node = self.index(node)?;
         self.take(Action::Restart { node, lost: false });
@@ -319,7 +319,7 @@ impl Lifecycle for Driven {
     }
 }
 
-impl Timers for Driven {
+impl Timers for ModelSystem {
     fn expire(&mut self, node: Member) -> Result<(), Fault> {
         self.has_room()?;
         let node = self.index(node)?;
@@ -343,7 +343,7 @@ impl Timers for Driven {
     }
 }
 
-impl Messages for Driven {
+impl Messages for ModelSystem {
     fn pending(&mut self) -> Result<Vec<Envelope>, Fault> {
         let mut envelopes: Vec<Envelope> = self.items().into_iter().map(|item| self.envelope(item)).collect();
         envelopes.sort_by_key(|envelope| envelope.id);
@@ -380,7 +380,7 @@ impl Messages for Driven {
     }
 }
 
-impl Quorum for Driven {
+impl Quorum for ModelSystem {
     fn append(&mut self, node: Member, value: &Value) -> Result<(), Fault> {
         let node = self.index(node)?;
         if !self.node(node).leads() {

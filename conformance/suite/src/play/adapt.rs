@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use super::online::at_the_end;
 use super::steps::is_same;
 use super::{Act, End, Player, Verdict, Views, caught};
-use crate::scenario::{Expectation, Kind, Member, Role, Step, Who};
+use crate::scenario::{Expectation, Kind, Member, Role, Step, NodeRef};
 use crate::targets::design::Quirk;
 use crate::targets::{Capability, Envelope, Fault};
 
@@ -67,8 +67,8 @@ impl Player {
     }
 
     pub(super) fn restart(&mut self, node: Member) -> Result<(), End> {
-        self.perform_and_look(&Step::Kill { node: Who::Node(node) })?;
-        self.perform_and_look(&Step::Start { node: Who::Node(node) })
+        self.perform_and_look(&Step::Kill { node: NodeRef::Node(node) })?;
+        self.perform_and_look(&Step::Start { node: NodeRef::Node(node) })
     }
 
     /// Drops the vote requests that nodes sent at startup, before the case's own first election.
@@ -278,7 +278,7 @@ impl Player {
             Ok(()) => {
                 let Step::Start { node } = step else { return Ok(()) };
                 return self
-                    .lose_where(|envelope| envelope.kind == Kind::Vote && Who::Node(envelope.from) == *node);
+                    .lose_where(|envelope| envelope.kind == Kind::Vote && NodeRef::Node(envelope.from) == *node);
             }
         };
         self.off_course = Some(format!("at `{step}`, {because}"));

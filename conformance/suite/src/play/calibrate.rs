@@ -5,7 +5,7 @@
 
 use super::{End, Player, caught, uses_pre_vote};
 use crate::checks::kraft::{DURABILITY, ELECTION_SAFETY};
-use crate::scenario::{Kind, Member, Role, Scenario, Step, Who};
+use crate::scenario::{Kind, Member, Role, Scenario, Step, NodeRef};
 use crate::targets::design::{Design, Quirk};
 use crate::targets::{Builder, Capability, Envelope, Fault, Setup};
 
@@ -93,7 +93,7 @@ impl Player {
     }
 
     fn isolate(&mut self, node: Member) -> Result<(), End> {
-        self.perform(&Step::Isolate { node: Who::Node(node) })
+        self.perform(&Step::Isolate { node: NodeRef::Node(node) })
     }
 
     /// Delivers up to [`CHATTER`] messages that match `wanted`. Returns whether none are left.

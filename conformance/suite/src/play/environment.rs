@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::steps::{down, wrong};
 use super::{Act, End, Played, Scene, Verdict, caught, unsupported, verdict};
-use crate::scenario::{Line, Member, Scenario, Step, Who};
+use crate::scenario::{Line, Member, Scenario, Step, NodeRef};
 use crate::targets::cluster::{Clock, Links, Pauses};
 use crate::targets::{Capability, Fault, Lifecycle, System};
 
@@ -40,7 +40,7 @@ pub(super) fn polled<T>(result: Result<T, End>) -> Result<Result<T, End>, End> {
 }
 
 /// Machines, links and time, and the record of what happened.
-pub(super) struct Ground {
+pub(super) struct Environment {
     pub(super) system: Box<dyn System>,
     pub(super) members: Vec<Member>,
     pub(super) within: Duration,
@@ -55,7 +55,7 @@ pub(super) struct Ground {
     pub(super) scenes: Vec<Scene>,
 }
 
-impl Ground {
+impl Environment {
     pub(super) fn new(system: Box<dyn System>, scenario: &Scenario) -> Self {
         Self {
             system,
@@ -197,13 +197,13 @@ impl Ground {
     }
 }
 
-/// A player that runs on a [`Ground`].
-pub(super) trait Grounded: Sized {
+/// A player that runs on a [`Environment`].
+pub(super) trait HasEnvironment: Sized {
     /// The player's environment.
-    fn ground(&mut self) -> &mut Ground;
+    fn ground(&mut self) -> &mut Environment;
 
     /// Resolves a node reference.
-    fn resolve(&mut self, who: Who) -> Result<Member, End>;
+    fn resolve(&mut self, who: NodeRef) -> Result<Member, End>;
 
     /// Runs `act` for a step, which returns a verdict if the run is over. So does a panic, and then the
     /// system is not touched again.
@@ -301,10 +301,10 @@ pub(super) trait Grounded: Sized {
     fn mend(&mut self) -> Result<(), End> {
         self.perform_on_ground(&Step::Heal { node: None })?;
         for node in self.ground().paused.clone() {
-            self.perform_on_ground(&Step::Resume { node: Who::Node(node) })?;
+            self.perform_on_ground(&Step::Resume { node: NodeRef::Node(node) })?;
         }
         for node in self.ground().down.clone() {
-            self.perform_on_ground(&Step::Start { node: Who::Node(node) })?;
+            self.perform_on_ground(&Step::Start { node: NodeRef::Node(node) })?;
         }
         Ok(())
     }

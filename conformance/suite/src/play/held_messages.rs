@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::environment::{Grounded, LOOK, met};
+use super::environment::{HasEnvironment, LOOK, met};
 use super::steps::wrong;
 use super::{End, unsupported};
 use crate::scenario::{MessageSelector, Step};
@@ -13,7 +13,7 @@ use crate::targets::cluster::HeldMessages;
 use crate::targets::{Capability, Fault};
 
 /// A player on a system whose messages can be held.
-pub(super) trait HoldsMessages: Grounded {
+pub(super) trait HoldsMessages: HasEnvironment {
     /// Performs a step on messages. Returns false for any other kind of step.
     fn perform_on_post(&mut self, step: &Step) -> Result<bool, End> {
         match step {
@@ -70,4 +70,4 @@ pub(super) trait HoldsMessages: Grounded {
     }
 }
 
-impl<P: Grounded> HoldsMessages for P {}
+impl<P: HasEnvironment> HoldsMessages for P {}

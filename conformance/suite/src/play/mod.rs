@@ -47,12 +47,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::admission::{Cause, Event, Recorder};
 pub(crate) use crate::checks::kraft::RECOVERY;
-use crate::scenario::{About, Judge, Line, Member, MessageSelector, Scenario, Step};
+use crate::scenario::{ScenarioKind, Judge, Line, Member, MessageSelector, Scenario, Step};
 use crate::targets::design::Design;
 use crate::targets::probe::{ProbeRequest, ProbeResponse};
 use crate::targets::{Builder, Capability, Envelope, Fault, NodeView, Setup, System};
 pub(crate) use calibrate::calibrate;
-pub use online::{Improvised, Situation, improvise};
+pub use online::{OnlineRun, Situation, improvise};
 use invariant::{Broken, History};
 use judge::{Input, Ledger, StepJudge};
 pub use needs::needs;
@@ -194,9 +194,9 @@ pub struct ProbeExchange {
     pub answer: ProbeResponse,
 }
 
-// The former name.
+// The former names.
 #[doc(hidden)]
-pub use ProbeExchange as Asked;
+pub use {ProbeExchange as Asked, OnlineRun as Improvised};
 
 /// The reason a step ended the run.
 enum End {
@@ -205,7 +205,7 @@ enum End {
         found: String,
         expected: String,
     },
-    /// An expectation is not met yet. `Grounded::wait` polls again, and gives up with `Wrong`.
+    /// An expectation is not met yet. `HasEnvironment::wait` polls again, and gives up with `Wrong`.
     NotYet {
         found: String,
         expected: String,
@@ -265,8 +265,8 @@ fn play_as(scenario: &Scenario, builder: &mut dyn Builder, seed: u64, is_built_i
     }
     let mut played = match open(scenario, builder, seed) {
         Err(verdict) => Played::new(verdict, Vec::new()),
-        Ok(system) if scenario.about() == About::Cluster => cluster::play(system, scenario),
-        Ok(system) if scenario.about() == About::Ensemble => ensemble::play(system, scenario),
+        Ok(system) if scenario.about() == ScenarioKind::Cluster => cluster::play(system, scenario),
+        Ok(system) if scenario.about() == ScenarioKind::Ensemble => ensemble::play(system, scenario),
         Ok(system) => {
             let mut player = Player::new(system, scenario, builder);
             player.adapts_case = is_built_in && !player.design.is_textbook();

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::scenario::{
-    About, ClientAction, EnsembleExpectation, Expectation, Kind, MessageSelector, OfTopic,
-    PartitionExpectation, Scenario, Step, Who,
+    ScenarioKind, ClientAction, EnsembleExpectation, Expectation, Kind, MessageSelector, OfTopic,
+    PartitionExpectation, Scenario, Step, NodeRef,
 };
 use crate::targets::{Capability, Capability as C};
 
@@ -16,9 +16,9 @@ pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
     needs.extend((!scenario.controllers.is_empty()).then_some(C::BrokersAlone));
     needs.extend((!scenario.observers.is_empty() && !scenario.is_dynamic()).then_some(C::Observers));
     match scenario.about() {
-        About::Quorum => needs.extend((!is_live).then_some(C::Quorum)),
-        About::Cluster => needs.extend([C::Cluster]),
-        About::Ensemble => return of_ensemble(scenario, needs),
+        ScenarioKind::Quorum => needs.extend((!is_live).then_some(C::Quorum)),
+        ScenarioKind::Cluster => needs.extend([C::Cluster]),
+        ScenarioKind::Ensemble => return of_ensemble(scenario, needs),
     }
     for line in &scenario.steps {
         needs.extend(of_machines(&line.step));
@@ -97,8 +97,8 @@ fn of_ensemble(scenario: &Scenario, mut needs: BTreeSet<Capability>) -> BTreeSet
     let of_clients = if elects { C::Candidates } else { C::Ensemble };
     for line in &scenario.steps {
         let need = match &line.step {
-            Step::Kill { node: Who::Client(_) } | Step::Stop { node: Who::Client(_) } => of_clients,
-            Step::Isolate { node: Who::Client(_) } | Step::Heal { node: Some(Who::Client(_)) } => C::Lines,
+            Step::Kill { node: NodeRef::Client(_) } | Step::Stop { node: NodeRef::Client(_) } => of_clients,
+            Step::Isolate { node: NodeRef::Client(_) } | Step::Heal { node: Some(NodeRef::Client(_)) } => C::Lines,
             Step::Cut { .. } | Step::Isolate { .. } => C::Links,
             Step::Client(ClientAction::Hold(_) | ClientAction::Deliver(_) | ClientAction::Drop(_)) => {
                 C::Lines

@@ -45,14 +45,14 @@ impl Situation {
 
 /// The result of an improvised run.
 #[derive(Debug, Clone)]
-pub struct Improvised {
+pub struct OnlineRun {
     /// What happened, and how it ended.
     pub played: Played,
     /// The steps as they were actually taken. They form a plain scenario in which no step needs skipping.
     pub taken: Vec<Step>,
 }
 
-impl Improvised {
+impl OnlineRun {
     /// A run that ended before its first step.
     pub(crate) fn unplayed(verdict: Verdict) -> Self {
         Self { played: Played::new(verdict, Vec::new()), taken: Vec::new() }
@@ -74,9 +74,9 @@ pub fn improvise(
     builder: &mut dyn Builder,
     seed: u64,
     next: &mut dyn FnMut(&Situation) -> Option<Step>,
-) -> Improvised {
+) -> OnlineRun {
     match open(head, builder, seed) {
-        Err(verdict) => Improvised::unplayed(verdict),
+        Err(verdict) => OnlineRun::unplayed(verdict),
         Ok(system) if head.is_of_cluster() => super::cluster::improvise(system, head, next),
         Ok(system) => Player::new(system, head, builder).improvise(next),
     }
@@ -122,7 +122,7 @@ impl Player {
         improvised.judged()
     }
 
-    fn improvise(mut self, next: &mut dyn FnMut(&Situation) -> Option<Step>) -> Improvised {
+    fn improvise(mut self, next: &mut dyn FnMut(&Situation) -> Option<Step>) -> OnlineRun {
         let mut taken = Vec::new();
         let verdict = loop {
             let situation = match self.situation() {
@@ -152,7 +152,7 @@ impl Player {
                 }
             }
         };
-        Improvised { played: self.played(verdict), taken }
+        OnlineRun { played: self.played(verdict), taken }
     }
 
     /// Returns the current situation, without dropping or delivering any message.

@@ -4,7 +4,7 @@ use super::environment::not_yet;
 use super::steps::{down, wrong};
 use super::{Act, End, Player, ProbeExchange, unsupported};
 use crate::checks::isr::Exchange;
-use crate::scenario::{Base, Forged, Kind, Member, MessageSelector, ProbeStep, Sort, Term};
+use crate::scenario::{Base, Forged, Kind, Member, MessageSelector, ProbeStep, NumberKind, Term};
 use crate::targets::probe::{ProbeRequest, ProbeResponse, Probes};
 use crate::targets::{Capability, Fault, System};
 
@@ -23,7 +23,7 @@ pub(super) fn resolve(
     ask: &ProbeStep,
 ) -> Result<(ProbeRequest, ProbeResponse), End> {
     let other = members.iter().copied().find(|member| *member != node).unwrap_or(node);
-    let mut number = |sort: Sort, of: Option<Member>, term: &Term| {
+    let mut number = |sort: NumberKind, of: Option<Member>, term: &Term| {
         let base = match term.landmark(sort, of).map_err(|why| not_yet(why, A_NUMBER))? {
             None => 0,
             Some(landmark) => probes(system)?

@@ -6,7 +6,7 @@ use super::judge::{Membership, NodeState};
 use super::{End, Player};
 use crate::checks::Observation;
 use crate::checks::kraft::liveness::Recovery;
-use crate::scenario::{Kind, Member, Role, Step, Who};
+use crate::scenario::{Kind, Member, Role, Step, NodeRef};
 use crate::targets::design::Quirk;
 use crate::targets::{Capability, Fault};
 
@@ -37,10 +37,10 @@ impl Player {
         self.held.clear();
         self.cut.clear();
         for node in self.down.clone() {
-            self.perform_and_look(&Step::Start { node: Who::Node(node) })?;
+            self.perform_and_look(&Step::Start { node: NodeRef::Node(node) })?;
         }
         for node in all.iter().filter(|node| !majority.contains(node)) {
-            self.perform(&Step::Isolate { node: Who::Node(*node) })?;
+            self.perform(&Step::Isolate { node: NodeRef::Node(*node) })?;
         }
         self.commit_on(&majority)?;
         self.cut.clear();

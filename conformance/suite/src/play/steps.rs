@@ -6,7 +6,7 @@ use super::adapt::IdleDetector;
 use super::judge::Input;
 use super::{Act, End, Player, unsupported};
 use crate::checks::kraft::state::{entry_at, log_text};
-use crate::scenario::{Kind, Member, MessageSelector, Role, Step, Value, Who};
+use crate::scenario::{Kind, Member, MessageSelector, Role, Step, Value, NodeRef};
 use crate::targets::design::Quirk;
 use crate::targets::{Capability, Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, Timers};
 
@@ -475,7 +475,7 @@ impl Player {
 }
 
 /// Resolves a quorum node, which can only be referred to by name.
-fn named(who: Who) -> Result<Member, End> {
+fn named(who: NodeRef) -> Result<Member, End> {
     who.member().ok_or_else(of_clusters)
 }
 

@@ -17,7 +17,7 @@ use crate::explore::cluster::steps::{TOPIC, cut, elect};
 use crate::play::Situation;
 use crate::scenario::shorthand::{isolate, resume, start};
 use crate::scenario::{
-    Expectation, ExpectedOutcome, Member, OfTopic, PartitionExpectation, Produce, Scenario, Step, Who,
+    Expectation, ExpectedOutcome, Member, OfTopic, PartitionExpectation, Produce, Scenario, Step, NodeRef,
 };
 use crate::targets::Capability;
 use crate::targets::cluster::{Acks, Election, Topic};
@@ -119,11 +119,11 @@ impl Resolver {
 
     fn step(&mut self, draw: Draw, at: &Situation) -> Option<Step> {
         let up = at.up();
-        let node = |pick: Pick| one(&up, pick).map(Who::Node);
+        let node = |pick: Pick| one(&up, pick).map(NodeRef::Node);
         Some(match draw {
             Draw::Heal(_) if at.cut.is_empty() => return None,
             Draw::Heal(node) => {
-                Step::Heal { node: node.and_then(|pick| one(&at.members, pick)).map(Who::Node) }
+                Step::Heal { node: node.and_then(|pick| one(&at.members, pick)).map(NodeRef::Node) }
             }
             Draw::Start(pick) => start(one(&at.down, pick)?),
             Draw::Resume(pick) => resume(one(&at.paused, pick)?),
@@ -143,7 +143,7 @@ impl Resolver {
             Draw::Kill(pick) => Step::Kill { node: node(pick)? },
             // Without an active controller, the step would wait a long time for nothing.
             Draw::KillController if up.len() < 2 || !at.cut.is_empty() => return None,
-            Draw::KillController => Step::Kill { node: Who::Controller },
+            Draw::KillController => Step::Kill { node: NodeRef::Controller },
             Draw::Stop(pick) => Step::Stop { node: node(pick)? },
             Draw::Crash(_) if self.crashed || up.len() < at.members.len() => return None,
             Draw::Crash(pick) => {

@@ -12,7 +12,7 @@ use proptest::prelude::{Just, Strategy, any, prop_oneof};
 use crate::explore::cluster::steps::cut;
 use crate::play::Situation;
 use crate::scenario::shorthand::{fail, isolate, start};
-use crate::scenario::{Kind, Member, MessageSelector, Step, Who};
+use crate::scenario::{Kind, Member, MessageSelector, Step, NodeRef};
 use crate::targets::Capability;
 
 /// Maximum number of draws in a schedule.
@@ -183,7 +183,7 @@ impl Resolver {
         Some(match draw {
             Draw::Heal(_) if at.cut.is_empty() => return None,
             Draw::Heal(node) => {
-                Step::Heal { node: node.and_then(|pick| one(&at.members, pick)).map(Who::Node) }
+                Step::Heal { node: node.and_then(|pick| one(&at.members, pick)).map(NodeRef::Node) }
             }
             Draw::Start(pick) => start(one(&at.down, pick)?),
             Draw::Deliver(pick) => Step::Deliver(one(posts, pick)?),

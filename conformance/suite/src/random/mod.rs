@@ -36,14 +36,14 @@ use std::sync::{Mutex, PoisonError};
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
-use crate::play::{Act, Improvised, Played, Situation, Verdict, caught_outside_steps, improvise, play};
+use crate::play::{Act, OnlineRun, Played, Situation, Verdict, caught_outside_steps, improvise, play};
 use crate::scenario::{self, Judge, Member, Role, Scenario, Step};
 use crate::suite::{Hits, Known, Target};
 use crate::targets::{Builder, Capability};
 
 /// The kind of system that schedules run on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Of {
+pub enum ScheduleKind {
     /// Quorums of three and five voters.
     Quorums,
     /// Clusters of three brokers.
@@ -54,7 +54,7 @@ pub enum Of {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     /// The kind of system.
-    pub of: Of,
+    pub of: ScheduleKind,
     /// The number of schedules.
     pub schedules: u32,
     /// The seed for all randomness, in both the draws and the systems.
@@ -85,7 +85,7 @@ pub struct Counts {
 /// The totals of schedules on quorums.
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.describe(Of::Quorums))
+        f.write_str(&self.describe(ScheduleKind::Quorums))
     }
 }
 
@@ -136,10 +136,10 @@ pub fn run_except(
     let first = target.builder()?;
     let can = first.capabilities();
     let needed: &[Capability] = match plan.of {
-        Of::Quorums => &[Capability::Quorum, Capability::Timers, Capability::Messages],
-        Of::Clusters => &[Capability::Cluster, Capability::Processes, Capability::Links],
+        ScheduleKind::Quorums => &[Capability::Quorum, Capability::Timers, Capability::Messages],
+        ScheduleKind::Clusters => &[Capability::Cluster, Capability::Processes, Capability::Links],
     };
-    if plan.of == Of::Quorums && !can.contains(&Capability::Quorum) && can.contains(&Capability::Live) {
+    if plan.of == ScheduleKind::Quorums && !can.contains(&Capability::Quorum) && can.contains(&Capability::Live) {
         return Err("random schedules of a live library are the part search-quorums; run `search-quorums --schedules N`".to_owned());
     }
     if let Some(missing) = needed.iter().find(|one| !can.contains(one)) {
@@ -174,14 +174,14 @@ fn head(plan: &Plan, can: &BTreeSet<Capability>, number: u32) -> Scenario {
         ..Scenario::default()
     };
     match plan.of {
-        Of::Quorums => {
+        ScheduleKind::Quorums => {
             // One schedule in four of each mix has five voters.
             let voters = if number % 16 < 4 { 5 } else { 3 };
             scenario.quorum = (1..=voters).map(Member).collect();
             let chooses = can.contains(&Capability::PreVote) && can.contains(&Capability::NoPreVote);
             scenario.pre_vote = chooses.then_some(number.is_multiple_of(3));
         }
-        Of::Clusters => cluster::head(&mut scenario),
+        ScheduleKind::Clusters => cluster::head(&mut scenario),
     }
     scenario
 }
@@ -190,7 +190,7 @@ fn head(plan: &Plan, can: &BTreeSet<Capability>, number: u32) -> Scenario {
 struct Failed {
     number: u32,
     head: Scenario,
-    improvised: Improvised,
+    improvised: OnlineRun,
 }
 
 /// The draws of a schedule.
@@ -201,7 +201,7 @@ enum Drawn {
 }
 
 impl Drawn {
-    fn play(&self, head: &Scenario, builder: &mut dyn Builder, seed: u64) -> Improvised {
+    fn play(&self, head: &Scenario, builder: &mut dyn Builder, seed: u64) -> OnlineRun {
         match self {
             Self::Quorum(draws) => {
                 let mut resolver = draw::Resolver::new(draws);
@@ -221,9 +221,9 @@ fn improvised(
     builder: &mut dyn Builder,
     seed: u64,
     next: &mut dyn FnMut(&Situation) -> Option<Step>,
-) -> Improvised {
+) -> OnlineRun {
     caught_outside_steps(|| improvise(head, builder, seed, next))
-        .unwrap_or_else(|because| Improvised::unplayed(Verdict::Inconclusive { because }))
+        .unwrap_or_else(|because| OnlineRun::unplayed(Verdict::Inconclusive { because }))
 }
 
 struct Shared<'a> {
@@ -296,8 +296,8 @@ impl Shared<'_> {
         let config = Config { failure_persistence: None, ..Config::default() };
         let mut runner = TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &seed));
         let drawn = match self.plan.of {
-            Of::Quorums => draw::draws(&self.can, draw::Mix::of(number)).prop_map(Drawn::Quorum).boxed(),
-            Of::Clusters => cluster::draws(&self.can).prop_map(Drawn::Cluster).boxed(),
+            ScheduleKind::Quorums => draw::draws(&self.can, draw::Mix::of(number)).prop_map(Drawn::Quorum).boxed(),
+            ScheduleKind::Clusters => cluster::draws(&self.can).prop_map(Drawn::Cluster).boxed(),
         };
         drawn.new_tree(&mut runner).expect("nothing is filtered out, so that there always is one")
     }
@@ -321,14 +321,14 @@ impl Shared<'_> {
 }
 
 impl Counts {
-    fn describe(&self, of: Of) -> String {
+    fn describe(&self, of: ScheduleKind) -> String {
         let Self { schedules, steps, passed_over, leaders, records, stops } = self;
-        let counted = if of == Of::Clusters { "records sent" } else { "leaders" };
+        let counted = if of == ScheduleKind::Clusters { "records sent" } else { "leaders" };
         format!(
             "{schedules} schedules, {steps} steps, {passed_over} more that were not possible; {leaders} {counted}, {records} records committed, {stops} nodes stopped"
         )
     }
-    fn add(&mut self, improvised: &Improvised) {
+    fn add(&mut self, improvised: &OnlineRun) {
         let mut leaders: BTreeSet<u64> = BTreeSet::new();
         let mut records: BTreeSet<&str> = BTreeSet::new();
         self.schedules += 1;
@@ -360,3 +360,7 @@ impl Counts {
         self.records += records.len() as u64;
     }
 }
+
+// The former name.
+#[doc(hidden)]
+pub use ScheduleKind as Of;

@@ -1,6 +1,6 @@
 //! Reports a run of random schedules in the same form as any other run of the suite.
 
-use super::{Found, Of, Outcome, Plan};
+use super::{Found, ScheduleKind, Outcome, Plan};
 use crate::play;
 use crate::results::{CaseReport, Report, Verdict, story};
 use crate::scenario::Scenario;
@@ -36,8 +36,8 @@ pub fn report_except(
 /// Returns the single case for a run that did not finish.
 pub fn unfinished(target: &Target, plan: &Plan, known: &Known, because: &str) -> CaseReport {
     let (id, of) = match plan.of {
-        Of::Quorums => ("random-quorums", "quorums of three and five voters"),
-        Of::Clusters => ("random-clusters", "clusters of three brokers"),
+        ScheduleKind::Quorums => ("random-quorums", "quorums of three and five voters"),
+        ScheduleKind::Clusters => ("random-clusters", "clusters of three brokers"),
     };
     CaseReport::inconclusive(id, of, because, repeat(target, plan) + &known.flags())
 }
@@ -65,6 +65,6 @@ fn failed(case: &mut CaseReport, target: &Target, found: &Found) {
 
 /// Returns the command that draws and plays the same schedules again.
 fn repeat(target: &Target, plan: &Plan) -> String {
-    let of = if plan.of == Of::Clusters { " --of clusters" } else { "" };
+    let of = if plan.of == ScheduleKind::Clusters { " --of clusters" } else { "" };
     format!("highwater conformance random {}{of} {}", plan.schedules, target.flags(plan.seed))
 }

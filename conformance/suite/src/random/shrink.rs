@@ -2,7 +2,7 @@
 
 use proptest::strategy::ValueTree;
 
-use super::{Drawn, Improvised, Scenario, Shared, improvised};
+use super::{Drawn, OnlineRun, Scenario, Shared, improvised};
 use crate::play::Verdict;
 use crate::scenario::{Member, Step};
 use crate::targets::Builder;
@@ -19,7 +19,7 @@ pub(super) struct Shrinker<'a> {
 
 impl Shrinker<'_> {
     /// Whether a run has the same failure. A new failure must not shrink into a known one.
-    fn fails_alike(&self, improvised: &Improvised) -> bool {
+    fn fails_alike(&self, improvised: &OnlineRun) -> bool {
         let failure = self.run.known.new_failure(&improvised.played.verdict);
         failure.is_some_and(|failure| failure.invariant == self.clause)
     }
@@ -95,8 +95,8 @@ impl Shrinker<'_> {
     /// Plays one run, if any are left.
     fn play(
         &mut self,
-        how: impl FnOnce(&mut dyn Builder, u64) -> Improvised,
-    ) -> Result<Option<Improvised>, String> {
+        how: impl FnOnce(&mut dyn Builder, u64) -> OnlineRun,
+    ) -> Result<Option<OnlineRun>, String> {
         if self.left == 0 || !(self.run.goes_on)() {
             return Ok(None);
         }

@@ -6,9 +6,9 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::text::check::{Wrong, each_step};
+use super::text::check::{StepError, each_step};
 use super::text::words::Words;
-use super::{ExpectedOutcome, Scenario, Step, Value, Who};
+use super::{ExpectedOutcome, Scenario, Step, Value, NodeRef};
 use crate::wording::prefixed;
 
 /// The verbs that [`step`] parses, each with its syntax.
@@ -39,7 +39,7 @@ pub enum Action {
     Send {
         /// The node to send to. Defaults to the leader.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        to: Option<Who>,
+        to: Option<NodeRef>,
         /// The records.
         values: Vec<Value>,
         /// The required outcome of each record.
@@ -83,7 +83,7 @@ impl From<Usage> for Step {
 
 impl Usage {
     /// The nodes that it names.
-    pub(super) fn who(&self) -> Vec<Who> {
+    pub(super) fn who(&self) -> Vec<NodeRef> {
         if let Action::Send { to: Some(to), .. } = self.action { vec![to] } else { Vec::new() }
     }
 
@@ -169,11 +169,11 @@ pub(super) fn expectation(all: &mut Words<'_>) -> Result<Option<Step>, String> {
 }
 
 /// Rejects steps that depend on something no earlier step has done.
-pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
+pub(super) fn check(scenario: &Scenario) -> Result<(), StepError> {
     let (mut sent, mut joined) = (BTreeSet::new(), BTreeSet::new());
     let mut has_topic = !scenario.topics.is_empty();
     each_step(scenario, |step| {
-        if !has_topic && step.who().contains(&Who::Leader) {
+        if !has_topic && step.who().contains(&NodeRef::Leader) {
             return Err("found leader, but no topic exists yet; create one first".to_owned());
         }
         has_topic |= matches!(step, Step::Create(_));

@@ -13,7 +13,8 @@ use crate::scenario::Acks;
 /// allow clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
 #[schemars(with = "String")]
-pub enum Who {
+#[schemars(rename = "Who")]
+pub enum NodeRef {
     /// `n1`, `n2`, …
     Node(Member),
     /// `controller`: the active controller when the step runs.
@@ -26,7 +27,7 @@ pub enum Who {
     Client(Client),
 }
 
-impl Who {
+impl NodeRef {
     /// The node, if it is referred to by name.
     pub fn member(self) -> Option<Member> {
         match self {
@@ -36,13 +37,13 @@ impl Who {
     }
 }
 
-impl From<Member> for Who {
+impl From<Member> for NodeRef {
     fn from(member: Member) -> Self {
         Self::Node(member)
     }
 }
 
-impl fmt::Display for Who {
+impl fmt::Display for NodeRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Node(member) => write!(f, "{member}"),
@@ -54,7 +55,7 @@ impl fmt::Display for Who {
     }
 }
 
-impl FromStr for Who {
+impl FromStr for NodeRef {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -81,7 +82,7 @@ pub struct Produce {
     pub topic: String,
     /// The node to send to, whether or not it is the leader. Defaults to the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub to: Option<Who>,
+    pub to: Option<NodeRef>,
     /// The acknowledgement level to wait for.
     #[serde(default)]
     pub acks: Acks,
@@ -133,9 +134,9 @@ pub struct OfTopic {
 #[schemars(rename = "Sight")]
 pub enum PartitionExpectation {
     /// This node is the leader.
-    Leader(Who),
+    Leader(NodeRef),
     /// There is a leader, and it is not this node.
-    LeaderNot(Who),
+    LeaderNot(NodeRef),
     /// There is no leader.
     NoLeader,
     /// There is a leader, and it is running.

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Base, Content, ExpectedOutcome, Member, Term, Value, Who};
+use super::{Base, Content, ExpectedOutcome, Member, Term, Value, NodeRef};
 use crate::wording::keywords;
 
 /// The name of a client: `c1`, `c2`, …
@@ -41,7 +41,7 @@ pub enum ClientAction {
         client: Client,
         /// The only server to connect to. Defaults to any server.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        to: Option<Who>,
+        to: Option<NodeRef>,
     },
     /// The client becomes a candidate and offers to lead. Until it resigns, it offers again with a new
     /// session whenever its session ends.
@@ -243,7 +243,7 @@ pub struct OfEnsemble {
     pub prospect: EnsembleExpectation,
     /// Check only this server's view. Defaults to all running servers that reach a majority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub at: Option<Who>,
+    pub at: Option<NodeRef>,
     /// Once true, it must stay true for this many seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub for_seconds: Option<u32>,
@@ -255,9 +255,9 @@ pub struct OfEnsemble {
 #[schemars(rename = "Prospect")]
 pub enum EnsembleExpectation {
     /// A server is the leader.
-    Leader(Option<Who>),
+    Leader(Option<NodeRef>),
     /// There is a leader, and it is not this server.
-    LeaderNot(Who),
+    LeaderNot(NodeRef),
     /// This candidate believes that it is the leader.
     Leads(Client),
     /// This candidate has an offer, watches its predecessor, and is not the leader.
@@ -293,7 +293,7 @@ pub enum EnsembleExpectation {
     /// This is the last epoch whose leader's history a server has synchronized with.
     Current(u64),
     /// A server has elected this leader, whether or not it is established.
-    Elected(Who),
+    Elected(NodeRef),
     /// A server is looking for a leader.
     Looking,
 }

@@ -6,9 +6,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::text::check::{Wrong, each_step};
+use super::text::check::{StepError, each_step};
 use super::text::words::Words;
-use super::{Acks, Capability, ExpectedOutcome, Member, Produce, Scenario, Step, Who};
+use super::{Acks, Capability, ExpectedOutcome, Member, Produce, Scenario, Step, NodeRef};
 use crate::wording::prefixed;
 
 /// The verbs that [`step`] parses, each with its syntax.
@@ -31,12 +31,12 @@ pub enum LiveStep {
         /// The new voters.
         voters: Vec<Member>,
         /// The node to ask once, accepting any outcome. If omitted, the change must complete.
-        at: Option<Who>,
+        at: Option<NodeRef>,
     },
     /// A leadership transfer is requested once, accepting any outcome.
     Transfer {
         /// The current leader.
-        from: Who,
+        from: NodeRef,
         /// The intended new leader.
         to: Member,
     },
@@ -54,7 +54,7 @@ pub enum LiveStep {
     /// A linearizable read is sent once. If the node answers, the result is checked.
     Read {
         /// The node that is asked.
-        at: Who,
+        at: NodeRef,
     },
 }
 
@@ -76,12 +76,12 @@ impl LiveStep {
     }
 
     /// All nodes that it names.
-    pub(super) fn who(&self) -> Vec<Who> {
+    pub(super) fn who(&self) -> Vec<NodeRef> {
         match self {
             Self::Reconfigure { voters, at } => {
-                at.iter().copied().chain(voters.iter().copied().map(Who::Node)).collect()
+                at.iter().copied().chain(voters.iter().copied().map(NodeRef::Node)).collect()
             }
-            Self::Transfer { from, to } => vec![*from, Who::Node(*to)],
+            Self::Transfer { from, to } => vec![*from, NodeRef::Node(*to)],
             Self::Read { at } => vec![*at],
             Self::Pass { .. } | Self::Race { .. } => Vec::new(),
         }
@@ -104,7 +104,7 @@ impl fmt::Display for LiveStep {
 
 impl Produce {
     /// The step `propose`: records for a live library, which has no topics.
-    pub fn proposal(to: Option<Who>, values: Vec<String>, fate: ExpectedOutcome) -> Self {
+    pub fn proposal(to: Option<NodeRef>, values: Vec<String>, fate: ExpectedOutcome) -> Self {
         Self { topic: String::new(), to, acks: Acks::All, values, fate }
     }
 }
@@ -133,7 +133,7 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Step, String> {
     }))
 }
 
-pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
+pub(super) fn check(scenario: &Scenario) -> Result<(), StepError> {
     if let Some(offset) =
         scenario.config.get(Scenario::SEED_OFFSET).filter(|text| text.parse::<u64>().is_err())
     {
@@ -154,7 +154,7 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
             Step::Live(_) => true,
             _ => false,
         };
-        if !fits || step.who().iter().any(|who| matches!(who, Who::Controller | Who::Client(_))) {
+        if !fits || step.who().iter().any(|who| matches!(who, NodeRef::Controller | NodeRef::Client(_))) {
             return Err(format!(
                 "found \"{step}\" with needs: live, expected propose, settle, kill, crash, start, restart, pause, resume, cut, \
                  isolate, heal, campaign, transfer, reconfigure, read, pass or race, of n1, n2, …, leader or former"

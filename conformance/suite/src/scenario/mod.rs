@@ -84,7 +84,7 @@ use serde::{Deserialize, Serialize};
 
 pub use application::{Action, Usage};
 pub use capability::Capability;
-pub use cluster::{ExpectedOutcome, OfTopic, PartitionExpectation, Produce, Who};
+pub use cluster::{ExpectedOutcome, OfTopic, PartitionExpectation, Produce, NodeRef};
 pub use ensemble::{
     Call, Change, Changes, Client, ClientAction, ClientMessage, EnsembleExpectation, ForgedNotification,
     OfEnsemble, State,
@@ -92,8 +92,8 @@ pub use ensemble::{
 pub use live::LiveStep;
 pub use member::Member;
 pub use selector::{Kind, MessageSelector};
-pub use probe::{Base, ProbeStep, Reckon, Sort, Term};
-pub use request::{Edge, Landmark, ProbeRequest, ProbeResponse};
+pub use probe::{Base, ProbeStep, TermResolver, NumberKind, Term};
+pub use request::{Edge, ProbeParameter, ProbeRequest, ProbeResponse};
 #[doc(hidden)]
 pub use text::BASIC_VERBS;
 pub use text::{HEAD, ParseError, parse, verbs};
@@ -103,11 +103,9 @@ pub use voters::{VoterRequest, VoterStep};
 
 // The former names.
 #[doc(hidden)]
-pub use {
-    ClientAction as Deed, ClientMessage as Letter, EnsembleExpectation as Prospect, ExpectedOutcome as Fate,
+pub use {ClientAction as Deed, ClientMessage as Letter, EnsembleExpectation as Prospect, ExpectedOutcome as Fate,
     ForgedNotification as Rumour, MessageSelector as Post, PartitionExpectation as Sight, ProbeStep as Ask,
-    RequirementLevel as Demand,
-};
+    RequirementLevel as Demand, ScenarioKind as About, TermResolver as Reckon, NumberKind as Sort, NodeRef as Who};
 
 use crate::wording::keywords;
 
@@ -128,7 +126,7 @@ macro_rules! serde_as_text {
     )*};
 }
 
-serde_as_text!(Client, Member, Term, Who);
+serde_as_text!(Client, Member, Term, NodeRef);
 
 /// Parses a scenario from text or JSON. JSON begins with a brace, which no line of the text form does.
 ///
@@ -244,24 +242,24 @@ impl Scenario {
     /// The scenario's nodes.
     pub fn members(&self) -> &[Member] {
         match self.about() {
-            About::Quorum => &self.quorum,
-            About::Cluster => &self.cluster,
-            About::Ensemble => &self.ensemble,
+            ScenarioKind::Quorum => &self.quorum,
+            ScenarioKind::Cluster => &self.cluster,
+            ScenarioKind::Ensemble => &self.ensemble,
         }
     }
 
     /// The kind of system that the scenario tests.
-    pub fn about(&self) -> About {
+    pub fn about(&self) -> ScenarioKind {
         match (self.cluster.is_empty(), self.ensemble.is_empty()) {
-            (true, true) => About::Quorum,
-            (false, _) => About::Cluster,
-            (true, false) => About::Ensemble,
+            (true, true) => ScenarioKind::Quorum,
+            (false, _) => ScenarioKind::Cluster,
+            (true, false) => ScenarioKind::Ensemble,
         }
     }
 
     /// Whether it is for a Raft library that runs its own timers: a quorum with `needs: live`.
     pub fn is_live(&self) -> bool {
-        self.about() == About::Quorum && self.needs.contains(&Capability::Live)
+        self.about() == ScenarioKind::Quorum && self.needs.contains(&Capability::Live)
     }
 
     /// Whether its voters can change: it has `needs: voter-changes`.
@@ -274,13 +272,13 @@ impl Scenario {
 
     /// Whether it tests a cluster of brokers.
     pub fn is_of_cluster(&self) -> bool {
-        self.about() == About::Cluster
+        self.about() == ScenarioKind::Cluster
     }
 }
 
 /// The kind of system that a scenario tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum About {
+pub enum ScenarioKind {
     /// A replicated log with a leader.
     Quorum,
     /// Brokers with topics, producers and consumers.
@@ -317,45 +315,45 @@ pub enum Step {
     /// Kills the process. Everything it wrote survives, flushed or not.
     Kill {
         /// The node.
-        node: Who,
+        node: NodeRef,
     },
     /// Crashes the machine. Unflushed data is lost.
     Crash {
         /// The node.
-        node: Who,
+        node: NodeRef,
     },
     /// Shuts the node down gracefully. Clusters only.
     Stop {
         /// The node.
-        node: Who,
+        node: NodeRef,
     },
     /// Restarts the node from its disk.
     Start {
         /// The node.
-        node: Who,
+        node: NodeRef,
     },
     /// Wipes the node's disk, so that it comes back empty.
     Wipe {
         /// The node.
-        node: Who,
+        node: NodeRef,
     },
     /// Cuts the link in one direction. Messages in flight on it are lost too.
     Cut {
         /// The sender.
-        from: Who,
+        from: NodeRef,
         /// The receiver.
-        to: Who,
+        to: NodeRef,
     },
     /// Cuts all links to and from the node.
     Isolate {
         /// The node.
-        node: Who,
+        node: NodeRef,
     },
     /// Restores the node's links, or all links if no node is given.
     Heal {
         /// The node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        node: Option<Who>,
+        node: Option<NodeRef>,
     },
     /// Fires the node's timeout for not hearing from a leader or a majority. The messages it sends stay in
     /// flight.
@@ -431,12 +429,12 @@ pub enum Step {
     /// Pauses the process. Clusters only, like all the following steps except expectations.
     Pause {
         /// The node.
-        node: Who,
+        node: NodeRef,
     },
     /// Resumes a paused process.
     Resume {
         /// The node.
-        node: Who,
+        node: NodeRef,
     },
     /// Creates a topic and waits until all running nodes know it.
     Create(Topic),
@@ -610,7 +608,7 @@ pub enum Expectation {
     Controller {
         /// The expected node. If omitted, any node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        node: Option<Who>,
+        node: Option<NodeRef>,
         /// Whether the controller must not be this node.
         #[serde(default)]
         not: bool,

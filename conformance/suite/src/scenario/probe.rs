@@ -10,8 +10,8 @@ use std::str::FromStr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Value, Who};
-use crate::scenario::{Landmark, ProbeRequest, ProbeResponse};
+use super::{Value, NodeRef};
+use crate::scenario::{ProbeParameter, ProbeRequest, ProbeResponse};
 
 /// A request to a node, and the expected response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -19,7 +19,7 @@ use crate::scenario::{Landmark, ProbeRequest, ProbeResponse};
 #[schemars(rename = "Ask")]
 pub struct ProbeStep {
     /// The node to ask.
-    pub node: Who,
+    pub node: NodeRef,
     /// The request.
     pub question: ProbeRequest<Term>,
     /// The expected response.
@@ -54,7 +54,7 @@ pub enum Base {
 
 /// What a number denotes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Sort {
+pub enum NumberKind {
     /// A leader epoch, or an epoch of the quorum.
     Epoch,
     /// A partition epoch.
@@ -72,21 +72,21 @@ impl Term {
     /// # Errors
     /// If the term is not valid for this sort of number. The message says what was found and what was
     /// expected.
-    pub fn landmark(&self, sort: Sort, of: Option<super::Member>) -> Result<Option<Landmark>, String> {
+    pub fn landmark(&self, sort: NumberKind, of: Option<super::Member>) -> Result<Option<ProbeParameter>, String> {
         let expected = match (sort, &self.base) {
             (_, Base::Zero) => return Ok(None),
-            (Sort::Epoch, Base::Current) => return Ok(Some(Landmark::Epoch)),
-            (Sort::Epoch, Base::Of(value)) => return Ok(Some(Landmark::EpochOf(value.clone()))),
-            (Sort::PartitionEpoch, Base::Current) => return Ok(Some(Landmark::PartitionEpoch)),
-            (Sort::BrokerEpoch, Base::Current) if of.is_some() => {
-                return Ok(of.map(Landmark::BrokerEpoch));
+            (NumberKind::Epoch, Base::Current) => return Ok(Some(ProbeParameter::Epoch)),
+            (NumberKind::Epoch, Base::Of(value)) => return Ok(Some(ProbeParameter::EpochOf(value.clone()))),
+            (NumberKind::PartitionEpoch, Base::Current) => return Ok(Some(ProbeParameter::PartitionEpoch)),
+            (NumberKind::BrokerEpoch, Base::Current) if of.is_some() => {
+                return Ok(of.map(ProbeParameter::BrokerEpoch));
             }
-            (Sort::Offset, Base::Of(value)) => return Ok(Some(Landmark::OffsetOf(value.clone()))),
-            (Sort::Offset, Base::Start) => return Ok(Some(Landmark::Start)),
-            (Sort::Offset, Base::End) => return Ok(Some(Landmark::End)),
-            (Sort::Epoch, _) => "an epoch: current, of:VALUE or a number",
-            (Sort::PartitionEpoch | Sort::BrokerEpoch, _) => "current or a number",
-            (Sort::Offset, _) => "an offset: of:VALUE, start, end or a number",
+            (NumberKind::Offset, Base::Of(value)) => return Ok(Some(ProbeParameter::OffsetOf(value.clone()))),
+            (NumberKind::Offset, Base::Start) => return Ok(Some(ProbeParameter::Start)),
+            (NumberKind::Offset, Base::End) => return Ok(Some(ProbeParameter::End)),
+            (NumberKind::Epoch, _) => "an epoch: current, of:VALUE or a number",
+            (NumberKind::PartitionEpoch | NumberKind::BrokerEpoch, _) => "current or a number",
+            (NumberKind::Offset, _) => "an offset: of:VALUE, start, end or a number",
         };
         Err(format!("found {self}, expected {expected}"))
     }
@@ -138,7 +138,7 @@ impl fmt::Display for ProbeStep {
 }
 
 /// Resolves the terms of a probe to numbers.
-pub type Reckon<'a, E> = &'a mut dyn FnMut(Sort, Option<super::Member>, &Term) -> Result<i64, E>;
+pub type TermResolver<'a, E> = &'a mut dyn FnMut(NumberKind, Option<super::Member>, &Term) -> Result<i64, E>;
 
 impl<N> ProbeRequest<N> {
     /// The topic of the request, or `None` if it concerns the quorum's log.
@@ -163,9 +163,9 @@ impl ProbeRequest<Term> {
     ///
     /// # Errors
     /// Any error from `reckon`.
-    pub fn resolve<E>(&self, other: super::Member, reckon: Reckon<'_, E>) -> Result<ProbeRequest, E> {
-        use Sort::{BrokerEpoch, Epoch, Offset, PartitionEpoch};
-        let mut maybe = |sort: Sort, of: Option<super::Member>, term: &Option<Term>| {
+    pub fn resolve<E>(&self, other: super::Member, reckon: TermResolver<'_, E>) -> Result<ProbeRequest, E> {
+        use NumberKind::{BrokerEpoch, Epoch, Offset, PartitionEpoch};
+        let mut maybe = |sort: NumberKind, of: Option<super::Member>, term: &Option<Term>| {
             term.as_ref().map(|term| reckon(sort, of, term)).transpose()
         };
         Ok(match self {
@@ -227,9 +227,9 @@ impl ProbeResponse<Term> {
     ///
     /// # Errors
     /// Any error from `reckon`.
-    pub fn resolve<E>(&self, reckon: Reckon<'_, E>) -> Result<ProbeResponse, E> {
-        use Sort::{Epoch, Offset};
-        let mut number = |sort: Sort, term: &Term| reckon(sort, None, term);
+    pub fn resolve<E>(&self, reckon: TermResolver<'_, E>) -> Result<ProbeResponse, E> {
+        use NumberKind::{Epoch, Offset};
+        let mut number = |sort: NumberKind, term: &Term| reckon(sort, None, term);
         Ok(match self {
             Self::Refused { error } => ProbeResponse::Refused { error: error.clone() },
             Self::Records { values } => ProbeResponse::Records { values: values.clone() },
@@ -268,7 +268,7 @@ impl ProbeRequest<Term> {
 impl ProbeStep {
     /// Checks that each term is valid for its field.
     pub(super) fn check(&self) -> Result<(), String> {
-        let mut sense = |sort: Sort, of: Option<super::Member>, term: &Term| {
+        let mut sense = |sort: NumberKind, of: Option<super::Member>, term: &Term| {
             term.landmark(sort, of).map(|_| 0).map_err(|because| format!("{because}, in \"ask {self}\""))
         };
         self.question.resolve(super::Member(1), &mut sense)?;
@@ -278,7 +278,7 @@ impl ProbeStep {
     /// The records that its terms refer to.
     pub(super) fn values(&self) -> Vec<Value> {
         let mut values = Vec::new();
-        let mut note = |_: Sort, _: Option<super::Member>, term: &Term| {
+        let mut note = |_: NumberKind, _: Option<super::Member>, term: &Term| {
             if let Base::Of(value) = &term.base {
                 values.push(value.clone());
             }

@@ -249,7 +249,8 @@ impl ProbeResponse {
 /// A number that must be looked up on a node before a probe can be built from it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Landmark {
+#[schemars(rename = "Landmark")]
+pub enum ProbeParameter {
     /// The leader epoch of a topic, or the epoch of the quorum.
     Epoch,
     /// The partition epoch of a topic, according to the active controller.

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{About, Member};
+use super::{ScenarioKind, Member};
 use crate::wording::keywords;
 
 /// Identifies a message.
@@ -108,11 +108,11 @@ impl Kind {
     }
 
     /// Whether this kind occurs in the given kind of system.
-    pub fn is_of(self, about: About) -> bool {
+    pub fn is_of(self, about: ScenarioKind) -> bool {
         match about {
-            About::Quorum => self < Self::Fetch,
-            About::Cluster => self.is_of_clusters(),
-            About::Ensemble => self >= Self::Notification || self == Self::Flush,
+            ScenarioKind::Quorum => self < Self::Fetch,
+            ScenarioKind::Cluster => self.is_of_clusters(),
+            ScenarioKind::Ensemble => self >= Self::Notification || self == Self::Flush,
         }
     }
 

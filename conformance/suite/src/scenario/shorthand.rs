@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Member, Step, Who};
+use super::{Member, Step, NodeRef};
 
 pub(crate) fn start(node: Member) -> Step {
     Step::Start { node: node.into() }
@@ -17,7 +17,7 @@ pub(crate) fn isolate(node: Member) -> Step {
 }
 
 /// Crashes a node's machine, or kills its process.
-pub(crate) fn fail(node: impl Into<Who>, crashes: bool) -> Step {
+pub(crate) fn fail(node: impl Into<NodeRef>, crashes: bool) -> Step {
     let node = node.into();
     if crashes { Step::Crash { node } } else { Step::Kill { node } }
 }

@@ -4,9 +4,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::text::check::{Wrong, each_step, known};
+use super::text::check::{StepError, each_step, known};
 use super::text::words::Words;
-use super::{About, Capability, ExpectedOutcome, Member, Scenario, Step, Who};
+use super::{ScenarioKind, Capability, ExpectedOutcome, Member, Scenario, Step, NodeRef};
 use crate::wording::prefixed;
 
 /// The verbs that [`step`] parses, each with its syntax.
@@ -47,7 +47,7 @@ pub enum VoterStep {
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct VoterRequest {
     /// The node to add or remove.
-    pub voter: Who,
+    pub voter: NodeRef,
     /// In a quorum, the node that receives the request. A cluster finds its controller itself.
     pub at: Option<Member>,
     /// The expected outcome.
@@ -76,13 +76,13 @@ impl VoterStep {
     }
 
     /// All nodes that the step names, starting with the one it is addressed to.
-    pub(crate) fn who(&self) -> Vec<Who> {
+    pub(crate) fn who(&self) -> Vec<NodeRef> {
         let others = match self {
             Self::Add(request) | Self::Remove(request) => vec![request.voter],
             Self::Snapshot(_) => Vec::new(),
-            Self::Expect { voters, .. } => voters.iter().copied().map(Who::Node).collect(),
+            Self::Expect { voters, .. } => voters.iter().copied().map(NodeRef::Node).collect(),
         };
-        self.at().map(Who::Node).into_iter().chain(others).collect()
+        self.at().map(NodeRef::Node).into_iter().chain(others).collect()
     }
 }
 
@@ -123,10 +123,10 @@ pub(super) fn expectation(all: &mut Words<'_>) -> Option<Step> {
 }
 
 /// Rejects steps and observers that do not fit the kind of system.
-pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
-    let is_quorum = scenario.about() == About::Quorum;
+pub(super) fn check(scenario: &Scenario) -> Result<(), StepError> {
+    let is_quorum = scenario.about() == ScenarioKind::Quorum;
     if scenario.is_dynamic() {
-        if scenario.about() == About::Ensemble || scenario.is_live() || !scenario.controllers.is_empty() {
+        if scenario.about() == ScenarioKind::Ensemble || scenario.is_live() || !scenario.controllers.is_empty() {
             let because = "found needs: voter-changes, expected it only with quorum: or cluster:, and without needs: live or controllers:";
             return Err(because.into());
         }

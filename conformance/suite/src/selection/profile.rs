@@ -2,7 +2,7 @@
 
 use crate::explore::Part;
 use crate::play::needs;
-use crate::scenario::{About, Scenario};
+use crate::scenario::{ScenarioKind, Scenario};
 use crate::targets::Capability;
 
 /// The capabilities that KRaft has and Raft libraries lack.
@@ -70,11 +70,11 @@ impl Profile {
         part.about == self.about()
     }
 
-    fn about(self) -> About {
+    fn about(self) -> ScenarioKind {
         match self {
-            Self::RaftLibrary | Self::KraftQuorum => About::Quorum,
-            Self::KafkaBroker => About::Cluster,
-            Self::ZooKeeperService => About::Ensemble,
+            Self::RaftLibrary | Self::KraftQuorum => ScenarioKind::Quorum,
+            Self::KafkaBroker => ScenarioKind::Cluster,
+            Self::ZooKeeperService => ScenarioKind::Ensemble,
         }
     }
 }

@@ -8,13 +8,13 @@ use crate::targets::design::Design;
 use crate::targets::{Builder, Capability, Fault, Setup, System};
 
 #[derive(Default)]
-pub(super) struct Knowledge {
+pub(super) struct TargetInfo {
     design: Mutex<Option<Design>>,
     /// Why no more cases are played, and how the target had described itself.
     halted: OnceLock<Halted>,
 }
 
-impl Knowledge {
+impl TargetInfo {
     /// Skips all later cases for this reason.
     pub(super) fn halt(&self, builder: &dyn Builder, because: String) {
         self.halted.get_or_init(|| Halted {
@@ -32,7 +32,7 @@ impl Knowledge {
 /// A builder that calibrates before its first quorum.
 pub(super) struct Prepared {
     pub(super) builder: Box<dyn Builder>,
-    pub(super) knowledge: Arc<Knowledge>,
+    pub(super) knowledge: Arc<TargetInfo>,
 }
 
 impl Prepared {

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::prepared::{Knowledge, Prepared};
+use super::prepared::{TargetInfo, Prepared};
 use crate::results::quoted;
 use crate::results::story::Subject;
 use crate::scenario::Scenario;
@@ -54,7 +54,7 @@ impl TargetRequest<'_> {
 }
 
 type Open = Box<dyn Fn(&TargetRequest<'_>) -> Result<Target, String> + Send + Sync>;
-type Make = Arc<dyn Fn() -> Result<Box<dyn Builder>, String> + Send + Sync>;
+type BuilderFactory = Arc<dyn Fn() -> Result<Box<dyn Builder>, String> + Send + Sync>;
 
 /// A kind of target.
 pub struct Kind {
@@ -121,8 +121,8 @@ pub struct Target {
     pub flaw: Option<String>,
     /// How many cases it can play concurrently. 1 if systems share ports, processes or CPU time.
     pub at_once: usize,
-    make: Make,
-    pub(super) knowledge: Arc<Knowledge>,
+    make: BuilderFactory,
+    pub(super) knowledge: Arc<TargetInfo>,
     /// Whether its design must be calibrated. The designs of the models and the reference are known.
     is_foreign: bool,
 }

@@ -143,7 +143,8 @@ pub trait Sessions {
 /// A candidate's current state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Standing {
+#[schemars(rename = "Standing")]
+pub struct CandidateStatus {
     /// Whether it knows that it has an offer.
     pub offers: bool,
     /// Whether it has a watch for the deletion of the znode it last asked for.
@@ -178,7 +179,7 @@ pub trait Candidates {
     fn resign(&mut self, client: Client, within: Duration) -> Result<(), Fault>;
 
     /// Returns a candidate's current state.
-    fn standing(&mut self, client: Client) -> Result<Standing, Fault>;
+    fn standing(&mut self, client: Client) -> Result<CandidateStatus, Fault>;
 
     /// Returns the intervals during which candidates believed that they led, sorted by start.
     fn beliefs(&mut self) -> Result<Vec<LeadershipInterval>, Fault>;
@@ -205,6 +206,6 @@ pub trait Lines {
     fn lose(&mut self, letter: ClientMessage) -> Result<(), Fault>;
 }
 
-// The former name.
+// The former names.
 #[doc(hidden)]
-pub use LeadershipInterval as Belief;
+pub use {LeadershipInterval as Belief, CandidateStatus as Standing};

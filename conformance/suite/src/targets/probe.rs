@@ -12,12 +12,12 @@
 //! back ([`Forgeries`]). Requests that cannot be decoded.
 
 use super::Fault;
-pub use crate::scenario::{Edge, Landmark, ProbeRequest, ProbeResponse};
+pub use crate::scenario::{Edge, ProbeParameter, ProbeRequest, ProbeResponse};
 use crate::scenario::{Member, Value};
 
 // The former names.
 #[doc(hidden)]
-pub use {ProbeRequest as Question, ProbeResponse as Answer};
+pub use {ProbeRequest as Question, ProbeResponse as Answer, ProbeParameter as Landmark};
 
 /// Crafted requests.
 pub trait Probes {
@@ -31,7 +31,7 @@ pub trait Probes {
         &mut self,
         node: Member,
         topic: Option<&str>,
-        landmark: &Landmark,
+        landmark: &ProbeParameter,
     ) -> Result<Option<i64>, Fault>;
 }
 

@@ -13,7 +13,7 @@ use highwater_model::zab::{Action, Bounds, Zab};
 use super::search::{Goal, Stages};
 use crate::scenario::{
     Change, Changes, Client, ClientAction, EnsembleExpectation, Expectation, ExpectedOutcome, Kind,
-    MessageSelector, OfEnsemble, Role, Scenario, Step, Value, Who,
+    MessageSelector, OfEnsemble, Role, Scenario, Step, Value, NodeRef,
 };
 
 /// The maximum number of transactions in the model.
@@ -22,13 +22,13 @@ const NO_SESSIONS: &str = "candidates and sessions are not in the model";
 
 /// A moment to reach, and what is allowed on the way.
 pub(super) struct Stage {
-    leave: Leave,
-    moment: Moment,
+    leave: AllowedActions,
+    moment: Condition,
 }
 
 /// The actions that the case's steps so far allow. Sets of servers are bit masks.
 #[derive(Debug, Clone, Copy, Default)]
-struct Leave {
+struct AllowedActions {
     /// The servers that are down.
     down: u8,
     /// The servers that are running but cut off from all others.
@@ -41,13 +41,13 @@ struct Leave {
     breaks: Option<u8>,
     /// A transaction is proposed, for a client of this server or of any server.
     proposes: Option<Option<u8>>,
-    /// The packets that are held back: one bit for each [`Way`] between a learner and a leader.
+    /// The packets that are held back: one bit for each [`PacketKind`] between a learner and a leader.
     held: u128,
 }
 
 /// Packet kinds. The model has an action for the arrival of each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum PacketKind {
     FollowerInfo,
     LeaderInfo,
     AckEpoch,
@@ -63,7 +63,7 @@ enum Way {
 
 /// A condition that must hold.
 #[derive(Debug, Clone)]
-enum Moment {
+enum Condition {
     /// The server is looking for a leader.
     Looking(u8),
     /// This server leads, or any server does. With `not`, another server leads.
@@ -87,17 +87,17 @@ enum Moment {
     /// All running servers have delivered the same transactions.
     Agree,
     /// A packet of this kind is in flight to or from a learner.
-    UnderWay(Way, u8),
+    UnderWay(PacketKind, u8),
 }
 
-impl Way {
+impl PacketKind {
     const fn bit(self, learner: u8, leader: u8) -> u128 {
         1 << ((self as usize * SERVERS_MAX + learner as usize) * SERVERS_MAX + leader as usize)
     }
 
     /// Returns a packet's kind, learner and leader. At this granularity the model has no notifications or
     /// pings.
-    fn of(post: &MessageSelector, index: impl Fn(Who) -> Option<u8>) -> Option<(Self, u8, u8)> {
+    fn of(post: &MessageSelector, index: impl Fn(NodeRef) -> Option<u8>) -> Option<(Self, u8, u8)> {
         let (from, to) = (index(post.from.into())?, index(post.to.into())?);
         let way = match post.kind {
             Kind::FollowerInfo => Self::FollowerInfo,
@@ -143,12 +143,12 @@ impl Goal<Zab> for Stage {
 
     fn may(&self, state: &State, action: &Action) -> bool {
         // Propose one transaction at a time.
-        let is_proposed = matches!(self.moment, Moment::Proposed(count) if state.transactions >= count);
+        let is_proposed = matches!(self.moment, Condition::Proposed(count) if state.transactions >= count);
         self.leave.covers(state, action) && !(is_proposed && matches!(action, Action::Propose { .. }))
     }
 
     fn remember(&self, state: &State, mut memory: Self::Memory) -> Self::Memory {
-        if let Moment::Proposed(count) = self.moment {
+        if let Condition::Proposed(count) = self.moment {
             memory[usize::from(count - 1)] = proposed(state, memory).unwrap_or_default();
         }
         memory
@@ -161,7 +161,7 @@ fn proposed(state: &State, known: [Zxid; TRANSACTIONS_MAX]) -> Option<Zxid> {
     leaders.map(|leader| leader.log.last()).find(|zxid| *zxid != 0 && !known.contains(zxid))
 }
 
-impl Leave {
+impl AllowedActions {
     fn is_away(self, server: u8) -> bool {
         (self.down | self.apart) >> server & 1 == 1
     }
@@ -169,30 +169,30 @@ impl Leave {
     /// Whether the action is spontaneous or allowed by the case.
     fn covers(self, state: &State, action: &Action) -> bool {
         let leader_of = |learner: u8| state.leader_of(learner.into()) as u8;
-        let arrives = |way: Way, learner: u8| {
+        let arrives = |way: PacketKind, learner: u8| {
             let leader = leader_of(learner);
             self.held & way.bit(learner, leader) == 0 && !self.is_away(learner) && !self.is_away(leader)
         };
         let plan = |learner: u8| Sync::unpack(state.servers[usize::from(learner)].plan);
         match *action {
             Action::Elect { leader, follower } | Action::Join { leader, follower } => {
-                self.held & Way::FollowerInfo.bit(follower, leader) == 0
+                self.held & PacketKind::FollowerInfo.bit(follower, leader) == 0
                     && !self.is_away(leader)
                     && !self.is_away(follower)
             }
-            Action::LeaderInfo { learner } => arrives(Way::LeaderInfo, learner),
-            Action::AckEpoch { learner, .. } => arrives(Way::AckEpoch, learner),
-            Action::Sync { learner } => arrives(Way::Opening, learner),
+            Action::LeaderInfo { learner } => arrives(PacketKind::LeaderInfo, learner),
+            Action::AckEpoch { learner, .. } => arrives(PacketKind::AckEpoch, learner),
+            Action::Sync { learner } => arrives(PacketKind::Opening, learner),
             Action::NewLeader { learner } => {
                 // A truncation has already arrived separately.
-                arrives(Way::NewLeader, learner)
-                    && (plan(learner).mode == Mode::Trunc || arrives(Way::Opening, learner))
+                arrives(PacketKind::NewLeader, learner)
+                    && (plan(learner).mode == Mode::Trunc || arrives(PacketKind::Opening, learner))
             }
-            Action::AckNewLeader { learner } => arrives(Way::AckNewLeader, learner),
-            Action::UpToDate { learner } => arrives(Way::UpToDate, learner),
-            Action::Proposal { learner } => arrives(Way::Proposal, learner),
-            Action::Ack { learner } => arrives(Way::Ack, learner),
-            Action::Commit { learner } => arrives(Way::Commit, learner),
+            Action::AckNewLeader { learner } => arrives(PacketKind::AckNewLeader, learner),
+            Action::UpToDate { learner } => arrives(PacketKind::UpToDate, learner),
+            Action::Proposal { learner } => arrives(PacketKind::Proposal, learner),
+            Action::Ack { learner } => arrives(PacketKind::Ack, learner),
+            Action::Commit { learner } => arrives(PacketKind::Commit, learner),
             Action::Propose { leader } => self.proposes.is_some_and(|at| {
                 let serves = |at: u8| {
                     at == leader || state.servers[usize::from(at)].learns() && leader_of(at) == leader
@@ -222,9 +222,9 @@ impl Leave {
     }
 }
 
-impl Moment {
+impl Condition {
     /// Whether the condition holds.
-    fn holds(&self, state: &State, leave: Leave, zxids: [Zxid; TRANSACTIONS_MAX]) -> bool {
+    fn holds(&self, state: &State, leave: AllowedActions, zxids: [Zxid; TRANSACTIONS_MAX]) -> bool {
         let at = |server: u8| &state.servers[usize::from(server)];
         // The leader that the reachable servers follow.
         let leader = || {
@@ -277,7 +277,7 @@ pub(super) fn plan(scenario: &Scenario) -> Result<(Zab, Stages<Stage>), String> 
     }
     let mut planner = Planner {
         scenario,
-        leave: Leave::default(),
+        leave: AllowedActions::default(),
         at: BTreeMap::new(),
         nodes: BTreeMap::new(),
         transactions: 0,
@@ -306,7 +306,7 @@ pub(super) fn plan(scenario: &Scenario) -> Result<(Zab, Stages<Stage>), String> 
 
 struct Planner<'a> {
     scenario: &'a Scenario,
-    leave: Leave,
+    leave: AllowedActions,
     /// The server of each client that is bound to one.
     at: BTreeMap<Client, u8>,
     /// Each znode's value after each transaction that changed it, oldest first. `None` if it was deleted.
@@ -319,25 +319,25 @@ struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    fn index(&self, who: Who) -> Option<u8> {
+    fn index(&self, who: NodeRef) -> Option<u8> {
         let member = who.member()?;
         let place = self.scenario.ensemble.iter().position(|server| *server == member)?;
         u8::try_from(place).ok()
     }
 
-    fn server(&self, who: Who) -> Result<u8, String> {
+    fn server(&self, who: NodeRef) -> Result<u8, String> {
         self.index(who).ok_or_else(|| format!("the case does not say which server {who} is"))
     }
 
-    fn push(&mut self, leave: Leave, moment: Moment) {
+    fn push(&mut self, leave: AllowedActions, moment: Condition) {
         self.stages.push(Stage { leave, moment }, true);
     }
 
     /// Adds the initial moments: all servers are up, and the last one leads.
     fn begin(&mut self) {
         let last = self.scenario.ensemble.len() as u8 - 1;
-        let followers = (0..last).map(Moment::Serves);
-        for moment in std::iter::once(Moment::Leads { server: Some(last), not: false }).chain(followers) {
+        let followers = (0..last).map(Condition::Serves);
+        for moment in std::iter::once(Condition::Leads { server: Some(last), not: false }).chain(followers) {
             self.stages.push(Stage { leave: self.leave, moment }, false);
         }
     }
@@ -360,19 +360,19 @@ impl Planner<'_> {
             }
             Step::Heal { node: None } => self.leave.apart = 0,
             Step::Hold(post) => {
-                if let Some((way, learner, leader)) = Way::of(post, |who| self.index(who)) {
+                if let Some((way, learner, leader)) = PacketKind::of(post, |who| self.index(who)) {
                     self.leave.held |= way.bit(learner, leader);
                 }
             }
             Step::Deliver(post) | Step::Drop(post) => {
-                let Some((way, learner, leader)) = Way::of(post, |who| self.index(who)) else {
+                let Some((way, learner, leader)) = PacketKind::of(post, |who| self.index(who)) else {
                     return Ok(());
                 };
                 self.leave.held &= !way.bit(learner, leader);
                 if matches!(step, Step::Drop(_)) && self.leave.down >> learner & 1 == 0 {
                     // The connection is lost with the packet.
-                    let leave = Leave { breaks: Some(learner), ..self.leave };
-                    self.push(leave, Moment::Looking(learner));
+                    let leave = AllowedActions { breaks: Some(learner), ..self.leave };
+                    self.push(leave, Condition::Looking(learner));
                 }
             }
             Step::ForgeNotification(_) => return Err("the model's servers do not forge messages".to_owned()),
@@ -384,7 +384,7 @@ impl Planner<'_> {
             Step::Client(_) => return Err(NO_SESSIONS.to_owned()),
             Step::Expect(expectation) => {
                 if let Some(moment) = self.expectation(expectation)? {
-                    self.leaderless = matches!(moment, Moment::NobodyLeads);
+                    self.leaderless = matches!(moment, Condition::NobodyLeads);
                     self.push(self.leave, moment);
                 }
             }
@@ -393,11 +393,11 @@ impl Planner<'_> {
         Ok(())
     }
 
-    fn ends(&mut self, node: Who, loses: bool) -> Result<(), String> {
+    fn ends(&mut self, node: NodeRef, loses: bool) -> Result<(), String> {
         let server = self.server(node)?;
-        let leave = Leave { ends: Some(server), loses, ..self.leave };
+        let leave = AllowedActions { ends: Some(server), loses, ..self.leave };
         self.crashes += u8::from(loses);
-        self.push(leave, Moment::Looking(server));
+        self.push(leave, Condition::Looking(server));
         self.leave.down |= 1 << server;
         self.leave.apart &= !(1 << server);
         Ok(())
@@ -429,29 +429,29 @@ impl Planner<'_> {
         }
         let (at, is_acknowledged) =
             (self.at.get(&changes.client).copied(), changes.fate == ExpectedOutcome::Acknowledged);
-        let leave = Leave { proposes: Some(at), ..self.leave };
-        self.stages.push(Stage { leave, moment: Moment::Proposed(self.transactions) }, !is_acknowledged);
+        let leave = AllowedActions { proposes: Some(at), ..self.leave };
+        self.stages.push(Stage { leave, moment: Condition::Proposed(self.transactions) }, !is_acknowledged);
         if is_acknowledged {
-            self.push(self.leave, Moment::Delivered(at, transaction, true));
+            self.push(self.leave, Condition::Delivered(at, transaction, true));
         }
         Ok(())
     }
 
     /// The moment for an expectation, if the model can express it.
-    fn expectation(&self, expectation: &Expectation) -> Result<Option<Moment>, String> {
+    fn expectation(&self, expectation: &Expectation) -> Result<Option<Condition>, String> {
         Ok(Some(match expectation {
             Expectation::Role { node, role, not } => {
                 let server = self.server((*node).into())?;
                 match (role, not) {
-                    (Role::Leader, true) => Moment::LeadsNot(server),
-                    (Role::Leader, false) => Moment::Leads { server: Some(server), not: false },
-                    (Role::Follower, false) => Moment::Serves(server),
+                    (Role::Leader, true) => Condition::LeadsNot(server),
+                    (Role::Leader, false) => Condition::Leads { server: Some(server), not: false },
+                    (Role::Follower, false) => Condition::Serves(server),
                     _ => return Ok(None),
                 }
             }
-            Expectation::NoLeader => Moment::NobodyLeads,
-            Expectation::Held(post) => match Way::of(post, |who| self.index(who)) {
-                Some((way, learner, _)) => Moment::UnderWay(way, learner),
+            Expectation::NoLeader => Condition::NobodyLeads,
+            Expectation::Held(post) => match PacketKind::of(post, |who| self.index(who)) {
+                Some((way, learner, _)) => Condition::UnderWay(way, learner),
                 None => return Ok(None),
             },
             Expectation::NotHeld { .. } => return Ok(None),
@@ -460,33 +460,33 @@ impl Planner<'_> {
         }))
     }
 
-    fn sight(&self, sight: &OfEnsemble) -> Result<Moment, String> {
+    fn sight(&self, sight: &OfEnsemble) -> Result<Condition, String> {
         let at = sight.at.map(|at| self.server(at)).transpose()?;
         let epoch = |epoch: u64| u8::try_from(epoch).map_err(|_| format!("{epoch} epochs are too many"));
         let last = |path: &str| self.nodes.get(path).and_then(|changes| changes.last());
         Ok(match &sight.prospect {
             EnsembleExpectation::Leader(who) => {
-                Moment::Leads { server: who.map(|who| self.server(who)).transpose()?, not: false }
+                Condition::Leads { server: who.map(|who| self.server(who)).transpose()?, not: false }
             }
             EnsembleExpectation::LeaderNot(who) => {
-                Moment::Leads { server: Some(self.server(*who)?), not: true }
+                Condition::Leads { server: Some(self.server(*who)?), not: true }
             }
             EnsembleExpectation::Is { path, value } => {
                 let changes = self.nodes.get(path).into_iter().flatten();
                 let wrote = changes.rev().find(|(_, written)| written.as_ref() == Some(value));
                 let (transaction, _) = wrote.ok_or_else(|| format!("nobody wrote {value} to {path}"))?;
-                Moment::Delivered(at, *transaction, true)
+                Condition::Delivered(at, *transaction, true)
             }
             EnsembleExpectation::Missing(path) => match last(path) {
-                Some((transaction, written)) => Moment::Delivered(at, *transaction, written.is_none()),
+                Some((transaction, written)) => Condition::Delivered(at, *transaction, written.is_none()),
                 None => return Err(format!("nobody wrote to {path}")),
             },
-            EnsembleExpectation::TreesAgree => Moment::Agree,
-            EnsembleExpectation::Accepted(accepted) => Moment::Accepted(at, epoch(*accepted)?),
-            EnsembleExpectation::Current(current) => Moment::Current(at, epoch(*current)?),
-            EnsembleExpectation::Elected(who) => Moment::Elected(at, self.server(*who)?),
+            EnsembleExpectation::TreesAgree => Condition::Agree,
+            EnsembleExpectation::Accepted(accepted) => Condition::Accepted(at, epoch(*accepted)?),
+            EnsembleExpectation::Current(current) => Condition::Current(at, epoch(*current)?),
+            EnsembleExpectation::Elected(who) => Condition::Elected(at, self.server(*who)?),
             EnsembleExpectation::Looking => {
-                Moment::Looking(at.ok_or("the case does not say which server is looking")?)
+                Condition::Looking(at.ok_or("the case does not say which server is looking")?)
             }
             _ => return Err(NO_SESSIONS.to_owned()),
         })

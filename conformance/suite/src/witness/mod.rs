@@ -49,7 +49,7 @@ use highwater_model::trace::{Heading, Story, Storyboard, tell};
 use highwater_model::zab::Zab;
 use stateright::Model;
 
-use crate::scenario::{About, ClientAction, Scenario, Step};
+use crate::scenario::{ScenarioKind, ClientAction, Scenario, Step};
 
 /// The cases that [should have](is_told_of) a witness but do not, with one `CASE-ID reason` per line.
 pub const UNWITNESSED: &str = include_str!("../../unwitnessed.txt");
@@ -65,14 +65,14 @@ pub fn unwitnessed() -> BTreeMap<&'static str, &'static str> {
 
 /// A trace of a model in which a case happens.
 pub struct Witness {
-    way: Way,
+    way: ModelPath,
     /// The number of moments it passes through.
     pub moments: usize,
     /// The number of states explored to find it.
     pub states: usize,
 }
 
-enum Way {
+enum ModelPath {
     Partition(Isr, Walk<Isr>),
     Ensemble(Zab, Walk<Zab>),
 }
@@ -81,16 +81,16 @@ impl Witness {
     /// The number of actions in the trace.
     pub fn actions(&self) -> usize {
         match &self.way {
-            Way::Partition(_, walk) => walk.steps.len(),
-            Way::Ensemble(_, walk) => walk.steps.len(),
+            ModelPath::Partition(_, walk) => walk.steps.len(),
+            ModelPath::Ensemble(_, walk) => walk.steps.len(),
         }
     }
 
     /// The trace as a human-readable story for the case `id`.
     pub fn story(&self, id: &str, scenario: &Scenario) -> Story {
         match &self.way {
-            Way::Partition(model, walk) => story(model, walk, id, scenario),
-            Way::Ensemble(model, walk) => story(model, walk, id, scenario),
+            ModelPath::Partition(model, walk) => story(model, walk, id, scenario),
+            ModelPath::Ensemble(model, walk) => story(model, walk, id, scenario),
         }
     }
 }
@@ -115,9 +115,9 @@ fn story<M: Family + Storyboard>(model: &M, walk: &Walk<M>, id: &str, scenario: 
 pub fn is_told_of(scenario: &Scenario) -> bool {
     let is_of_candidates = |step: &Step| matches!(step, Step::Client(ClientAction::Offer { .. }));
     match scenario.about() {
-        About::Quorum => false,
-        About::Cluster => true,
-        About::Ensemble => !scenario.steps.iter().any(|line| is_of_candidates(&line.step)),
+        ScenarioKind::Quorum => false,
+        ScenarioKind::Cluster => true,
+        ScenarioKind::Ensemble => !scenario.steps.iter().any(|line| is_of_candidates(&line.step)),
     }
 }
 
@@ -130,12 +130,12 @@ pub fn of(scenario: &Scenario) -> Result<Witness, String> {
         return Err(format!("{key}: the models have no client settings"));
     }
     if scenario.is_of_cluster() {
-        return found(partition::plan(scenario)?, Way::Partition);
+        return found(partition::plan(scenario)?, ModelPath::Partition);
     }
-    found(ensemble::plan(scenario)?, Way::Ensemble)
+    found(ensemble::plan(scenario)?, ModelPath::Ensemble)
 }
 
-fn found<M, S>((model, stages): (M, search::Stages<S>), way: fn(M, Walk<M>) -> Way) -> Result<Witness, String>
+fn found<M, S>((model, stages): (M, search::Stages<S>), way: fn(M, Walk<M>) -> ModelPath) -> Result<Witness, String>
 where
     M: Model<State: Copy + Eq + Hash, Action: Copy>,
     S: search::Goal<M>,

@@ -8,7 +8,7 @@ use highwater_model::isr::{Action, Bounds, Election, Isr, Rules, State};
 
 use crate::scenario::{
     Content, Expectation, ExpectedOutcome, Kind, Member, OfTopic, PartitionExpectation, Produce, Scenario,
-    Step, Value, Who,
+    Step, Value, NodeRef,
 };
 use crate::targets::cluster::{self, Acks};
 
@@ -19,13 +19,13 @@ const UNCLEAN: &str = "unclean.leader.election.enable";
 
 /// A moment to reach, and the non-spontaneous actions that are allowed on the way.
 pub(super) struct Stage {
-    leave: Leave,
-    moment: Moment,
+    leave: AllowedActions,
+    moment: Condition,
 }
 
 /// The actions that the case's steps allow.
 #[derive(Debug, Clone, Copy, Default)]
-struct Leave {
+struct AllowedActions {
     /// This replica may stop without losing data.
     stops: Option<u8>,
     /// This replica may crash and lose the tail of its log.
@@ -42,7 +42,7 @@ struct Leave {
 
 /// A condition that must hold.
 #[derive(Debug, Clone)]
-enum Moment {
+enum Condition {
     /// Whether the replica is running.
     Up(u8, bool),
     /// This many records have been produced, and the last is in a log.
@@ -90,7 +90,7 @@ impl Goal<Isr> for Stage {
     }
 }
 
-impl Leave {
+impl AllowedActions {
     /// Whether the action is spontaneous or allowed by the case.
     fn covers(self, state: &State, action: &Action) -> bool {
         let is_up = |node: u8| state.nodes[node as usize].is_up();
@@ -122,7 +122,7 @@ impl Leave {
     }
 }
 
-impl Moment {
+impl Condition {
     /// Whether the condition holds.
     fn holds(&self, state: &State) -> bool {
         let controller = &state.controller;
@@ -247,7 +247,7 @@ impl Planner<'_> {
 
     /// The model's number for a node given by name, if it is a replica. Controller faults are not modelled:
     /// the model's controller never fails.
-    fn who(&self, who: Who) -> Option<u8> {
+    fn who(&self, who: NodeRef) -> Option<u8> {
         self.replica(who.member()?)
     }
 
@@ -259,8 +259,8 @@ impl Planner<'_> {
         })
     }
 
-    fn push(&mut self, leave: Leave, moment: Moment) {
-        self.stages.push(Stage { leave: Leave { troubled: self.troubled, ..leave }, moment }, true);
+    fn push(&mut self, leave: AllowedActions, moment: Condition) {
+        self.stages.push(Stage { leave: AllowedActions { troubled: self.troubled, ..leave }, moment }, true);
     }
 
     fn step(&mut self, step: &Step) -> Result<(), String> {
@@ -270,7 +270,7 @@ impl Planner<'_> {
             Step::Start { node } => {
                 if let Some(node) = self.who(*node) {
                     self.leaderless = false;
-                    self.push(Leave { starts: Some(node), ..Leave::default() }, Moment::Up(node, true));
+                    self.push(AllowedActions { starts: Some(node), ..AllowedActions::default() }, Condition::Up(node, true));
                 }
             }
             Step::Wipe { node } if self.who(*node).is_none() => {}
@@ -290,14 +290,14 @@ impl Planner<'_> {
             Step::Produce(produce) if produce.topic == self.topic.name => self.produce(produce)?,
             Step::Elect { topic, election, refused: None } if *topic == self.topic.name => {
                 let moment = match election {
-                    cluster::Election::Preferred => Moment::Leads { node: 0, not: false },
+                    cluster::Election::Preferred => Condition::Leads { node: 0, not: false },
                     cluster::Election::Unclean => {
                         self.unclean = true;
-                        Moment::Led(true)
+                        Condition::Led(true)
                     }
                 };
                 self.leaderless = false;
-                self.push(Leave { elects: true, ..Leave::default() }, moment);
+                self.push(AllowedActions { elects: true, ..AllowedActions::default() }, moment);
             }
             Step::Voters(_) => {
                 return Err("the model has no voters".into());
@@ -323,7 +323,7 @@ impl Planner<'_> {
                     | PartitionExpectation::Led => self.leaderless = false,
                     _ => {}
                 }
-                self.push(Leave::default(), moment);
+                self.push(AllowedActions::default(), moment);
             }
             Step::Expect(Expectation::Held(post)) => {
                 let kind = match post.kind {
@@ -332,7 +332,7 @@ impl Planner<'_> {
                     _ => return Ok(()),
                 };
                 if let Some(from) = self.replica(post.from) {
-                    self.push(Leave::default(), Moment::UnderWay { kind, from });
+                    self.push(AllowedActions::default(), Condition::UnderWay { kind, from });
                 }
             }
             _ => {}
@@ -340,7 +340,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    fn ends(&mut self, node: Who, crashes: bool) {
+    fn ends(&mut self, node: NodeRef, crashes: bool) {
         if node.member().is_none() {
             // The controller could be any replica.
             self.troubled = u8::MAX;
@@ -349,10 +349,10 @@ impl Planner<'_> {
         self.stops = self.stops.saturating_add(1);
         self.troubled |= 1 << node;
         let leave = match crashes {
-            true => Leave { crashes: Some(node), ..Leave::default() },
-            false => Leave { stops: Some(node), ..Leave::default() },
+            true => AllowedActions { crashes: Some(node), ..AllowedActions::default() },
+            false => AllowedActions { stops: Some(node), ..AllowedActions::default() },
         };
-        self.push(leave, Moment::Up(node, false));
+        self.push(leave, Condition::Up(node, false));
     }
 
     fn produce(&mut self, produce: &Produce) -> Result<(), String> {
@@ -370,36 +370,36 @@ impl Planner<'_> {
             }
             let awaits_ack = produce.acks == Acks::All
                 && matches!(produce.fate, ExpectedOutcome::Acknowledged | ExpectedOutcome::Fails);
-            let leave = Leave { produces: Some(to), troubled: self.troubled, ..Leave::default() };
-            self.stages.push(Stage { leave, moment: Moment::Produced(number + 1) }, !awaits_ack);
+            let leave = AllowedActions { produces: Some(to), troubled: self.troubled, ..AllowedActions::default() };
+            self.stages.push(Stage { leave, moment: Condition::Produced(number + 1) }, !awaits_ack);
             if awaits_ack {
                 self.push(
-                    Leave::default(),
-                    Moment::Acknowledged(number + 1, produce.fate == ExpectedOutcome::Acknowledged),
+                    AllowedActions::default(),
+                    Condition::Acknowledged(number + 1, produce.fate == ExpectedOutcome::Acknowledged),
                 );
             }
         }
         Ok(())
     }
 
-    fn sight(&self, sight: &OfTopic) -> Result<Moment, String> {
+    fn sight(&self, sight: &OfTopic) -> Result<Condition, String> {
         let at = sight.at.and_then(|at| self.replica(at));
-        let of = |who: Who| self.who(who).ok_or_else(|| format!("{who} is not a replica in the model"));
+        let of = |who: NodeRef| self.who(who).ok_or_else(|| format!("{who} is not a replica in the model"));
         let small =
             |number: u64| u8::try_from(number).map_err(|_| format!("{number} is too many for the model"));
         Ok(match &sight.sight {
-            PartitionExpectation::Leader(who) => Moment::Leads { node: of(*who)?, not: false },
-            PartitionExpectation::LeaderNot(who) => Moment::Leads { node: of(*who)?, not: true },
-            PartitionExpectation::NoLeader => Moment::Led(false),
-            PartitionExpectation::Led => Moment::Led(true),
-            PartitionExpectation::Isr(members) => Moment::Isr(self.mask(members)?),
+            PartitionExpectation::Leader(who) => Condition::Leads { node: of(*who)?, not: false },
+            PartitionExpectation::LeaderNot(who) => Condition::Leads { node: of(*who)?, not: true },
+            PartitionExpectation::NoLeader => Condition::Led(false),
+            PartitionExpectation::Led => Condition::Led(true),
+            PartitionExpectation::Isr(members) => Condition::Isr(self.mask(members)?),
             PartitionExpectation::IsrLacks(member) => {
-                Moment::IsrLacks(self.replica(*member).ok_or_else(|| format!("{member} is no replica"))?)
+                Condition::IsrLacks(self.replica(*member).ok_or_else(|| format!("{member} is no replica"))?)
             }
-            PartitionExpectation::Elr(members) => Moment::Elr(self.mask(members)?),
-            PartitionExpectation::HighWatermark(offset) => Moment::HighWatermark(at, small(*offset)?),
-            PartitionExpectation::LogEnd(offset) => Moment::LogEnd(at, small(*offset)?),
-            PartitionExpectation::Reads(content) => Moment::Reads(at, self.reading(content)?),
+            PartitionExpectation::Elr(members) => Condition::Elr(self.mask(members)?),
+            PartitionExpectation::HighWatermark(offset) => Condition::HighWatermark(at, small(*offset)?),
+            PartitionExpectation::LogEnd(offset) => Condition::LogEnd(at, small(*offset)?),
+            PartitionExpectation::Reads(content) => Condition::Reads(at, self.reading(content)?),
         })
     }
 

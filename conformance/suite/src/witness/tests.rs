@@ -48,7 +48,7 @@ fn walk_goes_where_the_case_goes() {
     let witness = of("produce t a\nkill n1\nexpect t leader n2\nproduce t b\nexpect t reads is a b\nstart n1\nexpect t isr n1 n2 n3")
         .unwrap_or_else(|why| panic!("{why}"));
     assert_eq!(witness.moments, 7);
-    let Way::Partition(_, walk) = &witness.way else { panic!("it is about a partition") };
+    let ModelPath::Partition(_, walk) = &witness.way else { panic!("it is about a partition") };
     let last = walk.steps.last().expect("it has steps").1;
     assert_eq!((last.controller.leader, last.controller.isr, last.ghost.acknowledged), (1, 0b111, 0b11));
 }

@@ -97,7 +97,7 @@ pub struct Ephemeral(u8);
 
 /// Which of its client's sessions owns an [`Ephemeral`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Tie {
+pub enum SessionOwner {
     /// The current session.
     Present,
     /// A session from before the client restarted, which the service has not expired yet.
@@ -106,7 +106,7 @@ pub enum Tie {
     Orphan,
 }
 
-impl Tie {
+impl SessionOwner {
     /// The names, in variant order.
     pub const NAMES: [&'static str; 3] = ["present", "former", "orphan"];
 
@@ -136,7 +136,7 @@ impl Ephemeral {
     pub const ABSENT: Self = Self(0);
 
     /// A node owned by the client with index `client`.
-    pub fn of(client: u8, tie: Tie) -> Self {
+    pub fn of(client: u8, tie: SessionOwner) -> Self {
         Self((client + 1) | ((tie as u8) << 4))
     }
 
@@ -151,17 +151,17 @@ impl Ephemeral {
     }
 
     /// Which session owns the node. Meaningless if the node is absent.
-    pub fn tie(self) -> Tie {
+    pub fn tie(self) -> SessionOwner {
         match self.0 >> 4 {
-            0 => Tie::Present,
-            1 => Tie::Former,
-            _ => Tie::Orphan,
+            0 => SessionOwner::Present,
+            1 => SessionOwner::Former,
+            _ => SessionOwner::Orphan,
         }
     }
 
     /// Whether the client's current session owns the node.
     pub fn is_of(self, client: u8) -> bool {
-        self == Self::of(client, Tie::Present)
+        self == Self::of(client, SessionOwner::Present)
     }
 
     /// Whether the client created the node, in any session.
@@ -172,15 +172,15 @@ impl Ephemeral {
     /// Whether the node is absent or its session is live, given each client's link.
     pub(crate) fn has_live_session(self, link_of: impl FnOnce(usize) -> Link) -> bool {
         match (self.client(), self.tie()) {
-            (None, _) | (Some(_), Tie::Former) => true,
-            (Some(client), Tie::Present) => link_of(client.into()).live(),
-            (Some(_), Tie::Orphan) => false,
+            (None, _) | (Some(_), SessionOwner::Former) => true,
+            (Some(client), SessionOwner::Present) => link_of(client.into()).live(),
+            (Some(_), SessionOwner::Orphan) => false,
         }
     }
 
     /// Returns the node as it is after `client`'s current session is replaced.
     #[must_use]
-    pub fn aged(self, client: u8, tie: Tie) -> Self {
+    pub fn aged(self, client: u8, tie: SessionOwner) -> Self {
         if self.is_of(client) { Self::of(client, tie) } else { self }
     }
 
@@ -193,3 +193,7 @@ impl Ephemeral {
         }
     }
 }
+
+// The former name.
+#[doc(hidden)]
+pub use SessionOwner as Tie;

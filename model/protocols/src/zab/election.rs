@@ -12,7 +12,7 @@
 use super::Zab;
 use super::action::Action;
 use super::rules::{Bounds, VoteOrder};
-use super::state::{Ballot, Heard, History, SERVERS_MAX, Server, State, ghost, phase, zxid};
+use super::state::{Ballot, LastNotification, History, SERVERS_MAX, Server, State, ghost, phase, zxid};
 
 /// The initial states: every combination of current epochs and histories.
 pub(super) fn beginnings(bounds: &Bounds) -> Vec<State> {
@@ -60,25 +60,25 @@ impl Zab {
         let vote = says.vote();
         if state.servers[from].phase != phase::LOOKING {
             let here = says.round() == hears.round();
-            return hears.hearing(from, if here { Heard::SettledHere(vote) } else { Heard::Settled(vote) });
+            return hears.hearing(from, if here { LastNotification::SettledHere(vote) } else { LastNotification::Settled(vote) });
         }
         if says.round() < hears.round() {
             return hears;
         }
         if says.round() == hears.round() {
             let greater = self.is_greater(state, vote, hears.vote());
-            return hears.voting(if greater { vote } else { hears.vote() }).hearing(from, Heard::Vote(vote));
+            return hears.voting(if greater { vote } else { hears.vote() }).hearing(from, LastNotification::Vote(vote));
         }
         let own = to as u8 + 1;
         let mut ballot =
             Ballot::new(says.round(), if self.is_greater(state, vote, own) { vote } else { own });
         for other in 0..SERVERS_MAX {
             // Votes belong to a round, but a server that has a leader still has it.
-            if let Heard::Settled(leader) | Heard::SettledHere(leader) = hears.heard(other) {
-                ballot = ballot.hearing(other, Heard::Settled(leader));
+            if let LastNotification::Settled(leader) | LastNotification::SettledHere(leader) = hears.heard(other) {
+                ballot = ballot.hearing(other, LastNotification::Settled(leader));
             }
         }
-        ballot.hearing(from, Heard::Vote(vote))
+        ballot.hearing(from, LastNotification::Vote(vote))
     }
 
     /// The leader that a looking server has enough votes for, counted from 1.
@@ -86,14 +86,14 @@ impl Zab {
         let ballot = server.ballot;
         let others =
             || (0..SERVERS_MAX).filter(move |other| *other != index).map(|other| ballot.heard(other));
-        let agrees = |heard: &Heard| matches!(heard, Heard::Vote(vote) | Heard::SettledHere(vote) if *vote == ballot.vote());
+        let agrees = |heard: &LastNotification| matches!(heard, LastNotification::Vote(vote) | LastNotification::SettledHere(vote) if *vote == ballot.vote());
         if self.bounds.is_quorum(1 + others().filter(agrees).count()) {
             return Some(ballot.vote());
         }
         (1..=self.bounds.servers).find(|leader| {
-            let settled = |heard: &Heard| match heard {
-                Heard::Settled(other) => other == leader && usize::from(*leader) != index + 1,
-                Heard::SettledHere(other) => other == leader,
+            let settled = |heard: &LastNotification| match heard {
+                LastNotification::Settled(other) => other == leader && usize::from(*leader) != index + 1,
+                LastNotification::SettledHere(other) => other == leader,
                 _ => false,
             };
             let says_so =
@@ -143,7 +143,7 @@ impl Zab {
     pub(super) fn decide(&self, state: &mut State, server: usize, leader: u8) {
         let at = state.servers[server];
         let chosen = state.servers[usize::from(leader - 1)];
-        let voted = |index: &usize| *index == server || at.ballot.heard(*index) == Heard::Vote(leader);
+        let voted = |index: &usize| *index == server || at.ballot.heard(*index) == LastNotification::Vote(leader);
         let stale = |index: usize| {
             let voter = &state.servers[index];
             (voter.current, voter.last()) > (chosen.current, chosen.last())

@@ -4,7 +4,7 @@ use super::Zab;
 use super::election::has_quorum;
 use super::rules::Bounds;
 use super::state::{
-    Heard, History, Mode, Plan, SERVERS_MAX, Server, State, counter_of, epoch_of, ghost, phase,
+    LastNotification, History, Mode, Plan, SERVERS_MAX, Server, State, counter_of, epoch_of, ghost, phase,
 };
 use crate::check::SpecProperty;
 use crate::family::tables::{applicable, property};
@@ -181,7 +181,7 @@ fn of_votes(bounds: &Bounds) -> Vec<SpecProperty<Zab>> {
                 lookers(model, state).any(|(_, at)| {
                     at.ballot.round() > 1
                         && settled(at).next().is_some()
-                        && (0..SERVERS_MAX).any(|other| matches!(at.ballot.heard(other), Heard::Vote(_)))
+                        && (0..SERVERS_MAX).any(|other| matches!(at.ballot.heard(other), LastNotification::Vote(_)))
                 })
             }),
         property("ensemble-found", "zab/vote/9")
@@ -210,7 +210,7 @@ fn lookers<'a>(model: &Zab, state: &'a State) -> impl Iterator<Item = (usize, &'
 /// The leaders that other servers report, if elected in a different round from this server's.
 fn settled(server: &Server) -> impl Iterator<Item = u8> + '_ {
     (0..SERVERS_MAX).filter_map(|other| match server.ballot.heard(other) {
-        Heard::Settled(leader) => Some(leader),
+        LastNotification::Settled(leader) => Some(leader),
         _ => None,
     })
 }

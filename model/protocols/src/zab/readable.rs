@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Zab;
 use super::state::{
-    Ballot, HISTORY_MAX, Heard, History, Mode, Plan, ROUNDS_MAX, SERVERS_MAX, Server, State, Zxid, ghost,
+    Ballot, HISTORY_MAX, LastNotification, History, Mode, Plan, ROUNDS_MAX, SERVERS_MAX, Server, State, Zxid, ghost,
     phase, zxid,
 };
 use super::story::zxid_name;
@@ -173,10 +173,10 @@ fn read_server(server: &Server) -> ReadableServer {
 #[inline]
 fn read_ballot(ballot: Ballot) -> ReadableBallot {
     let heard = |server| match ballot.heard(server) {
-        Heard::Nothing => "-".to_owned(),
-        Heard::Vote(named) => format!("vote {named}"),
-        Heard::Settled(named) => format!("settled {named}"),
-        Heard::SettledHere(named) => format!("settled-here {named}"),
+        LastNotification::Nothing => "-".to_owned(),
+        LastNotification::Vote(named) => format!("vote {named}"),
+        LastNotification::Settled(named) => format!("settled {named}"),
+        LastNotification::SettledHere(named) => format!("settled-here {named}"),
     };
     ReadableBallot {
         round: ballot.round(),
@@ -294,10 +294,10 @@ fn write_ballot(readable: &ReadableBallot) -> Result<Ballot, String> {
         let (kind, of) = text.split_once(' ').unwrap_or((text, "0"));
         let of = of.parse().ok().filter(|of| *of == 0 || named.contains(of));
         let heard = match (kind, of) {
-            ("-", Some(0)) => Heard::Nothing,
-            ("vote", Some(of)) => Heard::Vote(of),
-            ("settled", Some(of)) => Heard::Settled(of),
-            ("settled-here", Some(of)) => Heard::SettledHere(of),
+            ("-", Some(0)) => LastNotification::Nothing,
+            ("vote", Some(of)) => LastNotification::Vote(of),
+            ("settled", Some(of)) => LastNotification::Settled(of),
+            ("settled-here", Some(of)) => LastNotification::SettledHere(of),
             _ => return Err(format!("invalid notification `{text}`; expected a form like `vote 2`")),
         };
         ballot = ballot.hearing(server, heard);

@@ -2,9 +2,9 @@
 
 use bytemuck::{Pod, Zeroable};
 
-// The former name.
+// The former names.
 #[doc(hidden)]
-pub use self::ghost as stain;
+pub use {self::ghost as stain, LastNotification as Heard};
 
 /// The maximum number of servers in a [`State`].
 pub const SERVERS_MAX: usize = 3;
@@ -338,7 +338,7 @@ pub const ROUNDS_MAX: u8 = 3;
 
 /// What a looking server remembers of another server's last notification. Servers are numbered from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Heard {
+pub enum LastNotification {
     /// Nothing that counts.
     Nothing,
     /// A looking server's vote for this server, in the current round.
@@ -372,25 +372,25 @@ impl Ballot {
     }
 
     /// What was heard from the server with this index.
-    pub const fn heard(self, server: usize) -> Heard {
+    pub const fn heard(self, server: usize) -> LastNotification {
         let bits = (self.0 >> (4 * server)) as u8 & 15;
         let named = bits & 3;
         match bits >> 2 {
-            0 => Heard::Nothing,
-            1 => Heard::Vote(named),
-            2 => Heard::Settled(named),
-            _ => Heard::SettledHere(named),
+            0 => LastNotification::Nothing,
+            1 => LastNotification::Vote(named),
+            2 => LastNotification::Settled(named),
+            _ => LastNotification::SettledHere(named),
         }
     }
 
     /// Returns the ballot with `heard` recorded for the server with this index.
     #[must_use]
-    pub const fn hearing(self, server: usize, heard: Heard) -> Self {
+    pub const fn hearing(self, server: usize, heard: LastNotification) -> Self {
         let bits = match heard {
-            Heard::Nothing => 0,
-            Heard::Vote(named) => 1 << 2 | named,
-            Heard::Settled(named) => 2 << 2 | named,
-            Heard::SettledHere(named) => 3 << 2 | named,
+            LastNotification::Nothing => 0,
+            LastNotification::Vote(named) => 1 << 2 | named,
+            LastNotification::Settled(named) => 2 << 2 | named,
+            LastNotification::SettledHere(named) => 3 << 2 | named,
         };
         Self(self.0 & !(15 << (4 * server)) | (bits as u16) << (4 * server))
     }

@@ -91,10 +91,10 @@ mod tests;
 
 pub use action::Action;
 pub use readable::{
-    ReadableBroker, ReadableNode, ReadableOffice, ReadablePartition, ReadableRequest, ReadableState,
+    ReadableBroker, ReadableNode, ReadableControllerState, ReadablePartition, ReadableRequest, ReadableState,
 };
 pub use rules::{
-    Bounce, Bounds, Electorate, EpochSource, Expiry, LeaderEpoch, NodeOwner, OnNewSession, PartitionWrite,
+    Bounce, Bounds, ElectableBrokers, EpochSource, Expiry, LeaderEpoch, NodeOwner, OnNewSession, PartitionWrite,
     Reelection, RequestFence, Rules, TreeFence, Win,
 };
 pub use state::{
@@ -220,3 +220,7 @@ impl Family for ZkController {
 
     forward_to_modules!();
 }
+
+// The former names.
+#[doc(hidden)]
+pub use {ElectableBrokers as Electorate, ReadableControllerState as ReadableOffice};

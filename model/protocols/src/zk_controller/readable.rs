@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::coordination::{Ephemeral, Link, Tie};
+use crate::coordination::{Ephemeral, Link, SessionOwner};
 use crate::family::ghost_flags::{self, GhostFlag};
 use crate::family::unknown;
 
@@ -62,13 +62,13 @@ pub struct ReadableBroker {
     /// The partition states that it was sent.
     pub roles: Vec<ReadablePartition>,
     /// Its state as controller.
-    pub office: ReadableOffice,
+    pub office: ReadableControllerState,
 }
 
 /// A broker's state as controller.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct ReadableOffice {
+pub struct ReadableControllerState {
     /// The controller epoch that it uses.
     pub epoch: u8,
     /// The number of the win that made it controller.
@@ -168,7 +168,7 @@ fn read_broker(model: &ZkController, broker: &Broker) -> ReadableBroker {
         fence: broker.fence & 15,
         fence_reign: broker.fence >> 4,
         roles: broker.role[..partitions].iter().map(read_partition).collect(),
-        office: ReadableOffice {
+        office: ReadableControllerState {
             epoch: broker.epoch,
             reign: broker.reign,
             alive: numbers(broker.alive & 7),
@@ -314,7 +314,7 @@ fn write_partition(model: &ZkController, readable: &ReadablePartition) -> Result
 #[inline]
 fn write_node(model: &ZkController, readable: Option<&ReadableNode>) -> Result<Ephemeral, String> {
     let Some(node) = readable else { return Ok(Ephemeral::ABSENT) };
-    let tie = Tie::named(&node.session).ok_or_else(|| unknown("session", &node.session, &Tie::NAMES))?;
+    let tie = SessionOwner::named(&node.session).ok_or_else(|| unknown("session", &node.session, &SessionOwner::NAMES))?;
     Ok(Ephemeral::of(broker_index(model, node.broker)?, tie))
 }
 

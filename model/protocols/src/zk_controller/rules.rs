@@ -31,7 +31,7 @@ pub struct Rules {
     /// How a controller detects that a broker restarted.
     pub bounce: Bounce,
     /// Which brokers a controller may elect.
-    pub electorate: Electorate,
+    pub electorate: ElectableBrokers,
     /// What an election does to the leader epoch.
     pub leader_epoch: LeaderEpoch,
 }
@@ -138,7 +138,7 @@ pub enum Bounce {
 
 /// Which brokers a controller may elect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Electorate {
+pub enum ElectableBrokers {
     /// A live member of the ISR.
     #[default]
     Isr,
@@ -193,7 +193,7 @@ pub(super) const RULES: &[Rule<Rules>] = &[
         .off(|rules| rules.bounce = Bounce::BrokerId),
     rule("elect-from-isr", "zk-controller/election/2")
         .summary("a controller elects a live member of the ISR, or no leader")
-        .off(|rules| rules.electorate = Electorate::Anyone),
+        .off(|rules| rules.electorate = ElectableBrokers::Anyone),
     rule("leader-epoch-bump", "zk-controller/election/4")
         .summary("every election increments the leader epoch")
         .off(|rules| rules.leader_epoch = LeaderEpoch::Kept),

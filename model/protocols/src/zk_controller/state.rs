@@ -4,7 +4,7 @@ use std::hash::{Hash, Hasher};
 
 use bytemuck::{Pod, Zeroable};
 
-use crate::coordination::{Ephemeral, Link, Tie};
+use crate::coordination::{Ephemeral, Link, SessionOwner};
 use crate::orders::{Order, orders};
 
 use super::{BROKERS_MAX, PARTITIONS_MAX, REQUESTS_MAX};
@@ -287,7 +287,7 @@ impl State {
         for broker in 0..BROKERS_MAX {
             if broker < usize::from(brokers) {
                 state.brokers[broker].flags = REGISTERED;
-                state.ids[broker] = Ephemeral::of(broker as u8, Tie::Present);
+                state.ids[broker] = Ephemeral::of(broker as u8, SessionOwner::Present);
             } else {
                 state.brokers[broker].link = Link::DOWN;
             }
@@ -306,7 +306,7 @@ impl State {
     }
 
     /// Marks the znodes of `broker`'s current session as belonging to a `tie` session.
-    pub(super) fn age(&mut self, broker: u8, tie: Tie) {
+    pub(super) fn age(&mut self, broker: u8, tie: SessionOwner) {
         self.controller = self.controller.aged(broker, tie);
         let node = &mut self.ids[usize::from(broker)];
         *node = node.aged(broker, tie);

@@ -1,10 +1,10 @@
 //! The steps of brokers, controllers and the service.
 
-use crate::coordination::{Ephemeral, Link, Tie};
+use crate::coordination::{Ephemeral, Link, SessionOwner};
 
 use super::action::Action;
 use super::rules::{
-    Bounce, Electorate, EpochSource, Expiry, LeaderEpoch, NodeOwner, OnNewSession, PartitionWrite,
+    Bounce, ElectableBrokers, EpochSource, Expiry, LeaderEpoch, NodeOwner, OnNewSession, PartitionWrite,
     Reelection, RequestFence, TreeFence, Win,
 };
 use super::state::{
@@ -146,8 +146,8 @@ impl ZkController {
             return 0;
         }
         let eligible = match self.rules.electorate {
-            Electorate::Isr => alive & known.isr,
-            Electorate::Anyone => alive,
+            ElectableBrokers::Isr => alive & known.isr,
+            ElectableBrokers::Anyone => alive,
         };
         match (eligible, known.leader) {
             (0, 0) => 0,
@@ -195,7 +195,7 @@ impl ZkController {
 
     /// Whether a former session of this broker still owns znodes.
     fn has_former(&self, state: &State, broker: u8) -> bool {
-        let former = Ephemeral::of(broker, Tie::Former);
+        let former = Ephemeral::of(broker, SessionOwner::Former);
         state.controller == former || state.ids[usize::from(broker)] == former
     }
 
@@ -234,9 +234,9 @@ impl ZkController {
             Action::Expire { broker } => {
                 disconnect(&mut state, broker);
                 state.brokers[usize::from(broker)].link = Link::EXPIRED;
-                self.end_session(&mut state, broker, Tie::Present);
+                self.end_session(&mut state, broker, SessionOwner::Present);
             }
-            Action::ExpireFormer { broker } => self.end_session(&mut state, broker, Tie::Former),
+            Action::ExpireFormer { broker } => self.end_session(&mut state, broker, SessionOwner::Former),
             Action::Stabilise => state.stabilised = 1,
         }
         (state != *last).then_some(state)
@@ -256,7 +256,7 @@ impl ZkController {
             }
             return;
         }
-        state.controller = Ephemeral::of(broker, Tie::Present);
+        state.controller = Ephemeral::of(broker, SessionOwner::Present);
         state.wins += 1;
         if self.rules.win == Win::OneTransaction {
             state.epoch += 1;
@@ -286,7 +286,7 @@ impl ZkController {
         state.brokers[at].flags |= REGISTERED;
         // Under flaw D11 any znode with the same id is accepted, whichever session owns it.
         if !state.ids[at].exists() {
-            state.ids[at] = Ephemeral::of(broker, Tie::Present);
+            state.ids[at] = Ephemeral::of(broker, SessionOwner::Present);
             brokers_changed(state);
         }
     }
@@ -431,10 +431,10 @@ impl ZkController {
     }
 
     /// Expires a session of `broker`: the current one, or what remains of former ones.
-    fn end_session(&self, state: &mut State, broker: u8, tie: Tie) {
+    fn end_session(&self, state: &mut State, broker: u8, tie: SessionOwner) {
         let node = Ephemeral::of(broker, tie);
         if self.rules.expiry == Expiry::LeavesNodes {
-            let orphan = Ephemeral::of(broker, Tie::Orphan);
+            let orphan = Ephemeral::of(broker, SessionOwner::Orphan);
             if state.controller == node {
                 state.controller = orphan;
             }
@@ -536,7 +536,7 @@ fn disconnect(state: &mut State, broker: u8) {
 /// Kills the process. Its session is now unattended, and requests to it are lost.
 fn crash(state: &mut State, broker: u8) {
     state.faults += 1;
-    state.age(broker, Tie::Former);
+    state.age(broker, SessionOwner::Former);
     state.brokers[usize::from(broker)] = Broker { link: Link::DOWN, ..Broker::default() };
     for request in &mut state.requests {
         if request.unpack().is_some_and(|request| request.to == broker) {

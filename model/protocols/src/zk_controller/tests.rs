@@ -33,7 +33,7 @@ fn two_partitions_hold() {
 fn symmetry_agrees() {
     let small = Bounds { faults: 1, epochs: 1, shrinks: 0, ..ZkController::bounds_at(Scale::Test) };
     let wide = Bounds { brokers: 3, leader_epochs: 1, ..small };
-    let broken = Rules { electorate: Electorate::Anyone, ..Rules::default() };
+    let broken = Rules { electorate: ElectableBrokers::Anyone, ..Rules::default() };
     for (bounds, rules, orbit) in
         [(small, Rules::default(), 2), (small, broken, 2), (wide, Rules::default(), 6)]
     {
@@ -108,7 +108,7 @@ fn former_nodes_are_not_taken() {
     let model: ZkController = correct(Scale::Test);
     for state in reachable(&model, 20_000) {
         for (broker, node) in state.brokers.iter().zip(state.ids) {
-            let former = node.exists() && node.tie() == crate::coordination::Tie::Former;
+            let former = node.exists() && node.tie() == crate::coordination::SessionOwner::Former;
             assert!(!(former && broker.is(REGISTERED) && !broker.is(UNAWARE)));
         }
         assert!(state.controller == Ephemeral::ABSENT || state.epoch > 0);

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::coordination::{Ephemeral, Link, Tie};
+use crate::coordination::{Ephemeral, Link, SessionOwner};
 use crate::family::ghost_flags::{self, GhostFlag};
 use crate::family::unknown;
 
@@ -123,7 +123,7 @@ pub(super) fn write(model: &ZkElection, readable: &ReadableState) -> Result<Stat
         state.offers[index] = match (offer.owner, &offer.session) {
             (None, None) => Ephemeral::ABSENT,
             (Some(owner), Some(session)) if owner >= 1 && usize::from(owner) <= candidates => {
-                let tie = Tie::named(session).ok_or_else(|| unknown("session", session, &Tie::NAMES))?;
+                let tie = SessionOwner::named(session).ok_or_else(|| unknown("session", session, &SessionOwner::NAMES))?;
                 Ephemeral::of(owner - 1, tie)
             }
             _ => {

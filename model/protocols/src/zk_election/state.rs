@@ -4,7 +4,7 @@ use std::hash::{Hash, Hasher};
 
 use bytemuck::{Pod, Zeroable};
 
-use crate::coordination::{Ephemeral, Link, Tie};
+use crate::coordination::{Ephemeral, Link, SessionOwner};
 use crate::orders::orders;
 
 use super::{CANDIDATES_MAX, OFFERS_MAX};
@@ -188,7 +188,7 @@ impl State {
     }
 
     /// Marks the znodes of `client`'s current session as belonging to a `tie` session.
-    pub(super) fn age(&mut self, client: u8, tie: Tie) {
+    pub(super) fn age(&mut self, client: u8, tie: SessionOwner) {
         for offer in &mut self.offers {
             *offer = offer.aged(client, tie);
         }

@@ -1,6 +1,6 @@
 //! The steps of candidates, the service and the resource.
 
-use crate::coordination::{Ephemeral, Link, Tie};
+use crate::coordination::{Ephemeral, Link, SessionOwner};
 use crate::family::tables::action_kinds;
 
 use super::rules::{
@@ -189,7 +189,7 @@ impl ZkElection {
             }
         }
         if up {
-            let former = |offer: &u8| state.offers[usize::from(*offer) - 1].tie() == Tie::Former;
+            let former = |offer: &u8| state.offers[usize::from(*offer) - 1].tie() == SessionOwner::Former;
             actions.extend(state.children().filter(former).map(|offer| Action::ExpireFormer { offer }));
             if !stable {
                 actions.push(Action::Outage);
@@ -271,7 +271,7 @@ impl ZkElection {
             Action::Resume { client } => state.clients[usize::from(client)].link = Link::UP,
             Action::Crash { client } => {
                 // The service has not noticed yet. The process's znodes now belong to a former session.
-                state.age(client, Tie::Former);
+                state.age(client, SessionOwner::Former);
                 state.clients[usize::from(client)] = Client { link: Link::DOWN, ..Client::default() };
             }
             Action::Expire { client } => self.expire(&mut state, client),
@@ -305,7 +305,7 @@ impl ZkElection {
         if state.numbers[..usize::from(state.created)].contains(&number) {
             state.stain |= REUSED;
         }
-        state.offers[usize::from(state.created)] = Ephemeral::of(client, Tie::Present);
+        state.offers[usize::from(state.created)] = Ephemeral::of(client, SessionOwner::Present);
         state.numbers[usize::from(state.created)] = number;
         state.created += 1;
         // A new child also counts as a change to the parent.
@@ -408,7 +408,7 @@ impl ZkElection {
             return;
         }
         // This is a new session. Any znodes that the service left from the old one are now orphans.
-        state.age(client, Tie::Orphan);
+        state.age(client, SessionOwner::Orphan);
         let keeps = self.rules.on_expiry == OnExpiry::KeepsLeading && phase.believes();
         if !keeps {
             state.clients[at] = Client { link: Link::UP, ..Client::default() };
@@ -432,8 +432,8 @@ impl ZkElection {
             return;
         }
         let node = &mut state.offers[usize::from(offer) - 1];
-        if let (Some(client), Tie::Former) = (node.client(), node.tie()) {
-            *node = Ephemeral::of(client, Tie::Orphan);
+        if let (Some(client), SessionOwner::Former) = (node.client(), node.tie()) {
+            *node = Ephemeral::of(client, SessionOwner::Orphan);
         }
     }
 

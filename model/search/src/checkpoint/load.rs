@@ -10,7 +10,7 @@ use super::super::exchange::Exchange;
 use super::super::levels::Levels;
 use super::super::outcome::Cut;
 use super::super::peers::Share;
-use super::manifest::{self, FoundBefore, Holds, Manifest};
+use super::manifest::{self, SavedDiscovery, Holds, Manifest};
 use super::save::{Saver, first_complaint};
 
 /// Records per read.
@@ -41,7 +41,7 @@ pub(crate) fn load(
     saver: &mut Saver<'_>,
     sweep: &mut dyn Levels,
     exchange: &mut Exchange<'_>,
-) -> Result<Option<Vec<FoundBefore>>, Unloaded> {
+) -> Result<Option<Vec<SavedDiscovery>>, Unloaded> {
     let (checkpoints, charter) = saver.terms();
     let directory = checkpoints.directory;
     let newest = manifest::newest(directory);

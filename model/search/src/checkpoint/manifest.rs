@@ -21,13 +21,13 @@ pub(super) struct Manifest {
     pub(super) level: u32,
     pub(super) totals: Totals,
     /// The properties already decided.
-    pub(super) found: Vec<FoundBefore>,
+    pub(super) found: Vec<SavedDiscovery>,
     pub(super) files: Vec<File>,
 }
 
 /// A state that decided a property.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub(crate) struct FoundBefore {
+pub(crate) struct SavedDiscovery {
     pub(crate) claim: String,
     pub(crate) fingerprint: u64,
     pub(crate) level: u32,
@@ -57,7 +57,7 @@ impl Manifest {
         charter: &SearchParameters,
         level: u32,
         totals: &Totals,
-        found: Vec<FoundBefore>,
+        found: Vec<SavedDiscovery>,
         files: Vec<File>,
     ) -> Self {
         Self { format: FORMAT, charter: charter.clone(), level, totals: totals.clone(), found, files }

@@ -38,7 +38,7 @@ use std::path::Path;
 use std::time::Duration;
 
 pub(crate) use load::{Unloaded, load};
-pub(crate) use manifest::FoundBefore;
+pub(crate) use manifest::SavedDiscovery;
 pub(crate) use save::Saver;
 
 /// Where checkpoints are written, and how often.

@@ -9,7 +9,7 @@ use super::super::exchange::Exchange;
 use super::super::levels::Levels;
 use super::super::options::Observer;
 use super::super::parameters::SearchParameters;
-use super::manifest::{self, FoundBefore, Holds, Manifest};
+use super::manifest::{self, SavedDiscovery, Holds, Manifest};
 use super::{Checkpoints, Saved};
 use crate::Payload;
 
@@ -74,7 +74,7 @@ impl<'a> Saver<'a> {
     pub(crate) fn between_levels(
         &mut self,
         sweep: &mut dyn Levels,
-        found: impl FnOnce() -> Vec<FoundBefore>,
+        found: impl FnOnce() -> Vec<SavedDiscovery>,
         exchange: &mut Exchange<'_>,
     ) {
         if self.failed {
@@ -136,7 +136,7 @@ impl<'a> Saver<'a> {
     fn save(
         &mut self,
         sweep: &mut dyn Levels,
-        found: Vec<FoundBefore>,
+        found: Vec<SavedDiscovery>,
         exchange: &mut Exchange<'_>,
     ) -> Option<Result<u64, String>> {
         let written = self.write_files(sweep);

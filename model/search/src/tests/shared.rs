@@ -21,7 +21,7 @@ use crate::{
 
 /// State shared by all processes.
 #[derive(Default)]
-struct Room {
+struct SharedQueues {
     /// Each process's queue of (step, sender, parcel).
     mail: Vec<Mutex<VecDeque<(u64, usize, Payload)>>>,
     notices: Vec<Mutex<VecDeque<(usize, Payload)>>>,
@@ -31,15 +31,15 @@ struct Room {
 }
 
 /// One process's view of the shared state.
-struct Seat {
-    room: Arc<Room>,
+struct ProcessView {
+    room: Arc<SharedQueues>,
     index: usize,
     step: u64,
 }
 
-impl Seat {
+impl ProcessView {
     fn all(count: usize) -> Vec<Self> {
-        let room = Arc::new(Room {
+        let room = Arc::new(SharedQueues {
             mail: (0..count).map(|_| Mutex::default()).collect(),
             notices: (0..count).map(|_| Mutex::default()).collect(),
             closed: (0..count).map(|_| AtomicU64::new(0)).collect(),
@@ -49,7 +49,7 @@ impl Seat {
     }
 }
 
-impl Peers for Seat {
+impl Peers for ProcessView {
     fn index(&self) -> usize {
         self.index
     }
@@ -119,14 +119,14 @@ where
     M::Action: Send,
 {
     let charter = SearchParameters(vec![("the model".to_owned(), "the same".to_owned())]);
-    let run = |mut seat: Seat| {
+    let run = |mut seat: ProcessView| {
         let setting = Setting { charter: &charter, peers: Some(&mut seat), checkpoints };
         search_in(model, options, setting)
     };
     let run = &run;
     std::thread::scope(|scope| {
         let threads: Vec<_> =
-            Seat::all(count).into_iter().map(|seat| scope.spawn(move || run(seat))).collect();
+            ProcessView::all(count).into_iter().map(|seat| scope.spawn(move || run(seat))).collect();
         threads.into_iter().map(|thread| thread.join().expect("no panic")).collect()
     })
 }

@@ -24,10 +24,10 @@ const BY_NAME: i16 = 12;
 struct CompletedRequest {
     broker: i32,
     batches: Vec<Closed>,
-    answer: Result<Answered, ClientError>,
+    answer: Result<ProduceOutcome, ClientError>,
 }
 
-enum Answered {
+enum ProduceOutcome {
     /// No response is expected.
     Sent,
     Answer(ProduceResponse, BTreeMap<Uuid, Str>),
@@ -151,10 +151,10 @@ async fn dispatch(
     under_way: &mut HashMap<i32, usize>,
 ) {
     match submit(shared, broker, &batches).await {
-        Ok(None) => hear(shared, CompletedRequest { broker, batches, answer: Ok(Answered::Sent) }, under_way),
+        Ok(None) => hear(shared, CompletedRequest { broker, batches, answer: Ok(ProduceOutcome::Sent) }, under_way),
         Ok(Some((answer, names))) => {
             requests.spawn(async move {
-                let answer = answer.wait().await.map(|answer| Answered::Answer(answer, names));
+                let answer = answer.wait().await.map(|answer| ProduceOutcome::Answer(answer, names));
                 CompletedRequest { broker, batches, answer }
             });
         }
@@ -211,8 +211,8 @@ fn hear(shared: &Arc<Shared>, landed: CompletedRequest, under_way: &mut HashMap<
     let mut failed = None;
     let mut sent = false;
     match answer {
-        Ok(Answered::Sent) => sent = true,
-        Ok(Answered::Answer(answer, names)) => {
+        Ok(ProduceOutcome::Sent) => sent = true,
+        Ok(ProduceOutcome::Answer(answer, names)) => {
             for topic in answer.responses {
                 let name = match topic.topic_id {
                     Uuid::ZERO => topic.name,

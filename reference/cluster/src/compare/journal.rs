@@ -15,7 +15,7 @@ use highwater_jute::{Transaction, Txn};
 
 /// The kind of decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum What {
+pub(super) enum DecisionKind {
     /// A controller was elected.
     Elected,
     /// This broker was declared dead.
@@ -26,7 +26,7 @@ pub(super) enum What {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
     pub(super) at_ms: i64,
-    pub(super) what: What,
+    pub(super) what: DecisionKind,
 }
 
 /// Reads the files in a directory that have the given prefix and suffix, in name order.
@@ -52,7 +52,7 @@ pub(super) fn of_quorum(data: &Path) -> io::Result<Vec<Entry>> {
         for batch in batches(&file).map_while(Result::ok) {
             let at_ms = batch.header().max_timestamp;
             if batch.header().is_control() {
-                entries.push(Entry { at_ms, what: What::Elected });
+                entries.push(Entry { at_ms, what: DecisionKind::Elected });
                 continue;
             }
             let records = batch.records().map_err(|error| io::Error::other(error.to_string()))?;
@@ -61,7 +61,7 @@ pub(super) fn of_quorum(data: &Path) -> io::Result<Vec<Entry>> {
                     MetadataRecord::decode(record.value.unwrap_or_default())
                     && change.fenced == 1
                 {
-                    entries.push(Entry { at_ms, what: What::Gone(change.broker.0) });
+                    entries.push(Entry { at_ms, what: DecisionKind::Gone(change.broker.0) });
                 }
             }
         }
@@ -97,16 +97,16 @@ fn entry(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     Some((transaction, rest.strip_prefix(b"B")?))
 }
 
-fn read(txn: &Txn, tell: &mut dyn FnMut(What)) {
+fn read(txn: &Txn, tell: &mut dyn FnMut(DecisionKind)) {
     match txn {
         Txn::Multi(multi) => multi.txns.iter().for_each(|txn| read(txn, tell)),
         Txn::Create(create) | Txn::Create2(create) if create.ephemeral && create.path == "/controller" => {
-            tell(What::Elected);
+            tell(DecisionKind::Elected);
         }
         Txn::CloseSession(close) => {
             for path in close.paths.iter().flatten() {
                 if let Some(broker) = path.strip_prefix("/brokers/ids/").and_then(|id| id.parse().ok()) {
-                    tell(What::Gone(broker));
+                    tell(DecisionKind::Gone(broker));
                 }
             }
         }

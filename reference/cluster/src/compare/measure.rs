@@ -10,12 +10,12 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::arguments::CompareArguments;
-use super::journal::{self, Entry, What};
+use super::journal::{self, Entry, DecisionKind};
 use super::report::{Case, ControllerFailover, Mode, Pause, PauseCase, Report};
 use super::stage::{Stage, failed};
 use crate::ClusterError;
 use crate::control::Command;
-use crate::layout::{Electorate, Shape, loopback};
+use crate::layout::{ControllerElection, Shape, loopback};
 use crate::run::temporary_directory;
 use crate::watch::ask_server;
 
@@ -68,7 +68,7 @@ impl Moment {
     }
 
     /// Milliseconds from this moment to the first matching entry after it.
-    fn first(self, entries: &[Entry], is_it: impl Fn(What) -> bool) -> Option<f64> {
+    fn first(self, entries: &[Entry], is_it: impl Fn(DecisionKind) -> bool) -> Option<f64> {
         // Log timestamps are in whole milliseconds.
         let later = |entry: &Entry| entry.at_ms as f64 >= self.wall_ms - 1.0;
         let entries = entries.iter().filter(|entry| later(entry) && is_it(entry.what));
@@ -139,11 +139,11 @@ impl<'a> Measure<'a> {
         let session = self.arguments.session_timeout;
         let (electorate, times) = match mode {
             Mode::KRaft => (
-                Electorate::Quorum(controllers),
+                ControllerElection::Quorum(controllers),
                 [("broker.session.timeout.ms", session), ("broker.heartbeat.interval.ms", session / 4)],
             ),
             Mode::ZooKeeper => (
-                Electorate::Ensemble(ELECTORS),
+                ControllerElection::Ensemble(ELECTORS),
                 [("zookeeper.session.timeout.ms", session), ("highwater.coordination.tickTime", self.tick())],
             ),
         };
@@ -226,8 +226,8 @@ impl<'a> Measure<'a> {
         // Every surviving node's log has these entries soon.
         let entries = self.journal(&stage, mode, &others)?;
         let times = killed
-            .first(&entries, |what| what == What::Elected)
-            .zip(killed.first(&entries, |what| what == What::Gone(victim)));
+            .first(&entries, |what| what == DecisionKind::Elected)
+            .zip(killed.first(&entries, |what| what == DecisionKind::Gone(victim)));
         stage.end().await;
         Ok(times.map(|(controller_ms, session_over_ms)| ControllerFailover {
             controller_ms,
@@ -315,7 +315,7 @@ impl<'a> Measure<'a> {
         // All nodes have the same log.
         entries.sort_unstable();
         entries.dedup();
-        let count = |is_it: fn(What) -> bool| {
+        let count = |is_it: fn(DecisionKind) -> bool| {
             u32::try_from(entries.iter().filter(|entry| is_it(entry.what)).count()).unwrap_or(u32::MAX)
         };
         let epochs = |leaders: &BTreeMap<(String, i32), i32>| {
@@ -323,8 +323,8 @@ impl<'a> Measure<'a> {
         };
         let moved = after.iter().filter(|(partition, epoch)| before.get(*partition) != Some(*epoch)).count();
         let pause = Pause {
-            sessions_lost: count(|what| matches!(what, What::Gone(_))),
-            controllers: count(|what| what == What::Elected),
+            sessions_lost: count(|what| matches!(what, DecisionKind::Gone(_))),
+            controllers: count(|what| what == DecisionKind::Elected),
             partitions_moved: u32::try_from(moved).unwrap_or(u32::MAX),
             elections: u32::try_from(epochs(&after) - epochs(&before)).unwrap_or(0),
             leaderless_ms: leaderless.as_secs_f64() * 1e3,

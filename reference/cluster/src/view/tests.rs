@@ -10,7 +10,7 @@ use super::{Action, Choice, CutChoice, draw, press};
 use crate::control::Command;
 use crate::links::Traffic;
 use crate::state::{
-    ClusterState, Event, NodeState, PartitionState, ProcessState, QuorumBelief, QuorumState, ReplicaState,
+    ClusterState, Event, NodeState, PartitionState, ProcessState, QuorumView, QuorumState, ReplicaState,
     ServerMode, ServerState, ZooKeeperState,
 };
 
@@ -21,7 +21,7 @@ fn node(id: i32, process: ProcessState, believes: Option<(i32, i32)>) -> NodeSta
         address: Some(([127, 0, 0, 1], 20_000 + u16::try_from(id).expect("a small id")).into()),
         process,
         pid: None,
-        quorum: believes.map(|(leader, epoch)| QuorumBelief { leader: Some(leader), epoch }),
+        quorum: believes.map(|(leader, epoch)| QuorumView { leader: Some(leader), epoch }),
         coordination: None,
     }
 }
@@ -130,7 +130,7 @@ fn newest_events_and_help_are_shown() {
 #[test]
 fn leader_that_does_not_know_better_is_doubted() {
     let mut state = state();
-    state.nodes[0].quorum = Some(QuorumBelief { leader: Some(1), epoch: 3 });
+    state.nodes[0].quorum = Some(QuorumView { leader: Some(1), epoch: 3 });
     assert!(line_with(&drawn(&state, &Choice::default()), "127.0.0.1:20001").contains("leader?"));
 }
 

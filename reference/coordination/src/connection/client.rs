@@ -58,14 +58,14 @@ pub(crate) struct Known {
     /// Response latency.
     pub(crate) latency: Latency,
     /// The last response, if there has been one since the counters were reset.
-    pub(crate) last: Option<Last>,
+    pub(crate) last: Option<LastResponse>,
     /// Whether it has asked a four-letter word.
     pub(crate) is_word: bool,
 }
 
 /// The last response to a client.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Last {
+pub(crate) struct LastResponse {
     /// The operation, or `None` for a resumed session or a write that the leader rejected.
     pub(crate) op: Option<OpCode>,
     /// The last xid that the client chose itself, or −1.
@@ -202,7 +202,7 @@ impl Client {
             let response = ConnectResponse::read(&mut frame).unwrap_or_default();
             (state.known.session, state.known.timeout_ms) = (response.session_id, response.timeout);
             // A resumed session stays at these until its first request.
-            state.known.last = Some(Last { op: None, cxid: 0, zxid: 0, at: now });
+            state.known.last = Some(LastResponse { op: None, cxid: 0, zxid: 0, at: now });
             ReplyHeader { xid: 0, zxid, err: 0 }
         } else {
             self.traffic.sizes().add(frame.len());
@@ -223,7 +223,7 @@ impl Client {
         self.traffic.answered(took);
         let cxid = if header.xid >= 0 { header.xid } else { state.known.last.map_or(-1, |last| last.cxid) };
         let op = Some(op).filter(|op| header.err == 0 || !is_write(*op));
-        state.known.last = Some(Last { op, cxid, zxid: header.zxid, at: now });
+        state.known.last = Some(LastResponse { op, cxid, zxid: header.zxid, at: now });
     }
 
     /// Closes the connection immediately, and records the reason.

@@ -24,6 +24,6 @@ mod exchange;
 mod listener;
 mod stats;
 
-pub(crate) use client::{Client, Known, Last};
+pub(crate) use client::{Client, Known, LastResponse};
 pub(crate) use listener::{Gate, listen};
 pub(crate) use stats::Traffic;

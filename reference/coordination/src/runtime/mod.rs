@@ -33,7 +33,7 @@ use crate::outbox::Outbox;
 const JOBS_MAX: usize = 4096;
 
 /// A closure that inspects the replica.
-type Look<D> = Box<dyn FnOnce(&mut Replica<D>) + Send>;
+type Inspection<D> = Box<dyn FnOnce(&mut Replica<D>) + Send>;
 
 /// A job for the replica's task.
 pub(crate) enum Job<D: Disk> {
@@ -50,7 +50,7 @@ pub(crate) enum Job<D: Disk> {
     /// A flush has completed.
     Flushed(Flushed),
     /// Inspect the replica.
-    Look(Look<D>),
+    Look(Inspection<D>),
     /// Stop the task.
     Stop,
 }

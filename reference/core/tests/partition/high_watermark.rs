@@ -47,7 +47,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 /// The leader and its expected high watermark.
-struct Account {
+struct ExpectedLeader {
     core: Partition,
     state: PartitionState,
     proposal: Option<AlterPartition>,
@@ -61,7 +61,7 @@ struct Account {
     tokens: u64,
 }
 
-impl Account {
+impl ExpectedLeader {
     fn new() -> Self {
         let replicas: Vec<NodeId> = (1..=REPLICAS).map(NodeId).collect();
         let config = Config {
@@ -189,7 +189,7 @@ proptest! {
 
     #[test]
     fn high_watermark_is_least_end_of_maximal_isr(steps in steps()) {
-        let mut account = Account::new();
+        let mut account = ExpectedLeader::new();
         for step in &steps {
             account.step(step);
         }

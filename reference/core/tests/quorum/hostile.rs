@@ -153,7 +153,7 @@ fn step() -> BoxedStrategy<Step> {
 }
 
 /// The driver of a single core, which tracks the requests it has sent and received.
-struct Lone {
+struct SingleNodeDriver {
     quorum: Quorum,
     now: Instant,
     asked: Vec<(NodeId, Request)>,
@@ -164,7 +164,7 @@ struct Lone {
     active: Option<Epoch>,
 }
 
-impl Lone {
+impl SingleNodeDriver {
     fn take(&mut self, step: Step) {
         let current = self.quorum.epoch();
         match step {
@@ -356,7 +356,7 @@ proptest! {
         let config = Config { pre_vote, ..config };
         let (saved, log, now) = (ElectionState::default(), LogView::default(), Instant(0));
         let quorum = Quorum::open(config, Rules::default(), saved, log, None, Rng::new(1), now).expect("blank");
-        let mut lone = Lone {
+        let mut lone = SingleNodeDriver {
             quorum,
             now,
             asked: Vec::new(),

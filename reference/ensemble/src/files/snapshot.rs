@@ -165,11 +165,11 @@ pub(crate) fn latest<D: Disk>(disk: &D, reports: &mut Vec<String>) -> Result<Opt
 
 /// Reads a snapshot, passing the bytes between header and checksum to `take` in chunks. `take` returns how
 /// many bytes of a chunk it cannot use yet, and these are passed again with more appended. After the last
-/// node it returns [`Take::Done`] with the number of bytes left over.
+/// node it returns [`ChunkProgress::Done`] with the number of bytes left over.
 pub(crate) fn read<D: Disk>(
     disk: &D,
     zxid: Zxid,
-    mut take: impl FnMut(&[u8]) -> Result<Take, String>,
+    mut take: impl FnMut(&[u8]) -> Result<ChunkProgress, String>,
 ) -> Result<(), LogError> {
     let name = path(SNAPSHOT, zxid);
     let cure = "Remove the file if the log reaches back to the previous snapshot; otherwise start this \
@@ -195,10 +195,10 @@ pub(crate) fn read<D: Disk>(
         let at = position - kept as u64 + begin as u64;
         position += read as u64;
         let taken = take(&buffer[begin..]).map_err(|found| damaged(&name, at, found, "nodes", cure))?;
-        let (Take::More(left) | Take::Done(left)) = taken;
+        let (ChunkProgress::More(left) | ChunkProgress::Done(left)) = taken;
         let end = buffer.len() - left;
         checksum.write(&buffer[begin..end]);
-        if matches!(taken, Take::Done(_)) {
+        if matches!(taken, ChunkProgress::Done(_)) {
             let mut seal = [0; SEAL];
             let at = position - left as u64;
             file.read_at(at, &mut seal).map_err(io(&name, "read it"))?;
@@ -217,7 +217,7 @@ pub(crate) fn read<D: Disk>(
 }
 
 /// How much of a snapshot chunk was consumed.
-pub(crate) enum Take {
+pub(crate) enum ChunkProgress {
     /// This many trailing bytes cannot be used until more follow.
     More(usize),
     /// The chunk contained the last node, followed by this many bytes.

@@ -5,7 +5,7 @@ use highwater_core::{Rng, Zxid};
 use highwater_log::disk::{Disk, File, Loss, SimulatedDisk};
 
 use super::scan::{HEADER, write_entry};
-use super::snapshot::{self, Take, Writer};
+use super::snapshot::{self, ChunkProgress, Writer};
 use super::{LogSettings, Opened, TransactionLog, create, path};
 
 const SETTINGS: LogSettings = LogSettings { preallocated: 0, recent_max: 3, recent_bytes_max: 1000 };
@@ -316,7 +316,7 @@ fn read(disk: &SimulatedDisk, zxid: Zxid, length: usize) -> Result<Vec<u8>, Stri
         let used = bytes.len().min(length - found.len());
         found.extend_from_slice(&bytes[..used]);
         let left = bytes.len() - used;
-        Ok(if found.len() == length { Take::Done(left) } else { Take::More(left) })
+        Ok(if found.len() == length { ChunkProgress::Done(left) } else { ChunkProgress::More(left) })
     });
     taken.map(|()| found).map_err(|error| error.to_string())
 }

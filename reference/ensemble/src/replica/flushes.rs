@@ -61,12 +61,12 @@ enum Work<D: Disk> {
 #[derive(Debug)]
 pub(super) struct SnapshotWork<D: Disk> {
     pub(super) writer: Writer<D>,
-    pub(super) wanted: For,
+    pub(super) wanted: SnapshotPurpose,
 }
 
 /// The purpose of a snapshot.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum For {
+pub(super) enum SnapshotPurpose {
     /// The server's own snapshot, which may include transactions up to `through`.
     Itself { through: Zxid },
     /// A snapshot received from the leader.
@@ -91,7 +91,7 @@ pub struct Flushed(Done);
 #[derive(Debug)]
 enum Done {
     Log(LogFlushed, u32),
-    Snapshot(Result<Finished, LogError>, For),
+    Snapshot(Result<Finished, LogError>, SnapshotPurpose),
     Publish(Result<Published, LogError>),
 }
 
@@ -190,8 +190,8 @@ impl<D: Disk> Replica<D> {
             Done::Snapshot(file, wanted) => {
                 self.flushes.snapshots -= 1;
                 match wanted {
-                    For::Itself { through } => self.publish_snapshot(file?, through),
-                    For::Link(link) => self.receive_snapshot(file?, link),
+                    SnapshotPurpose::Itself { through } => self.publish_snapshot(file?, through),
+                    SnapshotPurpose::Link(link) => self.receive_snapshot(file?, link),
                 }
             }
         }

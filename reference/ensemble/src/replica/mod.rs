@@ -40,7 +40,7 @@ use self::clients::Clients;
 use self::flushes::Flushes;
 use self::leading::Leading;
 use self::links::LinkState;
-use self::snapshots::{Restoring, Taking};
+use self::snapshots::{Restoring, SnapshotInProgress};
 use crate::config::Config;
 use crate::files::{TransactionLog, epochs};
 use crate::message::{ClientId, Input, LinkId, Mode, Output, Status};
@@ -84,7 +84,7 @@ pub struct Replica<D: Disk> {
     clients: Clients,
     links: BTreeMap<Link, LinkState<D>>,
     flushes: Flushes<D>,
-    taking: Option<Taking<D>>,
+    taking: Option<SnapshotInProgress<D>>,
     restoring: Option<Restoring<D>>,
     /// The number of transactions applied since the last snapshot began.
     since_snapshot: u32,
@@ -142,7 +142,7 @@ impl<D: Disk> Replica<D> {
             Role::Leading(leading) => leading.deadline(&self.database),
             _ => None,
         };
-        let deadlines = [self.zab.deadline(), leading, self.taking.as_ref().map(Taking::deadline)];
+        let deadlines = [self.zab.deadline(), leading, self.taking.as_ref().map(SnapshotInProgress::deadline)];
         deadlines.into_iter().flatten().min().filter(|_| !self.stopped)
     }
 

@@ -12,7 +12,7 @@ use super::clients::Clients;
 use super::flushes::Flushes;
 use super::{Metrics, Replica, Role, log_sent_bytes};
 use crate::config::{Config, OpenError};
-use crate::files::snapshot::{self, Take, Writer};
+use crate::files::snapshot::{self, ChunkProgress, Writer};
 use crate::files::{self, LogSettings, Opened, TransactionLog, epochs};
 use crate::message::Output;
 
@@ -142,7 +142,7 @@ fn load<D: Disk>(disk: &D, settings: Settings, zxid: Zxid) -> Result<Database, L
     snapshot::read(disk, zxid, |bytes| {
         let progress = loader.read(bytes).map_err(|error| error.to_string())?;
         let left = bytes.len() - progress.used;
-        Ok(if progress.is_complete { Take::Done(left) } else { Take::More(left) })
+        Ok(if progress.is_complete { ChunkProgress::Done(left) } else { ChunkProgress::More(left) })
     })?;
     loader
         .finish(zxid)

@@ -7,7 +7,7 @@ use highwater_core::{Instant, Zxid};
 use highwater_log::LogError;
 use highwater_log::disk::Disk;
 
-use super::flushes::{For, Published, SnapshotWork};
+use super::flushes::{SnapshotPurpose, Published, SnapshotWork};
 use super::{Replica, SLICE_PAUSE};
 use crate::files::snapshot::{Finished, Writer};
 
@@ -19,13 +19,13 @@ const SMALL_SNAPSHOT: u64 = 16 << 20;
 
 /// A snapshot that is being taken.
 #[derive(Debug)]
-pub(super) struct Taking<D: Disk> {
+pub(super) struct SnapshotInProgress<D: Disk> {
     snapshot: Snapshot,
     writer: Writer<D>,
     next_at: Instant,
 }
 
-impl<D: Disk> Taking<D> {
+impl<D: Disk> SnapshotInProgress<D> {
     /// When the next slice is due.
     pub(super) fn deadline(&self) -> Instant {
         self.next_at
@@ -116,7 +116,7 @@ impl<D: Disk> Replica<D> {
         self.since_snapshot = 0;
         let snapshot = self.database.begin_snapshot();
         let writer = Writer::create(&self.disk, snapshot.zxid())?;
-        self.taking = Some(Taking { snapshot, writer, next_at: self.now });
+        self.taking = Some(SnapshotInProgress { snapshot, writer, next_at: self.now });
         Ok(())
     }
 
@@ -130,11 +130,11 @@ impl<D: Disk> Replica<D> {
         let has_more =
             self.database.write_snapshot(&mut taking.snapshot, self.config.snapshot_slice, &mut self.scratch);
         taking.writer.write(&self.scratch)?;
-        if !has_more && let Some(Taking { snapshot, writer, .. }) = self.taking.take() {
+        if !has_more && let Some(SnapshotInProgress { snapshot, writer, .. }) = self.taking.take() {
             self.database.finish_snapshot(snapshot);
             // The snapshot may include transactions applied after it began, and the log must have those too.
             let through = self.database.last_zxid();
-            self.ask_for_snapshot_flush(SnapshotWork { writer, wanted: For::Itself { through } });
+            self.ask_for_snapshot_flush(SnapshotWork { writer, wanted: SnapshotPurpose::Itself { through } });
         }
         Ok(())
     }
@@ -162,7 +162,7 @@ impl<D: Disk> Replica<D> {
     pub(super) fn received(&mut self, link: Link) -> Result<(), LogError> {
         let receiving = self.links.get_mut(&link).and_then(|link| link.receiving.as_mut());
         if let Some(writer) = receiving.and_then(|receiving| receiving.writer.take()) {
-            self.ask_for_snapshot_flush(SnapshotWork { writer, wanted: For::Link(link) });
+            self.ask_for_snapshot_flush(SnapshotWork { writer, wanted: SnapshotPurpose::Link(link) });
         }
         Ok(())
     }

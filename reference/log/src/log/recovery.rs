@@ -33,7 +33,7 @@ use crate::files::{epochs, restart};
 use crate::index::{Entry, Index, OffsetEntry, TimeEntry};
 use crate::scan::{Scan, ScanError};
 use crate::segment::{
-    LOG, Notes, OFFSET_INDEX, SCAN_CHUNK, SIZE_MAX, Segment, SegmentFile, TIME_INDEX, parse_name, stem,
+    LOG, SegmentSummary, OFFSET_INDEX, SCAN_CHUNK, SIZE_MAX, Segment, SegmentFile, TIME_INDEX, parse_name, stem,
 };
 use crate::{Damage, LogError, METADATA};
 
@@ -85,7 +85,7 @@ struct Contents {
     /// The size of its prefix of valid batches.
     size: u64,
     end: Offset,
-    notes: Notes,
+    notes: SegmentSummary,
     offsets: Vec<OffsetEntry>,
     times: Vec<TimeEntry>,
     /// Where leader epochs begin in it.

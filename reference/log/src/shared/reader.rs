@@ -37,7 +37,7 @@ pub(crate) struct Shared<D: Disk> {
 #[derive(Debug)]
 struct Table<D: Disk> {
     /// The log's segments, oldest first.
-    segments: Vec<Shown<D>>,
+    segments: Vec<PublishedSegment<D>>,
     start: Offset,
     published: Arc<Published>,
     /// Incremented at the start and end of each truncation, so it is odd while bytes are changing. A position
@@ -49,15 +49,15 @@ struct Table<D: Disk> {
 
 /// A segment as readers see it.
 #[derive(Debug)]
-struct Shown<D: Disk> {
+struct PublishedSegment<D: Disk> {
     log: Arc<SegmentFile<D>>,
     size: u64,
-    index: ShownIndex<D>,
+    index: PublishedIndex<D>,
 }
 
 /// A segment's offset index.
 #[derive(Debug)]
-enum ShownIndex<D: Disk> {
+enum PublishedIndex<D: Disk> {
     /// The in-memory index of the active segment.
     Growing(Vec<OffsetEntry>),
     /// The index file of a sealed segment.
@@ -165,11 +165,11 @@ impl<D: Disk> Table<D> {
         let Some(segment) = self.segments.get(after.saturating_sub(1)) else { return Ok(None) };
         let relative = u32::try_from(from - segment.log.base).unwrap_or(u32::MAX);
         let near = match &segment.index {
-            ShownIndex::Growing(entries) => {
+            PublishedIndex::Growing(entries) => {
                 let after = entries.partition_point(|entry| entry.relative <= relative);
                 after.checked_sub(1).map(|index| entries[index])
             }
-            ShownIndex::Frozen(index) => index.last_before(|entry| entry.relative > relative)?,
+            PublishedIndex::Frozen(index) => index.last_before(|entry| entry.relative > relative)?,
         };
         let near = near.map_or(0, |entry| u64::from(entry.position));
         let (log, truncations) = (segment.log.clone(), self.truncations);
@@ -199,7 +199,7 @@ impl<D: Disk> Shared<D> {
         self.write(|table| {
             if let Some(last) = table.segments.last_mut() {
                 last.size = active.size;
-                if let ShownIndex::Growing(entries) = &mut last.index {
+                if let PublishedIndex::Growing(entries) = &mut last.index {
                     entries.extend(active.offsets.entries_from(entries.len()));
                 }
             }
@@ -250,15 +250,15 @@ impl<D: Disk> Shared<D> {
     }
 }
 
-fn shown<D: Disk>(segments: &[Segment<D>]) -> Vec<Shown<D>> {
+fn shown<D: Disk>(segments: &[Segment<D>]) -> Vec<PublishedSegment<D>> {
     let show = |segment: &Segment<D>| {
         let index = match segment.offsets.frozen() {
-            Some(Ok(frozen)) => ShownIndex::Frozen(frozen),
+            Some(Ok(frozen)) => PublishedIndex::Frozen(frozen),
             // Without an index, reads scan from the start of the segment, which is slower but correct.
-            Some(Err(_)) => ShownIndex::Growing(Vec::new()),
-            None => ShownIndex::Growing(segment.offsets.entries_from(0).collect()),
+            Some(Err(_)) => PublishedIndex::Growing(Vec::new()),
+            None => PublishedIndex::Growing(segment.offsets.entries_from(0).collect()),
         };
-        Shown { log: segment.log.clone(), size: segment.size, index }
+        PublishedSegment { log: segment.log.clone(), size: segment.size, index }
     };
     segments.iter().map(show).collect()
 }

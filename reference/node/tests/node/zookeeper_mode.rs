@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use highwater_core::controller::{
-    BrokerStanding, ConfigKey, ControllerRequest, ControllerResponse, Endpoint,
+    BrokerStatus, ConfigKey, ControllerRequest, ControllerResponse, Endpoint,
 };
 use highwater_core::partition::{Acks, LeaderRecovery, PartitionError, PartitionState};
 use highwater_core::quorum::ReplicaKey;
@@ -48,7 +48,7 @@ fn answer(node: &mut Node<SimulatedDisk>) -> Vec<Output> {
             ControllerRequest::RegisterBroker(_) => ControllerResponse::RegisterBroker(Ok(BROKER_EPOCH)),
             ControllerRequest::Heartbeat(heartbeat) => {
                 let fenced = heartbeat.want_fence;
-                let standing = BrokerStanding { caught_up: true, fenced, should_shut_down: false };
+                let standing = BrokerStatus { caught_up: true, fenced, should_shut_down: false };
                 ControllerResponse::Heartbeat(Ok(standing))
             }
             other => panic!("{other:?}"),

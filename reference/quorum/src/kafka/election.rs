@@ -11,7 +11,7 @@ use highwater_core::{Epoch, NodeId, Uuid};
 use highwater_wire::messages::{begin_quorum_epoch, end_quorum_epoch, vote};
 use highwater_wire::{ErrorCode, Str};
 
-use super::{Speaker, Untranslatable, untranslatable};
+use super::{SenderInfo, Untranslatable, untranslatable};
 
 /// The topic of the metadata log.
 pub const METADATA_TOPIC: Str = Str::from_static("__cluster_metadata");
@@ -96,7 +96,7 @@ pub fn elsewhere(name: &str) -> Untranslatable {
 // ---- Vote ----
 
 /// Builds the wire request.
-pub fn vote(asked: &VoteRequest, speaker: &Speaker) -> vote::VoteRequest {
+pub fn vote(asked: &VoteRequest, speaker: &SenderInfo) -> vote::VoteRequest {
     let partition = vote::request::PartitionData {
         partition_index: 0,
         replica_epoch: asked.epoch,
@@ -187,7 +187,7 @@ macro_rules! epoch_answers {
 /// Builds the wire request.
 pub fn begin(
     asked: &BeginQuorumEpochRequest,
-    speaker: &Speaker,
+    speaker: &SenderInfo,
 ) -> begin_quorum_epoch::BeginQuorumEpochRequest {
     use begin_quorum_epoch::request::{BeginQuorumEpochRequest, PartitionData, TopicData};
     let partition = PartitionData {
@@ -226,7 +226,7 @@ epoch_answers!(
 // ---- EndQuorumEpoch ----
 
 /// Builds the wire request.
-pub fn end(asked: &EndQuorumEpochRequest, speaker: &Speaker) -> end_quorum_epoch::EndQuorumEpochRequest {
+pub fn end(asked: &EndQuorumEpochRequest, speaker: &SenderInfo) -> end_quorum_epoch::EndQuorumEpochRequest {
     use end_quorum_epoch::request::{EndQuorumEpochRequest, PartitionData, ReplicaInfo, TopicData};
     // The order of successors is only a hint, so the node id is enough.
     let candidate = |id: &NodeId| ReplicaInfo { candidate_id: id.0, candidate_directory_id: Uuid::ZERO };

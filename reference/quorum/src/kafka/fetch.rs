@@ -14,7 +14,7 @@ use highwater_wire::messages::{fetch, fetch_snapshot};
 use super::election::{
     METADATA_TOPIC, code, elsewhere, last_epoch, leader, leader_id, only, only_partition, quorum_error, whole,
 };
-use super::{Speaker, Untranslatable};
+use super::{SenderInfo, Untranslatable};
 
 /// A fetch without a session (KIP-227).
 pub const NO_SESSION: i32 = -1;
@@ -59,7 +59,7 @@ pub fn diverged(end: &EpochEndOffset) -> Option<EpochEnd> {
 // ---- metadata log ----
 
 /// Builds the wire request.
-pub fn quorum(asked: &FetchRequest, speaker: &Speaker) -> fetch::FetchRequest {
+pub fn quorum(asked: &FetchRequest, speaker: &SenderInfo) -> fetch::FetchRequest {
     let partition = FetchPartition {
         partition: 0,
         current_leader_epoch: asked.epoch,
@@ -156,7 +156,7 @@ pub fn quorum_answered(response: fetch::FetchResponse) -> Result<(FetchResponse,
 // ---- snapshots ----
 
 /// Builds the wire request.
-pub fn snapshot(asked: &FetchSnapshotRequest, speaker: &Speaker) -> fetch_snapshot::FetchSnapshotRequest {
+pub fn snapshot(asked: &FetchSnapshotRequest, speaker: &SenderInfo) -> fetch_snapshot::FetchSnapshotRequest {
     use fetch_snapshot::request::{FetchSnapshotRequest, PartitionSnapshot, SnapshotId, TopicSnapshot};
     let partition = PartitionSnapshot {
         partition: 0,

@@ -28,7 +28,7 @@ use highwater_wire::{ApiKey, ApiRequest as Asks, ErrorCode, Message, Str};
 
 /// The details about itself that a member puts in its requests.
 #[derive(Debug, Clone)]
-pub struct Speaker {
+pub struct SenderInfo {
     /// `cluster.id`.
     pub cluster: Str,
     /// Its client id.
@@ -60,7 +60,7 @@ pub(crate) fn untranslatable<T>(what: impl Into<String>) -> Result<T, Untranslat
 ///
 /// # Errors
 /// If it is too long for the protocol.
-pub fn encode(request: &Request, speaker: &Speaker, correlation: i32) -> Result<Frame, Untranslatable> {
+pub fn encode(request: &Request, speaker: &SenderInfo, correlation: i32) -> Result<Frame, Untranslatable> {
     encode_located(request, speaker, correlation, &[])
 }
 
@@ -70,7 +70,7 @@ pub fn encode(request: &Request, speaker: &Speaker, correlation: i32) -> Result<
 /// Same as [`encode`].
 pub fn encode_located(
     request: &Request,
-    speaker: &Speaker,
+    speaker: &SenderInfo,
     correlation: i32,
     own: &[VoterEndpoint],
 ) -> Result<Frame, Untranslatable> {
@@ -97,7 +97,7 @@ pub fn encode_located(
     }
 }
 
-fn ask<R: Asks>(request: &R, speaker: &Speaker, correlation: i32) -> Result<Frame, Untranslatable> {
+fn ask<R: Asks>(request: &R, speaker: &SenderInfo, correlation: i32) -> Result<Frame, Untranslatable> {
     Frame::request(request, *R::VERSIONS.end(), correlation, Some(speaker.name.clone()))
         .map_err(|error| Untranslatable(format!("{} has {error}", R::NAME)))
 }
@@ -166,9 +166,9 @@ pub enum DecodedRequest {
     Refused(Frame),
 }
 
-// The former name.
+// The former names.
 #[doc(hidden)]
-pub use DecodedRequest as Asked;
+pub use {DecodedRequest as Asked, SenderInfo as Speaker};
 
 /// Decodes a request to a member of `cluster`.
 ///

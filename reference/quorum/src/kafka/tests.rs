@@ -6,9 +6,9 @@ use super::*;
 const KEY: ReplicaKey = ReplicaKey { id: NodeId(2), directory: Uuid(77) };
 const OTHER: ReplicaKey = ReplicaKey { id: NodeId(3), directory: Uuid(78) };
 
-fn speaker() -> Speaker {
+fn speaker() -> SenderInfo {
     let text = Str::from_static;
-    Speaker { cluster: text("ours"), name: text("member-2"), snapshot_bytes_max: 1 << 20 }
+    SenderInfo { cluster: text("ours"), name: text("member-2"), snapshot_bytes_max: 1 << 20 }
 }
 
 /// One request of each kind, with its response and payload. EndQuorumEpoch lists candidates without their

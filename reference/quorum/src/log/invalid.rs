@@ -5,7 +5,7 @@ use std::fmt::Display;
 use highwater_core::Instant;
 use highwater_log::disk::Disk;
 
-use super::{Left, QuorumLog};
+use super::{OwnerAction, QuorumLog};
 
 impl<D: Disk> QuorumLog<D> {
     /// How many messages it has refused as invalid since it was opened.
@@ -15,6 +15,6 @@ impl<D: Disk> QuorumLog<D> {
 
     /// Counts an invalid message, and reports it unless there have been too many lately.
     pub(super) fn report_invalid(&mut self, now: Instant, what: impl Display) {
-        self.left.extend(self.invalid.record(now, &what).map(Left::Report));
+        self.left.extend(self.invalid.record(now, &what).map(OwnerAction::Report));
     }
 }

@@ -31,7 +31,7 @@ pub use voters::{KRAFT_VERSION, voter, voter_history};
 
 /// An action left for the owner to carry out, in order.
 #[derive(Debug)]
-pub enum Left {
+pub enum OwnerAction {
     /// Send a request.
     Send(NodeId, quorum::Request),
     /// Respond to a request, with the payload.
@@ -97,7 +97,7 @@ pub struct QuorumLog<D: Disk> {
     /// The responses that wait for a queued read.
     unread: Vec<(Token, payloads::Unread)>,
     unapplied: unapplied::Unapplied,
-    left: VecDeque<Left>,
+    left: VecDeque<OwnerAction>,
 }
 
 impl<D: Disk> QuorumLog<D> {
@@ -154,7 +154,7 @@ impl<D: Disk> QuorumLog<D> {
     }
 
     /// The next action for the owner.
-    pub fn poll(&mut self) -> Option<Left> {
+    pub fn poll(&mut self) -> Option<OwnerAction> {
         self.left.pop_front()
     }
 
@@ -266,7 +266,7 @@ impl<D: Disk> QuorumLog<D> {
         if through < self.log.view().end() {
             // Records appended in the meantime need a flush too.
             self.flush_asked = true;
-            self.left.push_back(Left::Flush);
+            self.left.push_back(OwnerAction::Flush);
         }
         self.handle(now, quorum::Input::Flushed { through })
     }
@@ -310,7 +310,7 @@ impl<D: Disk> QuorumLog<D> {
             Effect::Flush { .. } => {
                 if !self.flush_asked {
                     self.flush_asked = true;
-                    self.left.push_back(Left::Flush);
+                    self.left.push_back(OwnerAction::Flush);
                 }
             }
             Effect::WriteSnapshot { snapshot, position, complete } => {
@@ -323,16 +323,16 @@ impl<D: Disk> QuorumLog<D> {
                 delete_other_snapshots(&self.disk, snapshot)?;
                 self.grown = 0;
                 self.committed = self.committed.max(snapshot.end);
-                self.left.push_back(Left::Restarted(snapshot));
+                self.left.push_back(OwnerAction::Restarted(snapshot));
             }
-            Effect::Send { to, request } => self.left.push_back(Left::Send(to, request)),
+            Effect::Send { to, request } => self.left.push_back(OwnerAction::Send(to, request)),
             Effect::Reply { token, response } => self.reply(token, response)?,
             Effect::Committed { high_watermark } => {
                 self.committed = self.committed.max(high_watermark);
-                self.left.push_back(Left::Committed);
+                self.left.push_back(OwnerAction::Committed);
             }
-            Effect::Lead { epoch, start } => self.left.push_back(Left::Lead { epoch, start }),
-            Effect::Unlead { .. } => self.left.push_back(Left::Unlead),
+            Effect::Lead { epoch, start } => self.left.push_back(OwnerAction::Lead { epoch, start }),
+            Effect::Unlead { .. } => self.left.push_back(OwnerAction::Unlead),
         }
         Ok(())
     }
@@ -458,3 +458,7 @@ fn checked(asked: &quorum::Request, response: &mut quorum::Response, bytes: &Byt
     }
     Ok(())
 }
+
+// The former name.
+#[doc(hidden)]
+pub use OwnerAction as Left;

@@ -9,7 +9,7 @@ use highwater_log::disk::{Disk, QueuedRead};
 use highwater_log::files::snapshot::SnapshotReader;
 use highwater_log::{LogError, LogRead, METADATA, ReadState, records};
 
-use super::{Left, QuorumLog};
+use super::{OwnerAction, QuorumLog};
 use crate::config::Fatal;
 
 /// A response whose payload is being read.
@@ -45,7 +45,7 @@ impl<D: Disk> QuorumLog<D> {
             }
             response => (response, Bytes::new()),
         };
-        self.left.push_back(Left::Reply(token, response, bytes));
+        self.left.push_back(OwnerAction::Reply(token, response, bytes));
         Ok(())
     }
 
@@ -67,7 +67,7 @@ impl<D: Disk> QuorumLog<D> {
                 }
             };
             match read {
-                Some((response, bytes)) => self.left.push_back(Left::Reply(token, response, bytes)),
+                Some((response, bytes)) => self.left.push_back(OwnerAction::Reply(token, response, bytes)),
                 None => self.unread.push((token, unread)),
             }
         }

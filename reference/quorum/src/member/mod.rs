@@ -101,7 +101,7 @@ impl Inbox {
     }
 }
 
-type Look<S> = Box<dyn FnOnce(&S, Status) + Send>;
+type Inspection<S> = Box<dyn FnOnce(&S, Status) + Send>;
 type Read<S> = Box<dyn FnOnce(Result<&S, ProposeError>) + Send>;
 
 /// An input to the member's thread.
@@ -109,7 +109,7 @@ enum Event<S: StateMachine> {
     Mail(TransportEvent),
     Propose { record: Bytes, reply: oneshot::Sender<Result<Committed<S::Answer>, ProposeError>> },
     Read(Read<S>),
-    Look(Look<S>),
+    Look(Inspection<S>),
     Change { change: VoterChange, reply: oneshot::Sender<Result<(), VoterError>> },
     Voters(oneshot::Sender<Vec<ReplicaKey>>),
     Flushed(Flushed),

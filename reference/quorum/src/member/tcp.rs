@@ -27,7 +27,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{Inbox, Transport};
 use crate::config::Config;
-use crate::kafka::{self, DecodedRequest, Speaker};
+use crate::kafka::{self, DecodedRequest, SenderInfo};
 
 /// The maximum size of a quorum request.
 const REQUEST_MAX: usize = 1 << 20;
@@ -56,7 +56,7 @@ pub struct Tcp {
 
 struct Shared {
     addresses: Addresses,
-    speaker: Speaker,
+    speaker: SenderInfo,
     patience: Duration,
     response_max: usize,
 }
@@ -78,7 +78,7 @@ impl Tcp {
     /// Serves other members on `listener`, and connects to them using `addresses`. Must be called on a tokio
     /// runtime, which it keeps using.
     pub fn new(config: &Config, listener: TcpListener, addresses: Addresses) -> Self {
-        let speaker = Speaker {
+        let speaker = SenderInfo {
             cluster: Str::from(config.cluster_id.clone()),
             name: Str::from(format!("highwater-quorum-{}", config.id.0)),
             snapshot_bytes_max: i32::try_from(config.fetch_bytes_max).unwrap_or(i32::MAX),

@@ -21,7 +21,7 @@ use crate::reconfigure;
 use crate::translate::{self, configs};
 
 /// The requested changes to a resource, or why they are invalid.
-type Wanted = Result<(ConfigResource, Vec<ConfigChange>), ControllerError>;
+type RequestedConfigs = Result<(ConfigResource, Vec<ConfigChange>), ControllerError>;
 
 /// The timeout for the controller, since these requests carry none.
 const TIMEOUT_MS: i32 = 30_000;
@@ -53,7 +53,7 @@ pub(super) async fn respond_older(
     let names: Vec<(i8, Str)> =
         resources.map(|wanted| (wanted.resource_type, wanted.resource_name.clone())).collect();
     let wanted = call.context.node.look(move |node| {
-        request.resources.iter().map(|wanted| replacement(node.image(), wanted)).collect::<Vec<Wanted>>()
+        request.resources.iter().map(|wanted| replacement(node.image(), wanted)).collect::<Vec<RequestedConfigs>>()
     });
     let results = alter(call, &names, wanted.await?, request.validate_only).await?;
     let altered = names.iter().zip(results);
@@ -70,7 +70,7 @@ pub(super) async fn respond_older(
 }
 
 /// The changes that replace a resource's whole configuration with this one.
-fn replacement(image: &Image, wanted: &older::AlterConfigsResource) -> Wanted {
+fn replacement(image: &Image, wanted: &older::AlterConfigsResource) -> RequestedConfigs {
     let resource = configs::resource(wanted.resource_type, &wanted.resource_name)?;
     let mut changes = Vec::with_capacity(wanted.configs.len());
     for config in &wanted.configs {
@@ -96,14 +96,14 @@ fn replacement(image: &Image, wanted: &older::AlterConfigsResource) -> Wanted {
 async fn alter(
     call: Call<'_>,
     names: &[(i8, Str)],
-    wanted: Vec<Wanted>,
+    wanted: Vec<RequestedConfigs>,
     validate_only: bool,
 ) -> Handled<Vec<Result<(), ControllerError>>> {
     let keys = wanted.iter().flatten().map(|(_, changes)| changes.len()).sum::<usize>();
     let bound = controller::check_parts(names.len().max(keys));
     let settings = call.context.node.look(|node| reconfigure::settings_of(node.image(), node.id())).await?;
     let once = controller::named_once(names);
-    let checked: Vec<Wanted> = names
+    let checked: Vec<RequestedConfigs> = names
         .iter()
         .zip(wanted)
         .map(|(name, wanted)| {

@@ -22,7 +22,7 @@ use super::{Call, Handled, creation};
 const NULL_NAMES_SINCE: i16 = 12;
 
 /// The requested topics.
-enum Wanted {
+enum RequestedTopics {
     All,
     Names(BTreeSet<Str>),
     Ids(BTreeSet<Uuid>),
@@ -30,7 +30,7 @@ enum Wanted {
 
 /// The inputs for building a response.
 struct Query {
-    wanted: Wanted,
+    wanted: RequestedTopics,
     version: i16,
     listener: Arc<str>,
     topic_operations: i32,
@@ -46,7 +46,7 @@ pub(super) async fn respond(call: Call<'_>, request: MetadataRequest) -> Handled
     };
     let mut refused = Vec::new();
     let may_create = request.allow_auto_topic_creation && call.context.config.topics.auto_create;
-    if let Wanted::Names(names) = &wanted
+    if let RequestedTopics::Names(names) = &wanted
         && may_create
     {
         refused = creation::create_missing(call, names).await?;
@@ -65,10 +65,10 @@ pub(super) async fn respond(call: Call<'_>, request: MetadataRequest) -> Handled
 }
 
 /// The requested topics, or `None` if the request is invalid for its version.
-fn wanted(request: &MetadataRequest, version: i16) -> Option<Wanted> {
-    let Some(topics) = &request.topics else { return Some(Wanted::All) };
+fn wanted(request: &MetadataRequest, version: i16) -> Option<RequestedTopics> {
+    let Some(topics) = &request.topics else { return Some(RequestedTopics::All) };
     if version == 0 && topics.is_empty() {
-        return Some(Wanted::All);
+        return Some(RequestedTopics::All);
     }
     let is_by_id = |topic: &MetadataRequestTopic| topic.topic_id != Uuid::ZERO || topic.name.is_none();
     if version < NULL_NAMES_SINCE && topics.iter().any(is_by_id) {
@@ -77,9 +77,9 @@ fn wanted(request: &MetadataRequest, version: i16) -> Option<Wanted> {
     let ids: BTreeSet<_> =
         topics.iter().map(|topic| topic.topic_id).filter(|id| *id != Uuid::ZERO).collect_tree();
     if ids.is_empty() {
-        return Some(Wanted::Names(topics.iter().filter_map(|topic| topic.name.clone()).collect_tree()));
+        return Some(RequestedTopics::Names(topics.iter().filter_map(|topic| topic.name.clone()).collect_tree()));
     }
-    Some(Wanted::Ids(ids))
+    Some(RequestedTopics::Ids(ids))
 }
 
 fn refusal(request: MetadataRequest, error: ErrorCode) -> MetadataResponse {
@@ -109,9 +109,9 @@ fn describe(node: &Node<RealDisk>, query: Query) -> MetadataResponse {
         },
     };
     let topics = match &query.wanted {
-        Wanted::All => image.topic_names().keys().map(|name| named(name)).collect(),
-        Wanted::Names(names) => names.iter().map(|name| named(name)).collect(),
-        Wanted::Ids(ids) => {
+        RequestedTopics::All => image.topic_names().keys().map(|name| named(name)).collect(),
+        RequestedTopics::Names(names) => names.iter().map(|name| named(name)).collect(),
+        RequestedTopics::Ids(ids) => {
             let topic = |id: &Uuid| match image.topic(*id) {
                 Some(topic) => present(image, &query, *id, topic),
                 None => MetadataResponseTopic {

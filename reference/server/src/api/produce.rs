@@ -56,7 +56,7 @@ struct OpenTopic {
 /// The outcome for a partition.
 enum Outcome {
     /// Sent to the node, which responds in request order.
-    Asked(Sent),
+    Submitted(Sent),
     /// Rejected without asking the node.
     Refused(ErrorCode, &'static str),
 }
@@ -112,7 +112,7 @@ pub(super) async fn begin(
                 Ok(records) => {
                     let sent = Sent::of(&records);
                     asked.push((TopicPartition { topic: id, partition: partition.index }, records));
-                    Outcome::Asked(sent)
+                    Outcome::Submitted(sent)
                 }
                 Err((error, message)) => Outcome::Refused(error, message),
             };
@@ -217,7 +217,7 @@ impl Open {
             for (index, outcome) in &topic.partitions {
                 let response = match outcome {
                     Outcome::Refused(error, message) => refused(*index, *error, Some(message)),
-                    Outcome::Asked(sent) => match results.next() {
+                    Outcome::Submitted(sent) => match results.next() {
                         Some(Ok(produced)) => {
                             sent.count(&self.context.metrics);
                             appended(*index, produced)
@@ -253,7 +253,7 @@ impl Open {
         let refused =
             self.topics.iter().flat_map(|topic| &topic.partitions).find_map(|(_, outcome)| match outcome {
                 Outcome::Refused(error, message) => Some(format!("{error}: {message}")),
-                Outcome::Asked(_) => None,
+                Outcome::Submitted(_) => None,
             });
         let failed = results.iter().find_map(|(_, result)| result.as_ref().err());
         let failed = failed.map(|refusal| {

@@ -28,7 +28,7 @@ const SLICES_MAX: usize = 64;
 
 /// A connection's limits.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Terms<'a> {
+pub(super) struct ConnectionLimits<'a> {
     /// `socket.request.max.bytes`.
     pub(super) request_bytes_max: usize,
     /// `connections.max.idle.ms`.
@@ -94,7 +94,7 @@ impl RequestTiming {
 /// The queue of pending responses between the read half and the write half. Both run in one task, so the lock
 /// is never contended.
 #[derive(Default)]
-struct Answers {
+struct ResponseQueue {
     state: Mutex<State>,
     files: Files,
 }
@@ -114,7 +114,7 @@ impl State {
     }
 }
 
-impl Answers {
+impl ResponseQueue {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -144,11 +144,11 @@ pub(super) async fn run(
     context: Arc<Context>,
     mut client: Client,
     mut stream: TcpStream,
-    terms: Terms<'_>,
+    terms: ConnectionLimits<'_>,
     stage: watch::Receiver<Stage>,
 ) -> End {
     let (reader, writer) = stream.split();
-    let answers = Answers::default();
+    let answers = ResponseQueue::default();
     let clock = Clock::new(terms.idle_max);
     let mut sleep = pin!(sleep_until(clock.deadline()));
     let clock = Mutex::new(clock);
@@ -199,8 +199,8 @@ async fn read(
     context: &Arc<Context>,
     client: &mut Client,
     mut reader: ReadHalf<'_>,
-    answers: &Answers,
-    terms: Terms<'_>,
+    answers: &ResponseQueue,
+    terms: ConnectionLimits<'_>,
     clock: &Mutex<Clock>,
     mut stage: watch::Receiver<Stage>,
 ) -> End {
@@ -288,7 +288,7 @@ struct Writing<'a> {
     writer: WriteHalf<'a>,
     out: Outgoing,
     sending: Option<Sending>,
-    answers: &'a Answers,
+    answers: &'a ResponseQueue,
     clock: &'a Mutex<Clock>,
 }
 

@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use super::Stage;
-use super::exchange::{self, End, Terms};
+use super::exchange::{self, End, ConnectionLimits};
 use super::memory::MemoryPool;
 use crate::api::{Client, Context, ListenerKind};
 use crate::config::{Limits, ServerConfig};
@@ -148,7 +148,7 @@ fn admit(
     let closed = context.metrics.connections_closed.clone();
     highwater_net::spawn(async move {
         let client = Client::new(address, kind, name.clone());
-        let terms = Terms {
+        let terms = ConnectionLimits {
             request_bytes_max: limits.request_bytes_max,
             idle_max: limits.connections_idle_max,
             memory: &gate.memory,

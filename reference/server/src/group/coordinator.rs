@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant as Clock, sleep_until};
 
 use super::load::{self, Extent, Piece};
-use crate::runtime::{self, Leads, NodeHandle, Stopped, Term};
+use crate::runtime::{self, LedPartitions, NodeHandle, Stopped, Term};
 use crate::server::{seed, wall_ms};
 
 /// The delay before restarting a term that seemed to be over but is not.
@@ -65,7 +65,7 @@ enum Stage {
 pub(super) struct Coordinator {
     partition: i32,
     node: NodeHandle,
-    leads: watch::Receiver<Leads>,
+    leads: watch::Receiver<LedPartitions>,
     jobs: mpsc::Receiver<Job>,
     core: Groups,
     commit_timeout_ms: u32,
@@ -82,7 +82,7 @@ impl Coordinator {
     pub(super) fn new(
         partition: i32,
         node: NodeHandle,
-        leads: watch::Receiver<Leads>,
+        leads: watch::Receiver<LedPartitions>,
         jobs: mpsc::Receiver<Job>,
         config: Config,
         commit_timeout: Duration,

@@ -49,7 +49,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::config::ServerConfig;
-use crate::runtime::{Leads, NodeHandle, Stopped};
+use crate::runtime::{LedPartitions, NodeHandle, Stopped};
 use coordinator::{Coordinator, Job};
 use topics::Topics;
 
@@ -62,7 +62,7 @@ const TOPICS_INTERVAL: Duration = Duration::from_millis(500);
 /// A handle to this broker's coordinators.
 #[derive(Debug)]
 pub(crate) struct Coordinators {
-    leads: watch::Receiver<Leads>,
+    leads: watch::Receiver<LedPartitions>,
     routes: Arc<Routes>,
     /// Asks the keeper to check for deleted topics now, and to signal when it has.
     checks: mpsc::Sender<oneshot::Sender<()>>,
@@ -143,7 +143,7 @@ impl Coordinators {
 /// Starts coordinators for the partitions this broker leads, and checks for deleted topics.
 struct CoordinatorManager {
     node: NodeHandle,
-    leads: watch::Receiver<Leads>,
+    leads: watch::Receiver<LedPartitions>,
     routes: Arc<Routes>,
     core: Config,
     commit_timeout: Duration,

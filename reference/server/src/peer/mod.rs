@@ -54,7 +54,7 @@ pub(crate) use directories::keep_assigned;
 use crate::api::forward::exchange;
 use crate::controllers::Address;
 use crate::runtime::{NodeHandle, Peers};
-use crate::translate::Speaker;
+use crate::translate::SenderInfo;
 
 /// Kinds of request that must not queue behind each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -115,7 +115,7 @@ impl RequestTimeouts {
 #[derive(Debug)]
 struct Shared {
     node: NodeHandle,
-    speaker: Speaker,
+    speaker: SenderInfo,
     /// Without a quorum, controllers are brokers.
     has_quorum: bool,
     /// The listener at which brokers reach each other.
@@ -146,7 +146,7 @@ impl TcpPeers {
     /// Creates this node's peers. Lanes run on the current runtime, and each holds `running` until it ends.
     pub(crate) fn new(
         node: NodeHandle,
-        speaker: Speaker,
+        speaker: SenderInfo,
         config: &NodeConfig,
         inter_broker: Option<String>,
         connection_setup_timeout: Duration,

@@ -14,11 +14,11 @@ use highwater_node::{FetchRanges, Node};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::catalog::Catalog;
-use super::leads::{Leads, Term};
+use super::leads::{LedPartitions, Term};
 use crate::controllers::Controllers;
 
 /// A closure that reads the node.
-type Look = Box<dyn FnOnce(&Node<RealDisk>) + Send>;
+type Inspection = Box<dyn FnOnce(&Node<RealDisk>) + Send>;
 
 /// A closure that mutates the node, given the node's time.
 type Call = Box<dyn FnOnce(&mut Node<RealDisk>, Instant) + Send>;
@@ -41,7 +41,7 @@ pub(super) enum Job {
         reply: oneshot::Sender<(ClientResponse, FetchRanges)>,
     },
     /// Look.
-    Look(Look),
+    Look(Inspection),
     /// Mutate the node.
     Call(Call),
     /// Stop as in a crash, without sending or writing anything.
@@ -55,7 +55,7 @@ pub(super) enum Job {
 pub struct NodeHandle {
     jobs: mpsc::Sender<Job>,
     tokens: Arc<AtomicU64>,
-    leads: watch::Receiver<Leads>,
+    leads: watch::Receiver<LedPartitions>,
     catalog: watch::Receiver<Catalog>,
     /// The controllers' addresses.
     pub(crate) controllers: Arc<Controllers>,
@@ -84,7 +84,7 @@ pub struct Pending<R = ClientResponse> {
 impl NodeHandle {
     pub(super) fn new(
         jobs: mpsc::Sender<Job>,
-        leads: watch::Receiver<Leads>,
+        leads: watch::Receiver<LedPartitions>,
         catalog: watch::Receiver<Catalog>,
         controllers: Arc<Controllers>,
     ) -> Self {
@@ -111,7 +111,7 @@ impl NodeHandle {
     }
 
     /// What the broker leads of `__consumer_offsets`.
-    pub(crate) fn leads(&self) -> watch::Receiver<Leads> {
+    pub(crate) fn leads(&self) -> watch::Receiver<LedPartitions> {
         self.leads.clone()
     }
 

@@ -16,7 +16,7 @@ pub(crate) use highwater_core::controller::OFFSETS_TOPIC;
 
 /// The `__consumer_offsets` partitions that this broker leads.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Leads {
+pub(crate) struct LedPartitions {
     /// The topic's id; zero if there is no such topic.
     pub(crate) topic: Uuid,
     /// How many partitions the topic has.
@@ -34,7 +34,7 @@ pub(crate) struct Term {
     pub(crate) epoch: Epoch,
 }
 
-impl Leads {
+impl LedPartitions {
     /// The term of a partition of the topic, if this broker leads it.
     pub(crate) fn term(&self, partition: i32) -> Option<Term> {
         let epoch = *self.epochs.get(&partition)?;
@@ -68,14 +68,14 @@ impl Term {
 /// Publishes leadership changes.
 #[derive(Debug)]
 pub(super) struct Observer {
-    leads: watch::Sender<Leads>,
+    leads: watch::Sender<LedPartitions>,
     /// The applied metadata offset and broker epoch at the last check.
     seen: Option<(Offset, Option<i64>)>,
 }
 
 impl Observer {
-    pub(super) fn new() -> (Self, watch::Receiver<Leads>) {
-        let (leads, receiver) = watch::channel(Leads::default());
+    pub(super) fn new() -> (Self, watch::Receiver<LedPartitions>) {
+        let (leads, receiver) = watch::channel(LedPartitions::default());
         (Self { leads, seen: None }, receiver)
     }
 
@@ -86,7 +86,7 @@ impl Observer {
             return;
         }
         self.seen = Some(seen);
-        let now = Leads::of(node);
+        let now = LedPartitions::of(node);
         self.leads.send_if_modified(|leads| {
             let changed = *leads != now;
             if changed {

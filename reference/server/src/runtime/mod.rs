@@ -27,6 +27,6 @@ mod task;
 mod trace;
 
 pub use handle::{NodeHandle, Pending, Stopped};
-pub(crate) use leads::{Leads, OFFSETS_TOPIC, Term};
+pub(crate) use leads::{LedPartitions, OFFSETS_TOPIC, Term};
 pub use task::{NodeTask, Peers};
 pub(crate) use task::{now, spawn};

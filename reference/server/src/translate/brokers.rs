@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use highwater_core::collect::CollectTree;
 use highwater_core::controller::{
-    BrokerStanding, ControllerError, ControllerResponse, Endpoint, Heartbeat, RegisterBroker,
+    BrokerStatus, ControllerError, ControllerResponse, Endpoint, Heartbeat, RegisterBroker,
 };
 use highwater_core::partition::{
     AlterPartition, AlterPartitionResult, LeaderRecovery, PartitionError, PartitionState,
@@ -137,7 +137,7 @@ pub(crate) fn heartbeat_answer(answer: &ControllerResponse) -> BrokerHeartbeatRe
 
 /// Parses the wire response.
 pub(crate) fn heard(response: &BrokerHeartbeatResponse) -> ControllerResponse {
-    ControllerResponse::Heartbeat(accepted(response.error_code).map(|()| BrokerStanding {
+    ControllerResponse::Heartbeat(accepted(response.error_code).map(|()| BrokerStatus {
         caught_up: response.is_caught_up,
         fenced: response.is_fenced,
         should_shut_down: response.should_shut_down,

@@ -13,7 +13,7 @@ use highwater_wire::messages::fetch::request::{FetchPartition, FetchTopic, Forgo
 use highwater_wire::messages::fetch::response::{FetchableTopicResponse, LeaderIdAndEpoch, PartitionData};
 
 use super::quorum::whole;
-use super::{Speaker, Untranslatable, partition_error};
+use super::{SenderInfo, Untranslatable, partition_error};
 
 fn bytes_max(bytes: u32) -> i32 {
     i32::try_from(bytes).unwrap_or(i32::MAX)
@@ -21,7 +21,7 @@ fn bytes_max(bytes: u32) -> i32 {
 
 /// Builds the wire request. Partitions keep their order, and consecutive partitions of a topic share one
 /// entry.
-pub(crate) fn replica(asked: &ReplicaFetch, me: NodeId, speaker: &Speaker) -> fetch::FetchRequest {
+pub(crate) fn replica(asked: &ReplicaFetch, me: NodeId, speaker: &SenderInfo) -> fetch::FetchRequest {
     let mut topics: Vec<FetchTopic> = Vec::new();
     for ReplicaFetchPartition { partition: id, fetch, log_start, max_bytes } in &asked.partitions {
         let partition = FetchPartition {

@@ -44,9 +44,9 @@ use highwater_wire::{ApiRequest, ErrorCode, Str};
 
 /// The details about itself that a node puts in its requests.
 #[derive(Debug, Clone)]
-pub(crate) struct Speaker {
+pub(crate) struct SenderInfo {
     /// The details for quorum members, some of which go in all requests.
-    pub(crate) quorum: kafka::Speaker,
+    pub(crate) quorum: kafka::SenderInfo,
     /// `node.id`.
     pub(crate) node: NodeId,
     /// The timeout for client requests forwarded to the controller, in milliseconds.
@@ -63,7 +63,7 @@ pub(crate) fn untranslatable<T>(what: impl Into<String>) -> Result<T, Untranslat
 /// Encodes a request to another node.
 pub(crate) fn encode(
     request: &PeerRequest,
-    speaker: &Speaker,
+    speaker: &SenderInfo,
     correlation: i32,
 ) -> Result<Frame, Untranslatable> {
     let asking = RequestEncoder { speaker, correlation };
@@ -163,7 +163,7 @@ fn decode_of_controller(
 
 /// A request being encoded.
 struct RequestEncoder<'a> {
-    speaker: &'a Speaker,
+    speaker: &'a SenderInfo,
     correlation: i32,
 }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use highwater_core::controller::{
-    BrokerStanding, ControllerError, ControllerRequest, ControllerResponse, Endpoint, Heartbeat,
+    BrokerStatus, ControllerError, ControllerRequest, ControllerResponse, Endpoint, Heartbeat,
     RegisterBroker,
 };
 use highwater_core::partition::{
@@ -28,13 +28,13 @@ use proptest::option;
 use proptest::prelude::*;
 
 use super::quorum::QUORUM_ERRORS;
-use super::{PARTITION_ERRORS, Speaker, brokers, decode, encode, fetch, quorum};
+use super::{PARTITION_ERRORS, SenderInfo, brokers, decode, encode, fetch, quorum};
 
 const CORRELATION: i32 = 7;
 
-fn speaker() -> Speaker {
-    Speaker {
-        quorum: kafka::Speaker {
+fn speaker() -> SenderInfo {
+    SenderInfo {
+        quorum: kafka::SenderInfo {
             cluster: "cluster".into(),
             name: "node-4".into(),
             snapshot_bytes_max: 1 << 20,
@@ -399,7 +399,7 @@ proptest! {
         let request = ControllerRequest::Heartbeat(asked);
         let decoded = brokers::heartbeat_asked(&over_the_wire(&PeerRequest::Controller(request.clone())));
         prop_assert_eq!(decoded, asked);
-        let answer = ControllerResponse::Heartbeat(Ok(BrokerStanding { caught_up, fenced, should_shut_down }));
+        let answer = ControllerResponse::Heartbeat(Ok(BrokerStatus { caught_up, fenced, should_shut_down }));
         let response = brokers::heartbeat_answer(&answer);
         prop_assert_eq!(back_of_controller::<wire::BrokerHeartbeatRequest>(&request, &response), answer);
         let refusal = request.refused(ControllerError { code, message: String::new() });

@@ -8,7 +8,7 @@ use highwater_node::message::{Input as ToNode, PeerRequest, PeerResponse};
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::ControlledShutdownRequest;
 use highwater_zookeeper_mode::{
-    Agent, Config, Effect, Input, Op, Rules, StillLed, Watched, ZkRequest, ZkResponse, tree,
+    Agent, Config, Effect, Input, Op, Rules, RemainingPartitions, Watched, ZkRequest, ZkResponse, tree,
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -85,7 +85,7 @@ struct Driver {
     /// Controller requests awaiting a response.
     obeyed: HashMap<Token, oneshot::Sender<ErrorCode>>,
     /// Controlled shutdown requests awaiting a response.
-    stopping: HashMap<Token, oneshot::Sender<StillLed>>,
+    stopping: HashMap<Token, oneshot::Sender<RemainingPartitions>>,
     next: Token,
 }
 

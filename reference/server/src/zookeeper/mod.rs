@@ -27,7 +27,7 @@ use highwater_core::{NodeId, Uuid};
 use highwater_log::files::uuid;
 use highwater_node::message::PeerRequest;
 use highwater_wire::ErrorCode;
-use highwater_zookeeper_mode::{Input, Order, StillLed, tree};
+use highwater_zookeeper_mode::{Input, Order, RemainingPartitions, tree};
 use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, oneshot};
 use zookeeper_client::{Acls, Client, CreateMode, Error};
@@ -57,7 +57,7 @@ pub(crate) enum Job {
     /// A controller's request to this broker.
     Order(Order, oneshot::Sender<ErrorCode>),
     /// A controlled shutdown request from a broker with this broker epoch.
-    Shutdown(NodeId, i64, oneshot::Sender<StillLed>),
+    Shutdown(NodeId, i64, oneshot::Sender<RemainingPartitions>),
     /// A session has started.
     Session(Client),
     /// Delete this broker's znodes and exit.
@@ -85,7 +85,7 @@ impl Handle {
 
     /// Asks the controller to move the leaderships of a broker that is shutting down. `None` if the agent has
     /// stopped.
-    pub(crate) async fn shut_down(&self, broker: NodeId, broker_epoch: i64) -> Option<StillLed> {
+    pub(crate) async fn shut_down(&self, broker: NodeId, broker_epoch: i64) -> Option<RemainingPartitions> {
         let (reply, answer) = oneshot::channel();
         self.jobs.send(Job::Shutdown(broker, broker_epoch, reply)).ok()?;
         answer.await.ok()
@@ -103,12 +103,12 @@ impl Handle {
 
 /// Routes requests to other nodes. If the cluster has no quorum, controller requests go to the agent.
 #[derive(Debug)]
-pub(crate) struct Ways {
+pub(crate) struct Routes {
     pub(crate) tcp: TcpPeers,
     pub(crate) agent: Option<Handle>,
 }
 
-impl Peers for Ways {
+impl Peers for Routes {
     fn send(&mut self, to: NodeId, correlation: u64, request: PeerRequest) {
         match (&self.agent, request) {
             (Some(agent), PeerRequest::Controller(request)) => {

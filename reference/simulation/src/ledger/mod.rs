@@ -31,7 +31,7 @@ pub(crate) const METADATA: LogIndex = 0;
 pub(crate) struct Ledger {
     pub(crate) ids: Vec<NodeId>,
     pub(crate) nodes: Vec<Member>,
-    pub(crate) logs: Vec<LogBook>,
+    pub(crate) logs: Vec<LogState>,
     index: FxHashMap<TopicPartition, LogIndex>,
     /// The committed metadata.
     pub(crate) image: Image,
@@ -75,7 +75,7 @@ pub(crate) struct Replica {
 
 /// The state of a log across all its replicas.
 #[derive(Debug, Default)]
-pub(crate) struct LogBook {
+pub(crate) struct LogState {
     /// `None` for the metadata log.
     pub(crate) partition: Option<TopicPartition>,
     /// Every batch that any node ever held, by base offset and epoch.
@@ -134,7 +134,7 @@ pub(crate) enum Loss {
 impl Ledger {
     pub(crate) fn new(ids: Vec<NodeId>, voters: NodeSet, min_isr: usize, elr: bool) -> Self {
         let nodes = ids.iter().map(|_| Member::default()).collect();
-        Self { ids, nodes, logs: vec![LogBook::default()], voters, min_isr, elr, ..Self::default() }
+        Self { ids, nodes, logs: vec![LogState::default()], voters, min_isr, elr, ..Self::default() }
     }
 
     /// The index of a log, assigning one if needed.
@@ -148,7 +148,7 @@ impl Ledger {
     /// The index of a partition's log, assigning one if needed.
     pub(crate) fn partition(&mut self, partition: TopicPartition) -> LogIndex {
         *self.index.entry(partition).or_insert_with(|| {
-            self.logs.push(LogBook { partition: Some(partition), ..LogBook::default() });
+            self.logs.push(LogState { partition: Some(partition), ..LogState::default() });
             self.logs.len() - 1
         })
     }
@@ -314,7 +314,7 @@ impl Ledger {
     }
 }
 
-impl LogBook {
+impl LogState {
     /// Whether it is a partition that exists and has had no allowed loss, so that all invariants apply.
     pub(crate) fn is_intact_partition(&self) -> bool {
         self.state.is_some() && self.tainted.is_none()

@@ -7,7 +7,7 @@ use highwater_core::Rng;
 use serde::{Deserialize, Serialize};
 
 use super::ScenarioOptions;
-use super::script::{Fault, Operation, ScriptEntry, Tail, What};
+use super::script::{Fault, Operation, ScriptEntry, Tail, ScriptAction};
 use super::rates::rates;
 use super::shape::{Disk, Limits, Network, NodeSetup, Rates, Shape, Timing, Topics, bound_us, plenty};
 use crate::random::{Draw, Purpose, keyed};
@@ -355,39 +355,39 @@ impl Drawing {
         Self { streams, nodes, brokers, rates }
     }
 
-    fn what(&self, kind: Kind, rng: &mut Rng) -> What {
+    fn what(&self, kind: Kind, rng: &mut Rng) -> ScriptAction {
         let rates = &self.rates;
         let node = *rng.one_of(&self.nodes);
         let broker = if self.brokers.is_empty() { node } else { *rng.one_of(&self.brokers) };
         let down_us = rng.below(bound_us(rates.down_ms_max));
         let name = |rng: &mut Rng| rng.below(NAMES) as u32;
         // The client for admin operations is numbered after all the others.
-        let admin = |wants: Operation| What::Operation { client: rates.clients, wants };
+        let admin = |wants: Operation| ScriptAction::Operation { client: rates.clients, wants };
         match kind {
             Kind::Cut | Kind::OneWayCut => {
                 let (from, to) = self.sides(rng);
                 let for_us = rng.below(bound_us(rates.cut_ms_max));
-                What::Fault(Fault::Cut { from, to, both_ways: kind == Kind::Cut, for_us })
+                ScriptAction::Fault(Fault::Cut { from, to, both_ways: kind == Kind::Cut, for_us })
             }
-            Kind::Crash => What::Fault(Fault::Crash { node, tail: Tail::Kept, down_us }),
-            Kind::PowerLoss => What::Fault(Fault::Crash { node, tail: Tail::Lost, down_us }),
-            Kind::ShutDown => What::Fault(Fault::ShutDown { node, down_us }),
+            Kind::Crash => ScriptAction::Fault(Fault::Crash { node, tail: Tail::Kept, down_us }),
+            Kind::PowerLoss => ScriptAction::Fault(Fault::Crash { node, tail: Tail::Lost, down_us }),
+            Kind::ShutDown => ScriptAction::Fault(Fault::ShutDown { node, down_us }),
             Kind::Pause => {
-                What::Fault(Fault::Pause { node, for_us: rng.below(bound_us(rates.pause_ms_max)) })
+                ScriptAction::Fault(Fault::Pause { node, for_us: rng.below(bound_us(rates.pause_ms_max)) })
             }
-            Kind::Jump => What::Fault(Fault::Jump { node, by_us: rng.below(bound_us(rates.jump_ms_max)) }),
-            Kind::DiskFull => What::Fault(Fault::DiskFull { node: broker, for_us: down_us }),
-            Kind::FlushFails => What::Fault(Fault::FlushFails { node, down_us }),
-            Kind::ReadFails => What::Fault(Fault::ReadFails { node, down_us }),
-            Kind::Wipe => What::Fault(Fault::Wipe { node, down_us }),
+            Kind::Jump => ScriptAction::Fault(Fault::Jump { node, by_us: rng.below(bound_us(rates.jump_ms_max)) }),
+            Kind::DiskFull => ScriptAction::Fault(Fault::DiskFull { node: broker, for_us: down_us }),
+            Kind::FlushFails => ScriptAction::Fault(Fault::FlushFails { node, down_us }),
+            Kind::ReadFails => ScriptAction::Fault(Fault::ReadFails { node, down_us }),
+            Kind::Wipe => ScriptAction::Fault(Fault::Wipe { node, down_us }),
             Kind::Produce(client) => {
                 let acks = if rng.permille(rates.weak_acks_permille) { *rng.one_of(&[1, 1, 0]) } else { -1 };
                 let (partition, records) = (name(rng), rng.between(1, 4) as u32);
-                What::Operation { client, wants: Operation::Produce { partition, acks, records } }
+                ScriptAction::Operation { client, wants: Operation::Produce { partition, acks, records } }
             }
             Kind::Consume(client) => {
                 let wants = Operation::Consume { partition: name(rng), from_start: rng.permille(100) };
-                What::Operation { client, wants }
+                ScriptAction::Operation { client, wants }
             }
             Kind::CreateTopic => admin(Operation::CreateTopic { partitions: rng.between(1, 2) as u32 }),
             Kind::DeleteTopic => admin(Operation::DeleteTopic { topic: name(rng) }),

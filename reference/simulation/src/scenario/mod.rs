@@ -11,7 +11,7 @@ mod shape;
 
 pub(crate) use draw::Drawing;
 pub use draw::Profile;
-pub use script::{Fault, FaultKind, MessageFault, MessageFaultKind, Operation, ScriptEntry, Tail, What};
+pub use script::{Fault, FaultKind, MessageFault, MessageFaultKind, Operation, ScriptEntry, Tail, ScriptAction};
 pub(crate) use shape::bound_us;
 pub use shape::{Disk, Limits, Network, NodeSetup, Rates, Shape, Timing, Topics};
 
@@ -103,7 +103,5 @@ impl Scenario {
 
 // The former names.
 #[doc(hidden)]
-pub use {
-    MessageFault as Mischief, MessageFaultKind as MischiefKind, ScenarioOptions as Wishes,
-    ScriptEntry as Happening,
-};
+pub use {MessageFault as Mischief, MessageFaultKind as MischiefKind, ScenarioOptions as Wishes,
+    ScriptEntry as Happening, ScriptAction as What};

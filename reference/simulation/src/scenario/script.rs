@@ -12,13 +12,13 @@ pub struct ScriptEntry {
     /// The virtual time, in microseconds.
     pub at_us: u64,
     /// The fault or operation.
-    pub what: What,
+    pub what: ScriptAction,
 }
 
 /// A fault or a client operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum What {
+pub enum ScriptAction {
     /// A fault.
     Fault(Fault),
     /// A client operation.

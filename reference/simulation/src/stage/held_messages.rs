@@ -2,7 +2,7 @@
 
 use super::{Delivery, MessageKind, Stage};
 use crate::Violation;
-use crate::world::Way;
+use crate::world::Channel;
 
 impl Stage {
     /// Holds the next message of this kind from one node to another, until it is delivered or dropped.
@@ -38,7 +38,7 @@ impl Stage {
         self.act(|world| world.deliver_held(way))
     }
 
-    fn way(&self, letter: MessageKind, from: i32, to: i32) -> Option<Way> {
+    fn way(&self, letter: MessageKind, from: i32, to: i32) -> Option<Channel> {
         Some((letter, self.world.index(from)?, self.world.index(to)?))
     }
 }

@@ -165,7 +165,7 @@ impl World {
         let (id, number) = (client.id, client.number);
         let waits = !matches!(wants, ClientGoal::Append { acks: 0, .. });
         client.asking = waits.then_some(InFlightRequest { number, since_us: self.lab.now.0, wants });
-        self.send_client(id, number, Event::Asked { to: node, client: id, number, request: request.into() });
+        self.send_client(id, number, Event::Requested { to: node, client: id, number, request: request.into() });
         if waits {
             let patience = self.scenario.shape.timing.client_timeout * 1_000;
             self.lab.schedule_in(patience, Event::GivesUp { client: id, number });

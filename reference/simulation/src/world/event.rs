@@ -18,7 +18,7 @@ pub(crate) enum Event {
     /// A request's connection turns out to be broken.
     Failed { to: usize, life: u32, correlation: u64 },
     /// A client request arrives.
-    Asked { to: usize, client: u32, number: u64, request: Box<ClientRequest> },
+    Requested { to: usize, client: u32, number: u64, request: Box<ClientRequest> },
     /// A probe arrives, posing as a request from another node.
     Probed { to: usize, from: NodeId, number: u64, request: Box<PeerRequest> },
     /// A response arrives at a client.
@@ -80,7 +80,7 @@ impl Event {
         match self {
             Event::Message(Message { to, .. })
             | Event::Failed { to, .. }
-            | Event::Asked { to, .. }
+            | Event::Requested { to, .. }
             | Event::Probed { to, .. } => Some(*to),
             Event::Timer { node, .. }
             | Event::Flushed { node, .. }
@@ -107,7 +107,7 @@ impl World {
             Event::Failed { to, correlation, .. } => {
                 format!("{} learns that request {correlation} failed", name(to))
             }
-            Event::Asked { to, client, request, .. } => {
+            Event::Requested { to, client, request, .. } => {
                 format!("client {client} -> {} {}", name(to), brief(request))
             }
             Event::Probed { to, from, request, .. } => {

@@ -50,7 +50,7 @@ impl World {
         self.send_client(
             GUEST,
             number,
-            Event::Asked { to: node, client: GUEST, number, request: request.into() },
+            Event::Requested { to: node, client: GUEST, number, request: request.into() },
         );
         let is_answered = move |world: &World| world.guest.answers.contains_key(&number);
         self.wait(within_us, |world| is_answered(world) || !world.lab.lives(node, life))?;

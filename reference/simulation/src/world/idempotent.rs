@@ -115,7 +115,7 @@ impl World {
         let (rates, mut rng) = (&self.scenario.shape.rates, self.rng_of(index, 2));
         if rng.permille(rates.copies_permille) {
             let Client { id: client, number, .. } = self.clients[index];
-            let copy = Event::Asked { to: leader, client, number, request: request.into() };
+            let copy = Event::Requested { to: leader, client, number, request: request.into() };
             self.lab.schedule_in(rng.below(bound_us(rates.copies_ms_max)), copy);
         }
     }

@@ -39,10 +39,10 @@ use crate::{Invariant, Violation};
 use client::Client;
 use event::{Event, Message};
 pub use monitor::{Moment, Monitor, Snapshot};
-pub(crate) use network::Way;
+pub(crate) use network::Channel;
 pub use network::{Delivery, MessageKind};
 use node::Running;
-pub(crate) use recovery_times::{Seen, Standing};
+pub(crate) use recovery_times::{Seen, ClusterRoles};
 
 /// How long a cluster may take to form, in microseconds.
 const FORMING_US: u64 = 60_000_000;
@@ -76,7 +76,7 @@ pub(crate) struct World {
     /// The client of a stage.
     guest: external_client::ExternalClient,
     /// Held messages between nodes.
-    pub(crate) holds: Holds<Way, Message>,
+    pub(crate) holds: Holds<Channel, Message>,
     /// Latency measurements, if requested.
     watch: Option<recovery_times::Watch>,
     monitored: Option<monitor::Monitored>,

@@ -54,7 +54,7 @@ pub enum Delivery {
 }
 
 /// A kind of message, with the indices of its sender and receiver.
-pub(crate) type Way = (MessageKind, usize, usize);
+pub(crate) type Channel = (MessageKind, usize, usize);
 
 impl World {
     /// Enables message faults, and restarts message numbering.
@@ -121,7 +121,7 @@ impl World {
     }
 
     /// Delivers the oldest such held message.
-    pub(crate) fn deliver_held(&mut self, way: Way) -> Result<Delivery, Violation> {
+    pub(crate) fn deliver_held(&mut self, way: Channel) -> Result<Delivery, Violation> {
         let Some(message) = self.holds.release(&way) else { return Ok(Delivery::NoneKept) };
         if matches!(message.body, Body::Response(_)) && !self.lab.lives(message.to, message.life) {
             return Ok(Delivery::NobodyAsks);

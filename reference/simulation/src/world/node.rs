@@ -13,7 +13,7 @@ use super::event::{Body, Event, Message};
 use super::{Part, World};
 use crate::random::{Draw, Purpose, keyed};
 use crate::ledger;
-use crate::scenario::{Scenario, What};
+use crate::scenario::{Scenario, ScriptAction};
 use crate::violation::Check;
 use crate::{Invariant, Violation};
 
@@ -151,11 +151,11 @@ impl World {
             | Event::Reads { node, life, .. }
             | Event::Killed { node, life, .. }
                 if !self.lab.lives(node, life) => {}
-            Event::Asked { to, .. } | Event::Probed { to, .. } if !self.nodes[to].is_up() => {}
+            Event::Requested { to, .. } | Event::Probed { to, .. } if !self.nodes[to].is_up() => {}
             Event::Start { node } => self.start(node)?,
             Event::Message(message) => self.arrive(message)?,
             Event::Failed { to, correlation, .. } => self.input(to, Input::Failed { correlation })?,
-            Event::Asked { to, client, number, request } => {
+            Event::Requested { to, client, number, request } => {
                 let token = self.token(to, Requester::Client { client, number });
                 self.input(to, Input::Client { token, request: *request })?;
             }
@@ -186,8 +186,8 @@ impl World {
                 self.count();
                 self.done.push((*happening).clone());
                 match happening.what {
-                    What::Fault(fault) => self.fault(fault)?,
-                    What::Operation { client, wants } => self.operate(client, wants),
+                    ScriptAction::Fault(fault) => self.fault(fault)?,
+                    ScriptAction::Operation { client, wants } => self.operate(client, wants),
                 }
             }
         }

@@ -7,7 +7,7 @@ use crate::scenario::ScriptEntry;
 
 /// The roles once the cluster has formed, by `node.id`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct ClusterRoles {
     /// The quorum leader.
     pub(crate) controller: i32,
     /// The other controllers.
@@ -76,7 +76,7 @@ impl World {
     pub(crate) fn watch(
         &mut self,
         wrong_us: u64,
-        happens: impl FnOnce(&Standing) -> Vec<ScriptEntry>,
+        happens: impl FnOnce(&ClusterRoles) -> Vec<ScriptEntry>,
     ) -> Result<Seen, Violation> {
         self.form()?;
         let source: Source = Box::new(happens(&self.standing()).into_iter());
@@ -106,14 +106,14 @@ impl World {
         })
     }
 
-    fn standing(&self) -> Standing {
+    fn standing(&self) -> ClusterRoles {
         let id = |node: usize| self.ledger.ids[node].0;
         let controller = self.ledger.presumed_leaders(METADATA).next().map_or(-1, |(node, _)| id(node));
         let state = self.ledger.logs.get(METADATA + 1).and_then(|log| log.state.as_ref());
         let leader = state.and_then(|state| state.leader).map_or(-1, |leader| leader.0);
         let replicas = state.map_or(&[][..], |state| &state.replicas).iter().map(|replica| replica.0);
         let voters = self.scenario.shape.nodes.iter().filter(|node| node.controller).map(|node| node.id);
-        Standing {
+        ClusterRoles {
             controller,
             voters: voters.filter(|&voter| voter != controller).collect(),
             leader,

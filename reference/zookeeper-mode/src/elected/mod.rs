@@ -31,12 +31,12 @@ use highwater_wire::ErrorCode;
 
 use crate::agent::{Config, Out};
 use crate::member::Win;
-use crate::message::{Effect, Op, StillLed, Watched, ZkRequest, ZkResponse};
+use crate::message::{Effect, Op, RemainingPartitions, Watched, ZkRequest, ZkResponse};
 use crate::rules::{EpochSource, Rules, StaleVersion, TreeFence};
 use crate::tree;
 use restore::{Restore, Restored};
 use notify::{Changes, RequestBuilder};
-use write::{Notes, Writer, transactions};
+use write::{UntrackedZnodes, Writer, transactions};
 
 /// The delay before the tree is reloaded after a failure.
 const RETRY: Duration = Duration::from_millis(50);
@@ -96,7 +96,7 @@ pub(crate) struct Deposed;
 struct Active {
     core: Controller,
     image: Image,
-    notes: Notes,
+    notes: UntrackedZnodes,
     live: BTreeMap<NodeId, Live>,
     waits_for_brokers: bool,
     queue: VecDeque<Vec<MetadataRecord>>,
@@ -478,7 +478,7 @@ impl Active {
 
     /// The partitions that a broker still leads and that others could lead. The decision is already written
     /// at this point.
-    fn still_led(&self, broker: NodeId, response: &ControllerResponse) -> StillLed {
+    fn still_led(&self, broker: NodeId, response: &ControllerResponse) -> RemainingPartitions {
         if let ControllerResponse::Heartbeat(Err(error)) = response {
             return Err(ErrorCode(error.code));
         }

@@ -20,7 +20,7 @@ use highwater_core::controller::{
 use highwater_core::partition::{LeaderRecovery, PartitionState};
 use highwater_core::{NodeId, Rng, Uuid};
 
-use super::write::Notes;
+use super::write::UntrackedZnodes;
 use super::{Live, registration};
 use crate::agent::Out;
 use crate::message::{Mode, Node, Op, ZkRequest, ZkResponse};
@@ -50,7 +50,7 @@ struct Found {
     configs: Vec<(ConfigKey, BTreeMap<String, String>)>,
     next_producer_id: i64,
     deletions: Vec<String>,
-    notes: Notes,
+    notes: UntrackedZnodes,
 }
 
 #[derive(Debug)]
@@ -66,7 +66,7 @@ pub(crate) struct Restored {
     pub(crate) live: BTreeMap<NodeId, Live>,
     /// Dead brokers that lead partitions or are in their ISRs.
     pub(crate) gone: Vec<NodeId>,
-    pub(crate) notes: Notes,
+    pub(crate) notes: UntrackedZnodes,
     /// Operations that add what is missing from the tree.
     pub(crate) repairs: Vec<Op>,
     /// Topics marked for deletion.

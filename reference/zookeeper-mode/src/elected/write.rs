@@ -24,7 +24,7 @@ const PRODUCER_IDS: i64 = 1_000;
 
 /// Existing znodes that the image does not track.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Notes {
+pub(crate) struct UntrackedZnodes {
     /// Topics that have a configuration znode.
     pub(crate) topic_configs: BTreeSet<String>,
     /// Brokers that have a configuration znode. The empty name stands for all brokers.
@@ -36,7 +36,7 @@ pub(crate) struct Notes {
 /// Converts records to operations.
 pub(crate) struct Writer<'a> {
     pub(crate) image: &'a mut Image,
-    pub(crate) notes: &'a mut Notes,
+    pub(crate) notes: &'a mut UntrackedZnodes,
     pub(crate) changes: &'a mut Changes,
     pub(crate) controller_epoch: i32,
     pub(crate) ops: Vec<Op>,

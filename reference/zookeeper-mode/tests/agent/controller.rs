@@ -1,7 +1,7 @@
 //! Tests how ZooKeeper-mode brokers and their controller behave, and what they write to the tree.
 
 use highwater_core::controller::{
-    BrokerStanding, ConfigChange, ConfigOperation, ConfigResource, ControllerRequest, ControllerResponse,
+    BrokerStatus, ConfigChange, ConfigOperation, ConfigResource, ControllerRequest, ControllerResponse,
     TopicReference,
 };
 use highwater_core::{NodeId, Uuid};
@@ -136,7 +136,7 @@ fn lost_answer_makes_the_controller_read_the_tree_and_go_on() {
 fn broker_that_wants_to_stop_leads_nothing_any_more_when_it_may() {
     let mut world = with_topic(3, &[&[2, 3, 1]]);
     let stands = world.heartbeat(2, true);
-    let expected = BrokerStanding { caught_up: true, fenced: false, should_shut_down: true };
+    let expected = BrokerStatus { caught_up: true, fenced: false, should_shut_down: true };
     assert_eq!(stands, Some(ControllerResponse::Heartbeat(Ok(expected))));
     assert_eq!(world.state("t"), (3, vec![3, 1]));
 }

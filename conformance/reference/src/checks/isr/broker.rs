@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_conformance_suite::checks::Outcome;
 use highwater_conformance_suite::{checks, ensure};
-use highwater_core::controller::{BrokerStanding, Controller, Heartbeat, Image};
+use highwater_core::controller::{BrokerStatus, Controller, Heartbeat, Image};
 use highwater_core::partition::{PartitionState, Role};
 use highwater_core::{Instant, NodeId, Offset};
 
@@ -174,7 +174,7 @@ pub(crate) struct ReceivedHeartbeat {
 pub(crate) struct HeartbeatResult {
     pub(crate) heartbeat: ReceivedHeartbeat,
     /// `None` for an error.
-    pub(crate) response: Option<BrokerStanding>,
+    pub(crate) response: Option<BrokerStatus>,
     pub(crate) is_fenced: bool,
 }
 

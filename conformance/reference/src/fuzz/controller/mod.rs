@@ -13,7 +13,7 @@ use highwater_core::controller::{
 };
 use highwater_core::{Epoch, Extent, Instant, Offset, Rng, Token};
 
-use super::{Chance, CheckResult, ms};
+use super::{FuzzRng, CheckResult, ms};
 use crate::checks::controller::decision::{Decision, Input};
 use crate::checks::controller::log::{Batch, Reply, ReportedChanges, Standby, WaitingRequest, Written};
 use crate::checks::controller::model::{Context, ELR, Expected, Model};
@@ -34,7 +34,7 @@ struct DueResponse {
 }
 
 struct Run<'a> {
-    chance: &'a mut Chance,
+    chance: &'a mut FuzzRng,
     rules: Rules,
     core: Controller,
     now: Instant,
@@ -57,7 +57,7 @@ struct Run<'a> {
     replies: Vec<(Token, ControllerResponse)>,
 }
 
-pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
+pub(super) fn run(rules: Rules, chance: &mut FuzzRng) -> CheckResult {
     let version = chance.pick(&[11, 12, 13, 16, 17, 22, 23, 23, 25, 25, 25, 25, 30, 30]);
     let mut features = BTreeMap::from([(MetadataVersion::FEATURE.to_owned(), version)]);
     if version >= 23 && !chance.one_in(6) {

@@ -12,7 +12,7 @@ use highwater_core::partition::{
 };
 use highwater_core::{Instant, LogView, NodeId, Offset, Token};
 
-use super::{Chance, CheckResult, ms};
+use super::{FuzzRng, CheckResult, ms};
 use crate::checks::isr::broker::Expiry;
 use crate::checks::isr::model::Model;
 use crate::checks::isr::proposal::KeptFollower;
@@ -46,7 +46,7 @@ enum Step {
 }
 
 struct Run<'a> {
-    chance: &'a mut Chance,
+    chance: &'a mut FuzzRng,
     rules: Rules,
     replicas: Vec<NodeId>,
     core: Partition,
@@ -56,7 +56,7 @@ struct Run<'a> {
     positions: Vec<(NodeId, PartitionFetch)>,
 }
 
-pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
+pub(super) fn run(rules: Rules, chance: &mut FuzzRng) -> CheckResult {
     let config = Config {
         me: ME,
         broker_epoch: 0,

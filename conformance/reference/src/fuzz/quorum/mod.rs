@@ -10,7 +10,7 @@ use highwater_core::quorum::{
 };
 use highwater_core::{Epoch, Extent, Instant, LogView, NodeId, Offset, Rng, Uuid};
 
-use super::{Chance, CheckResult, Wait, ms};
+use super::{FuzzRng, CheckResult, Wait, ms};
 use crate::checks::kraft::commit::{Append, LogAppend};
 use crate::checks::kraft::epoch::Start;
 use crate::checks::kraft::model::{EpochHistory, Model, RoleHistory};
@@ -31,7 +31,7 @@ enum Step {
 }
 
 struct Run<'a> {
-    chance: &'a mut Chance,
+    chance: &'a mut FuzzRng,
     rules: Rules,
     core: Quorum,
     model: Model,
@@ -44,7 +44,7 @@ pub(super) fn key(id: i32) -> ReplicaKey {
     ReplicaKey { id: NodeId(id), directory: Uuid(100 + id as u128) }
 }
 
-pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
+pub(super) fn run(rules: Rules, chance: &mut FuzzRng) -> CheckResult {
     let count = chance.pick(&[1, 2, 3, 3, 3, 4, 4, 5]);
     let own = key(chance.between(1, count.into()) as i32);
     let me = match chance.below(10) {
@@ -136,7 +136,7 @@ fn open(
     started(Quorum::open(config.clone(), rules, saved, log.clone(), snapshot, Rng::new(now.0), now))
 }
 
-fn refuses_bad_starts(config: &Config, rules: Rules, chance: &mut Chance) -> CheckResult {
+fn refuses_bad_starts(config: &Config, rules: Rules, chance: &mut FuzzRng) -> CheckResult {
     let (mut config, mut saved) = (Config { me: key(1), ..config.clone() }, ElectionState::default());
     let (mut log, mut snapshot) = (LogView::default(), None);
     config.voters = vec![key(1), key(2)];

@@ -15,7 +15,7 @@ use highwater_core::quorum::{
 use highwater_core::{Instant, LogView, NodeId, Offset, Rng, Uuid};
 
 use super::quorum::{NODE, key, started};
-use super::{Chance, CheckResult, Cores, Wait, ms};
+use super::{FuzzRng, CheckResult, Cores, Wait, ms};
 use crate::checks::kraft::names;
 use crate::checks::kraft::vote::ElectionSaved;
 use crate::checks::kraft::voters::{OpeningRecords, ReceivedVoters, set_below};
@@ -47,7 +47,7 @@ struct LeaderState {
 }
 
 struct Run<'a> {
-    chance: &'a mut Chance,
+    chance: &'a mut FuzzRng,
     cores: Cores,
     config: Config,
     /// Its history covers the whole log, and starts with the voter set of the last installed snapshot.
@@ -68,7 +68,7 @@ struct Run<'a> {
     sent: Vec<(NodeId, Request)>,
 }
 
-pub(super) fn run(cores: Cores, chance: &mut Chance) -> CheckResult {
+pub(super) fn run(cores: Cores, chance: &mut FuzzRng) -> CheckResult {
     let me = key(chance.between(1, NODES.into()) as i32);
     let first: Vec<ReplicaKey> = (1..=chance.between(1, 4) as i32).map(key).collect();
     let mut config = Config::new(me, Vec::new());

@@ -6,7 +6,7 @@ use highwater_conformance_suite::checks::Observation;
 use highwater_core::zab::{self, Config, Epochs, History, OpenError, Rules, Saved, Zab};
 use highwater_core::{Instant, ServerId, Zxid};
 
-use super::{Chance, CheckResult, ms};
+use super::{FuzzRng, CheckResult, ms};
 use crate::checks::zab::liveness::TimerExpiry;
 use crate::checks::zab::log::{Replay, Start};
 use crate::checks::zab::model::{
@@ -14,7 +14,7 @@ use crate::checks::zab::model::{
 };
 
 struct Run<'a> {
-    chance: &'a mut Chance,
+    chance: &'a mut FuzzRng,
     rules: Rules,
     core: Zab,
     model: Model,
@@ -22,7 +22,7 @@ struct Run<'a> {
     links: u64,
 }
 
-pub(super) fn run(rules: Rules, chance: &mut Chance) -> CheckResult {
+pub(super) fn run(rules: Rules, chance: &mut FuzzRng) -> CheckResult {
     let voters = [130, 1, 255, 66, 3].map(ServerId)[..chance.pick(&[1, 2, 3, 3, 3, 4, 5])].to_vec();
     let me = if chance.one_in(8) { OBSERVER } else { chance.pick(&voters) };
     let mut config = Config::new(me, voters);
@@ -62,7 +62,7 @@ fn open(config: &Config, rules: Rules, saved: Saved, now: Instant) -> CheckResul
 }
 
 /// Tries to start with an invalid configuration or invalid files.
-fn start_badly(config: &Config, rules: Rules, chance: &mut Chance) -> CheckResult {
+fn start_badly(config: &Config, rules: Rules, chance: &mut FuzzRng) -> CheckResult {
     let (mut config, mut saved) = (config.clone(), Saved::default());
     match chance.below(5) {
         0 => (config.me, config.participants) = (OBSERVER, Vec::new()),

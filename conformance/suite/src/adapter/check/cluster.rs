@@ -1,14 +1,14 @@
 //! The adapter checks for a cluster of brokers, in order.
 
-use super::{ALL, Inspector, ONE, Tried, WITHIN_MS};
+use super::{ALL, Inspector, ONE, CheckResult, WITHIN_MS};
 use crate::scenario::{Kind, Member, MessageSelector};
 use crate::targets::cluster::{Acks, PartitionView, ReplicaView, Topic};
-use crate::targets::probe::{Landmark, ProbeRequest, ProbeResponse};
+use crate::targets::probe::{ProbeParameter, ProbeRequest, ProbeResponse};
 use crate::targets::{Capability as C, Setup};
 
 use super::super::cluster::addresses;
 use super::super::protocol::Act;
-use super::super::{ClusterAct, GroundAct};
+use super::super::{ClusterAct, EnvironmentAct};
 
 fn topic(name: &str) -> Topic {
     Topic { name: name.to_owned(), replicas: ALL.to_vec(), min_isr: 2, unclean: None }
@@ -24,7 +24,7 @@ fn consume(node: Option<Member>) -> Act {
 
 impl Inspector {
     /// Checks an adapter whose brokers the suite connects to directly.
-    fn try_faults_alone(&mut self) -> Tried<()> {
+    fn try_faults_alone(&mut self) -> CheckResult<()> {
         self.part = "kafka-protocol: addresses and faults";
         if let Some(listed) = self.get::<Vec<String>>(Act::Brokers)?
             && let Err(expected) = addresses(&listed, ALL.len())
@@ -33,8 +33,8 @@ impl Inspector {
         }
         let (node, from, to) = (ONE, ONE, ALL[1]);
         let faults: [(C, Vec<Act>); 6] = [
-            (C::Pauses, vec![GroundAct::Pause { node }.into(), GroundAct::Resume { node }.into()]),
-            (C::Links, vec![GroundAct::Cut { from, to }.into(), GroundAct::Heal { from, to }.into()]),
+            (C::Pauses, vec![EnvironmentAct::Pause { node }.into(), EnvironmentAct::Resume { node }.into()]),
+            (C::Links, vec![EnvironmentAct::Cut { from, to }.into(), EnvironmentAct::Heal { from, to }.into()]),
             (C::GracefulStop, vec![Act::Stop { node }, Act::Start { node }]),
             (C::Processes, vec![Act::Kill { node }, Act::Start { node }]),
             (C::LostTails, vec![Act::Crash { node }, Act::Start { node }]),
@@ -48,7 +48,7 @@ impl Inspector {
         Ok(())
     }
 
-    pub(super) fn try_cluster(&mut self) -> Tried<()> {
+    pub(super) fn try_cluster(&mut self) -> CheckResult<()> {
         self.part = "cluster: a topic, written and read";
         let setup = Setup { cluster: ALL.to_vec(), seed: 1, ..Setup::default() };
         if !self.build_of(&setup)? {
@@ -87,28 +87,28 @@ impl Inspector {
             self.wait(ClusterAct::Ask { node: ONE, question }, &expected, |answer: &ProbeResponse| {
                 *answer == leads
             })?;
-            let landmark = Landmark::End;
+            let landmark = ProbeParameter::End;
             let asked = ClusterAct::Landmark { node: leader, topic: Some("t".to_owned()), landmark };
             self.wait(asked, "2, where the log ends", |end: &Option<i64>| *end == Some(2))?;
         }
         if self.has(C::LateMessages) {
             self.part = "late-messages: a fetch is held back";
             let post = MessageSelector { kind: Kind::Fetch, from: follower, to: leader };
-            self.done(GroundAct::Hold(post))?;
-            self.wait(GroundAct::Held(post), "1, as soon as it fetches", |held: &u64| *held == 1)?;
-            self.done(GroundAct::Release(post))?;
-            self.wait(GroundAct::Held(post), "0, since it was released", |held: &u64| *held == 0)?;
-            self.refused(GroundAct::Release(post), "none of these is held back")?;
+            self.done(EnvironmentAct::Hold(post))?;
+            self.wait(EnvironmentAct::Held(post), "1, as soon as it fetches", |held: &u64| *held == 1)?;
+            self.done(EnvironmentAct::Release(post))?;
+            self.wait(EnvironmentAct::Held(post), "0, since it was released", |held: &u64| *held == 0)?;
+            self.refused(EnvironmentAct::Release(post), "none of these is held back")?;
         }
         if self.has(C::Pauses) {
             self.part = "pauses: a follower pauses and resumes";
-            self.done(GroundAct::Pause { node: follower })?;
-            self.done(GroundAct::Resume { node: follower })?;
+            self.done(EnvironmentAct::Pause { node: follower })?;
+            self.done(EnvironmentAct::Resume { node: follower })?;
         }
         if self.has(C::Links) {
             self.part = "links: a follower's link to the leader is cut and healed";
-            self.done(GroundAct::Cut { from: follower, to: leader })?;
-            self.done(GroundAct::Heal { from: follower, to: leader })?;
+            self.done(EnvironmentAct::Cut { from: follower, to: leader })?;
+            self.done(EnvironmentAct::Heal { from: follower, to: leader })?;
         }
         let ways = [
             (C::Processes, "processes: a node stops and restarts", Act::Kill { node: leader }),
@@ -137,7 +137,7 @@ impl Inspector {
         Ok(())
     }
 
-    fn writes(&mut self, values: &[&str], offsets: &[u64]) -> Tried<()> {
+    fn writes(&mut self, values: &[&str], offsets: &[u64]) -> CheckResult<()> {
         let values = values.iter().map(|value| (*value).to_owned()).collect();
         let (topic, acks) = ("t".to_owned(), Acks::All);
         let act = ClusterAct::Produce { node: None, topic, acks, values, within_ms: WITHIN_MS };
@@ -149,7 +149,7 @@ impl Inspector {
 
     /// Waits for a leader and for all replicas except `down` to be in sync, and returns the node's view of
     /// the topic.
-    fn led(&mut self, node: Member, down: Option<Member>) -> Tried<Option<PartitionView>> {
+    fn led(&mut self, node: Member, down: Option<Member>) -> CheckResult<Option<PartitionView>> {
         let in_sync: Vec<Member> = ALL.into_iter().filter(|member| Some(*member) != down).collect();
         let names: Vec<String> = in_sync.iter().map(Member::to_string).collect();
         let expected = format!("a leader, and {} in sync", names.join(", "));

@@ -2,9 +2,9 @@
 
 use super::super::protocol::Act;
 use super::super::{EnsembleAct, ReportedLeadership};
-use super::{ALL, Inspector, LOOKS_MAX, ONE, Tried, WITHIN_MS, others};
+use super::{ALL, Inspector, LOOKS_MAX, ONE, CheckResult, WITHIN_MS, others};
 use crate::scenario::{Change, Client, Member, Role};
-use crate::targets::ensemble::{ServerView, Standing, ZabView, Znode};
+use crate::targets::ensemble::{ServerView, CandidateStatus, ZabView, Znode};
 use crate::targets::{Capability as C, Setup};
 
 const FIRST: Client = Client(1);
@@ -28,7 +28,7 @@ fn znode(node: Member, path: &str) -> Act {
 }
 
 impl Inspector {
-    pub(super) fn try_ensemble(&mut self) -> Tried<()> {
+    pub(super) fn try_ensemble(&mut self) -> CheckResult<()> {
         let setup = Setup { ensemble: ALL.to_vec(), seed: 1, ..Setup::default() };
         if self.has(C::Ensemble) {
             self.part = "ensemble: a tree, changed and read";
@@ -48,7 +48,7 @@ impl Inspector {
         Ok(())
     }
 
-    fn tree(&mut self) -> Tried<()> {
+    fn tree(&mut self) -> CheckResult<()> {
         self.done(connect(FIRST))?;
         let zxid: Option<u64> = self.get(change(FIRST, create("/a", false)))?;
         let is_there = |znode: &Option<Znode>| {
@@ -71,7 +71,7 @@ impl Inspector {
     }
 
     /// Kills the leader and checks that another server leads a later epoch.
-    fn servers(&mut self) -> Tried<()> {
+    fn servers(&mut self) -> CheckResult<()> {
         let Some((leader, epoch)) = self.leader(&ALL)? else { return Ok(()) };
         if self.has(C::Epochs) {
             self.part = "epochs: what is on a server's disk";
@@ -93,7 +93,7 @@ impl Inspector {
     }
 
     /// Returns the leader among `nodes`, and the epoch of its last transaction.
-    fn leader(&mut self, nodes: &[Member]) -> Tried<Option<(Member, u64)>> {
+    fn leader(&mut self, nodes: &[Member]) -> CheckResult<Option<(Member, u64)>> {
         let so_far = self.report.findings.len();
         for _ in 0..LOOKS_MAX {
             for node in nodes {
@@ -115,9 +115,9 @@ impl Inspector {
         Ok(None)
     }
 
-    fn candidates(&mut self) -> Tried<()> {
-        let leads = |standing: &Standing| standing.leads.is_some();
-        let waits = |standing: &Standing| standing.offers && standing.leads.is_none();
+    fn candidates(&mut self) -> CheckResult<()> {
+        let leads = |standing: &CandidateStatus| standing.leads.is_some();
+        let waits = |standing: &CandidateStatus| standing.offers && standing.leads.is_none();
         self.done(EnsembleAct::Offer { client: FIRST })?;
         self.wait(EnsembleAct::Standing { client: FIRST }, "it to lead: it is the only candidate", leads)?;
         self.done(EnsembleAct::Offer { client: SECOND })?;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::super::protocol::{Act, ErrorKind};
-use super::super::{GroundAct, LiveAct, live, typed};
-use super::{ALL, Inspector, Tried, others};
+use super::super::{EnvironmentAct, LiveAct, live, typed};
+use super::{ALL, Inspector, CheckResult, others};
 use crate::scenario::{Member, Value};
 use crate::targets::live::{Status, Timing};
 use crate::targets::{Capability as C, Setup};
@@ -13,7 +13,7 @@ use crate::targets::{Capability as C, Setup};
 const ROUNDS: usize = 300;
 
 impl Inspector {
-    pub(super) fn try_live(&mut self) -> Tried<()> {
+    pub(super) fn try_live(&mut self) -> CheckResult<()> {
         self.part = "live: build, propose and status";
         self.sleeps = !self.has(C::Quorum);
         if !self.build_live()? {
@@ -34,13 +34,13 @@ impl Inspector {
         if self.has(C::Links) {
             self.part = "links: a node that is cut off learns nothing until it is healed";
             let links = || others.iter().flat_map(|other| [(node, *other), (*other, node)]);
-            let cuts = links().map(|(from, to)| GroundAct::Cut { from, to }.into());
-            let heals = links().map(|(from, to)| GroundAct::Heal { from, to }.into());
+            let cuts = links().map(|(from, to)| EnvironmentAct::Cut { from, to }.into());
+            let heals = links().map(|(from, to)| EnvironmentAct::Heal { from, to }.into());
             self.misses(node, cuts.collect(), heals.collect(), "cut")?;
         }
         if self.has(C::Pauses) {
             self.part = "pauses: pause and resume";
-            let (pause, resume) = (GroundAct::Pause { node }, GroundAct::Resume { node });
+            let (pause, resume) = (EnvironmentAct::Pause { node }, EnvironmentAct::Resume { node });
             self.misses(node, vec![pause.into()], vec![resume.into()], "paused")?;
         }
         for (capability, part, act, name) in [
@@ -75,7 +75,7 @@ impl Inspector {
     }
 
     /// Asks the leader for these voters until all nodes have them. Only the last round is recorded.
-    fn try_reconfigure(&mut self, voters: &[Member]) -> Tried<()> {
+    fn try_reconfigure(&mut self, voters: &[Member]) -> CheckResult<()> {
         let so_far = self.report.findings.len();
         for round in 0..ROUNDS {
             if round > 0 && !self.passes(so_far)? {
@@ -102,7 +102,7 @@ impl Inspector {
         Ok(())
     }
 
-    fn try_steady(&mut self) -> Tried<()> {
+    fn try_steady(&mut self) -> CheckResult<()> {
         self.part = "steady: the adapter's own faults end";
         let timing = self.wait(LiveAct::Steady, "the group's timers", |_: &Timing| true)?;
         if timing.is_none() || !self.has(C::LeaderTransfer) {
@@ -119,14 +119,14 @@ impl Inspector {
         Ok(())
     }
 
-    fn build_live(&mut self) -> Tried<bool> {
+    fn build_live(&mut self) -> CheckResult<bool> {
         let setup = Setup { quorum: ALL.to_vec(), seed: 1, ..Setup::default() };
         let is_built = self.get::<()>(live::build(&setup, self.has(C::Quorum)))?.is_some();
         self.judge(is_built, "a live group, which the other checks need");
         Ok(is_built)
     }
 
-    fn status(&mut self, node: Member) -> Tried<Option<Status>> {
+    fn status(&mut self, node: Member) -> CheckResult<Option<Status>> {
         let Ok(ok) = self.call(LiveAct::Status { node })?.answer else { return Ok(None) };
         Ok(typed(&ok).unwrap_or_else(|expected| {
             self.judge(false, expected);
@@ -136,7 +136,7 @@ impl Inspector {
 
     /// Proposes to whichever of `nodes` leads until a record is acknowledged. Only the last round is
     /// recorded.
-    fn commit(&mut self, nodes: &[Member], name: &str) -> Tried<Option<(Member, Value)>> {
+    fn commit(&mut self, nodes: &[Member], name: &str) -> CheckResult<Option<(Member, Value)>> {
         let so_far = self.report.findings.len();
         for round in 0..ROUNDS {
             if round > 0 && !self.passes(so_far)? {
@@ -169,7 +169,7 @@ impl Inspector {
         Ok(None)
     }
 
-    fn applies(&mut self, node: Member, value: &Value) -> Tried<bool> {
+    fn applies(&mut self, node: Member, value: &Value) -> CheckResult<bool> {
         let has = |status: &Status| status.applied.contains(value);
         let Some(status) = self.wait(LiveAct::Status { node }, &format!("{value} in applied"), has)? else {
             return Ok(false);
@@ -184,8 +184,8 @@ impl Inspector {
 
     /// Checks that the others commit a record during a fault of `node`, and that `node` applies it only after
     /// the repair.
-    fn misses(&mut self, node: Member, fault: Vec<Act>, repair: Vec<Act>, name: &str) -> Tried<()> {
-        let can_ask = !matches!(fault[..], [Act::Ground(GroundAct::Pause { .. })]);
+    fn misses(&mut self, node: Member, fault: Vec<Act>, repair: Vec<Act>, name: &str) -> CheckResult<()> {
+        let can_ask = !matches!(fault[..], [Act::Ground(EnvironmentAct::Pause { .. })]);
         for act in fault {
             if !self.done(act)? {
                 return Ok(());

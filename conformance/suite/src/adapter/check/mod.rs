@@ -26,7 +26,7 @@ use serde::de::DeserializeOwned;
 
 use super::process::{Exchange, Limits, Misbehaviour, Process};
 use super::protocol::{Act, ErrorKind, VERSION};
-use super::{Greeting, GroundAct, hello_of, typed};
+use super::{AdapterInfo, EnvironmentAct, hello_of, typed};
 use crate::scenario::{Kind, Member, Role};
 use crate::targets::{Capability, Capability as C, Envelope, NodeView, Setup};
 
@@ -177,16 +177,16 @@ struct Inspector {
 }
 
 /// The first malformed response ends the check.
-type Tried<T> = Result<T, Misbehaviour>;
+type CheckResult<T> = Result<T, Misbehaviour>;
 
 impl Inspector {
     fn has(&self, capability: Capability) -> bool {
         self.report.capabilities.contains(&capability)
     }
 
-    fn try_all(&mut self) -> Tried<()> {
+    fn try_all(&mut self) -> CheckResult<()> {
         let exchange = self.call(Act::Hello { versions: vec![VERSION] })?;
-        let Greeting { hello, .. } =
+        let AdapterInfo { hello, .. } =
             hello_of(&exchange).map_err(|expected| self.process.rejects(&exchange, &expected))?;
         (self.report.name, self.report.capabilities) = (Some(hello.name), hello.capabilities);
         self.consistency();
@@ -229,7 +229,7 @@ impl Inspector {
         );
     }
 
-    fn call(&mut self, call: impl Into<Act>) -> Tried<Exchange> {
+    fn call(&mut self, call: impl Into<Act>) -> CheckResult<Exchange> {
         let exchange = self.process.ask(call.into())?;
         self.record(exchange.sent.clone(), exchange.came());
         Ok(exchange)
@@ -250,7 +250,7 @@ impl Inspector {
     }
 
     /// Performs an act that must succeed, and returns its result.
-    fn get<T: DeserializeOwned>(&mut self, call: impl Into<Act>) -> Tried<Option<T>> {
+    fn get<T: DeserializeOwned>(&mut self, call: impl Into<Act>) -> CheckResult<Option<T>> {
         let result = match self.call(call)?.answer {
             Ok(ok) => typed(&ok),
             Err(_) => Err("success: the capability is declared, and nothing prevents it".to_owned()),
@@ -259,12 +259,12 @@ impl Inspector {
     }
 
     /// Performs an act that must succeed.
-    fn done(&mut self, act: impl Into<Act>) -> Tried<bool> {
+    fn done(&mut self, act: impl Into<Act>) -> CheckResult<bool> {
         self.get::<()>(act).map(|done| done.is_some())
     }
 
     /// Performs an act that must be refused.
-    fn refused(&mut self, act: impl Into<Act>, why: &str) -> Tried<()> {
+    fn refused(&mut self, act: impl Into<Act>, why: &str) -> CheckResult<()> {
         let exchange = self.call(act)?;
         let is_refused = exchange.answer.is_err_and(|error| error.kind == ErrorKind::Refused);
         self.judge(is_refused, format!("an error of the kind refused: {why}"));
@@ -272,12 +272,12 @@ impl Inspector {
     }
 
     /// Builds a new quorum.
-    fn build(&mut self, pre_vote: bool) -> Tried<bool> {
+    fn build(&mut self, pre_vote: bool) -> CheckResult<bool> {
         self.build_of(&Setup { quorum: ALL.to_vec(), pre_vote, seed: 1, ..Setup::default() })
     }
 
     /// Builds a new system.
-    fn build_of(&mut self, setup: &Setup) -> Tried<bool> {
+    fn build_of(&mut self, setup: &Setup) -> CheckResult<bool> {
         self.known = Known::default();
         let is_built = self.done(Act::Build(setup.clone()))?;
         self.judge(is_built, "a system, which the other checks need");
@@ -285,9 +285,9 @@ impl Inspector {
     }
 
     /// Lets 100 ms pass before the next poll, and discards the findings since `so_far`.
-    fn passes(&mut self, so_far: usize) -> Tried<bool> {
+    fn passes(&mut self, so_far: usize) -> CheckResult<bool> {
         self.report.findings.truncate(so_far);
-        let pass = GroundAct::Pass { ms: 100 };
+        let pass = EnvironmentAct::Pass { ms: 100 };
         let passes = if self.sleeps {
             if self.call(pass)?.answer.is_err() {
                 std::thread::sleep(std::time::Duration::from_millis(100));
@@ -308,7 +308,7 @@ impl Inspector {
         call: impl Into<Act>,
         expected: &str,
         is_so: impl Fn(&T) -> bool,
-    ) -> Tried<Option<T>> {
+    ) -> CheckResult<Option<T>> {
         let (call, so_far) = (call.into(), self.report.findings.len());
         for _ in 0..LOOKS_MAX {
             let exchange = self.call(call.clone())?;
@@ -326,7 +326,7 @@ impl Inspector {
     }
 
     /// Delivers all pending flushes, then checks and returns the messages in flight.
-    fn pending(&mut self) -> Tried<Vec<Envelope>> {
+    fn pending(&mut self) -> CheckResult<Vec<Envelope>> {
         let mut pending = self.under_way()?;
         for _ in 0..FLUSHES_MAX {
             let flush = pending.iter().find(|envelope| envelope.kind == Kind::Flush).cloned();
@@ -337,7 +337,7 @@ impl Inspector {
         Ok(pending)
     }
 
-    fn under_way(&mut self) -> Tried<Vec<Envelope>> {
+    fn under_way(&mut self) -> CheckResult<Vec<Envelope>> {
         let pending: Vec<Envelope> = self.get(Act::Pending)?.unwrap_or_default();
         let ids: BTreeSet<u64> = pending.iter().map(|envelope| envelope.id).collect();
         self.judge(ids.len() == pending.len(), "a unique id for each message");
@@ -363,7 +363,7 @@ impl Inspector {
     }
 
     /// Delivers a message and records it as gone.
-    fn deliver(&mut self, envelope: &Envelope) -> Tried<bool> {
+    fn deliver(&mut self, envelope: &Envelope) -> CheckResult<bool> {
         let done = self.done(Act::Deliver { message: envelope.id })?;
         if done {
             self.known.gone.insert(envelope.id);
@@ -372,7 +372,7 @@ impl Inspector {
     }
 
     /// Checks and returns the view of a running node.
-    fn up(&mut self, node: Member) -> Tried<Option<NodeView>> {
+    fn up(&mut self, node: Member) -> CheckResult<Option<NodeView>> {
         let Some(view) = self.get::<Option<NodeView>>(Act::View { node })? else { return Ok(None) };
         self.judge(view.is_some(), format!("a view of {node}, which is up"));
         let Some(view) = view else { return Ok(None) };
@@ -404,7 +404,7 @@ impl Inspector {
     }
 
     /// Checks that a node is down.
-    fn down(&mut self, node: Member) -> Tried<()> {
+    fn down(&mut self, node: Member) -> CheckResult<()> {
         if let Some(view) = self.get::<Option<NodeView>>(Act::View { node })? {
             self.judge(view.is_none(), format!("null, since {node} is down"));
         }
@@ -412,7 +412,7 @@ impl Inspector {
     }
 
     /// The last check: the adapter answers `bye` and exits.
-    fn leave(&mut self) -> Tried<()> {
+    fn leave(&mut self) -> CheckResult<()> {
         self.part = "bye";
         let (exchange, status) = self.process.bye()?;
         self.record(exchange.sent.clone(), format!("{}, and it ended ({status})", exchange.came()));

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::super::kinds;
 use super::super::protocol::{Act, ErrorKind};
-use super::{ALL, Inspector, ONE, THREE, TWO, Tried};
+use super::{ALL, Inspector, ONE, THREE, TWO, CheckResult};
 use crate::scenario::{Kind, Member, Role};
 use crate::targets::events::{Event, Recorder};
 use crate::targets::{Capability as C, Envelope, NodeView};
@@ -17,7 +17,7 @@ const EXCHANGE_MAX: usize = 60;
 const NOBODYS: u64 = 9_007_199_254_740_991;
 
 impl Inspector {
-    pub(super) fn try_quorum(&mut self) -> Tried<()> {
+    pub(super) fn try_quorum(&mut self) -> CheckResult<()> {
         self.part = "build";
         let pre_vote = !self.has(C::NoPreVote);
         if !self.build(pre_vote)? {
@@ -60,7 +60,7 @@ impl Inspector {
     }
 
     /// Checks all events that the nodes have recorded since the system was built.
-    fn events(&mut self) -> Tried<()> {
+    fn events(&mut self) -> CheckResult<()> {
         self.part = "events: the nodes' recorded events";
         let mut views = std::collections::BTreeMap::new();
         for node in ALL {
@@ -78,7 +78,7 @@ impl Inspector {
     }
 
     /// Checks a newly built system.
-    fn blank(&mut self) -> Tried<()> {
+    fn blank(&mut self) -> CheckResult<()> {
         for node in ALL {
             let Some(view) = self.up(node)? else { continue };
             self.judge(view.values().is_empty(), "no client's record on a blank disk");
@@ -88,7 +88,7 @@ impl Inspector {
 
     /// Fires the node's timer and delivers the election messages until it leads. Does nothing if it already
     /// leads.
-    fn campaign(&mut self, node: Member) -> Tried<Option<NodeView>> {
+    fn campaign(&mut self, node: Member) -> CheckResult<Option<NodeView>> {
         let view = self.up(node)?;
         if view.as_ref().is_none_or(|view| view.role == Role::Leader) {
             return Ok(view);
@@ -116,7 +116,7 @@ impl Inspector {
         Ok(None)
     }
 
-    fn election(&mut self) -> Tried<()> {
+    fn election(&mut self) -> CheckResult<()> {
         self.part = "timers: an election timer runs out";
         let before = self.up(ONE)?;
         if before.as_ref().is_some_and(|view| view.role == Role::Leader) {
@@ -170,7 +170,7 @@ impl Inspector {
     }
 
     /// If only n1 was bootstrapped, n2 does not campaign until n1 has sent it the configuration.
-    fn enrol(&mut self) -> Tried<()> {
+    fn enrol(&mut self) -> CheckResult<()> {
         let (Some(one), Some(two)) = (self.up(ONE)?, self.up(TWO)?) else { return Ok(()) };
         let is_seed =
             one.log.first().is_some_and(|first| one.role != Role::Leader || first.epoch < one.epoch);
@@ -187,7 +187,7 @@ impl Inspector {
     }
 
     /// Checks losing a message, duplicating one, and acting on an unknown one.
-    fn message_faults(&mut self) -> Tried<()> {
+    fn message_faults(&mut self) -> CheckResult<()> {
         self.part = "messages: lost, duplicated, unknown";
         let unknown = "no message has this id";
         self.refused(Act::Deliver { message: NOBODYS }, unknown)?;
@@ -221,7 +221,7 @@ impl Inspector {
     }
 
     /// Replicates until the follower has `value` and the leader knows it.
-    fn replicate(&mut self, leader: Member, follower: Member, value: &str) -> Tried<()> {
+    fn replicate(&mut self, leader: Member, follower: Member, value: &str) -> CheckResult<()> {
         for _ in 0..EXCHANGE_MAX {
             let (Some(from), Some(at)) = (self.up(leader)?, self.up(follower)?) else { return Ok(()) };
             let has = |values: Vec<String>| values.iter().any(|one| one == value);
@@ -248,7 +248,7 @@ impl Inspector {
         Ok(())
     }
 
-    fn records(&mut self) -> Tried<()> {
+    fn records(&mut self) -> CheckResult<()> {
         self.part = "quorum: records";
         if !self.build(!self.has(C::NoPreVote))? {
             return Ok(());
@@ -293,7 +293,7 @@ impl Inspector {
     }
 
     /// Checks that a node keeps a committed record across a restart.
-    fn down_and_up(&mut self, end: Act, node: Member) -> Tried<()> {
+    fn down_and_up(&mut self, end: Act, node: Member) -> CheckResult<()> {
         let Some(before) = self.up(node)? else { return Ok(()) };
         if !self.done(end.clone())? {
             return Ok(());
@@ -320,7 +320,7 @@ impl Inspector {
     }
 
     /// Checks that a former leader does not lead after a restart.
-    fn fallen_leader(&mut self) -> Tried<()> {
+    fn fallen_leader(&mut self) -> CheckResult<()> {
         if !self.has(C::Processes) {
             return Ok(());
         }
@@ -341,7 +341,7 @@ impl Inspector {
     }
 
     /// Checks that the leader no longer leads its epoch after `act`.
-    fn gives_up(&mut self, pre_vote: bool, act: Act) -> Tried<()> {
+    fn gives_up(&mut self, pre_vote: bool, act: Act) -> CheckResult<()> {
         if !self.build(pre_vote)? {
             return Ok(());
         }
@@ -362,7 +362,7 @@ impl Inspector {
         Ok(())
     }
 
-    fn pre_votes(&mut self) -> Tried<()> {
+    fn pre_votes(&mut self) -> CheckResult<()> {
         let ways = [
             (C::PreVote, true, "pre-vote: a candidate asks for pre-votes first"),
             (C::NoPreVote, false, "no-pre-vote: a candidate asks for votes at once"),
@@ -391,7 +391,7 @@ impl Inspector {
         Ok(())
     }
 
-    fn wiped_and_stopped(&mut self) -> Tried<()> {
+    fn wiped_and_stopped(&mut self) -> CheckResult<()> {
         if self.has(C::LostDisks) {
             self.part = "lost-disks: wipe";
             if self.done(Act::Wipe { node: THREE })? {
@@ -416,7 +416,7 @@ impl Inspector {
 
     /// Checks that two runs with the same seed give the same states and messages. Texts, ids and send order
     /// may differ.
-    fn same_seed(&mut self, pre_vote: bool) -> Tried<()> {
+    fn same_seed(&mut self, pre_vote: bool) -> CheckResult<()> {
         self.part = "build: the same seed gives the same run";
         let mut courses = Vec::new();
         for _ in 0..2 {

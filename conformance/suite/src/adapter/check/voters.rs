@@ -2,7 +2,7 @@
 
 use super::super::protocol::{Act, ErrorKind};
 use super::super::voters::VoterAct;
-use super::{ALL, Inspector, Tried};
+use super::{ALL, Inspector, CheckResult};
 use crate::scenario::Role;
 use crate::targets::voters::VoterView;
 use crate::targets::{Capability as C, Envelope, NodeView, Setup};
@@ -12,7 +12,7 @@ const ROUNDS: usize = 20;
 
 impl Inspector {
     /// Starts with n1 as the only voter, and adds n2.
-    pub(super) fn try_voters(&mut self) -> Tried<()> {
+    pub(super) fn try_voters(&mut self) -> CheckResult<()> {
         let [leader, joiner, _] = ALL;
         self.part = "voter-changes: build-dynamic";
         let pre_vote = !self.has(C::NoPreVote);

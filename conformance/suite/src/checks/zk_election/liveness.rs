@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use crate::checks::Outcome;
 use crate::scenario::Client;
-use crate::targets::ensemble::Standing;
+use crate::targets::ensemble::CandidateStatus;
 use crate::wording::names_or;
 use crate::{checks, ensure};
 
 /// The standing of every candidate.
-pub(crate) struct Standings<'a>(pub(crate) &'a BTreeMap<Client, Standing>);
+pub(crate) struct Standings<'a>(pub(crate) &'a BTreeMap<Client, CandidateStatus>);
 
 fn one_leads_and_the_others_wait(Standings(standings): &Standings<'_>) -> Outcome {
     let (mut leading, mut waiting, mut without) = (Vec::new(), 0, Vec::new());

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use crate::scenario::MIN_ISR;
 
 use super::topic::TopicState;
-use crate::scenario::{Kind, Member, Step, Who};
+use crate::scenario::{Kind, Member, Step, NodeRef};
 use crate::targets::cluster::Election;
 
 /// What a replica lost in an unclean shutdown.
@@ -69,10 +69,10 @@ impl Assumptions {
         }
         match step {
             Step::Stop { .. } if self.real_time && !at.reaches_quorum() => false,
-            Step::Stop { node: Who::Node(node) } | Step::Pause { node: Who::Node(node) } => at.runs(*node),
-            Step::Start { node: Who::Node(node) } => view.down.contains(node),
-            Step::Resume { node: Who::Node(node) } => view.paused.contains(node),
-            Step::Cut { from: Who::Node(from), to: Who::Node(to) } => {
+            Step::Stop { node: NodeRef::Node(node) } | Step::Pause { node: NodeRef::Node(node) } => at.runs(*node),
+            Step::Start { node: NodeRef::Node(node) } => view.down.contains(node),
+            Step::Resume { node: NodeRef::Node(node) } => view.paused.contains(node),
+            Step::Cut { from: NodeRef::Node(from), to: NodeRef::Node(to) } => {
                 from != to && !view.cut.contains(&(*from, *to))
             }
             Step::Heal { .. } => !view.cut.is_empty(),
@@ -86,7 +86,7 @@ impl Assumptions {
             Step::Deliver(post) => at.held.contains(post) && at.runs(post.to),
             Step::Drop(post) => at.held.contains(post),
             Step::Produce(produce) => {
-                let receiver = produce.to.map_or(at.newest.leader, Who::member);
+                let receiver = produce.to.map_or(at.newest.leader, NodeRef::member);
                 view.topics.contains_key(&produce.topic) && receiver.is_some_and(|node| at.runs(node))
             }
             Step::Elect { topic, election, .. } => {
@@ -131,7 +131,7 @@ impl Assumptions {
             self.registering.entry(node).and_modify(|ended| *ended = true);
         }
         match step {
-            Step::Stop { node: Who::Node(node) } => {
+            Step::Stop { node: NodeRef::Node(node) } => {
                 self.registering.entry(*node).and_modify(|ended| *ended = true);
             }
             Step::Hold(post) | Step::Copy(post) if post.kind == Kind::Registration => {

@@ -100,7 +100,7 @@ displayed! {
 displayed! {
     /// A replica's status according to the controller.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-    pub enum Standing {
+    pub enum ReplicaStatus {
         /// The leader.
         Leader = "leader",
         /// An ISR member other than the leader.
@@ -130,13 +130,13 @@ pub enum Class {
     /// A leader's high watermark advances.
     Commit { role: Role, proposed: Option<Ordering>, inherited: bool },
     /// The controller changes a replica's standing.
-    Move { from: Standing, to: Standing, size: Ordering },
+    Move { from: ReplicaStatus, to: ReplicaStatus, size: Ordering },
     /// A replica receives a producer's record.
     Produce { role: Role, size: Ordering },
     /// A replica's process stops.
-    End { standing: Standing, clean: bool, uncommitted: bool },
+    End { standing: ReplicaStatus, clean: bool, uncommitted: bool },
     /// A replica's process starts.
-    Start { standing: Standing, led: bool },
+    Start { standing: ReplicaStatus, led: bool },
 }
 
 const EPOCH: [&str; 3] = ["older epoch", "same epoch", "newer epoch"];
@@ -188,3 +188,7 @@ impl fmt::Display for Class {
         }
     }
 }
+
+// The former name.
+#[doc(hidden)]
+pub use ReplicaStatus as Standing;

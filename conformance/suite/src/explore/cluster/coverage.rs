@@ -1,14 +1,14 @@
 //! The abstract states and transition classes that a schedule reaches.
 
-use super::class::{Class, Standing};
+use super::class::{Class, ReplicaStatus};
 use super::topic::TopicState;
 use crate::explore::domain::{Run, hash};
-use crate::scenario::{Step, Who};
+use crate::scenario::{Step, NodeRef};
 
 #[derive(Default)]
 pub(super) struct Coverage {
     /// Each replica's standing when last observed.
-    standings: Vec<Standing>,
+    standings: Vec<ReplicaStatus>,
     epoch: u64,
 }
 
@@ -22,7 +22,7 @@ impl Coverage {
         if at.known(at.controller).is_none() || at.newest.leader_epoch < self.epoch {
             return;
         }
-        let now: Vec<Standing> = at.topic.replicas.iter().map(|node| at.standing(*node)).collect();
+        let now: Vec<ReplicaStatus> = at.topic.replicas.iter().map(|node| at.standing(*node)).collect();
         for (from, &to) in std::mem::take(&mut self.standings).into_iter().zip(&now) {
             if from != to {
                 run.reach_class(Class::Move { from, to, size: at.newest.isr.len().cmp(&at.min_isr) }, steps);
@@ -34,7 +34,7 @@ impl Coverage {
 
 /// The class of a step that is about to be played.
 pub(super) fn class_of(at: &TopicState<'_>, step: &Step) -> Option<Class> {
-    let replica = |who: &Who| who.member().filter(|node| at.topic.replicas.contains(node));
+    let replica = |who: &NodeRef| who.member().filter(|node| at.topic.replicas.contains(node));
     match step {
         Step::Produce(produce) => {
             let node = produce.to.as_ref().map_or(at.newest.leader, replica)?;

@@ -7,7 +7,7 @@ use super::class::Role;
 use super::steps::{cut, elect, produce};
 use super::topic::TopicState;
 use crate::scenario::shorthand::{isolate, revive};
-use crate::scenario::{Base, Kind, Member, MessageSelector, ProbeStep, Step, Term, Who};
+use crate::scenario::{Base, Kind, Member, MessageSelector, ProbeStep, Step, Term, NodeRef};
 use crate::targets::cluster::{Acks, Election, Topic};
 use crate::targets::probe::{ProbeRequest, ProbeResponse};
 
@@ -17,7 +17,7 @@ pub(super) fn basic(at: &TopicState<'_>) -> Vec<Step> {
     if at.newest.leader != at.topic.replicas.first().copied() {
         steps.push(elect(Election::Preferred));
     }
-    for node in at.topic.replicas.iter().copied().map(Who::Node) {
+    for node in at.topic.replicas.iter().copied().map(NodeRef::Node) {
         steps.extend([
             Step::Stop { node },
             Step::Kill { node },

@@ -1,6 +1,6 @@
 //! Scenario heads and steps used by the search and the generated tests.
 
-use crate::scenario::{ExpectedOutcome, Judge, Member, Produce, Scenario, Step, Who};
+use crate::scenario::{ExpectedOutcome, Judge, Member, Produce, Scenario, Step, NodeRef};
 use crate::targets::cluster::{Acks, Election, Topic};
 
 /// The topic under test.
@@ -37,7 +37,7 @@ pub fn head(nodes: u8, controllers: u8, replicas: u8, min_isr: u8, loss: Loss) -
 /// Produces the record with this number, accepting any outcome.
 pub fn produce(to: Option<Member>, acks: Acks, number: usize) -> Step {
     let (topic, values) = (TOPIC.to_owned(), vec![format!("x{number}")]);
-    Step::Produce(Produce { topic, to: to.map(Who::Node), acks, values, fate: ExpectedOutcome::Anyhow })
+    Step::Produce(Produce { topic, to: to.map(NodeRef::Node), acks, values, fate: ExpectedOutcome::Anyhow })
 }
 
 /// Requests an election.

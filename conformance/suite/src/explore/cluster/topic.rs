@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::class::{Role, Standing};
+use super::class::{Role, ReplicaStatus};
 use crate::play::cluster::{Observed, PartitionReport, View};
 use crate::scenario::{Member, MessageSelector, Scenario};
 use crate::targets::cluster::{PartitionView, Topic};
@@ -79,15 +79,15 @@ impl<'a> TopicState<'a> {
         })
     }
 
-    pub(super) fn standing(&self, node: Member) -> Standing {
+    pub(super) fn standing(&self, node: Member) -> ReplicaStatus {
         if self.newest.leader == Some(node) {
-            Standing::Leader
+            ReplicaStatus::Leader
         } else if self.newest.isr.contains(&node) {
-            Standing::InSync
+            ReplicaStatus::InSync
         } else if self.newest.elr.contains(&node) {
-            Standing::Eligible
+            ReplicaStatus::Eligible
         } else {
-            Standing::Outside
+            ReplicaStatus::Outside
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::scenario::{Change, Changes, Client, ClientAction, Step, Who};
-use crate::targets::ensemble::Standing;
+use crate::scenario::{Change, Changes, Client, ClientAction, Step, NodeRef};
+use crate::targets::ensemble::CandidateStatus;
 
 /// Classifies what happens to candidates.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
@@ -16,7 +16,7 @@ pub struct Candidates {
 
 impl Candidates {
     /// Classifies a step, given the candidates' standings before it.
-    pub fn class(&mut self, step: &Step, standings: &BTreeMap<Client, Standing>) -> Option<String> {
+    pub fn class(&mut self, step: &Step, standings: &BTreeMap<Client, CandidateStatus>) -> Option<String> {
         let (hindered, killed) = (self.hindered, self.killed.take());
         let (client, verb) = match step {
             Step::Client(ClientAction::Offer { client }) if killed == Some(*client) => {
@@ -25,11 +25,11 @@ impl Candidates {
             Step::Client(ClientAction::Offer { client }) => (client, "offers"),
             Step::Client(ClientAction::Resign { client }) => (client, "resigns"),
             Step::Client(ClientAction::Expire { client }) => (client, "loses its session"),
-            Step::Stop { node: Who::Client(client) } => (client, "stops"),
-            Step::Kill { node: Who::Client(client) } => (&*self.killed.insert(*client), "is killed"),
+            Step::Stop { node: NodeRef::Client(client) } => (client, "stops"),
+            Step::Kill { node: NodeRef::Client(client) } => (&*self.killed.insert(*client), "is killed"),
             _ => {
                 self.hindered = match step {
-                    Step::Isolate { node: Who::Client(client) } => Some((*client, "connection")),
+                    Step::Isolate { node: NodeRef::Client(client) } => Some((*client, "connection")),
                     Step::Client(ClientAction::Hold(letter)) => Some((letter.client, letter.kind.word())),
                     _ => None,
                 };

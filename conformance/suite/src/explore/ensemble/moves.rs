@@ -11,7 +11,7 @@ use crate::play::needs;
 use crate::scenario::shorthand::{fail, revive, start};
 use crate::scenario::{
     Base, Change, Changes, Client, ClientAction, Expectation, ExpectedOutcome, ForgedNotification, Kind,
-    Member, MessageSelector, Role, Scenario, State, Step, Term, Who,
+    Member, MessageSelector, Role, Scenario, State, Step, Term, NodeRef,
 };
 use crate::targets::Capability;
 use crate::targets::ensemble::tree::Tree;
@@ -190,10 +190,10 @@ impl Draft<'_> {
     /// Returns a server's client, connecting it if necessary.
     fn client(&mut self, server: Member) -> Client {
         let client = Client(server.0);
-        let connect = Step::Client(ClientAction::Connect { client, to: Some(Who::Node(server)) });
+        let connect = Step::Client(ClientAction::Connect { client, to: Some(NodeRef::Node(server)) });
         let decides = |step: &&Step| {
             **step == connect
-                || matches!(step, Step::Kill { node } | Step::Stop { node } if *node == Who::Client(client))
+                || matches!(step, Step::Kill { node } | Step::Stop { node } if *node == NodeRef::Client(client))
         };
         if self.schedule.taken.iter().chain(&self.steps).rfind(decides) != Some(&connect) {
             self.steps.push(connect);
@@ -266,7 +266,7 @@ impl Draft<'_> {
             let Some(at) = self.rng.choice(0..clients.len()) else { break };
             self.write(clients[at], 3);
             match self.rng.u8(..4) {
-                0 => self.steps.push(Step::Stop { node: Who::Client(clients.remove(at)) }),
+                0 => self.steps.push(Step::Stop { node: NodeRef::Client(clients.remove(at)) }),
                 1 => flushes.iter().for_each(|flush| self.let_one_pass(*flush)),
                 _ => {}
             }
@@ -339,12 +339,12 @@ impl Draft<'_> {
             self.steps.push(if holds {
                 Step::Hold(between(Kind::Proposal, leader, *node))
             } else {
-                Step::Pause { node: Who::Node(*node) }
+                Step::Pause { node: NodeRef::Node(*node) }
             });
         }
         self.write(client, 2);
         if self.rng.bool() {
-            self.steps.push(Step::Pause { node: Who::Node(leader) });
+            self.steps.push(Step::Pause { node: NodeRef::Node(leader) });
         } else {
             self.bring_down(leader);
         }
@@ -379,7 +379,7 @@ impl Draft<'_> {
                 self.hold(between(kind, next, node));
             }
         }
-        self.steps.push(Step::Kill { node: Who::Node(leader) });
+        self.steps.push(Step::Kill { node: NodeRef::Node(leader) });
         Some(())
     }
 
@@ -411,9 +411,9 @@ impl Draft<'_> {
     fn fail_server(&mut self) -> Option<()> {
         let server = if self.one_in(3) { self.favourite(None)? } else { self.rng.choice(self.running())? };
         match self.rng.u8(..6) {
-            0 => self.steps.push(Step::Pause { node: Who::Node(server) }),
+            0 => self.steps.push(Step::Pause { node: NodeRef::Node(server) }),
             1 if self.head.observers.contains(&server) => {
-                self.steps.push(Step::Wipe { node: Who::Node(server) })
+                self.steps.push(Step::Wipe { node: NodeRef::Node(server) })
             }
             1 | 2 => self.restart(server),
             _ => self.bring_down(server),
@@ -432,7 +432,7 @@ impl Draft<'_> {
 
     fn partition(&mut self) -> Option<()> {
         let from = self.rng.choice(self.running())?;
-        let (from, to) = (Who::Node(from), Who::Node(self.any(|node| node != from)?));
+        let (from, to) = (NodeRef::Node(from), NodeRef::Node(self.any(|node| node != from)?));
         self.steps.push(if self.rng.bool() { Step::Cut { from, to } } else { Step::Isolate { node: from } });
         if self.rng.bool() { self.wait() } else { Some(()) }
     }
@@ -490,7 +490,7 @@ impl Draft<'_> {
 
     fn end_session(&mut self) -> Option<()> {
         let client = self.any_client()?;
-        let (node, is_whole) = (Who::Client(client), self.running().len() == self.head.ensemble.len());
+        let (node, is_whole) = (NodeRef::Client(client), self.running().len() == self.head.ensemble.len());
         if self.one_in(3) {
             self.steps.push(write(client, vec![writes::fresh(self.rng.usize(..1000), true)]));
         }

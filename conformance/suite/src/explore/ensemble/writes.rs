@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 
-use crate::scenario::{Change, ClientAction, Step, Who};
+use crate::scenario::{Change, ClientAction, Step, NodeRef};
 use crate::targets::ensemble::tree::Tree;
 
 const PATHS: [&str; 6] = ["/a", "/a", "/a", "/a/b", "/a/b", "/e"];
@@ -19,7 +19,7 @@ pub(super) fn guess<'a>(tree: Tree, steps: impl IntoIterator<Item = &'a Step>) -
         Step::Client(ClientAction::Change(write)) => {
             tree.after(&write.changes, write.client.0.into(), 0).unwrap_or(tree)
         }
-        Step::Client(ClientAction::Expire { client }) | Step::Stop { node: Who::Client(client) } => {
+        Step::Client(ClientAction::Expire { client }) | Step::Stop { node: NodeRef::Client(client) } => {
             tree.close(client.0.into(), 0);
             tree
         }

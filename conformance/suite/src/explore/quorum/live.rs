@@ -11,7 +11,7 @@ use crate::explore::domain::{Extend, Job, Run, hash};
 use crate::play::Verdict;
 use crate::play::live::Player;
 use crate::scenario::shorthand::{fail, revive};
-use crate::scenario::{ExpectedOutcome, Line, Member, Produce, Scenario, Step, Who};
+use crate::scenario::{ExpectedOutcome, Line, Member, Produce, Scenario, Step, NodeRef};
 use crate::targets::{Builder, Capability};
 
 /// Enough consecutive records to make a library with a short log compact it.
@@ -96,7 +96,7 @@ fn take(player: &mut Player, run: &mut Run, steps: Vec<Step>) -> Result<(), Verd
     Ok(())
 }
 
-fn propose(count: usize, to: Option<Who>, fate: ExpectedOutcome) -> Step {
+fn propose(count: usize, to: Option<NodeRef>, fate: ExpectedOutcome) -> Step {
     Step::Produce(Produce::proposal(to, vec![String::new(); count], fate))
 }
 
@@ -119,13 +119,13 @@ impl StepGenerator {
         }
     }
 
-    fn stop(&mut self, node: Who) -> Step {
+    fn stop(&mut self, node: NodeRef) -> Step {
         fail(node, self.can.contains(&Capability::LostTails) && self.rng.bool())
     }
 
     /// One node misses some records, comes back, and must catch up before anything else happens.
     fn outage(&mut self) -> Vec<Step> {
-        let node = Who::Node(self.nodes[self.rng.usize(..self.nodes.len())]);
+        let node = NodeRef::Node(self.nodes[self.rng.usize(..self.nodes.len())]);
         let (fault, repair) = match self.rng.u8(..4) {
             0 if self.can.contains(&Capability::Pauses) => (Step::Pause { node }, Step::Resume { node }),
             0..3 if self.can.contains(&Capability::Links) => {
@@ -141,9 +141,9 @@ impl StepGenerator {
     /// A paused follower is sent records that only it and the leader have, then the next leader's. It handles
     /// both before its next write.
     fn backlog(&mut self, leader: Member) -> Vec<Step> {
-        let others: Vec<Who> =
-            self.nodes.iter().copied().filter(|node| *node != leader).map(Who::Node).collect();
-        let (leader, node) = (Who::Node(leader), others[0]);
+        let others: Vec<NodeRef> =
+            self.nodes.iter().copied().filter(|node| *node != leader).map(NodeRef::Node).collect();
+        let (leader, node) = (NodeRef::Node(leader), others[0]);
         let cuts = others[1..].iter().map(|to| Step::Cut { from: leader, to: *to }).collect();
         let mut phases =
             vec![vec![propose(self.rng.usize(1..=3), None, ExpectedOutcome::Acknowledged)], cuts];
@@ -160,7 +160,7 @@ impl StepGenerator {
     fn fault(&mut self, at: &Player) -> Vec<Step> {
         use Capability as C;
         self.rng.shuffle(&mut self.nodes);
-        let nodes: Vec<Who> = self.nodes.iter().copied().map(Who::Node).collect();
+        let nodes: Vec<NodeRef> = self.nodes.iter().copied().map(NodeRef::Node).collect();
         let [stops, links, pauses] = [C::Processes, C::Links, C::Pauses].map(|one| self.can.contains(&one));
         let cuts = links && nodes.len() > 1;
         if self.rng.u8(..10) < if at.majority().is_some() { 2 } else { 8 } {
@@ -175,8 +175,8 @@ impl StepGenerator {
         {
             return self.backlog(leader);
         }
-        let (victim, again) = if self.rng.bool() { (Who::Leader, Who::Former) } else { (nodes[0], nodes[0]) };
-        let stranded = propose(self.rng.usize(1..=3), Some(Who::Former), ExpectedOutcome::Anyhow);
+        let (victim, again) = if self.rng.bool() { (NodeRef::Leader, NodeRef::Former) } else { (nodes[0], nodes[0]) };
+        let stranded = propose(self.rng.usize(1..=3), Some(NodeRef::Former), ExpectedOutcome::Anyhow);
         for _ in 0..20 {
             return match self.rng.u8(..12) {
                 0 | 1 if stops => vec![self.stop(victim)],
@@ -189,7 +189,7 @@ impl StepGenerator {
                 5 if cuts => vec![Step::Isolate { node: victim }],
                 // The isolated node returns just as the leader is cut off.
                 6..9 if cuts => {
-                    vec![Step::Heal { node: None }, Step::Isolate { node: Who::Leader }, stranded]
+                    vec![Step::Heal { node: None }, Step::Isolate { node: NodeRef::Leader }, stranded]
                 }
                 9 if cuts => {
                     let (minority, rest) = self.nodes.split_at(nodes.len() / 2);

@@ -10,7 +10,7 @@ use fastrand::Rng;
 use crate::explore::domain::Extend;
 use crate::play::Session;
 use crate::scenario::shorthand::{append, fail, isolate, start};
-use crate::scenario::{Base, Forged, Kind, Member, MessageSelector, Role, Step, Term, Who};
+use crate::scenario::{Base, Forged, Kind, Member, MessageSelector, Role, Step, Term, NodeRef};
 use crate::targets::Capability;
 
 #[derive(Clone, Copy)]
@@ -305,7 +305,7 @@ impl StepGenerator {
             }
             (Move::Isolate, _) => self.steps([isolate(node)]),
             (Move::Resign, _) => self.steps([Step::Resign { node: leader? }]),
-            (Move::Wipe, _) => self.steps([Step::Wipe { node: Who::Node(node) }]),
+            (Move::Wipe, _) => self.steps([Step::Wipe { node: NodeRef::Node(node) }]),
             (Move::RunAhead, _) => {
                 let from = challenger?;
                 for _ in 0..3 {

@@ -8,7 +8,7 @@ use fastrand::Rng;
 use crate::explore::cluster::steps::cut;
 use crate::play::live::Player;
 use crate::scenario::shorthand::{isolate, restart, revive};
-use crate::scenario::{ExpectedOutcome, LiveStep, Member, Produce, Step, Who};
+use crate::scenario::{ExpectedOutcome, LiveStep, Member, Produce, Step, NodeRef};
 use crate::targets::Capability;
 
 /// Longer than any election timeout that `specs/adapter.md` recommends.
@@ -26,7 +26,7 @@ fn race(ms: u16) -> Step {
 
 /// Asks the leader once for these voters.
 fn reconfigure(leader: Member, voters: Vec<Member>) -> Step {
-    LiveStep::Reconfigure { voters, at: Some(Who::Node(leader)) }.into()
+    LiveStep::Reconfigure { voters, at: Some(NodeRef::Node(leader)) }.into()
 }
 
 /// Cuts all links between two groups of nodes.
@@ -69,11 +69,11 @@ impl RaceGenerator<'_> {
         if self.rng.bool() {
             steps.extend(others.iter().map(|node| cut(*node, leader)));
         }
-        if steps.contains(&Step::Pause { node: Who::Node(others[0]) }) {
-            steps.push(Step::Resume { node: Who::Node(others[0]) });
+        if steps.contains(&Step::Pause { node: NodeRef::Node(others[0]) }) {
+            steps.push(Step::Resume { node: NodeRef::Node(others[0]) });
         }
         let stranded =
-            Produce::proposal(Some(Who::Node(leader)), vec![String::new()], ExpectedOutcome::Anyhow);
+            Produce::proposal(Some(NodeRef::Node(leader)), vec![String::new()], ExpectedOutcome::Anyhow);
         steps.extend([race(ELECTION_MS), Step::Produce(stranded)]);
         steps
     }
@@ -82,7 +82,7 @@ impl RaceGenerator<'_> {
     /// rival.
     fn attack(&mut self, at: &Player, leader: Member, others: &[Member]) -> Option<Vec<Step>> {
         let (rival, rest) = (others[0], &others[1..]);
-        let transfer = || Step::from(LiveStep::Transfer { from: Who::Node(leader), to: rival });
+        let transfer = || Step::from(LiveStep::Transfer { from: NodeRef::Node(leader), to: rival });
         let [stops, pauses] = [Capability::Processes, Capability::Pauses].map(|one| self.can.contains(&one));
         let [transfers, changes] =
             [Capability::LeaderTransfer, Capability::Reconfiguration].map(|one| at.declares(one));
@@ -101,13 +101,13 @@ impl RaceGenerator<'_> {
             5 if transfers => vec![transfer()],
             // The rival reads the request only after the leader has given up.
             6 if transfers && pauses => {
-                vec![Step::Pause { node: Who::Node(rival) }, transfer(), race(ELECTION_MS / 2)]
+                vec![Step::Pause { node: NodeRef::Node(rival) }, transfer(), race(ELECTION_MS / 2)]
             }
             7 | 8 if changes => [partition, self.change(leader)].concat(),
             // The leader removes itself. Only it learns that the change is committed, and it has one more
             // record than the others.
             16.. if changes && pauses => {
-                let node = Who::Node(leader);
+                let node = NodeRef::Node(leader);
                 let mut voters: Vec<Member> =
                     at.voters()?.iter().copied().filter(|voter| *voter != leader).collect();
                 voters.extend(voters.is_empty().then_some(rival));

@@ -8,7 +8,7 @@ use crate::targets::voters::Voter;
 
 /// A node's standing with respect to the voter set.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Standing {
+pub struct VoterStatus {
     /// The node and its current disk.
     pub me: Voter,
     /// Whether it is the leader.
@@ -23,7 +23,7 @@ pub struct Standing {
     pub outgoing: Option<Vec<Voter>>,
 }
 
-impl Standing {
+impl VoterStatus {
     fn of(state: &NodeState) -> Option<Self> {
         let own = state.membership.as_ref()?;
         Some(Self {
@@ -59,7 +59,7 @@ impl Standing {
 }
 
 /// Returns the classes of one step of one node.
-pub fn classes(before: &Standing, after: &Standing, restarted: bool) -> Vec<String> {
+pub fn classes(before: &VoterStatus, after: &VoterStatus, restarted: bool) -> Vec<String> {
     let (name, pending, count) = (before.name(), before.pending(), before.voters.len());
     if restarted {
         let how = match (before.me == after.me, before.log.0) {
@@ -104,7 +104,7 @@ pub fn classes(before: &Standing, after: &Standing, restarted: bool) -> Vec<Stri
 
 /// Returns the classes of a target's step. Empty with fixed voters.
 pub(in crate::explore) fn classes_of(step: &Transition) -> Vec<String> {
-    let both = Standing::of(&step.before).zip(Standing::of(&step.after));
+    let both = VoterStatus::of(&step.before).zip(VoterStatus::of(&step.after));
     both.map_or_else(Vec::new, |(before, after)| {
         classes(&before, &after, matches!(step.trigger, Trigger::Restart))
     })
@@ -112,5 +112,5 @@ pub(in crate::explore) fn classes_of(step: &Transition) -> Vec<String> {
 
 /// Returns a node's part of an abstract state, or 0 with fixed voters.
 pub(in crate::explore) fn shape(state: &NodeState) -> u64 {
-    Standing::of(state).map_or(0, |own| hash(&(own.name(), own.pending(), own.voters.len(), own.log.0 > 0)))
+    VoterStatus::of(state).map_or(0, |own| hash(&(own.name(), own.pending(), own.voters.len(), own.log.0 > 0)))
 }

@@ -6,7 +6,7 @@ mod moves;
 
 use std::collections::BTreeSet;
 
-pub use class::{Standing, classes};
+pub use class::{VoterStatus, classes};
 pub(super) use class::{classes_of, shape};
 pub(super) use moves::next_move;
 
@@ -52,3 +52,7 @@ impl Domain for DynamicQuorums {
         Quorums.run(job, builder, seed)
     }
 }
+
+// The former name.
+#[doc(hidden)]
+pub use VoterStatus as Standing;

@@ -7,7 +7,7 @@ use crate::play::Session;
 use crate::play::judge::{Membership, NodeState};
 use crate::scenario::shorthand::{append, isolate, restart, start};
 use crate::scenario::{
-    ExpectedOutcome, Kind, Member, MessageSelector, Role, Step, VoterRequest, VoterStep, Who,
+    ExpectedOutcome, Kind, Member, MessageSelector, Role, Step, VoterRequest, VoterStep, NodeRef,
 };
 
 /// Returns the steps of one move. The move does nothing if it has no node to act on.
@@ -66,7 +66,7 @@ impl<'a> StepGenerator<'a> {
                 VoterStep::Snapshot(leader.filter(|_| self.rng.bool()).map_or(any, |node| node.name)).into(),
             ),
             (3..6, _) => self.steps.extend(restart(any)),
-            (6, _) => self.steps.push(Step::Wipe { node: Who::Node(any) }),
+            (6, _) => self.steps.push(Step::Wipe { node: NodeRef::Node(any) }),
             (7..13, _) | (_, None) => self.elect()?,
             (13..21, Some(leader)) => self.change(leader, any),
             (21..24, Some(leader)) => self.steps.push(append(leader.name)),
@@ -140,7 +140,7 @@ impl<'a> StepGenerator<'a> {
             }
         }
         let request =
-            VoterRequest { voter: Who::Node(node), at: Some(leader.name), fate: ExpectedOutcome::Anyhow };
+            VoterRequest { voter: NodeRef::Node(node), at: Some(leader.name), fate: ExpectedOutcome::Anyhow };
         self.steps.push(if adds { VoterStep::Add(request) } else { VoterStep::Remove(request) }.into());
     }
 }

@@ -19,7 +19,7 @@ use crate::play::{Act, End, ProbeExchange};
 use crate::scenario::Member;
 use crate::targets::Fault;
 use crate::targets::cluster::PartitionView;
-use crate::targets::probe::{Edge, Landmark, ProbeRequest, ProbeResponse};
+use crate::targets::probe::{Edge, ProbeParameter, ProbeRequest, ProbeResponse};
 
 /// No schedule gets this many epochs ahead.
 const FAR_AHEAD: i64 = 100_000;
@@ -248,7 +248,7 @@ impl Player {
     /// served but cannot diverge.
     fn probe_as_member(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
         let Some(member) = leader.peer.filter(|peer| leader.view.isr.contains(peer)) else { return Ok(()) };
-        let registered = self.landmark(leader.node, leader.topic, &Landmark::BrokerEpoch(member))?;
+        let registered = self.landmark(leader.node, leader.topic, &ProbeParameter::BrokerEpoch(member))?;
         let Some(registered) = registered.filter(|registered| *registered > 0) else { return Ok(()) };
         let (epoch, stated) =
             if rng.bool() { (None, registered) } else { (Some(leader.epoch), registered - 1) };
@@ -258,7 +258,7 @@ impl Player {
         self.probe(leader.node, question, |_, exchange| Ok(FetchFromEmptyLog(exchange).check()?)).map(drop)
     }
 
-    fn landmark(&mut self, node: Member, topic: &str, landmark: &Landmark) -> Result<Option<i64>, End> {
+    fn landmark(&mut self, node: Member, topic: &str, landmark: &ProbeParameter) -> Result<Option<i64>, End> {
         Ok(if_answered(probes(self.ground.system.as_mut())?.landmark(node, Some(topic), landmark))?.flatten())
     }
 
@@ -270,8 +270,8 @@ impl Player {
             return Ok(());
         }
         let Some(&Some(controller)) = self.seen.controller.get(&leader.node) else { return Ok(()) };
-        let version = self.landmark(controller, leader.topic, &Landmark::PartitionEpoch)?;
-        let registered = self.landmark(controller, leader.topic, &Landmark::BrokerEpoch(leader.node))?;
+        let version = self.landmark(controller, leader.topic, &ProbeParameter::PartitionEpoch)?;
+        let registered = self.landmark(controller, leader.topic, &ProbeParameter::BrokerEpoch(leader.node))?;
         let (Some(mut partition_epoch), Some(mut stated)) = (version, registered) else { return Ok(()) };
         let (mut from, mut leader_epoch, mut isr) = (leader.node, leader.epoch, leader.view.isr.clone());
         let replicas = self.topics.iter().find(|it| it.name == leader.topic).map(|it| &it.replicas);

@@ -1,10 +1,10 @@
 //! Checks expectations about a cluster.
 
 use super::{Player, REQUEST};
-use crate::play::environment::{Grounded, met, not_yet, retried};
+use crate::play::environment::{HasEnvironment, met, not_yet, retried};
 use crate::play::held_messages::HoldsMessages;
 use crate::play::{Act, End};
-use crate::scenario::{Content, Expectation, Member, PartitionExpectation, Who};
+use crate::scenario::{Content, Expectation, Member, PartitionExpectation, NodeRef};
 use crate::targets::cluster::PartitionView;
 use crate::wording::{names, names_or, prefixed, when};
 
@@ -17,10 +17,10 @@ impl Player {
             Expectation::Topic(of) => {
                 let sight = match &of.sight {
                     PartitionExpectation::Leader(who) => {
-                        PartitionExpectation::Leader(Who::Node(self.resolve(*who)?))
+                        PartitionExpectation::Leader(NodeRef::Node(self.resolve(*who)?))
                     }
                     PartitionExpectation::LeaderNot(who) => {
-                        PartitionExpectation::LeaderNot(Who::Node(self.resolve(*who)?))
+                        PartitionExpectation::LeaderNot(NodeRef::Node(self.resolve(*who)?))
                     }
                     other => other.clone(),
                 };

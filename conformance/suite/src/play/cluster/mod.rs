@@ -30,11 +30,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::environment::{Ground, Grounded, polled};
+use super::environment::{Environment, HasEnvironment, polled};
 use super::steps::wrong;
 use super::{End, Played, Verdict, unsupported, verdict};
 use crate::checks::isr::safety::FinalRead;
-use crate::scenario::{Line, Member, MessageSelector, PartitionExpectation, Scenario, Step, Who};
+use crate::scenario::{Line, Member, MessageSelector, PartitionExpectation, Scenario, Step, NodeRef};
 use crate::targets::cluster::{Clients, PartitionView, Partitions, ReplicaView, Topic};
 use crate::targets::{Capability, Fault, System};
 use history::History;
@@ -107,7 +107,7 @@ fn creations(head: &Scenario) -> impl Iterator<Item = Line> {
 
 /// Plays steps on one cluster.
 struct Player {
-    ground: Ground,
+    ground: Environment,
     topics: Vec<Topic>,
     history: History,
     controllers: Vec<Member>,
@@ -138,7 +138,7 @@ impl Player {
             audit: audit::Audit::default(),
             memory: application::Memory::default(),
             target_objects: false,
-            ground: Ground::new(system, scenario),
+            ground: Environment::new(system, scenario),
             topics: Vec::new(),
             history: History::new(&scenario.loses),
         }
@@ -259,16 +259,16 @@ impl Player {
     }
 }
 
-impl Grounded for Player {
-    fn ground(&mut self) -> &mut Ground {
+impl HasEnvironment for Player {
+    fn ground(&mut self) -> &mut Environment {
         &mut self.ground
     }
 
-    fn resolve(&mut self, who: Who) -> Result<Member, End> {
+    fn resolve(&mut self, who: NodeRef) -> Result<Member, End> {
         let node = match who {
-            Who::Node(node) => return Ok(node),
-            Who::Controller => self.wait(Self::agreed_controller)?,
-            Who::Leader => {
+            NodeRef::Node(node) => return Ok(node),
+            NodeRef::Controller => self.wait(Self::agreed_controller)?,
+            NodeRef::Leader => {
                 let topic = self
                     .topics
                     .first()
@@ -277,10 +277,10 @@ impl Grounded for Player {
                     .clone();
                 self.wait(|player| player.agreed_leader(&topic))?
             }
-            Who::Former => self.ground.former.ok_or_else(|| {
+            NodeRef::Former => self.ground.former.ok_or_else(|| {
                 wrong("`former` before any step named the controller", "controller before former")
             })?,
-            Who::Client(_) => return Err(wrong(who.to_string(), "a node of a cluster")),
+            NodeRef::Client(_) => return Err(wrong(who.to_string(), "a node of a cluster")),
         };
         Ok(*self.ground.former.insert(node))
     }

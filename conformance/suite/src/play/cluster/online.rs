@@ -2,8 +2,8 @@
 
 use super::{IN_THE_END, Player, View, creations};
 use crate::checks::isr::is_record_loss;
-use crate::play::environment::Grounded;
-use crate::play::online::{Improvised, Situation, StepOutcome};
+use crate::play::environment::HasEnvironment;
+use crate::play::online::{OnlineRun, Situation, StepOutcome};
 use crate::play::{Act, End, Played, Verdict, caught, verdict};
 use crate::scenario::{Line, MessageSelector, Scenario, Step};
 use crate::targets::probe::ProbeRequest;
@@ -33,7 +33,7 @@ pub(in crate::play) fn improvise(
     system: Box<dyn System>,
     head: &Scenario,
     next: &mut dyn FnMut(&Situation) -> Option<Step>,
-) -> Improvised {
+) -> OnlineRun {
     run(system, head, &mut |player| Ok(next(&player.situation())))
 }
 
@@ -67,14 +67,14 @@ fn run(
     system: Box<dyn System>,
     head: &Scenario,
     next: &mut impl FnMut(&mut Player) -> Result<Option<Step>, End>,
-) -> Improvised {
+) -> OnlineRun {
     let (mut player, mut taken) = (Player::new(system, head), Vec::new());
     let created = creations(head).find_map(|line| {
         let result = player.perform(&line.step);
         player.close(&line, result)
     });
     let verdict = created.unwrap_or_else(|| player.follow(next, &mut taken));
-    Improvised { played: player.ground.played(verdict), taken }
+    OnlineRun { played: player.ground.played(verdict), taken }
 }
 
 impl Player {

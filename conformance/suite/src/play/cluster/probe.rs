@@ -1,7 +1,7 @@
 //! Probes of a cluster.
 
 use super::Player;
-use crate::play::environment::{Grounded, not_yet, retried};
+use crate::play::environment::{HasEnvironment, not_yet, retried};
 use crate::play::probe::{A_NUMBER, mismatch, probes, resolve};
 use crate::play::steps::wrong;
 use crate::play::{Act, End, ProbeExchange};

@@ -6,7 +6,7 @@ use super::Player;
 use crate::checks::Observation;
 use crate::checks::isr::liveness::ReplicaOffsets;
 use crate::play::End;
-use crate::play::environment::{Grounded, not_yet};
+use crate::play::environment::{HasEnvironment, not_yet};
 use crate::play::held_messages::HoldsMessages;
 use crate::scenario::{Expectation, Member, MessageSelector, OfTopic, PartitionExpectation, Step};
 use crate::targets::Fault;

@@ -2,7 +2,7 @@
 
 use super::history::{Outcome, Produced};
 use super::{Player, REQUEST};
-use crate::play::environment::{Grounded, met, not_yet, retried};
+use crate::play::environment::{HasEnvironment, met, not_yet, retried};
 use crate::play::held_messages::HoldsMessages;
 use crate::play::steps::wrong;
 use crate::play::{Act, End};

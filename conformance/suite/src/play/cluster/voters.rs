@@ -2,7 +2,7 @@
 
 use super::Player;
 use crate::play::End;
-use crate::play::environment::{Grounded, not_yet, retried};
+use crate::play::environment::{HasEnvironment, not_yet, retried};
 use crate::play::steps::wrong;
 use crate::play::voters::{mismatch, voters_of};
 use crate::scenario::{ExpectedOutcome, Member, VoterRequest, VoterStep};

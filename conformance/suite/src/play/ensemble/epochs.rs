@@ -9,7 +9,7 @@ use crate::checks::zab::safety::{Copies, Leadership};
 use crate::checks::zab::sync::Serving;
 use crate::checks::zab::vote::Elected;
 use crate::checks::{Observation, Violation};
-use crate::scenario::{Member, Role, Scenario, Step, Who};
+use crate::scenario::{Member, Role, Scenario, Step, NodeRef};
 use crate::targets::ensemble::ZabView;
 
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ impl Epochs {
             Step::Kill { node } | Step::Crash { node } | Step::Pause { node } => {
                 self.frozen.extend(node.member())
             }
-            Step::Start { node: Who::Node(node) } | Step::Resume { node: Who::Node(node) } => {
+            Step::Start { node: NodeRef::Node(node) } | Step::Resume { node: NodeRef::Node(node) } => {
                 _ = self.frozen.remove(node)
             }
             Step::Start { .. } | Step::Resume { .. } => self.thaw(),

@@ -7,10 +7,10 @@ use crate::checks::zab::safety::{Trees, znode_text};
 use crate::checks::zk_election::liveness::Standings;
 use crate::checks::{Observation, Violation};
 use crate::play::End;
-use crate::play::environment::{Grounded, met, not_yet, retried};
+use crate::play::environment::{HasEnvironment, met, not_yet, retried};
 use crate::play::held_messages::HoldsMessages;
 use crate::play::steps::wrong;
-use crate::scenario::{Client, EnsembleExpectation, Expectation, Member, OfEnsemble, Role, Who};
+use crate::scenario::{Client, EnsembleExpectation, Expectation, Member, OfEnsemble, Role, NodeRef};
 use crate::targets::ensemble::{ZabView, Znode};
 use crate::wording::{names, names_or, when};
 
@@ -33,13 +33,13 @@ impl Player {
                 let at = at.map(|at| self.resolve(at)).transpose()?;
                 let prospect = match prospect {
                     EnsembleExpectation::Elected(who) => {
-                        EnsembleExpectation::Elected(Who::Node(self.resolve(*who)?))
+                        EnsembleExpectation::Elected(NodeRef::Node(self.resolve(*who)?))
                     }
                     EnsembleExpectation::Leader(Some(who)) => {
-                        EnsembleExpectation::Leader(Some(Who::Node(self.resolve(*who)?)))
+                        EnsembleExpectation::Leader(Some(NodeRef::Node(self.resolve(*who)?)))
                     }
                     EnsembleExpectation::LeaderNot(who) => {
-                        EnsembleExpectation::LeaderNot(Who::Node(self.resolve(*who)?))
+                        EnsembleExpectation::LeaderNot(NodeRef::Node(self.resolve(*who)?))
                     }
                     other => other.clone(),
                 };
@@ -83,7 +83,7 @@ impl Player {
     fn look_for(&mut self, prospect: &EnsembleExpectation, at: Option<Member>) -> Result<(), End> {
         match prospect {
             EnsembleExpectation::Leader(who) => {
-                let (found, node) = (self.agreed_leader()?, who.and_then(Who::member));
+                let (found, node) = (self.agreed_leader()?, who.and_then(NodeRef::member));
                 met(node.is_none_or(|node| node == found), format!("{found} leader"), names(node))
             }
             EnsembleExpectation::LeaderNot(who) => {

@@ -29,14 +29,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::environment::{Ground, Grounded, polled};
+use super::environment::{Environment, HasEnvironment, polled};
 use super::invariant::Broken;
 use super::steps::wrong;
 use super::{End, Played, Verdict, unsupported, verdict};
 use crate::checks::Observation;
 use crate::checks::zab::liveness::{Leader, ServerRole};
-use crate::scenario::{Client, Line, Member, Role, Scenario, Step, Who};
-use crate::targets::ensemble::{Candidates, Lines, ServerView, Servers, Sessions, Standing, ZabView};
+use crate::scenario::{Client, Line, Member, Role, Scenario, Step, NodeRef};
+use crate::targets::ensemble::{Candidates, Lines, ServerView, Servers, Sessions, CandidateStatus, ZabView};
 use crate::targets::{Capability, Fault, System};
 use epochs::Epochs;
 use expect::{Polled, as_expectation};
@@ -64,7 +64,7 @@ pub struct View {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub zab: BTreeMap<Member, ZabView>,
     /// Each candidate's standing.
-    pub candidates: BTreeMap<Client, Standing>,
+    pub candidates: BTreeMap<Client, CandidateStatus>,
 }
 
 /// Plays a scenario.
@@ -89,7 +89,7 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
 
 /// Plays steps on one ensemble.
 struct Player {
-    ground: Ground,
+    ground: Environment,
     /// Candidate clients, each with the number of events it had received before the last non-expectation
     /// step.
     candidates: BTreeMap<Client, u64>,
@@ -102,20 +102,20 @@ struct Player {
     patience: Option<Duration>,
 }
 
-impl Grounded for Player {
-    fn ground(&mut self) -> &mut Ground {
+impl HasEnvironment for Player {
+    fn ground(&mut self) -> &mut Environment {
         &mut self.ground
     }
 
-    fn resolve(&mut self, who: Who) -> Result<Member, End> {
+    fn resolve(&mut self, who: NodeRef) -> Result<Member, End> {
         let node = match who {
-            Who::Node(node) => return Ok(node),
-            Who::Leader => self.wait(Self::agreed_leader)?,
-            Who::Former => self
+            NodeRef::Node(node) => return Ok(node),
+            NodeRef::Leader => self.wait(Self::agreed_leader)?,
+            NodeRef::Former => self
                 .ground
                 .former
                 .ok_or_else(|| wrong("`former` before any step named the leader", "leader before former"))?,
-            Who::Controller | Who::Client(_) => {
+            NodeRef::Controller | NodeRef::Client(_) => {
                 return Err(wrong(who.to_string(), "a server of an ensemble"));
             }
         };
@@ -127,7 +127,7 @@ impl Player {
     fn new(mut system: Box<dyn System>, scenario: &Scenario) -> Self {
         let is_simulated = system.clock().is_some_and(|clock| clock.elapsed().is_some());
         Self {
-            ground: Ground::new(system, scenario),
+            ground: Environment::new(system, scenario),
             candidates: BTreeMap::new(),
             history: History::default(),
             epochs: Epochs::new(scenario),
@@ -179,7 +179,7 @@ impl Player {
         Ok(view)
     }
 
-    fn standings(&mut self) -> Result<BTreeMap<Client, Standing>, Fault> {
+    fn standings(&mut self) -> Result<BTreeMap<Client, CandidateStatus>, Fault> {
         let clients: Vec<Client> = self.candidates.keys().copied().collect();
         clients.into_iter().map(|client| Ok((client, self.candidates()?.standing(client)?))).collect()
     }

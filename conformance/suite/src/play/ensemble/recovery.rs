@@ -7,7 +7,7 @@ use super::{Outcome, REQUEST};
 use crate::checks::Observation;
 use crate::checks::zab::liveness::NewWrite;
 use crate::checks::zab::safety::TreeRead;
-use crate::play::environment::{Grounded, LOOK};
+use crate::play::environment::{HasEnvironment, LOOK};
 use crate::play::invariant::Broken;
 use crate::play::held_messages::HoldsMessages;
 use crate::play::{Act, End};

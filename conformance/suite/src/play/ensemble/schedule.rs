@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Player, View};
-use crate::play::environment::Grounded;
+use crate::play::environment::HasEnvironment;
 use crate::play::held_messages::HoldsMessages;
-use crate::play::{Act, BEGINNING, End, Improvised, Played, Verdict, caught, open, verdict};
+use crate::play::{Act, BEGINNING, End, OnlineRun, Played, Verdict, caught, open, verdict};
 use crate::scenario::{
     Client, ClientAction, ClientMessage, Expectation, Kind, Line, Member, MessageSelector, Role, Scenario,
-    Step, Who,
+    Step, NodeRef,
 };
 use crate::targets::ensemble::{Peer, Transition};
 use crate::targets::{Builder, Fault, System};
@@ -48,7 +48,7 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
     let mut schedule = Schedule::new(system, scenario, true);
     scenario.steps.iter().for_each(|line| schedule.take(line));
     schedule.finish();
-    Improvised { played: schedule.player.ground.played(schedule.verdict), taken: schedule.taken }.judged()
+    OnlineRun { played: schedule.player.ground.played(schedule.verdict), taken: schedule.taken }.judged()
 }
 
 impl Schedule {
@@ -155,7 +155,7 @@ impl Schedule {
     /// Returns the reason to skip a step without trying it, if any.
     fn obstacle(&self, step: &Step) -> Option<&'static str> {
         let ground = &self.player.ground;
-        let is_down = |who: &Who| who.member().is_some_and(|node| ground.down.contains(&node));
+        let is_down = |who: &NodeRef| who.member().is_some_and(|node| ground.down.contains(&node));
         let is_candidate = |client| self.player.candidates.contains_key(client);
         let is_hindered = |client: &Client| {
             self.isolated.contains(client) || self.letters.iter().any(|letter| letter.client == *client)
@@ -166,8 +166,8 @@ impl Schedule {
             {
                 "the server is down"
             }
-            Step::Start { node: Who::Node(node) } if !ground.down.contains(node) => "the server is up",
-            Step::Resume { node: Who::Node(node) } if !ground.paused.contains(node) => {
+            Step::Start { node: NodeRef::Node(node) } if !ground.down.contains(node) => "the server is up",
+            Step::Resume { node: NodeRef::Node(node) } if !ground.paused.contains(node) => {
                 "the server is not paused"
             }
             Step::Wipe { node } if !node.member().is_some_and(|node| self.observers.contains(&node)) => {
@@ -230,8 +230,8 @@ impl Schedule {
             Step::Client(ClientAction::Deliver(letter) | ClientAction::Drop(letter)) => {
                 remove_one(&mut self.letters, letter)
             }
-            Step::Isolate { node: Who::Client(client) } => _ = self.isolated.insert(*client),
-            Step::Heal { node: Some(Who::Client(client)) } => _ = self.isolated.remove(client),
+            Step::Isolate { node: NodeRef::Client(client) } => _ = self.isolated.insert(*client),
+            Step::Heal { node: Some(NodeRef::Client(client)) } => _ = self.isolated.remove(client),
             _ => {}
         }
         // These take no time, so that several can happen at the same instant.
@@ -243,7 +243,7 @@ impl Schedule {
                 | Step::Pause { .. }
                 | Step::Cut { .. }
                 | Step::Isolate { .. }
-                | Step::Kill { node: Who::Client(_) }
+                | Step::Kill { node: NodeRef::Client(_) }
                 | Step::Client(ClientAction::Hold(_) | ClientAction::Change(_))
         );
         if is_instant { Ok(()) } else { Ok(self.player.ground.clock()?.pass(pause)?) }

@@ -2,12 +2,12 @@
 
 use super::history::{Changed, Outcome};
 use super::{Player, REQUEST};
-use crate::play::environment::{Grounded, LOOK, met};
+use crate::play::environment::{HasEnvironment, LOOK, met};
 use crate::play::held_messages::HoldsMessages;
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
 use crate::scenario::{
-    Base, Changes, Client, ClientAction, ClientMessage, ExpectedOutcome, ForgedNotification, Step, Term, Who,
+    Base, Changes, Client, ClientAction, ClientMessage, ExpectedOutcome, ForgedNotification, Step, Term, NodeRef,
 };
 use crate::targets::Fault;
 use crate::targets::ensemble::{Notice, ZabView};
@@ -38,24 +38,24 @@ impl Player {
             step,
             Step::Client(
                 ClientAction::Connect { .. } | ClientAction::Change(_) | ClientAction::Expire { .. }
-            ) | Step::Kill { node: Who::Client(_) }
-                | Step::Stop { node: Who::Client(_) }
+            ) | Step::Kill { node: NodeRef::Client(_) }
+                | Step::Stop { node: NodeRef::Client(_) }
         );
         match step {
-            Step::Kill { node: Who::Client(client) } => {
+            Step::Kill { node: NodeRef::Client(client) } => {
                 self.candidates.remove(client);
                 self.sessions()?.kill(*client)?;
                 self.oracle.leaves(*client, false);
                 Ok(())
             }
-            Step::Stop { node: Who::Client(client) } => {
+            Step::Stop { node: NodeRef::Client(client) } => {
                 self.candidates.remove(client);
                 self.sessions()?.close(*client)?;
                 self.oracle.leaves(*client, true);
                 Ok(())
             }
-            Step::Isolate { node: Who::Client(client) } => Ok(self.lines()?.isolate(*client)?),
-            Step::Heal { node: Some(Who::Client(client)) } => Ok(self.lines()?.heal(*client)?),
+            Step::Isolate { node: NodeRef::Client(client) } => Ok(self.lines()?.isolate(*client)?),
+            Step::Heal { node: Some(NodeRef::Client(client)) } => Ok(self.lines()?.heal(*client)?),
             Step::ForgeNotification(notification) => self.spread(notification),
             Step::Client(deed) => self.client(deed),
             step if self.perform_on_ground(step)? || self.perform_on_post(step)? => Ok(()),

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use super::{LOOK, Player, answered};
 use crate::checks::live::progress::Awaited;
 use crate::play::End;
-use crate::play::environment::Grounded;
+use crate::play::environment::HasEnvironment;
 use crate::play::steps::wrong;
-use crate::scenario::{Member, Who};
+use crate::scenario::{Member, NodeRef};
 use crate::wording::names;
 
 impl Player {
     /// Sends one request to one node. After this, the suite cannot know who the voters are.
-    pub(super) fn request_voters(&mut self, at: Who, voters: &[Member]) -> Result<(), End> {
+    pub(super) fn request_voters(&mut self, at: NodeRef, voters: &[Member]) -> Result<(), End> {
         let node = self.running_node(at)?;
         self.voters = None;
         answered(self.live()?.reconfigure(node, voters))?;
@@ -29,7 +29,7 @@ impl Player {
         let since = self.now;
         loop {
             let leader = self.await_leader()?;
-            self.request_voters(Who::Node(leader), voters)?;
+            self.request_voters(NodeRef::Node(leader), voters)?;
             self.commit(&all, "s")?;
             if self.other_voters(voters)?.is_none() {
                 // Once every node has applied a later record, no log holds a change that could still take effect.
@@ -62,7 +62,7 @@ impl Player {
         Ok(None)
     }
 
-    pub(super) fn request_transfer(&mut self, from: Who, to: Member) -> Result<(), End> {
+    pub(super) fn request_transfer(&mut self, from: NodeRef, to: Member) -> Result<(), End> {
         let from = self.running_node(from)?;
         answered(self.live()?.transfer(from, to))?;
         Ok(())
@@ -83,12 +83,12 @@ impl Player {
                 return Ok(());
             }
             self.still_awaits(Awaited::TransferTo(node), since)?;
-            self.request_transfer(Who::Node(leader), node)?;
+            self.request_transfer(NodeRef::Node(leader), node)?;
             self.pass(4 * LOOK)?;
         }
     }
 
-    pub(super) fn running_node(&mut self, who: Who) -> Result<Member, End> {
+    pub(super) fn running_node(&mut self, who: NodeRef) -> Result<Member, End> {
         let node = self.resolve(who)?;
         if !self.ground.running().contains(&node) {
             return Err(wrong(format!("{node} down or paused"), "a node that runs"));

@@ -15,7 +15,7 @@ mod steady;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use super::environment::{Ground, Grounded};
+use super::environment::{Environment, HasEnvironment};
 use super::online::{AT_THE_END, at_the_end};
 use super::steps::wrong;
 use super::{Act, BEGINNING, End, Played, Verdict, caught, open, verdict, verdict_in};
@@ -23,7 +23,7 @@ use crate::checks::Observation;
 use crate::checks::live::apply::shown;
 use crate::checks::live::progress::{Awaited, Wait};
 use crate::scenario::{
-    ExpectedOutcome, Judge, Line, LiveStep, Member, Produce, Role, Scenario, Step, Value, Who,
+    ExpectedOutcome, Judge, Line, LiveStep, Member, Produce, Role, Scenario, Step, Value, NodeRef,
 };
 use crate::targets::live::{Live, Status};
 use crate::targets::{Builder, Capability, Entry, Fault, NodeView};
@@ -58,7 +58,7 @@ pub(super) fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) ->
 
 /// One run.
 pub(crate) struct Player {
-    ground: Ground,
+    ground: Environment,
     judge: Judge,
     reads: bool,
     capabilities: BTreeSet<Capability>,
@@ -77,7 +77,7 @@ pub(crate) struct Player {
 impl Player {
     /// Builds the group and waits until it is working.
     pub(crate) fn open(head: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Self, Verdict> {
-        let mut ground = Ground::new(open(head, builder, seed)?, head);
+        let mut ground = Environment::new(open(head, builder, seed)?, head);
         if head.within_seconds.is_none() {
             ground.within = WITHIN;
         }
@@ -328,7 +328,7 @@ impl Player {
         }
         let who = match to {
             Some(who) => *who,
-            None => Who::Node(self.await_leader()?),
+            None => NodeRef::Node(self.await_leader()?),
         };
         let node = self.running_node(who)?;
         let within = match fate {
@@ -409,15 +409,15 @@ impl Player {
     }
 }
 
-impl Grounded for Player {
-    fn ground(&mut self) -> &mut Ground {
+impl HasEnvironment for Player {
+    fn ground(&mut self) -> &mut Environment {
         &mut self.ground
     }
 
-    fn resolve(&mut self, who: Who) -> Result<Member, End> {
+    fn resolve(&mut self, who: NodeRef) -> Result<Member, End> {
         match who {
-            Who::Node(node) => Ok(node),
-            Who::Leader => {
+            NodeRef::Node(node) => Ok(node),
+            NodeRef::Leader => {
                 let leader = self.await_leader()?;
                 Ok(*self.ground.former.insert(leader))
             }

@@ -10,7 +10,7 @@ use crate::checks::live::leader::{AfterTimeouts, Cut, Group, LostMajority, Recon
 use crate::checks::live::progress::Awaited;
 use crate::checks::{Observation, Violation};
 use crate::play::End;
-use crate::play::environment::Grounded;
+use crate::play::environment::HasEnvironment;
 use crate::scenario::Member;
 use crate::targets::Capability;
 use crate::targets::live::Timing;

@@ -12,7 +12,7 @@ use super::{Draft, bracketed, lane_of, lane_view, note};
 use crate::play::ensemble::{Outcome, View};
 use crate::play::{Act, Played};
 use crate::scenario::{
-    Client, EnsembleExpectation, Expectation, Member, OfEnsemble, Role, Scenario, Step as Does, Who,
+    Client, EnsembleExpectation, Expectation, Member, OfEnsemble, Role, Scenario, Step as Does, NodeRef,
 };
 
 /// Returns the clients that a scenario names, sorted by name.
@@ -24,10 +24,10 @@ pub(super) fn clients(scenario: &Scenario) -> Vec<Client> {
 fn client_of(step: &Does) -> Option<Client> {
     match step {
         Does::Client(deed) => Some(deed.client()),
-        Does::Kill { node: Who::Client(client) }
-        | Does::Stop { node: Who::Client(client) }
-        | Does::Isolate { node: Who::Client(client) }
-        | Does::Heal { node: Some(Who::Client(client)) }
+        Does::Kill { node: NodeRef::Client(client) }
+        | Does::Stop { node: NodeRef::Client(client) }
+        | Does::Isolate { node: NodeRef::Client(client) }
+        | Does::Heal { node: Some(NodeRef::Client(client)) }
         | Does::Expect(Expectation::Ensemble(OfEnsemble {
             prospect: EnsembleExpectation::Leads(client) | EnsembleExpectation::Waits(client),
             ..

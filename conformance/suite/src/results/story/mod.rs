@@ -11,7 +11,7 @@ mod quorum;
 use highwater_model::trace::{Event, Lane, LaneKind, LaneView, Mark, Scene, Step, Story};
 
 use crate::play::{self, Played};
-use crate::scenario::{About, Member, Scenario};
+use crate::scenario::{ScenarioKind, Member, Scenario};
 use crate::wording::when;
 
 /// What a story is about.
@@ -47,12 +47,12 @@ pub fn tell(subject: &Subject<'_>, played: &Played) -> Story {
     let mut lanes: Vec<Lane> = scenario.members().iter().map(node).collect();
     let client = |name: String| Lane { name, kind: LaneKind::Client };
     let mut drafts = match scenario.about() {
-        About::Quorum => quorum::steps(scenario, played),
-        About::Cluster => {
+        ScenarioKind::Quorum => quorum::steps(scenario, played),
+        ScenarioKind::Cluster => {
             lanes.push(client("clients".to_owned()));
             cluster::steps(scenario, played)
         }
-        About::Ensemble => {
+        ScenarioKind::Ensemble => {
             lanes.extend(ensemble::clients(scenario).iter().map(|name| client(name.to_string())));
             ensemble::steps(scenario, played)
         }

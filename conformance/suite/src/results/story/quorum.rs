@@ -9,7 +9,7 @@ use highwater_model::trace::{Event, LaneView, LogView, Mark, RecordView};
 
 use super::{Draft, lane_of, lane_view, note};
 use crate::play::{Act, Played};
-use crate::scenario::{Line, LiveStep, Member, Role, Scenario, Step as Does, VoterStep, Who};
+use crate::scenario::{Line, LiveStep, Member, Role, Scenario, Step as Does, VoterStep, NodeRef};
 use crate::targets::{Entry, Envelope, NodeView};
 use crate::wording::names;
 
@@ -55,7 +55,7 @@ fn deeds(members: &[Member], step: &Does) -> Vec<Event> {
 }
 
 /// Returns the one node that a step acts on, and what it does to it.
-fn deed(step: &Does) -> Option<(Who, Mark, String)> {
+fn deed(step: &Does) -> Option<(NodeRef, Mark, String)> {
     Some(match step {
         Does::Kill { node } => (*node, Mark::Crash, "is killed".to_owned()),
         Does::Crash { node } => (*node, Mark::Crash, "crashes, and loses what it has not flushed".to_owned()),
@@ -65,12 +65,12 @@ fn deed(step: &Does) -> Option<(Who, Mark, String)> {
         Does::Isolate { node } => (*node, Mark::Plain, "is cut off".to_owned()),
         Does::Heal { node } => ((*node)?, Mark::Plain, "is reached again".to_owned()),
         Does::Append { node, value, refused: false } => {
-            (Who::Node(*node), Mark::Append, format!("is given {value}"))
+            (NodeRef::Node(*node), Mark::Append, format!("is given {value}"))
         }
         Does::Append { node, value, refused: true } => {
-            (Who::Node(*node), Mark::Plain, format!("is given {value}, and must refuse it"))
+            (NodeRef::Node(*node), Mark::Plain, format!("is given {value}, and must refuse it"))
         }
-        Does::Resign { node } => (Who::Node(*node), Mark::Plain, "is asked to resign".to_owned()),
+        Does::Resign { node } => (NodeRef::Node(*node), Mark::Plain, "is asked to resign".to_owned()),
         Does::Live(LiveStep::Reconfigure { voters, at }) => {
             ((*at)?, Mark::Append, format!("is asked for the voters {}", names(voters)))
         }

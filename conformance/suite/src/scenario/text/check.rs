@@ -3,23 +3,23 @@
 use std::collections::BTreeSet;
 
 use super::super::{
-    About, Action, Base, ClientAction, EnsembleExpectation, Expectation, Forged, Line, Member,
-    MessageSelector, OfEnsemble, PartitionExpectation, ProbeStep, Scenario, Step, Usage, Who,
+    ScenarioKind, Action, Base, ClientAction, EnsembleExpectation, Expectation, Forged, Line, Member,
+    MessageSelector, OfEnsemble, PartitionExpectation, ProbeStep, Scenario, Step, Usage, NodeRef,
 };
 use super::ParseError;
 use crate::scenario::{Topic, application, live, voters};
 use crate::wording::{names, names_or};
 
 /// An error at a step, or with line 0 in the scenario as a whole.
-pub(in crate::scenario) struct Wrong(ParseError);
+pub(in crate::scenario) struct StepError(ParseError);
 
-impl<T: Into<String>> From<T> for Wrong {
+impl<T: Into<String>> From<T> for StepError {
     fn from(because: T) -> Self {
         Self(ParseError { line: 0, because: because.into() })
     }
 }
 
-impl Wrong {
+impl StepError {
     /// The error at its own line, or at `line` if it has none.
     pub(in crate::scenario) fn or_at_line(self, line: usize) -> ParseError {
         if self.0.line == 0 { ParseError { line, ..self.0 } } else { self.0 }
@@ -30,15 +30,15 @@ impl Wrong {
 pub(in crate::scenario) fn each_step<'a>(
     scenario: &'a Scenario,
     mut check: impl FnMut(&'a Step) -> Result<(), String>,
-) -> Result<(), Wrong> {
+) -> Result<(), StepError> {
     let mut lines = scenario.steps.iter();
     lines.try_for_each(|Line { line, step }| {
-        check(step).map_err(|because| Wrong(ParseError { line: *line, because }))
+        check(step).map_err(|because| StepError(ParseError { line: *line, because }))
     })
 }
 
 /// Rejects a scenario that is inconsistent as a whole.
-pub(in crate::scenario) fn check(scenario: &Scenario) -> Result<(), Wrong> {
+pub(in crate::scenario) fn check(scenario: &Scenario) -> Result<(), StepError> {
     if scenario.title.is_empty() {
         return Err("no title; add one sentence that says what the scenario shows: title: …".into());
     }
@@ -53,7 +53,7 @@ pub(in crate::scenario) fn check(scenario: &Scenario) -> Result<(), Wrong> {
     if let (Some(one), Some(other)) = (named.next(), named.next()) {
         return Err(format!("found both {one}: and {other}:, expected only one").into());
     }
-    if scenario.about() != About::Ensemble && !scenario.is_dynamic() && !scenario.observers.is_empty() {
+    if scenario.about() != ScenarioKind::Ensemble && !scenario.is_dynamic() && !scenario.observers.is_empty() {
         return Err("found observers:, which needs ensemble: or needs: voter-changes".into());
     }
     voters::check(scenario)?;
@@ -70,17 +70,17 @@ pub(in crate::scenario) fn check(scenario: &Scenario) -> Result<(), Wrong> {
         known(scenario, &step.members())
     })?;
     match scenario.about() {
-        About::Quorum if scenario.is_live() => live::check(scenario),
-        About::Quorum => quorum(scenario),
-        About::Cluster => cluster(scenario).and_then(|()| application::check(scenario)),
-        About::Ensemble => ensemble(scenario),
+        ScenarioKind::Quorum if scenario.is_live() => live::check(scenario),
+        ScenarioKind::Quorum => quorum(scenario),
+        ScenarioKind::Cluster => cluster(scenario).and_then(|()| application::check(scenario)),
+        ScenarioKind::Ensemble => ensemble(scenario),
     }?;
     size(scenario)?;
     super::misread::check(scenario)
 }
 
 /// Rejects a scenario that would take very long. The invariants are checked on whole logs after every step.
-fn size(scenario: &Scenario) -> Result<(), Wrong> {
+fn size(scenario: &Scenario) -> Result<(), StepError> {
     const WORK_MAX: usize = 10_000_000;
     let steps = scenario.steps.len();
     let records: usize = scenario.steps.iter().map(|line| super::misread::written(&line.step).len()).sum();
@@ -107,7 +107,7 @@ fn no_cluster_keys(scenario: &Scenario, kind: &str) -> Result<(), String> {
     Err(format!("found controllers:, topic: or loses: in {kind} scenario; they need cluster:"))
 }
 
-fn quorum(scenario: &Scenario) -> Result<(), Wrong> {
+fn quorum(scenario: &Scenario) -> Result<(), StepError> {
     no_cluster_keys(scenario, "a quorum")?;
     let mut values: BTreeSet<&str> = BTreeSet::new();
     each_step(scenario, |step| {
@@ -142,7 +142,7 @@ fn forged(leader: Member, follower: Member, records: &[Forged]) -> Result<(), St
     })
 }
 
-fn ensemble(scenario: &Scenario) -> Result<(), Wrong> {
+fn ensemble(scenario: &Scenario) -> Result<(), StepError> {
     no_cluster_keys(scenario, "an ensemble")?;
     if scenario.pre_vote.is_some() {
         return Err("found pre-vote: in an ensemble scenario; it needs quorum:".into());
@@ -160,10 +160,10 @@ fn ensemble(scenario: &Scenario) -> Result<(), Wrong> {
         if let Step::ForgeNotification(notification) = step {
             notification.check()?;
         }
-        let fits = |who: &Who| match who {
-            Who::Node(_) | Who::Leader | Who::Former => true,
-            Who::Client(_) => step.is_for_clients(),
-            Who::Controller => false,
+        let fits = |who: &NodeRef| match who {
+            NodeRef::Node(_) | NodeRef::Leader | NodeRef::Former => true,
+            NodeRef::Client(_) => step.is_for_clients(),
+            NodeRef::Controller => false,
         };
         step.who().into_iter().find(|who| !fits(who)).map_or(Ok(()), |who| {
             Err(format!("found {who} in \"{step}\", expected a server: n1, n2, …, leader or former"))
@@ -171,13 +171,13 @@ fn ensemble(scenario: &Scenario) -> Result<(), Wrong> {
     })
 }
 
-fn cluster(scenario: &Scenario) -> Result<(), Wrong> {
+fn cluster(scenario: &Scenario) -> Result<(), StepError> {
     known(scenario, &scenario.controllers)?;
     let mut topics: BTreeSet<&str> = BTreeSet::new();
     scenario.topics.iter().try_for_each(|topic| new_topic(scenario, &mut topics, topic))?;
     let (mut written, mut gone) = (BTreeSet::new(), BTreeSet::new());
     each_step(scenario, |step| {
-        if let Some(who) = step.who().into_iter().find(|who| matches!(who, Who::Client(_))) {
+        if let Some(who) = step.who().into_iter().find(|who| matches!(who, NodeRef::Client(_))) {
             return Err(format!("found {who}, expected a node: n1, n2, …, controller, leader or former"));
         }
         if step.is_of_quorums() && (*step != Step::Settle || scenario.judge.is_steps()) {
@@ -265,12 +265,12 @@ impl Step {
             }
             Self::Client(deed) => deed.member().into_iter().collect(),
             Self::Expect(expectation) => expectation.members(),
-            _ => self.who().into_iter().filter_map(Who::member).collect(),
+            _ => self.who().into_iter().filter_map(NodeRef::member).collect(),
         }
     }
 
     /// The nodes that the step may refer to by role.
-    pub(in crate::scenario) fn who(&self) -> Vec<Who> {
+    pub(in crate::scenario) fn who(&self) -> Vec<NodeRef> {
         match self {
             Self::Kill { node }
             | Self::Crash { node }
@@ -337,7 +337,7 @@ impl Step {
             | Self::Deliver(post)
             | Self::Drop(post)
             | Self::Expect(Expectation::Held(post) | Expectation::NotHeld { post, .. }) => {
-                post.kind.is_of(About::Ensemble)
+                post.kind.is_of(ScenarioKind::Ensemble)
             }
             Self::Expect(expectation) => matches!(
                 expectation,
@@ -358,7 +358,7 @@ impl Step {
 
     fn is_of_clusters(&self) -> bool {
         if let Some(post) = self.post() {
-            return !post.kind.is_of(About::Quorum) || matches!(self, Self::Expect(_));
+            return !post.kind.is_of(ScenarioKind::Quorum) || matches!(self, Self::Expect(_));
         }
         self.topic().is_some()
             || matches!(
@@ -412,16 +412,16 @@ impl Expectation {
             Self::Voted { node, candidate } => [Some(*node), *candidate].into_iter().flatten().collect(),
             Self::LogsAgree | Self::NoLeader => Vec::new(),
             Self::Held(post) | Self::NotHeld { post, .. } => vec![post.from, post.to],
-            Self::Controller { node, .. } => node.iter().copied().filter_map(Who::member).collect(),
+            Self::Controller { node, .. } => node.iter().copied().filter_map(NodeRef::member).collect(),
             Self::Topic(of) => of.at.iter().copied().chain(of.sight.members()).collect(),
-            Self::Ensemble(of) => of.who().into_iter().filter_map(Who::member).collect(),
+            Self::Ensemble(of) => of.who().into_iter().filter_map(NodeRef::member).collect(),
         }
     }
 }
 
 impl OfEnsemble {
     /// The servers that the expectation names.
-    fn who(&self) -> Vec<Who> {
+    fn who(&self) -> Vec<NodeRef> {
         let named = match &self.prospect {
             EnsembleExpectation::Leader(who) => *who,
             EnsembleExpectation::LeaderNot(who) | EnsembleExpectation::Elected(who) => Some(*who),

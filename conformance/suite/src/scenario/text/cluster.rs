@@ -1,6 +1,6 @@
 //! Parsing of cluster steps.
 
-use super::super::{About, Expectation, OfTopic, PartitionExpectation, Produce, Step, Who};
+use super::super::{ScenarioKind, Expectation, OfTopic, PartitionExpectation, Produce, Step, NodeRef};
 use super::words::{FATES, Words};
 use crate::scenario::{Acks, Election, Topic};
 
@@ -70,17 +70,17 @@ fn refusal(words: &mut Words<'_>) -> Result<Option<String>, String> {
 pub(super) fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {
     if words.flag("controller") {
         let not = words.flag("not");
-        let node = words.maybe().map(str::parse::<Who>).transpose()?;
+        let node = words.maybe().map(str::parse::<NodeRef>).transpose()?;
         if not && node.is_none() {
             return Err("the step ends where a node name was expected".to_owned());
         }
         return Ok(Expectation::Controller { node, not });
     }
     if words.flag("held") {
-        return super::steps::post(words, About::Cluster).map(Expectation::Held);
+        return super::steps::post(words, ScenarioKind::Cluster).map(Expectation::Held);
     }
     if words.flag("not") {
-        return not_held(words, About::Cluster);
+        return not_held(words, ScenarioKind::Cluster);
     }
     let topic = words.word("controller, held, not held or a topic name")?.to_owned();
     let sight = sight(words)?;
@@ -89,7 +89,7 @@ pub(super) fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> 
 }
 
 /// The rest of `not held KIND NODE -> NODE [for Ns]`.
-pub(super) fn not_held(words: &mut Words<'_>, about: About) -> Result<Expectation, String> {
+pub(super) fn not_held(words: &mut Words<'_>, about: ScenarioKind) -> Result<Expectation, String> {
     words.exactly("held")?;
     Ok(Expectation::NotHeld { post: super::steps::post(words, about)?, for_seconds: how_long(words)? })
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::super::{
-    About, Call, Change, Changes, ClientAction, ClientMessage, EnsembleExpectation, Expectation,
+    ScenarioKind, Call, Change, Changes, ClientAction, ClientMessage, EnsembleExpectation, Expectation,
     ForgedNotification, Kind, OfEnsemble, State, Step,
 };
 use super::cluster;
@@ -118,7 +118,7 @@ fn notification(words: &mut Words<'_>) -> Result<ForgedNotification, String> {
 
 /// Whether the next word is the kind of a message between servers.
 fn is_post(words: &Words<'_>) -> bool {
-    let kinds = Kind::ALL.into_iter().filter(|kind| kind.is_of(About::Ensemble));
+    let kinds = Kind::ALL.into_iter().filter(|kind| kind.is_of(ScenarioKind::Ensemble));
     words.peek().is_some_and(|word| kinds.into_iter().any(|kind| kind.word() == word))
 }
 
@@ -128,7 +128,7 @@ fn letter(words: &mut Words<'_>) -> Result<ClientMessage, String> {
     let kind = Call::ALL.into_iter().find(|kind| kind.word() == word).ok_or_else(|| {
         let calls = join(Call::ALL.map(Call::word), ", ");
         let posts =
-            join(Kind::ALL.into_iter().filter(|kind| kind.is_of(About::Ensemble)).map(Kind::word), ", ");
+            join(Kind::ALL.into_iter().filter(|kind| kind.is_of(ScenarioKind::Ensemble)).map(Kind::word), ", ");
         format!("found {word:?}, expected a client message kind: {calls}, or a server message kind: {posts}")
     })?;
     Ok(ClientMessage { kind, client: words.client()? })
@@ -151,8 +151,8 @@ fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {
         "trees" => words.exactly("agree").map(|()| EnsembleExpectation::TreesAgree)?,
         "one" => words.exactly("leads").map(|()| EnsembleExpectation::OneLeads)?,
         "nobody" => words.exactly("leads").map(|()| EnsembleExpectation::NobodyLeads)?,
-        "not" => return cluster::not_held(words, About::Ensemble),
-        "held" if is_post(words) => return super::steps::post(words, About::Ensemble).map(Expectation::Held),
+        "not" => return cluster::not_held(words, ScenarioKind::Ensemble),
+        "held" if is_post(words) => return super::steps::post(words, ScenarioKind::Ensemble).map(Expectation::Held),
         "held" => EnsembleExpectation::Held(letter(words)?),
         "accepted-epoch" => EnsembleExpectation::Accepted(words.number("an epoch number")?),
         "current-epoch" => EnsembleExpectation::Current(words.number("an epoch number")?),

@@ -9,7 +9,7 @@ use super::super::{
     Action, Change, ClientAction, Content, EnsembleExpectation, Expectation, Member, OfEnsemble, OfTopic,
     PartitionExpectation, Scenario, Step, Usage,
 };
-use super::check::{Wrong, each_step};
+use super::check::{StepError, each_step};
 use super::words::FATES;
 
 /// The keywords that may follow the values of a write, and words that people use for them.
@@ -98,7 +98,7 @@ pub(super) fn no_comment_in_word(line: &str, steps: &[Step]) -> Result<(), Strin
 }
 
 /// Refuses an expectation of absence that names something other than its author meant. Such an expectation always holds.
-pub(super) fn check(scenario: &Scenario) -> Result<(), Wrong> {
+pub(super) fn check(scenario: &Scenario) -> Result<(), StepError> {
     let steps = || scenario.steps.iter().map(|line| &line.step);
     let records = Names::of(steps().flat_map(written));
     let paths = Names::of(steps().flat_map(created).map(str::to_owned));

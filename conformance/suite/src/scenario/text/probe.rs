@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use super::super::{Member, ProbeStep, Sort, Term};
+use super::super::{Member, ProbeStep, NumberKind, Term};
 use super::words::Words;
 use crate::scenario::{Edge, ProbeRequest, ProbeResponse};
 
@@ -79,11 +79,11 @@ impl Fields {
         self.maybe(key)?.ok_or_else(|| format!("found no {key}="))
     }
 
-    fn term(&mut self, key: &str, sort: Sort) -> Result<Term, String> {
+    fn term(&mut self, key: &str, sort: NumberKind) -> Result<Term, String> {
         self.maybe_term(key, sort)?.ok_or_else(|| format!("found no {key}="))
     }
 
-    fn maybe_term(&mut self, key: &str, sort: Sort) -> Result<Option<Term>, String> {
+    fn maybe_term(&mut self, key: &str, sort: NumberKind) -> Result<Option<Term>, String> {
         self.take(key, |text| {
             let term: Term = text.parse()?;
             // It does not matter yet which broker the epoch belongs to.
@@ -107,50 +107,50 @@ fn question(request: &str, words: &mut Words<'_>) -> Result<ProbeRequest<Term>, 
         "fetch" => ProbeRequest::Fetch {
             topic,
             reader: fields.maybe("as")?,
-            epoch: fields.maybe_term("epoch", Sort::Epoch)?,
-            offset: fields.term("offset", Sort::Offset)?,
-            last_epoch: fields.maybe_term("last-epoch", Sort::Epoch)?,
-            broker_epoch: fields.maybe_term("broker-epoch", Sort::BrokerEpoch)?,
+            epoch: fields.maybe_term("epoch", NumberKind::Epoch)?,
+            offset: fields.term("offset", NumberKind::Offset)?,
+            last_epoch: fields.maybe_term("last-epoch", NumberKind::Epoch)?,
+            broker_epoch: fields.maybe_term("broker-epoch", NumberKind::BrokerEpoch)?,
         },
         "end-offset" => ProbeRequest::EndOffset {
             topic,
-            epoch: fields.term("epoch", Sort::Epoch)?,
-            current: fields.maybe_term("current", Sort::Epoch)?,
+            epoch: fields.term("epoch", NumberKind::Epoch)?,
+            current: fields.maybe_term("current", NumberKind::Epoch)?,
         },
         "list-offsets" => ProbeRequest::ListOffsets {
             topic,
             at: fields.must("at")?,
-            epoch: fields.maybe_term("epoch", Sort::Epoch)?,
+            epoch: fields.maybe_term("epoch", NumberKind::Epoch)?,
         },
         "metadata" => ProbeRequest::Metadata { topic },
         "delete-records" => {
-            ProbeRequest::DeleteRecords { topic, before: fields.term("before", Sort::Offset)? }
+            ProbeRequest::DeleteRecords { topic, before: fields.term("before", NumberKind::Offset)? }
         }
         "alter-partition" => ProbeRequest::AlterPartition {
             topic,
             from: fields.must("from")?,
-            leader_epoch: fields.term("leader-epoch", Sort::Epoch)?,
-            partition_epoch: fields.term("partition-epoch", Sort::PartitionEpoch)?,
-            broker_epoch: fields.maybe_term("broker-epoch", Sort::BrokerEpoch)?,
+            leader_epoch: fields.term("leader-epoch", NumberKind::Epoch)?,
+            partition_epoch: fields.term("partition-epoch", NumberKind::PartitionEpoch)?,
+            broker_epoch: fields.maybe_term("broker-epoch", NumberKind::BrokerEpoch)?,
             isr: fields.take("isr", nodes)?.ok_or("found no isr=")?,
         },
         "quorum-fetch" => ProbeRequest::QuorumFetch {
             reader: fields.maybe("as")?,
-            epoch: fields.term("epoch", Sort::Epoch)?,
-            offset: fields.term("offset", Sort::Offset)?,
-            last_epoch: fields.term("last-epoch", Sort::Epoch)?,
+            epoch: fields.term("epoch", NumberKind::Epoch)?,
+            offset: fields.term("offset", NumberKind::Offset)?,
+            last_epoch: fields.term("last-epoch", NumberKind::Epoch)?,
         },
         "begin-epoch" => {
-            ProbeRequest::BeginEpoch { from: fields.must("from")?, epoch: fields.term("epoch", Sort::Epoch)? }
+            ProbeRequest::BeginEpoch { from: fields.must("from")?, epoch: fields.term("epoch", NumberKind::Epoch)? }
         }
         "end-epoch" => {
-            ProbeRequest::EndEpoch { from: fields.must("from")?, epoch: fields.term("epoch", Sort::Epoch)? }
+            ProbeRequest::EndEpoch { from: fields.must("from")?, epoch: fields.term("epoch", NumberKind::Epoch)? }
         }
         vote => ProbeRequest::Vote {
             from: fields.maybe("from")?,
-            epoch: fields.term("epoch", Sort::Epoch)?,
-            last_epoch: fields.term("last-epoch", Sort::Epoch)?,
-            end: fields.term("end", Sort::Offset)?,
+            epoch: fields.term("epoch", NumberKind::Epoch)?,
+            last_epoch: fields.term("last-epoch", NumberKind::Epoch)?,
+            end: fields.term("end", NumberKind::Offset)?,
             pre: vote == "pre-vote",
         },
     };
@@ -204,15 +204,15 @@ fn answer(words: &mut Words<'_>) -> Result<ProbeResponse<Term>, String> {
     }
     let diverging = first == "diverging";
     let mut fields = Fields::read(if diverging { rest } else { &all })?;
-    let epoch = fields.term("epoch", Sort::Epoch)?;
+    let epoch = fields.term("epoch", NumberKind::Epoch)?;
     let answer = if diverging {
-        ProbeResponse::Diverging { epoch, end: fields.term("end", Sort::Offset)? }
+        ProbeResponse::Diverging { epoch, end: fields.term("end", NumberKind::Offset)? }
     } else if let Some(node) = fields.take("leader", leader)? {
         ProbeResponse::Leader { node, epoch }
-    } else if let Some(offset) = fields.maybe_term("offset", Sort::Offset)? {
+    } else if let Some(offset) = fields.maybe_term("offset", NumberKind::Offset)? {
         ProbeResponse::Offset { epoch, offset }
     } else {
-        ProbeResponse::EpochEnd { epoch, end: fields.term("end", Sort::Offset)? }
+        ProbeResponse::EpochEnd { epoch, end: fields.term("end", NumberKind::Offset)? }
     };
     fields.none_left()?;
     Ok(answer)

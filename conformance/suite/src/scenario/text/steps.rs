@@ -1,6 +1,6 @@
 //! Parsing of steps.
 
-use super::super::{About, Expectation, Forged, Kind, MessageSelector, Role, Step, Who};
+use super::super::{ScenarioKind, Expectation, Forged, Kind, MessageSelector, Role, Step, NodeRef};
 use super::words::Words;
 use super::{cluster, ensemble, misread, probe};
 use crate::scenario::{application, live, voters};
@@ -69,7 +69,7 @@ pub fn verbs() -> impl Iterator<Item = (&'static str, &'static str)> {
 }
 
 /// Parses one `;`-separated part of a line. A shorthand may expand to two steps.
-pub(super) fn read(words: &mut Words<'_>, about: About) -> Result<Vec<Step>, String> {
+pub(super) fn read(words: &mut Words<'_>, about: ScenarioKind) -> Result<Vec<Step>, String> {
     let Some(verb) = words.maybe() else {
         return Err("found nothing before or after a ';', expected a step".to_owned());
     };
@@ -87,8 +87,8 @@ pub(super) fn read(words: &mut Words<'_>, about: About) -> Result<Vec<Step>, Str
     }
 }
 
-fn steps_of(verb: &str, words: &mut Words<'_>, about: About) -> Result<Vec<Step>, String> {
-    if about == About::Ensemble
+fn steps_of(verb: &str, words: &mut Words<'_>, about: ScenarioKind) -> Result<Vec<Step>, String> {
+    if about == ScenarioKind::Ensemble
         && let Some(step) = ensemble::step(verb, words)?
     {
         return Ok(vec![step]);
@@ -108,7 +108,7 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: About) -> Result<Vec<Step>
         "start" => Step::Start { node: words.who()? },
         "restart" => {
             let node = words.who()?;
-            let back = if matches!(node, Who::Controller | Who::Leader) { Who::Former } else { node };
+            let back = if matches!(node, NodeRef::Controller | NodeRef::Leader) { NodeRef::Former } else { node };
             return Ok(vec![Step::Kill { node }, Step::Start { node: back }]);
         }
         "wipe" => Step::Wipe { node: words.who()? },
@@ -163,7 +163,7 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: About) -> Result<Vec<Step>
         "configure" => cluster::configure(words)?,
         "delete" => Step::Delete { topic: words.word("a topic name")?.to_owned() },
         "ask" => Step::Ask(Box::new(probe::ask(words)?)),
-        "expect" if about == About::Cluster => match application::expectation(words)? {
+        "expect" if about == ScenarioKind::Cluster => match application::expectation(words)? {
             Some(step) => step,
             None => Step::Expect(cluster::expectation(words)?),
         },
@@ -188,7 +188,7 @@ fn forged(word: &str) -> Result<Forged, String> {
 }
 
 /// `KIND NODE -> NODE`.
-pub(super) fn post(words: &mut Words<'_>, about: About) -> Result<MessageSelector, String> {
+pub(super) fn post(words: &mut Words<'_>, about: ScenarioKind) -> Result<MessageSelector, String> {
     let word = words.word("a message kind")?;
     let kinds = || Kind::ALL.into_iter().filter(|kind| kind.is_of(about));
     let kind = kinds().find(|kind| kind.word() == word).ok_or_else(|| {

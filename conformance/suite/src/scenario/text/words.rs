@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use super::super::{Client, Content, ExpectedOutcome, Member, Who};
+use super::super::{Client, Content, ExpectedOutcome, Member, NodeRef};
 
 /// The keywords that introduce a required outcome.
 pub(in crate::scenario) const FATES: [&str; 3] = ["fails", "refused", "anyhow"];
@@ -43,7 +43,7 @@ impl<'a> Words<'a> {
     }
 
     /// Parses a node, given by name or by role.
-    pub(in crate::scenario) fn who(&mut self) -> Result<Who, String> {
+    pub(in crate::scenario) fn who(&mut self) -> Result<NodeRef, String> {
         self.word("a node name")?.parse()
     }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::super::{
-    About, Content, Expectation, ExpectedOutcome, MessageSelector, OfTopic, PartitionExpectation, Produce,
+    ScenarioKind, Content, Expectation, ExpectedOutcome, MessageSelector, OfTopic, PartitionExpectation, Produce,
     RequirementLevel, Scenario, Step,
 };
 use crate::scenario::{Acks, Election, Topic};
@@ -17,9 +17,9 @@ impl fmt::Display for Scenario {
             RequirementLevel::Varies => Some("varies"),
         };
         let kind = match self.about() {
-            About::Quorum => "quorum",
-            About::Cluster => "cluster",
-            About::Ensemble => "ensemble",
+            ScenarioKind::Quorum => "quorum",
+            ScenarioKind::Cluster => "cluster",
+            ScenarioKind::Ensemble => "ensemble",
         };
         writeln!(f, "title: {}", self.title)?;
         header(f, "clauses", &self.clauses)?;

@@ -40,7 +40,7 @@ pub(super) struct Active {
     /// The end offset of the records decided so far.
     pub(super) next: Offset,
     pub(super) decisions: VecDeque<Decided>,
-    pub(super) answers: VecDeque<Answer>,
+    pub(super) answers: VecDeque<DeferredResponse>,
     pub(super) sessions: BTreeMap<NodeId, Session>,
     pub(super) rebalance_at: Option<Instant>,
 }
@@ -55,7 +55,7 @@ pub(super) struct Decided {
 
 /// A response that depends on all records below `after`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) struct Answer {
+pub(super) struct DeferredResponse {
     pub(super) after: Offset,
     pub(super) token: Token,
     pub(super) response: ControllerResponse,
@@ -119,7 +119,7 @@ impl Active {
     }
 
     /// Takes the oldest response, if it can be sent now.
-    pub(super) fn ready(&mut self, high_watermark: Offset) -> Option<Answer> {
+    pub(super) fn ready(&mut self, high_watermark: Offset) -> Option<DeferredResponse> {
         let is_ready = self.answers.front().is_some_and(|answer| answer.after <= high_watermark);
         if is_ready { self.answers.pop_front() } else { None }
     }

@@ -72,7 +72,7 @@ pub enum ControllerResponse {
     /// The new broker epoch.
     RegisterBroker(Result<i64, ControllerError>),
     /// The broker's state.
-    Heartbeat(Result<BrokerStanding, ControllerError>),
+    Heartbeat(Result<BrokerStatus, ControllerError>),
     /// The result of [`ControllerRequest::UnregisterBroker`].
     UnregisterBroker(Result<(), ControllerError>),
     /// One result per partition, in request order.
@@ -96,9 +96,9 @@ pub enum ControllerResponse {
 /// One partition's topic name, index and election result.
 pub type ElectionResult = (String, i32, Result<(), ControllerError>);
 
-// The former name.
+// The former names.
 #[doc(hidden)]
-pub use ElectionResult as ElectionAnswer;
+pub use {ElectionResult as ElectionAnswer, BrokerStatus as BrokerStanding};
 
 /// `BrokerRegistration`, version 4.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -153,7 +153,7 @@ pub struct Heartbeat {
 
 /// A broker's state, as returned in a heartbeat response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct BrokerStanding {
+pub struct BrokerStatus {
     /// Whether it has applied the metadata up to its own registration.
     pub caught_up: bool,
     /// Whether it is fenced.

@@ -85,8 +85,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use active::{Active, Answer, Claim, Decided, Role, Session};
-use decide::{Decision, Standing};
+use active::{Active, DeferredResponse, Claim, Decided, Role, Session};
+use decide::{Decision, BrokerHeartbeatState};
 pub use features::TOLERATED_FEATURES;
 #[cfg(feature = "flaws")]
 pub use flaws::FLAWS;
@@ -270,7 +270,7 @@ impl Controller {
         };
         match &mut self.role {
             Role::Active(active) => {
-                active.answers.push_back(Answer { after: active.next, token, response });
+                active.answers.push_back(DeferredResponse { after: active.next, token, response });
                 self.answer();
             }
             Role::Standby | Role::Claiming(_) => self.effects.push_back(Effect::Reply { token, response }),
@@ -533,14 +533,14 @@ impl Controller {
         &mut self,
         now: Instant,
         request: Heartbeat,
-    ) -> Option<Result<BrokerStanding, ControllerError>> {
+    ) -> Option<Result<BrokerStatus, ControllerError>> {
         let Role::Active(active) = &self.role else { return None };
         let is_active = |id: &NodeId| self.image.broker(*id).is_some_and(|broker| broker.is_active());
         let others = active.sessions.iter().filter(|(id, _)| is_active(id));
         let lowest_applied = others.map(|(_, session)| session.applied).min().unwrap_or(Offset::MAX);
         let moved_by = active.sessions.get(&request.id).map_or(self.applied, |session| session.moved_by);
         let was_shutting_down = self.is_shutting_down(request.id);
-        let standing = Standing { lowest_applied, moved_by };
+        let standing = BrokerHeartbeatState { lowest_applied, moved_by };
         let result = self.decide(|decision| decision.heartbeat(request, standing))?;
         if let Ok(stands) = result {
             let mut session = self.session(now, request.broker_epoch, request.metadata_offset);
@@ -592,7 +592,7 @@ impl Controller {
     fn answer(&mut self) {
         let Role::Active(active) = &mut self.role else { return };
         active.commit(self.high_watermark);
-        while let Some(Answer { token, response, .. }) = active.ready(self.high_watermark) {
+        while let Some(DeferredResponse { token, response, .. }) = active.ready(self.high_watermark) {
             self.effects.push_back(Effect::Reply { token, response });
         }
         active.assert_applied(self.applied);

@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::context::{CoordinatorContext, Then, Write};
+use super::context::{CoordinatorContext, AfterWrite, Write};
 use super::message::{
     Blob, DescribedGroup, DescribedMember, GroupError, GroupResponse, ListGroups, ListGroupsResponse,
     ListedGroup,
@@ -73,7 +73,7 @@ pub(super) fn delete(
     if records.is_empty() {
         context.reply(token, response);
     } else {
-        context.append(now, records, Write { offsets, deletes, then: Then::Reply { token, response } });
+        context.append(now, records, Write { offsets, deletes, then: AfterWrite::Reply { token, response } });
     }
 }
 

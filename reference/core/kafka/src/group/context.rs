@@ -35,7 +35,7 @@ pub(super) struct Write {
     pub(super) offsets: Vec<OffsetCommitKey>,
     /// The groups that it deletes.
     pub(super) deletes: Vec<String>,
-    pub(super) then: Then,
+    pub(super) then: AfterWrite,
 }
 
 /// The changes made by an in-doubt write.
@@ -47,7 +47,7 @@ pub(super) struct InDoubtWrite {
 
 /// The action to take when a write completes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
-pub(super) enum Then {
+pub(super) enum AfterWrite {
     /// Nothing.
     #[default]
     Nothing,

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec;
 use core::time::Duration;
 
-use super::context::{CoordinatorContext, Replaced, Then, Write};
+use super::context::{CoordinatorContext, Replaced, AfterWrite, Write};
 use super::message::{
     Blob, GroupError, GroupResponse, Heartbeat, JoinGroup, JoinGroupResponse, LeaveGroup, LeaveGroupResponse,
     LeavingMember, LeftMember, SyncGroup, SyncGroupResponse,
@@ -168,7 +168,7 @@ impl Group {
                     old_leader,
                     skips: request.supports_skipping_assignment,
                 };
-                let then = Then::Replaced(replaced);
+                let then = AfterWrite::Replaced(replaced);
                 context.append(now, vec![record], Write { then, ..Write::default() });
             }
             // The leader may already have the old member id and would assign to it, so all members must
@@ -287,7 +287,7 @@ impl Group {
         assignments.retain(|id, _| self.members.contains_key(id));
         let record = self.record(|id, _| assignments.get(id).cloned().unwrap_or_else(|| Blob::from([])));
         self.logged = true;
-        let then = Then::Assign { group: (*self.id).into(), generation: self.generation, assignments };
+        let then = AfterWrite::Assign { group: (*self.id).into(), generation: self.generation, assignments };
         context.append(now, vec![record], Write { then, ..Write::default() });
     }
 
@@ -388,7 +388,7 @@ impl Group {
         };
         // The last member to leave gets its response once the log records that the group is empty.
         match emptied.and_then(|write| context.writes.get_mut(&write)) {
-            Some(write) => write.then = Then::Reply { token, response },
+            Some(write) => write.then = AfterWrite::Reply { token, response },
             None => context.reply(token, response),
         }
     }

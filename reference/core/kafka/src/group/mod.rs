@@ -116,7 +116,7 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
-use context::{CoordinatorContext, Then};
+use context::{CoordinatorContext, AfterWrite};
 pub use message::*;
 pub use partition::partition_of;
 pub use record::{
@@ -357,7 +357,7 @@ impl Groups {
         context.doubtful.clear();
         for write in core::mem::take(&mut context.writes).into_values() {
             // The other kinds of write belong to members, which were answered above.
-            if let Then::Reply { token, response } = write.then {
+            if let AfterWrite::Reply { token, response } = write.then {
                 context.reply(token, response.refused(error));
             }
         }

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::context::{CoordinatorContext, Then, Write};
+use super::context::{CoordinatorContext, AfterWrite, Write};
 use super::message::{
     GroupError, GroupResponse, OffsetCommit, OffsetCommitResponseTopic, OffsetDelete, OffsetDeleteResponse,
     OffsetFetch, OffsetFetchResponse, OffsetFetchResponsePartition, OffsetFetchResponseTopic,
@@ -370,7 +370,7 @@ impl Group {
             context.append(
                 now,
                 records,
-                Write { offsets, deletes: vec![(*self.id).into()], then: Then::Nothing },
+                Write { offsets, deletes: vec![(*self.id).into()], then: AfterWrite::Nothing },
             );
         } else {
             // The group itself is deleted at the next check.
@@ -391,7 +391,7 @@ fn finish(
     if records.is_empty() {
         context.reply(token, response);
     } else {
-        let then = Then::Reply { token, response };
+        let then = AfterWrite::Reply { token, response };
         context.append(now, records, Write { offsets, deletes: vec![], then });
     }
 }

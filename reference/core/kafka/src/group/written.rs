@@ -3,7 +3,7 @@
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 
-use super::context::{InDoubtWrite, Then};
+use super::context::{InDoubtWrite, AfterWrite};
 use super::message::GroupError;
 use super::state::State;
 use super::{Groups, offsets};
@@ -53,21 +53,21 @@ impl Groups {
         }
         let context = &mut self.context;
         match what.then {
-            Then::Nothing => {}
-            Then::Reply { token, response } => {
+            AfterWrite::Nothing => {}
+            AfterWrite::Reply { token, response } => {
                 let response = match error {
                     Some(error) => response.refused(error),
                     None => response,
                 };
                 context.reply(token, response);
             }
-            Then::Assign { group: id, generation, assignments } => {
+            AfterWrite::Assign { group: id, generation, assignments } => {
                 if let Some(group) = self.groups.get_mut(id.as_str()) {
                     group.assigned(context, now, write, generation, assignments, error);
                     touched.insert(id);
                 }
             }
-            Then::Replaced(replaced) => {
+            AfterWrite::Replaced(replaced) => {
                 if let Some(group) = self.groups.get_mut(replaced.group.as_str()) {
                     touched.insert(replaced.group.clone());
                     group.replaced(context, now, replaced, error);

@@ -11,7 +11,7 @@ use crate::{Instant, Offset};
 /// is about to join), never safety. It is therefore excluded from equality: two cores that differ only here
 /// are in the same protocol state.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Pace {
+pub(super) struct FollowerLag {
     /// `None` if it has not been caught up since tracking began.
     caught_up: Option<Instant>,
     last_fetch: Option<Instant>,
@@ -20,7 +20,7 @@ pub(super) struct Pace {
     in_isr: bool,
 }
 
-impl Pace {
+impl FollowerLag {
     /// Records a fetch from `offset` while the leader's log ended at `end`.
     pub(super) fn fetched(&mut self, offset: Offset, end: Offset, now: Instant) {
         if offset >= end {
@@ -60,14 +60,14 @@ impl Pace {
     }
 }
 
-impl PartialEq for Pace {
+impl PartialEq for FollowerLag {
     fn eq(&self, _: &Self) -> bool {
         true
     }
 }
 
-impl Eq for Pace {}
+impl Eq for FollowerLag {}
 
-impl Hash for Pace {
+impl Hash for FollowerLag {
     fn hash<H: Hasher>(&self, _: &mut H) {}
 }

@@ -3,11 +3,11 @@
 use alloc::vec::Vec;
 
 use super::produces::{Produces, WaitingProduce};
-use super::proposal::{Proposal, Standing};
+use super::proposal::{Proposal, ProposalStatus};
 use super::replica::{Position, Replica};
 use super::{
     Acks, AlterPartition, AlterPartitionResult, DivergingFetch, Effect, Expansion, Fence, FollowerState,
-    HighWatermarkGate, HighWatermarkOver, LeaderRecovery, MemberEpoch, Pace, PartitionError, PartitionFetch,
+    HighWatermarkGate, HighWatermarkOver, LeaderRecovery, MemberEpoch, FollowerLag, PartitionError, PartitionFetch,
     PartitionFetched, PartitionState, ReadLimit, Recovery, Refusal, Timer,
 };
 use crate::{EpochEnd, Extent, Instant, NodeId, Offset, Token, invariant};
@@ -34,7 +34,7 @@ pub(super) struct Progress {
     pub(super) id: NodeId,
     /// `None` until it has fetched in this leader epoch (isr/commit/3).
     pub(super) fetched: Option<Fetched>,
-    pub(super) pace: Pace,
+    pub(super) pace: FollowerLag,
 }
 
 impl Progress {
@@ -79,7 +79,7 @@ impl Leader {
             if id != replica.config.me {
                 let before = known.iter().find(|progress| progress.id == id);
                 let mut progress =
-                    before.copied().unwrap_or(Progress { id, fetched: None, pace: Pace::default() });
+                    before.copied().unwrap_or(Progress { id, fetched: None, pace: FollowerLag::default() });
                 progress.pace.joined_isr(replica.in_isr(id), now);
                 self.followers.push(progress);
             }
@@ -349,7 +349,7 @@ impl Leader {
             recovery: if recovering { LeaderRecovery::Recovering } else { LeaderRecovery::Recovered },
         };
         replica.emit(Effect::AlterPartition(request.clone()));
-        self.proposal = Some(Proposal { request, standing: Standing::InFlight });
+        self.proposal = Some(Proposal { request, standing: ProposalStatus::InFlight });
     }
 
     /// The broker epoch that a member last fetched with (KIP-903). A member that has not fetched in this
@@ -398,13 +398,13 @@ impl Leader {
                     | PartitionError::InvalidRequest,
                 ),
             ) if replica.rules.refusal() == Refusal::AwaitsMetadata => {
-                proposal.standing = Standing::AwaitsMetadata
+                proposal.standing = ProposalStatus::AwaitsMetadata
             }
             // A proposal rejected for stale state keeps waiting for metadata, whatever happens to its
             // duplicates.
-            Some(_) | None if matches!(proposal.standing, Standing::AwaitsMetadata) => {}
+            Some(_) | None if matches!(proposal.standing, ProposalStatus::AwaitsMetadata) => {}
             Some(_) | None => {
-                proposal.standing = Standing::Retrying(now + replica.config.alter_retry);
+                proposal.standing = ProposalStatus::Retrying(now + replica.config.alter_retry);
             }
         }
         None
@@ -412,7 +412,7 @@ impl Leader {
 
     fn retry(&mut self, replica: &mut Replica) {
         if let Some(proposal) = &mut self.proposal {
-            proposal.standing = Standing::InFlight;
+            proposal.standing = ProposalStatus::InFlight;
             replica.emit(Effect::AlterPartition(proposal.request.clone()));
         }
     }

@@ -112,7 +112,7 @@ use crate::{Epoch, Extent, Instant, InvalidMessage, LastInvalid, LogView, NodeId
 
 use follower::Follower;
 use leader::Leader;
-use lag::Pace;
+use lag::FollowerLag;
 use produces::{Produces, WaitingProduce};
 use replica::{Broker, Replica, WaitingFetch};
 

@@ -7,12 +7,12 @@ use crate::{Instant, NodeId};
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Proposal {
     pub(super) request: AlterPartition,
-    pub(super) standing: Standing,
+    pub(super) standing: ProposalStatus,
 }
 
 /// A proposal's status. While it may have been accepted, the high watermark also waits for its members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Standing {
+pub(super) enum ProposalStatus {
     /// The request has been sent to the controller.
     InFlight,
     /// The outcome is unknown. The request is retried at this time.
@@ -28,8 +28,8 @@ impl Proposal {
 
     pub(super) fn retries_at(&self) -> Option<Instant> {
         match self.standing {
-            Standing::Retrying(at) => Some(at),
-            Standing::InFlight | Standing::AwaitsMetadata => None,
+            ProposalStatus::Retrying(at) => Some(at),
+            ProposalStatus::InFlight | ProposalStatus::AwaitsMetadata => None,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::role::{Ballots, Electable, ElectionTimer, GaveUp, Leader, Role, Search};
+use super::role::{Ballots, Electable, ElectionTimer, PreviousRole, Leader, Role, Search};
 use super::voters::{VoterSet, is_same};
 use super::{
     BeginQuorum, BeginQuorumEpochRequest, Candidates, CheckQuorum, Effect, EndQuorumEpochRequest,
@@ -419,10 +419,10 @@ impl Quorum {
         let search = self.search_from(now);
         let Role::Prospective(prospective) = &self.role else { return };
         let role = match prospective.give_up(me, now, fetch, election_timer, search) {
-            GaveUp::Unattached(unattached) => Role::Unattached(unattached),
-            GaveUp::Voted(voted) => Role::Voted(voted),
-            GaveUp::Follower(follower) => Role::Follower(follower),
-            GaveUp::Resigned(resigned) => Role::Resigned(resigned),
+            PreviousRole::Unattached(unattached) => Role::Unattached(unattached),
+            PreviousRole::Voted(voted) => Role::Voted(voted),
+            PreviousRole::Follower(follower) => Role::Follower(follower),
+            PreviousRole::Resigned(resigned) => Role::Resigned(resigned),
         };
         self.become_role(role);
         self.pull(now);

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::role::{ElectionTimer, Follower, InFlightRequest, Observer, Pull, Role};
+use super::role::{ElectionTimer, Follower, InFlightRequest, Observer, FetchState, Role};
 use super::{
     Effect, FetchCorrelation, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse,
     FollowerHighWatermark, Quorum, QuorumError, Request, Response, SnapshotId,
@@ -160,7 +160,7 @@ impl Quorum {
     }
 
     /// The leader being followed, and the state of the request to it.
-    fn pull_of(&self) -> Option<(NodeId, &Pull)> {
+    fn pull_of(&self) -> Option<(NodeId, &FetchState)> {
         match &self.role {
             Role::Follower(Follower { leader, pull, .. })
             | Role::Observer(Observer::Following { leader, pull, .. }) => Some((*leader, pull)),
@@ -168,7 +168,7 @@ impl Quorum {
         }
     }
 
-    pub(super) fn pull_mut(&mut self) -> Option<&mut Pull> {
+    pub(super) fn pull_mut(&mut self) -> Option<&mut FetchState> {
         match &mut self.role {
             Role::Follower(Follower { pull, .. }) | Role::Observer(Observer::Following { pull, .. }) => {
                 Some(pull)
@@ -214,7 +214,7 @@ impl Quorum {
     fn put_off_pull(&mut self, now: Instant) {
         let retry = now + self.config().retry_backoff;
         if let Some(pull) = self.pull_mut() {
-            *pull = Pull { asked: InFlightRequest::Nothing, retry: Some(retry) };
+            *pull = FetchState { asked: InFlightRequest::Nothing, retry: Some(retry) };
         }
     }
 
@@ -294,7 +294,7 @@ impl Quorum {
         let must_flush =
             self.may_be_counted() && self.rules().follower_flush() && self.log.flushed() < self.log.end();
         let retry = now + self.fetch_patience();
-        let Some((leader, &Pull { asked, .. })) = self.pull_of() else { return };
+        let Some((leader, &FetchState { asked, .. })) = self.pull_of() else { return };
         if let Role::Follower(follower) = &mut self.role
             && follower.resigned
         {
@@ -315,7 +315,7 @@ impl Quorum {
             }
         };
         if let Some(pull) = self.pull_mut() {
-            *pull = Pull { asked, retry };
+            *pull = FetchState { asked, retry };
         }
         if let Some(request) = request {
             self.send(leader, request);
@@ -381,7 +381,7 @@ impl Quorum {
         let Some((leader, _)) = self.pull_of() else { return };
         let request = FetchSnapshotRequest { replica: self.me(), epoch: self.epoch, snapshot, position };
         if let Some(pull) = self.pull_mut() {
-            *pull = Pull { asked: InFlightRequest::Snapshot { snapshot, position }, retry: Some(retry) };
+            *pull = FetchState { asked: InFlightRequest::Snapshot { snapshot, position }, retry: Some(retry) };
         }
         self.send(leader, Request::FetchSnapshot(request));
     }
@@ -419,7 +419,7 @@ impl Quorum {
         if !complete {
             self.ask_for_part(now, snapshot, end);
         } else if let Some(pull) = self.pull_mut() {
-            *pull = Pull { asked: InFlightRequest::Durability(snapshot), retry: None };
+            *pull = FetchState { asked: InFlightRequest::Durability(snapshot), retry: None };
         }
     }
 

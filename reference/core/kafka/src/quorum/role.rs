@@ -73,7 +73,7 @@ pub(super) struct Search {
 
 /// The state of a follower's or observer's request to its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct Pull {
+pub(super) struct FetchState {
     pub(super) asked: InFlightRequest,
     /// When to send or retry the request. `None` while waiting for the log to be flushed.
     pub(super) retry: Option<Instant>,
@@ -92,7 +92,7 @@ pub(super) enum InFlightRequest {
     Durability(SnapshotId),
 }
 
-impl Pull {
+impl FetchState {
     fn from(now: Instant) -> Self {
         Self { asked: InFlightRequest::Nothing, retry: Some(now) }
     }
@@ -180,7 +180,7 @@ pub(super) struct Held {
 pub(super) struct Follower {
     pub(super) leader: NodeId,
     pub(super) voted: Option<ReplicaKey>,
-    pub(super) pull: Pull,
+    pub(super) pull: FetchState,
     /// When to campaign if the leader does not respond.
     pub(super) election_timer: ElectionTimer,
     /// Whether the leader has answered a fetch and is not known to have resigned.
@@ -208,7 +208,7 @@ pub(super) enum Observer {
     /// It knows no leader.
     Searching(Search),
     /// It fetches from the leader.
-    Following { leader: NodeId, pull: Pull, deadline: Instant },
+    Following { leader: NodeId, pull: FetchState, deadline: Instant },
 }
 
 /// A voter that knows no leader, or suspects the one it knew. It follows whichever node turns out to lead.
@@ -256,7 +256,7 @@ pub(super) trait Electable {
 }
 
 /// The role that a prospective candidate returns to.
-pub(super) enum GaveUp {
+pub(super) enum PreviousRole {
     Unattached(Unattached),
     Voted(Voted),
     Follower(Follower),
@@ -306,11 +306,11 @@ impl Prospective {
         fetch: Instant,
         election_timer: ElectionTimer,
         search: Search,
-    ) -> GaveUp {
+    ) -> PreviousRole {
         match (self.leader, self.voted) {
             (Some(leader), _) if leader == me => {
                 let told = VoterSet::default();
-                GaveUp::Resigned(Resigned {
+                PreviousRole::Resigned(Resigned {
                     election_timer,
                     successors: Vec::new(),
                     told,
@@ -325,10 +325,10 @@ impl Prospective {
                     follower.resigned = true;
                     follower.election_timer = election_timer;
                 }
-                GaveUp::Follower(follower)
+                PreviousRole::Follower(follower)
             }
-            (None, Some(candidate)) => GaveUp::Voted(Voted { candidate, election_timer, search, seal: Seal }),
-            (None, None) => GaveUp::Unattached(Unattached { election_timer, search, seal: Seal }),
+            (None, Some(candidate)) => PreviousRole::Voted(Voted { candidate, election_timer, search, seal: Seal }),
+            (None, None) => PreviousRole::Unattached(Unattached { election_timer, search, seal: Seal }),
         }
     }
 }
@@ -378,7 +378,7 @@ impl Follower {
         Self {
             leader,
             voted,
-            pull: Pull::from(now),
+            pull: FetchState::from(now),
             election_timer: ElectionTimer::Until(deadline),
             heard: false,
             resigned: false,
@@ -402,7 +402,7 @@ impl Follower {
     pub(super) fn lose_leader(&mut self, campaign: Instant, frees: bool) {
         self.resigned = true;
         self.heard &= !frees;
-        self.pull = Pull { asked: InFlightRequest::Nothing, retry: None };
+        self.pull = FetchState { asked: InFlightRequest::Nothing, retry: None };
         self.election_timer = ElectionTimer::Until(campaign);
     }
 }
@@ -416,7 +416,7 @@ impl Resigned {
 
 impl Observer {
     pub(super) fn follow(leader: NodeId, now: Instant, deadline: Instant) -> Self {
-        Self::Following { leader, pull: Pull::from(now), deadline }
+        Self::Following { leader, pull: FetchState::from(now), deadline }
     }
 }
 

@@ -112,7 +112,7 @@ struct Created {
 }
 
 /// The requester, and the transaction that its request becomes.
-struct Turn<'a, 'd> {
+struct RequestContext<'a, 'd> {
     database: &'d Database,
     header: &'a TxnHeader,
     identities: &'a [Id],
@@ -155,7 +155,7 @@ impl Proposer {
         let IncomingRequest { session, cxid, via, identities, request } = asked;
         let op = request.op().number();
         let mut header = TxnHeader { session_id: session, cxid, zxid: zxid.into(), time: time_ms, op };
-        let turn = Turn { database, header: &header, identities, via };
+        let turn = RequestContext { database, header: &header, identities, via };
         self.undo.clear();
         self.auth_room = AUTH_BYTES_MAX;
         let txn = match request {
@@ -264,14 +264,14 @@ impl Proposer {
         })
     }
 
-    fn check_session(&mut self, turn: &Turn<'_, '_>) -> Result<(), ErrorCode> {
+    fn check_session(&mut self, turn: &RequestContext<'_, '_>) -> Result<(), ErrorCode> {
         let serve_closing = turn.database.settings.rules.closing_session() == ClosingSession::Served;
         self.expiry.check(turn.header.session_id, turn.via, serve_closing)
     }
 
     /// Prepares the operations in order, each seeing the effects of those before it. If one fails, all become
     /// errors (`coordination/multi/1`).
-    fn multi(&mut self, turn: &Turn<'_, '_>, requests: Vec<Request>) -> Txn {
+    fn multi(&mut self, turn: &RequestContext<'_, '_>, requests: Vec<Request>) -> Txn {
         let queued = self.queue.len();
         let count = requests.len();
         let mut txns = Vec::with_capacity(count);
@@ -300,7 +300,7 @@ impl Proposer {
 
     /// Prepares a session's close, which deletes its ephemeral nodes, including those in flight
     /// (`coordination/session/4`).
-    fn close(&mut self, turn: &Turn<'_, '_>) -> Txn {
+    fn close(&mut self, turn: &RequestContext<'_, '_>) -> Txn {
         let TxnHeader { session_id: session, zxid, .. } = *turn.header;
         let tree = &turn.database.tree;
         let under_way =
@@ -332,8 +332,8 @@ impl Proposer {
     }
 
     /// Prepares a single write.
-    fn write(&mut self, turn: &Turn<'_, '_>, request: Request) -> Result<Txn, ErrorCode> {
-        let Turn { database, header, identities, .. } = *turn;
+    fn write(&mut self, turn: &RequestContext<'_, '_>, request: Request) -> Result<Txn, ErrorCode> {
+        let RequestContext { database, header, identities, .. } = *turn;
         let may = |node: &Known, wanted: i32| {
             allows(&node.acl, wanted, identities).then_some(()).ok_or(ErrorCode::NoAuth)
         };
@@ -413,7 +413,7 @@ impl Proposer {
         if is_valid_path(path) { self.find(database, path) } else { Err(ErrorCode::BadArguments) }
     }
 
-    fn create_node(&mut self, turn: &Turn<'_, '_>, create: CreateRequest) -> Result<CreateTxn, ErrorCode> {
+    fn create_node(&mut self, turn: &RequestContext<'_, '_>, create: CreateRequest) -> Result<CreateTxn, ErrorCode> {
         let CreateRequest { path, data, acl, flags } = create;
         let child = Child { path, acl, flags, ttl: None, is_container: false };
         let Created { path, acl, parent_cversion, ephemeral } = self.create(turn, child)?;
@@ -421,8 +421,8 @@ impl Proposer {
     }
 
     /// Validates and records a new node (`coordination/node/4`, `coordination/node/5`).
-    fn create(&mut self, turn: &Turn<'_, '_>, child: Child) -> Result<Created, ErrorCode> {
-        let Turn { database, header, identities, .. } = *turn;
+    fn create(&mut self, turn: &RequestContext<'_, '_>, child: Child) -> Result<Created, ErrorCode> {
+        let RequestContext { database, header, identities, .. } = *turn;
         let Child { mut path, acl, flags, ttl, is_container } = child;
         let mode = CreateMode::from_flags(flags).map_err(|_| ErrorCode::BadArguments)?;
         if mode.has_ttl() && !database.settings.ttl_nodes {

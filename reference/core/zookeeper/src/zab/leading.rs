@@ -1,6 +1,6 @@
 //! The leader role: establishing an epoch, synchronising learners, proposing and committing.
 
-use super::role::{Early, Leading, Learner, Phase, Role, Step};
+use super::role::{EarlyLearner, Leading, Learner, Phase, Role, Step};
 use super::servers::{EPOCH_MAX, ServerSet};
 use super::{Commits, Effect, EpochProposal, Forwarding, Link, NotLeader, Packet, Reason, Run, Zab};
 use crate::{Instant, Token, Zxid, invariant};
@@ -36,8 +36,8 @@ impl Zab {
     }
 
     /// Handles a learner that has connected and reported its accepted epoch.
-    pub(super) fn welcome(&mut self, now: Instant, early: Early) {
-        let Early { link, from, observer, accepted } = early;
+    pub(super) fn welcome(&mut self, now: Instant, early: EarlyLearner) {
+        let EarlyLearner { link, from, observer, accepted } = early;
         let rules = self.rules();
         match &mut self.role {
             Role::Learning(_) => self.close(link, Reason::NotLeading),
@@ -75,7 +75,7 @@ impl Zab {
             // The learner could never join during this epoch (`zab/discovery/8`).
             Some(epoch) if accepted > epoch => self.look(now),
             Some(epoch) => {
-                leading.learner(link).into_iter().for_each(|learner| learner.step = Step::Told);
+                leading.learner(link).into_iter().for_each(|learner| learner.step = Step::EpochSent);
                 self.send(link, Packet::LeaderInfo { epoch });
             }
         }
@@ -101,7 +101,7 @@ impl Zab {
         leading.in_epoch.insert(me);
         let mut told = alloc::vec::Vec::with_capacity(leading.learners.len());
         for learner in &mut leading.learners {
-            learner.step = Step::Told;
+            learner.step = Step::EpochSent;
             told.push(learner.link);
         }
         if self.rules().epoch_stored_first() {
@@ -121,7 +121,7 @@ impl Zab {
         let rules = self.rules();
         let Role::Leading(leading) = &mut self.role else { return Ok(()) };
         let (phase, own) = (leading.phase, (leading.current, leading.initial));
-        let learner = leading.learner(link).filter(|learner| learner.step == Step::Told);
+        let learner = leading.learner(link).filter(|learner| learner.step == Step::EpochSent);
         let learner = learner.ok_or(Reason::Unexpected)?;
         learner.step = Step::Answered { last };
         let Phase::Discovery { .. } = phase else {
@@ -405,7 +405,7 @@ impl Zab {
                 return self.close(link, Reason::UnknownServer);
             }
             let observer = observer || !self.servers().participates(from);
-            return self.welcome(now, Early { link, from, observer, accepted });
+            return self.welcome(now, EarlyLearner { link, from, observer, accepted });
         }
         if !self.has_learner(link) {
             return self.close(link, Reason::NotLeading);

@@ -53,7 +53,7 @@ pub(super) struct Looking {
     /// maximum.
     pub(super) repeats: u8,
     /// Learners that finished their election first and already see this server as their leader, sorted by id.
-    pub(super) early: Vec<Early>,
+    pub(super) early: Vec<EarlyLearner>,
     seal: Seal,
 }
 
@@ -68,7 +68,7 @@ pub(super) struct Ballot {
 
 /// A learner that connected before its leader knew it was elected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct Early {
+pub(super) struct EarlyLearner {
     pub(super) link: Link,
     pub(super) from: ServerId,
     pub(super) observer: bool,
@@ -179,7 +179,7 @@ pub(super) enum Step {
     /// It has yet to be sent the epoch.
     Introduced,
     /// It has been sent the epoch.
-    Told,
+    EpochSent,
     /// It has responded with the end of its history, and has yet to be synchronised.
     Answered { last: Zxid },
     /// It has been sent everything it lacks.
@@ -329,7 +329,7 @@ impl Learner {
     /// once it has acknowledged that.
     pub(super) fn gets(&self, since_ack: bool) -> bool {
         match self.step {
-            Step::Introduced | Step::Told | Step::Answered { .. } => false,
+            Step::Introduced | Step::EpochSent | Step::Answered { .. } => false,
             Step::Synchronising => !since_ack,
             Step::Synchronised | Step::Serving => true,
         }

@@ -15,7 +15,7 @@ use highwater_node::{Node, NodeConfig, OpenError, Role, Rules};
 use super::requests::create_request;
 
 /// Selects a request, given its sender.
-type IsMeant = Box<dyn Fn(NodeId, &PeerRequest) -> bool>;
+type RequestFilter = Box<dyn Fn(NodeId, &PeerRequest) -> bool>;
 
 /// Modifies a response in flight between two nodes. Returning false drops it.
 type Tamper = Box<dyn FnMut(NodeId, NodeId, &mut PeerResponse) -> bool>;
@@ -37,7 +37,7 @@ pub(crate) struct Cluster<D: Disk> {
     pub(crate) stopped: BTreeMap<NodeId, Option<String>>,
     pub(crate) tamper: Option<Tamper>,
     /// Drops the next request that matches.
-    pub(crate) lost_request: Option<IsMeant>,
+    pub(crate) lost_request: Option<RequestFilter>,
     /// Whether flushes run outside the node, through a flusher.
     pub(crate) flushes_elsewhere: bool,
     /// The node whose metadata log is never flushed.

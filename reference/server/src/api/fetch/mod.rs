@@ -25,7 +25,7 @@ use highwater_wire::messages::fetch::response::{
 };
 use highwater_wire::messages::{FetchRequest, FetchResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
-use session::{Key, NO_SESSION, Scope, Wanted};
+use session::{Key, NO_SESSION, Scope, CachedPartition};
 
 pub(crate) use session::Sessions;
 
@@ -54,7 +54,7 @@ struct Open {
     scope: Scope,
     read_committed: bool,
     /// Each with its topic id, if the topic exists.
-    partitions: Vec<(Key, Wanted, Uuid)>,
+    partitions: Vec<(Key, CachedPartition, Uuid)>,
 }
 
 /// Hands a request to the node.
@@ -87,7 +87,7 @@ pub(super) async fn begin(
         }
     };
     let ids = topic_ids(context, uses_ids, &begun.partitions).await?;
-    let partitions: Vec<(Key, Wanted, Uuid)> =
+    let partitions: Vec<(Key, CachedPartition, Uuid)> =
         begun.partitions.into_iter().zip(ids).map(|((key, wanted), id)| (key, wanted, id)).collect();
     let known = partitions.iter().filter(|(_, _, id)| *id != Uuid::ZERO);
     let asked: Vec<FetchPartition> = known.map(|(key, wanted, id)| asked(key, wanted, *id)).collect();
@@ -114,7 +114,7 @@ pub(super) async fn begin(
 async fn topic_ids(
     context: &Context,
     uses_ids: bool,
-    partitions: &[(Key, Wanted)],
+    partitions: &[(Key, CachedPartition)],
 ) -> Result<Vec<Uuid>, Stopped> {
     if uses_ids {
         return Ok(partitions.iter().map(|(key, _)| key.topic).collect());
@@ -127,7 +127,7 @@ async fn topic_ids(
     Ok(partitions.iter().map(|(key, _)| by_name.get(&key.name).copied().unwrap_or(Uuid::ZERO)).collect())
 }
 
-fn asked(key: &Key, wanted: &Wanted, topic: Uuid) -> FetchPartition {
+fn asked(key: &Key, wanted: &CachedPartition, topic: Uuid) -> FetchPartition {
     FetchPartition {
         partition: TopicPartition { topic, partition: key.partition },
         fetch: PartitionFetch {

@@ -38,7 +38,7 @@ pub(super) struct Key {
 
 /// A partition's fetch parameters, and the last response for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Wanted {
+pub(super) struct CachedPartition {
     pub(super) leader_epoch: i32,
     pub(super) offset: i64,
     pub(super) last_epoch: i32,
@@ -64,7 +64,7 @@ struct Session {
     uses_ids: bool,
     used: Instant,
     /// The partitions in serving order.
-    turns: BTreeMap<u64, (Key, Wanted)>,
+    turns: BTreeMap<u64, (Key, CachedPartition)>,
     places: HashMap<Key, u64>,
     next_turn: u64,
 }
@@ -72,12 +72,12 @@ struct Session {
 /// The sessions of a broker.
 #[derive(Debug)]
 pub(crate) struct Sessions {
-    kept: Mutex<Kept>,
+    kept: Mutex<SessionCache>,
     sessions_max: usize,
 }
 
 #[derive(Debug, Default)]
-struct Kept {
+struct SessionCache {
     sessions: HashMap<i32, Arc<Mutex<Session>>>,
     /// Each session's last known time of use and partition count.
     sizes: HashMap<i32, (Instant, usize)>,
@@ -100,7 +100,7 @@ pub(super) enum Scope {
 #[derive(Debug)]
 pub(super) struct FetchContext {
     pub(super) scope: Scope,
-    pub(super) partitions: Vec<(Key, Wanted)>,
+    pub(super) partitions: Vec<(Key, CachedPartition)>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -113,7 +113,7 @@ fn next_epoch(epoch: i32) -> i32 {
 }
 
 /// The partitions that a request lists, in order.
-fn named(topics: Vec<FetchTopic>) -> impl Iterator<Item = (Key, Wanted)> {
+fn named(topics: Vec<FetchTopic>) -> impl Iterator<Item = (Key, CachedPartition)> {
     topics.into_iter().flat_map(|topic| {
         let (name, id) = (topic.topic, topic.topic_id);
         let partitions = topic.partitions.into_iter();
@@ -124,8 +124,8 @@ fn named(topics: Vec<FetchTopic>) -> impl Iterator<Item = (Key, Wanted)> {
     })
 }
 
-fn wanted(partition: &FetchPartition) -> Wanted {
-    Wanted {
+fn wanted(partition: &FetchPartition) -> CachedPartition {
+    CachedPartition {
         leader_epoch: partition.current_leader_epoch,
         offset: partition.fetch_offset,
         last_epoch: partition.last_fetched_epoch,
@@ -197,7 +197,7 @@ impl Sessions {
     pub(super) fn open(
         &self,
         uses_ids: bool,
-        partitions: impl ExactSizeIterator<Item = (Key, Wanted)>,
+        partitions: impl ExactSizeIterator<Item = (Key, CachedPartition)>,
         now: Instant,
     ) -> i32 {
         let size = partitions.len();
@@ -238,7 +238,7 @@ impl Sessions {
     }
 }
 
-impl Wanted {
+impl CachedPartition {
     /// Records the response sent for the partition.
     pub(super) fn told(mut self, answer: &PartitionData) -> Self {
         self.said = said(answer);
@@ -255,10 +255,10 @@ fn said(answer: &PartitionData) -> LastResponse {
 }
 
 impl Session {
-    fn put(&mut self, key: Key, wanted: Wanted) {
+    fn put(&mut self, key: Key, wanted: CachedPartition) {
         if let Some(turn) = self.places.get(&key) {
             if let Some((_, old)) = self.turns.get_mut(turn) {
-                *old = Wanted { said: old.said, ..wanted };
+                *old = CachedPartition { said: old.said, ..wanted };
             }
             return;
         }
@@ -302,7 +302,7 @@ impl Session {
     }
 }
 
-impl Kept {
+impl SessionCache {
     fn remove(&mut self, id: i32) {
         self.sessions.remove(&id);
         if let Some((_, size)) = self.sizes.remove(&id) {

@@ -1,7 +1,7 @@
 //! Registrations, heartbeats and sessions in the model.
 
 use highwater_core::controller::{
-    BrokerRegistration, BrokerStanding, ControllerError as Error, Heartbeat, Image, RegisterBroker,
+    BrokerRegistration, BrokerStatus, ControllerError as Error, Heartbeat, Image, RegisterBroker,
 };
 use highwater_core::{Instant, NodeId, Offset};
 
@@ -190,7 +190,7 @@ impl Model {
             self.fence(id, image);
             self.sessions.remove(&id);
         }
-        Ok(Content::Standing(BrokerStanding {
+        Ok(Content::Standing(BrokerStatus {
             caught_up,
             fenced: self.brokers[&id].fenced,
             should_shut_down,

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use highwater_conformance_suite::checks::Violation;
 use highwater_core::controller::{
-    BrokerRegistration, BrokerStanding, Config, ConfigChange, ConfigKey, ConfigOperation, ConfigResource,
+    BrokerRegistration, BrokerStatus, Config, ConfigChange, ConfigKey, ConfigOperation, ConfigResource,
     ControllerError as Error, ControllerRegistration, ControllerRequest, Image, MIN_ISR, MetadataVersion,
     Topic, UNCLEAN_ELECTION,
 };
@@ -30,7 +30,7 @@ pub(crate) const INVALID_VALUE: &str = "nonsense";
 pub(crate) enum Content {
     None,
     Numbers(i64, i64),
-    Standing(BrokerStanding),
+    Standing(BrokerStatus),
     Topic(Uuid),
     Partition(Uuid, i32, PartitionState),
 }

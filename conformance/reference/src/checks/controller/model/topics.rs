@@ -16,7 +16,7 @@ use crate::checks::controller::topic::{Placement, TopicId};
 pub(crate) const PER_REQUEST: i32 = 10_000;
 
 /// The new partitions of a topic.
-struct Wanted<'a> {
+struct NewPartitions<'a> {
     first: i32,
     count: i32,
     factor: usize,
@@ -47,7 +47,7 @@ impl Model {
         for (at, topic) in topics.iter().enumerate() {
             let (count, factor) = size(topic);
             let wanted =
-                Wanted { first: 0, count, factor: factor.max(0) as usize, assignments: &topic.assignments };
+                NewPartitions { first: 0, count, factor: factor.max(0) as usize, assignments: &topic.assignments };
             let is_repeated = topics.iter().filter(|other| other.name == topic.name).count() > 1;
             if let Err(codes) = self.check_topic(topic, &wanted, is_repeated) {
                 results.push(Err(codes));
@@ -64,7 +64,7 @@ impl Model {
         Ok(results)
     }
 
-    fn check_topic(&self, topic: &NewTopic, wanted: &Wanted<'_>, is_repeated: bool) -> Result<(), Vec<i16>> {
+    fn check_topic(&self, topic: &NewTopic, wanted: &NewPartitions<'_>, is_repeated: bool) -> Result<(), Vec<i16>> {
         let name = topic.name.as_str();
         let is_word = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "._-".contains(letter));
         let is_like =
@@ -87,7 +87,7 @@ impl Model {
     }
 
     /// Whether the replicas cannot be placed, and the error for that.
-    fn misplacement(&self, wanted: &Wanted<'_>) -> (bool, i16) {
+    fn misplacement(&self, wanted: &NewPartitions<'_>) -> (bool, i16) {
         if wanted.assignments.is_empty() {
             let usable = self.brokers.values().filter(|broker| !broker.in_controlled_shutdown).count();
             let has_leader = self.brokers.keys().any(|id| self.is_active(*id));
@@ -119,7 +119,7 @@ impl Model {
             let partitions = &self.topics[&id].partitions;
             let factor = partitions.get(&0).map_or(1, |first| first.state.replicas.len());
             let first = partitions.len() as i32;
-            let wanted = Wanted { first, count: more.count - first, factor, assignments: &more.assignments };
+            let wanted = NewPartitions { first, count: more.count - first, factor, assignments: &more.assignments };
             let result = unless(&[
                 (wanted.count <= 0, Error::INVALID_PARTITIONS),
                 (INTERNAL_TOPICS.contains(&more.name.as_str()), Error::INVALID_TOPIC),
@@ -138,7 +138,7 @@ impl Model {
     fn add_partitions(
         &mut self,
         topic: Uuid,
-        wanted: &Wanted<'_>,
+        wanted: &NewPartitions<'_>,
         chosen: Option<&Image>,
     ) -> Result<(), Violation> {
         let mut placed = wanted.assignments.to_vec();

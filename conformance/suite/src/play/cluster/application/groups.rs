@@ -5,7 +5,7 @@ use crate::checks::Observation;
 use crate::checks::clients::group::{Assignment, EVICTED, FetchedOffset, MemberError, Rejoin};
 use crate::play::End;
 use crate::play::cluster::Player;
-use crate::play::environment::{Grounded, not_yet, polled};
+use crate::play::environment::{HasEnvironment, not_yet, polled};
 use crate::play::steps::wrong;
 use crate::scenario::Member;
 use crate::targets::Fault;

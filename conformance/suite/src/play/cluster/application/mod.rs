@@ -16,7 +16,7 @@ use super::Player;
 use crate::checks::Observation;
 use crate::checks::clients::errors::ErrorResponse;
 use crate::play::End;
-use crate::play::environment::{Grounded, not_yet, polled, retried};
+use crate::play::environment::{HasEnvironment, not_yet, polled, retried};
 use crate::scenario::{Action, Member, Usage};
 use crate::targets::Fault;
 use crate::targets::cluster::application::{Applications, Membership};

@@ -9,7 +9,7 @@ use crate::checks::clients::offsets::{EndOffset, FetchedRecord, Lookup, Position
 use crate::checks::isr::Exchange;
 use crate::play::End;
 use crate::play::cluster::Player;
-use crate::play::environment::{Grounded, LOOK, not_yet, polled};
+use crate::play::environment::{HasEnvironment, LOOK, not_yet, polled};
 use crate::scenario::Member;
 use crate::targets::Fault;
 use crate::targets::cluster::application::Position;

@@ -6,7 +6,7 @@ use super::{error_name, names_leader, tried};
 use crate::checks::Observation;
 use crate::checks::clients::producer::{ProduceError, Retry};
 use crate::play::cluster::{Outcome, Player, Produced, REQUEST};
-use crate::play::environment::{Grounded, not_yet, polled};
+use crate::play::environment::{HasEnvironment, not_yet, polled};
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
 use crate::scenario::{ExpectedOutcome, Member, Value};

@@ -7,7 +7,7 @@ use super::isr::BrokerChange;
 use super::{Decision, listed};
 use crate::controller::directory_id;
 use crate::controller::image::BrokerRegistration;
-use crate::controller::message::{BrokerStanding, ControllerError, Heartbeat, RegisterBroker};
+use crate::controller::message::{BrokerStatus, ControllerError, Heartbeat, RegisterBroker};
 use crate::controller::record::{
     BrokerRegistrationChangeRecord, MetadataVersion, RegisterBrokerRecord, SupportedFeature,
     UnregisterBrokerRecord,
@@ -17,7 +17,7 @@ use crate::{NodeId, Offset};
 
 /// What the active controller knows about a broker that is not in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::controller) struct Standing {
+pub(in crate::controller) struct BrokerHeartbeatState {
     /// The lowest end offset of applied metadata among the active brokers.
     pub(in crate::controller) lowest_applied: Offset,
     /// The end offset of the records that moved the broker's leaderships away.
@@ -169,8 +169,8 @@ impl Decision<'_> {
     pub(in crate::controller) fn heartbeat(
         &mut self,
         request: Heartbeat,
-        standing: Standing,
-    ) -> Result<BrokerStanding, ControllerError> {
+        standing: BrokerHeartbeatState,
+    ) -> Result<BrokerStatus, ControllerError> {
         self.check_broker_epoch(request.id, request.broker_epoch)?;
         let Some(broker) = self.image.broker(request.id) else {
             return Err(ControllerError::not_registered(request.id));
@@ -195,7 +195,7 @@ impl Decision<'_> {
             self.fence(request.id);
         }
         let fenced = self.image.broker(request.id).is_some_and(|broker| broker.fenced);
-        Ok(BrokerStanding { caught_up, fenced, should_shut_down })
+        Ok(BrokerStatus { caught_up, fenced, should_shut_down })
     }
 
     fn leads_anything(&self, broker: NodeId) -> bool {

@@ -20,7 +20,7 @@ use super::message::ControllerError;
 use super::record::{MetadataRecord, MetadataVersion};
 use super::{Config, Rules};
 use crate::{NodeId, Offset, Rng, Uuid, invariant};
-pub(super) use brokers::Standing;
+pub(super) use brokers::BrokerHeartbeatState;
 use features::ELIGIBLE_LEADER_REPLICAS;
 use partition_change::ElectionRule;
 
