@@ -18,7 +18,7 @@ use highwater_model::kraft::Kraft;
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::{Story, html, svg};
 
-use self::terminal::{summary, told};
+use self::terminal::{summary, format_run};
 use crate::arguments::{CheckArguments, Saving, SearchChoice};
 use crate::features::Feature;
 use crate::output::{self, Exit, Failure, Sink};
@@ -51,7 +51,7 @@ pub(crate) fn run(arguments: &CheckArguments) -> Result<Exit, Failure> {
         let counted = shown.represented().map(|states| states.load(Relaxed));
         let counted = counted.filter(|states| *states > 0 && run.verdict == Verdict::Holds);
         if !sinks.takes_stdout() {
-            output::print_styled(&told(&run, counted))?;
+            output::print_styled(&format_run(&run, counted))?;
         }
         represented.push(counted);
         report.runs.push(run);

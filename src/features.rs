@@ -15,7 +15,7 @@ impl Feature {
         }
     }
 
-    pub(crate) fn remedy(self) -> &'static str {
+    pub(crate) fn advice(self) -> &'static str {
         match self {
             Self::Suite => "use `cargo suite` in a checkout, or build with --features suite",
             Self::Full => "use `cargo run --release --` in a checkout, or build with --features full",
@@ -24,6 +24,6 @@ impl Feature {
 
     /// The error when `what` needs this feature and the build lacks it.
     pub(crate) fn lacks(self, what: &str) -> String {
-        format!("{what} is not in this build: {}", self.remedy())
+        format!("{what} is not in this build: {}", self.advice())
     }
 }

@@ -65,7 +65,7 @@ pub(crate) fn grouped(command: Command) -> Command {
     for (heading, feature, names) in GROUPS {
         let _ = writeln!(template, "\n{header}{heading}{header:#}");
         if let Some(feature) = feature.filter(|feature| !feature.is_built()) {
-            let _ = writeln!(template, "  {}\n  (not in this build: {})", names.join(", "), feature.remedy());
+            let _ = writeln!(template, "  {}\n  (not in this build: {})", names.join(", "), feature.advice());
         }
         for subcommand in names.iter().filter_map(|name| command.find_subcommand(name)) {
             let about = subcommand.get_about().map(ToString::to_string).unwrap_or_default();

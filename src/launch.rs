@@ -23,16 +23,16 @@ pub(crate) fn run(arguments: &LaunchArguments) -> Result<Exit, Failure> {
     let launch = Launch::read(&arguments.file).map_err(Failure::usage)?;
     let open = if arguments.down { Running::down } else { Running::start };
     let cluster = open(launch, arguments.nodes, arguments.overrides.iter().cloned().collect());
-    let mut cluster = cluster.map_err(|fault| Failure::usage(told(fault)))?;
+    let mut cluster = cluster.map_err(|fault| Failure::usage(format_fault(fault)))?;
     answer(&cluster, None)?;
     let commands = commands();
     loop {
         let command = commands.recv_timeout(LOOK);
-        cluster.check().map_err(|fault| Failure { message: told(fault), exit: Exit::Violated })?;
+        cluster.check().map_err(|fault| Failure { message: format_fault(fault), exit: Exit::Violated })?;
         match command {
             Ok(Ok(line)) if line.trim().is_empty() => {}
             Ok(Ok(line)) => {
-                let error = cluster.obey(line.trim_start_matches('\u{feff}')).err().map(told);
+                let error = cluster.run_command(line.trim_start_matches('\u{feff}')).err().map(format_fault);
                 answer(&cluster, error)?;
             }
             Ok(Err(error)) => return Err(Failure::usage(format!("standard input: {error}"))),
@@ -69,7 +69,7 @@ fn answer(cluster: &Running, error: Option<String>) -> Result<(), Failure> {
     output::print(&format!("{}\n", json!({"nodes": nodes, "error": error})))
 }
 
-fn told(fault: Fault) -> String {
+fn format_fault(fault: Fault) -> String {
     match fault {
         Fault::Broken(why) => why,
         other => other.to_string(),

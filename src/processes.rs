@@ -12,7 +12,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use highwater_dataflow::{ConnectOptions, Flow, meet};
+use highwater_dataflow::{ConnectOptions, Flow, connect_processes};
 use highwater_model::check::SearchParameters;
 
 use crate::arguments::Sharing;
@@ -84,7 +84,7 @@ impl ProcessGroup {
     }
 
     /// Starts any child processes, and connects to all peers.
-    pub(crate) fn meet(
+    pub(crate) fn connect_processes(
         mut self,
         sharing: &Sharing,
         charter: &SearchParameters,
@@ -93,7 +93,7 @@ impl ProcessGroup {
         let given_up = || {
             if searching::interrupted() { Some("interrupted".to_owned()) } else { started.first_ended() }
         };
-        let flow = meet(ConnectOptions {
+        let flow = connect_processes(ConnectOptions {
             index: self.index,
             addresses: &self.addresses,
             listener: self.listener,

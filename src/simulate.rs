@@ -30,7 +30,7 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
     if arguments.pace {
         return pace(arguments);
     }
-    let wishes = wishes(arguments);
+    let wishes = scenario_options(arguments);
     if let Some(seed) = arguments.seed {
         let scenario = Scenario::from_seed(seed, &wishes);
         let outcome = run(&scenario, arguments.trace).map_err(|error| Failure::usage(error.to_string()))?;
@@ -119,7 +119,7 @@ fn kill_table(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     }
 }
 
-fn wishes(arguments: &SimulateArguments) -> ScenarioOptions {
+fn scenario_options(arguments: &SimulateArguments) -> ScenarioOptions {
     ScenarioOptions {
         nodes: arguments.nodes,
         steps: arguments.steps,

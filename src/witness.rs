@@ -15,7 +15,7 @@ pub(crate) fn run(page: &Option<PathBuf>, chosen: &[Item]) -> Result<Exit, Failu
     let [page] = output::open_all([("--html", page)])?;
     let reasons = witness::unwitnessed();
     let (told, played): (Vec<&Item>, Vec<&Item>) =
-        chosen.iter().partition(|item| witness::is_told_of(&item.scenario));
+        chosen.iter().partition(|item| witness::needs_witness(&item.scenario));
     let (mut lines, mut unexplained) = (Vec::new(), 0);
     let mut found: Vec<(&Item, Witness)> = Vec::new();
     for item in &told {

@@ -87,7 +87,10 @@ pub mod explore {
 pub mod play {
     pub use highwater_conformance_suite::play::*;
 
-    pub use crate::compat::play::{OnlineRun, improvise, needs, play};
+    pub use crate::compat::play::{OnlineRun, play_online, needs, play};
+// The former names.
+#[doc(hidden)]
+pub use crate::compat::play::{OnlineRun as Improvised, play_online as improvise};
 }
 
 /// Unguided random schedules.
@@ -198,7 +201,10 @@ pub mod targets {
 pub mod witness {
     pub use highwater_conformance_suite::witness::*;
 
-    pub use crate::compat::play::{Witness, is_told_of, witness as of};
+    pub use crate::compat::play::{Witness, needs_witness, witness as of};
+// The former name.
+#[doc(hidden)]
+pub use crate::compat::play::needs_witness as is_told_of;
 }
 
 /// The former name of [`targets`].

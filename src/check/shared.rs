@@ -4,7 +4,7 @@ use bytesize::ByteSize;
 use highwater_model::check::{Options, Peers};
 use highwater_model::family::{Planned, Report};
 
-use super::terminal::{summary, told};
+use super::terminal::{summary, format_run};
 use super::{SAFETY, Sinks, checkpoints, run_in, spill};
 use crate::arguments::CheckArguments;
 use crate::output::{self, Exit, Failure};
@@ -41,7 +41,7 @@ pub(super) fn run(
     charter.add("--checkpoint", if checkpoints.is_some() { "given" } else { "not given" });
     charter.add("--resume", if arguments.saving.resume { "given" } else { "not given" });
     // The child processes exit once this one leaves the flow, which is dropped first.
-    let (_started, mut flow) = company.meet(&arguments.sharing, &charter)?;
+    let (_started, mut flow) = company.connect_processes(&arguments.sharing, &charter)?;
     // Only one kind of search is distributed, so the label omits its name.
     let shown = if is_member { Shown::silent } else { Shown::new }(search.model().to_owned()).spilling(spill);
     let run = run_in(search.as_ref(), &options, &shown, Some(&mut flow), checkpoints);
@@ -51,7 +51,7 @@ pub(super) fn run(
     }
     let report = Report { runs: vec![run?] };
     if !sinks.takes_stdout() {
-        output::print_styled(&told(&report.runs[0], None))?;
+        output::print_styled(&format_run(&report.runs[0], None))?;
         output::print(&summary(&report, 1))?;
     }
     sinks.write(&report, &[], 1)?;

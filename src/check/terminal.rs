@@ -12,7 +12,7 @@ use indicatif::HumanCount;
 use crate::output;
 
 /// Formats one run for the terminal.
-pub(super) fn told(run: &RunReport, represented: Option<u64>) -> String {
+pub(super) fn format_run(run: &RunReport, represented: Option<u64>) -> String {
     let mut text = String::new();
     let switched = run.switched.as_deref().map_or(String::new(), |switched| format!("  ({switched})"));
     let granularity =

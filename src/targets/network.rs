@@ -76,7 +76,7 @@ pub(super) fn add_to(registry: &mut Registry) {
 }
 
 fn started(wish: &TargetRequest<'_>, product: Product) -> Result<Target, String> {
-    launched(wish, product.launch().map_err(told)?)
+    launched(wish, product.launch().map_err(format_fault)?)
 }
 
 /// A target whose nodes the suite starts. An ensemble's candidates may have a flaw.
@@ -92,10 +92,10 @@ fn launched(wish: &TargetRequest<'_>, launch: Launch) -> Result<Target, String> 
         let is_first = !is_tried.swap(true, Ordering::Relaxed);
         let builder: Box<dyn Builder> = if launch.is_ensemble() {
             let started = ensemble(&launch, flaw.as_deref())?;
-            Box::new(if is_first { started.tried().map_err(told)? } else { started })
+            Box::new(if is_first { started.tried().map_err(format_fault)? } else { started })
         } else {
-            let started = Started::launched(launch.clone()).map_err(told)?;
-            Box::new(if is_first { started.tried().map_err(told)? } else { started })
+            let started = Started::launched(launch.clone()).map_err(format_fault)?;
+            Box::new(if is_first { started.tried().map_err(format_fault)? } else { started })
         };
         if let Some(obstacle) = launch.obstacle_to_cuts().filter(|_| is_first) {
             output::complain(&format!("cases that cut links will be skipped: {obstacle}"));
@@ -106,12 +106,12 @@ fn launched(wish: &TargetRequest<'_>, launch: Launch) -> Result<Target, String> 
 }
 
 fn ensemble(launch: &Arc<Launch>, flaw: Option<&str>) -> Result<StartedEnsemble, String> {
-    let started = StartedEnsemble::launched(launch.clone()).map_err(told)?;
+    let started = StartedEnsemble::launched(launch.clone()).map_err(format_fault)?;
     flaw.into_iter().try_fold(started, StartedEnsemble::with_flaw)
 }
 
 /// Formats a fault. A `Broken` message already says what is broken.
-fn told(fault: Fault) -> String {
+fn format_fault(fault: Fault) -> String {
     match fault {
         Fault::Broken(why) => why,
         other => other.to_string(),

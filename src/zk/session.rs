@@ -79,7 +79,7 @@ impl Session {
         let mut worker = Worker {
             hosts: hosts.split(',').map(str::trim).map(with_port).collect(),
             root: root.clone(),
-            patience: options.timeout,
+            timeout: options.timeout,
             hello: ConnectRequest {
                 timeout: i32::try_from(options.timeout.as_millis()).unwrap_or(i32::MAX),
                 password: vec![0; 16],
@@ -169,7 +169,7 @@ struct Worker {
     hosts: Vec<String>,
     root: String,
     /// How long to try to connect.
-    patience: Duration,
+    timeout: Duration,
     /// The next ConnectRequest: the session, its timeout and the last zxid seen.
     hello: ConnectRequest,
     jobs: Sender<Job>,
@@ -217,7 +217,7 @@ impl Worker {
     }
 
     fn ask(&mut self, request: Request, reply: Sender<Answer>) {
-        let deadline = Instant::now() + self.patience;
+        let deadline = Instant::now() + self.timeout;
         while self.stream.is_none()
             && self.end.is_none()
             && self.connect().is_err()
@@ -241,7 +241,7 @@ impl Worker {
     /// Tries each server once. The error is the last one's.
     fn connect(&mut self) -> Result<(), String> {
         let mut why = String::new();
-        let share = self.patience / u32::try_from(self.hosts.len()).unwrap_or(u32::MAX);
+        let share = self.timeout / u32::try_from(self.hosts.len()).unwrap_or(u32::MAX);
         for _ in 0..self.hosts.len() {
             let dialled = dial(&self.hosts[0], &self.hello, share.max(Duration::from_millis(1)));
             // After a failure, now or later, the next one is tried first.

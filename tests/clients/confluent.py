@@ -12,16 +12,16 @@ from typing import Any
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaError, KafkaException, Message, Producer, ShareConsumer, TopicPartition, admin
 
 BROKER = {"bootstrap.servers": os.environ["BOOTSTRAP"]}
-PATIENCE = 45
+WAIT_TIMEOUT = 45
 
 
 def only(futures: dict[Any, Future[Any]]) -> Any:
     (future,) = futures.values()
-    return future.result(PATIENCE)
+    return future.result(WAIT_TIMEOUT)
 
 
 def until(what: str, look: Callable[[], Any]) -> Any:
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + WAIT_TIMEOUT
     while time.monotonic() < deadline:
         if (found := look()) is not None:
             return found
@@ -43,11 +43,11 @@ class Confluent(unittest.TestCase):
 
     def produce(self, values: list[bytes], settings: dict[str, Any] | None = None) -> None:
         producer = Producer(BROKER | (settings or {}))
-        producer.list_topics(self.topic, PATIENCE)
+        producer.list_topics(self.topic, WAIT_TIMEOUT)
         errors: list[KafkaError | None] = []
         for value in values:
             producer.produce(self.topic, value, b"key", headers={"h": b"1"}, on_delivery=lambda error, _: errors.append(error))
-        producer.flush(PATIENCE)
+        producer.flush(WAIT_TIMEOUT)
         self.assertEqual(errors, [None] * len(values))
 
     def consumer(self, settings: dict[str, Any] | None = None, subscription: str | None = None) -> Consumer:
@@ -57,7 +57,7 @@ class Confluent(unittest.TestCase):
         return consumer
 
     def test_lists_all_topics(self) -> None:
-        self.assertIn(self.topic, self.admin.list_topics(timeout=PATIENCE).topics)
+        self.assertIn(self.topic, self.admin.list_topics(timeout=WAIT_TIMEOUT).topics)
 
     def test_subscribes_by_pattern(self) -> None:
         self.produce([b"matched"])
@@ -78,7 +78,7 @@ class Confluent(unittest.TestCase):
         consumer = self.consumer(settings)
         consumer.commit(receive(consumer), asynchronous=False)
         self.assertEqual(len(only(self.admin.describe_consumer_groups([self.group])).members), 1)
-        self.assertIn(self.group, [group.group_id for group in self.admin.list_consumer_groups().result(PATIENCE).valid])
+        self.assertIn(self.group, [group.group_id for group in self.admin.list_consumer_groups().result(WAIT_TIMEOUT).valid])
         committed = only(self.admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(self.group)]))
         self.assertEqual([one.offset for one in committed.topic_partitions], [1])
         consumer.close()
@@ -93,7 +93,7 @@ class Confluent(unittest.TestCase):
         resource = admin.ConfigResource("topic", self.topic)
         until("the setting", lambda: only(self.admin.describe_configs([resource]))["retention.ms"].value == "3600000" or None)
         only(self.admin.create_partitions([admin.NewPartitions(self.topic, 3)]))
-        until("the partitions", lambda: self.admin.list_topics(self.topic, PATIENCE).topics[self.topic].partitions.get(2))
+        until("the partitions", lambda: self.admin.list_topics(self.topic, WAIT_TIMEOUT).topics[self.topic].partitions.get(2))
         only(self.admin.delete_topics([self.topic]))
 
     def test_large_fetch_min_bytes_does_not_stall_on_a_backlog(self) -> None:
@@ -105,7 +105,7 @@ class Confluent(unittest.TestCase):
 
     def test_with_too_many_connections_the_broker_can_still_open_files(self) -> None:
         host, port = BROKER["bootstrap.servers"].split(":")
-        connections = [self.enterContext(socket.create_connection((host, int(port)), PATIENCE)) for _ in range(260)]
+        connections = [self.enterContext(socket.create_connection((host, int(port)), WAIT_TIMEOUT)) for _ in range(260)]
         self.assertEqual(connections[-1].recv(1), b"")
         only(self.admin.create_topics([admin.NewTopic(self.topic + "-more", 1)]))
 
@@ -121,14 +121,14 @@ class Confluent(unittest.TestCase):
 
     def test_transactions_are_refused(self) -> None:
         with self.assertRaisesRegex(KafkaException, "transactions are not supported"):
-            Producer(BROKER | {"transactional.id": self.topic}).init_transactions(PATIENCE)
+            Producer(BROKER | {"transactional.id": self.topic}).init_transactions(WAIT_TIMEOUT)
 
     def test_there_are_no_acls_and_scram_is_refused(self) -> None:
         anything = (admin.ResourceType.ANY, None, admin.ResourcePatternType.ANY, None, None, admin.AclOperation.ANY, admin.AclPermissionType.ANY)
         # librdkafka drops the response's SECURITY_DISABLED.
-        self.assertEqual(self.admin.describe_acls(admin.AclBindingFilter(*anything)).result(PATIENCE), [])
+        self.assertEqual(self.admin.describe_acls(admin.AclBindingFilter(*anything)).result(WAIT_TIMEOUT), [])
         with self.assertRaisesRegex(KafkaException, "not supported"):
-            self.admin.describe_user_scram_credentials().result(PATIENCE)
+            self.admin.describe_user_scram_credentials().result(WAIT_TIMEOUT)
 
 
 if __name__ == "__main__":

@@ -23,7 +23,7 @@ use tempfile::TempDir;
 use crate::support::{command, contains, ends, prints, text};
 
 /// The timeout for every wait.
-const PATIENCE: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Short timeouts, so that failures are detected quickly.
 const QUICK: [&str; 6] = [
@@ -45,7 +45,7 @@ const QUICK_ON_ZOOKEEPER: [&str; 4] = [
 
 /// Waits until `found` returns a value.
 fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         if let Some(found) = found() {
             return found;
@@ -57,7 +57,7 @@ fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
 
 fn run<T>(future: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    runtime.block_on(async { tokio::time::timeout(PATIENCE, future).await.expect("it takes too long") })
+    runtime.block_on(async { tokio::time::timeout(WAIT_TIMEOUT, future).await.expect("it takes too long") })
 }
 
 /// A running cluster. Dropping it kills its processes.

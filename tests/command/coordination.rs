@@ -59,7 +59,7 @@ impl Drop for Server {
     }
 }
 
-fn told(output: &Output) -> (String, String, Option<i32>) {
+fn outcome_of(output: &Output) -> (String, String, Option<i32>) {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (text(&output.stdout), text(&output.stderr), output.status.code())
 }
@@ -67,10 +67,10 @@ fn told(output: &Output) -> (String, String, Option<i32>) {
 #[test]
 fn the_shell_does_what_zk_cli_does() {
     let server = Server::start();
-    let (out, err, exit) = told(&server.zk(&["create", "/a", "hello there"], ""));
+    let (out, err, exit) = outcome_of(&server.zk(&["create", "/a", "hello there"], ""));
     assert_eq!((out.as_str(), err.as_str(), exit), ("Created /a\n", "", Some(0)));
     let lines = "create -s /a/n-\nset /a 'good bye'\nget /a\nls /a\nls -R /a\nstat /a\ndeleteall /a\nls /\nquit\nls /\n";
-    let (out, err, exit) = told(&server.zk(&[], lines));
+    let (out, err, exit) = outcome_of(&server.zk(&[], lines));
     assert!(
         out.starts_with("Created /a/n-0000000000\ngood bye\n[n-0000000000]\n/a\n/a/n-0000000000\ncZxid = 0x"),
         "{out}"
@@ -103,16 +103,16 @@ fn too_many_connections_leave_the_server_able_to_roll_its_log() {
 #[test]
 fn the_shell_takes_its_ephemeral_nodes_along() {
     let server = Server::start();
-    let (out, err, exit) = told(&server.zk(&["create", "-e", "/here"], ""));
+    let (out, err, exit) = outcome_of(&server.zk(&["create", "-e", "/here"], ""));
     assert_eq!((out.as_str(), err.as_str(), exit), ("Created /here\n", "", Some(0)));
-    let (out, _, _) = told(&server.zk(&["ls", "/"], ""));
+    let (out, _, _) = outcome_of(&server.zk(&["ls", "/"], ""));
     assert_eq!(out, "[zookeeper]\n");
 }
 
 #[test]
 fn what_fails_in_the_shell_is_told_and_the_next_line_is_read() {
     let server = Server::start();
-    let (out, err, exit) = told(&server.zk(&[], "get /none\nfly /away\nls 'x\nls /\n"));
+    let (out, err, exit) = outcome_of(&server.zk(&[], "get /none\nfly /away\nls 'x\nls /\n"));
     assert_eq!((out.as_str(), exit), ("[zookeeper]\n", Some(1)));
     contains(&err, &["/none: the node or its parent does not exist", "fly", "quote"]);
 }
@@ -123,7 +123,7 @@ fn help_and_usage_errors_need_no_server() {
     listener.set_nonblocking(true).expect("a listener");
     let address = listener.local_addr().expect("its address").to_string();
     let zk = |line: &str, lines| {
-        told(&fed(command(&["zk", "--server", &address]).args(line.split_whitespace()), lines))
+        outcome_of(&fed(command(&["zk", "--server", &address]).args(line.split_whitespace()), lines))
     };
     for (line, lines) in
         [("create --help", ""), ("create /a -h", ""), ("help create", ""), ("", "create --help\n")]
@@ -155,7 +155,7 @@ fn the_shell_escapes_names_and_leaves_data_raw() {
     let server = Server::start();
     let lines =
         "create /a\u{202e} x world:anyone:cdrwa,digest:\x1b[2J:x:r\nls /\ngetAcl /a\u{202e}\nget /\x1b[2J\n";
-    let (out, err, _) = told(&server.zk(&[], lines));
+    let (out, err, _) = outcome_of(&server.zk(&[], lines));
     contains(&out, &[r"Created /a\u{202e}", r"[a\u{202e}, zookeeper]", r"'digest,'\u{1b}[2J:x"]);
     contains(&err, &[r"Node does not exist: /\u{1b}[2J"]);
     assert_eq!(server.zk(&[], "set -b / G1syStL/\nget /\n").stdout, b"\x1b[2J\xd2\xff\n");
@@ -166,7 +166,7 @@ fn the_shell_works_below_a_root() {
     let server = Server::start();
     let lines =
         format!("create /r\nconnect {}/r\ncreate -s /\nls -R /\nconnect {0}\nls /r\n", server.address);
-    let (out, err, _) = told(&server.zk(&[], &lines));
+    let (out, err, _) = outcome_of(&server.zk(&[], &lines));
     assert_eq!(out, "Created /r\nCreated /0000000000\n/\n/0000000000\n[0000000000]\n", "{err}");
 }
 
@@ -178,7 +178,7 @@ fn the_shell_keeps_its_identity_and_watches_over_a_reconnect() {
     let lines = format!(
         "addauth digest ann:x\ncreate -e /a 1 auth::rw\nget -w /a\nset /a {large}\nset /a 2\nget /a\n"
     );
-    let (out, err, _) = told(&server.zk(&[], &lines));
+    let (out, err, _) = outcome_of(&server.zk(&[], &lines));
     contains(&err, &["ConnectionLoss"]);
     contains(&out, &["type:NodeDataChanged path:/a", "\n2\n"]);
 }
@@ -195,7 +195,7 @@ fn a_server_that_is_told_to_stops_in_good_order() {
 #[test]
 fn a_configuration_that_makes_no_sense_is_refused_with_all_that_is_wrong() {
     let output = fed(&mut command(&["coordination", "--override", "tickTime=soon", "/dev/null"]), "");
-    let (_, err, exit) = told(&output);
+    let (_, err, exit) = outcome_of(&output);
     assert_eq!(exit, Some(2));
     contains(&err, &["tickTime: found \"soon\"", "dataDir: found nothing", "clientPort: found nothing"]);
 }

@@ -44,7 +44,7 @@ pub(crate) fn check(notes: &[WriterHistory], logs: &BTreeMap<i32, Found>) -> Res
         }
     }
     for note in notes {
-        let WriterHistory { writer, partition, manner, fates } = note;
+        let WriterHistory { writer, partition, mode, outcomes } = note;
         let found = places.remove(&(*partition, writer)).unwrap_or_default();
         for pair in found.windows(2) {
             let [(before, at), (number, offset)] = pair else { continue };
@@ -55,14 +55,14 @@ pub(crate) fn check(notes: &[WriterHistory], logs: &BTreeMap<i32, Found>) -> Res
             }
         }
         let by_number: BTreeMap<usize, i64> = found.into_iter().collect();
-        if let Some((number, offset)) = by_number.range(fates.len()..).next() {
+        if let Some((number, offset)) = by_number.range(outcomes.len()..).next() {
             wrong.push(format!("{writer}: record {number} at offset {offset} was never written"));
         }
-        for (number, fate) in fates.iter().enumerate() {
+        for (number, fate) in outcomes.iter().enumerate() {
             let there = by_number.get(&number);
             match fate {
                 // With acks=1, the leader may have lost it.
-                RecordOutcome::Acknowledged(_) if *manner == DeliveryMode::Careless => {}
+                RecordOutcome::Acknowledged(_) if *mode == DeliveryMode::Careless => {}
                 RecordOutcome::Acknowledged(offset) => {
                     summary.acknowledged += 1;
                     match there {
@@ -75,7 +75,7 @@ pub(crate) fn check(notes: &[WriterHistory], logs: &BTreeMap<i32, Found>) -> Res
                     }
                 }
                 RecordOutcome::Unknown(why) => {
-                    if *manner == DeliveryMode::Patient {
+                    if *mode == DeliveryMode::Patient {
                         wrong.push(format!(
                             "{writer}: record {number} was given up by who never gives up: {why}"
                         ));
@@ -84,7 +84,7 @@ pub(crate) fn check(notes: &[WriterHistory], logs: &BTreeMap<i32, Found>) -> Res
                     summary.unknown_there += usize::from(there.is_some());
                 }
                 RecordOutcome::Refused(why) => {
-                    if *manner == DeliveryMode::Patient {
+                    if *mode == DeliveryMode::Patient {
                         wrong.push(format!("{writer}: record {number} was refused: {why}"));
                     }
                     if let Some(there) = there {
@@ -146,8 +146,8 @@ mod tests {
     fn verdict(log: &[(i64, &str)]) -> Result<Summary, String> {
         let (unknown, refused) =
             (RecordOutcome::Unknown("silence".to_owned()), RecordOutcome::Refused("no leader".to_owned()));
-        let fates = vec![RecordOutcome::Acknowledged(0), RecordOutcome::Acknowledged(1), unknown, refused];
-        let notes = WriterHistory { writer: "w".to_owned(), partition: 0, manner: DeliveryMode::Hasty, fates };
+        let outcomes = vec![RecordOutcome::Acknowledged(0), RecordOutcome::Acknowledged(1), unknown, refused];
+        let notes = WriterHistory { writer: "w".to_owned(), partition: 0, mode: DeliveryMode::Hasty, outcomes };
         let log = log.iter().map(|(offset, value)| (*offset, value.as_bytes().to_vec())).collect();
         check(&[notes], &BTreeMap::from([(0, log)])).map_err(|wrong| wrong.join("; "))
     }

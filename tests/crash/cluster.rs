@@ -108,7 +108,7 @@ impl Drop for Nodes {
     fn drop(&mut self) {
         if std::thread::panicking() {
             for node in &self.nodes {
-                println!("node {}:\n{}", node.id, tail(&self.told(node.id)));
+                println!("node {}:\n{}", node.id, tail(&self.stderr_of(node.id)));
             }
         }
     }
@@ -231,7 +231,7 @@ impl Nodes {
     }
 
     /// What a node wrote to its standard error.
-    pub(crate) fn told(&self, id: i32) -> String {
+    pub(crate) fn stderr_of(&self, id: i32) -> String {
         fs::read_to_string(self.log(id)).unwrap_or_default()
     }
 
@@ -350,7 +350,7 @@ impl Nodes {
     }
 
     async fn connection(&self, id: i32) -> Option<Connection> {
-        Connection::open(&self.node(id).place.address(), &impatient()).await.ok()
+        Connection::open(&self.node(id).place.address(), &short_timeouts()).await.ok()
     }
 
     /// This node's view, or `None` if it does not respond or a partition has no leader.
@@ -453,7 +453,7 @@ pub(crate) fn longest_file(directory: &Path) -> u64 {
     lengths.max().unwrap_or(0)
 }
 
-fn impatient() -> ConnectionConfig {
+fn short_timeouts() -> ConnectionConfig {
     ConnectionConfig {
         connect_timeout: Duration::from_secs(2),
         request_timeout: Duration::from_secs(2),
@@ -463,5 +463,5 @@ fn impatient() -> ConnectionConfig {
 
 fn client_config(bootstrap: &str) -> ClusterConfig {
     let config = ClusterConfig::new(bootstrap).expect("places");
-    ClusterConfig { connection: impatient(), ..config }
+    ClusterConfig { connection: short_timeouts(), ..config }
 }

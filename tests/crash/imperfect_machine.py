@@ -22,15 +22,15 @@ sys.path.insert(0, str(ROOT / "tests"))
 from ports import free_ports  # noqa: E402
 
 HIGHWATER = os.environ.get("HIGHWATER", str(ROOT / "target/debug/highwater"))
-PATIENCE = 120
+WAIT_TIMEOUT = 120
 MEGABYTES = "".join(f"k:{'x' * 10_000}\n" for _ in range(250))
 
 
 def wait_until(what: str, holds: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + WAIT_TIMEOUT
     while not holds():
         if time.monotonic() > deadline:
-            sys.exit(f"not within {PATIENCE} s: {what}")
+            sys.exit(f"not within {WAIT_TIMEOUT} s: {what}")
         time.sleep(0.02)
 
 
@@ -63,7 +63,7 @@ log.cleaner.backoff.ms=200
             stdout=subprocess.PIPE,
             text=True,
             env=self.environment,
-            timeout=PATIENCE,
+            timeout=WAIT_TIMEOUT,
             check=True,
         ).stdout
 
@@ -84,7 +84,7 @@ log.cleaner.backoff.ms=200
         """Asks for partition 0 with ListOffsets, version 1."""
         header = struct.pack(">hhih", 2, 1, 0, -1)
         request = header + struct.pack(f">iih{len(topic)}siiq", -1, 1, len(topic), topic.encode(), 1, 0, timestamp)
-        with socket.create_connection(("127.0.0.1", self.port), PATIENCE) as connection:
+        with socket.create_connection(("127.0.0.1", self.port), WAIT_TIMEOUT) as connection:
             connection.sendall(struct.pack(">i", len(request)) + request)
             with connection.makefile("rb") as stream:
                 response = stream.read(int.from_bytes(stream.read(4), "big"))

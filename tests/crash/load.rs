@@ -40,13 +40,13 @@ pub(crate) enum DeliveryMode {
     Careless,
 }
 
-/// A writer's history. `fates[n]` is the outcome of record `n`.
+/// A writer's history. `outcomes[n]` is the outcome of record `n`.
 #[derive(Debug)]
 pub(crate) struct WriterHistory {
     pub(crate) writer: String,
     pub(crate) partition: i32,
-    pub(crate) manner: DeliveryMode,
-    pub(crate) fates: Vec<RecordOutcome>,
+    pub(crate) mode: DeliveryMode,
+    pub(crate) outcomes: Vec<RecordOutcome>,
 }
 
 /// A record's value, about a hundred bytes long.
@@ -75,10 +75,10 @@ impl Load {
         let acknowledged: Arc<Vec<AtomicU64>> =
             Arc::new((0..PARTITIONS).map(|_| AtomicU64::new(0)).collect());
         let mut writers = Vec::new();
-        for &manner in manners {
+        for &mode in manners {
             for partition in 0..PARTITIONS {
-                let writer = format!("{manner:?}-{partition}").to_lowercase();
-                let notes = WriterHistory { writer, partition, manner, fates: Vec::new() };
+                let writer = format!("{mode:?}-{partition}").to_lowercase();
+                let notes = WriterHistory { writer, partition, mode, outcomes: Vec::new() };
                 let cluster = nodes.client().await;
                 writers.push(tokio::spawn(write(cluster, notes, stopped.clone(), acknowledged.clone())));
             }
@@ -112,10 +112,10 @@ impl Load {
     }
 }
 
-fn config(manner: DeliveryMode) -> ProducerConfig {
+fn config(mode: DeliveryMode) -> ProducerConfig {
     let usual =
         ProducerConfig { linger: Duration::from_millis(1), create_topics: false, ..Default::default() };
-    match manner {
+    match mode {
         // Longer than any story.
         DeliveryMode::Patient => ProducerConfig {
             delivery_timeout: Duration::from_secs(3_600),
@@ -140,7 +140,7 @@ async fn write(
     stopped: watch::Receiver<bool>,
     acknowledged: Arc<Vec<AtomicU64>>,
 ) -> WriterHistory {
-    let (writer, partition, manner) = (notes.writer.clone(), notes.partition, notes.manner);
+    let (writer, partition, mode) = (notes.writer.clone(), notes.partition, notes.mode);
     let (hand_on, mut taken) = mpsc::channel::<Result<Delivery, ClientError>>(WINDOW);
     let noting = tokio::spawn(async move {
         while let Some(taken) = taken.recv().await {
@@ -152,15 +152,15 @@ async fn write(
                 },
                 Err(error) => RecordOutcome::Refused(error.to_string()),
             };
-            if manner == DeliveryMode::Patient && matches!(fate, RecordOutcome::Acknowledged(_)) {
+            if mode == DeliveryMode::Patient && matches!(fate, RecordOutcome::Acknowledged(_)) {
                 let count = usize::try_from(partition).ok().and_then(|at| acknowledged.get(at));
                 count.expect("a partition").fetch_add(1, Ordering::SeqCst);
             }
-            notes.fates.push(fate);
+            notes.outcomes.push(fate);
         }
         notes
     });
-    let producer = Producer::new(cluster, config(manner)).expect("a producer");
+    let producer = Producer::new(cluster, config(mode)).expect("a producer");
     let mut number = 0;
     while !*stopped.borrow() {
         let record = Record::new(TOPIC, value(&writer, number)).key(writer.clone()).partition(partition);

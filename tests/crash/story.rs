@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crate::cluster::{Nodes, PartitionViews};
 
 /// The timeout for every wait. It is enough even on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The factor on run time. `HIGHWATER_EFFORT=10` runs ten times as long.
 pub(crate) fn effort() -> u32 {
@@ -62,13 +62,13 @@ pub(crate) async fn until<T>(
     what: &str,
     mut found: impl AsyncFnMut(&mut Nodes) -> Option<T>,
 ) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         nodes.assert_alive();
         if let Some(found) = found(nodes).await {
             return found;
         }
-        assert!(Instant::now() < deadline, "in vain waited {} s until {what}", PATIENCE.as_secs());
+        assert!(Instant::now() < deadline, "in vain waited {} s until {what}", WAIT_TIMEOUT.as_secs());
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

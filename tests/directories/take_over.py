@@ -17,7 +17,7 @@ from pathlib import Path
 JAVA = ["java", "-Xmx200m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
 CLUSTER = "dGFrZS1vdmVyLXRlc3RzLg"
 METADATA = "__cluster_metadata-0"
-PATIENCE = 300
+WAIT_TIMEOUT = 300
 LOG4J = """log4j.rootLogger=WARN, out
 log4j.logger.kafka.server.KafkaRaftServer=INFO
 log4j.logger.kafka.server.KafkaServer=INFO
@@ -46,9 +46,9 @@ def expect(what: str, found: object, expected: object) -> None:
 
 
 def until(what: str, is_so: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + WAIT_TIMEOUT
     while not is_so():
-        expect(f"in {PATIENCE} s, {what}", time.monotonic() < deadline, True)
+        expect(f"in {WAIT_TIMEOUT} s, {what}", time.monotonic() < deadline, True)
         time.sleep(0.1)
 
 
@@ -60,7 +60,7 @@ def process(command: list[str], output: Path, ready: str) -> Iterator[bool]:
             until(f"{output.name} has {ready!r}", lambda: server.poll() is not None or ready in output.read_text())
             yield server.poll() is None
             server.terminate()
-            server.wait(PATIENCE)
+            server.wait(WAIT_TIMEOUT)
         except BaseException:
             print(output.read_text()[-4000:], file=sys.stderr)
             raise
@@ -116,7 +116,7 @@ class Node:
     def format(self, program: str, *flags: str) -> None:
         tool = [*self.java(), "kafka.tools.StorageTool"] if program == "kafka" else [self.highwater, "storage"]
         command = [*tool, "format", "-t", CLUSTER, "-c", self.properties(""), "--ignore-formatted", *flags]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_TIMEOUT, check=False)
         expect(f"the status of {program}'s format: {done.stdout}{done.stderr}", done.returncode, 0)
 
     @contextmanager

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition  # type: ignore[import-not-found]
 from mixed_nodes import CONTROL, KAFKA, NAMES, OURS, Nodes
-from mixed_records import COMPACTED, PATIENCE, Ledger, Load, batches, client, flush
+from mixed_records import COMPACTED, WAIT_TIMEOUT, Ledger, Load, batches, client, flush
 from mixed_requests import Broker, Refused
 
 TOPICS: dict[str, dict[str, str]] = {
@@ -46,7 +46,7 @@ class Run:
 
     def until(self, what: str, holds: Callable[[], bool | None]) -> None:
         """Repeats a request until it succeeds, or a test until it holds."""
-        deadline, why = time.monotonic() + PATIENCE, ""
+        deadline, why = time.monotonic() + WAIT_TIMEOUT, ""
         while time.monotonic() < deadline:
             self.nodes.check()
             try:
@@ -55,7 +55,7 @@ class Run:
             except (OSError, Refused, KafkaException, KeyError) as error:
                 why = f" (last error: {error!r})"
             time.sleep(0.2)
-        raise SystemExit(f"FAILED: {what}: not within {PATIENCE} s{why}; the logs are in {self.nodes.work}")
+        raise SystemExit(f"FAILED: {what}: not within {WAIT_TIMEOUT} s{why}; the logs are in {self.nodes.work}")
 
     def admin(self, node: int) -> Broker:
         """The broker for an admin request. On ZooKeeper, Kafka's does not forward it."""
@@ -164,13 +164,13 @@ class Run:
     def write_transactions(self) -> None:
         """Only Kafka serves transactions. Our broker has to copy their batches and markers."""
         producer = self.ledger.producer(self.nodes.ports[KAFKA], **{"transactional.id": "mixed", "message.timeout.ms": 60_000})
-        producer.init_transactions(PATIENCE)
+        producer.init_transactions(WAIT_TIMEOUT)
         for end in (producer.abort_transaction, producer.commit_transaction):
             producer.begin_transaction()
             for index in range(len(REPLICAS)):
                 producer.produce("transactions", self.value(), b"", partition=index)
             flush(producer)
-            end(PATIENCE)
+            end(WAIT_TIMEOUT)
 
     def lag(self, node: int, how: signal.Signals) -> None:
         self.say(f"{NAMES[node]} falls behind ({how.name})")
@@ -189,7 +189,7 @@ class Run:
         self.say(f"{NAMES[node]} diverges ({how.name})")
         index = [replicas[0] for replicas in REPLICAS].index(node)
         producer = Producer({**client(self.nodes.ports[node]), "acks": 1, "message.timeout.ms": 3000, "message.max.bytes": 2_000_000})
-        producer.list_topics("diverged", PATIENCE)
+        producer.list_topics("diverged", WAIT_TIMEOUT)
         self.nodes.send(other(node), signal.SIGSTOP)
         # The first answers a waiting fetch, and so reaches the follower.
         for _ in range(3):

@@ -10,7 +10,7 @@ from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition  # type: ignore[import-not-found]
 
-PATIENCE = 180
+WAIT_TIMEOUT = 180
 COMPACTED = "table"
 PartitionId = tuple[str, int]
 # Key and value by offset.
@@ -76,8 +76,8 @@ class Ledger:
 
 
 def flush(producer: Any) -> None:
-    if left := producer.flush(PATIENCE):
-        raise SystemExit(f"FAILED: {left} records were not acknowledged within {PATIENCE} s")
+    if left := producer.flush(WAIT_TIMEOUT):
+        raise SystemExit(f"FAILED: {left} records were not acknowledged within {WAIT_TIMEOUT} s")
 
 
 def read(port: int, lasts: dict[PartitionId, int]) -> dict[PartitionId, Records]:
@@ -86,7 +86,7 @@ def read(port: int, lasts: dict[PartitionId, int]) -> dict[PartitionId, Records]
     consumer = Consumer({**client(port), **settings, "fetch.wait.max.ms": 100})
     consumer.assign([TopicPartition(*partition, OFFSET_BEGINNING) for partition in lasts])
     found: dict[PartitionId, Records] = {partition: {} for partition in lasts}
-    unread, deadline = set(lasts), time.monotonic() + PATIENCE
+    unread, deadline = set(lasts), time.monotonic() + WAIT_TIMEOUT
     while unread:
         if time.monotonic() > deadline:
             raise SystemExit(f"FAILED: {sorted(unread)} end before their last acknowledged record")

@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 /// The time limit for an example, except the main job. In CI the whole suite is one, at low priority beside other work.
-const PATIENCE: Duration = Duration::from_secs(1_200);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(1_200);
 
 /// A command from the README, and its expected result.
 pub(crate) struct Example {
@@ -241,7 +241,7 @@ impl Sandbox {
             self.running.push((place, running));
             return;
         }
-        assert!(ended, "{place}: does not end within {PATIENCE:?}:\n{}", running.output);
+        assert!(ended, "{place}: does not end within {WAIT_TIMEOUT:?}:\n{}", running.output);
         let status = running.child.wait().expect("its end");
         assert_eq!(status.code(), Some(example.exit), "{place}:\n{}", running.output);
     }
@@ -313,7 +313,7 @@ impl Running {
     /// are removed from `missing`. They must be in the README's order, except for long-running commands,
     /// because nodes that start together become ready in any order. Returns false on a timeout.
     fn read(&mut self, to_end: bool, missing: &mut Vec<String>) -> bool {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while to_end || !missing.is_empty() {
             match self.lines.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
                 Ok(line) => {

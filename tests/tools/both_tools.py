@@ -12,7 +12,7 @@ from pathlib import Path
 from ports import free_ports
 
 JAVA = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=OFF"]
-PATIENCE = 180
+WAIT_TIMEOUT = 180
 
 MAINS = {
     "topics": "org.apache.kafka.tools.TopicCommand",
@@ -54,14 +54,14 @@ class Tools:
     def kafka(self, words: list[str], text: str = "") -> Result:
         if words[0] == "metadata":
             # Its parser ends the JVM.
-            done = subprocess.run([*JAVA, "-cp", f"{self.lib}/*", MAINS[words[0]], *words[1:]], input=text, capture_output=True, text=True, timeout=PATIENCE, check=False)
+            done = subprocess.run([*JAVA, "-cp", f"{self.lib}/*", MAINS[words[0]], *words[1:]], input=text, capture_output=True, text=True, timeout=WAIT_TIMEOUT, check=False)
             return Result(done.returncode, done.stdout, done.stderr)
         assert self.java.stdin
         print(json.dumps({"main": MAINS.get(words[0], words[0]), "words": words[1:], "input": text}), file=self.java.stdin, flush=True)
         return Result(**json.loads(self.answer()))
 
     def ours(self, words: list[str], text: str = "") -> Result:
-        done = subprocess.run([self.highwater, *words], input=text.encode(), capture_output=True, timeout=PATIENCE, check=False)
+        done = subprocess.run([self.highwater, *words], input=text.encode(), capture_output=True, timeout=WAIT_TIMEOUT, check=False)
         return Result(done.returncode, done.stdout.decode(errors="replace"), done.stderr.decode(errors="replace"))
 
 
@@ -71,9 +71,9 @@ def succeeded(result: Result) -> str:
 
 
 def until(what: str, is_done: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + WAIT_TIMEOUT
     while not is_done():
-        assert time.monotonic() < deadline, f"waited {PATIENCE} s for {what}"
+        assert time.monotonic() < deadline, f"waited {WAIT_TIMEOUT} s for {what}"
         time.sleep(0.1)
 
 

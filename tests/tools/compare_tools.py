@@ -11,7 +11,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from both_tools import PATIENCE, Node, Result, Tools, node, succeeded, until
+from both_tools import WAIT_TIMEOUT, Node, Result, Tools, node, succeeded, until
 from tool_names import Names
 
 # Both tools run each line. SIDE stands for a name of each one's own. `!` marks a line that must fail.
@@ -216,7 +216,7 @@ class Sample:
         export = self.words("groups --reset-offsets --topic t --to-earliest --export --dry-run --group idle --group")
         for words in [[*export, name], ["topics", name], ["replay", name]]:
             screen, terminal = pty.openpty()
-            subprocess.run([self.tools.highwater, *words], stdout=terminal, stderr=terminal, timeout=PATIENCE, check=False)
+            subprocess.run([self.tools.highwater, *words], stdout=terminal, stderr=terminal, timeout=WAIT_TIMEOUT, check=False)
             os.close(terminal)
             shown = os.read(screen, 1 << 16)
             os.close(screen)

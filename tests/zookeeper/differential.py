@@ -17,7 +17,7 @@ from typing import Any
 
 import differences
 from ensemble import QUICK_JAVA, Ensemble
-from jute import CLOSED, PATIENCE, Request
+from jute import CLOSED, WAIT_TIMEOUT, Request
 from side import ADDRESSES, LONG_TIMEOUT, SETTINGS, Side
 from workload import OPEN, WRITES, Workload
 
@@ -224,7 +224,7 @@ class Run:
             side.elect(self.leader)
             side.ensemble.start(last)
         for side in self.sides:
-            side.ensemble.serving(PATIENCE)
+            side.ensemble.serving(WAIT_TIMEOUT)
             side.begin()
         self.open.clear()
 

@@ -5,7 +5,7 @@ import struct
 from collections.abc import Iterable
 from typing import Any
 
-PATIENCE = 120
+WAIT_TIMEOUT = 120
 CLOSED = "closed"
 
 # Each operation's number, and the fields of its request and of its response. i, l: integers; ?: a flag; s: text; b: bytes;
@@ -110,7 +110,7 @@ class Connection:
     """A connection from the address `source`."""
 
     def __init__(self, address: tuple[str, int], source: str) -> None:
-        self.socket = socket.create_connection(address, PATIENCE, (source, 0))
+        self.socket = socket.create_connection(address, WAIT_TIMEOUT, (source, 0))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.port: int = self.socket.getsockname()[1]
         self.server_port = address[1]

@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Any
 
 from ensemble import Ensemble, wait
-from jute import CLOSED, PATIENCE, Connection, Request
+from jute import CLOSED, WAIT_TIMEOUT, Connection, Request
 
 # One server is reached over IPv6, and one over IPv4 through an IPv6 socket.
 ADDRESSES = {1: "::1", 2: "::ffff:127.0.0.1", 3: "127.0.0.1"}
@@ -72,7 +72,7 @@ class Side:
 
     def catch_up(self) -> None:
         behind = list(ADDRESSES)
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + WAIT_TIMEOUT
         while behind:
             if time.monotonic() > deadline:
                 raise TimeoutError(f"servers {behind} in {self.ensemble.work} do not reach {self.zxid:#x}")
@@ -104,7 +104,7 @@ class Side:
     def expire(self, session: int, leader: int) -> None:
         """Resumes a session with the shortest timeout, and stays silent. ZooKeeper's followers report a new session
         once with its first timeout, so this may take several attempts."""
-        for _ in range(PATIENCE // 4):
+        for _ in range(WAIT_TIMEOUT // 4):
             connection = self.dial(leader)
             try:
                 if connection.connect(0, 1, *self.sessions[session], False)[1] == 0:
@@ -185,4 +185,4 @@ class Side:
 
     def elect(self, expected: int) -> None:
         """Waits for the server with the highest id to lead, as it does when all logs are equal."""
-        wait(f"server {expected} as the leader", lambda: "Mode: leader" in self.ensemble.word(expected, "srvr"), PATIENCE)
+        wait(f"server {expected} as the leader", lambda: "Mode: leader" in self.ensemble.word(expected, "srvr"), WAIT_TIMEOUT)

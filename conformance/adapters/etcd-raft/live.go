@@ -263,18 +263,18 @@ func (g *Group) send(from uint64, message *pb.Message) {
 	if message.GetType() == pb.MsgSnap {
 		duplicateRate, stragglerRate = min(duplicateRate, 2), min(stragglerRate, 2)
 	}
-	post := func(arrival int) {
+	enqueue := func(arrival int) {
 		g.network[arrival] = append(g.network[arrival], packet{way, proto.Clone(message).(*pb.Message)})
 	}
 	late := func() int { return g.now + 1 + g.rng.IntN(pick(g.rng, stragglerMs/20, stragglerMs)) }
 	// The library needs every read request to be unique.
 	if message.GetType() != pb.MsgReadIndex && g.rng.oneIn(duplicateRate) {
-		post(late())
+		enqueue(late())
 	}
 	if g.rng.oneIn(stragglerRate) {
-		post(late())
+		enqueue(late())
 		return
 	}
 	g.arrivals[way] = max(g.arrivals[way], g.now+1+g.rng.IntN(g.settings.latency))
-	post(g.arrivals[way])
+	enqueue(g.arrivals[way])
 }

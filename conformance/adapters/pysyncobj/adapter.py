@@ -25,9 +25,9 @@ CAPABILITIES = ["live", "processes", "links"]
 class Member(Transport):  # type: ignore[misc]
     """A running node, and its transport. Messages arrive in order, on the node's own thread, as they do over TCP."""
 
-    def __init__(self, name: str, others: list[str], folder: Path, post: Callable[[str, str, bytes], None]) -> None:
+    def __init__(self, name: str, others: list[str], folder: Path, transmit: Callable[[str, str, bytes], None]) -> None:
         super().__init__(None, None, None)
-        self.name, self.post = name, post
+        self.name, self.transmit = name, transmit
         self.inbox: queue.SimpleQueue[tuple[str, bytes]] = queue.SimpleQueue()
         self.applied = ReplList()
         settings = SyncObjConf(
@@ -46,7 +46,7 @@ class Member(Transport):  # type: ignore[misc]
         self.raft.addOnTickCallback(self.receive)
 
     def send(self, node: Node, message: object) -> bool:
-        self.post(self.name, node.id, pickle.dumps(message))
+        self.transmit(self.name, node.id, pickle.dumps(message))
         return True
 
     def receive(self) -> None:
@@ -98,7 +98,7 @@ class Adapter:
     def start(self, name: str) -> None:
         if name in self.running:
             raise Fault("refused", f"{name} is up")
-        self.running[name] = Member(name, [other for other in self.voters if other != name], self.folder, self.post)
+        self.running[name] = Member(name, [other for other in self.voters if other != name], self.folder, self.transmit)
 
     def kill(self, name: str) -> None:
         self.member(name).raft.destroy_synchronous()
@@ -111,7 +111,7 @@ class Adapter:
         if self.folder.exists():
             shutil.rmtree(self.folder)
 
-    def post(self, sender: str, to: str, message: bytes) -> None:
+    def transmit(self, sender: str, to: str, message: bytes) -> None:
         receiver = self.running.get(to)
         if receiver is not None and (sender, to) not in self.cuts:
             receiver.inbox.put((sender, message))

@@ -42,7 +42,7 @@ use highwater_conformance_suite::targets::{
 };
 
 /// How long a leader may be silent. Far longer than all the beats of a scenario combined.
-const PATIENCE: Duration = Duration::from_secs(10 * 3_600);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(10 * 3_600);
 
 /// The setting for how many bytes of log trigger a snapshot, after which the earlier log is discarded.
 const SNAPSHOTS: &str = "metadata.log.max.record.bytes.between.snapshots";
@@ -120,7 +120,7 @@ impl World {
     fn new(rules: Rules, setup: &Setup, is_dynamic: bool) -> Result<Self, Fault> {
         let mut config = Config::new("conformance", 1, []);
         config.pre_vote = setup.pre_vote;
-        (config.fetch_timeout, config.request_timeout) = (PATIENCE, PATIENCE / 600);
+        (config.fetch_timeout, config.request_timeout) = (LEADER_TIMEOUT, LEADER_TIMEOUT / 600);
         config.first_election_timeout_max = None;
         // Smaller than one batch, and only part of a snapshot.
         config.fetch_bytes_max = 60;

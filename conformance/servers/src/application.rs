@@ -39,7 +39,7 @@ const SESSION_MS: i32 = 240_000;
 const REBALANCE_MS: i32 = 5_000;
 
 /// The response timeout, which is longer than a rebalance or the replication of a commit.
-const PATIENCE: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const PROTOCOL_TYPE: Str = Str::from_static("consumer");
 const ASSIGNOR: Str = Str::from_static("range");
@@ -86,7 +86,7 @@ impl Cluster {
         highest: i16,
     ) -> Result<R::Response, Fault> {
         self.at(node, async |wire| {
-            let answer = wire.ask_in(node, request, highest, Some(PATIENCE)).await;
+            let answer = wire.ask_in(node, request, highest, Some(RESPONSE_TIMEOUT)).await;
             if wire.dialect.given_up(R::API_KEY).is_some() {
                 wire.needs(R::API_KEY, 0)?;
             }

@@ -23,7 +23,7 @@ use crate::{Launch, Place, Product};
 const WARMING: std::time::Duration = std::time::Duration::from_secs(20);
 
 /// The response timeout for an existing cluster.
-const PATIENCE: std::time::Duration = std::time::Duration::from_secs(5);
+const RESPONSE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// Starts clusters of a product on this machine: `launch:FILE`, `reference-tcp` and `kafka-real`.
 pub struct Started {
@@ -82,7 +82,7 @@ impl Started {
             return None;
         }
         // A failure here is not the next scenario's fault, so it gets new nodes.
-        nodes.mend().ok()?;
+        nodes.repair().ok()?;
         let mut cluster = serving(nodes, self.kept.clone()).ok()?;
         if cluster.sweep(&left).is_err() {
             cluster.give_up();
@@ -195,7 +195,7 @@ impl Reached {
 /// broker's controller port is known if the quorum's description (KIP-853) lists it as a voter on the same
 /// host.
 async fn look(place: &str) -> Result<(BTreeMap<i32, Place>, bool), ClientError> {
-    let connection = Connection::open(place, &connection_config(PATIENCE)).await?;
+    let connection = Connection::open(place, &connection_config(RESPONSE_TIMEOUT)).await?;
     let asked =
         MetadataRequest { topics: Some(Vec::new()), allow_auto_topic_creation: false, ..Default::default() };
     let brokers = connection.ask(&asked).await?.brokers.into_iter();
@@ -244,7 +244,7 @@ impl Builder for Reached {
         if asked != found {
             return Err(Fault::Unsupported(format!("{asked} nodes: the cluster has {found}")));
         }
-        let clients = ClientSettings::of_guest(setup, "cluster")?;
+        let clients = ClientSettings::of_external_system(setup, "cluster")?;
         Ok(Box::new(Cluster::new(Wire::new(&self.places), None, ReusableNodes::default())?.with_clients(clients)))
     }
 }

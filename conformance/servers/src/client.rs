@@ -294,7 +294,7 @@ pub(crate) async fn send(
         topic_data,
     };
     if acks == Acks::None {
-        to.post(&AllVersions(request), version).await?;
+        to.send_without_response(&AllVersions(request), version).await?;
         return Ok(None);
     }
     let answer = to.ask_for(&AllVersions(request), version, left + GRACE).await?.0;

@@ -183,7 +183,7 @@ impl Wire {
                 let part = vote::PartitionData {
                     partition_index: 0,
                     replica_epoch: short(*epoch)?,
-                    replica_id: self.id_or_stranger(from.unwrap_or(node)),
+                    replica_id: self.id_or_unknown(from.unwrap_or(node)),
                     last_offset_epoch: short(*last_epoch)?,
                     last_offset: *end,
                     pre_vote: *pre,
@@ -203,7 +203,7 @@ impl Wire {
             }
             ProbeRequest::BeginEpoch { from, epoch } => {
                 let part = begin::PartitionData {
-                    leader_id: self.id_or_stranger(*from),
+                    leader_id: self.id_or_unknown(*from),
                     leader_epoch: short(*epoch)?,
                     ..Default::default()
                 };
@@ -216,7 +216,7 @@ impl Wire {
             }
             ProbeRequest::EndEpoch { from, epoch } => {
                 let part = end_epoch::PartitionData {
-                    leader_id: self.id_or_stranger(*from),
+                    leader_id: self.id_or_unknown(*from),
                     leader_epoch: short(*epoch)?,
                     ..Default::default()
                 };
@@ -238,7 +238,7 @@ impl Wire {
     }
 
     /// A node's id, or an arbitrary id if the cluster has no such node.
-    fn id_or_stranger(&mut self, member: Member) -> i32 {
+    fn id_or_unknown(&mut self, member: Member) -> i32 {
         self.broker_id(member).unwrap_or(i32::from(member.0))
     }
 
@@ -312,7 +312,7 @@ impl Wire {
         let registered = |id: i32| image.broker(NodeId(id)).map_or(-1, |broker| broker.epoch);
         let mut members = Vec::new();
         for member in isr {
-            let broker_id = self.id_or_stranger(*member);
+            let broker_id = self.id_or_unknown(*member);
             members.push(alter::BrokerState { broker_id, broker_epoch: registered(broker_id) });
         }
         let part = alter::PartitionData {

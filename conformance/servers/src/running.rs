@@ -88,7 +88,7 @@ impl Running {
     ///
     /// # Errors
     /// If the command is invalid or fails.
-    pub fn obey(&mut self, command: &str) -> Result<(), Fault> {
+    pub fn run_command(&mut self, command: &str) -> Result<(), Fault> {
         let mut words = command.split_whitespace();
         let verb = words.next().unwrap_or_default();
         let named = || words.map(|word| self.member(word)).collect::<Result<Vec<_>, _>>();
@@ -114,6 +114,12 @@ impl Running {
             return Err(Fault::Broken(format!("one process serves all brokers: {verb} n1")));
         }
         named.into_iter().try_for_each(|node| self.nodes.inject(node, injection))
+    }
+
+    /// The former name of [`Self::run_command`].
+    #[doc(hidden)]
+    pub fn obey(&mut self, command: &str) -> Result<(), Fault> {
+        self.run_command(command)
     }
 
     fn link(&mut self, named: &[Member], injection: fn(Member) -> Injection) -> Result<(), Fault> {

@@ -46,7 +46,7 @@ impl ClientSettings {
 
     /// The clients' settings for a system that the suite did not start. Its settings cannot be changed, and
     /// only the scenario's own data may be.
-    pub(crate) fn of_guest(setup: &Setup, system: &str) -> Result<Self, Fault> {
+    pub(crate) fn of_external_system(setup: &Setup, system: &str) -> Result<Self, Fault> {
         let (clients, nodes) = Self::split(setup)?;
         if let Some((key, value)) = nodes.first_key_value() {
             return Err(Fault::Unsupported(format!(

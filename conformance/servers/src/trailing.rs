@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use crate::compat::AllVersions;
 use crate::wire::connection_config;
 
-const PATIENCE: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends the request in the newest version that the broker supports, followed by `count` zeros in the same
 /// frame.
@@ -23,7 +23,7 @@ pub(crate) async fn ask(
     request: &MetadataRequest,
     count: u8,
 ) -> Result<MetadataResponse, Fault> {
-    let answer = tokio::time::timeout(PATIENCE, exchange(address, request, count)).await;
+    let answer = tokio::time::timeout(RESPONSE_TIMEOUT, exchange(address, request, count)).await;
     let answer = answer.unwrap_or_else(|elapsed| Err(elapsed.into()));
     answer.map_err(|error| {
         Fault::InDoubt(format!("{address}, sent a request with {count} trailing bytes: {error}"))
@@ -35,7 +35,7 @@ async fn exchange(
     request: &MetadataRequest,
     count: u8,
 ) -> Result<MetadataResponse, Box<dyn Error>> {
-    let version = Connection::open(address, &connection_config(PATIENCE))
+    let version = Connection::open(address, &connection_config(RESPONSE_TIMEOUT))
         .await?
         .version::<MetadataRequest>(i16::MAX)?;
     let mut frame = Frame::request(request, version, 1, None)?.pieces.concat();

@@ -41,11 +41,11 @@ use crate::compat::{AllVersions, Dialect, LeaderCount};
 use crate::settings::ClientSettings;
 
 /// The response timeout for a node that has responded before.
-const PATIENCE: Duration = Duration::from_millis(2_000);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(2_000);
 
 /// The initial timeout for a node that has not responded yet, because it is starting or nothing serves its
 /// port. It doubles with each timeout.
-const IMPATIENCE: Duration = Duration::from_millis(400);
+const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// The newest version of Fetch that identifies topics by name.
 pub(crate) const FETCH_BY_NAME: i16 = 12;
@@ -76,13 +76,13 @@ struct NodeConnections {
     place: Place,
     broker: Option<Connection>,
     controller: Option<Connection>,
-    patience: Duration,
+    timeout: Duration,
 }
 
 /// The connections to all nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Wire {
-    seats: BTreeMap<Member, NodeConnections>,
+    nodes: BTreeMap<Member, NodeConnections>,
     /// The nodes that are running and not paused. Set before each operation that may use any node.
     pub(crate) awake: Vec<Member>,
     pub(crate) settings: ClientSettings,
@@ -118,52 +118,52 @@ pub(crate) fn metadata_request(topic: &str, allow_auto_topic_creation: bool) -> 
 impl Wire {
     /// Names the nodes in id order, so n1 has the lowest id.
     pub(crate) fn new(places: &BTreeMap<i32, Place>) -> Self {
-        let seat = |(&id, place): (&i32, &Place)| NodeConnections {
+        let connections = |(&id, place): (&i32, &Place)| NodeConnections {
             broker_id: id,
             place: place.clone(),
             broker: None,
             controller: None,
-            patience: IMPATIENCE,
+            timeout: FIRST_RESPONSE_TIMEOUT,
         };
-        let seats = (1..=9).map(Member).zip(places.iter().map(seat)).collect();
-        Self { seats, group_suffix: fastrand::u32(..), ..Self::default() }
+        let seats = (1..=9).map(Member).zip(places.iter().map(connections)).collect();
+        Self { nodes: seats, group_suffix: fastrand::u32(..), ..Self::default() }
     }
 
     /// All nodes.
     pub(crate) fn members(&self) -> Vec<Member> {
-        self.seats.keys().copied().collect()
+        self.nodes.keys().copied().collect()
     }
 
-    fn seat(&mut self, node: Member) -> Result<&mut NodeConnections, Fault> {
-        let known = self.seats.len();
+    fn connections(&mut self, node: Member) -> Result<&mut NodeConnections, Fault> {
+        let known = self.nodes.len();
         let unknown = || Fault::Unsupported(format!("{node}: there are {known} nodes"));
-        self.seats.get_mut(&node).ok_or_else(unknown)
+        self.nodes.get_mut(&node).ok_or_else(unknown)
     }
 
     /// Sets a node's id in the protocol.
     pub(crate) fn set_id(&mut self, node: Member, id: i32) -> Result<(), Fault> {
-        self.seat(node)?.broker_id = id;
+        self.connections(node)?.broker_id = id;
         Ok(())
     }
 
     /// A node's id in the protocol. Fails if the cluster has no such node.
     pub(crate) fn broker_id(&mut self, node: Member) -> Result<i32, Fault> {
-        Ok(self.seat(node)?.broker_id)
+        Ok(self.connections(node)?.broker_id)
     }
 
     /// Brokers may choose their own ids. Identifies them by address, or by port if they spell their host
     /// differently.
     fn learn_ids(&mut self, brokers: &[MetadataResponseBroker]) {
-        let ports: Vec<u16> = self.seats.values().map(|seat| seat.place.broker).collect();
-        for seat in self.seats.values_mut() {
-            let is_unique = ports.iter().filter(|port| **port == seat.place.broker).count() == 1;
+        let ports: Vec<u16> = self.nodes.values().map(|connections| connections.place.broker).collect();
+        for connections in self.nodes.values_mut() {
+            let is_unique = ports.iter().filter(|port| **port == connections.place.broker).count() == 1;
             let is_it = |broker: &&MetadataResponseBroker| {
                 (ports.len() == 1 && brokers.len() == 1)
-                    || broker.port == i32::from(seat.place.broker)
-                        && (is_unique || broker.host == seat.place.host)
+                    || broker.port == i32::from(connections.place.broker)
+                        && (is_unique || broker.host == connections.place.host)
             };
             if let Some(broker) = brokers.iter().find(is_it) {
-                seat.broker_id = broker.node_id;
+                connections.broker_id = broker.node_id;
             }
         }
     }
@@ -173,7 +173,7 @@ impl Wire {
         if id < 0 {
             return Ok(None);
         }
-        let found = self.seats.iter().find(|(_, seat)| seat.broker_id == id);
+        let found = self.nodes.iter().find(|(_, connections)| connections.broker_id == id);
         let (member, _) =
             found.ok_or_else(|| Fault::Broken(format!("found node {id}, expected one of the cluster's")))?;
         Ok(Some(*member))
@@ -188,14 +188,14 @@ impl Wire {
 
     /// Where clients reach a node.
     pub(crate) fn address(&mut self, node: Member) -> Result<String, Fault> {
-        Ok(self.seat(node)?.place.broker_address())
+        Ok(self.connections(node)?.place.broker_address())
     }
 
     /// Drops the connections to a node that is down or paused.
     pub(crate) fn forget(&mut self, node: Member) {
         self.is_disturbed = true;
-        if let Some(seat) = self.seats.get_mut(&node) {
-            (seat.broker, seat.controller, seat.patience) = (None, None, IMPATIENCE);
+        if let Some(connections) = self.nodes.get_mut(&node) {
+            (connections.broker, connections.controller, connections.timeout) = (None, None, FIRST_RESPONSE_TIMEOUT);
         }
     }
 
@@ -229,19 +229,19 @@ impl Wire {
     ) -> Result<R::Response, NoResponse> {
         let connection = self.connect(node, listener).await?;
         let version = self.dialect.version::<R>(&connection, listener, highest)?;
-        let wait = wait.unwrap_or(self.seat(node)?.patience);
+        let wait = wait.unwrap_or(self.connections(node)?.timeout);
         let began = Instant::now();
         let answer = connection.submit(&AllVersions(request.clone()), version).await?.within(wait).await;
         let timed_out = began.elapsed() >= wait;
-        let seat = self.seat(node)?;
+        let connections = self.connections(node)?;
         match &answer {
             _ if listener == Listener::Controller => {}
             Ok(_) => {
-                seat.patience = PATIENCE;
+                connections.timeout = RESPONSE_TIMEOUT;
                 self.dialect.answered(R::API_KEY);
             }
             Err(ClientError::InDoubt { because, .. }) => {
-                seat.patience = (2 * seat.patience).min(PATIENCE);
+                connections.timeout = (2 * connections.timeout).min(RESPONSE_TIMEOUT);
                 if self.dialect.is_on_trial(R::API_KEY, timed_out) && self.serves(node).await {
                     self.dialect.unanswered(R::API_KEY, because);
                 }
@@ -253,19 +253,19 @@ impl Wire {
 
     /// Returns the connection to a node, opening one if needed. A connection that timed out is closed.
     pub(crate) async fn connect(&mut self, node: Member, listener: Listener) -> Result<Connection, NoResponse> {
-        let seat = self.seat(node)?;
+        let connections = self.connections(node)?;
         let (held, place) = match listener {
-            Listener::Broker => (&mut seat.broker, Some(seat.place.broker_address())),
-            Listener::Controller => (&mut seat.controller, seat.place.controller_address()),
+            Listener::Broker => (&mut connections.broker, Some(connections.place.broker_address())),
+            Listener::Controller => (&mut connections.controller, connections.place.controller_address()),
         };
         let place = place.ok_or_else(|| Fault::Unsupported(format!("{node} has no controller address")))?;
         if let Some(connection) = held.as_ref().filter(|connection| !connection.is_closed()) {
             return Ok(connection.clone());
         }
         let began = Instant::now();
-        let opened = Connection::open(&place, &connection_config(seat.patience)).await;
-        if opened.is_err() && listener == Listener::Broker && began.elapsed() >= seat.patience {
-            seat.patience = (2 * seat.patience).min(PATIENCE);
+        let opened = Connection::open(&place, &connection_config(connections.timeout)).await;
+        if opened.is_err() && listener == Listener::Broker && began.elapsed() >= connections.timeout {
+            connections.timeout = (2 * connections.timeout).min(RESPONSE_TIMEOUT);
         }
         let connection = held.insert(opened?).clone();
         if listener == Listener::Broker {
@@ -277,12 +277,12 @@ impl Wire {
     /// Whether a node answers the one request that every broker supports.
     async fn serves(&mut self, node: Member) -> bool {
         let Ok(connection) = self.connect(node, Listener::Broker).await else { return false };
-        connection.ask_for(&AllVersions(MetadataRequest::default()), i16::MAX, PATIENCE).await.is_ok()
+        connection.ask_for(&AllVersions(MetadataRequest::default()), i16::MAX, RESPONSE_TIMEOUT).await.is_ok()
     }
 
     /// Whether the suite knows where the node's controller listens.
     pub(crate) fn has_controller_port(&self) -> bool {
-        self.seats.values().any(|seat| seat.place.controller.is_some())
+        self.nodes.values().any(|connections| connections.place.controller.is_some())
     }
 
     /// A node's view of partition 0 of a topic.
@@ -435,7 +435,7 @@ impl Wire {
     /// The active controller and its epoch, according to a node. Fails with [`Fault::Unsupported`] if no
     /// broker is ever the controller.
     pub(crate) async fn controller(&mut self, node: Member) -> Result<Option<(Member, i32)>, Fault> {
-        if self.seat(node)?.place.controller.is_none() {
+        if self.connections(node)?.place.controller.is_none() {
             return self.controller_by_quorum(node, Listener::Broker).await;
         }
         let partition = FetchPartition {
@@ -495,7 +495,7 @@ impl Wire {
 
     /// The broker with the controller's id.
     fn controlling(&mut self, id: i32) -> Result<Option<Member>, Fault> {
-        let found = self.seats.iter().find(|(_, seat)| seat.broker_id == id).map(|(member, _)| *member);
+        let found = self.nodes.iter().find(|(_, connections)| connections.broker_id == id).map(|(member, _)| *member);
         self.dialect.has_controller |= found.is_some();
         if !self.dialect.has_controller {
             return Err(Fault::Unsupported(

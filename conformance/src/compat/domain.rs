@@ -232,8 +232,8 @@ pub struct Candidates(clients::Candidates);
 
 impl Candidates {
     /// The class of a step.
-    pub fn class(&mut self, step: &Step, standings: &BTreeMap<Client, CandidateStatus>) -> Option<String> {
-        self.0.class(&step.current(), standings)
+    pub fn class(&mut self, step: &Step, statuses: &BTreeMap<Client, CandidateStatus>) -> Option<String> {
+        self.0.class(&step.current(), statuses)
     }
 }
 

@@ -44,15 +44,15 @@ pub struct OnlineRun {
     pub taken: Vec<Step>,
 }
 
-/// See [`suite::play::improvise`].
-pub fn improvise(
+/// See [`suite::play::play_online`].
+pub fn play_online(
     head: &Scenario,
     builder: &mut dyn Builder,
     seed: u64,
     next: &mut dyn FnMut(&Situation) -> Option<Step>,
 ) -> OnlineRun {
     let mut next = |at: &Situation| next(at).map(Into::into);
-    let run = suite::play::improvise(&head.current(), &mut AsCurrent(builder), seed, &mut next);
+    let run = suite::play::play_online(&head.current(), &mut AsCurrent(builder), seed, &mut next);
     OnlineRun { taken: each(&run.taken), played: run.played }
 }
 
@@ -96,9 +96,9 @@ impl Witness {
     }
 }
 
-/// See [`suite::witness::is_told_of`].
-pub fn is_told_of(scenario: &Scenario) -> bool {
-    suite::witness::is_told_of(&scenario.current())
+/// See [`suite::witness::needs_witness`].
+pub fn needs_witness(scenario: &Scenario) -> bool {
+    suite::witness::needs_witness(&scenario.current())
 }
 
 /// See [`suite::witness::of`].

@@ -50,7 +50,7 @@ pub const JUDGED: [&str; 6] = crate::checks::kraft::MODEL_PROPERTIES;
 
 /// The `kraft` granularity in which messages do not outlive their connection, as in scenarios. A
 /// counterexample that cannot be translated at the fine granularity may translate at this one.
-pub const GRAIN: &str = "connections";
+pub const GRANULARITY: &str = "connections";
 
 /// Converts a counterexample of `kraft` under `rules` into a scenario.
 ///
@@ -129,7 +129,7 @@ pub fn seek(request: &Request, options: &Options<'_>) -> Result<Scenario, String
     };
     let granularities: Vec<Option<String>> = match &request.grain {
         Some(granularity) => vec![Some(granularity.clone())],
-        None => vec![None, Some(GRAIN.to_owned())],
+        None => vec![None, Some(GRANULARITY.to_owned())],
     };
     let mut first = None;
     for granularity in &granularities {
@@ -156,7 +156,7 @@ fn translate(run: &RunReport, rules: Rules, patient: bool) -> Result<(Scenario, 
             run.model
         ));
     }
-    if run.grain != "fine" && run.grain != GRAIN {
+    if run.grain != "fine" && run.grain != GRANULARITY {
         return Err(format!(
             "the granularity {} makes several messages one step; omit --granularity",
             run.grain
@@ -196,7 +196,7 @@ fn model_of(run: &RunReport, rules: Rules) -> Result<Kraft, String> {
         let value = value.and_then(|value| u8::try_from(value).ok());
         (bound.set)(&mut bounds, value.ok_or_else(|| format!("the report does not say --{}", bound.name))?);
     }
-    if run.grain == GRAIN {
+    if run.grain == GRANULARITY {
         bounds.grain |= granularity::CONNECTIONS;
     }
     Ok(Kraft::new(bounds, rules))
@@ -249,7 +249,7 @@ fn member(index: impl Into<usize>) -> Member {
     Member(u8::try_from(index.into() + 1).unwrap_or(u8::MAX))
 }
 
-fn post_of(fields: &Fields) -> MessageSelector {
+fn selector_of(fields: &Fields) -> MessageSelector {
     let kind = match fields.kind {
         kind::VOTE_GRANTED => Kind::VoteAnswer,
         kind::FETCH => Kind::Position,
@@ -303,10 +303,10 @@ impl<'a> Translator<'a> {
             Action::Fetch { node } => self.on(node, Step::Beat { node: member(node) }),
             Action::Deliver { message } => self.on(to(message), self.arrives(place, message)),
             Action::Duplicate { message } => {
-                self.on(to(message), Step::Copy(post_of(&message.fields())));
+                self.on(to(message), Step::Copy(selector_of(&message.fields())));
                 self.steps.push(self.arrives(place, message));
             }
-            Action::Lose { message } => self.steps.push(Step::Drop(post_of(&message.fields()))),
+            Action::Lose { message } => self.steps.push(Step::Drop(selector_of(&message.fields()))),
             Action::Append { node } => {
                 let value = format!("x{}", taken.after.produced);
                 self.on(node, Step::Append { node: member(node), value, refused: false });
@@ -324,8 +324,8 @@ impl<'a> Translator<'a> {
     /// Returns the step that delivers a message. It takes the latest one in flight, unless this is a copy or
     /// another is the latest.
     fn arrives(&self, place: usize, message: Message) -> Step {
-        let post = post_of(&message.fields());
-        let on_its_way = |other: &Message| post_of(&other.fields()) == post;
+        let post = selector_of(&message.fields());
+        let on_its_way = |other: &Message| selector_of(&other.fields()) == post;
         // A copy is held back so that nothing overtakes it.
         let copied = |message: &Message| {
             self.walk[..place].iter().any(|taken| taken.action == Action::Duplicate { message: *message })
@@ -405,3 +405,7 @@ impl<'a> Translator<'a> {
         }
     }
 }
+
+// The former name.
+#[doc(hidden)]
+pub use GRANULARITY as GRAIN;

@@ -41,8 +41,8 @@ BUGS = {
 class Node:
     """One replica. `term`, `voted` and `log` are on disk."""
 
-    def __init__(self, name: str, names: list[str], on: set[str], post: Callable[[str, str, str, Body], None]) -> None:
-        self.name, self.names, self.on, self.post = name, names, on, post
+    def __init__(self, name: str, names: list[str], on: set[str], transmit: Callable[[str, str, str, Body], None]) -> None:
+        self.name, self.names, self.on, self.transmit = name, names, on, transmit
         self.others = [other for other in names if other != name]
         self.term, self.committed, self.role = 0, 0, "unattached"
         self.voted: str | None = None
@@ -73,7 +73,7 @@ class Node:
             self.follow(self.term, None)
 
     def send(self, to: str, kind: str, **body: Any) -> None:
-        self.post(self.name, to, kind, {"term": self.term, **body})
+        self.transmit(self.name, to, kind, {"term": self.term, **body})
 
     def follow(self, term: int, leader: str | None) -> None:
         if term > self.term:

@@ -22,7 +22,7 @@ const fn evidence(clause: &'static str, demand: &'static str) -> Rule {
 }
 
 pub(crate) const EPOCH_KEPT: Rule = invariant("kraft/epoch/7", "a node's epoch never decreases");
-pub(crate) const EPOCH_BEGUN: Rule =
+pub(crate) const EPOCH_STARTED: Rule =
     evidence("kraft/epoch/1", "only a candidate begins an epoch, one at a time");
 pub(crate) const LEADS_ONCE: Rule =
     invariant("kraft/epoch/2", "a leader that restarts or resigns does not lead that epoch again");

@@ -14,7 +14,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use highwater_dataflow::{ConnectOptions, Flow, Peers, meet};
+use highwater_dataflow::{ConnectOptions, Flow, Peers, connect_processes};
 use highwater_model::check::{Options, Verdict};
 use highwater_model::family::{Planned, Request, Searches, find};
 
@@ -98,7 +98,7 @@ fn member(place: &str, plan: &dyn Planned) -> String {
     let mut flow: Option<Flow> = (!addresses.is_empty()).then(|| {
         let listener = TcpListener::from(stdin().as_fd().try_clone_to_owned().expect("a socket"));
         let addresses: Vec<String> = addresses.split(',').map(str::to_owned).collect();
-        meet(ConnectOptions {
+        connect_processes(ConnectOptions {
             index: index.parse().expect("a number"),
             addresses: &addresses,
             listener: Some(listener),

@@ -26,7 +26,7 @@ const INTRODUCTION_BYTES_MAX: u32 = 1 << 20;
 const INTRODUCTION_MAX: Duration = Duration::from_secs(5);
 
 /// The interval between reports of missing processes.
-const TOLD_INTERVAL: Duration = Duration::from_secs(5);
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a peer may be silent, or accept no data, before it counts as lost.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
@@ -38,7 +38,7 @@ const GONE_MAX: Duration = Duration::from_secs(1);
 /// Sent once a process is connected to all others.
 const READY: u8 = b'!';
 
-/// The parameters of [`meet`].
+/// The parameters of [`connect_processes`].
 pub struct ConnectOptions<'a> {
     /// This process's position in `addresses`.
     pub index: usize,
@@ -60,7 +60,8 @@ pub struct ConnectOptions<'a> {
 #[derive(Debug, Serialize, Deserialize)]
 struct Handshake {
     index: usize,
-    charter: SearchParameters,
+    #[serde(rename = "charter")]
+parameters: SearchParameters,
 }
 
 /// Connects this process to all others.
@@ -69,11 +70,11 @@ struct Handshake {
 ///
 /// The message says which processes did not connect, which one runs a different search and how it differs, or
 /// why this process cannot listen.
-pub fn meet(meeting: ConnectOptions<'_>) -> Result<Flow, String> {
+pub fn connect_processes(meeting: ConnectOptions<'_>) -> Result<Flow, String> {
     let ConnectOptions { index, addresses, .. } = meeting;
     let mut charter = meeting.charter.clone();
     charter.add("the number of processes", addresses.len());
-    let introduction = Handshake { index, charter };
+    let introduction = Handshake { index, parameters: charter };
     let watch = Arc::new(Watch::default());
     let sockets = connect(&meeting, &introduction)?;
     let link = |(process, socket): (usize, Option<TcpStream>)| {
@@ -148,7 +149,7 @@ fn connect(
                 meeting.patience
             ));
         }
-        if told.elapsed() >= TOLD_INTERVAL {
+        if told.elapsed() >= REPORT_INTERVAL {
             (meeting.tell)(&format!("process {index} is waiting for {names}"));
             told = Instant::now();
         }
@@ -198,7 +199,7 @@ fn introduce(
     };
     let Ok(other) = exchange() else { return Ok(None) };
     let address = meeting.addresses.get(other.index).map_or("address unknown", String::as_str);
-    if let Some((what, here, there)) = own.charter.difference(&other.charter) {
+    if let Some((what, here, there)) = own.parameters.difference(&other.parameters) {
         return Err(format!(
             "process {} ({address}) is running a different search: {what} is {there} there and {here} here; start \
              every process with the same version and arguments, except for --process",

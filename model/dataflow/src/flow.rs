@@ -31,7 +31,7 @@ use crate::packet::{Packet, Router};
 const FINISHING_MAX: Duration = Duration::from_secs(60);
 
 /// The same timeout once another process has exited.
-const DESERTED_MAX: Duration = Duration::from_millis(200);
+const PEER_EXITED_MAX: Duration = Duration::from_millis(200);
 
 /// Connects a process to its peers through a dataflow. Created by [`meet`](crate::meet()).
 pub struct Flow {
@@ -217,7 +217,7 @@ impl Drop for Flow {
             self.watch.finish();
             self.input = None;
             let began = Instant::now();
-            let patience = || if self.watch.is_deserted() { DESERTED_MAX } else { FINISHING_MAX };
+            let patience = || if self.watch.has_peer_exited() { PEER_EXITED_MAX } else { FINISHING_MAX };
             if let Some(worker) = &mut self.worker {
                 while worker.step_or_park(Some(Duration::from_millis(10))) && began.elapsed() < patience() {}
             }

@@ -1,7 +1,7 @@
 //! One search by several processes, on one machine or many, over [timely dataflow](https://github.com/TimelyDataflow/timely-dataflow).
 //!
 //! The search itself is in `highwater-model`, which knows only the trait [`Peers`]: parcels of states go to
-//! other processes, and a *step* ends when every process has closed it and no parcel is in flight. [`meet`]
+//! other processes, and a *step* ends when every process has closed it and no parcel is in flight. [`connect_processes`]
 //! connects the processes and gives each a [`Flow`], which implements that trait on a dataflow.
 //!
 //! # Why a dataflow
@@ -38,8 +38,8 @@ mod packet;
 
 pub use flow::{Flow, Lost};
 pub use highwater_search::Peers;
-pub use connect::{ConnectOptions, meet};
+pub use connect::{ConnectOptions, connect_processes};
 
-// The former name.
+// The former names.
 #[doc(hidden)]
-pub use ConnectOptions as Meeting;
+pub use {ConnectOptions as Meeting, connect_processes as meet};

@@ -30,7 +30,7 @@ pub(crate) struct Watch {
     /// Whether the search is done here, so that peers are expected to close their connections.
     finishing: AtomicBool,
     /// Whether a peer has closed its connection since then.
-    deserted: AtomicBool,
+    peer_exited: AtomicBool,
     /// When the worker stopped reading incoming data.
     ended: Mutex<Option<Instant>>,
     pub(crate) sent_bytes: AtomicU64,
@@ -55,7 +55,7 @@ impl Watch {
     /// Records a peer's end in `first`, unless it is expected.
     fn note_end(&self, first: &OnceLock<(usize, String)>, process: usize, how: impl ToString) {
         if self.finishing.load(Relaxed) {
-            self.deserted.store(true, Relaxed);
+            self.peer_exited.store(true, Relaxed);
         } else {
             first.get_or_init(|| (process, how.to_string()));
         }
@@ -66,8 +66,8 @@ impl Watch {
     }
 
     /// Whether a peer has exited since this process finished.
-    pub(crate) fn is_deserted(&self) -> bool {
-        self.deserted.load(Relaxed)
+    pub(crate) fn has_peer_exited(&self) -> bool {
+        self.peer_exited.load(Relaxed)
     }
 
     pub(crate) fn end(&self) {

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use highwater_dataflow::{ConnectOptions, Flow, meet};
+use highwater_dataflow::{ConnectOptions, Flow, connect_processes};
 use highwater_model::check::{Cut, Options, Peers, SearchParameters};
 use highwater_model::family::{Request, RunReport, RunScale, Searches, Switch, find};
 
@@ -18,7 +18,7 @@ fn listen(count: usize) -> (Vec<TcpListener>, Vec<String>) {
     (listeners, addresses)
 }
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Connects one process per charter and runs `work` in each.
 fn processes<T: Send>(
@@ -26,7 +26,7 @@ fn processes<T: Send>(
     work: impl Fn(Result<Flow, String>) -> T + Sync,
 ) -> Vec<T> {
     let (listeners, addresses) = listen(charters.len());
-    processes_at(&addresses, listeners, charters, PATIENCE, work)
+    processes_at(&addresses, listeners, charters, WAIT_TIMEOUT, work)
 }
 
 fn processes_at<T: Send>(
@@ -41,7 +41,7 @@ fn processes_at<T: Send>(
         let start = |(index, (charter, listener)): (usize, (&'_ SearchParameters, TcpListener))| {
             let charter = charter.clone();
             scope.spawn(move || {
-                work(meet(ConnectOptions {
+                work(connect_processes(ConnectOptions {
                     index,
                     addresses,
                     listener: Some(listener),
@@ -57,7 +57,7 @@ fn processes_at<T: Send>(
     })
 }
 
-fn charter(epochs: u8) -> SearchParameters {
+fn parameters(epochs: u8) -> SearchParameters {
     SearchParameters(vec![
         ("the model".to_owned(), "kraft".to_owned()),
         ("--epochs".to_owned(), epochs.to_string()),
@@ -83,7 +83,7 @@ fn report_is_the_same_in_one_two_and_four_processes() {
     for request in [exhausted, violated] {
         let alone = same(run(&request, &Options::default(), None));
         for count in [1, 2, 4] {
-            let reports = processes(&vec![charter(4); count], |flow| {
+            let reports = processes(&vec![parameters(4); count], |flow| {
                 let mut flow = flow.expect("all are there");
                 same(run(&request, &Options::default(), Some(&mut flow)))
             });
@@ -94,7 +94,7 @@ fn report_is_the_same_in_one_two_and_four_processes() {
 
 #[test]
 fn processes_that_search_different_things_refuse_each_other() {
-    let refusals = processes(&[charter(3), charter(4)], |flow| flow.err());
+    let refusals = processes(&[parameters(3), parameters(4)], |flow| flow.err());
     for (refusal, (here, there)) in refusals.into_iter().zip([(3, 4), (4, 3)]) {
         let refusal = refusal.expect("a refusal");
         assert!(refusal.contains(&format!("--epochs is {there} there and {here} here")), "{refusal}");
@@ -105,14 +105,14 @@ fn processes_that_search_different_things_refuse_each_other() {
 #[test]
 fn process_that_gave_up_a_call_and_calls_again_is_no_other() {
     let (listeners, addresses) = listen(2);
-    let mut agreed = charter(4);
+    let mut agreed = parameters(4);
     agreed.add("the number of processes", 2);
     let text = serde_json::to_vec(&serde_json::json!({ "index": 1, "charter": agreed })).expect("JSON");
     let mut given_up = TcpStream::connect(&addresses[0]).expect("a connection");
     let length = (text.len() as u32).to_le_bytes();
     given_up.write_all(&[b"highwater check\n", &length[..], &text].concat()).expect("an introduction");
     drop(given_up);
-    let met = processes_at(&addresses, listeners, &[charter(4), charter(4)], PATIENCE, Result::err);
+    let met = processes_at(&addresses, listeners, &[parameters(4), parameters(4)], WAIT_TIMEOUT, Result::err);
     assert_eq!(met, [None, None]);
 }
 
@@ -121,7 +121,7 @@ fn process_that_does_not_come_is_named_after_the_limit() {
     let (listeners, mut addresses) = listen(1);
     addresses.push("127.0.0.1:9".to_owned());
     let (began, patience) = (Instant::now(), Duration::from_millis(300));
-    let refusal = processes_at(&addresses, listeners, &[charter(4)], patience, Result::err).remove(0);
+    let refusal = processes_at(&addresses, listeners, &[parameters(4)], patience, Result::err).remove(0);
     let refusal = refusal.expect("a refusal");
     assert!(refusal.contains("process 1 (127.0.0.1:9)"), "{refusal}");
     assert!(began.elapsed() < Duration::from_secs(10));
@@ -130,7 +130,7 @@ fn process_that_does_not_come_is_named_after_the_limit() {
 #[test]
 fn time_limit_of_one_process_ends_all() {
     let request = Request { searches: Searches::Safety, ..Request::default() };
-    let cuts = processes(&[charter(4), charter(4)], |flow| {
+    let cuts = processes(&[parameters(4), parameters(4)], |flow| {
         let mut flow = flow.expect("all are there");
         let time_max = (flow.index() == 1).then_some(Duration::from_millis(300));
         run(&request, &Options { time_max, ..Options::default() }, Some(&mut flow)).cut

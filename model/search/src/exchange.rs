@@ -14,7 +14,7 @@ use super::outcome::Cut;
 use super::peers::{Payload, Peers, Share};
 
 /// States in a full parcel.
-pub(crate) const PARCEL_STATES: usize = 1024;
+pub(crate) const PAYLOAD_STATES: usize = 1024;
 
 /// Expansion pauses while this many bytes are waiting to be sent.
 const WAITING_BYTES_MAX: u64 = 64 << 20;
@@ -158,7 +158,7 @@ struct ProgressReport {
 pub(crate) struct Exchange<'a> {
     with: Option<&'a mut dyn Peers>,
     /// Indexed by process.
-    news: Vec<ProgressReport>,
+    reports: Vec<ProgressReport>,
     /// The number of sweeps begun. A search may start a second one after the first was cut.
     sweep: u64,
     /// The cuts that any process has announced, each with its sweep.
@@ -169,12 +169,12 @@ pub(crate) struct Exchange<'a> {
 
 impl<'a> Exchange<'a> {
     pub(crate) fn alone() -> Self {
-        Self { with: None, news: Vec::new(), sweep: 0, cuts: Vec::new(), ending: None }
+        Self { with: None, reports: Vec::new(), sweep: 0, cuts: Vec::new(), ending: None }
     }
 
     pub(crate) fn among(peers: &'a mut dyn Peers) -> Self {
         let news = vec![ProgressReport::default(); peers.count()];
-        Self { with: Some(peers), news, ..Self::alone() }
+        Self { with: Some(peers), reports: news, ..Self::alone() }
     }
 
     pub(crate) fn is_alone(&self) -> bool {
@@ -199,9 +199,9 @@ impl<'a> Exchange<'a> {
 
     /// Sends the workers' outgoing states and receives incoming ones, waiting up to `patience` for them.
     /// Returns the reason to stop, if any process has announced one.
-    pub(crate) fn tend<S>(&mut self, post: &Mailbox<S>, patience: Duration) -> Option<Cut> {
-        let (peers, codec) = (self.with.as_mut()?, post.codec?);
-        for OutgoingStates { to, states, parents } in post.departures() {
+    pub(crate) fn exchange_states<S>(&mut self, mailbox: &Mailbox<S>, patience: Duration) -> Option<Cut> {
+        let (peers, codec) = (self.with.as_mut()?, mailbox.codec?);
+        for OutgoingStates { to, states, parents } in mailbox.departures() {
             let mut payload = (codec.payload)(states);
             if !parents.is_empty() {
                 let linked = [(*payload).as_ref(), bytemuck::cast_slice(&parents)].concat();
@@ -211,12 +211,12 @@ impl<'a> Exchange<'a> {
         }
         peers.turn(patience);
         while let Some((_, payload)) = peers.receive() {
-            post.arrive(payload);
+            mailbox.arrive(payload);
         }
         self.hear();
         let cut = self.cut();
         if cut.is_some() {
-            post.clear();
+            mailbox.clear();
         }
         cut
     }
@@ -235,7 +235,7 @@ impl<'a> Exchange<'a> {
             match *words {
                 [sweep, cut] => self.cuts.extend(Cut::from_code(cut).map(|cut| (sweep, cut))),
                 [generated, unique, queue, next, memory_bytes, sent_bytes] => {
-                    self.news[from] =
+                    self.reports[from] =
                         ProgressReport { generated, unique, queue, next, memory_bytes, sent_bytes };
                 }
                 _ => {}
@@ -337,11 +337,11 @@ impl<'a> Exchange<'a> {
         let sent_bytes = peers.sent_bytes();
         let Progress { generated, unique, queue, next, memory_bytes, .. } = own;
         peers.notify(payload_of(&[generated, unique, queue, next, memory_bytes, sent_bytes]));
-        self.news[peers.index()] =
+        self.reports[peers.index()] =
             ProgressReport { generated, unique, queue, next, memory_bytes, sent_bytes };
-        let sum = |part: fn(&ProgressReport) -> u64| self.news.iter().map(part).sum::<u64>();
+        let sum = |part: fn(&ProgressReport) -> u64| self.reports.iter().map(part).sum::<u64>();
         let unique = sum(|news| news.unique);
-        let largest = self.news.iter().map(|news| news.unique).max().unwrap_or(0);
+        let largest = self.reports.iter().map(|news| news.unique).max().unwrap_or(0);
         Progress {
             generated: sum(|news| news.generated),
             unique,
@@ -349,8 +349,8 @@ impl<'a> Exchange<'a> {
             next: sum(|news| news.next),
             memory_bytes: sum(|news| news.memory_bytes),
             sent_bytes: sum(|news| news.sent_bytes),
-            processes: self.news.len(),
-            skew: largest as f64 * self.news.len() as f64 / unique.max(1) as f64,
+            processes: self.reports.len(),
+            skew: largest as f64 * self.reports.len() as f64 / unique.max(1) as f64,
             ..own
         }
     }

@@ -30,7 +30,7 @@ pub(crate) struct Findings {
     /// The model's properties, then `deadlock`.
     properties: Vec<Property>,
     /// Indexed by property.
-    sightings: Vec<Option<Discovery>>,
+    discoveries: Vec<Option<Discovery>>,
 }
 
 impl Findings {
@@ -41,7 +41,7 @@ impl Findings {
             kind: DEADLOCK,
             is_witness: false,
         });
-        Self { sightings: vec![None; properties.len()], properties }
+        Self { discoveries: vec![None; properties.len()], properties }
     }
 
     fn deadlock(&self) -> usize {
@@ -50,7 +50,7 @@ impl Findings {
 
     /// The model's properties that are still open.
     pub(crate) fn open(&self) -> Vec<usize> {
-        (0..self.deadlock()).filter(|&index| self.sightings[index].is_none()).collect()
+        (0..self.deadlock()).filter(|&index| self.discoveries[index].is_none()).collect()
     }
 
     /// Records a level's results for the `open` properties and `deadlock`. True if one of them is newly violated.
@@ -59,12 +59,12 @@ impl Findings {
         let mut violated = false;
         for (position, &fingerprint) in found.iter().enumerate() {
             let property = open.get(position).copied().unwrap_or(deadlock);
-            if fingerprint == NONE || self.sightings[property].is_some() {
+            if fingerprint == NONE || self.discoveries[property].is_some() {
                 continue;
             }
             // A deadlock is found when its state is expanded, one level later than other results.
             let level = if property == deadlock { level - 1 } else { level };
-            self.sightings[property] = Some(Discovery { property, fingerprint, level });
+            self.discoveries[property] = Some(Discovery { property, fingerprint, level });
             violated |= !self.properties[property].is_witness;
         }
         violated
@@ -72,7 +72,7 @@ impl Findings {
 
     /// Whether the property of this name has a sighting.
     pub(crate) fn decided(&self, name: &str) -> bool {
-        self.position(name).is_some_and(|property| self.sightings[property].is_some())
+        self.position(name).is_some_and(|property| self.discoveries[property].is_some())
     }
 
     fn position(&self, name: &str) -> Option<usize> {
@@ -86,14 +86,14 @@ impl Findings {
             fingerprint: sighting.fingerprint,
             level: sighting.level,
         };
-        self.sightings.iter().flatten().map(save).collect()
+        self.discoveries.iter().flatten().map(save).collect()
     }
 
     /// Restores the sightings from a checkpoint.
     pub(crate) fn restore(&mut self, found: &[SavedDiscovery]) {
         for SavedDiscovery { claim, fingerprint, level } in found {
             if let Some(property) = self.position(claim) {
-                self.sightings[property] =
+                self.discoveries[property] =
                     Some(Discovery { property, fingerprint: *fingerprint, level: *level });
             }
         }
@@ -105,12 +105,12 @@ impl Findings {
             let property = self.properties[sighting.property];
             !property.is_witness || options.witness == Some(property.name)
         };
-        self.sightings.iter().flatten().copied().filter(wanted).collect()
+        self.discoveries.iter().flatten().copied().filter(wanted).collect()
     }
 
     /// The verdict on each property.
     pub(crate) fn verdicts(&self, complete: bool) -> impl Iterator<Item = (Property, PropertyVerdict)> {
-        self.properties.iter().zip(&self.sightings).map(move |(property, sighting)| {
+        self.properties.iter().zip(&self.discoveries).map(move |(property, sighting)| {
             let verdict = match (sighting.is_some(), complete) {
                 (false, false) => PropertyVerdict::Unknown,
                 (sighted, _) if sighted == property.is_witness => PropertyVerdict::Holds,

@@ -65,7 +65,7 @@ impl<M: Spec> Tested<'_, M> {
 impl<M: Spec> Levels for Tested<'_, M> {
     fn next(&mut self, goal: Goal<'_>, exchange: &mut Exchange<'_>) -> Option<Found> {
         let tests: Vec<Test<M>>;
-        let quest = match goal {
+        let search_goal = match goal {
             Goal::Tests(open) => {
                 tests = open.iter().map(|&index| Test { ..self.tests[index] }).collect();
                 SearchGoal::Tests(&tests)
@@ -74,8 +74,8 @@ impl<M: Spec> Levels for Tested<'_, M> {
             Goal::Parents(children) => SearchGoal::Parents(children),
         };
         match self.sweep.level() {
-            0 => Some(self.sweep.begin(&quest, exchange)),
-            _ => self.sweep.advance(&quest, exchange),
+            0 => Some(self.sweep.begin(&search_goal, exchange)),
+            _ => self.sweep.advance(&search_goal, exchange),
         }
     }
 

@@ -93,11 +93,11 @@ pub(crate) fn run<'m>(
 /// The fingerprints on the path to each sighting.
 fn trace(
     sweep: &mut dyn Levels,
-    sightings: &[Discovery],
+    discoveries: &[Discovery],
     exchange: &mut Exchange<'_>,
 ) -> Vec<Option<Vec<u64>>> {
-    let last = sightings.iter().map(|sighting| sighting.level).max().unwrap_or(1);
-    let mut children: Vec<u64> = sightings
+    let last = discoveries.iter().map(|sighting| sighting.level).max().unwrap_or(1);
+    let mut children: Vec<u64> = discoveries
         .iter()
         .filter(|sighting| sighting.level == last)
         .map(|sighting| sighting.fingerprint)
@@ -134,7 +134,7 @@ fn trace(
         chain.reverse();
         Some(chain)
     };
-    sightings.iter().map(&mut chain_to).collect()
+    discoveries.iter().map(&mut chain_to).collect()
 }
 
 /// Gets a fingerprint's level and parent from the process that owns it.

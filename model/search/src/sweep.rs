@@ -27,7 +27,7 @@ use super::table::{Insertion, Table};
 use super::worker::{Counts, Housekeeping, NONE, Round, SearchGoal, Worker};
 
 /// How long an idle process waits for work before it rechecks clocks and flags.
-const PATIENCE: Duration = Duration::from_millis(20);
+const IDLE_WAIT: Duration = Duration::from_millis(20);
 
 /// A search in progress.
 pub(crate) struct Sweep<'a, M: Spec> {
@@ -38,7 +38,7 @@ pub(crate) struct Sweep<'a, M: Spec> {
     reporter: Reporter<'a>,
     table: Table,
     frontier: Frontier<M::State>,
-    post: Mailbox<M::State>,
+    mailbox: Mailbox<M::State>,
     workers: Vec<Worker<M>>,
     counts: Counts,
     /// The level being computed. The initial states are level 1.
@@ -103,7 +103,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
             reporter,
             table: Table::new(links),
             frontier: Frontier::new(),
-            post: Mailbox::new(codec),
+            mailbox: Mailbox::new(codec),
             workers: (0..options.threads.max(1)).map(|_| Worker::new(kinds, processes, links)).collect(),
             counts: Counts::default(),
             level: 0,
@@ -117,7 +117,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
     }
 
     /// Finds the initial states.
-    pub(crate) fn begin(&mut self, quest: &SearchGoal<'_, M>, exchange: &mut Exchange<'_>) -> Found {
+    pub(crate) fn begin(&mut self, goal: &SearchGoal<'_, M>, exchange: &mut Exchange<'_>) -> Found {
         let share = exchange.share();
         let mut generated = 0;
         for state in self.model.init_states() {
@@ -126,21 +126,21 @@ impl<'a, M: Spec> Sweep<'a, M> {
             }
         }
         *self.counts.generated.get_mut() = generated;
-        self.finish_level(quest, exchange)
+        self.finish_level(goal, exchange)
     }
 
     /// Computes the successors of the last level. Returns `None` if that level was empty.
     pub(crate) fn advance(
         &mut self,
-        quest: &SearchGoal<'_, M>,
+        goal: &SearchGoal<'_, M>,
         exchange: &mut Exchange<'_>,
     ) -> Option<Found> {
-        (self.totals.unique > self.all_before).then(|| self.finish_level(quest, exchange))
+        (self.totals.unique > self.all_before).then(|| self.finish_level(goal, exchange))
     }
 
     /// How states are stored in a checkpoint.
     pub(crate) fn codec(&self) -> Codec<M::State> {
-        self.post.codec.expect("a search with checkpoints has plain states")
+        self.mailbox.codec.expect("a search with checkpoints has plain states")
     }
 
     /// The totals over all processes.
@@ -247,11 +247,11 @@ impl<'a, M: Spec> Sweep<'a, M> {
         self.counts.unique.load(Relaxed)
     }
 
-    fn finish_level(&mut self, quest: &SearchGoal<'_, M>, exchange: &mut Exchange<'_>) -> Found {
+    fn finish_level(&mut self, goal: &SearchGoal<'_, M>, exchange: &mut Exchange<'_>) -> Found {
         self.unique_before = self.unique();
         self.all_before = self.totals.unique;
         self.level += 1;
-        let found = match quest {
+        let found = match goal {
             SearchGoal::Tests(tests) => tests.len() + 1,
             SearchGoal::Links => 0,
             SearchGoal::Parents(children) => children.len(),
@@ -260,9 +260,9 @@ impl<'a, M: Spec> Sweep<'a, M> {
             worker.found.clear();
             worker.found.resize(found, NONE);
         }
-        let mut cut = self.work(quest, exchange);
+        let mut cut = self.work(goal, exchange);
         if !exchange.is_alone() {
-            cut = self.work_with_others(quest, exchange, cut);
+            cut = self.work_with_others(goal, exchange, cut);
         }
         let memory_bytes = self.note_memory();
         if self.spill.is_some() {
@@ -283,19 +283,19 @@ impl<'a, M: Spec> Sweep<'a, M> {
     }
 
     /// Does all the work that this process currently has.
-    fn work(&mut self, quest: &SearchGoal<'_, M>, exchange: &mut Exchange<'_>) -> Option<Cut> {
+    fn work(&mut self, goal: &SearchGoal<'_, M>, exchange: &mut Exchange<'_>) -> Option<Cut> {
         let mut cut = None;
         while cut.is_none() {
             let expands = !exchange.is_congested();
             let waits = expands && self.is_waiting();
-            if !waits && self.post.arrived() == 0 && !self.workers.iter().any(Worker::is_busy) {
+            if !waits && self.mailbox.arrived() == 0 && !self.workers.iter().any(Worker::is_busy) {
                 break;
             }
             cut = self
                 .make_room()
                 .and_then(|()| self.refill())
                 .err()
-                .or_else(|| self.round(quest, exchange, expands));
+                .or_else(|| self.round(goal, exchange, expands));
         }
         cut
     }
@@ -303,7 +303,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
     /// Keeps working until all processes are done with the level, or one of them cuts it short.
     fn work_with_others(
         &mut self,
-        quest: &SearchGoal<'_, M>,
+        goal: &SearchGoal<'_, M>,
         exchange: &mut Exchange<'_>,
         mut cut: Option<Cut>,
     ) -> Option<Cut> {
@@ -314,15 +314,15 @@ impl<'a, M: Spec> Sweep<'a, M> {
             }
             if !closed && (cut.is_some() || !self.is_waiting()) {
                 // First send what the last round produced for other processes.
-                exchange.tend(&self.post, Duration::ZERO);
+                exchange.exchange_states(&self.mailbox, Duration::ZERO);
                 exchange.close();
                 closed = true;
             }
             let over = closed && exchange.is_over();
-            let said = exchange.tend(&self.post, if over { Duration::ZERO } else { PATIENCE });
+            let said = exchange.exchange_states(&self.mailbox, if over { Duration::ZERO } else { IDLE_WAIT });
             cut = cut.or(said).or_else(|| self.limits.out_of_time());
             if cut.is_none() {
-                cut = self.work(quest, exchange);
+                cut = self.work(goal, exchange);
             }
             if over {
                 exchange.next_step();
@@ -371,12 +371,12 @@ impl<'a, M: Spec> Sweep<'a, M> {
     /// Runs the workers until there is nothing left to do, the table is full, or a limit is reached.
     fn round(
         &mut self,
-        quest: &SearchGoal<'_, M>,
+        goal: &SearchGoal<'_, M>,
         exchange: &mut Exchange<'_>,
         expands: bool,
     ) -> Option<Cut> {
         // A thread is only worth starting for at least one chunk or parcel.
-        let waiting = self.frontier.waiting() + self.post.arrived();
+        let waiting = self.frontier.waiting() + self.mailbox.arrived();
         let helpers = self.workers.len().min(waiting).saturating_sub(1);
         let busy_helpers = self.workers.iter().rposition(Worker::is_busy).unwrap_or(0);
         let helpers = helpers.max(busy_helpers);
@@ -385,12 +385,12 @@ impl<'a, M: Spec> Sweep<'a, M> {
             symmetry: self.symmetry,
             represented: self.represented,
             limits: self.limits,
-            quest,
+            goal,
             table: &self.table,
             frontier: &self.frontier,
-            post: &self.post,
-            codec: self.post.codec.filter(|_| !exchange.is_alone()),
-            share: if matches!(quest, SearchGoal::Parents(_)) { Share::WHOLE } else { exchange.share() },
+            mailbox: &self.mailbox,
+            codec: self.mailbox.codec.filter(|_| !exchange.is_alone()),
+            share: if matches!(goal, SearchGoal::Parents(_)) { Share::WHOLE } else { exchange.share() },
             expands,
             shares: self.table.shares(helpers + 1),
             counts: &self.counts,

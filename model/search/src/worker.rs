@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use super::exchange::{Codec, Exchange, Mailbox, OutgoingStates, PARCEL_STATES};
+use super::exchange::{Codec, Exchange, Mailbox, OutgoingStates, PAYLOAD_STATES};
 use super::fingerprint::fingerprint;
 use super::frontier::{CHUNK_STATES, Chunk, Frontier};
 use super::limits::{Limits, Reporter};
@@ -90,10 +90,10 @@ pub(crate) struct Round<'r, M: Spec> {
     /// See [`Observer::represented`](super::Observer::represented).
     pub(crate) represented: Option<&'r AtomicU64>,
     pub(crate) limits: Limits<'r>,
-    pub(crate) quest: &'r SearchGoal<'r, M>,
+    pub(crate) goal: &'r SearchGoal<'r, M>,
     pub(crate) table: &'r Table,
     pub(crate) frontier: &'r Frontier<M::State>,
-    pub(crate) post: &'r Mailbox<M::State>,
+    pub(crate) mailbox: &'r Mailbox<M::State>,
     pub(crate) codec: Option<Codec<M::State>>,
     /// The fingerprints that this process inserts. The rest go to other processes.
     pub(crate) share: Share,
@@ -139,7 +139,7 @@ impl Housekeeping<'_, '_, '_> {
         });
         self.batches += 1;
         if !self.exchange.is_alone() && self.batches.is_multiple_of(BATCHES_BETWEEN) {
-            let cut = self.exchange.tend(round.post, Duration::ZERO);
+            let cut = self.exchange.exchange_states(round.mailbox, Duration::ZERO);
             if cut.is_some() || (round.expands && self.exchange.is_congested()) {
                 round.end(cut);
             }
@@ -227,14 +227,14 @@ impl<M: Spec> Worker<M> {
             }
         }
         round.frontier.put_back(std::mem::take(&mut self.chunk));
-        self.dispatch(round.post, 1);
+        self.dispatch(round.mailbox, 1);
     }
 
     /// Posts each outgoing batch that has at least `states_min` states.
-    fn dispatch(&mut self, post: &Mailbox<M::State>, states_min: usize) {
+    fn dispatch(&mut self, mailbox: &Mailbox<M::State>, states_min: usize) {
         for departure in &mut self.departures {
             if departure.states.len() >= states_min {
-                post.depart(departure.take());
+                mailbox.depart(departure.take());
             }
         }
     }
@@ -265,7 +265,7 @@ impl<M: Spec> Worker<M> {
         round.counts.expanded.fetch_add(expanded, Relaxed);
         round.counts.generated.fetch_add(generated, Relaxed);
         if round.share.count > 1 {
-            self.dispatch(round.post, PARCEL_STATES);
+            self.dispatch(round.mailbox, PAYLOAD_STATES);
         }
         arrived || expanded > 0
     }
@@ -275,7 +275,7 @@ impl<M: Spec> Worker<M> {
         let record = size_of::<M::State>() + if self.links { size_of::<u64>() } else { 0 };
         let mut arrived = false;
         while self.states.len() < BATCH {
-            let Some((payload, taken)) = self.payload.take().or_else(|| Some((round.post.take()?, 0))) else {
+            let Some((payload, taken)) = self.payload.take().or_else(|| Some((round.mailbox.take()?, 0))) else {
                 break;
             };
             arrived = true;
@@ -322,7 +322,7 @@ impl<M: Spec> Worker<M> {
         self.actions = actions;
         if ends {
             self.terminal += 1;
-            if let SearchGoal::Tests(tests) = round.quest
+            if let SearchGoal::Tests(tests) = round.goal
                 && !model.may_end(state)
             {
                 let deadlock = &mut self.found[tests.len()];
@@ -346,7 +346,7 @@ impl<M: Spec> Worker<M> {
             }
             let departure = &mut self.departures[round.share.owner(fingerprint)];
             if departure.states.capacity() == 0 {
-                departure.states.reserve(PARCEL_STATES + BATCH);
+                departure.states.reserve(PAYLOAD_STATES + BATCH);
             }
             departure.states.push(state);
             if self.links {
@@ -369,7 +369,7 @@ impl<M: Spec> Worker<M> {
     /// Inserts the batch, or as much of it as there is room for.
     fn insert_batch(&mut self, round: &Round<'_, M>) {
         let mut done = self.fingerprints.len();
-        if let SearchGoal::Parents(children) = round.quest {
+        if let SearchGoal::Parents(children) = round.goal {
             for (fingerprint, parent) in self.fingerprints.iter().zip(&self.parents) {
                 if let Ok(child) = children.binary_search(fingerprint) {
                     self.found[child] = self.found[child].min(*parent);
@@ -396,7 +396,7 @@ impl<M: Spec> Worker<M> {
                         if self.taken[segment] >= round.shares[segment] {
                             round.end(None);
                         }
-                        self.welcome(round, position);
+                        self.add_state(round, position);
                     }
                     Insertion::Full => {
                         round.end(None);
@@ -416,10 +416,10 @@ impl<M: Spec> Worker<M> {
 
     /// Tests a new state and adds it to the next level.
     #[inline]
-    fn welcome(&mut self, round: &Round<'_, M>, position: usize) {
+    fn add_state(&mut self, round: &Round<'_, M>, position: usize) {
         let state = self.states[position];
         let fingerprint = self.fingerprints[position];
-        if let SearchGoal::Tests(tests) = round.quest {
+        if let SearchGoal::Tests(tests) = round.goal {
             for (test, found) in tests.iter().zip(&mut self.found) {
                 if (test.predicate)(round.model, &state) == test.wanted && fingerprint < *found {
                     *found = fingerprint;

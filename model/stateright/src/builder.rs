@@ -40,7 +40,7 @@ pub(crate) struct Settings<M: Checkable> {
     pub(crate) files: Vec<(Format, PathBuf)>,
     pub(crate) listener: Option<Listener>,
     pub(crate) visitor: Option<Box<dyn CheckerVisitor<M> + Send + Sync>>,
-    pub(crate) teller: StoryBuilder<M>,
+    pub(crate) story_builder: StoryBuilder<M>,
 }
 
 /// A search that has not started.
@@ -111,7 +111,7 @@ impl<M: Checkable> Builder<M> {
             files: Vec::new(),
             listener: None,
             visitor: None,
-            teller: Box::new(|model, walk, heading| draw::tell(model, &walk, heading)),
+            story_builder: Box::new(|model, walk, heading| draw::tell(model, &walk, heading)),
         };
         Self(AnyModel(RefCell::new(Some(Plan { model, symmetry: None, settings }))))
     }
@@ -258,10 +258,10 @@ impl<M: Checkable> Builder<M> {
     where
         B: Storyboard<State = M::State, Action = M::Action>,
     {
-        let teller = move |model: &M, Walk { start, steps, loop_to }: Walk<M>, heading| {
+        let story_builder = move |model: &M, Walk { start, steps, loop_to }: Walk<M>, heading| {
             tell(inner(model), &Walk { start, steps, loop_to }, heading, |state| format!("{state:?}").into())
         };
-        self.with(|plan| plan.settings.teller = Box::new(teller))
+        self.with(|plan| plan.settings.story_builder = Box::new(story_builder))
     }
 }
 

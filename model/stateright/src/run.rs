@@ -294,7 +294,7 @@ fn tell<M: Checkable>(
         summary,
         command: String::new(),
     };
-    (task.settings.teller)(task.subject.model, walk, heading)
+    (task.settings.story_builder)(task.subject.model, walk, heading)
 }
 
 /// The kind of a property, as reports spell it.

@@ -46,7 +46,7 @@ pub fn render(story: &Story) -> String {
         Ending::Witness => ("witness", "Highwater witness"),
     };
     let diagram = svg::draw(story, &layout(story, &Frame { standalone: false, ..Frame::default() }));
-    let post = MessageIndex::of(story);
+    let message_index = MessageIndex::of(story);
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -57,7 +57,7 @@ pub fn render(story: &Story) -> String {
                     div class="diagram" id="diagram" { (PreEscaped(diagram)) }
                     div class="panel" id="panel" {
                         (navigation(story))
-                        @for index in 0..=story.steps.len() { (section(story, &post, index)) }
+                        @for index in 0..=story.steps.len() { (section(story, &message_index, index)) }
                         p class="help" id="help" hidden {
                             kbd { "←" } " " kbd { "→" } " one step, "
                             kbd { "Home" } " " kbd { "End" } " first and last step, or click in the diagram."
@@ -151,13 +151,13 @@ fn class_list(classes: &[(bool, &str)]) -> String {
 }
 
 /// One state: the step that led to it, and every lane after that step.
-fn section(story: &Story, post: &MessageIndex<'_>, index: usize) -> Markup {
+fn section(story: &Story, message_index: &MessageIndex<'_>, index: usize) -> Markup {
     let scene = words::scene(story, index);
     let step = index.checked_sub(1).map(|step| &story.steps[step]);
     let before = index.checked_sub(1).map_or(&[][..], |before| &words::scene(story, before).lanes);
     let events = step.iter().flat_map(|step| step.events.iter().enumerate());
     let events: Vec<Markup> =
-        events.filter_map(|(at, one)| event(story, post, Moment { step: index, event: at }, one)).collect();
+        events.filter_map(|(at, one)| event(story, message_index, Moment { step: index, event: at }, one)).collect();
     html! {
         "\n"
         section id={ "step-" (index) } class={ "state " (classes(story, index)) } data-name=(name(index)) {
@@ -189,9 +189,9 @@ fn section(story: &Story, post: &MessageIndex<'_>, index: usize) -> Markup {
 }
 
 /// An event as a list item. A message that ends as soon as it is sent has only one.
-fn event(story: &Story, post: &MessageIndex<'_>, moment: Moment, event: &Event) -> Option<Markup> {
+fn event(story: &Story, message_index: &MessageIndex<'_>, moment: Moment, event: &Event) -> Option<Markup> {
     let name = |lane: &usize| clean(&words::lane_name(story, *lane)).into_owned();
-    let (at_once, known) = (post.ends_at_once(moment), post.at(moment));
+    let (at_once, known) = (message_index.ends_at_once(moment), message_index.at(moment));
     let sent = known.map_or_else(String::new, |(message, _)| match message.sent {
         Some(sent) => format!("sent in step\u{a0}{}", sent.step),
         None => "in flight at the start".to_string(),
@@ -208,7 +208,7 @@ fn event(story: &Story, post: &MessageIndex<'_>, moment: Moment, event: &Event) 
     };
     Some(match event {
         Event::Send { .. } if at_once == Some(MessageOutcome::Lost) => return None,
-        Event::Receive { .. } if post.ended_at_once(moment) => return None,
+        Event::Receive { .. } if message_index.ended_at_once(moment) => return None,
         Event::Send { from, to, text } => {
             let (sign, what) = match at_once {
                 Some(_) => ('⇒', format!("{} to {}, delivered immediately", name(from), name(to))),
@@ -218,7 +218,7 @@ fn event(story: &Story, post: &MessageIndex<'_>, moment: Moment, event: &Event) 
             item("send", sign, what, text, &goes_on.map(|(message, _)| future(message)).unwrap_or_default())
         }
         Event::Receive { from, to, text } => {
-            let aside = if post.is_again(moment) { format!("a duplicate, {sent}") } else { sent };
+            let aside = if message_index.is_again(moment) { format!("a duplicate, {sent}") } else { sent };
             item("receive", '⇥', format!("{} receives from {}", name(to), name(from)), text, &aside)
         }
         Event::Lose { from, to, text } => item(

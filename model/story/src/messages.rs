@@ -63,7 +63,7 @@ pub struct MessageIndex<'a> {
 impl<'a> MessageIndex<'a> {
     /// Matches the story's deliveries and losses to its sends.
     pub fn of(story: &'a Story) -> Self {
-        let mut post = Self { messages: Vec::new(), by_moment: HashMap::new() };
+        let mut message_index = Self { messages: Vec::new(), by_moment: HashMap::new() };
         let mut routes: HashMap<(usize, usize, &str), Route> = HashMap::new();
         for (index, step) in story.steps.iter().enumerate() {
             for (event, what) in step.events.iter().enumerate() {
@@ -75,11 +75,11 @@ impl<'a> MessageIndex<'a> {
                     Event::Note { .. } => continue,
                 };
                 let route = routes.entry((from, to, text)).or_default();
-                let next = post.messages.len();
+                let next = message_index.messages.len();
                 let lost = matches!(what, Event::Lose { .. });
                 if matches!(what, Event::Send { .. }) {
-                    post.messages.push(Message { from, to, text, sent: Some(at), ends: Vec::new() });
-                    post.by_moment.insert(at, (next, None));
+                    message_index.messages.push(Message { from, to, text, sent: Some(at), ends: Vec::new() });
+                    message_index.by_moment.insert(at, (next, None));
                     route.under_way.push_back(next);
                     continue;
                 }
@@ -92,19 +92,19 @@ impl<'a> MessageIndex<'a> {
                     }
                     (None, Some(message)) => (message, MessageOutcome::Again),
                     (None, None) => {
-                        post.messages.push(Message { from, to, text, sent: None, ends: Vec::new() });
+                        message_index.messages.push(Message { from, to, text, sent: None, ends: Vec::new() });
                         (next, if lost { MessageOutcome::Lost } else { MessageOutcome::Received })
                     }
                 };
                 if !lost {
                     route.arrived = Some(message);
                 }
-                let ends = &mut post.messages[message].ends;
-                post.by_moment.insert(at, (message, Some(ends.len())));
+                let ends = &mut message_index.messages[message].ends;
+                message_index.by_moment.insert(at, (message, Some(ends.len())));
                 ends.push(End { at, fate });
             }
         }
-        post
+        message_index
     }
 
     /// Returns an event's message, and the delivery or loss that the event represents (`None` for the send).

@@ -45,10 +45,10 @@ pub fn render(story: &Story, style: &TextStyle) -> String {
     page.line(0, 2, &[(BOLD, words::subject(story)), (PLAIN, ": ".into()), (tone, words::outcome(story))]);
     page.blank();
     page.line(0, 4, &[(BOLD, "start".into())]);
-    standing(&mut page, story, 4, &story.start.lanes);
+    lane_states(&mut page, story, 4, &story.start.lanes);
     landmark(&mut page, story.start.landmark.as_deref());
 
-    let post = MessageIndex::of(story);
+    let message_index = MessageIndex::of(story);
     let number_width = story.steps.len().to_string().len().max(2);
     let repeat = words::repeats(story);
     for (index, step) in story.steps.iter().enumerate() {
@@ -64,7 +64,7 @@ pub fn render(story: &Story, style: &TextStyle) -> String {
         page.line(0, 4, &[(BOLD, number_text), (DIM, format!("  {}", step.action))]);
         for (place, event) in step.events.iter().enumerate() {
             let moment = Moment { step: number, event: place };
-            tell_event(&mut page, story, event, &step.scene.lanes, &post, moment);
+            tell_event(&mut page, story, event, &step.scene.lanes, &message_index, moment);
         }
         let before = &words::scene(story, index).lanes;
         for (lane, (was, is)) in before.iter().zip(&step.scene.lanes).enumerate() {
@@ -101,14 +101,14 @@ fn end(page: &mut Page, story: &Story, tone: Style) {
     }
     page.line(4, 14, &[(DIM, "expected  ".into()), (PLAIN, expected)]);
     page.line(4, 14, &[(DIM, "found     ".into()), (PLAIN, words::found(story))]);
-    standing(page, story, 14, &words::scene(story, story.steps.len()).lanes);
+    lane_states(page, story, 14, &words::scene(story, story.steps.len()).lanes);
     if !story.command.is_empty() {
         page.line(4, 14, &[(DIM, "again     ".into()), (BOLD, story.command.clone())]);
     }
 }
 
 /// Writes the full state of each lane.
-fn standing(page: &mut Page, story: &Story, indent: usize, lanes: &[LaneView]) {
+fn lane_states(page: &mut Page, story: &Story, indent: usize, lanes: &[LaneView]) {
     for (lane, view) in lanes.iter().enumerate() {
         let mut parts = vec![(BOLD, words::lane_name(story, lane).into_owned())];
         let role = words::role(view);
@@ -156,7 +156,7 @@ fn tell_event(
     story: &Story,
     event: &Event,
     after: &[LaneView],
-    post: &MessageIndex<'_>,
+    message_index: &MessageIndex<'_>,
     moment: Moment,
 ) {
     let name = |lane: usize| words::lane_name(story, lane).into_owned();
@@ -166,17 +166,17 @@ fn tell_event(
     };
     match event {
         // The send and its immediate outcome share one line.
-        Event::Send { .. } if post.ends_at_once(moment) == Some(MessageOutcome::Lost) => {}
-        Event::Receive { .. } if post.ended_at_once(moment) => {}
+        Event::Send { .. } if message_index.ends_at_once(moment) == Some(MessageOutcome::Lost) => {}
+        Event::Receive { .. } if message_index.ended_at_once(moment) => {}
         Event::Send { from, to, text } => {
-            let arrow = if post.ends_at_once(moment).is_some() { '⇒' } else { '→' };
+            let arrow = if message_index.ends_at_once(moment).is_some() { '⇒' } else { '→' };
             let ends = format!("{} {arrow} {} ", at_epoch(*from), name(*to));
             page.line(4, 8, &[(BLUE, ends), (PLAIN, text.clone())]);
         }
         Event::Receive { from, to, text } => {
             let mut parts =
                 vec![(BLUE, format!("{} ⇥ {} ", name(*from), at_epoch(*to))), (PLAIN, text.clone())];
-            if post.is_again(moment) {
+            if message_index.is_again(moment) {
                 parts.push((YELLOW, " (again)".into()));
             }
             page.line(4, 8, &parts);

@@ -7,7 +7,7 @@
   const bands = Array.from(document.querySelectorAll(".hw-band"));
   const lines = Array.from(document.querySelectorAll(".hw-message-line"));
   const end = states.length - 1;
-  const calm = window.matchMedia("(prefers-reduced-motion: reduce)").matches;
+  const reducedMotion = window.matchMedia("(prefers-reduced-motion: reduce)").matches;
   let now = -1;
 
   function wanted() {
@@ -22,7 +22,7 @@
     const bottom = rows[rows.length - 1].getBoundingClientRect().bottom;
     if (top >= 0 && bottom <= window.innerHeight) return;
     const middle = (top + bottom) / 2 - window.innerHeight / 2;
-    window.scrollBy({ top: middle, behavior: calm ? "auto" : "smooth" });
+    window.scrollBy({ top: middle, behavior: reducedMotion ? "auto" : "smooth" });
   }
 
   function show(state, scroll) {

@@ -63,7 +63,7 @@ impl Assignor {
 }
 
 /// Converts partitions to the form that members exchange.
-pub(crate) fn told(partitions: &[TopicPartition]) -> Vec<TopicPartitions> {
+pub(crate) fn member_partitions(partitions: &[TopicPartition]) -> Vec<TopicPartitions> {
     let topics = by_topic(partitions).into_iter();
     topics.map(|(topic, partitions)| TopicPartitions { topic: topic.to_string(), partitions }).collect()
 }
@@ -93,7 +93,7 @@ mod tests {
     fn partitions_told_are_heard_in_order() {
         let partitions =
             [TopicPartition::new("u", 1), TopicPartition::new("t", 2), TopicPartition::new("u", 0)];
-        let heard: Vec<(String, i32)> = heard(told(&partitions)).collect();
+        let heard: Vec<(String, i32)> = heard(member_partitions(&partitions)).collect();
         assert_eq!(heard, [("t".to_owned(), 2), ("u".to_owned(), 1), ("u".to_owned(), 0)]);
     }
 }

@@ -324,7 +324,7 @@ impl Connection {
     ///
     /// # Errors
     /// [`ClientError::Unsent`] or [`ClientError::InDoubt`].
-    pub async fn post<R: ApiRequest>(&self, request: &R, version: i16) -> Result<(), ClientError> {
+    pub async fn send_without_response<R: ApiRequest>(&self, request: &R, version: i16) -> Result<(), ClientError> {
         let (written, done) = oneshot::channel();
         let state = Arc::new(AtomicU8::new(state::QUEUED));
         self.line.enqueue(request, version, &state, None, Some(written)).await?;
@@ -332,6 +332,12 @@ impl Connection {
             Ok(Ok(())) => Ok(()),
             _ => Err(self.line.failure(R::API_KEY.name(), &state, "it could not be written")),
         }
+    }
+
+    /// The former name of [`Self::send_without_response`].
+    #[doc(hidden)]
+    pub async fn post<R: ApiRequest>(&self, request: &R, version: i16) -> Result<(), ClientError> {
+        self.send_without_response(request, version).await
     }
 }
 

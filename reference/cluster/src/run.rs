@@ -247,7 +247,7 @@ impl Signals {
 
 /// The inputs of a running cluster.
 struct Inbox {
-    news: mpsc::UnboundedReceiver<ProcessEvent>,
+    events: mpsc::UnboundedReceiver<ProcessEvent>,
     orders: mpsc::Receiver<Order>,
     seen: mpsc::Receiver<Observation>,
     /// Publishes the nodes that can be polled.
@@ -278,7 +278,7 @@ async fn start(
     let (answering, asked) = watch::channel(BTreeSet::new());
     let (see, seen) = mpsc::channel(1);
     tokio::spawn(crate::watch::watch(layout.clone(), asked, see));
-    let mut inbox = Inbox { news, orders, seen, answering, signals };
+    let mut inbox = Inbox { events: news, orders, seen, answering, signals };
     let mut face = UserInterface::new(arguments, &layout, out, err)?;
     supervisor.tell(format!("cluster {} in {}", layout.cluster_id, home.path.display()));
     for node in &layout.nodes {
@@ -325,7 +325,7 @@ async fn live(
                 }
             }
             Some(order) = inbox.orders.recv() => supervisor.order(order),
-            Some(news) = inbox.news.recv() => supervisor.hear(news),
+            Some(news) = inbox.events.recv() => supervisor.hear(news),
             Some(seen) = inbox.seen.recv() => supervisor.observe(seen),
         }
     }
@@ -350,7 +350,7 @@ async fn stop(supervisor: &mut Supervisor, inbox: &mut Inbox, face: &mut UserInt
                     supervisor.tell(format!("killing the nodes that did not stop within {} s", grace.as_secs()));
                     supervisor.kill_all();
                 }
-                Some(news) = inbox.news.recv() => supervisor.hear(news),
+                Some(news) = inbox.events.recv() => supervisor.hear(news),
             }
         }
     }

@@ -36,7 +36,7 @@ pub(crate) struct Supervisor {
     began: Instant,
     running: BTreeMap<i32, Running>,
     generations: u64,
-    news: mpsc::UnboundedSender<ProcessEvent>,
+    events: mpsc::UnboundedSender<ProcessEvent>,
     state: ClusterState,
     /// Events that have not been taken yet.
     fresh: Vec<Event>,
@@ -62,7 +62,7 @@ impl Supervisor {
             began: Instant::now(),
             running: BTreeMap::new(),
             generations: 0,
-            news,
+            events: news,
             fresh: Vec::new(),
             serving: Vec::new(),
             served: BTreeSet::new(),
@@ -276,7 +276,7 @@ impl Supervisor {
             &file,
             &log,
             (id, generation),
-            self.news.clone(),
+            self.events.clone(),
         );
         let process = started
             .map_err(|error| format!("node {id}: {} cannot be started: {error}", self.program.display()))?;
@@ -288,7 +288,7 @@ impl Supervisor {
     }
 
     fn stop(&mut self, id: i32) -> Result<(), String> {
-        let news = self.news.clone();
+        let news = self.events.clone();
         let running = self.running_mut(id)?;
         running.expected = Some(ProcessState::Stopped);
         running.process.signal(Signal::TERM);

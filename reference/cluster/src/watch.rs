@@ -13,7 +13,7 @@
 //! wins.
 //!
 //! # Invariants
-//! - Polling never blocks on a node. Each request times out after [`PATIENCE`], and the node's state is then
+//! - Polling never blocks on a node. Each request times out after [`RESPONSE_TIMEOUT`], and the node's state is then
 //!   unknown.
 //! - A slow cluster is polled less often, so that polling takes at most a quarter of the time.
 
@@ -47,7 +47,7 @@ use crate::state::{
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// The response timeout.
-const PATIENCE: Duration = Duration::from_millis(500);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The maximum number of partitions polled.
 pub(crate) const PARTITIONS_MAX: i32 = 200;
@@ -142,8 +142,8 @@ impl Line {
         if self.connection.as_ref().is_none_or(Connection::is_closed) {
             let config = ConnectionConfig {
                 client_id: Str::from_static("highwater-cluster"),
-                connect_timeout: PATIENCE,
-                request_timeout: PATIENCE,
+                connect_timeout: RESPONSE_TIMEOUT,
+                request_timeout: RESPONSE_TIMEOUT,
                 frame_bytes_max: 16 << 20,
             };
             self.connection = Connection::open(&self.place, &config).await.ok();
@@ -164,7 +164,7 @@ impl Poller {
     async fn poll(&mut self) -> Report {
         let (quorum, server, replicas) = tokio::join!(
             async { quorum(self.controller.as_mut()?).await },
-            async { timeout(PATIENCE, ask_server(self.server?)).await.ok()?.ok()? },
+            async { timeout(RESPONSE_TIMEOUT, ask_server(self.server?)).await.ok()?.ok()? },
             async { replicas(self.broker.as_mut()?, self.node, self.is_on_zookeeper).await },
         );
         let mut report = replicas.unwrap_or_default();

@@ -25,7 +25,7 @@ impl Disks {
     pub(crate) fn open(data: &Path, log: &Path) -> Result<Self, String> {
         let open = |path: &Path| {
             let failed =
-                |error: io::Error| format!("{}: {error}. {}", path.display(), highwater_log::cure(&error));
+                |error: io::Error| format!("{}: {error}. {}", path.display(), highwater_log::advice(&error));
             let disk = RealDisk::open(path).map_err(failed)?;
             disk.create_directory("version-2").map_err(failed)?;
             Ok::<_, String>(disk)

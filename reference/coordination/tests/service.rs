@@ -11,10 +11,10 @@ use tokio::time::timeout;
 use zookeeper_client::{Acls, Client, CreateMode, CreateOptions, EnsembleUpdate, Error, EventType};
 
 /// The timeout for every wait in these tests.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn within<T>(what: &str, act: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, act).await.unwrap_or_else(|_| panic!("{what}: not within {PATIENCE:?}"))
+    timeout(WAIT_TIMEOUT, act).await.unwrap_or_else(|_| panic!("{what}: not within {WAIT_TIMEOUT:?}"))
 }
 
 async fn start(directory: &TempDir, text: &str) -> Server {

@@ -65,7 +65,7 @@ pub struct Leadership<'offer> {
     states: StateWatcher,
     until: Arc<Mutex<Instant>>,
     ended: watch::Receiver<Option<Ended>>,
-    keeper: JoinHandle<()>,
+    renewer: JoinHandle<()>,
     offer: std::marker::PhantomData<&'offer mut ()>,
 }
 
@@ -92,7 +92,7 @@ impl Leadership<'_> {
             rules,
         };
         let keeper = tokio::spawn(keeper.keep(states.clone(), end));
-        Self { token, states, until, ended, keeper, offer: std::marker::PhantomData }
+        Self { token, states, until, ended, renewer: keeper, offer: std::marker::PhantomData }
     }
 
     /// The fencing token to pass to the resource with every operation.
@@ -120,7 +120,7 @@ impl Leadership<'_> {
 
 impl Drop for Leadership<'_> {
     fn drop(&mut self) {
-        self.keeper.abort();
+        self.renewer.abort();
     }
 }
 

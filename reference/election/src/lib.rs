@@ -165,7 +165,7 @@ impl Election {
     pub async fn offer_on(&self, client: &Client) -> Result<Offer, Error> {
         let refused = |cause| Error::Refused { path: self.parent.clone(), cause };
         let directory = CreateMode::Persistent.with_acls(Acls::anyone_all());
-        offer::insist(client, || client.mkdir(&self.parent, &directory)).await?.map_err(refused)?;
+        offer::retry(client, || client.mkdir(&self.parent, &directory)).await?.map_err(refused)?;
         Offer::make(client.clone(), &self.parent, &self.name, self.rules).await
     }
 }

@@ -93,7 +93,7 @@ impl Offer {
             connected(&mut states).await?;
             if self.has_led && !rules.offer_kept() {
                 let path = self.path();
-                let gone = insist(&self.client, || self.client.delete(&path, None)).await?;
+                let gone = retry(&self.client, || self.client.delete(&path, None)).await?;
                 return Err(gone.map_or_else(|cause| self.refused(cause), |()| Error::OfferGone(path)));
             }
             let asked = Instant::now();
@@ -115,7 +115,7 @@ impl Offer {
                 // The predecessor was deleted after the children were read.
                 Ok((None, _)) if rules.seen_by_watch() => {}
                 Ok((None, watcher)) => drop(watcher.changed().await),
-                Err(cause) => self.bear(cause).await?,
+                Err(cause) => self.pause_if_retriable(cause).await?,
             }
         }
     }
@@ -131,12 +131,12 @@ impl Offer {
     /// As [`lead`](Self::lead).
     pub async fn leader(&self) -> Result<Option<Vec<u8>>, Error> {
         loop {
-            let children = insist(&self.client, || self.client.list_children(&self.parent)).await?;
+            let children = retry(&self.client, || self.client.list_children(&self.parent)).await?;
             let children = children.map_err(|cause| self.refused(cause))?;
             let numbered = children.iter().filter_map(|child| Some((names::number(child)?, child)));
             let Some((_, first)) = numbered.min() else { return Ok(None) };
             let path = format!("{}/{first}", self.parent);
-            match insist(&self.client, || self.client.get_data(&path)).await? {
+            match retry(&self.client, || self.client.get_data(&path)).await? {
                 Ok((data, _)) => return Ok(Some(data)),
                 Err(Cause::NoNode) => {}
                 Err(cause) => return Err(self.refused(cause)),
@@ -150,7 +150,7 @@ impl Offer {
     /// [`Error::Refused`] if this client may not delete the offer. It then ends with its session.
     pub async fn resign(self) -> Result<(), Error> {
         let path = self.path();
-        match insist(&self.client, || self.client.delete(&path, None)).await {
+        match retry(&self.client, || self.client.delete(&path, None)).await {
             Ok(Ok(()) | Err(Cause::NoNode)) | Err(Error::SessionOver) => Ok(()),
             Ok(Err(cause)) => Err(self.refused(cause)),
             Err(error) => Err(error),
@@ -162,12 +162,12 @@ impl Offer {
         match self.client.list_children(&self.parent).await {
             Ok(children) => Ok(Some(names::place(&self.name, &children))),
             Err(Cause::NoNode) => Ok(Some(Place::Gone)),
-            Err(cause) => self.bear(cause).await.map(|()| None),
+            Err(cause) => self.pause_if_retriable(cause).await.map(|()| None),
         }
     }
 
     /// Pauses and returns `Ok` if the request's outcome is merely unknown. Fails on any other error.
-    async fn bear(&self, cause: Cause) -> Result<(), Error> {
+    async fn pause_if_retriable(&self, cause: Cause) -> Result<(), Error> {
         match cause {
             cause if is_over(&cause) => Err(Error::SessionOver),
             cause if is_doubt(&cause) => {
@@ -187,11 +187,11 @@ impl Offer {
 async fn find(client: &Client, parent: &str, prefix: &str) -> Result<Option<(String, Token)>, Error> {
     let refused = |cause| Error::Refused { path: parent.to_owned(), cause };
     // An unanswered create may not have reached the current server yet.
-    insist(client, || client.sync(parent)).await?.map_err(refused)?;
-    let children = insist(client, || client.list_children(parent)).await?.map_err(refused)?;
+    retry(client, || client.sync(parent)).await?.map_err(refused)?;
+    let children = retry(client, || client.list_children(parent)).await?.map_err(refused)?;
     for name in children.into_iter().filter(|child| child.starts_with(prefix)) {
         let path = format!("{parent}/{name}");
-        let stat = insist(client, || client.check_stat(&path)).await?.map_err(refused)?;
+        let stat = retry(client, || client.check_stat(&path)).await?.map_err(refused)?;
         // The name alone does not prove ownership (`zk-election/offer/2`).
         if let Some(stat) = stat.filter(|stat| stat.ephemeral_owner == client.session_id().0) {
             return Ok(Some((name, Token(stat.czxid))));
@@ -204,7 +204,7 @@ async fn find(client: &Client, parent: &str, prefix: &str) -> Result<Option<(Str
 ///
 /// # Errors
 /// [`Error::SessionOver`].
-pub(crate) async fn insist<T, F: Future<Output = Result<T, Cause>>>(
+pub(crate) async fn retry<T, F: Future<Output = Result<T, Cause>>>(
     client: &Client,
     ask: impl Fn() -> F,
 ) -> Result<Result<T, Cause>, Error> {

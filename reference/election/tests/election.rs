@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 /// The timeout for any operation on the service.
-const PATIENCE: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn servers() -> String {
     std::env::var("HIGHWATER_ZOOKEEPER")
@@ -24,7 +24,7 @@ fn election(of: &str) -> Election {
 }
 
 async fn in_time<T>(what: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, what).await.expect("it happens in time")
+    timeout(WAIT_TIMEOUT, what).await.expect("it happens in time")
 }
 
 /// Whether the candidate is still waiting after much longer than a handover takes.

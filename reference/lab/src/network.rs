@@ -112,7 +112,7 @@ impl Network {
     }
 
     /// Decides the fate of the next message on a link. If faults are drawn, `draw` draws this one; see [`Rates::draw`].
-    pub fn fate(
+    pub fn transmission(
         &mut self,
         from: usize,
         to: usize,
@@ -129,6 +129,17 @@ impl Network {
             Faults::Scripted(script) => script.get(&id).copied(),
         };
         Transmission { delay_us, fault }
+    }
+
+    /// The former name of [`Self::transmission`].
+    #[doc(hidden)]
+    pub fn fate(
+        &mut self,
+        from: usize,
+        to: usize,
+        draw: impl FnOnce(&mut Rng) -> Option<Fault>,
+    ) -> Transmission {
+        self.transmission(from, to, draw)
     }
 }
 

@@ -72,7 +72,7 @@ impl LogError {
 }
 
 /// Returns a sentence of advice for the operator about a disk error.
-pub fn cure(error: &io::Error) -> &'static str {
+pub fn advice(error: &io::Error) -> &'static str {
     use io::ErrorKind;
     match error.kind() {
         ErrorKind::StorageFull | ErrorKind::FileTooLarge | ErrorKind::QuotaExceeded => {
@@ -136,7 +136,7 @@ impl fmt::Display for LogError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Io { file, doing, error } => {
-                write!(f, "{file}: could not {doing}: {error}. {}", cure(error))
+                write!(f, "{file}: could not {doing}: {error}. {}", advice(error))
             }
             Self::Damaged(damage) => write!(f, "{damage}"),
             Self::Poisoned { because } => write!(f, "the log is unusable: {because}"),

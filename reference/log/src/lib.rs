@@ -79,7 +79,7 @@ mod sync;
 pub use cleaner::{Compaction, Compression};
 pub use config::{FlushPolicy, LogConfig, Recorded, Retention};
 pub use directory::{DataDirectory, METADATA, PartitionDirectory, directory_name, has_metadata};
-pub use error::{Damage, LogError, cure};
+pub use error::{Damage, LogError, advice};
 pub use join::{MainDirectory, join_directories, join_log_directories};
 pub use log::{
     CompactionStep, Cut, Flushed, Flusher, Log, LogRead, ReadLimits, ReadState, Recovery, TimestampOffset,
@@ -87,3 +87,7 @@ pub use log::{
 };
 pub use producers::LogProducers;
 pub use range::{FileRange, Records};
+
+// The former name.
+#[doc(hidden)]
+pub use advice as cure;

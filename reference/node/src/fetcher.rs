@@ -1,7 +1,7 @@
 //! A follower's fetch sessions (KIP-227). Each leader gets one fetch at a time, covering all partitions
 //! followed from it.
 //!
-//! A session begins with a full fetch that lists every partition, and `told` records what the leader was
+//! A session begins with a full fetch that lists every partition, and `last_sent` records what the leader was
 //! sent. Later fetches list only the partitions that differ from that: the log grew or was truncated, the
 //! leader epoch changed, or the partition was added, removed or paused after an error. These are added to
 //! `changed` as it happens, so the cost of a fetch is proportional to what changed.
@@ -43,8 +43,8 @@ pub(crate) struct SentFetch {
 /// - `turns` holds every partition followed from it, in the order in which they should be served. A full
 ///   fetch lists them in this order.
 /// - No fetch is sent while `resume` is set.
-/// - During a session, each partition whose state differs from `told` is either in `changed`, or in `paused`
-///   and absent from `told`.
+/// - During a session, each partition whose state differs from `last_sent` is either in `changed`, or in `paused`
+///   and absent from `last_sent`.
 #[derive(Debug)]
 struct Fetcher {
     turns: BTreeMap<u64, TopicPartition>,
@@ -54,7 +54,7 @@ struct Fetcher {
     session: FetchSession,
     /// The broker epoch in which the session began.
     broker_epoch: i64,
-    told: BTreeMap<TopicPartition, SentFetch>,
+    last_sent: BTreeMap<TopicPartition, SentFetch>,
     /// Partitions that may have to be sent to the leader again.
     changed: BTreeSet<TopicPartition>,
     /// Partitions that are not fetched until the given time.
@@ -87,7 +87,7 @@ impl Default for Fetcher {
             resume: None,
             session: FetchSession::NEW,
             broker_epoch: -1,
-            told: BTreeMap::new(),
+            last_sent: BTreeMap::new(),
             changed: BTreeSet::new(),
             paused: BTreeSet::new(),
         }
@@ -137,7 +137,7 @@ impl Fetchers {
     /// Marks a partition as changed if its state differs from what this leader was sent.
     pub(crate) fn note(&mut self, leader: NodeId, partition: TopicPartition, stands: &SentFetch) {
         if let Some(fetcher) = self.by_leader.get_mut(&leader)
-            && fetcher.told.get(&partition) != Some(stands)
+            && fetcher.last_sent.get(&partition) != Some(stands)
         {
             fetcher.changed.insert(partition);
         }
@@ -146,7 +146,7 @@ impl Fetchers {
     /// Forces a partition to be sent to this leader again.
     pub(crate) fn tell_again(&mut self, leader: NodeId, partition: TopicPartition) {
         if let Some(fetcher) = self.by_leader.get_mut(&leader) {
-            if let Some(told) = fetcher.told.get_mut(&partition) {
+            if let Some(told) = fetcher.last_sent.get_mut(&partition) {
                 // No fetch has this offset, so it differs from any real state.
                 told.fetch.offset = -1;
             }
@@ -192,7 +192,7 @@ impl Fetchers {
         }
         let changed = std::mem::take(&mut fetcher.changed);
         let partitions = if fetcher.session.is_full() {
-            fetcher.told.clear();
+            fetcher.last_sent.clear();
             fetcher.turns.values().copied().collect()
         } else {
             changed.into_iter().collect()
@@ -210,18 +210,18 @@ impl Fetchers {
     ) -> bool {
         let Some(fetcher) = self.by_leader.get_mut(&leader) else { return false };
         match stands {
-            Some(stands) => fetcher.told.insert(partition, stands) != Some(stands),
-            None => fetcher.told.remove(&partition).is_some(),
+            Some(stands) => fetcher.last_sent.insert(partition, stands) != Some(stands),
+            None => fetcher.last_sent.remove(&partition).is_some(),
         }
     }
 
     /// The state last sent to the leader for a partition.
-    pub(crate) fn told(&self, leader: NodeId, partition: TopicPartition) -> Option<SentFetch> {
-        self.by_leader.get(&leader)?.told.get(&partition).copied()
+    pub(crate) fn last_sent(&self, leader: NodeId, partition: TopicPartition) -> Option<SentFetch> {
+        self.by_leader.get(&leader)?.last_sent.get(&partition).copied()
     }
 
     /// Records a fetch in flight to this leader, with its correlation id.
-    pub(crate) fn asked(&mut self, leader: NodeId, correlation: u64) {
+    pub(crate) fn record_in_flight(&mut self, leader: NodeId, correlation: u64) {
         self.by_leader.entry(leader).or_default().outstanding = Some(correlation);
     }
 
@@ -237,7 +237,7 @@ impl Fetchers {
 
     /// Whether the session with this leader has any partitions.
     pub(crate) fn asks_for_any(&self, leader: NodeId) -> bool {
-        self.by_leader.get(&leader).is_some_and(|fetcher| !fetcher.told.is_empty())
+        self.by_leader.get(&leader).is_some_and(|fetcher| !fetcher.last_sent.is_empty())
     }
 
     /// Records that the fetch from this leader is no longer in flight.
@@ -257,7 +257,7 @@ impl Fetchers {
     pub(crate) fn answered(&mut self, leader: NodeId, id: i32) {
         let Some(fetcher) = self.by_leader.get_mut(&leader) else { return };
         fetcher.session = match fetcher.session {
-            asked if asked.is_full() && id != 0 => FetchSession::begun(id),
+            asked if asked.is_full() && id != 0 => FetchSession::first_incremental(id),
             asked if !asked.is_full() && id == asked.id => asked.next(),
             _ => FetchSession::NEW,
         };
@@ -292,7 +292,7 @@ impl Fetchers {
     }
 
     /// Ends a leader's pause early, because this partition's problem may be resolved.
-    pub(crate) fn hurry(&mut self, leader: NodeId, partition: TopicPartition, ports: &mut Ports) {
+    pub(crate) fn expedite(&mut self, leader: NodeId, partition: TopicPartition, ports: &mut Ports) {
         if let Some(fetcher) = self.by_leader.get_mut(&leader) {
             fetcher.changed.insert(partition);
             ports.timers.arm(Timer::Fetcher(leader), &mut fetcher.resume, None);

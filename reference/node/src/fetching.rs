@@ -362,7 +362,7 @@ fn available<D: Disk>(
 
 /// Answers a fetch.
 fn answer(ports: &mut Ports, reading: &DelayedFetch, answers: Vec<FetchedPartition>) {
-    match reading.asker {
+    match reading.requester {
         Requester::Peer => {
             let answers = answers.into_iter().map(|part| (part.partition, part.answer, part.records));
             let fetched = ReplicaFetched { session: 0, answers: answers.collect() };
@@ -425,7 +425,7 @@ pub(crate) fn of_replica(token: Token, from: NodeId, fetch: &ReplicaFetch) -> (D
     };
     let reading = DelayedFetch {
         token,
-        asker: Requester::Peer,
+        requester: Requester::Peer,
         reader: Reader::Replica { id: from, broker_epoch: fetch.broker_epoch },
         leaders_only: true,
         partitions: fetch.partitions.iter().map(part).collect(),
@@ -443,6 +443,6 @@ pub(crate) fn of_client(token: Token, fetch: Fetch) -> (DelayedFetch, u32) {
         FetchReader::Debug => (Reader::Debug, false),
     };
     let Fetch { max_wait_ms, min_bytes, max_bytes, partitions, .. } = fetch;
-    let asker = Requester::Client;
-    (DelayedFetch { token, asker, reader, leaders_only, partitions, min_bytes, max_bytes }, max_wait_ms)
+    let requester = Requester::Client;
+    (DelayedFetch { token, requester, reader, leaders_only, partitions, min_bytes, max_bytes }, max_wait_ms)
 }

@@ -65,7 +65,7 @@ impl<D: Disk> Broker<D> {
         // The time that the leader may hold the fetch does not count towards the timeout.
         let patience = config.replica_socket_timeout + wait;
         let correlation = ports.send(leader, PeerRequest::Fetch(request), RequestContext::Fetch, patience);
-        self.fetchers.asked(leader, correlation);
+        self.fetchers.record_in_flight(leader, correlation);
     }
 
     /// Returns a partition's state to send to a leader, or `None` if it is paused or not followed from that
@@ -106,10 +106,10 @@ impl<D: Disk> Broker<D> {
         self.fetchers.answered(leader, session);
         for answer in answers {
             let id = answer.0;
-            match self.fetchers.told(leader, id) {
+            match self.fetchers.last_sent(leader, id) {
                 Some(told) => self.take(ports, config, leader, &told.fetch, answer)?,
                 None => {
-                    let what = store::told(leader, id.topic, id.partition);
+                    let what = store::describe_response(leader, id.topic, id.partition);
                     ports.report_invalid(format_args!("{what}: it was not requested"));
                     self.fetchers.begin_anew(leader);
                     self.fetchers.pause(leader, ports.now + config.replica_fetch_backoff, ports);
@@ -147,7 +147,7 @@ impl<D: Disk> Broker<D> {
         match records::check_replicated_after(&bytes, after, fetched.leader_epoch, is_empty, gaps_to) {
             Ok(extents) => fetched.records = extents,
             Err(why) => {
-                let what = store::told(leader, id.topic, id.partition);
+                let what = store::describe_response(leader, id.topic, id.partition);
                 ports.report_invalid(format_args!("{what}: {why}"));
                 self.pause_partition(leader, id, retry);
                 return Ok(());
@@ -199,7 +199,7 @@ impl<D: Disk> Broker<D> {
         }
         self.apply_fetched(ports, leader, &fetch, (id, fetched, Bytes::new()))?;
         if let Some(turn) = self.replicas.get(&id).and_then(|replica| replica.turn) {
-            self.fetchers.hurry(turn.leader, id, ports);
+            self.fetchers.expedite(turn.leader, id, ports);
         }
         Ok(())
     }

@@ -28,7 +28,7 @@ struct SessionResponses {
 
 /// The current response for one partition.
 struct Part {
-    asked: FetchPartition,
+    request: FetchPartition,
     seen: FetchedPartition,
     /// See [`fetching::estimate`].
     estimate: u64,
@@ -67,7 +67,7 @@ impl<D: Disk> Broker<D> {
         self.note_starts(ports, image, follower, fetch);
         let looked = self.look_at_line(ports, image, follower)?;
         let reader = Reader::Replica { id: follower, broker_epoch: fetch.broker_epoch };
-        let asked = looked.parts.iter().map(|part| (&part.asked, part.estimate));
+        let asked = looked.parts.iter().map(|part| (&part.request, part.estimate));
         let enough = looked.says
             || looked.bytes >= u64::from(fetch.min_bytes)
             || looked.bytes > 0 && self.holds_minimum(reader, asked, fetch.min_bytes)?;
@@ -83,7 +83,7 @@ impl<D: Disk> Broker<D> {
                 available.insert(id, seen.records.len() as u64);
             }
             self.watch(follower, id);
-            if settled && !self.sessions.is_news(follower, id, &seen.answer) {
+            if settled && !self.sessions.differs_from_last(follower, id, &seen.answer) {
                 self.sessions.leave_line(follower, id);
             }
         }
@@ -94,7 +94,7 @@ impl<D: Disk> Broker<D> {
 
     /// Rechecks a follower's waiting fetch after a partition changed, and responds if there is enough to
     /// send.
-    pub(crate) fn stirred(
+    pub(crate) fn on_partition_changed(
         &mut self,
         ports: &mut Ports,
         image: &Image,
@@ -160,7 +160,7 @@ impl<D: Disk> Broker<D> {
             looked.bytes += seen.records.len() as u64;
             let estimate = fetching::estimate(&part, &seen, end, seen.records.len());
             looked.parts.push(Part {
-                asked: part,
+                request: part,
                 seen,
                 estimate,
                 settled: in_isr && !says && end.is_none(),
@@ -168,7 +168,7 @@ impl<D: Disk> Broker<D> {
         }
         if !room.reads.is_empty() {
             // A read is kept until the follower has moved on, since this response may not be sent.
-            for Part { asked, .. } in looked.parts.iter().filter(|part| !part.settled) {
+            for Part { request: asked, .. } in looked.parts.iter().filter(|part| !part.settled) {
                 unsent.extend(room.reads.remove_entry(&(asked.partition, asked.fetch.offset)));
             }
         }
@@ -195,7 +195,7 @@ impl<D: Disk> Broker<D> {
                 self.sessions.put_last(follower, id);
             }
             let says = answer.error.is_some() || answer.diverging.is_some() || !records.is_empty();
-            if says || self.sessions.is_news(follower, id, &answer) {
+            if says || self.sessions.differs_from_last(follower, id, &answer) {
                 self.sessions.said(follower, id, &answer);
                 answers.push((id, answer, records));
             }

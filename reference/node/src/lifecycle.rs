@@ -63,11 +63,11 @@ pub(crate) struct Lifecycle {
     /// clean, and otherwise -1.
     newest: i64,
     state: State,
-    standing: BrokerStatus,
+    status: BrokerStatus,
     caught_up: bool,
     attempt: u64,
     open: bool,
-    hurried: bool,
+    is_expedited: bool,
     armed: Option<Instant>,
     shut_down: Option<Instant>,
     /// Whether it was told to stop while registering.
@@ -92,11 +92,11 @@ impl Lifecycle {
             incarnation,
             newest: previous_broker_epoch,
             state: State::Registering,
-            standing: BrokerStatus { caught_up: false, fenced: true, should_shut_down: false },
+            status: BrokerStatus { caught_up: false, fenced: true, should_shut_down: false },
             caught_up: false,
             attempt: 0,
             open: false,
-            hurried: false,
+            is_expedited: false,
             armed: None,
             shut_down: None,
             leaves_when_registered: false,
@@ -105,7 +105,7 @@ impl Lifecycle {
             heartbeat_interval: config.broker_heartbeat_interval,
             backoff: config.broker_registration_backoff,
         };
-        lifecycle.hurry(ports);
+        lifecycle.expedite(ports);
         lifecycle
     }
 
@@ -129,7 +129,7 @@ impl Lifecycle {
 
     /// Whether the broker is fenced, according to the controller's last response.
     pub(crate) fn fenced(&self) -> bool {
-        self.standing.fenced
+        self.status.fenced
     }
 
     /// Whether the broker has left, or stopped before registering.
@@ -140,7 +140,7 @@ impl Lifecycle {
     /// Sets whether the broker has applied its own registration.
     pub(crate) fn set_caught_up(&mut self, ports: &mut Ports, caught_up: bool) {
         if caught_up && !self.caught_up {
-            self.hurry(ports);
+            self.expedite(ports);
         }
         self.caught_up = caught_up;
     }
@@ -152,7 +152,7 @@ impl Lifecycle {
             State::Registering => self.leaves_when_registered = true,
             State::Registered { broker_epoch } => {
                 self.state = State::Leaving { broker_epoch };
-                self.hurry(ports);
+                self.expedite(ports);
             }
             State::Leaving { .. } | State::Left => return,
         }
@@ -161,7 +161,7 @@ impl Lifecycle {
     }
 
     /// Handles the timeout of [`Lifecycle::leave`].
-    pub(crate) fn lose_patience(&mut self, ports: &mut Ports) {
+    pub(crate) fn on_shutdown_timeout(&mut self, ports: &mut Ports) {
         self.shut_down = None;
         self.depart(ports);
     }
@@ -185,7 +185,7 @@ impl Lifecycle {
         }
         ports.timers.arm(Timer::Lifecycle, &mut self.armed, None);
         self.open = true;
-        self.hurried = false;
+        self.is_expedited = false;
         self.attempt += 1;
         let Some(broker_epoch) = self.broker_epoch() else {
             let register = RegisterBroker {
@@ -255,12 +255,12 @@ impl Lifecycle {
             return;
         }
         match answer {
-            Ok(standing) => {
-                self.standing = standing;
+            Ok(status) => {
+                self.status = status;
                 self.heard = Some(ports.now);
                 self.reported = None;
                 match self.state {
-                    State::Leaving { .. } if standing.should_shut_down => self.depart(ports),
+                    State::Leaving { .. } if status.should_shut_down => self.depart(ports),
                     // It is only waiting for leaderships to move, which happens soon.
                     State::Leaving { .. } => self.pause(ports, self.backoff),
                     _ => self.pause(ports, self.heartbeat_interval),
@@ -275,7 +275,7 @@ impl Lifecycle {
                     return self.depart(ports);
                 }
                 self.state = State::Registering;
-                self.standing.fenced = true;
+                self.status.fenced = true;
                 self.caught_up = false;
                 self.pause(ports, Duration::ZERO);
             }
@@ -287,9 +287,9 @@ impl Lifecycle {
     }
 
     /// Makes the next attempt due now, or as soon as the one in flight is answered.
-    pub(crate) fn hurry(&mut self, ports: &mut Ports) {
+    pub(crate) fn expedite(&mut self, ports: &mut Ports) {
         if self.open {
-            self.hurried = true;
+            self.is_expedited = true;
         } else {
             self.pause(ports, Duration::ZERO);
         }
@@ -304,7 +304,7 @@ impl Lifecycle {
     }
 
     fn pause(&mut self, ports: &mut Ports, pause: Duration) {
-        let deadline = Some(if self.hurried { ports.now } else { ports.now + pause });
+        let deadline = Some(if self.is_expedited { ports.now } else { ports.now + pause });
         ports.timers.arm(Timer::Lifecycle, &mut self.armed, deadline);
     }
 

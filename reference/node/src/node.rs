@@ -154,7 +154,7 @@ impl<D: Disk> Node<D> {
             Input::Request { token, from, request } => self.take_request(token, from, request),
             Input::Response { correlation, response } => self.take_response(correlation, response),
             Input::Failed { correlation } => match self.ports.settle(correlation) {
-                Some(sent) => self.unanswered(correlation, sent.to, sent.asked),
+                Some(sent) => self.unanswered(correlation, sent.to, sent.context),
                 None => Ok(()),
             },
             Input::Client { token, request } => self.take_client(token, request),
@@ -168,7 +168,7 @@ impl<D: Disk> Node<D> {
                 }
                 Ok(())
             }
-            Input::Told(told) => self.take_told(&told),
+            Input::Told(told) => self.apply_metadata_update(&told),
             Input::Flush(LogId::Metadata) => {
                 self.metadata.quorum.flush(self.ports.now)?;
                 self.drain_quorum()
@@ -203,7 +203,7 @@ impl<D: Disk> Node<D> {
             }
             PeerRequest::Fetch(mut fetch) => {
                 if self.config.zookeeper {
-                    crate::zookeeper_metadata::of_stranger(&mut fetch);
+                    crate::zookeeper_metadata::normalize_fetch(&mut fetch);
                 }
                 let (ports, image) = (&mut self.ports, &self.metadata.image);
                 let Some(broker) = &mut self.broker else {
@@ -218,7 +218,7 @@ impl<D: Disk> Node<D> {
 
     fn take_response(&mut self, correlation: u64, response: PeerResponse) -> Result<(), Fatal> {
         let Some(sent) = self.ports.settle(correlation) else { return Ok(()) };
-        match (sent.asked, response) {
+        match (sent.context, response) {
             (RequestContext::Quorum(asked), PeerResponse::Quorum(response, bytes)) => {
                 if let (Some(control), quorum::Response::Fetch(fetched)) = (&mut self.control, &response)
                     && fetched.error.is_none()
@@ -318,7 +318,7 @@ impl<D: Disk> Node<D> {
         match timer {
             Timer::Request(correlation) => {
                 let Some(sent) = self.ports.give_up(correlation) else { return Ok(()) };
-                return self.unanswered(correlation, sent.to, sent.asked);
+                return self.unanswered(correlation, sent.to, sent.context);
             }
             Timer::Checkpoint => {
                 self.checkpoint_armed = None;
@@ -347,7 +347,7 @@ impl<D: Disk> Node<D> {
             Timer::Fetcher(leader) => broker.fetchers.resume(leader),
             Timer::Make => broker.make_more(),
             Timer::Lifecycle => broker.lifecycle.run_out(),
-            Timer::ShutDown => broker.lifecycle.lose_patience(&mut self.ports),
+            Timer::ShutDown => broker.lifecycle.on_shutdown_timeout(&mut self.ports),
         }
         Ok(())
     }
@@ -395,8 +395,8 @@ impl<D: Disk> Node<D> {
             broker.wake(&mut self.ports, &self.config, image, token, by)?;
             busy = true;
         }
-        while let Some((follower, id)) = broker.sessions.next_stirred() {
-            broker.stirred(&mut self.ports, image, follower, id)?;
+        while let Some((follower, id)) = broker.sessions.next_changed() {
+            broker.on_partition_changed(&mut self.ports, image, follower, id)?;
             busy = true;
         }
         for token in std::mem::take(&mut broker.overdue) {
@@ -423,7 +423,7 @@ impl<D: Disk> Node<D> {
                     let patience = self.config.controlled_shutdown_timeout;
                     broker.lifecycle.leave(&mut self.ports, patience);
                 }
-                Phase::Leaving => broker.lifecycle.lose_patience(&mut self.ports),
+                Phase::Leaving => broker.lifecycle.on_shutdown_timeout(&mut self.ports),
                 Phase::Stopped => {}
             }
         }

@@ -29,7 +29,7 @@ pub(crate) struct Sent {
     /// The recipient.
     pub(crate) to: NodeId,
     /// The request's context.
-    pub(crate) asked: RequestContext,
+    pub(crate) context: RequestContext,
     deadline: Option<Instant>,
 }
 
@@ -108,7 +108,7 @@ impl Ports {
         let correlation = self.correlation;
         let mut deadline = None;
         self.timers.arm(Timer::Request(correlation), &mut deadline, Some(self.now + patience));
-        self.outstanding.insert(correlation, Sent { to, asked, deadline });
+        self.outstanding.insert(correlation, Sent { to, context: asked, deadline });
         self.emit(Output::Send { to, correlation, request });
         correlation
     }

@@ -124,7 +124,7 @@ impl<D: Disk> Broker<D> {
         }
         if was_behind == self.behind.is_empty() {
             self.lifecycle.set_caught_up(ports, caught_up && self.behind.is_empty());
-            self.lifecycle.hurry(ports);
+            self.lifecycle.expedite(ports);
         }
     }
 
@@ -270,7 +270,7 @@ impl<D: Disk> Broker<D> {
             && replica.paused.take().is_some()
             && let Some(turn) = replica.turn
         {
-            self.fetchers.hurry(turn.leader, id, ports);
+            self.fetchers.expedite(turn.leader, id, ports);
         }
         Ok(())
     }

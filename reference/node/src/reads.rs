@@ -124,7 +124,7 @@ impl<D: Disk> Node<D> {
                 }
                 None => {}
             },
-            Some(Owner::Session(follower, id)) => broker.sessions.stir(follower, id),
+            Some(Owner::Session(follower, id)) => broker.sessions.mark_changed(follower, id),
             Some(Owner::Truncation(id)) => broker.resume_truncation(ports, id, read.number())?,
             None => cleaner.has_read(ports),
         }

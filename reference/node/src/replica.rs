@@ -52,7 +52,7 @@ pub(crate) struct Replica<D: Disk> {
     /// Followers that have this partition in their session and were fully caught up as of `moved`.
     watchers: Vec<NodeId>,
     flush_armed: Option<Instant>,
-    flush_asked: bool,
+    flush_requested: bool,
 }
 
 /// The replica state whose changes followers may need to hear about.
@@ -113,7 +113,7 @@ impl<D: Disk> Replica<D> {
             armed: None,
             cleaner_paused: None,
             flush_armed: None,
-            flush_asked: false,
+            flush_requested: false,
         }
     }
 
@@ -153,7 +153,7 @@ impl<D: Disk> Replica<D> {
         if ports.awaiting.is_on {
             self.await_disk(id, fetchers, ports);
         }
-        self.stir(id, sessions);
+        self.mark_changed(id, sessions);
         let deadline = self.core.deadline();
         ports.timers.arm(Timer::Partition(id), &mut self.armed, deadline);
         let position = self.core.position();
@@ -183,7 +183,7 @@ impl<D: Disk> Replica<D> {
             ports.awaiting.moved.insert(id);
         }
         if let Some(turn) = self.turn.filter(|_| !could_fetch && self.may_fetch()) {
-            fetchers.hurry(turn.leader, id, ports);
+            fetchers.expedite(turn.leader, id, ports);
         }
     }
 
@@ -205,7 +205,7 @@ impl<D: Disk> Replica<D> {
     }
 
     /// Notifies the watchers, once, if anything changed that they may need to hear about.
-    fn stir(&mut self, id: TopicPartition, sessions: &mut Sessions) {
+    fn mark_changed(&mut self, id: TopicPartition, sessions: &mut Sessions) {
         let moved = Moved::of(&self.core);
         if moved == self.moved {
             return;
@@ -216,7 +216,7 @@ impl<D: Disk> Replica<D> {
             if let Some(used) = sessions.used(follower) {
                 self.core.followed_until(follower, used);
             }
-            sessions.stir(follower, id);
+            sessions.mark_changed(follower, id);
         }
     }
 
@@ -284,8 +284,8 @@ impl<D: Disk> Replica<D> {
 
     /// Requests a flush unless one is already pending.
     fn ask_flush(&mut self, id: TopicPartition, ports: &mut Ports) {
-        if !self.flush_asked {
-            self.flush_asked = true;
+        if !self.flush_requested {
+            self.flush_requested = true;
             ports.flush(LogId::Partition(id));
         }
     }
@@ -295,7 +295,7 @@ impl<D: Disk> Replica<D> {
         let flusher = self.log.flusher();
         let flusher = flusher
             .map_err(|error| Fatal::new(format!("flushing {}-{}", self.topic, id.partition), error))?;
-        self.flush_asked &= flusher.is_some();
+        self.flush_requested &= flusher.is_some();
         Ok(flusher)
     }
 
@@ -306,7 +306,7 @@ impl<D: Disk> Replica<D> {
         flushed: Flushed,
         ports: &mut Ports,
     ) -> Result<(), Fatal> {
-        self.flush_asked = false;
+        self.flush_requested = false;
         let flushed = self.log.flushed(flushed);
         let through = flushed
             .map_err(|error| Fatal::new(format!("flushing {}-{}", self.topic, id.partition), error))?;
@@ -318,7 +318,7 @@ impl<D: Disk> Replica<D> {
 
     /// Flushes the log.
     pub(crate) fn flush(&mut self, id: TopicPartition) -> Result<(), Fatal> {
-        self.flush_asked = false;
+        self.flush_requested = false;
         let flushed = self.log.flush();
         let through = flushed
             .map_err(|error| Fatal::new(format!("flushing {}-{}", self.topic, id.partition), error))?;

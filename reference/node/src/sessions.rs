@@ -121,7 +121,7 @@ pub(crate) struct Sessions {
     by_follower: BTreeMap<NodeId, Session>,
     by_token: BTreeMap<Token, NodeId>,
     /// Partitions that changed while a fetch was waiting.
-    stirred: Vec<(NodeId, TopicPartition)>,
+    changed: Vec<(NodeId, TopicPartition)>,
 }
 
 /// The fetch parameters of a queued partition.
@@ -219,7 +219,7 @@ impl Sessions {
         ports: &mut Ports,
     ) -> Option<Token> {
         let waited = self.end(follower, ports);
-        let mut session = Session::new(FetchSession::begun(id), fetch.broker_epoch, ports.now);
+        let mut session = Session::new(FetchSession::first_incremental(id), fetch.broker_epoch, ports.now);
         session.take(fetch);
         self.by_follower.insert(follower, session);
         waited
@@ -295,18 +295,18 @@ impl Sessions {
     // ---- the queue ----
 
     /// Queues a watched partition that has changed.
-    pub(crate) fn stir(&mut self, follower: NodeId, partition: TopicPartition) {
+    pub(crate) fn mark_changed(&mut self, follower: NodeId, partition: TopicPartition) {
         if let Some(session) = self.by_follower.get_mut(&follower) {
             session.put_in_line(partition);
             if session.waiting.is_some() {
-                self.stirred.push((follower, partition));
+                self.changed.push((follower, partition));
             }
         }
     }
 
     /// Pops a partition that changed while a fetch was waiting.
-    pub(crate) fn next_stirred(&mut self) -> Option<(NodeId, TopicPartition)> {
-        self.stirred.pop()
+    pub(crate) fn next_changed(&mut self) -> Option<(NodeId, TopicPartition)> {
+        self.changed.pop()
     }
 
     /// The next queued partition after position `behind`.
@@ -324,7 +324,7 @@ impl Sessions {
     }
 
     /// Whether a response without records differs from the last one sent.
-    pub(crate) fn is_news(
+    pub(crate) fn differs_from_last(
         &self,
         follower: NodeId,
         partition: TopicPartition,

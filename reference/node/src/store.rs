@@ -70,7 +70,7 @@ impl From<LogError> for OpenError {
                 OpenError { place: damage.file, message }
             }
             LogError::Io { file, doing, error } => {
-                let message = format!("could not {doing}: {error}. {}", highwater_log::cure(&error));
+                let message = format!("could not {doing}: {error}. {}", highwater_log::advice(&error));
                 OpenError { place: file, message }
             }
             error => OpenError { place: "the data directory".to_owned(), message: error.to_string() },
@@ -297,6 +297,6 @@ fn apply(loaded: &mut Loaded, record: &Record<'_>) -> Result<(), String> {
 }
 
 /// Describes a leader's response for a partition in human-readable form.
-pub(crate) fn told(leader: NodeId, topic: Uuid, partition: i32) -> String {
+pub(crate) fn describe_response(leader: NodeId, topic: Uuid, partition: i32) -> String {
     format!("the response from {leader} for partition {partition} of {}", uuid::format(topic))
 }

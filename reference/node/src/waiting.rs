@@ -22,7 +22,7 @@ pub(crate) enum Requester {
 #[derive(Debug)]
 pub(crate) struct DelayedFetch {
     pub(crate) token: Token,
-    pub(crate) asker: Requester,
+    pub(crate) requester: Requester,
     pub(crate) reader: Reader,
     /// Whether only leaders may return records.
     pub(crate) leaders_only: bool,
@@ -98,7 +98,7 @@ impl WaitingFetches {
     /// The follower fetches waiting on this partition.
     pub(crate) fn of_followers(&self, id: TopicPartition) -> impl Iterator<Item = Token> {
         let concerned = move |reading: &DelayedFetch| {
-            reading.asker == Requester::Peer && reading.partitions.iter().any(|part| part.partition == id)
+            reading.requester == Requester::Peer && reading.partitions.iter().any(|part| part.partition == id)
         };
         self.fetches
             .values()

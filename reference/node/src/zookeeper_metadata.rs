@@ -34,7 +34,7 @@ pub const ELECTED: NodeId = NodeId(-1);
 
 impl<D: Disk> Node<D> {
     /// Applies a controller's update.
-    pub(crate) fn take_told(&mut self, told: &MetadataUpdate) -> Result<(), Fatal> {
+    pub(crate) fn apply_metadata_update(&mut self, told: &MetadataUpdate) -> Result<(), Fatal> {
         if !self.config.zookeeper {
             return Err(Fatal::new(
                 "the driver supplied metadata",
@@ -130,7 +130,7 @@ impl<D: Disk> Node<D> {
 }
 
 /// Normalizes a follower's fetch, which may come from a Kafka broker, so that it can be served.
-pub(crate) fn of_stranger(fetch: &mut ReplicaFetch) {
+pub(crate) fn normalize_fetch(fetch: &mut ReplicaFetch) {
     // There is nothing to compare it with.
     fetch.broker_epoch = -1;
     for partition in &mut fetch.partitions {

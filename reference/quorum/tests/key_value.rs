@@ -10,7 +10,7 @@ use std::thread::yield_now;
 use std::time::{Duration, Instant};
 
 /// The time limit for the whole test.
-const PATIENCE: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The time limit for one response.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
@@ -41,7 +41,7 @@ struct Cluster {
 impl Cluster {
     fn start() -> Self {
         let directory = tempfile::tempdir().expect("a directory");
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         let mut cluster = Self { directory, processes: BTreeMap::new(), deadline, leader: 1 };
         for id in IDS {
             let formatted = cluster.command("format", id).status().expect("the example runs");
@@ -69,7 +69,7 @@ impl Cluster {
     }
 
     fn in_time(&self) {
-        assert!(Instant::now() < self.deadline, "not done within {PATIENCE:?}");
+        assert!(Instant::now() < self.deadline, "not done within {WAIT_TIMEOUT:?}");
         yield_now();
     }
 

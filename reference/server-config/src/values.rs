@@ -18,7 +18,7 @@ pub(super) struct Values {
     pub(super) findings: Findings,
     set: BTreeMap<&'static str, (String, Place)>,
     /// Keys that were set to an invalid value.
-    spoilt: Vec<&'static str>,
+    invalid_keys: Vec<&'static str>,
     /// The keys of the hosted coordination server, without their prefix.
     pub(super) hosted: Vec<(Place, String, String)>,
 }
@@ -28,7 +28,7 @@ impl Values {
         let mut values = Self {
             findings: Findings::of(file),
             set: BTreeMap::new(),
-            spoilt: Vec::new(),
+            invalid_keys: Vec::new(),
             hosted: Vec::new(),
         };
         let mut lines = values.findings.last_values(bytes, overrides, |key| key);
@@ -48,7 +48,7 @@ impl Values {
                 _ => match providers.resolve(&value) {
                     Ok(value) => values.take(place, &name, value.trim()),
                     Err(why) => {
-                        values.spoilt.extend(key.map(|key| key.name));
+                        values.invalid_keys.extend(key.map(|key| key.name));
                         let cure = "Correct the reference, or write the value directly.";
                         values.findings.fault(place, &name, why, "a reference that can be resolved", cure);
                     }
@@ -69,10 +69,10 @@ impl Values {
         }
         let Some(key) = table::find(name) else { return self.take_unknown(place, name) };
         if !key.kind.takes(value) {
-            self.spoilt.push(key.name);
+            self.invalid_keys.push(key.name);
             let (cure, found) = match key.kind {
                 Kind::Password => ("Correct it, or remove it.".to_owned(), "a secret".to_owned()),
-                _ => (default_cure(key), shown(value)),
+                _ => (default_advice(key), shown(value)),
             };
             return self.findings.fault(place, name, found, key.kind.expected(), cure);
         }
@@ -82,7 +82,7 @@ impl Values {
         };
         match key.support {
             Support::OnlyDefault(cure) if !is_default => {
-                self.spoilt.push(key.name);
+                self.invalid_keys.push(key.name);
                 let found = if key.kind == Kind::Password { "a secret".to_owned() } else { shown(value) };
                 let expected = match key.default {
                     None | Some("") => "no value".to_owned(),
@@ -141,7 +141,7 @@ impl Values {
 
     /// Whether this key is set, even if to an invalid value.
     pub(super) fn is_tried(&self, key: &str) -> bool {
-        self.set.contains_key(key) || self.spoilt.contains(&key)
+        self.set.contains_key(key) || self.invalid_keys.contains(&key)
     }
 
     /// The value this key is set to.
@@ -190,7 +190,7 @@ impl Values {
     pub(super) fn milliseconds(&mut self, key: &'static str, least: i64) -> Duration {
         let number = self.number(key);
         if number < least {
-            let cure = table::find(key).map(default_cure).unwrap_or_default();
+            let cure = table::find(key).map(default_advice).unwrap_or_default();
             self.refuse(key, number.to_string(), format!("{least} ms or more"), cure);
         }
         Duration::from_millis(u64::try_from(number).unwrap_or_default())
@@ -208,7 +208,7 @@ impl Values {
 }
 
 /// The advice for an invalid value.
-fn default_cure(key: &table::Key) -> String {
+fn default_advice(key: &table::Key) -> String {
     match key.default {
         Some(default) if !default.is_empty() => {
             format!("Correct it, or remove it to use the default, {default}.")

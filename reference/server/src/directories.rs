@@ -68,7 +68,7 @@ pub(crate) fn format_if_new(directory: &Path, node_id: NodeId, cluster_id: &str)
     let told = |why: String| format!("{place}: {why}");
     std::fs::create_dir_all(directory).map_err(|error| told(error.to_string()))?;
     let disk = RealDisk::open(directory);
-    let disk = disk.map_err(|error| told(format!("{error}. {}", highwater_log::cure(&error))))?;
+    let disk = disk.map_err(|error| told(format!("{error}. {}", highwater_log::advice(&error))))?;
     if let Some(found) = meta_properties::load(&disk).map_err(|error| told(error.to_string()))? {
         if found.cluster_id == cluster_id {
             return Ok(());
@@ -97,7 +97,7 @@ fn open_one(directory: &Path) -> Result<(RealDisk, MetaProperties), String> {
         ));
     }
     let disk = RealDisk::open(directory)
-        .map_err(|error| format!("{place}: {error}. {}", highwater_log::cure(&error)))?;
+        .map_err(|error| format!("{place}: {error}. {}", highwater_log::advice(&error)))?;
     match meta_properties::load(&disk) {
         Ok(Some(identity)) => Ok((disk, identity)),
         Ok(None) => Err(format!("{place}: found nothing. {format}")),

@@ -414,7 +414,7 @@ async fn open_node(
 ) -> Result<(NodeTask, Option<zookeeper::Handle>), StartError> {
     let origin = Instant::now();
     let node_config = NodeConfig { clock_origin_ms: wall_ms(), ..node_config };
-    let speaker = SenderInfo {
+    let sender_info = SenderInfo {
         quorum: kafka::SenderInfo {
             cluster: node_config.cluster_id.clone().into(),
             name: format!("node-{}", node_config.node_id.0).into(),
@@ -431,7 +431,7 @@ async fn open_node(
         (config.inter_broker_listener.clone(), config.limits.connection_setup_timeout);
     let timeouts = node_config.clone();
     let peers = |node: NodeHandle| {
-        TcpPeers::new(node, speaker.clone(), &timeouts, inter_broker.clone(), setup, running.clone())
+        TcpPeers::new(node, sender_info.clone(), &timeouts, inter_broker.clone(), setup, running.clone())
     };
     let agent = client.map(|client| (client, zookeeper::Handle::new()));
     let handle = agent.as_ref().map(|(_, (handle, _))| handle.clone());

@@ -49,27 +49,27 @@ enum FaultScope {
     All,
 }
 
-const fn trouble(name: &'static str, faults: fn(&ClusterRoles) -> Vec<Fault>) -> FaultScenario {
+const fn fault_scenario(name: &'static str, faults: fn(&ClusterRoles) -> Vec<Fault>) -> FaultScenario {
     FaultScenario { name, faults, mischief: None, controllers: 3, timing: |_| {} }
 }
 
 const fn without_pre_votes(faults: fn(&ClusterRoles) -> Vec<Fault>) -> FaultScenario {
     FaultScenario {
         timing: |timing| timing.quorum_pre_vote = false,
-        ..trouble("the same, without pre-votes", faults)
+        ..fault_scenario("the same, without pre-votes", faults)
     }
 }
 
 /// The failure scenarios, in table order.
-pub const TROUBLES: &[FaultScenario] = &[
-    trouble("nothing", |_| Vec::new()),
-    FaultScenario { controllers: 1, ..trouble("nothing, with a single controller", |_| Vec::new()) },
-    trouble("the active controller is killed", |it| vec![killed(it.controller, 10)]),
+pub const FAULT_SCENARIOS: &[FaultScenario] = &[
+    fault_scenario("nothing", |_| Vec::new()),
+    FaultScenario { controllers: 1, ..fault_scenario("nothing, with a single controller", |_| Vec::new()) },
+    fault_scenario("the active controller is killed", |it| vec![killed(it.controller, 10)]),
     without_pre_votes(|it| vec![killed(it.controller, 10)]),
-    trouble("the active controller shuts down cleanly", |it| vec![stopped(it.controller, 10)]),
+    fault_scenario("the active controller shuts down cleanly", |it| vec![stopped(it.controller, 10)]),
     FaultScenario {
         controllers: 5,
-        ..trouble(
+        ..fault_scenario(
             "the active one of five controllers shuts down cleanly, and another is paused for 10 s",
             |it| {
                 let pause = Fault::Pause { node: it.voters[0], for_us: 10 * SECOND_US };
@@ -77,37 +77,37 @@ pub const TROUBLES: &[FaultScenario] = &[
             },
         )
     },
-    trouble("the active controller receives nothing for 10 s", |it| {
+    fault_scenario("the active controller receives nothing for 10 s", |it| {
         let (from, to) = (it.voters.clone(), vec![it.controller]);
         vec![Fault::Cut { from, to, both_ways: false, for_us: 10 * SECOND_US }]
     }),
-    trouble("a controller is cut off for 15 s, and misses that a follower is killed", cut_off),
+    fault_scenario("a controller is cut off for 15 s, and misses that a follower is killed", cut_off),
     without_pre_votes(cut_off),
-    trouble("only one of three controllers runs for 10 s", |it| {
+    fault_scenario("only one of three controllers runs for 10 s", |it| {
         vec![killed(it.controller, 10), killed(it.voters[0], 10)]
     }),
-    trouble("all controllers are killed, and restart after 1 s", all_controllers_killed),
+    fault_scenario("all controllers are killed, and restart after 1 s", all_controllers_killed),
     without_pre_votes(all_controllers_killed),
     FaultScenario {
         mischief: Some((MessageFaultKind::Lost, FaultScope::Controllers)),
-        ..trouble("1% of the messages between controllers are lost", |_| Vec::new())
+        ..fault_scenario("1% of the messages between controllers are lost", |_| Vec::new())
     },
-    trouble("the partition's leader is killed", |it| vec![killed(it.leader, 20)]),
-    trouble("the partition's leader shuts down cleanly", |it| vec![stopped(it.leader, 10)]),
-    trouble("a follower is killed", |it| vec![killed(it.followers[0], 20)]),
-    trouble("a follower cannot reach its leader for 40 s", |it| {
+    fault_scenario("the partition's leader is killed", |it| vec![killed(it.leader, 20)]),
+    fault_scenario("the partition's leader shuts down cleanly", |it| vec![stopped(it.leader, 10)]),
+    fault_scenario("a follower is killed", |it| vec![killed(it.followers[0], 20)]),
+    fault_scenario("a follower cannot reach its leader for 40 s", |it| {
         let (from, to) = (vec![it.followers[0]], vec![it.leader]);
         vec![Fault::Cut { from, to, both_ways: true, for_us: 40 * SECOND_US }]
     }),
     FaultScenario {
         timing: |timing| timing.replica_lag_time_max = 1_000,
-        ..trouble("a follower is paused for 3 s, `replica.lag.time.max.ms` is 1 s", |it| {
+        ..fault_scenario("a follower is paused for 3 s, `replica.lag.time.max.ms` is 1 s", |it| {
             vec![Fault::Pause { node: it.followers[0], for_us: 3 * SECOND_US }]
         })
     },
     FaultScenario {
         mischief: Some((MessageFaultKind::Broken, FaultScope::All)),
-        ..trouble("1% of the messages break their connection", |_| Vec::new())
+        ..fault_scenario("1% of the messages break their connection", |_| Vec::new())
     },
 ];
 
@@ -146,10 +146,10 @@ pub struct Row {
 /// The violation, and the trouble in which it occurred.
 pub fn measure(threads: usize) -> Result<Vec<Row>, (&'static str, Violation)> {
     let played = numbered(threads, |number| {
-        let trouble = TROUBLES.get(number as usize / WORLDS)?;
+        let trouble = FAULT_SCENARIOS.get(number as usize / WORLDS)?;
         Some(play(trouble, number % WORLDS as u64))
     });
-    let mut rows: Vec<Row> = TROUBLES.iter().map(|it| Row { name: it.name, seen: Vec::new() }).collect();
+    let mut rows: Vec<Row> = FAULT_SCENARIOS.iter().map(|it| Row { name: it.name, seen: Vec::new() }).collect();
     for (number, seen) in played {
         let row = &mut rows[number as usize / WORLDS];
         row.seen.push(seen.map_err(|violation| (row.name, violation))?);
@@ -238,9 +238,9 @@ fn spread(mut times_us: Vec<u64>) -> String {
     }
 }
 
-// The former name.
+// The former names.
 #[doc(hidden)]
-pub use FaultScenario as Trouble;
+pub use {FaultScenario as Trouble, FAULT_SCENARIOS as TROUBLES};
 
 #[cfg(test)]
 mod tests {
@@ -248,7 +248,7 @@ mod tests {
 
     /// Runs the first world of a trouble.
     fn seen(name: &str) -> Seen {
-        let trouble = TROUBLES.iter().find(|trouble| trouble.name == name).expect("a trouble");
+        let trouble = FAULT_SCENARIOS.iter().find(|trouble| trouble.name == name).expect("a trouble");
         play(trouble, 0).unwrap_or_else(|violation| panic!("{name}: {violation}"))
     }
 

@@ -208,7 +208,7 @@ impl Stage {
     /// See [`Stage::pass`].
     pub fn ask(&mut self, node: i32, request: ClientRequest, within: Duration) -> Result<Reply, Violation> {
         let Some(node) = self.world.up(node) else { return Ok(Reply::NobodyListens) };
-        let answer = self.act(|world| world.ask_as_guest(node, request, micros(within)))?;
+        let answer = self.act(|world| world.send_external_request(node, request, micros(within)))?;
         Ok(answer.map_or(Reply::Silence, |response| Reply::Answer(Box::new(response))))
     }
 

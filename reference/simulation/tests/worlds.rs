@@ -4,13 +4,13 @@ use highwater_simulation::report::Counts;
 use highwater_simulation::scenario::ScriptAction;
 use highwater_simulation::{Profile, Scenario, ScenarioOptions, UnknownFlaw, run, sweep};
 
-fn wishes() -> ScenarioOptions {
+fn scenario_options() -> ScenarioOptions {
     ScenarioOptions::default()
 }
 
 /// Runs `count` seeds, which must all pass.
 fn counts(profile: Option<Profile>, from: u64, count: u64) -> Counts {
-    let sweep = sweep(from, count, 2, &ScenarioOptions { profile, ..wishes() }, &|| true).expect("no flaw");
+    let sweep = sweep(from, count, 2, &ScenarioOptions { profile, ..scenario_options() }, &|| true).expect("no flaw");
     let failed = sweep.failed.map(|(seed, outcome)| (seed, outcome.place, outcome.violation));
     assert_eq!((failed, sweep.seeds), (None, count), "{profile:?}");
     sweep.counts
@@ -68,7 +68,7 @@ fn where_nothing_breaks_nobody_is_given_up() {
 #[test]
 fn same_seed_is_the_same_run() {
     for seed in [3, 17, 40] {
-        let scenario = Scenario::from_seed(seed, &wishes());
+        let scenario = Scenario::from_seed(seed, &scenario_options());
         let (one, other) = (run(&scenario, true).expect("runs"), run(&scenario, true).expect("runs"));
         assert_eq!(one.trace, other.trace, "seed {seed}");
         assert_eq!(one.counts, other.counts, "seed {seed}");
@@ -78,8 +78,8 @@ fn same_seed_is_the_same_run() {
 
 #[test]
 fn threads_change_nothing() {
-    let one = sweep(0, 16, 1, &wishes(), &|| true).expect("no flaw");
-    let three = sweep(0, 16, 3, &wishes(), &|| true).expect("no flaw");
+    let one = sweep(0, 16, 1, &scenario_options(), &|| true).expect("no flaw");
+    let three = sweep(0, 16, 3, &scenario_options(), &|| true).expect("no flaw");
     assert_eq!(one.counts, three.counts);
     assert_eq!(one.seeds, three.seeds);
 }
@@ -87,7 +87,7 @@ fn threads_change_nothing() {
 #[test]
 fn written_scenario_runs_as_the_drawn_one() {
     for seed in [5, 23, 31] {
-        let drawn = run(&Scenario::from_seed(seed, &wishes()), false).expect("runs");
+        let drawn = run(&Scenario::from_seed(seed, &scenario_options()), false).expect("runs");
         let written = Scenario { script: Some(drawn.script.clone()), ..drawn.scenario.clone() };
         let read = Scenario::from_json(&written.to_json()).expect("what was written can be read");
         assert_eq!(read, written);
@@ -98,7 +98,7 @@ fn written_scenario_runs_as_the_drawn_one() {
 
 #[test]
 fn scenario_of_another_version_is_refused() {
-    let scenario = Scenario::from_seed(1, &wishes());
+    let scenario = Scenario::from_seed(1, &scenario_options());
     let text = scenario.to_json().replacen("\"version\": 1", "\"version\": 9", 1);
     let refused = Scenario::from_json(&text).expect_err("another version");
     assert!(refused.contains("version 9") && refused.contains("version 1"), "{refused}");
@@ -110,7 +110,7 @@ fn scenario_of_another_version_is_refused() {
 #[test]
 fn swarm_turns_different_things_on() {
     let kinds = |seed: u64| {
-        let rates = Scenario::from_seed(seed, &wishes()).shape.rates;
+        let rates = Scenario::from_seed(seed, &scenario_options()).shape.rates;
         (rates.lost_permille > 0, rates.crash_every_ms > 0, rates.pause_every_ms > 0, rates.cut_every_ms > 0)
     };
     let distinct: std::collections::BTreeSet<_> = (0..200).map(kinds).collect();
@@ -138,7 +138,7 @@ fn crashes_without_loss_taint_nothing() {
 fn happenings_have_every_kind_of_fault() {
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..60 {
-        let outcome = run(&Scenario::from_seed(seed, &wishes()), false).expect("runs");
+        let outcome = run(&Scenario::from_seed(seed, &scenario_options()), false).expect("runs");
         for happening in outcome.script.happenings {
             let text = match happening.what {
                 ScriptAction::Fault(fault) => format!("{fault:?}"),
@@ -157,7 +157,7 @@ fn happenings_have_every_kind_of_fault() {
 #[cfg(feature = "flaws")]
 #[test]
 fn unknown_flaw_is_refused_with_those_that_there_are() {
-    let wishes = ScenarioOptions { flaw: Some("Z99".to_owned()), ..wishes() };
+    let wishes = ScenarioOptions { flaw: Some("Z99".to_owned()), ..scenario_options() };
     let refused = sweep(0, 1, 1, &wishes, &|| true).expect_err("no such flaw");
     assert_eq!(refused, UnknownFlaw::Id("Z99".to_owned()));
     assert!(refused.to_string().contains("A01"), "{refused}");
@@ -177,7 +177,7 @@ fn crashes_between_queued_disk_operations_lose_nothing() {
 fn no_step_waits_for_a_read_where_page_caches_keep_nothing() {
     let (mut counts, mut failed) = (Counts::default(), Vec::new());
     for seed in 0..40 {
-        let mut scenario = Scenario::from_seed(seed, &wishes());
+        let mut scenario = Scenario::from_seed(seed, &scenario_options());
         if scenario.shape.profile == Profile::Calm.name() {
             // Its deadlines leave no time for a disk.
             continue;

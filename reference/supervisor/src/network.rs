@@ -27,7 +27,7 @@ pub const OUTSIDE: &str = "10.77.0.254";
 const NO_ADDRESS: &str = "02:00:00:00:00:fe";
 
 /// How long to wait for a namespace to be created.
-const PATIENCE: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A bridge and one network namespace per node. Only one network exists at a time, and it ends with its
 /// holder processes.
@@ -171,7 +171,7 @@ impl Drop for Network {
 /// Waits until the holder is in its own namespace.
 fn wait_for(holder: u32) -> io::Result<()> {
     let namespace = |process: &str| fs::read_link(format!("/proc/{process}/ns/net")).ok();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while namespace(&holder.to_string()) == namespace("self") {
         if Instant::now() >= deadline {
             return Err(io::Error::other("unshare did not create a namespace"));

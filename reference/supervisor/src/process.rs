@@ -221,7 +221,7 @@ pub fn tail(log: &Path) -> io::Result<String> {
 pub(crate) mod tests {
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
     /// Scripts that each leave one `sleep` running.
     const WRAPPERS: [&str; 5] = [
@@ -233,7 +233,7 @@ pub(crate) mod tests {
     ];
 
     pub(crate) fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while !is_so() {
             assert!(Instant::now() < deadline, "in vain waited until {what}");
             std::thread::sleep(LOOK);
@@ -298,7 +298,7 @@ pub(crate) mod tests {
     fn stop_waits_for_the_daemon_and_tells_if_it_stays() {
         let (mut process, sleep) = sleeper("setsid sleep 600 &");
         process.signal(Signal::STOP).unwrap();
-        assert!(process.stop(Signal::TERM, PATIENCE).unwrap());
+        assert!(process.stop(Signal::TERM, WAIT_TIMEOUT).unwrap());
         assert!(!sleep.still_runs());
         let (mut deaf, sleep) = sleeper("trap '' TERM; sleep 600 &");
         assert!(!deaf.stop(Signal::TERM, Duration::from_millis(50)).unwrap());

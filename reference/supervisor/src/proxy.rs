@@ -241,14 +241,14 @@ mod tests {
     }
 
     /// The timeout for each test.
-    const PATIENCE: Duration = Duration::from_secs(10);
+    const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
     /// Long enough for anything in flight to arrive.
     const SILENCE: Duration = Duration::from_millis(100);
 
     fn run(test: impl Future<Output = io::Result<()>>) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        let done = runtime.block_on(async { timeout(PATIENCE, test).await });
+        let done = runtime.block_on(async { timeout(WAIT_TIMEOUT, test).await });
         done.expect("the test takes too long").expect("no error");
     }
 

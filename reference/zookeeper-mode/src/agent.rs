@@ -97,11 +97,11 @@ pub struct Agent {
     rng: Rng,
     now: Instant,
     session: Option<i64>,
-    asked: BTreeMap<u64, Purpose>,
+    pending: BTreeMap<u64, Purpose>,
     /// The broker's details, from its last registration request.
     broker: tree::Broker,
     registered: Option<i64>,
-    seat: ControllerOwner,
+    controller_owner: ControllerOwner,
     elected: Option<Elected>,
     subject: Subject,
     orders: VecDeque<(Option<Token>, Order)>,
@@ -124,10 +124,10 @@ impl Agent {
             rng: Rng::new(seed),
             now,
             session: None,
-            asked: BTreeMap::new(),
+            pending: BTreeMap::new(),
             broker: tree::Broker::default(),
             registered: None,
-            seat: ControllerOwner::Unknown,
+            controller_owner: ControllerOwner::Unknown,
             elected: None,
             subject: Subject::default(),
             orders: VecDeque::new(),
@@ -208,7 +208,7 @@ impl Agent {
 
     /// Drops all state that belongs to the session (zk-controller/session/2).
     fn expire(&mut self) {
-        for (_, purpose) in std::mem::take(&mut self.asked) {
+        for (_, purpose) in std::mem::take(&mut self.pending) {
             if let Purpose::Register(token) | Purpose::SeeRegistration(token) = purpose {
                 let refusal = not_registered("the ZooKeeper session has ended");
                 self.out.push(registration(token, Err(refusal)));
@@ -220,7 +220,7 @@ impl Agent {
     }
 
     fn resign(&mut self) {
-        self.seat = ControllerOwner::Unknown;
+        self.controller_owner = ControllerOwner::Unknown;
         if let Some(elected) = self.elected.take() {
             self.out.report(format!("no longer the controller; was controller in epoch {}", elected.epoch()));
             elected.end(self.now, &mut self.out);
@@ -231,7 +231,7 @@ impl Agent {
 
     fn ask(&mut self, ask: ZkRequest, purpose: Purpose) -> u64 {
         let number = self.out.ask(ask);
-        self.asked.insert(number, purpose);
+        self.pending.insert(number, purpose);
         number
     }
 
@@ -241,7 +241,7 @@ impl Agent {
 
     fn answered(&mut self, number: u64, answer: ZkResponse) {
         let Some(session) = self.session else { return };
-        let Some(purpose) = self.asked.remove(&number) else {
+        let Some(purpose) = self.pending.remove(&number) else {
             if let Some(elected) = &mut self.elected
                 && elected.answer(self.now, number, answer, &self.config, &mut self.out).is_err()
             {
@@ -318,15 +318,15 @@ impl Agent {
         let id = self.config.node.node_id;
         match member::looked(self.rules, id, session, self.timestamp_ms(), answer) {
             Ok(ControllerLookup::Won(win)) => {
-                if self.seat != ControllerOwner::Own {
-                    self.seat = ControllerOwner::Own;
+                if self.controller_owner != ControllerOwner::Own {
+                    self.controller_owner = ControllerOwner::Own;
                     let rng = Rng::new(self.rng.roll());
                     self.elected = Some(Elected::new(self.rules, win, rng, &mut self.out));
                 }
             }
             Ok(ControllerLookup::Lost(other)) => {
                 self.resign();
-                self.seat = ControllerOwner::Of(other);
+                self.controller_owner = ControllerOwner::Of(other);
             }
             Ok(ControllerLookup::Try(ops)) => {
                 self.resign();
@@ -345,7 +345,7 @@ impl Agent {
         match request {
             ControllerRequest::RegisterBroker(wish) => self.register(token, wish),
             ControllerRequest::Heartbeat(heartbeat) => self.heartbeat(token, heartbeat),
-            request => match self.seat {
+            request => match self.controller_owner {
                 ControllerOwner::Own => self.ask_controller(token, request),
                 ControllerOwner::Of(to) => self.out.push(Effect::Forward { token, to, request }),
                 ControllerOwner::Unknown => self.out.push(Effect::Reply { token, response: None }),
@@ -371,10 +371,10 @@ impl Agent {
             return self.out.push(Effect::Reply { token, response });
         }
         if !heartbeat.want_shut_down {
-            return self.out.push(standing(token, heartbeat.want_fence, false));
+            return self.out.push(heartbeat_reply(token, heartbeat.want_fence, false));
         }
         self.stopping = Some(token);
-        match self.seat {
+        match self.controller_owner {
             ControllerOwner::Own => self.stop_broker(None, self.config.node.node_id, heartbeat.broker_epoch),
             ControllerOwner::Of(to) => {
                 self.out.push(Effect::AskToStop { to, broker_epoch: heartbeat.broker_epoch });
@@ -413,7 +413,7 @@ impl Agent {
             && let Some(token) = self.stopping.take()
         {
             let effect = match still_led {
-                Ok(led) => standing(token, false, led.is_empty()),
+                Ok(led) => heartbeat_reply(token, false, led.is_empty()),
                 Err(code) => {
                     let message = format!("the controller did not move its partition leaderships: {code}");
                     let refusal = ControllerError { code: ErrorCode::NOT_CONTROLLER.0, message };
@@ -540,7 +540,7 @@ fn registration(token: Token, registered: Result<i64, ControllerError>) -> Effec
     Effect::Reply { token, response: Some(ControllerResponse::RegisterBroker(registered)) }
 }
 
-fn standing(token: Token, fenced: bool, should_shut_down: bool) -> Effect {
+fn heartbeat_reply(token: Token, fenced: bool, should_shut_down: bool) -> Effect {
     let standing = BrokerStatus { caught_up: true, fenced, should_shut_down };
     Effect::Reply { token, response: Some(ControllerResponse::Heartbeat(Ok(standing))) }
 }

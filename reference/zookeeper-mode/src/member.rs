@@ -97,7 +97,7 @@ pub(crate) fn looked(
     answer: &ZkResponse,
 ) -> Result<ControllerLookup, String> {
     let ZkResponse::Nodes(nodes) = answer else { return Err(format!("an unexpected response: {answer:?}")) };
-    let [seat, epoch] = &nodes[..] else { return Err(format!("an unexpected response: {answer:?}")) };
+    let [controller_owner, epoch] = &nodes[..] else { return Err(format!("an unexpected response: {answer:?}")) };
     let found = match epoch {
         Some(node) => {
             let epoch =
@@ -106,7 +106,7 @@ pub(crate) fn looked(
         }
         None => None,
     };
-    if let Some(node) = seat {
+    if let Some(node) = controller_owner {
         let is_own = node.stat.owner == session;
         let is_known = rules.reelection() == Reelection::TakesOffice;
         return match found {

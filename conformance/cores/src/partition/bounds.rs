@@ -49,7 +49,7 @@ impl Bounds {
     };
 
     /// Whether [`Bounds::thrift`] is on.
-    pub(super) fn is_thrifty(&self) -> bool {
+    pub(super) fn is_reduced(&self) -> bool {
         self.thrift > 0
     }
 }

@@ -104,7 +104,7 @@ use step::{Decision, Reaction};
 pub struct PartitionCores {
     bounds: Bounds,
     group: Group,
-    office: ControllerConfig,
+    controller_config: ControllerConfig,
     isr: Isr,
     model_properties: Vec<Held<Isr>>,
     replicas: Interner<Replica>,
@@ -126,9 +126,9 @@ impl PartitionCores {
         let isr = map::isr(&bounds);
         Self {
             bounds,
-            group: Group { min_isr: bounds.min_isr, thrift: bounds.is_thrifty(), rules },
-            follows_at_once: bounds.is_thrifty() && rules == Rules::default(),
-            office: ControllerConfig {
+            group: Group { min_isr: bounds.min_isr, is_reduced: bounds.is_reduced(), rules },
+            follows_at_once: bounds.is_reduced() && rules == Rules::default(),
+            controller_config: ControllerConfig {
                 replicas: bounds.replicas,
                 min_isr: bounds.min_isr,
                 rules: controller_rules,
@@ -179,7 +179,7 @@ impl Model for PartitionCores {
 
     fn init_states(&self) -> Vec<State> {
         let mut state: State = bytemuck::Zeroable::zeroed();
-        let register = self.office.first();
+        let register = self.controller_config.first();
         for index in 0..self.bounds.replicas {
             state.replicas[usize::from(index)] = self.replicas.name(self.group.first(index, &register));
         }

@@ -66,7 +66,7 @@ pub enum Event {
 pub(crate) struct Group {
     pub(crate) min_isr: u8,
     /// Whether a replica that does not lead gets only the metadata that it reads.
-    pub(crate) thrift: bool,
+    pub(crate) is_reduced: bool,
     pub(crate) rules: Rules,
 }
 
@@ -243,7 +243,7 @@ impl Group {
                 .map(|(index, broker)| (id_of(index), i64::from(broker.epoch), !broker.fenced))
                 .collect();
             core.set_brokers(&brokers);
-            if self.thrift && register.partition.leader != Some(id_of(replica.index)) {
+            if self.is_reduced && register.partition.leader != Some(id_of(replica.index)) {
                 core.assign(NOW, &plain(register));
             } else {
                 core.assign(NOW, &register.partition);

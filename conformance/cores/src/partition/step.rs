@@ -215,7 +215,7 @@ impl PartitionCores {
             return true;
         }
         let Some(core) = replica.host.core.as_ref().filter(|_| replica.leads()) else { return false };
-        if !self.bounds.is_thrifty() {
+        if !self.bounds.is_reduced() {
             let name = state.replicas[usize::from(replica.index)];
             return self.learned(name, state.controller).replica != name;
         }
@@ -255,14 +255,14 @@ impl PartitionCores {
                 let leader = state.replicas[usize::from(to)];
                 let served = self.arrive(leader, fetch);
                 let is_news =
-                    |response: &u64| self.answers(state, *response) && self.is_news(state, *response);
+                    |response: &u64| self.answers(state, *response) && self.changes_receiver(state, *response);
                 served.replica != leader || served.sent.iter().any(is_news)
             }
         }
     }
 
     /// Whether delivering this response would change its receiver.
-    fn is_news(&self, state: &State, message: u64) -> bool {
+    fn changes_receiver(&self, state: &State, message: u64) -> bool {
         let to = state.replicas[usize::from(self.messages.value(message).to)];
         self.arrive(to, message).replica != to
     }
@@ -297,7 +297,7 @@ impl PartitionCores {
         self.tidy(state);
         if self.follows_at_once {
             course.followed =
-                (0..self.bounds.replicas).filter(|index| self.is_forsaken(state, *index)).collect();
+                (0..self.bounds.replicas).filter(|index| self.is_left_behind(state, *index)).collect();
             for &index in &course.followed {
                 let reaction = self.learned(state.replicas[usize::from(index)], state.controller);
                 self.react(state, index, reaction);
@@ -310,7 +310,7 @@ impl PartitionCores {
     }
 
     /// Whether a follower's only possible step is to learn of a newer leader epoch in which it is a follower.
-    fn is_forsaken(&self, state: &State, index: u8) -> bool {
+    fn is_left_behind(&self, state: &State, index: u8) -> bool {
         let replica = self.replica(state, index);
         let partition = &self.register(state).partition;
         let may_follow = partition.leader.is_some_and(|leader| leader != id_of(index));
@@ -555,7 +555,7 @@ impl PartitionCores {
             (Body::Altered { .. }, Some(receiver)) => changes_nothing(receiver),
             (Body::Alter(request), _) => {
                 // The rejection only signals newer metadata, which the leader is waiting for anyway.
-                let thrifty = self.bounds.is_thrifty() || !self.awaits(state, message.from, message);
+                let thrifty = self.bounds.is_reduced() || !self.awaits(state, message.from, message);
                 let decision = self.decide(state.controller, Request::Alter(request), name);
                 let refused = matches!(&decision.altered, Some(Err(error)) if *error != PartitionError::IneligibleReplica);
                 thrifty && refused
@@ -584,7 +584,7 @@ impl PartitionCores {
     /// request.
     pub(crate) fn decide(&self, register: u64, request: Request<'_>, message: u64) -> &Decision {
         self.decisions.get_or((register, request.number().unwrap_or(message)), || {
-            let decided = self.office.decide(self.registers.value(register), request);
+            let decided = self.controller_config.decide(self.registers.value(register), request);
             Decision {
                 register: self.registers.name(decided.register),
                 altered: decided.altered,

@@ -440,15 +440,15 @@ impl Walk<'_> {
                 if vote.granted && !asked.pre_vote && !bound {
                     return Err("a vote is granted that the model did not see");
                 }
-                self.told(voter, vote.epoch, vote.leader)
+                self.check_response_epoch(voter, vote.epoch, vote.leader)
             }
             Body::Response { request: Request::Fetch(_), response: Response::Fetch(fetched), .. } => {
-                self.told(voter, fetched.epoch, fetched.leader)?;
+                self.check_response_epoch(voter, fetched.epoch, fetched.leader)?;
                 self.say_records(voter, message)
             }
             Body::Response { response, .. } => match response {
                 Response::BeginQuorumEpoch(heard) | Response::EndQuorumEpoch(heard) => {
-                    self.told(voter, heard.epoch, heard.leader)
+                    self.check_response_epoch(voter, heard.epoch, heard.leader)
                 }
                 _ => Err("a response does not match its request"),
             },
@@ -457,7 +457,7 @@ impl Walk<'_> {
 
     /// Checks that a response carries its sender's epoch, and that any leader it names was elected in that
     /// epoch.
-    fn told(&self, voter: u8, epoch: Epoch, leader: Option<NodeId>) -> Result<(), Refusal> {
+    fn check_response_epoch(&self, voter: u8, epoch: Epoch, leader: Option<NodeId>) -> Result<(), Refusal> {
         if self.node(voter).role == role::GONE {
             return Ok(());
         }

@@ -130,7 +130,7 @@ impl QuorumCores {
             group: Group {
                 voters: bounds.voters,
                 pre_vote: bounds.pre_vote > 0,
-                thrift: bounds.is_thrifty(),
+                is_reduced: bounds.is_reduced(),
                 flushes_at_once: false,
                 rules,
             },

@@ -123,7 +123,7 @@ impl QuorumCores {
             for timer in at.core().timers().filter(|timer| self.may_expire(state, voter, *timer)) {
                 add(Event::Expire(timer));
             }
-            if at.host.flushing.is_some() && (!bounds.is_thrifty() || self.flush_matters(state, voter)) {
+            if at.host.flushing.is_some() && (!bounds.is_reduced() || self.flush_matters(state, voter)) {
                 add(Event::Flushed);
             }
             if at.waiting.is_some() && free > 0 && self.would_matter(state, voter) {
@@ -133,7 +133,7 @@ impl QuorumCores {
             if leads && state.produced < bounds.records && at.end() < LOG_MAX {
                 add(Event::Append(state.produced + 1));
             }
-            if !bounds.is_thrifty() && leads && may_fail && state.resignations < bounds.resignations {
+            if !bounds.is_reduced() && leads && may_fail && state.resignations < bounds.resignations {
                 add(Event::Resign);
             }
             if may_fail && state.restarts < bounds.restarts {
@@ -144,7 +144,7 @@ impl QuorumCores {
                 let again = self.voters.value(self.happen(state, voter, all).voter).picture;
                 // A restart that loses only the high watermark is equivalent to learning it late, so skip it.
                 let blank = |node: &Node| Node { high_watermark: 0, flushed: 0, ..*node };
-                if !bounds.is_thrifty() || blank(&self.kept(state, voter).picture) != blank(&again) {
+                if !bounds.is_reduced() || blank(&self.kept(state, voter).picture) != blank(&again) {
                     add(all);
                 }
             }
@@ -186,11 +186,11 @@ impl QuorumCores {
             Timer::Retry => match at.core().role() {
                 RoleName::Unattached | RoleName::Voted | RoleName::Observer => self.bounds.search > 0,
                 // The request they would retry is either persistent or reissued immediately.
-                _ => !self.bounds.is_thrifty(),
+                _ => !self.bounds.is_reduced(),
             },
-            Timer::Hold => !self.bounds.is_thrifty(),
+            Timer::Hold => !self.bounds.is_reduced(),
             // The driver fires this one itself.
-            Timer::Beat => !self.bounds.is_thrifty(),
+            Timer::Beat => !self.bounds.is_reduced(),
         }
     }
 
@@ -235,7 +235,7 @@ impl QuorumCores {
         let to = self.messages.value(fetch).to;
         let served = self.arrive(state, fetch);
         self.looks_other(state.voters[usize::from(to)], served.voter)
-            || served.passing.iter().any(|answer| self.is_news(state, *answer))
+            || served.passing.iter().any(|answer| self.changes_receiver(state, *answer))
     }
 
     /// Whether two voters map to different model nodes.
@@ -244,7 +244,7 @@ impl QuorumCores {
     }
 
     /// Whether delivering this message would change its receiver's picture.
-    fn is_news(&self, state: &State, message: u64) -> bool {
+    fn changes_receiver(&self, state: &State, message: u64) -> bool {
         let to = self.messages.value(message).to;
         self.looks_other(state.voters[usize::from(to)], self.arrive(state, message).voter)
     }
@@ -336,7 +336,7 @@ impl QuorumCores {
 
     /// Drops anything that can no longer have an effect, so that equivalent states merge.
     fn tidy(&self, before: &State, state: &mut State) {
-        if !self.bounds.is_thrifty() {
+        if !self.bounds.is_reduced() {
             return;
         }
         for message in state.messages {
@@ -413,7 +413,7 @@ impl QuorumCores {
     fn flushes_at_once(&self, state: &State, event: Option<Event>) -> bool {
         let restarts = state.restarts + u8::from(matches!(event, Some(Event::Restart { .. })));
         let may_lose = restarts < self.bounds.restarts && state.faults() < self.bounds.faults;
-        self.bounds.is_thrifty() && !may_lose
+        self.bounds.is_reduced() && !may_lose
     }
 
     /// Returns a voter's reaction to `event`.
@@ -452,10 +452,10 @@ impl QuorumCores {
         let (mut lasting, mut passing, mut refusals) = (Vec::new(), Vec::new(), Vec::new());
         for output in outputs {
             let message = self.message(after.index, output);
-            if self.bounds.is_thrifty() && message.is_idle() {
+            if self.bounds.is_reduced() && message.is_idle() {
                 continue;
             }
-            let (lasts, refuses) = (message.lasts(), self.bounds.is_thrifty() && message.is_refusal());
+            let (lasts, refuses) = (message.lasts(), self.bounds.is_reduced() && message.is_refusal());
             let name = self.messages.name(message);
             let list = match (lasts, refuses) {
                 (true, _) => &mut lasting,
@@ -486,9 +486,9 @@ impl QuorumCores {
     fn react(&self, state: &mut State, voter: u8, reaction: &Reaction, kept: u8) {
         state.voters[usize::from(voter)] = reaction.voter;
         for (index, &message) in reaction.passing.iter().enumerate() {
-            let told = self.bounds.is_thrifty() && self.messages.value(message).fetch().is_some();
+            let told = self.bounds.is_reduced() && self.messages.value(message).fetch().is_some();
             if kept >> index & 1 == 1
-                && !(told && self.messages.value(message).is_response() && !self.is_news(state, message))
+                && !(told && self.messages.value(message).is_response() && !self.changes_receiver(state, message))
             {
                 state.send(message);
             }

@@ -71,7 +71,7 @@ fn cores_that_look_for_a_leader_hold() {
 }
 
 #[test]
-fn cores_without_thrift_hold() {
+fn cores_without_reductions_hold() {
     let bounds = Bounds {
         voters: 2,
         messages: 1,

@@ -65,7 +65,7 @@ pub(crate) struct Group {
     pub(crate) voters: u8,
     pub(crate) pre_vote: bool,
     /// Whether the driver applies the reductions of [`Bounds::thrift`](super::Bounds::thrift).
-    pub(crate) thrift: bool,
+    pub(crate) is_reduced: bool,
     /// Whether flushes complete immediately.
     pub(crate) flushes_at_once: bool,
     pub(crate) rules: Rules,
@@ -108,7 +108,7 @@ impl Group {
     fn open(&self, voter: &mut Voter) {
         let voters = (0..self.voters).map(|other| key_of(other, 0)).collect();
         let timeless = Config::timeless(key_of(voter.index, voter.directory), voters);
-        let fetch_max_wait_ms = if self.thrift { 0 } else { timeless.fetch_max_wait_ms };
+        let fetch_max_wait_ms = if self.is_reduced { 0 } else { timeless.fetch_max_wait_ms };
         let config = Config { pre_vote: self.pre_vote, fetch_max_wait_ms, ..timeless };
         voter
             .host
@@ -161,12 +161,12 @@ impl Group {
     fn carry_out(&self, mut voter: Voter, arrived: &[Record]) -> (Voter, Vec<Output>) {
         // A flush that is already in progress completes in a step of its own.
         let at_once = self.flushes_at_once && voter.host.flushing.is_none();
-        let mut outputs = voter.drain(arrived, self.thrift);
+        let mut outputs = voter.drain(arrived, self.is_reduced);
         while at_once && voter.host.flush(NOW) {
-            outputs.extend(voter.drain(&[], self.thrift));
+            outputs.extend(voter.drain(&[], self.is_reduced));
         }
         // Repeating the announcement at once keeps the set of silent voters out of the state.
-        if self.thrift && voter.core().timers().any(|timer| timer == Timer::Beat) {
+        if self.is_reduced && voter.core().timers().any(|timer| timer == Timer::Beat) {
             voter.core_mut().expire(NOW, Timer::Beat);
             outputs.extend(voter.drain(&[], true));
         }

@@ -74,7 +74,7 @@ pub struct ZabCores {
     /// Memoized reactions with deferred and with immediate flushes, then the same two for leaders that must
     /// send a snapshot.
     reactions: [Memo<Box<Reaction>>; 4],
-    meetings: [Memo<Vec<(u8, Reaction)>>; 2],
+    elections: [Memo<Vec<(u8, Reaction)>>; 2],
 }
 
 /// A server with its derived data.
@@ -115,7 +115,7 @@ impl ZabCores {
             sets: Interner::new(),
             answers: Interner::new(),
             reactions: std::array::from_fn(|_| Memo::new()),
-            meetings: [Memo::new(), Memo::new()],
+            elections: [Memo::new(), Memo::new()],
         }
     }
 

@@ -95,7 +95,7 @@ impl ZabCores {
             if !members(set).all(|server| looks(at(server))) {
                 continue;
             }
-            let changed = self.meeting(state, set);
+            let changed = self.election(state, set);
             let changed = || changed.iter().map(|(_, reaction)| &self.servers.value(reaction.server).server);
             // The elected server proposes an epoch higher than any it hears of.
             let elects = changed().any(|server| server.core().role() == RoleName::Elected);
@@ -160,7 +160,7 @@ impl ZabCores {
                 }
             }
             Action::Meet { set } => {
-                let changed = self.meeting(before, set);
+                let changed = self.election(before, set);
                 for (server, reaction) in changed {
                     self.react(&mut state, *server, reaction);
                 }
@@ -351,11 +351,11 @@ impl ZabCores {
 
     /// Returns the servers that find a leader in an election among `set`. A set of one instead hears from the
     /// servers that have a leader.
-    pub(super) fn meeting(&self, state: &State, set: u8) -> &[(u8, Reaction)] {
+    pub(super) fn election(&self, state: &State, set: u8) -> &[(u8, Reaction)] {
         let at_once = self.flushes_at_once(state);
         let ensemble = self.ensemble(at_once, false);
         let react = |(after, outputs): Stepped| (after.index, self.reaction(after, outputs));
-        let meetings = &self.meetings[usize::from(at_once)];
+        let meetings = &self.elections[usize::from(at_once)];
         if set.count_ones() > 1 {
             let names = members(set).map(|server| state.servers[usize::from(server)]).collect();
             return meetings.get_or((self.sets.name(names), 0), || {

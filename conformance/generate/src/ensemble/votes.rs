@@ -11,7 +11,7 @@ use super::zab::{BOUNDS, peer};
 use super::{Edge, Graph, Test, enabled, scenario, walks};
 
 /// The index of `n2`, which has peers with both a lower and a higher id.
-const HEARER: usize = 1;
+const RECEIVER: usize = 1;
 const PRELUDE: &str = "create c1 /a x anyhow; crash n1; kill n3";
 /// State limit for each of the model's initial states.
 const STATES_MAX: usize = 2_000;
@@ -33,9 +33,9 @@ pub(super) fn tests() -> Result<Vec<Test>, String> {
     Ok(tests)
 }
 
-/// Returns the notification that `from` would now send to [`HEARER`], as a step and a class.
+/// Returns the notification that `from` would now send to [`RECEIVER`], as a step and a class.
 fn notification(state: &State, from: usize) -> (String, String) {
-    let (sender, hearer) = (peer(state, from, false), peer(state, HEARER, false));
+    let (sender, hearer) = (peer(state, from, false), peer(state, RECEIVER, false));
     let leader = Member(state.servers[from].ballot.vote());
     let history = peer(state, usize::from(leader.0 - 1), false).zab;
     let (says, words) = match sender.zab.elected {
@@ -62,7 +62,7 @@ impl Graph for Votes {
     type State = State;
 
     fn edges(&self, state: &State) -> Result<Vec<Edge<State>>, String> {
-        let is_hearer = |server: u8| usize::from(server) == HEARER;
+        let is_hearer = |server: u8| usize::from(server) == RECEIVER;
         let mut actions = enabled(&self.0, state);
         // With the others down, a real server does not wait once it can decide.
         if let Some(decision) = actions
@@ -70,10 +70,10 @@ impl Graph for Votes {
             .find(|action| matches!(action, Action::Decide { server, .. } if is_hearer(*server)))
         {
             actions = vec![*decision];
-        } else if state.servers[HEARER].leader == 0 {
+        } else if state.servers[RECEIVER].leader == 0 {
             // The model leaves out notifications that change nothing. A server must ignore them too.
             actions.retain(|action| !matches!(action, Action::Notify { to, .. } if is_hearer(*to)));
-            actions.extend([0, 2].map(|from| Action::Notify { from, to: HEARER as u8 }));
+            actions.extend([0, 2].map(|from| Action::Notify { from, to: RECEIVER as u8 }));
         }
         let edge = |action| {
             let (steps, classes) = match action {

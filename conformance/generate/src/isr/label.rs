@@ -15,7 +15,7 @@ fn role(state: &State, node: u8) -> Role {
     Role::of(own.leads(), own.epoch != 0, own.epoch < controller.epoch || controller.leader != node)
 }
 
-fn standing(state: &State, node: u8) -> ReplicaStatus {
+fn replica_status(state: &State, node: u8) -> ReplicaStatus {
     let controller = &state.controller;
     if controller.leader == node {
         ReplicaStatus::Leader
@@ -85,17 +85,17 @@ pub(super) fn classes(bounds: &Bounds, Transition { before, action, after }: &Tr
             Some(Class::Propose { role: role(before, leader), change, size: size(isr), inherited })
         }
         Action::ShutDown { node } | Action::Crash { node, .. } => Some(Class::End {
-            standing: standing(before, node),
+            standing: replica_status(before, node),
             clean: matches!(action, Action::ShutDown { .. }),
             uncommitted: own(node).high_watermark < own(node).leo(),
         }),
         Action::Restart { node } => {
-            Some(Class::Start { standing: standing(before, node), led: before.controller.leader != NOBODY })
+            Some(Class::Start { standing: replica_status(before, node), led: before.controller.leader != NOBODY })
         }
         _ => None,
     });
     for (node, now) in (0..bounds.nodes).zip(&after.nodes) {
-        let (from, to) = (standing(before, node), standing(after, node));
+        let (from, to) = (replica_status(before, node), replica_status(after, node));
         if from != to {
             classes.push(Class::Move { from, to, size: size(after.controller.isr) });
         }

@@ -59,7 +59,7 @@ impl Script {
         Member(node.min(self.replicas) + 1)
     }
 
-    fn post(&self, message: Message) -> Option<MessageSelector> {
+    fn selector(&self, message: Message) -> Option<MessageSelector> {
         let kind = match message.kind() {
             FETCH => Kind::Fetch,
             RECORDS | DIVERGING => Kind::FetchAnswer,
@@ -74,19 +74,19 @@ impl Script {
         self.set_links(self.unused_links(phase, last));
         let late = std::mem::take(&mut self.held);
         for message in last.after.messages {
-            let Some(post) = self.post(message) else { continue };
+            let Some(selector) = self.selector(message) else { continue };
             self.held.push(message);
             if !late.contains(&message) {
                 // A leader retries its proposal, and the retries must not overtake it within a session.
-                let count = if post.kind == Kind::AlterPartition { 3 } else { 1 };
-                self.steps.extend(vec![Step::Hold(post); count]);
+                let count = if selector.kind == Kind::AlterPartition { 3 } else { 1 };
+                self.steps.extend(vec![Step::Hold(selector); count]);
             }
         }
         self.cause(first);
         let mut waits = false;
         for step in &phase[1..] {
-            match handled(step).filter(|message| late.contains(message)).and_then(|it| self.post(it)) {
-                Some(post) => self.steps.push(Step::Deliver(post)),
+            match handled(step).filter(|message| late.contains(message)).and_then(|it| self.selector(it)) {
+                Some(selector) => self.steps.push(Step::Deliver(selector)),
                 None => waits |= matches!(step.action, Action::Fetch { .. } | Action::Expand { .. }),
             }
         }

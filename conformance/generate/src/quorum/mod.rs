@@ -22,7 +22,7 @@ use highwater_conformance_suite::scenario::{Line, Member, Scenario, Step, NodeRe
 use highwater_conformance_suite::targets::Builder;
 
 /// Exploration stops after this many schedules without a new class.
-const PATIENCE: usize = 2000;
+const IDLE_SCHEDULES_MAX: usize = 2000;
 /// Number of paths to each class that are kept as candidates for the cover.
 const CHOICES: usize = 4;
 
@@ -56,7 +56,7 @@ fn with_fifth_down((walk, classes): &Candidate) -> Candidate {
 fn explore(model: &mut dyn Builder, starts: &[Job]) -> Result<Vec<Candidate>, String> {
     let (mut archive, mut rng) = (Archive::default(), Rng::with_seed(1));
     let (mut candidates, mut counts, mut idle) = (Vec::new(), BTreeMap::<String, usize>::new(), 0);
-    while idle < PATIENCE {
+    while idle < IDLE_SCHEDULES_MAX {
         let job = archive.job(starts, &mut rng);
         let mut run = Quorums.run(&job, model, 1);
         match &run.verdict {

@@ -21,7 +21,7 @@ use highwater_conformance_suite::targets::cluster::application::Position;
 use highwater_conformance_suite::targets::probe::{Edge, ProbeParameter, ProbeRequest, ProbeResponse, Probes};
 
 /// The timeout for a node's response.
-const PATIENCE: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum size of a fetch.
 const FETCH_BYTES: u32 = 1 << 20;
 
@@ -89,7 +89,7 @@ impl Probes for Cluster {
                 }
             }
             ProbeRequest::DeleteRecords { topic, before } => {
-                let timeout_ms = u32::try_from(PATIENCE.as_millis()).unwrap_or(u32::MAX);
+                let timeout_ms = u32::try_from(RESPONSE_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
                 let partitions = vec![(self.known(node, topic)?, Some(*before))];
                 let asked = DeleteRecords { timeout_ms, partitions };
                 match self.client(node, ClientRequest::DeleteRecords(asked))? {
@@ -232,7 +232,7 @@ impl Cluster {
     }
 
     fn client(&mut self, node: Member, request: ClientRequest) -> Result<ClientResponse, Fault> {
-        self.request(node, request, PATIENCE, Fault::InDoubt)
+        self.request(node, request, RESPONSE_TIMEOUT, Fault::InDoubt)
     }
 
     pub(super) fn list_offset(
@@ -253,7 +253,7 @@ impl Cluster {
 
     /// Sends a peer request to a node and returns its response.
     fn peer(&mut self, from: Member, node: Member, request: PeerRequest) -> Result<PeerResponse, Fault> {
-        let answer = self.stage.ask_as(from.0.into(), node.0.into(), request, PATIENCE).map_err(violated)?;
+        let answer = self.stage.ask_as(from.0.into(), node.0.into(), request, RESPONSE_TIMEOUT).map_err(violated)?;
         answer.ok_or_else(|| Fault::InDoubt(format!("{node} does not respond")))
     }
 

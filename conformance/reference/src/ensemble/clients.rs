@@ -70,7 +70,7 @@ struct Client {
     last_seen: i64,
     last_xid: i32,
     /// Its last request.
-    asked: Option<(i32, OpCode)>,
+    last_request: Option<(i32, OpCode)>,
     answer: Option<Result<u64, Fault>>,
     /// In an audit, the znode that it last wrote.
     watched: Option<String>,
@@ -83,7 +83,7 @@ impl Client {
         self.connection = None;
         self.is_connected = false;
         self.came.clear();
-        if self.asked.take().is_some() {
+        if self.last_request.take().is_some() {
             self.answer = Some(Err(Fault::InDoubt("the connection was lost".to_owned())));
         }
     }
@@ -151,7 +151,7 @@ impl Stage {
         self.run(within, has_answer)?;
         let client = self.clients.all.get_mut(&name);
         let answer = client.and_then(|client| {
-            client.asked = None;
+            client.last_request = None;
             client.answer.take()
         });
         answer.unwrap_or_else(|| Err(Fault::InDoubt(format!("no response within {} s", within.as_secs()))))
@@ -298,7 +298,7 @@ impl Stage {
 
     fn await_answer(&mut self, name: Name, asked: Option<(i32, OpCode)>) {
         if let Some(client) = self.clients.all.get_mut(&name) {
-            (client.asked, client.answer) = (asked, None);
+            (client.last_request, client.answer) = (asked, None);
         }
     }
 
@@ -419,8 +419,8 @@ impl Client {
             return Ok(());
         }
         self.last_seen = self.last_seen.max(header.zxid);
-        let Some((_, op)) = self.asked.filter(|(asked, _)| *asked == header.xid) else { return Ok(()) };
-        self.asked = None;
+        let Some((_, op)) = self.last_request.filter(|(asked, _)| *asked == header.xid) else { return Ok(()) };
+        self.last_request = None;
         let mut error = ErrorCode::from_number(header.err);
         if error.is_none() && op == OpCode::Multi {
             let response = Response::read(op, &mut frame).map_err(|error| error.to_string())?;
@@ -428,7 +428,7 @@ impl Client {
         }
         self.answer = Some(match error {
             None => Ok(header.zxid.cast_unsigned()),
-            Some(error) => Err(told(error)),
+            Some(error) => Err(fault_of(error)),
         });
         Ok(())
     }
@@ -446,7 +446,7 @@ pub(super) fn failed(response: &Response) -> Option<ErrorCode> {
 
 /// Converts an error to a fault. It is a refusal, under its ZooKeeper name, if the request definitely had no
 /// effect.
-fn told(error: ErrorCode) -> Fault {
+fn fault_of(error: ErrorCode) -> Fault {
     refusal(error)
         .map_or_else(|| Fault::InDoubt(error.name().to_owned()), |name| Fault::Refused(name.to_owned()))
 }

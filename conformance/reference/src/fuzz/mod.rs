@@ -48,16 +48,16 @@ impl Cores {
 
     /// Performs one run, determined by `seed`. Returns `None` if there is no such core.
     pub(super) fn fuzz(&self, core: &str, seed: u64) -> Option<Result<(), String>> {
-        let run = |chance: &mut FuzzRng| match core {
-            "quorum" => Some(quorum::run(self.quorum, chance)),
-            "voters" => Some(voters::run(*self, chance)),
-            "partition" => Some(partition::run(self.partition, chance)),
-            "controller" => Some(controller::run(self.controller, chance)),
-            "zab" => Some(zab::run(self.zab, chance)),
+        let run = |random: &mut FuzzRng| match core {
+            "quorum" => Some(quorum::run(self.quorum, random)),
+            "voters" => Some(voters::run(*self, random)),
+            "partition" => Some(partition::run(self.partition, random)),
+            "controller" => Some(controller::run(self.controller, random)),
+            "zab" => Some(zab::run(self.zab, random)),
             _ => None,
         };
-        let mut chance = FuzzRng { rng: Rng::new(seed), steps: 0, trail: None };
-        Some(run(&mut chance)?.map_err(|violation| {
+        let mut random = FuzzRng { rng: Rng::new(seed), steps: 0, trail: None };
+        Some(run(&mut random)?.map_err(|violation| {
             // Formatting costs more than a step, so the inputs are recorded only in a second run.
             let mut again = FuzzRng { rng: Rng::new(seed), steps: 0, trail: Some(Vec::new()) };
             run(&mut again);

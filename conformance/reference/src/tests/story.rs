@@ -13,7 +13,7 @@ use highwater_conformance_suite::results::story::*;
 use highwater_conformance_suite::scenario::parse;
 use highwater_conformance_suite::targets::cluster::{Acks, PartitionView, ReplicaView};
 
-fn told(target: &str, flaw: Option<&str>, text: &str) -> Story {
+fn story_of(target: &str, flaw: Option<&str>, text: &str) -> Story {
     let target = crate::registry().open(target, flaw).expect("a target");
     let scenario = parse(text).expect("a scenario");
     let mut builder = target.builder().expect("a builder");
@@ -27,7 +27,7 @@ const FIGURE_8: &str = "title: t\nclauses: kraft/commit/1\nquorum: n1 n2 n3\n\
 
 #[test]
 fn failure_is_told_with_its_messages_and_what_became_of_nodes() {
-    let story = told("model", Some("A01"), FIGURE_8);
+    let story = story_of("model", Some("A01"), FIGURE_8);
     let transcript = text::render(&story, &TextStyle::default());
     for part in [
         "model with A01: T-01 is violated after 9 steps",
@@ -51,13 +51,13 @@ fn failure_is_told_with_its_messages_and_what_became_of_nodes() {
 
 #[test]
 fn scenario_that_passes_is_told_as_a_witness() {
-    let story = told("reference", None, FIGURE_8);
+    let story = story_of("reference", None, FIGURE_8);
     assert_eq!((story.kind.as_str(), story.summary.as_str()), ("sometimes", "t"));
 }
 
 #[test]
 fn every_message_that_arrives_was_sent_before() {
-    let story = told("model", None, FIGURE_8);
+    let story = story_of("model", None, FIGURE_8);
     let post = highwater_model::trace::messages::MessageIndex::of(&story);
     for message in &post.messages {
         assert!(message.sent.is_some(), "{message:?}");

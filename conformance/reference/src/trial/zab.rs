@@ -26,7 +26,7 @@ use crate::checks::zab::sync::FirstAppend;
 use crate::checks::zab::vote::Decision;
 
 /// No server in a schedule has this id.
-const STRANGER: ServerId = ServerId(200);
+const NON_MEMBER: ServerId = ServerId(200);
 
 /// A copy of a server, and the effects of its last input.
 #[derive(Clone)]
@@ -152,7 +152,7 @@ impl CoreCopy {
 
     /// Checks the epoch of a leader to which these learners have connected, each with its accepted epoch.
     fn check_new_epoch(&self, input: &str, learners: impl Iterator<Item = (ServerId, u32)>) -> Check {
-        let learners = learners.filter(|(id, _)| *id != STRANGER);
+        let learners = learners.filter(|(id, _)| *id != NON_MEMBER);
         let learners = &Vec::from_iter(learners.map(|(id, accepted)| (member(id), accepted.into())));
         let epoch = self.core.epochs().accepted.into();
         self.check(input, NewEpoch { leader: self.node(), epoch, voters: self.voters(), learners })
@@ -197,12 +197,12 @@ impl CoreCopy {
 }
 
 fn ignores_outsiders(mut copy: CoreCopy) -> Check {
-    for outsider in copy.core.config().observers.iter().copied().chain([STRANGER]) {
+    for outsider in copy.core.config().observers.iter().copied().chain([NON_MEMBER]) {
         let mut after = copy.clone();
         after.vote(&copy.peers, outsider);
         after.check_election("votes for a server that is not a voter", &copy.peers, outsider)?;
     }
-    let (voters, me) = ([&copy.minority()[..], &[STRANGER]].concat(), copy.core.config().me);
+    let (voters, me) = ([&copy.minority()[..], &[NON_MEMBER]].concat(), copy.core.config().me);
     copy.vote(&voters, me);
     copy.check_election("repeated votes and votes of outsiders", &voters, me)
 }
@@ -308,7 +308,7 @@ fn establishes(mut copy: CoreCopy) -> Check {
     let others = &minority[peers.len() - 1..];
     let introduced = || others.iter().map(|id| (*id, own.accepted));
     let mut few = copy.clone();
-    few.introduce(&[others, &[STRANGER]].concat(), own.accepted);
+    few.introduce(&[others, &[NON_MEMBER]].concat(), own.accepted);
     if few.core.epochs() != own {
         few.check_new_epoch("FOLLOWERINFO from a minority", introduced())?;
     }

@@ -127,7 +127,7 @@ async fn read_frames(mut from: OwnedReadHalf, to: mpsc::UnboundedSender<Vec<u8>>
 }
 
 /// Waits until a held message is released or dropped. Returns whether it is dropped.
-async fn fate(states: &mut watch::Receiver<State>, call: Call) -> bool {
+async fn is_dropped(states: &mut watch::Receiver<State>, call: Call) -> bool {
     let is_decided = |state: &State| state.released.contains(&call) || state.lost.contains(&call);
     states.wait_for(is_decided).await.is_ok_and(|state| state.lost.contains(&call))
 }
@@ -188,7 +188,7 @@ impl Direction {
         let mut states = self.state.subscribe();
         loop {
             tokio::select! {
-                is_lost = fate(&mut states, call) => {
+                is_lost = is_dropped(&mut states, call) => {
                     self.state.send_modify(|state| {
                         let fates = if is_lost { &mut state.lost } else { &mut state.released };
                         fates.retain(|held| *held != call);

@@ -117,7 +117,7 @@ impl StartedEnsemble {
         let former = self.kept.borrow_mut().take();
         if let Some(mut nodes) = former.filter(|nodes| nodes.are(ids, config) && (reuses || !nodes.is_used)) {
             // A failure here is not the next scenario's fault, so it gets new servers.
-            if nodes.mend().and_then(|()| serve(runtime, &mut nodes)).is_ok() {
+            if nodes.repair().and_then(|()| serve(runtime, &mut nodes)).is_ok() {
                 return Ok(nodes);
             }
         }
@@ -195,7 +195,7 @@ impl Builder for ReachedEnsemble {
         if asked != found {
             return Err(Fault::Unsupported(format!("{asked} servers: the service has {found}")));
         }
-        let clients = ClientSettings::of_guest(setup, "service")?;
+        let clients = ClientSettings::of_external_system(setup, "service")?;
         let mut names = setup.ensemble.clone();
         names.sort_unstable();
         let addresses = names.into_iter().zip(self.addresses.iter().cloned()).collect();
@@ -248,7 +248,7 @@ fn serve(runtime: &Runtime, nodes: &mut Nodes) -> Result<(), Fault> {
 
 /// Waits until all running servers serve, and returns the leader.
 pub(crate) fn wait_for_leader(runtime: &Runtime, nodes: &mut Nodes) -> Result<i32, Fault> {
-    let deadline = Instant::now() + nodes.patience();
+    let deadline = Instant::now() + nodes.ready_timeout();
     loop {
         nodes.check()?;
         let (mut leaders, mut missing) = (Vec::new(), Vec::new());

@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// The timeout for a server's response.
-const PATIENCE: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout of the session used for reads.
 const SESSION: Duration = Duration::from_secs(10);
 
@@ -34,7 +34,7 @@ impl Server {
 
     /// Returns the state that it reports, or `None` if it does not respond.
     pub(crate) async fn view(&self) -> Result<Option<ServerView>, Fault> {
-        match tokio::time::timeout(PATIENCE, srvr(&self.address)).await {
+        match tokio::time::timeout(RESPONSE_TIMEOUT, srvr(&self.address)).await {
             Ok(Ok(text)) => view(&self.address, &text),
             Ok(Err(_)) | Err(_) => Ok(None),
         }
@@ -42,12 +42,12 @@ impl Server {
 
     /// Returns its copy of a znode under `root`.
     pub(crate) async fn znode(&mut self, root: &str, path: &str) -> Result<Option<Znode>, Fault> {
-        let read = tokio::time::timeout(PATIENCE, self.read(root, path)).await;
+        let read = tokio::time::timeout(RESPONSE_TIMEOUT, self.read(root, path)).await;
         let cause = match read {
             Ok(Ok(znode)) => return Ok(Some(znode)),
             Ok(Err(Cause::NoNode)) => return Ok(None),
             Ok(Err(cause)) => cause.to_string(),
-            Err(_) => format!("no response within {} s", PATIENCE.as_secs()),
+            Err(_) => format!("no response within {} s", RESPONSE_TIMEOUT.as_secs()),
         };
         self.reader = None;
         Err(Fault::InDoubt(format!("{}: {cause}", self.address)))

@@ -133,7 +133,7 @@ impl Instance<'_> {
         match self.status(key, script, within)? {
             Some(status) if status.success() => Ok(()),
             Some(status) => {
-                Err(self.failure(&format!("failed in `{key}` ({status})"), &self.cure(key, status)))
+                Err(self.failure(&format!("failed in `{key}` ({status})"), &self.advice(key, status)))
             }
             None => {
                 let what = format!("did not finish `{key}` within {within:?}");
@@ -194,7 +194,7 @@ impl Instance<'_> {
 
     /// The error for an instance that exited unexpectedly.
     pub(super) fn died(&self, status: ExitStatus, is_starting: bool) -> Fault {
-        let cure = if is_starting { self.cure("command", status) } else { String::new() };
+        let cure = if is_starting { self.advice("command", status) } else { String::new() };
         self.failure(&format!("exited unexpectedly ({status})"), &cure)
     }
 
@@ -204,7 +204,7 @@ impl Instance<'_> {
         self.failure(&what, &format!("{} {}", self.check("stop_signal"), self.raise("stop_timeout")))
     }
 
-    fn cure(&self, key: &str, status: ExitStatus) -> String {
+    fn advice(&self, key: &str, status: ExitStatus) -> String {
         let hint = match status.code() {
             Some(127) => "A program was not found. Relative paths start at the launch file's directory. ",
             Some(126) => "A program is not executable: try chmod +x. ",

@@ -198,7 +198,7 @@ impl Nodes {
     }
 
     /// How long a node may take to get ready.
-    pub(crate) fn patience(&self) -> Duration {
+    pub(crate) fn ready_timeout(&self) -> Duration {
         self.launch.node.ready_timeout.0
     }
 
@@ -350,7 +350,7 @@ impl Nodes {
     }
 
     /// Undoes all faults, so that all nodes are running and connected.
-    pub(crate) fn mend(&mut self) -> Result<(), Fault> {
+    pub(crate) fn repair(&mut self) -> Result<(), Fault> {
         for (from, to) in self.cuts.as_ref().map(Cuts::all).unwrap_or_default() {
             self.heal(from, to)?;
         }
@@ -362,7 +362,7 @@ impl Nodes {
                 self.start(id)?;
             }
         }
-        self.deadline = Instant::now() + self.patience();
+        self.deadline = Instant::now() + self.ready_timeout();
         Ok(())
     }
 }

@@ -17,7 +17,7 @@ const N3: Member = Member(3);
 const ALL: [Member; 3] = [N1, N2, N3];
 
 /// Longer than any working operation takes on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The timeout for a record.
 const SOON: Duration = Duration::from_secs(30);
@@ -65,12 +65,12 @@ impl Play {
 
     /// Polls until `so` returns a value.
     fn until<T>(&mut self, sought: &str, mut so: impl FnMut(&mut Self) -> Option<T>) -> T {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             if let Some(found) = so(self) {
                 return found;
             }
-            assert!(Instant::now() < deadline, "not within {PATIENCE:?}: {sought}");
+            assert!(Instant::now() < deadline, "not within {WAIT_TIMEOUT:?}: {sought}");
             std::thread::sleep(Duration::from_millis(20));
         }
     }

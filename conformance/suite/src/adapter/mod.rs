@@ -175,7 +175,7 @@ impl Adapter {
             let came = format!("another hello after a new start, {:?}", greeting.hello);
             return Err(process.misbehaves("", came, &format!("the first one, {:?}", self.greeting.hello)));
         }
-        session.earlier = session.process.replace(process).and_then(|ended| ended.offence());
+        session.earlier = session.process.replace(process).and_then(|ended| ended.misbehaviour_kind());
         Ok(())
     }
 }
@@ -255,10 +255,10 @@ impl Builder for Adapter {
 
     fn unusable(&self) -> Option<String> {
         let session = lock(&self.session);
-        let (offence, act) = session.process.as_ref()?.offence()?;
+        let (misbehaviour_kind, act) = session.process.as_ref()?.misbehaviour_kind()?;
         // A single exit may be a library assertion that only this case reaches.
-        let is_general = act.starts_with("build") || session.earlier == Some((offence, act));
-        match offence {
+        let is_general = act.starts_with("build") || session.earlier == Some((misbehaviour_kind, act));
+        match misbehaviour_kind {
             MisbehaviourKind::Noise => {
                 Some("the adapter writes something other than responses to standard output".to_owned())
             }

@@ -136,7 +136,7 @@ pub(super) enum MisbehaviourKind {
 }
 
 impl MisbehaviourKind {
-    fn cure(self) -> &'static str {
+    fn advice(self) -> &'static str {
         match self {
             Self::Noise => {
                 "; write one response to each request on standard output, and all logs to standard error"
@@ -163,7 +163,7 @@ pub(super) struct Process {
     /// The name of the last act.
     act: &'static str,
     /// The kind of its misbehaviour.
-    offence: MisbehaviourKind,
+    misbehaviour_kind: MisbehaviourKind,
 }
 
 impl Process {
@@ -198,7 +198,7 @@ impl Process {
             last: 0,
             ended: None,
             act: "",
-            offence: MisbehaviourKind::Form,
+            misbehaviour_kind: MisbehaviourKind::Form,
         };
         lock(&GROUPS).insert(process.group());
         let (Some(mut stdin), Some(stdout), Some(stderr)) = (stdin, stdout, stderr) else {
@@ -228,8 +228,8 @@ impl Process {
     }
 
     /// How it misbehaved, and at which act.
-    pub(super) fn offence(&self) -> Option<(MisbehaviourKind, &'static str)> {
-        self.ended.as_ref().map(|_| (self.offence, self.act))
+    pub(super) fn misbehaviour_kind(&self) -> Option<(MisbehaviourKind, &'static str)> {
+        self.ended.as_ref().map(|_| (self.misbehaviour_kind, self.act))
     }
 
     /// Sends a request and waits for the response.
@@ -253,7 +253,7 @@ impl Process {
             Ok(heard) => {
                 let came = format!("{} before anything was asked", self.describe(heard));
                 let expected = "a response to each request, and nothing else";
-                return Err(self.offends(MisbehaviourKind::Noise, &sent, came, expected));
+                return Err(self.record_misbehaviour(MisbehaviourKind::Noise, &sent, came, expected));
             }
         }
         let request = format!("{sent}\n").into_bytes();
@@ -264,18 +264,18 @@ impl Process {
                 Ok(answer) => Ok(Exchange { sent, line, answer }),
                 Err(expected) => {
                     let is_answer = line.parse::<Json>().is_ok_and(|json| json["id"] == id);
-                    let offence = if is_answer { MisbehaviourKind::Form } else { MisbehaviourKind::Noise };
-                    Err(self.offends(offence, &sent, shown(&line), &expected))
+                    let misbehaviour_kind = if is_answer { MisbehaviourKind::Form } else { MisbehaviourKind::Noise };
+                    Err(self.record_misbehaviour(misbehaviour_kind, &sent, shown(&line), &expected))
                 }
             },
             Ok(ReadOutcome::Closed(None)) | Err(RecvTimeoutError::Disconnected) => Err(self.closed(&sent)),
             Ok(heard) => {
                 let came = self.describe(heard);
-                Err(self.offends(MisbehaviourKind::Noise, &sent, came, "a response, in one line"))
+                Err(self.record_misbehaviour(MisbehaviourKind::Noise, &sent, came, "a response, in one line"))
             }
             Err(RecvTimeoutError::Timeout) => {
                 let expected = format!("a response within {within:?}");
-                Err(self.offends(MisbehaviourKind::Silence, &sent, "nothing".to_owned(), &expected))
+                Err(self.record_misbehaviour(MisbehaviourKind::Silence, &sent, "nothing".to_owned(), &expected))
             }
         }
     }
@@ -293,15 +293,15 @@ impl Process {
         self.child.wait().map(|status| (exchange, status)).map_err(|_| ended)
     }
 
-    fn offends(
+    fn record_misbehaviour(
         &mut self,
-        offence: MisbehaviourKind,
+        misbehaviour_kind: MisbehaviourKind,
         sent: &str,
         came: String,
         expected: &str,
     ) -> Misbehaviour {
-        self.offence = offence;
-        self.misbehaves(sent, came, &format!("{expected}{}", offence.cure()))
+        self.misbehaviour_kind = misbehaviour_kind;
+        self.misbehaves(sent, came, &format!("{expected}{}", misbehaviour_kind.advice()))
     }
 
     /// Records a response that is not what was expected, and kills the process.
@@ -329,7 +329,7 @@ impl Process {
             Ok(status) if by_itself => format!("the end of the adapter ({status})"),
             _ => "the end of its standard output, from a process that still ran".to_owned(),
         };
-        self.offends(MisbehaviourKind::Exit, sent, came, "a response")
+        self.record_misbehaviour(MisbehaviourKind::Exit, sent, came, "a response")
     }
 
     /// Whether the process exits by itself within `time`. It is not reaped, so its pid is not recycled.

@@ -18,7 +18,7 @@ const STATES_MAX: usize = 100_000;
 /// Maximum number of model steps per node step.
 const STEPS_MAX: usize = 3;
 /// Maximum number of possible alternatives to report.
-const TOLD_MAX: usize = 8;
+const ALTERNATIVES_MAX: usize = 8;
 
 /// Limits on in-flight and duplicated messages, from what is usually enough up to the model's capacity.
 const LENIENCE: [(u8, u8); 4] = [(2, 0), (3, 0), (4, 1), (4, 60)];
@@ -282,11 +282,11 @@ impl Follower {
         match seen {
             Seen::Down => true,
             Seen::Wiped => at.log.is_empty(),
-            Seen::Started(glimpse) | Seen::Up(glimpse) => glimpse.fits(&self.glimpse(at)),
+            Seen::Started(glimpse) | Seen::Up(glimpse) => glimpse.fits(&self.partial_state(at)),
         }
     }
 
-    fn glimpse(&self, node: &Node) -> PartialState {
+    fn partial_state(&self, node: &Node) -> PartialState {
         let entry = |record| {
             let value = usize::from(record_value(record)).checked_sub(1);
             let name =
@@ -313,9 +313,9 @@ impl Follower {
         let here = reachable.iter().map(|state| state.nodes[node]);
         let next = self.steps_of(&reachable, node);
         let next = next.iter().map(|state| state.nodes[node]);
-        let told: BTreeSet<String> = here.chain(next).map(|at| self.glimpse(&at).to_string()).collect();
-        let more = told.len().saturating_sub(TOLD_MAX);
-        let mut told: Vec<String> = told.into_iter().take(TOLD_MAX).collect();
+        let told: BTreeSet<String> = here.chain(next).map(|at| self.partial_state(&at).to_string()).collect();
+        let more = told.len().saturating_sub(ALTERNATIVES_MAX);
+        let mut told: Vec<String> = told.into_iter().take(ALTERNATIVES_MAX).collect();
         if more > 0 {
             told.push(format!("and {more} more"));
         }

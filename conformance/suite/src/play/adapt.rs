@@ -26,7 +26,7 @@ pub(super) struct IdleDetector {
 impl Player {
     /// Whether each of these messages has had several turns without any effect. Always false for a textbook
     /// design, which must go quiet.
-    pub(super) fn is_lull(&mut self, lull: &mut IdleDetector, messages: &[Envelope]) -> Result<bool, End> {
+    pub(super) fn is_idle(&mut self, lull: &mut IdleDetector, messages: &[Envelope]) -> Result<bool, End> {
         if self.design.is_textbook() {
             return Ok(false);
         }

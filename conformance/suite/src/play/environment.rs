@@ -200,7 +200,7 @@ impl Environment {
 /// A player that runs on a [`Environment`].
 pub(super) trait HasEnvironment: Sized {
     /// The player's environment.
-    fn ground(&mut self) -> &mut Environment;
+    fn environment(&mut self) -> &mut Environment;
 
     /// Resolves a node reference.
     fn resolve(&mut self, who: NodeRef) -> Result<Member, End>;
@@ -209,7 +209,7 @@ pub(super) trait HasEnvironment: Sized {
     /// system is not touched again.
     fn guarded(&mut self, line: &Line, act: impl FnOnce(&mut Self) -> Option<Verdict>) -> Option<Verdict> {
         caught(|| act(self)).unwrap_or_else(|end| {
-            self.ground().scene(&line.step);
+            self.environment().scene(&line.step);
             Some(verdict(line, end))
         })
     }
@@ -225,18 +225,18 @@ pub(super) trait HasEnvironment: Sized {
         pace: Duration,
         mut look: impl FnMut(&mut Self) -> Result<T, End>,
     ) -> Result<T, End> {
-        let within = self.ground().within;
-        let until = self.ground().now()? + within;
+        let within = self.environment().within;
+        let until = self.environment().now()? + within;
         loop {
             match look(self) {
                 Err(End::NotYet { found, expected }) => {
-                    if self.ground().now()? >= until {
+                    if self.environment().now()? >= until {
                         return Err(wrong(found, format!("{expected}, within {} s", within.as_secs())));
                     }
                 }
                 done => return done,
             }
-            self.ground().clock()?.pass(pace)?;
+            self.environment().clock()?.pass(pace)?;
         }
     }
 
@@ -248,9 +248,9 @@ pub(super) trait HasEnvironment: Sized {
     ) -> Result<(), End> {
         self.wait(&mut look)?;
         let Some(seconds) = for_seconds else { return Ok(()) };
-        let until = self.ground().now()? + Duration::from_secs(seconds.into());
-        while self.ground().now()? < until {
-            self.ground().clock()?.pass(LOOK)?;
+        let until = self.environment().now()? + Duration::from_secs(seconds.into());
+        while self.environment().now()? < until {
+            self.environment().clock()?.pass(LOOK)?;
             look(self).map_err(|end| match end {
                 End::NotYet { found, expected } => wrong(found, format!("{expected}, for {seconds} s")),
                 other => other,
@@ -260,7 +260,7 @@ pub(super) trait HasEnvironment: Sized {
     }
 
     /// Performs a step on machines or links. Returns false for any other kind of step.
-    fn perform_on_ground(&mut self, step: &Step) -> Result<bool, End> {
+    fn perform_on_environment(&mut self, step: &Step) -> Result<bool, End> {
         match step {
             Step::Kill { node }
             | Step::Crash { node }
@@ -270,25 +270,25 @@ pub(super) trait HasEnvironment: Sized {
             | Step::Pause { node }
             | Step::Resume { node } => {
                 let node = self.resolve(*node)?;
-                self.ground().perform(step, node)?;
+                self.environment().perform(step, node)?;
             }
             Step::Cut { from, to } => {
                 let (from, to) = (self.resolve(*from)?, self.resolve(*to)?);
-                self.ground().cut(from, to)?;
+                self.environment().cut(from, to)?;
             }
             Step::Isolate { node } => {
                 let node = self.resolve(*node)?;
                 let others: Vec<Member> =
-                    self.ground().members.iter().copied().filter(|other| *other != node).collect();
-                self.ground().separate(&[node], &others)?;
+                    self.environment().members.iter().copied().filter(|other| *other != node).collect();
+                self.environment().separate(&[node], &others)?;
             }
             Step::Heal { node } => {
                 let node = node.map(|node| self.resolve(node)).transpose()?;
-                let ground = self.ground();
-                for (from, to) in ground.cut.clone() {
+                let environment = self.environment();
+                for (from, to) in environment.cut.clone() {
                     if node.is_none_or(|node| node == from || node == to) {
-                        ground.links()?.heal(from, to)?;
-                        ground.cut.remove(&(from, to));
+                        environment.links()?.heal(from, to)?;
+                        environment.cut.remove(&(from, to));
                     }
                 }
             }
@@ -298,13 +298,13 @@ pub(super) trait HasEnvironment: Sized {
     }
 
     /// Heals all links, resumes paused nodes and starts stopped ones.
-    fn mend(&mut self) -> Result<(), End> {
-        self.perform_on_ground(&Step::Heal { node: None })?;
-        for node in self.ground().paused.clone() {
-            self.perform_on_ground(&Step::Resume { node: NodeRef::Node(node) })?;
+    fn repair(&mut self) -> Result<(), End> {
+        self.perform_on_environment(&Step::Heal { node: None })?;
+        for node in self.environment().paused.clone() {
+            self.perform_on_environment(&Step::Resume { node: NodeRef::Node(node) })?;
         }
-        for node in self.ground().down.clone() {
-            self.perform_on_ground(&Step::Start { node: NodeRef::Node(node) })?;
+        for node in self.environment().down.clone() {
+            self.perform_on_environment(&Step::Start { node: NodeRef::Node(node) })?;
         }
         Ok(())
     }

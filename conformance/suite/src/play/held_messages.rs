@@ -15,7 +15,7 @@ use crate::targets::{Capability, Fault};
 /// A player on a system whose messages can be held.
 pub(super) trait HoldsMessages: HasEnvironment {
     /// Performs a step on messages. Returns false for any other kind of step.
-    fn perform_on_post(&mut self, step: &Step) -> Result<bool, End> {
+    fn perform_on_messages(&mut self, step: &Step) -> Result<bool, End> {
         match step {
             Step::Hold(post) => self.letters()?.hold(post)?,
             Step::Copy(post) => self.letters()?.copy(post)?,
@@ -37,7 +37,7 @@ pub(super) trait HoldsMessages: HasEnvironment {
 
     /// Checks that no matching message is held, now or for the given time.
     fn expect_not_held(&mut self, post: &MessageSelector, for_seconds: Option<u32>) -> Result<(), End> {
-        let until = self.ground().now()? + Duration::from_secs(for_seconds.unwrap_or(0).into());
+        let until = self.environment().now()? + Duration::from_secs(for_seconds.unwrap_or(0).into());
         loop {
             let held = self.letters()?.held(post)?;
             if held > 0 {
@@ -45,18 +45,18 @@ pub(super) trait HoldsMessages: HasEnvironment {
                     for_seconds.map_or_else(String::new, |seconds| format!(", for {seconds} s"));
                 return Err(wrong(format!("{post} held back"), format!("none{for_so_long}")));
             }
-            if self.ground().now()? >= until {
+            if self.environment().now()? >= until {
                 return Ok(());
             }
-            self.ground().clock()?.pass(LOOK)?;
+            self.environment().clock()?.pass(LOOK)?;
         }
     }
 
     /// Delivers the oldest matching message.
     fn deliver(&mut self, post: &MessageSelector) -> Result<(), End> {
         self.expect_held(post)?;
-        self.ground().is_up(post.to)?;
-        if self.ground().paused.contains(&post.to) {
+        self.environment().is_up(post.to)?;
+        if self.environment().paused.contains(&post.to) {
             return Err(wrong(format!("{} paused", post.to), "a node that takes messages"));
         }
         match self.letters()?.deliver(post) {
@@ -66,7 +66,7 @@ pub(super) trait HoldsMessages: HasEnvironment {
     }
 
     fn letters(&mut self) -> Result<&mut dyn HeldMessages, Fault> {
-        self.ground().system.letters().ok_or_else(|| unsupported(Capability::LateMessages))
+        self.environment().system.letters().ok_or_else(|| unsupported(Capability::LateMessages))
     }
 }
 

@@ -52,7 +52,7 @@ use crate::targets::design::Design;
 use crate::targets::probe::{ProbeRequest, ProbeResponse};
 use crate::targets::{Builder, Capability, Envelope, Fault, NodeView, Setup, System};
 pub(crate) use calibrate::calibrate;
-pub use online::{OnlineRun, Situation, improvise};
+pub use online::{OnlineRun, Situation, play_online};
 use invariant::{Broken, History};
 use judge::{Input, Ledger, StepJudge};
 pub use needs::needs;
@@ -196,7 +196,7 @@ pub struct ProbeExchange {
 
 // The former names.
 #[doc(hidden)]
-pub use {ProbeExchange as Asked, OnlineRun as Improvised};
+pub use {ProbeExchange as Asked, OnlineRun as Improvised, play_online as improvise};
 
 /// The reason a step ended the run.
 enum End {
@@ -536,7 +536,7 @@ impl Player {
             None => {}
             Some(written) => {
                 let events = written.events()?;
-                let told = self.recorder.told(events, &views);
+                let told = self.recorder.record_events(events, &views);
                 told.map_err(|(found, expected)| End::Wrong { found, expected })?;
             }
         }

@@ -69,7 +69,7 @@ impl OnlineRun {
 
 /// Plays the steps from `next` until it returns `None` or an invariant is violated. Only the scenario's head
 /// is used.
-pub fn improvise(
+pub fn play_online(
     head: &Scenario,
     builder: &mut dyn Builder,
     seed: u64,
@@ -77,8 +77,8 @@ pub fn improvise(
 ) -> OnlineRun {
     match open(head, builder, seed) {
         Err(verdict) => OnlineRun::unplayed(verdict),
-        Ok(system) if head.is_of_cluster() => super::cluster::improvise(system, head, next),
-        Ok(system) => Player::new(system, head, builder).improvise(next),
+        Ok(system) if head.is_of_cluster() => super::cluster::play_online(system, head, next),
+        Ok(system) => Player::new(system, head, builder).play_online(next),
     }
 }
 
@@ -113,16 +113,16 @@ impl Player {
     /// Plays the steps of a scenario that is checked only by invariants.
     pub(super) fn play_what_can_be(self, steps: &[Line]) -> Played {
         let mut lines = steps.iter();
-        let mut improvised = self.improvise(&mut |_| lines.next().map(|line| line.step.clone()));
+        let mut online_run = self.play_online(&mut |_| lines.next().map(|line| line.step.clone()));
         // Point the failure at its source line.
-        if let Verdict::Fail(Failure { line, .. }) = &mut improvised.played.verdict {
-            let place = improvised.played.scenes.len().saturating_sub(1);
+        if let Verdict::Fail(Failure { line, .. }) = &mut online_run.played.verdict {
+            let place = online_run.played.scenes.len().saturating_sub(1);
             *line = steps.get(place).map_or(0, |at| at.line);
         }
-        improvised.judged()
+        online_run.judged()
     }
 
-    fn improvise(mut self, next: &mut dyn FnMut(&Situation) -> Option<Step>) -> OnlineRun {
+    fn play_online(mut self, next: &mut dyn FnMut(&Situation) -> Option<Step>) -> OnlineRun {
         let mut taken = Vec::new();
         let verdict = loop {
             let situation = match self.situation() {
@@ -160,7 +160,7 @@ impl Player {
         let mut under_way: Vec<MessageSelector> = Vec::new();
         if self.system.messages().is_some() {
             for envelope in self.pending()?.iter() {
-                let post = super::steps::post_of(envelope);
+                let post = super::steps::selector_of(envelope);
                 if self.arrives(envelope) && !under_way.contains(&post) {
                     under_way.push(post);
                 }

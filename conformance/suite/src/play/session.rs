@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::online::at_the_end;
 use super::judge::{StepJudge, Transition};
-use super::steps::post_of;
+use super::steps::selector_of;
 use super::{Player, Verdict, caught, open, verdict_in};
 use crate::scenario::{Member, MessageSelector, Role, Scenario, Step};
 use crate::targets::design::Quirk;
@@ -19,7 +19,7 @@ pub(crate) struct Session {
 /// A message that can be delivered.
 pub(crate) struct InFlight {
     pub(crate) id: u64,
-    pub(crate) post: MessageSelector,
+    pub(crate) selector: MessageSelector,
     pub(crate) held: bool,
 }
 
@@ -83,8 +83,8 @@ impl Session {
         let mut all = Vec::with_capacity(self.pending.len());
         for envelope in self.pending.iter() {
             if self.player.arrives(envelope) {
-                let (id, post) = (envelope.id, post_of(envelope));
-                all.push(InFlight { id, post, held: self.player.held.contains(&id) });
+                let (id, selector) = (envelope.id, selector_of(envelope));
+                all.push(InFlight { id, selector, held: self.player.held.contains(&id) });
             }
         }
         all

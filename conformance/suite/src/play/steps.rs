@@ -18,9 +18,9 @@ const EXCHANGE_MAX: usize = 300;
 /// Maximum number of messages for the quorum to settle.
 const SETTLING_MAX: usize = 3_000;
 /// Number of beats without any change after which two nodes count as stuck.
-const PATIENCE: usize = 4;
+const IDLE_BEATS_MAX: usize = 4;
 /// The same, for a non-textbook design, which may back off.
-const LONG_PATIENCE: usize = 16;
+const BACKOFF_IDLE_BEATS_MAX: usize = 16;
 
 impl Player {
     /// Performs a step.
@@ -80,7 +80,7 @@ impl Player {
             Step::Deliver(post) => {
                 // Searching for a message completes any flushes that are not held.
                 let pending = self.pending()?;
-                let flush = pending.iter().find(|one| one.kind == Kind::Flush && post_of(one) == *post);
+                let flush = pending.iter().find(|one| one.kind == Kind::Flush && selector_of(one) == *post);
                 let envelope = match flush.filter(|_| !self.holding.contains(post) && self.held.is_empty()) {
                     Some(flush) => flush.clone(),
                     None => self.find(*post)?,
@@ -166,7 +166,7 @@ impl Player {
 
     pub(super) fn deliver(&mut self, envelope: Envelope) -> Result<(), End> {
         let (id, touched) = (envelope.id, self.cache.judged.then_some([envelope.from, envelope.to]));
-        if let Some(place) = self.copying.iter().position(|post| *post == post_of(&envelope)) {
+        if let Some(place) = self.copying.iter().position(|post| *post == selector_of(&envelope)) {
             self.copying.swap_remove(place);
             self.messages()?.duplicate(id)?;
             self.held.insert(id);
@@ -251,7 +251,7 @@ impl Player {
             self.pending()?.iter().cloned().partition(|envelope| self.arrives(envelope));
         goes.into_iter().try_for_each(|envelope| self.lose(envelope))?;
         for envelope in &stays {
-            let place = self.holding.iter().position(|post| *post == post_of(envelope));
+            let place = self.holding.iter().position(|post| *post == selector_of(envelope));
             if let Some(place) = place.filter(|_| !self.held.contains(&envelope.id)) {
                 self.holding.swap_remove(place);
                 self.held.insert(envelope.id);
@@ -263,9 +263,9 @@ impl Player {
     pub(super) fn find(&mut self, post: MessageSelector) -> Result<Envelope, End> {
         let mut under_way = self.all_under_way()?;
         under_way.sort_by_key(|envelope| !self.held.contains(&envelope.id));
-        let found = under_way.iter().find(|envelope| post_of(envelope) == post);
+        let found = under_way.iter().find(|envelope| selector_of(envelope) == post);
         found.cloned().ok_or_else(|| {
-            let told: Vec<String> = under_way.iter().map(|envelope| post_of(envelope).to_string()).collect();
+            let told: Vec<String> = under_way.iter().map(|envelope| selector_of(envelope).to_string()).collect();
             let told = if told.is_empty() { "nothing".to_owned() } else { told.join("; ") };
             wrong(format!("{told} under way"), format!("{post}"))
         })
@@ -276,7 +276,7 @@ impl Player {
     /// Delivers the latest matching message, prompting a resend if there is none. The messages it overtakes
     /// are lost.
     fn bring(&mut self, post: MessageSelector) -> Result<(), End> {
-        let is_it = |envelope: &Envelope| post_of(envelope) == post;
+        let is_it = |envelope: &Envelope| selector_of(envelope) == post;
         if !self.under_way()?.iter().any(is_it) {
             self.beat(post.from)?;
         }
@@ -297,15 +297,15 @@ impl Player {
     ) -> Result<Option<Envelope>, End> {
         let mut messages = self.under_way()?;
         messages.retain(wanted);
-        if messages.is_empty() || self.is_lull(lull, &messages)? {
+        if messages.is_empty() || self.is_idle(lull, &messages)? {
             *lull = IdleDetector::default();
             return Ok(None);
         }
         Ok(messages.into_iter().next())
     }
 
-    fn patience(&self) -> usize {
-        if self.design.is_textbook() { PATIENCE } else { LONG_PATIENCE }
+    fn idle_beats_max(&self) -> usize {
+        if self.design.is_textbook() { IDLE_BEATS_MAX } else { BACKOFF_IDLE_BEATS_MAX }
     }
 
     /// Maximum number of messages in an exchange between two nodes.
@@ -369,7 +369,7 @@ impl Player {
             {
                 return Ok(());
             }
-            if idle == self.patience() {
+            if idle == self.idle_beats_max() {
                 break;
             }
             idle += 1;
@@ -416,8 +416,8 @@ impl Player {
     /// Delivers the follower's position to the leader.
     fn acknowledge(&mut self, leader: Member, follower: Member) -> Result<(), End> {
         let position = MessageSelector { kind: Kind::Position, from: follower, to: leader };
-        for _ in 0..PATIENCE {
-            let is_it = |envelope: &Envelope| post_of(envelope) == position;
+        for _ in 0..IDLE_BEATS_MAX {
+            let is_it = |envelope: &Envelope| selector_of(envelope) == position;
             let mut answers: Vec<Envelope> = self.under_way()?.into_iter().filter(is_it).collect();
             if self.design.is_textbook() {
                 answers.truncate(1);
@@ -445,7 +445,7 @@ impl Player {
             let after = self.views()?;
             idle = if after == before { idle + 1 } else { 0 };
             let waits =
-                self.design.has(Quirk::SlowCatchUp) && idle < LONG_PATIENCE && self.somebody_lags()?;
+                self.design.has(Quirk::SlowCatchUp) && idle < BACKOFF_IDLE_BEATS_MAX && self.somebody_lags()?;
             if idle > 0 && !waits {
                 return Ok(());
             }
@@ -491,7 +491,7 @@ pub(super) fn is_same(one: &NodeView, other: &NodeView) -> bool {
         && (start..one.log_end()).all(|offset| entry_at(one, offset) == entry_at(other, offset))
 }
 
-pub(super) fn post_of(envelope: &Envelope) -> MessageSelector {
+pub(super) fn selector_of(envelope: &Envelope) -> MessageSelector {
     MessageSelector { kind: envelope.kind, from: envelope.from, to: envelope.to }
 }
 

@@ -136,7 +136,7 @@ impl Resolver {
                 Step::Produce(Produce { topic, to: None, acks, values, fate: ExpectedOutcome::Anyhow })
             }
             Draw::Mend => {
-                self.mend(at);
+                self.repair(at);
                 return self.more.pop_front();
             }
             Draw::Elect => elect(Election::Preferred),
@@ -160,7 +160,7 @@ impl Resolver {
     }
 
     /// Queues steps that repair all faults and wait until all replicas are in sync.
-    fn mend(&mut self, at: &Situation) {
+    fn repair(&mut self, at: &Situation) {
         if !at.cut.is_empty() {
             self.more.push_back(Step::Heal { node: None });
         }

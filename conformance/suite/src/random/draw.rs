@@ -179,16 +179,16 @@ impl Resolver {
         let (up, leaders) = (at.up(), at.leaders());
         let node = |pick: Pick| one(&up, pick);
         // Flushes complete on their own unless they are held.
-        let posts = &at.under_way;
+        let selectors = &at.under_way;
         Some(match draw {
             Draw::Heal(_) if at.cut.is_empty() => return None,
             Draw::Heal(node) => {
                 Step::Heal { node: node.and_then(|pick| one(&at.members, pick)).map(NodeRef::Node) }
             }
             Draw::Start(pick) => start(one(&at.down, pick)?),
-            Draw::Deliver(pick) => Step::Deliver(one(posts, pick)?),
-            Draw::Drop(pick) => Step::Drop(one(posts, pick)?),
-            Draw::Copy(pick) => Step::Copy(one(posts, pick)?),
+            Draw::Deliver(pick) => Step::Deliver(one(selectors, pick)?),
+            Draw::Drop(pick) => Step::Drop(one(selectors, pick)?),
+            Draw::Copy(pick) => Step::Copy(one(selectors, pick)?),
             // Little else has any effect without a leader.
             Draw::Append(pick) | Draw::Talk(pick, ..) | Draw::Topple(pick, _) if leaders.is_empty() => {
                 Step::Campaign { node: node(pick)?, loses: true }

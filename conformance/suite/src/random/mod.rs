@@ -36,7 +36,7 @@ use std::sync::{Mutex, PoisonError};
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
-use crate::play::{Act, OnlineRun, Played, Situation, Verdict, caught_outside_steps, improvise, play};
+use crate::play::{Act, OnlineRun, Played, Situation, Verdict, caught_outside_steps, play_online, play};
 use crate::scenario::{self, Judge, Member, Role, Scenario, Step};
 use crate::suite::{Hits, Known, Target};
 use crate::targets::{Builder, Capability};
@@ -190,7 +190,7 @@ fn head(plan: &Plan, can: &BTreeSet<Capability>, number: u32) -> Scenario {
 struct Failed {
     number: u32,
     head: Scenario,
-    improvised: OnlineRun,
+    online_run: OnlineRun,
 }
 
 /// The draws of a schedule.
@@ -205,24 +205,24 @@ impl Drawn {
         match self {
             Self::Quorum(draws) => {
                 let mut resolver = draw::Resolver::new(draws);
-                improvised(head, builder, seed, &mut |at| resolver.next(at))
+                run_online(head, builder, seed, &mut |at| resolver.next(at))
             }
             Self::Cluster(draws) => {
                 let mut resolver = cluster::Resolver::new(draws);
-                improvised(head, builder, seed, &mut |at| resolver.next(at))
+                run_online(head, builder, seed, &mut |at| resolver.next(at))
             }
         }
     }
 }
 
 /// Plays a schedule, treating a panic outside any step as a failure of the target.
-fn improvised(
+fn run_online(
     head: &Scenario,
     builder: &mut dyn Builder,
     seed: u64,
     next: &mut dyn FnMut(&Situation) -> Option<Step>,
 ) -> OnlineRun {
-    caught_outside_steps(|| improvise(head, builder, seed, next))
+    caught_outside_steps(|| play_online(head, builder, seed, next))
         .unwrap_or_else(|because| OnlineRun::unplayed(Verdict::Inconclusive { because }))
 }
 
@@ -264,20 +264,20 @@ impl Shared<'_> {
             }
             let tree = self.draw(number);
             let mut head = head(self.plan, &self.can, number);
-            let mut improvised = tree.current().play(&head, builder.as_mut(), self.plan.seed);
-            if matches!(improvised.played.verdict, Verdict::Skip { .. }) && head.quorum.len() > 3 {
+            let mut online_run = tree.current().play(&head, builder.as_mut(), self.plan.seed);
+            if matches!(online_run.played.verdict, Verdict::Skip { .. }) && head.quorum.len() > 3 {
                 // The target does not support five voters.
                 head.quorum.truncate(3);
-                improvised = tree.current().play(&head, builder.as_mut(), self.plan.seed);
+                online_run = tree.current().play(&head, builder.as_mut(), self.plan.seed);
             }
             let Tally { counts, failed, hits, incomplete } = &mut *tally();
-            counts.add(&improvised);
-            match &improvised.played.verdict {
+            counts.add(&online_run);
+            match &online_run.played.verdict {
                 Verdict::Pass => {}
                 Verdict::Fail(failure) => match self.known.matching(failure) {
                     Some(pattern) => *hits.entry(pattern.to_owned()).or_default() += 1,
                     None if number < self.least.fetch_min(number, Ordering::Relaxed) => {
-                        *failed = Some(Failed { number, head, improvised })
+                        *failed = Some(Failed { number, head, online_run })
                     }
                     None => {}
                 },
@@ -303,12 +303,12 @@ impl Shared<'_> {
     }
 
     /// Shrinks a failing schedule and replays it as written.
-    fn shrunk(&self, Failed { number, head, improvised }: Failed) -> Result<Found, String> {
-        let steps = improvised.taken.len();
-        let clause = improvised.played.verdict.failure().and_then(|failure| failure.invariant.clone());
+    fn shrunk(&self, Failed { number, head, online_run }: Failed) -> Result<Found, String> {
+        let steps = online_run.taken.len();
+        let clause = online_run.played.verdict.failure().and_then(|failure| failure.invariant.clone());
         let (builder, left) = (self.target.builder()?, self.plan.shrink_max);
         let mut shrinker = shrink::Shrinker { run: self, builder, left, clause };
-        let (head, taken) = shrinker.shrink(head, self.draw(number), improvised.taken)?;
+        let (head, taken) = shrinker.shrink(head, self.draw(number), online_run.taken)?;
         let plays = left - shrinker.left;
         let mut scenario = crate::explore::domain::scenario(&head, &taken);
         scenario.clauses.extend(shrinker.clause);
@@ -328,12 +328,12 @@ impl Counts {
             "{schedules} schedules, {steps} steps, {passed_over} more that were not possible; {leaders} {counted}, {records} records committed, {stops} nodes stopped"
         )
     }
-    fn add(&mut self, improvised: &OnlineRun) {
+    fn add(&mut self, online_run: &OnlineRun) {
         let mut leaders: BTreeSet<u64> = BTreeSet::new();
         let mut records: BTreeSet<&str> = BTreeSet::new();
         self.schedules += 1;
-        self.steps += improvised.taken.len() as u64;
-        for scene in &improvised.played.scenes {
+        self.steps += online_run.taken.len() as u64;
+        for scene in &online_run.played.scenes {
             for view in scene.views.values().flatten() {
                 if view.role == Role::Leader {
                     leaders.insert(view.epoch);
@@ -355,7 +355,7 @@ impl Counts {
             }
         }
         let stops = |step: &&Step| matches!(step, Step::Kill { .. } | Step::Crash { .. } | Step::Stop { .. });
-        self.stops += improvised.taken.iter().filter(stops).count() as u64;
+        self.stops += online_run.taken.iter().filter(stops).count() as u64;
         self.leaders += leaders.len() as u64;
         self.records += records.len() as u64;
     }

@@ -2,7 +2,7 @@
 
 use proptest::strategy::ValueTree;
 
-use super::{Drawn, OnlineRun, Scenario, Shared, improvised};
+use super::{Drawn, OnlineRun, Scenario, Shared, run_online};
 use crate::play::Verdict;
 use crate::scenario::{Member, Step};
 use crate::targets::Builder;
@@ -19,8 +19,8 @@ pub(super) struct Shrinker<'a> {
 
 impl Shrinker<'_> {
     /// Whether a run has the same failure. A new failure must not shrink into a known one.
-    fn fails_alike(&self, improvised: &OnlineRun) -> bool {
-        let failure = self.run.known.new_failure(&improvised.played.verdict);
+    fn fails_alike(&self, online_run: &OnlineRun) -> bool {
+        let failure = self.run.known.new_failure(&online_run.played.verdict);
         failure.is_some_and(|failure| failure.invariant == self.clause)
     }
 
@@ -36,10 +36,10 @@ impl Shrinker<'_> {
         let mut may_go_on = tree.simplify();
         while may_go_on && self.left > reserve {
             let drawn = tree.current();
-            let improvised = self.play(|builder, seed| drawn.play(&head, builder, seed))?;
-            may_go_on = match improvised {
-                Some(improvised) if self.fails_alike(&improvised) => {
-                    best = improvised.taken;
+            let online_run = self.play(|builder, seed| drawn.play(&head, builder, seed))?;
+            may_go_on = match online_run {
+                Some(online_run) if self.fails_alike(&online_run) => {
+                    best = online_run.taken;
                     tree.simplify()
                 }
                 Some(_) => tree.complicate(),
@@ -88,8 +88,8 @@ impl Shrinker<'_> {
     /// Returns the steps as taken, if they still fail for the same cause.
     fn fails(&mut self, head: &Scenario, steps: &[Step]) -> Result<Option<Vec<Step>>, String> {
         let mut steps = steps.iter().cloned();
-        let improvised = self.play(|builder, seed| improvised(head, builder, seed, &mut |_| steps.next()))?;
-        Ok(improvised.filter(|improvised| self.fails_alike(improvised)).map(|improvised| improvised.taken))
+        let online_run = self.play(|builder, seed| run_online(head, builder, seed, &mut |_| steps.next()))?;
+        Ok(online_run.filter(|online_run| self.fails_alike(online_run)).map(|online_run| online_run.taken))
     }
 
     /// Plays one run, if any are left.
@@ -101,11 +101,11 @@ impl Shrinker<'_> {
             return Ok(None);
         }
         self.left -= 1;
-        let improvised = how(self.builder.as_mut(), self.run.plan.seed);
-        if matches!(improvised.played.verdict, Verdict::Inconclusive { .. }) {
+        let online_run = how(self.builder.as_mut(), self.run.plan.seed);
+        if matches!(online_run.played.verdict, Verdict::Inconclusive { .. }) {
             // Do not reuse a builder that broke.
             self.builder = self.run.target.builder()?;
         }
-        Ok(Some(improvised))
+        Ok(Some(online_run))
     }
 }

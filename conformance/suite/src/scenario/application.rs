@@ -140,7 +140,7 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Step, String> {
         _ => {
             let to = words.flag("to").then(|| words.who()).transpose()?;
             let values = words.values(&["fails", "refused", "anyhow", "acks"]);
-            Action::Send { to, values, fate: words.fate(&["fails", "anyhow"]) }
+            Action::Send { to, values, fate: words.expected_outcome(&["fails", "anyhow"]) }
         }
     };
     Ok(Usage { topic, action }.into())

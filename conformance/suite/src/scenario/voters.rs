@@ -107,7 +107,7 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Step, String> {
     }
     let voter = words.who()?;
     let at = words.flag("at").then(|| words.node()).transpose()?;
-    let request = VoterRequest { voter, at, fate: words.fate(&["refused", "anyhow"]) };
+    let request = VoterRequest { voter, at, fate: words.expected_outcome(&["refused", "anyhow"]) };
     Ok(if verb == "add-voter" { VoterStep::Add(request) } else { VoterStep::Remove(request) }.into())
 }
 

@@ -212,7 +212,7 @@ impl Recorder {
     ///
     /// # Errors
     /// What was found and what was expected.
-    pub fn told(
+    pub fn record_events(
         &mut self,
         events: Vec<Event>,
         views: &BTreeMap<Member, Option<NodeView>>,
@@ -244,6 +244,16 @@ impl Recorder {
             }
         }
         Ok(())
+    }
+
+    /// The former name of [`Self::record_events`].
+    #[doc(hidden)]
+    pub fn told(
+        &mut self,
+        events: Vec<Event>,
+        views: &BTreeMap<Member, Option<NodeView>>,
+    ) -> Result<(), (String, String)> {
+        self.record_events(events, views)
     }
 
     fn push(&mut self, node: Member, cause: Option<Cause>, seen: Seen) {

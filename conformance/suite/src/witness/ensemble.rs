@@ -455,12 +455,12 @@ impl Planner<'_> {
                 None => return Ok(None),
             },
             Expectation::NotHeld { .. } => return Ok(None),
-            Expectation::Ensemble(sight) => return self.sight(sight).map(Some),
+            Expectation::Ensemble(sight) => return self.condition(sight).map(Some),
             _ => return Err("the model has no such step".to_owned()),
         }))
     }
 
-    fn sight(&self, sight: &OfEnsemble) -> Result<Condition, String> {
+    fn condition(&self, sight: &OfEnsemble) -> Result<Condition, String> {
         let at = sight.at.map(|at| self.server(at)).transpose()?;
         let epoch = |epoch: u64| u8::try_from(epoch).map_err(|_| format!("{epoch} epochs are too many"));
         let last = |path: &str| self.nodes.get(path).and_then(|changes| changes.last());

@@ -51,7 +51,7 @@ use stateright::Model;
 
 use crate::scenario::{ScenarioKind, ClientAction, Scenario, Step};
 
-/// The cases that [should have](is_told_of) a witness but do not, with one `CASE-ID reason` per line.
+/// The cases that [should have](needs_witness) a witness but do not, with one `CASE-ID reason` per line.
 pub const UNWITNESSED: &str = include_str!("../../unwitnessed.txt");
 
 /// The reason why each case in [`UNWITNESSED`] has no witness, by id.
@@ -112,7 +112,7 @@ fn story<M: Family + Storyboard>(model: &M, walk: &Walk<M>, id: &str, scenario: 
 
 /// Whether a case should have a witness: it tests a cluster, or the servers of an ensemble. All others are
 /// played on the target `model`.
-pub fn is_told_of(scenario: &Scenario) -> bool {
+pub fn needs_witness(scenario: &Scenario) -> bool {
     let is_of_candidates = |step: &Step| matches!(step, Step::Client(ClientAction::Offer { .. }));
     match scenario.about() {
         ScenarioKind::Quorum => false,
@@ -143,3 +143,7 @@ where
     let found = search::search(&model, &stages)?;
     Ok(Witness { way: way(model, found.walk), moments: stages.moments, states: found.states })
 }
+
+// The former name.
+#[doc(hidden)]
+pub use needs_witness as is_told_of;

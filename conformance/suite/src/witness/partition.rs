@@ -315,7 +315,7 @@ impl Planner<'_> {
                 self.messages = true;
             }
             Step::Expect(Expectation::Topic(sight)) if sight.topic == self.topic.name => {
-                let moment = self.sight(sight)?;
+                let moment = self.condition(sight)?;
                 match sight.sight {
                     PartitionExpectation::NoLeader => self.leaderless = true,
                     PartitionExpectation::Leader(_)
@@ -382,7 +382,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    fn sight(&self, sight: &OfTopic) -> Result<Condition, String> {
+    fn condition(&self, sight: &OfTopic) -> Result<Condition, String> {
         let at = sight.at.and_then(|at| self.replica(at));
         let of = |who: NodeRef| self.who(who).ok_or_else(|| format!("{who} is not a replica in the model"));
         let small =

@@ -13,7 +13,7 @@ fn slow_case_that_is_told_of_has_a_witness_or_a_reason() {
     let mut reasons = unwitnessed();
     let mut wrong = Vec::new();
     for case in cases().expect("cases that can be read") {
-        if !is_told_of(&case.scenario) {
+        if !needs_witness(&case.scenario) {
             continue;
         }
         match (super::of(&case.scenario), reasons.remove(case.id)) {

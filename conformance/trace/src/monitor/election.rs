@@ -24,7 +24,7 @@ impl Monitor {
         if after.epoch > self.latest_epoch {
             let campaigns = matches!(after.role, Role::Candidate | Role::Leader) || step.hides_a_step();
             let begins = campaigns && after.epoch - 1 == self.latest_epoch;
-            require(begins || !self.unwatched.is_empty(), &rule::EPOCH_BEGUN)?;
+            require(begins || !self.unwatched.is_empty(), &rule::EPOCH_STARTED)?;
             self.latest_epoch = after.epoch;
         }
         Ok(())

@@ -200,7 +200,7 @@ impl Kraft {
             }
             kind::FETCH => {
                 if let Some(answer) = self.serve(state, fields)
-                    && self.is_news(state, answer)
+                    && self.changes_receiver(state, answer)
                 {
                     state.send(answer);
                 }
@@ -213,7 +213,7 @@ impl Kraft {
     ///
     /// A response with no record and nothing new is not sent. A real leader parks such a fetch until it has
     /// something to return, and a follower that changes in the meantime fetches again.
-    fn is_news(&self, state: &State, answer: Message) -> bool {
+    fn changes_receiver(&self, state: &State, answer: Message) -> bool {
         let fields = answer.fields();
         fields.kind == kind::DIVERGING || fields.record != 0 || {
             let mut after = *state;

@@ -179,7 +179,7 @@ pub(super) fn read(model: &Raft, state: &State) -> ReadableState {
         produced: state.produced,
         broken: ghost_flags::names(&GHOST_FLAGS, state.ghost_flags),
         stable: state.is_stable(),
-        fired: members(u32::from(state.calm & 0x1f)),
+        fired: members(u32::from(state.stability & 0x1f)),
     }
 }
 
@@ -200,7 +200,7 @@ pub(super) fn write(model: &Raft, readable: &ReadableState) -> Result<State, Str
     }
     for (at, message) in readable.messages.iter().enumerate() {
         let message = model.read_message(message).map_err(|why| format!("message {}: {why}", at + 1))?;
-        if !state.post(message, model.bounds.messages) {
+        if !state.send(message, model.bounds.messages) {
             let found = readable.messages.len();
             return Err(format!("{found} messages are in flight: try --messages {found}"));
         }
@@ -223,7 +223,7 @@ pub(super) fn write(model: &Raft, readable: &ReadableState) -> Result<State, Str
         let bit = ghost_flags::bit(&GHOST_FLAGS, broken);
         state.ghost_flags |= bit.ok_or_else(|| format!("broken: unknown ghost flag {broken}"))?;
     }
-    state.calm = model.set_of(&readable.fired)? as u8 | if readable.stable { STABILISED } else { 0 };
+    state.stability = model.set_of(&readable.fired)? as u8 | if readable.stable { STABILISED } else { 0 };
     Ok(state)
 }
 

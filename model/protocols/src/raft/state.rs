@@ -48,7 +48,7 @@ pub struct State {
     /// Client records appended so far, by any leader.
     pub(crate) produced: u8,
     /// Bit 7: stabilised; bits 0–4: the servers whose timer fired in this round.
-    pub(crate) calm: u8,
+    pub(crate) stability: u8,
     pub(crate) padding: u8,
 }
 
@@ -62,7 +62,7 @@ pub(crate) mod ghost {
     pub(crate) const COMMIT_WENT_BACK: u8 = 4;
 }
 
-/// Bit of [`State::calm`] that is set once the network is stable.
+/// Bit of [`State::stability`] that is set once the network is stable.
 pub(crate) const STABILISED: u8 = 0x80;
 
 impl Hash for State {
@@ -130,7 +130,7 @@ impl State {
     }
 
     pub(crate) fn is_stable(&self) -> bool {
-        self.calm & STABILISED != 0
+        self.stability & STABILISED != 0
     }
 
     /// Messages in flight.
@@ -139,7 +139,7 @@ impl State {
     }
 
     /// Puts a message in flight, unless it already is. Returns false if `most` other messages are in flight.
-    pub(crate) fn post(&mut self, message: Message, most: u8) -> bool {
+    pub(crate) fn send(&mut self, message: Message, most: u8) -> bool {
         if self.messages.contains(&message) {
             return true;
         }
@@ -250,11 +250,11 @@ impl Progress {
         self.0 |= 1 << voter;
     }
 
-    pub(crate) fn asked(self, peer: usize) -> bool {
+    pub(crate) fn has_requested_vote(self, peer: usize) -> bool {
         self.0 >> (8 + peer) & 1 != 0
     }
 
-    pub(crate) fn set_asked(&mut self, peer: usize) {
+    pub(crate) fn set_requested_vote(&mut self, peer: usize) {
         self.0 |= 1 << (8 + peer);
     }
 

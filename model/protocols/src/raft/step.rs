@@ -36,7 +36,7 @@ impl Raft {
             if role != Role::Leader
                 && may_time_out
                 // In a stable network each timer fires once before any fires again.
-                && !(stable && state.calm >> server & 1 != 0)
+                && !(stable && state.stability >> server & 1 != 0)
                 && state.term(server) < self.last_term(stable)
                 && (stable || !self.reduces() || self.is_heard_of(state, server))
             {
@@ -52,10 +52,10 @@ impl Raft {
                         Role::Leader => {
                             let request = self.append_request(state, server, peer);
                             let heartbeat = self.heartbeat(state, server, peer);
-                            if self.is_news(state, request) {
+                            if self.changes_receiver(state, request) {
                                 actions.push(Action::SendAppend(me, to));
                             }
-                            if heartbeat != request && self.is_news(state, heartbeat) {
+                            if heartbeat != request && self.changes_receiver(state, heartbeat) {
                                 actions.push(Action::Heartbeat(me, to));
                             }
                         }
@@ -121,7 +121,7 @@ impl Raft {
                 self.restart(&mut state, server);
             }
             Action::Flush(server) => state.set_unflushed(server.into(), 0),
-            Action::Stabilise => state.calm |= STABILISED,
+            Action::Stabilise => state.stability |= STABILISED,
         }
         if self.forgets {
             state.retain(|state, message| self.matters(state, message));
@@ -188,8 +188,8 @@ impl Raft {
     fn may_ask(&self, state: &State, candidate: usize, peer: usize) -> bool {
         let progress = state.progress[candidate];
         progress.votes() >> peer & 1 == 0
-            && !(state.is_stable() && progress.asked(peer))
-            && self.is_news(state, self.vote_request(&mut state.clone(), candidate, peer))
+            && !(state.is_stable() && progress.has_requested_vote(peer))
+            && self.changes_receiver(state, self.vote_request(&mut state.clone(), candidate, peer))
     }
 
     // Server steps.
@@ -203,15 +203,15 @@ impl Raft {
         state.progress[server].add_vote(server);
         if state.is_stable() {
             let all = (1 << self.bounds.nodes) - 1;
-            let fired = state.calm & !STABILISED | 1 << server;
-            state.calm = STABILISED | if fired == all { 0 } else { fired };
+            let fired = state.stability & !STABILISED | 1 << server;
+            state.stability = STABILISED | if fired == all { 0 } else { fired };
         }
         self.count_votes(state, server);
     }
 
     pub(crate) fn vote_request(&self, state: &mut State, candidate: usize, peer: usize) -> Message {
         if state.is_stable() {
-            state.progress[candidate].set_asked(peer);
+            state.progress[candidate].set_requested_vote(peer);
         }
         let end = state.logs[candidate].end();
         Parts {
@@ -269,7 +269,7 @@ impl Raft {
                 self.receive(state, reply);
             }
         } else {
-            state.post(request, self.bounds.messages);
+            state.send(request, self.bounds.messages);
         }
     }
 
@@ -290,7 +290,7 @@ impl Raft {
                 true
             }
             Some(reply) if !self.forgets || self.matters(state, reply) => {
-                state.post(reply, self.bounds.messages)
+                state.send(reply, self.bounds.messages)
             }
             _ => true,
         }
@@ -566,7 +566,7 @@ impl Raft {
     }
 
     /// Whether a request would change anything if it arrived at once.
-    fn is_news(&self, state: &State, request: Message) -> bool {
+    fn changes_receiver(&self, state: &State, request: Message) -> bool {
         let mut after = *state;
         match self.receive(&mut after, request) {
             Some(reply) if reply.parts().yes => {

@@ -56,7 +56,7 @@ impl Raft {
             | u64::from(state.life[server]) << 30
             | u64::from(state.ballots[server].epoch) << 38
             | voted << 41
-            | u64::from(state.calm >> server & 1) << 43;
+            | u64::from(state.stability >> server & 1) << 43;
         let mut signature = mix(own);
         // Add its messages and what others know of it. Sums make this order-independent.
         for message in state.in_flight() {
@@ -73,7 +73,7 @@ impl Raft {
                 Role::Follower => 0,
                 Role::Candidate => {
                     let progress = state.progress[other];
-                    u64::from(progress.votes() >> server & 1) | u64::from(progress.asked(server)) << 1
+                    u64::from(progress.votes() >> server & 1) | u64::from(progress.has_requested_vote(server)) << 1
                 }
                 Role::Leader => u64::from(state.progress[other].0 >> (6 * server) & 63),
             };
@@ -169,7 +169,7 @@ fn permuted(state: &State, order: &[usize; SERVERS_MAX], nodes: usize) -> State 
         renamed[old] = new;
     }
     let mut result = *state;
-    result.calm = state.calm & !0x1f;
+    result.stability = state.stability & !0x1f;
     for new in 0..nodes {
         let old = order[new];
         result.logs[new] = state.logs[old];
@@ -178,7 +178,7 @@ fn permuted(state: &State, order: &[usize; SERVERS_MAX], nodes: usize) -> State 
         if state.ballots[old].voted != NOBODY {
             result.ballots[new].voted = renamed[usize::from(state.ballots[old].voted) - 1] as u8 + 1;
         }
-        result.calm |= (state.calm >> old & 1) << new;
+        result.stability |= (state.stability >> old & 1) << new;
         let (known, progress) = (state.progress[old].0, &mut result.progress[new].0);
         *progress = match state.role(old) {
             Role::Follower => 0,

@@ -122,7 +122,7 @@ impl Zab {
         if bounds.is_full_election() {
             self.enabled_votes(state, actions);
         } else {
-            self.enabled_meetings(state, actions);
+            self.enabled_elections(state, actions);
             for server in 0..bounds.servers {
                 let at = &state.servers[usize::from(server)];
                 if at.leads() {
@@ -146,7 +146,7 @@ impl Zab {
 
     /// Collects the steps of looking servers. The oracle decides which may lead, and knows the current
     /// leaders.
-    fn enabled_meetings(&self, state: &State, actions: &mut Vec<Action>) {
+    fn enabled_elections(&self, state: &State, actions: &mut Vec<Action>) {
         for follower in 0..self.bounds.servers {
             if state.servers[usize::from(follower)].phase != phase::LOOKING {
                 continue;

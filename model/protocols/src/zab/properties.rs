@@ -153,7 +153,7 @@ fn of_votes(bounds: &Bounds) -> Vec<SpecProperty<Zab>> {
         property("vote-adopted", "zab/vote/6")
             .summary("a looking server votes for another server")
             .sometimes(|model, state| {
-                lookers(model, state).any(|(index, at)| usize::from(at.ballot.vote()) != index + 1)
+                looking_servers(model, state).any(|(index, at)| usize::from(at.ballot.vote()) != index + 1)
             }),
         property("elected-by-votes", "zab/vote/7")
             .summary("one server leads and another follows it")
@@ -162,23 +162,23 @@ fn of_votes(bounds: &Bounds) -> Vec<SpecProperty<Zab>> {
             }),
         property("told-of-a-leader", "zab/vote/8")
             .summary("a looking server has heard from a leader or follower")
-            .sometimes(|model, state| lookers(model, state).any(|(_, at)| settled(at).next().is_some())),
+            .sometimes(|model, state| looking_servers(model, state).any(|(_, at)| settled(at).next().is_some())),
         property("second-round", "zab/vote/3")
             .summary("a server looks for a leader again, in its next round")
             .only_if(bounds.epochs > 1)
-            .sometimes(|model, state| lookers(model, state).any(|(_, at)| at.ballot.round() > 1)),
+            .sometimes(|model, state| looking_servers(model, state).any(|(_, at)| at.ballot.round() > 1)),
         property("rounds-differ", "zab/vote/5")
             .summary("two servers look for a leader in different rounds")
             .only_if(bounds.epochs > 1)
             .sometimes(|model, state| {
-                let mut rounds = lookers(model, state).map(|(_, at)| at.ballot.round());
+                let mut rounds = looking_servers(model, state).map(|(_, at)| at.ballot.round());
                 rounds.next().is_some_and(|first| rounds.any(|other| other != first))
             }),
         property("round-taken-on", "zab/vote/4")
             .summary("a server that moved to a later round still knows of a leader, and votes again")
             .only_if(bounds.epochs > 1)
             .sometimes(|model, state| {
-                lookers(model, state).any(|(_, at)| {
+                looking_servers(model, state).any(|(_, at)| {
                     at.ballot.round() > 1
                         && settled(at).next().is_some()
                         && (0..SERVERS_MAX).any(|other| matches!(at.ballot.heard(other), LastNotification::Vote(_)))
@@ -188,7 +188,7 @@ fn of_votes(bounds: &Bounds) -> Vec<SpecProperty<Zab>> {
             .summary("a looking server has heard from a quorum in another round that it has a leader")
             .only_if(bounds.epochs > 1 && bounds.servers > 2)
             .sometimes(|model, state| {
-                lookers(model, state).any(|(_, at)| {
+                looking_servers(model, state).any(|(_, at)| {
                     let leaders: Vec<u8> = settled(at).collect();
                     leaders.len() > 1 && leaders[0] == leaders[1]
                 })
@@ -202,7 +202,7 @@ fn plans<'a>(model: &Zab, state: &'a State) -> impl Iterator<Item = Plan> + use<
 }
 
 /// The looking servers, with their indices.
-fn lookers<'a>(model: &Zab, state: &'a State) -> impl Iterator<Item = (usize, &'a Server)> + use<'a> {
+fn looking_servers<'a>(model: &Zab, state: &'a State) -> impl Iterator<Item = (usize, &'a Server)> + use<'a> {
     let servers = state.servers[..usize::from(model.bounds.servers)].iter().enumerate();
     servers.filter(|(_, server)| server.phase == phase::LOOKING)
 }

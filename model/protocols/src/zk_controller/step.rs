@@ -250,7 +250,7 @@ impl ZkController {
                 NodeOwner::BrokerId => state.controller.made_by(broker),
             };
             if mine {
-                self.take_office(state, broker);
+                self.become_controller(state, broker);
             } else {
                 state.brokers[at].phase = Phase::BEATEN;
             }
@@ -262,14 +262,14 @@ impl ZkController {
             state.epoch += 1;
         }
         if answered {
-            self.take_office(state, broker);
+            self.become_controller(state, broker);
         } else {
             state.faults += 1;
             disconnect(state, broker);
         }
     }
 
-    fn take_office(&self, state: &mut State, broker: u8) {
+    fn become_controller(&self, state: &mut State, broker: u8) {
         let (epoch, wins) = (state.epoch, state.wins);
         let me = &mut state.brokers[usize::from(broker)];
         me.reign = wins;

@@ -82,7 +82,7 @@ pub(crate) fn load(
     let name = directory.join(Manifest::name(u32::try_from(newest_level).unwrap_or(u32::MAX)));
     let manifest = Manifest::parse(&String::from_utf8_lossy((**text).as_ref()))
         .map_err(|problem| format!("{}: is damaged: {problem}", name.display()))?;
-    if let Some((what, here, there)) = charter.difference(&manifest.charter) {
+    if let Some((what, here, there)) = charter.difference(&manifest.parameters) {
         return Err(format!(
             "{}: belongs to a different search: {what} is {there} there and {here} here; use the same arguments, or another directory",
             name.display()

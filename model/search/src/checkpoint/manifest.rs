@@ -16,7 +16,8 @@ const SUM: &str = "crc32c ";
 #[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
 pub(super) struct Manifest {
     pub(super) format: u32,
-    pub(super) charter: SearchParameters,
+    #[serde(rename = "charter")]
+pub(super) parameters: SearchParameters,
     /// The last completed level.
     pub(super) level: u32,
     pub(super) totals: Totals,
@@ -60,7 +61,7 @@ impl Manifest {
         found: Vec<SavedDiscovery>,
         files: Vec<File>,
     ) -> Self {
-        Self { format: FORMAT, charter: charter.clone(), level, totals: totals.clone(), found, files }
+        Self { format: FORMAT, parameters: charter.clone(), level, totals: totals.clone(), found, files }
     }
 
     pub(super) fn name(level: u32) -> String {

@@ -19,7 +19,7 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// Writes one process's part of a search's checkpoints.
 pub(crate) struct Saver<'a> {
     checkpoints: Checkpoints<'a>,
-    charter: &'a SearchParameters,
+    parameters: &'a SearchParameters,
     observer: Option<&'a dyn Observer>,
     process: usize,
     saved: Instant,
@@ -42,7 +42,7 @@ impl<'a> Saver<'a> {
     ) -> Self {
         Self {
             checkpoints,
-            charter,
+            parameters: charter,
             observer,
             process,
             saved: Instant::now(),
@@ -55,7 +55,7 @@ impl<'a> Saver<'a> {
 
     /// The checkpoint settings and the charter.
     pub(super) fn terms(&self) -> (Checkpoints<'a>, &'a SearchParameters) {
-        (self.checkpoints, self.charter)
+        (self.checkpoints, self.parameters)
     }
 
     /// Resumes from a checkpoint, whose fingerprints need not be written again.
@@ -151,7 +151,7 @@ impl<'a> Saver<'a> {
         }
         let mut files = std::mem::take(&mut self.files);
         files.extend(files_of(&said));
-        let manifest = Manifest::new(self.charter, sweep.level(), sweep.totals(), found, files);
+        let manifest = Manifest::new(self.parameters, sweep.level(), sweep.totals(), found, files);
         let complaint = first_complaint(
             exchange,
             write_manifest(self.checkpoints.directory, self.process, &manifest).err().unwrap_or_default(),

@@ -13,7 +13,7 @@ impl<M: Spec> Sweep<'_, M> {
     const CHUNK_BYTES: u64 = (CHUNK_STATES * size_of::<M::State>()) as u64;
 
     pub(super) fn can_spill(&self) -> bool {
-        self.post.codec.is_some() && self.limits.spill().is_some()
+        self.mailbox.codec.is_some() && self.limits.spill().is_some()
     }
 
     /// Whether states of this level are still to be expanded.
@@ -93,7 +93,7 @@ impl<M: Spec> Sweep<'_, M> {
     /// Reads the next part of this level, if the rest of it is all on disk.
     pub(super) fn refill(&mut self) -> Result<(), Cut> {
         let Some((spill, codec)) =
-            self.spill.as_mut().zip(self.post.codec).filter(|_| self.frontier.waiting() == 0)
+            self.spill.as_mut().zip(self.mailbox.codec).filter(|_| self.frontier.waiting() == 0)
         else {
             return Ok(());
         };

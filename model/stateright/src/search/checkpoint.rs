@@ -30,7 +30,8 @@ const FORMAT: u32 = 1;
 #[derive(Serialize, Deserialize)]
 struct Head {
     format: u32,
-    charter: SearchParameters,
+    #[serde(rename = "charter")]
+parameters: SearchParameters,
     starts: u32,
     tally: Tally,
 }
@@ -38,7 +39,7 @@ struct Head {
 /// The checkpoint file of one search.
 pub(super) struct Store {
     path: PathBuf,
-    charter: SearchParameters,
+    parameters: SearchParameters,
     resume: bool,
     every: Duration,
     saved: Instant,
@@ -63,7 +64,7 @@ impl Store {
         charter.add("the hash of the initial states", format!("{:016x}", fingerprint(&starts)));
         let path = directory.join(format!("{}.checkpoint", task.name));
         let (resume, every) = (settings.resume, settings.checkpoint_every);
-        Ok(Some(Self { path, charter, resume, every, saved: Instant::now() }))
+        Ok(Some(Self { path, parameters: charter, resume, every, saved: Instant::now() }))
     }
 
     /// Saves if the interval has passed. A failure does not stop the search, which may still finish.
@@ -111,7 +112,7 @@ impl Store {
         let Ledger { trail, tally, graph, table, .. } = ledger;
         let head = Head {
             format: FORMAT,
-            charter: self.charter.clone(),
+            parameters: self.parameters.clone(),
             starts: trail.starts,
             tally: tally.clone(),
         };
@@ -152,7 +153,7 @@ impl Store {
         };
         let damaged = || format!("{path}: is damaged, or from another version; delete it to start over");
         let (head, arrays) = read_head(&bytes).ok_or_else(damaged)?;
-        if let Some((what, here, there)) = self.charter.difference(&head.charter) {
+        if let Some((what, here, there)) = self.parameters.difference(&head.parameters) {
             return Err(self.foreign(&format!("{what} is {there} there and {here} here")));
         }
         ledger.tally = head.tally;

@@ -31,7 +31,7 @@ const FAR: usize = 3;
 /// Lays out a story row by row.
 pub(super) struct Builder<'a> {
     pub(super) story: &'a Story,
-    pub(super) post: MessageIndex<'a>,
+    pub(super) message_index: MessageIndex<'a>,
     frame: Frame,
     pub(super) out: Layout,
     pub(super) columns: Vec<Column>,
@@ -48,7 +48,7 @@ pub(super) struct Builder<'a> {
 
 impl<'a> Builder<'a> {
     pub(super) fn new(story: &'a Story, frame: &Frame) -> Self {
-        let post = MessageIndex::of(story);
+        let message_index = MessageIndex::of(story);
         let count = i32::try_from(story.lanes.len().max(1)).unwrap_or(1).min(1000);
         let scenes = std::iter::once(&story.start).chain(story.steps.iter().map(|step| &step.scene));
         let logs = scenes.flat_map(|scene| scene.lanes.iter().filter_map(|view| view.log.as_ref()));
@@ -63,12 +63,12 @@ impl<'a> Builder<'a> {
             lanes: columns.iter().map(|column| column.centre).collect(),
             ..Layout::default()
         };
-        let origins = vec![None; post.messages.len()];
+        let origins = vec![None; message_index.messages.len()];
         let tips =
-            post.messages.iter().map(|message| vec![Point { x: 0, y: 0 }; message.ends.len()]).collect();
+            message_index.messages.iter().map(|message| vec![Point { x: 0, y: 0 }; message.ends.len()]).collect();
         Self {
             story,
-            post,
+            message_index,
             frame: *frame,
             out,
             columns,
@@ -178,7 +178,7 @@ impl<'a> Builder<'a> {
         self.gutter(top + 6, "start", "");
         self.y = self.snapshot(top + 6, &story.start);
         // Messages in flight at the start originate here.
-        let flying = self.post.messages.iter().enumerate().filter(|(_, message)| message.sent.is_none());
+        let flying = self.message_index.messages.iter().enumerate().filter(|(_, message)| message.sent.is_none());
         let flying: Vec<_> = flying
             .filter(|(_, message)| self.connects(message.from, message.to))
             .map(|(index, message)| (message.from, message.to, message.text, index))
@@ -206,7 +206,7 @@ impl<'a> Builder<'a> {
             self.y = self.cells(step, events.clone(), before, |lane| homes[lane] == phase);
             let sent = events.clone().filter_map(|event| match &step.events[event] {
                 Event::Send { from, to, text } if self.connects(*from, *to) => {
-                    let (message, _) = self.post.index(Moment { step: number, event })?;
+                    let (message, _) = self.message_index.index(Moment { step: number, event })?;
                     Some((*from, *to, text.as_str(), message))
                 }
                 _ => None,
@@ -224,10 +224,10 @@ impl<'a> Builder<'a> {
         let mut phases = Vec::new();
         let mut begin = 0;
         for event in 0..step.events.len() {
-            let end = self.post.index(Moment { step: number, event });
+            let end = self.message_index.index(Moment { step: number, event });
             let Some((message, Some(_))) = end else { continue };
             let here = |sent: Moment| sent.step == number && sent.event >= begin;
-            if self.post.messages[message].sent.is_some_and(here) {
+            if self.message_index.messages[message].sent.is_some_and(here) {
                 phases.push(begin..event);
                 begin = event;
             }
@@ -263,8 +263,8 @@ impl<'a> Builder<'a> {
         let mut stack: HashMap<usize, i32> = HashMap::new();
         for event in events {
             let moment = Moment { step: number, event };
-            let Some((index, Some(place))) = self.post.index(moment) else { continue };
-            let message = &self.post.messages[index];
+            let Some((index, Some(place))) = self.message_index.index(moment) else { continue };
+            let message = &self.message_index.messages[index];
             let (from, to) = (message.from, message.to);
             let sent = message.sent.map_or(0, |sent| sent.step);
             if !self.connects(from, to) {
@@ -477,7 +477,7 @@ impl<'a> Builder<'a> {
     fn legend(&mut self) {
         self.y += 8;
         let Layout { arrows, records, watermarks, rails, .. } = &self.out;
-        let fates = |fate| arrows.iter().any(|arrow| arrow.fate == fate);
+        let outcomes = |fate| arrows.iter().any(|arrow| arrow.fate == fate);
         let has_records = records.iter().any(|record| record.hue.is_some());
         let parts = [
             (has_records, "x@2: record x, written in epoch 2. Colour shows the epoch."),
@@ -490,8 +490,8 @@ impl<'a> Builder<'a> {
             (records.iter().any(|record| record.cut), "Struck-out record: truncated in this step."),
             (rails.iter().any(|rail| rail.leads.is_some()), "Thick lane: leader."),
             (rails.iter().any(|rail| !rail.up), "Dashed lane: down."),
-            (fates(Some(MessageOutcome::Again)), "Dashed arrow: delivered again."),
-            (fates(None), "Dotted stub: not delivered."),
+            (outcomes(Some(MessageOutcome::Again)), "Dashed arrow: delivered again."),
+            (outcomes(None), "Dotted stub: not delivered."),
         ];
         let text: Vec<&str> = parts.iter().filter(|part| part.0).map(|part| part.1).collect();
         self.wide(&text.join(" "), SMALL, Tone::Quiet, 3);

@@ -79,11 +79,11 @@ fn arrows_run_downwards_one_for_each_end() {
     }
     let story = samples::figure_8();
     let arrows = layout(&story, &Frame::default()).arrows;
-    let fates = |fate| arrows.iter().filter(|arrow| arrow.fate == fate).count();
+    let outcomes = |fate| arrows.iter().filter(|arrow| arrow.fate == fate).count();
     use crate::messages::MessageOutcome;
-    assert_eq!(fates(Some(MessageOutcome::Again)), 1, "one duplicate");
-    assert_eq!(fates(Some(MessageOutcome::Lost)), 2, "two losses");
-    assert_eq!(fates(None), 4, "four messages are never delivered");
+    assert_eq!(outcomes(Some(MessageOutcome::Again)), 1, "one duplicate");
+    assert_eq!(outcomes(Some(MessageOutcome::Lost)), 2, "two losses");
+    assert_eq!(outcomes(None), 4, "four messages are never delivered");
 }
 
 /// story/svg/5: the last step is red, with the property below it, unless the story shows a witness.

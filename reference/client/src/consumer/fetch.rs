@@ -75,12 +75,12 @@ pub(super) struct Fetcher {
     pub(super) read_committed: bool,
     requests: JoinSet<CompletedFetch>,
     /// The partitions with a fetch in flight, by broker.
-    asked: BTreeMap<i32, BTreeSet<TopicPartition>>,
+    in_flight: BTreeMap<i32, BTreeSet<TopicPartition>>,
 }
 
 impl Fetcher {
     pub(super) fn new(cluster: Cluster, config: ConsumerConfig) -> Self {
-        Self { cluster, config, read_committed: false, requests: JoinSet::new(), asked: BTreeMap::new() }
+        Self { cluster, config, read_committed: false, requests: JoinSet::new(), in_flight: BTreeMap::new() }
     }
 
     /// Sends fetches to the leaders that have none in flight.
@@ -88,13 +88,13 @@ impl Fetcher {
         let mut by_leader: BTreeMap<i32, Vec<FetchPosition>> = BTreeMap::new();
         for want in wants {
             let broker = want.leader.broker;
-            let is_asked = self.asked.values().any(|asked| asked.contains(&want.partition));
-            if !self.asked.contains_key(&broker) && !is_asked {
+            let is_asked = self.in_flight.values().any(|asked| asked.contains(&want.partition));
+            if !self.in_flight.contains_key(&broker) && !is_asked {
                 by_leader.entry(broker).or_default().push(want);
             }
         }
         for (broker, wants) in by_leader {
-            self.asked.insert(broker, wants.iter().map(|want| want.partition.clone()).collect());
+            self.in_flight.insert(broker, wants.iter().map(|want| want.partition.clone()).collect());
             let (cluster, config) = (self.cluster.clone(), self.config.clone());
             let read_committed = self.read_committed;
             self.requests.spawn(async move {
@@ -128,10 +128,10 @@ impl Fetcher {
         let Some(CompletedFetch { broker, fetched }) = landed else {
             // A task failed and its broker is unknown, so reset them all.
             self.requests.abort_all();
-            self.asked.clear();
+            self.in_flight.clear();
             return Vec::new();
         };
-        self.asked.remove(&broker);
+        self.in_flight.remove(&broker);
         fetched
     }
 }
@@ -332,7 +332,7 @@ pub(super) enum FetchErrorAction {
     Tell,
 }
 
-pub(super) fn cure(error: &ClientError) -> FetchErrorAction {
+pub(super) fn error_action(error: &ClientError) -> FetchErrorAction {
     match error.code() {
         Some(ErrorCode::OFFSET_OUT_OF_RANGE) => FetchErrorAction::Reset,
         Some(_) | None if error.is_retriable() => FetchErrorAction::Refresh,

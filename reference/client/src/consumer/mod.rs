@@ -36,7 +36,7 @@ use crate::cluster::{Cluster, TopicPartition};
 use crate::error::ClientError;
 pub use config::{ConsumerConfig, OffsetReset};
 pub use fetch::ConsumedRecord;
-use fetch::{FetchErrorAction, FetchPosition, Fetched, Fetcher, PAUSE, cure};
+use fetch::{FetchErrorAction, FetchPosition, Fetched, Fetcher, PAUSE, error_action};
 use group::{Group, Joined, Membership};
 
 /// Offsets by partition.
@@ -520,7 +520,7 @@ impl Consumer {
                 }
                 Err(error) => {
                     reading.not_before = Some(Instant::now() + PAUSE);
-                    match cure(&error) {
+                    match error_action(&error) {
                         FetchErrorAction::Refresh => stale.push(fetched.partition.topic.clone()),
                         FetchErrorAction::Reset => reset.push(fetched.partition.clone()),
                         FetchErrorAction::Tell => told = Some(error),

@@ -195,7 +195,7 @@ async fn submit(shared: &Shared, broker: i32, batches: &[Closed]) -> Result<Subm
         topic_data: topics.into_iter().map(data).collect(),
     };
     if shared.config.acks == Acks::None {
-        connection.post(&request, version).await?;
+        connection.send_without_response(&request, version).await?;
         return Ok(None);
     }
     Ok(Some((connection.submit(&request, version).await?, names)))

@@ -9,7 +9,7 @@ use highwater_client::consumer::OffsetReset;
 use highwater_client::{Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig, TopicPartition};
 use tokio::time::Instant;
 
-use crate::support::{PATIENCE, create, read, run, serve, values, with_topic, write};
+use crate::support::{WAIT_TIMEOUT, create, read, run, serve, values, with_topic, write};
 
 fn member(cluster: &Cluster, assignor: Assignor) -> Consumer {
     let config = ConsumerConfig {
@@ -27,7 +27,7 @@ fn member(cluster: &Cluster, assignor: Assignor) -> Consumer {
 
 /// Polls both consumers until each has `each` partitions.
 async fn share(one: &mut Consumer, other: &mut Consumer, each: usize) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while one.assignment().count() != each || other.assignment().count() != each {
         assert!(Instant::now() < deadline, "the members do not share");
         let wait = Duration::from_millis(20);
@@ -54,7 +54,7 @@ fn two_members_share_partitions_and_the_one_left_gets_them_all() {
             share(&mut one, &mut other, 2).await;
             assert!(assigned(&one).is_disjoint(&assigned(&other)));
             other.close().await.expect("left");
-            let deadline = Instant::now() + PATIENCE;
+            let deadline = Instant::now() + WAIT_TIMEOUT;
             while one.assignment().count() != 4 {
                 assert!(Instant::now() < deadline, "the one left gets no more");
                 one.poll(Duration::from_millis(20)).await.expect("polled");

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 use crate::servers::{Place, abandon_all, address, places, serve_all, topic};
 
 /// The timeout for everything in these tests.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Short timeouts, so that elections and sessions do not dominate the test time.
 const QUICK: &[(&str, &str)] = &[
@@ -31,7 +31,7 @@ const QUICK: &[(&str, &str)] = &[
 pub(crate) fn run(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.expect("a runtime");
-    runtime.block_on(async { timeout(PATIENCE, test).await.expect("the test takes too long") });
+    runtime.block_on(async { timeout(WAIT_TIMEOUT, test).await.expect("the test takes too long") });
 }
 
 /// Combined nodes with ids starting at 1, and their directories.
@@ -94,7 +94,7 @@ pub(crate) async fn create(admin: &Admin, name: &str, partitions: i32, replicas:
     let results =
         admin.create_topics(vec![topic(name, partitions, replicas)], false).await.expect("a response");
     assert_eq!(results[0].error_code, 0, "{:?}", results[0].error_message);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let topics = admin.topics(Some(&[name.into()])).await.expect("a response").topics;
         let is_led = |topic: &highwater_wire::messages::metadata::response::MetadataResponseTopic| {
@@ -124,7 +124,7 @@ pub(crate) async fn write(producer: &Producer, topic: &str, numbers: std::ops::R
 /// Polls until `count` records have arrived.
 pub(crate) async fn read(consumer: &mut Consumer, count: usize) -> Vec<ConsumedRecord> {
     let mut records = Vec::new();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while records.len() < count {
         assert!(Instant::now() < deadline, "{} of {count} records came", records.len());
         records.extend(consumer.poll(Duration::from_millis(100)).await.expect("polled"));

@@ -29,7 +29,7 @@ const ELECTORS: u16 = 3;
 const PAUSED_PARTITIONS: u32 = 1_000;
 
 /// How long a cluster settles before a fault is injected.
-const CALM: Duration = Duration::from_millis(500);
+const SETTLE_TIME: Duration = Duration::from_millis(500);
 
 /// The time allowed for recovery after a kill, on top of the timeouts.
 const WORK_MAX: Duration = Duration::from_secs(120);
@@ -198,7 +198,7 @@ impl<'a> Measure<'a> {
                 (victim.leads == partitions && victim.under_replicated == 0).then_some(())
             })
             .await?;
-        sleep(CALM).await;
+        sleep(SETTLE_TIME).await;
         let mut watch = stage.watch(&others);
         let before = stage.links.traffic();
         let killed = Moment::now();
@@ -277,7 +277,7 @@ impl<'a> Measure<'a> {
             })
             .await?;
         let leader = leader(&stage, mode).await?;
-        sleep(CALM).await;
+        sleep(SETTLE_TIME).await;
         let before = leaders(&admin).await?;
         let mut watch = stage.watch(&brokers);
         let paused = Moment::now();

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 /// The timeout for a live node's response.
-const PATIENCE: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum size of a metrics page.
 const PAGE_MAX: u64 = 4 << 20;
@@ -40,7 +40,7 @@ pub(super) async fn look(address: SocketAddr) -> io::Result<Seen> {
         stream.take(PAGE_MAX).read_to_string(&mut page).await?;
         Ok::<String, io::Error>(page)
     };
-    let page = timeout(PATIENCE, page).await.map_err(|_| io::ErrorKind::TimedOut)??;
+    let page = timeout(RESPONSE_TIMEOUT, page).await.map_err(|_| io::ErrorKind::TimedOut)??;
     let number = |name: &str| {
         let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
         let number = value.and_then(|value| value.parse::<u32>().ok());

@@ -33,7 +33,7 @@ struct Figure {
     of: fn(&ControllerFailover) -> f64,
     /// An optional second line, drawn dotted.
     first: Option<fn(&ControllerFailover) -> f64>,
-    told: fn(f64) -> String,
+    format: fn(f64) -> String,
     /// Smaller values are drawn at this minimum.
     least: f64,
 }
@@ -43,14 +43,14 @@ const FIGURES: [Figure; 2] = [
         title: "time until the last partition has a new leader",
         of: ControllerFailover::work_ms,
         first: Some(ControllerFailover::first_work_ms),
-        told: time,
+        format: time,
         least: 1.0,
     },
     Figure {
         title: "bytes sent between processes in that time",
         of: ControllerFailover::moved,
         first: None,
-        told: |bytes| size(bytes as u64),
+        format: |bytes| size(bytes as u64),
         least: 1_000.0,
     },
 ];
@@ -194,7 +194,7 @@ fn draw(out: &mut String, panel: Panel, figure: &Figure, report: &Report) {
     for power in up.low as i32..=up.high as i32 {
         let (value, y) = (10_f64.powi(power), up.at(10_f64.powi(power)));
         let _ = writeln!(out, "<path class=\"hw-line\" d=\"M{left} {y:.1}H{right}\"/>");
-        text(out, (left - 8.0, y + 4.0), 11, "end", "hw-muted", &(figure.told)(value));
+        text(out, (left - 8.0, y + 4.0), 11, "end", "hw-muted", &(figure.format)(value));
     }
     let _ = writeln!(out, "<path class=\"hw-rail\" d=\"M{left} {bottom}H{right}\"/>");
     for size in &sizes {
@@ -236,7 +236,7 @@ fn draw(out: &mut String, panel: Panel, figure: &Figure, report: &Report) {
                 12,
                 "end",
                 "hw-text hw-bold hw-halo",
-                &(figure.told)(last.median(figure.of)),
+                &(figure.format)(last.median(figure.of)),
             );
         }
     }

@@ -23,7 +23,7 @@ use crate::state::ProcessState;
 use crate::supervisor::Supervisor;
 
 /// The timeout for any wait.
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The polling interval.
 const INTERVAL: Duration = Duration::from_millis(10);
@@ -36,7 +36,7 @@ pub(super) struct Stage {
     /// Each node's metrics address. Dedicated coordination servers have none.
     metrics: BTreeMap<i32, SocketAddr>,
     orders: mpsc::Sender<Order>,
-    keeper: JoinHandle<()>,
+    supervisor_task: JoinHandle<()>,
     _proxies: JoinSet<()>,
     _ports: Ports,
 }
@@ -77,7 +77,7 @@ impl Stage {
         }
         let (orders, receiver) = mpsc::channel(1);
         let stage = Self {
-            keeper: tokio::spawn(keep(supervisor, news, receiver)),
+            supervisor_task: tokio::spawn(keep(supervisor, news, receiver)),
             metrics: metrics.into_iter().map(|(id, port)| (id, loopback(port))).collect(),
             _proxies: proxies,
             _ports: ports,
@@ -91,7 +91,7 @@ impl Stage {
     }
 
     async fn serves(&self) -> Result<(), ClusterError> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let state = self.order(Command::Status).await?.status.unwrap_or_default();
             if state.nodes.iter().all(|node| node.process == ProcessState::Running) {
@@ -136,7 +136,7 @@ impl Stage {
         nodes: &[i32],
         is_so: impl Fn(&BTreeMap<i32, Seen>) -> Option<T>,
     ) -> Result<T, ClusterError> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let mut seen = BTreeMap::new();
             for node in nodes {
@@ -152,7 +152,7 @@ impl Stage {
             if Instant::now() > deadline {
                 return Err(ClusterError::Failed(format!(
                     "timed out after {} s waiting until {what}: the nodes report {seen:?}",
-                    PATIENCE.as_secs()
+                    WAIT_TIMEOUT.as_secs()
                 )));
             }
             sleep(INTERVAL).await;
@@ -177,15 +177,15 @@ impl Stage {
         let told = |error: &dyn std::fmt::Display| failed("connecting to the cluster", error);
         let mut config = ClusterConfig::new(&places.join(",")).map_err(|error| told(&error))?;
         // Ten thousand partitions take a while.
-        config.connection.request_timeout = PATIENCE;
-        config.api_timeout = PATIENCE;
+        config.connection.request_timeout = WAIT_TIMEOUT;
+        config.api_timeout = WAIT_TIMEOUT;
         let cluster = Cluster::connect(config).await.map_err(|error| told(&error))?;
         Ok(Admin::new(cluster))
     }
 
     /// Kills all nodes and waits for them to exit.
     pub(super) async fn end(self) {
-        let Self { orders, keeper, .. } = self;
+        let Self { orders, supervisor_task: keeper, .. } = self;
         drop(orders);
         // The task does not panic. Even if it did, its processes would be killed with it.
         let _ = keeper.await;

@@ -32,7 +32,7 @@ struct Reader {
     findings: Findings,
     set: BTreeMap<String, (String, Place)>,
     /// Keys that were set to an unusable value.
-    spoilt: Vec<String>,
+    invalid_keys: Vec<String>,
 }
 
 pub(super) fn read(
@@ -76,7 +76,7 @@ fn name(key: &str) -> &str {
 
 impl Reader {
     fn new(file: &str) -> Self {
-        Self { findings: Findings::of(file), set: BTreeMap::new(), spoilt: Vec::new() }
+        Self { findings: Findings::of(file), set: BTreeMap::new(), invalid_keys: Vec::new() }
     }
 
     /// Returns the configuration, or all its errors.
@@ -95,7 +95,7 @@ impl Reader {
         };
         if let Err(expected) = key.kind.check(&value) {
             self.findings.fault(place, &name, shown(&value), expected, "Correct it.");
-            return self.spoilt.push(name);
+            return self.invalid_keys.push(name);
         }
         if let (Kind::Clamped(least, most), Some(number)) = (key.kind, table::integer(&value))
             && !(least..=most).contains(&number)
@@ -147,7 +147,7 @@ impl Reader {
 
     /// Whether a required key is absent, as opposed to set to an invalid value.
     fn is_missing(&self, key: &str) -> bool {
-        !self.set.contains_key(key) && !self.spoilt.iter().any(|spoilt| spoilt == key)
+        !self.set.contains_key(key) && !self.invalid_keys.iter().any(|spoilt| spoilt == key)
     }
 
     /// Builds the configuration. The result is meaningful only if no errors were found.
@@ -309,7 +309,7 @@ impl Reader {
         }
         // The client port may be in this server's line, which cannot be identified, so do not report it as
         // missing.
-        self.spoilt.push("clientPort".to_owned());
+        self.invalid_keys.push("clientPort".to_owned());
         ServerId(0)
     }
 

@@ -86,12 +86,12 @@ struct PendingRequest {
 #[derive(Debug, Default)]
 struct State {
     known: Known,
-    asked: VecDeque<PendingRequest>,
+    pending: VecDeque<PendingRequest>,
     /// Whether its first frame, the ConnectRequest, has arrived.
-    has_begun: bool,
+    has_connect_request: bool,
     /// When a request last arrived or was answered.
     active: Option<Instant>,
-    asked_bytes: usize,
+    pending_bytes: usize,
     /// The reader task, if it is waiting for room.
     reader: Option<Waker>,
     /// Why the server closed it.
@@ -111,7 +111,7 @@ impl Client {
     /// Its current statistics.
     pub(crate) fn known(&self) -> Known {
         let state = self.state();
-        Known { queued: state.asked.len(), ..state.known.clone() }
+        Known { queued: state.pending.len(), ..state.known.clone() }
     }
 
     /// Resets its counters.
@@ -142,7 +142,7 @@ impl Client {
     /// has not moved expires first. Waiting for a response is not silence.
     pub(crate) fn deadline(&self, tick: Duration) -> Instant {
         let state = self.state();
-        let since = state.active.filter(|_| state.asked.is_empty()).unwrap_or_else(Instant::now);
+        let since = state.active.filter(|_| state.pending.is_empty()).unwrap_or_else(Instant::now);
         match u64::try_from(state.known.timeout_ms) {
             Ok(timeout @ 1..) => since + Duration::from_millis(timeout) + tick,
             _ => since + SESSIONLESS_TIMEOUT,
@@ -155,19 +155,19 @@ impl Client {
         poll_fn(|context| {
             let mut state = self.state();
             let is_full =
-                state.asked.len() >= PIPELINE_MAX || state.asked_bytes + self.outbox.waiting() > BYTES_MAX;
+                state.pending.len() >= PIPELINE_MAX || state.pending_bytes + self.outbox.waiting() > BYTES_MAX;
             if is_full {
                 state.reader = Some(context.waker().clone());
                 return Poll::Pending;
             }
-            let op = if std::mem::replace(&mut state.has_begun, true) {
+            let op = if std::mem::replace(&mut state.has_connect_request, true) {
                 RequestHeader::read(&mut &frame[..]).ok().and_then(|header| OpCode::from_number(header.op))
             } else {
                 let request = ConnectRequest::read(&mut &frame[..]);
                 request.is_ok_and(|request| request.session_id == 0).then_some(OpCode::CreateSession)
             };
-            state.asked.push_back(PendingRequest { at: Instant::now(), bytes, op });
-            state.asked_bytes += bytes;
+            state.pending.push_back(PendingRequest { at: Instant::now(), bytes, op });
+            state.pending_bytes += bytes;
             state.known.received += 1;
             Poll::Ready(())
         })
@@ -214,8 +214,8 @@ impl Client {
         if is_event {
             return;
         }
-        let Some(asked) = state.asked.pop_front() else { return };
-        state.asked_bytes -= asked.bytes;
+        let Some(asked) = state.pending.pop_front() else { return };
+        state.pending_bytes -= asked.bytes;
         state.active = Some(now);
         let Some(op) = asked.op.filter(|op| !matches!(op, OpCode::Auth | OpCode::Sasl)) else { return };
         let took = now.saturating_duration_since(asked.at);

@@ -60,7 +60,7 @@ struct Run {
     leaders: BTreeMap<(i32, String, i32), String>,
     broken: Vec<String>,
     /// Whether clients follow the protocol.
-    is_calm: bool,
+    is_well_behaved: bool,
 }
 
 impl Run {
@@ -86,7 +86,7 @@ impl Run {
             next_offset: 0,
             leaders: BTreeMap::new(),
             broken: Vec::new(),
-            is_calm: false,
+            is_well_behaved: false,
         }
     }
 
@@ -302,11 +302,11 @@ impl Run {
                     let client = &mut self.clients[index];
                     if client.member_id == request.member_id && client.generation == request.generation_id {
                         client.synced = response.error.is_none();
-                        client.waits &= !self.is_calm;
-                        self.obey(index, response.error);
+                        client.waits &= !self.is_well_behaved;
+                        self.handle_error(index, response.error);
                     }
                 }
-                (GroupRequest::Heartbeat(_), GroupResponse::Heartbeat(error)) => self.obey(index, error),
+                (GroupRequest::Heartbeat(_), GroupResponse::Heartbeat(error)) => self.handle_error(index, error),
                 (GroupRequest::OffsetCommit(request), GroupResponse::OffsetCommit(topics)) => {
                     let (partition, error) = topics[0].partitions[0];
                     let offset = request.topics[0].partitions[0].committed_offset;
@@ -336,9 +336,9 @@ impl Run {
     }
 
     /// Makes a client react correctly to an error. During the random phase, clients do not always do so.
-    fn obey(&mut self, index: usize, error: Option<GroupError>) {
+    fn handle_error(&mut self, index: usize, error: Option<GroupError>) {
         let client = &mut self.clients[index];
-        if self.is_calm && error.is_some() {
+        if self.is_well_behaved && error.is_some() {
             client.joined = false;
             client.synced = false;
             if let Some(GroupError::UnknownMemberId | GroupError::FencedInstanceId) = error {
@@ -387,9 +387,9 @@ impl Run {
 
     /// Stops all failures and makes clients follow the protocol, so that groups can stabilise with all their
     /// members.
-    fn calm_down(&mut self) {
+    fn stop_faults(&mut self) {
         self.world.holds = false;
-        self.is_calm = true;
+        self.is_well_behaved = true;
         self.world.complete_all();
         // Let all earlier requests time out.
         self.world.elapse(Duration::from_secs(20));
@@ -477,7 +477,7 @@ proptest! {
     #[test]
     fn groups_settle_once_nothing_fails(choices in proptest::collection::vec(any::<u32>(), 1..250)) {
         let mut run = run(&choices)?;
-        run.calm_down();
+        run.stop_faults();
         prop_assert!(run.broken.is_empty(), "{:?}\n{}", run.broken, story(&choices));
         prop_assert!(run.has_settled(), "{:#?}\n{}", run.clients, settling(&choices));
     }
@@ -490,7 +490,7 @@ fn settling(choices: &[u32]) -> String {
         run.step(*choice);
     }
     run.world.story.record();
-    run.calm_down();
+    run.stop_faults();
     run.world.story.take()
 }
 

@@ -81,7 +81,7 @@ impl Script for Session {
                     self.world.holds = false;
                 }
                 let refusal = args.next_pos().map(error).transpose()?;
-                while !self.world.asked.is_empty() {
+                while !self.world.pending.is_empty() {
                     self.release(refusal);
                 }
             }

@@ -28,7 +28,7 @@ pub(crate) struct World {
     /// How many of them are committed.
     pub(crate) committed: usize,
     /// Writes that were requested but are not in the log yet.
-    pub(crate) asked: VecDeque<(u64, Vec<GroupRecord>)>,
+    pub(crate) pending: VecDeque<(u64, Vec<GroupRecord>)>,
     /// Writes that are in the log but not committed yet, each with its end position.
     pub(crate) appended: VecDeque<(u64, usize)>,
     /// Whether writes stay pending until the test completes them.
@@ -55,7 +55,7 @@ impl World {
             now,
             log: Vec::new(),
             committed: 0,
-            asked: VecDeque::new(),
+            pending: VecDeque::new(),
             appended: VecDeque::new(),
             holds: false,
             epoch: 0,
@@ -90,7 +90,7 @@ impl World {
             match effect {
                 Effect::Append { write, records, .. } => {
                     self.tell(|names| show::append(names, write, &records));
-                    self.asked.push_back((write, records));
+                    self.pending.push_back((write, records));
                     if !self.holds {
                         self.complete();
                     }
@@ -108,7 +108,7 @@ impl World {
 
     /// Appends or rejects the oldest write.
     pub(crate) fn append(&mut self, refusal: Option<PartitionError>) {
-        let Some((write, records)) = self.asked.pop_front() else { return };
+        let Some((write, records)) = self.pending.pop_front() else { return };
         if let Some(error) = refusal {
             self.core.written(self.now, write, Err(error));
             self.settle();
@@ -126,7 +126,7 @@ impl World {
 
     /// Completes all writes in flight.
     pub(crate) fn complete_all(&mut self) {
-        while !self.asked.is_empty() || !self.appended.is_empty() {
+        while !self.pending.is_empty() || !self.appended.is_empty() {
             self.complete();
         }
     }
@@ -166,7 +166,7 @@ impl World {
         self.settle();
         self.log.truncate(keep);
         self.committed = keep;
-        self.asked.clear();
+        self.pending.clear();
         self.appended.clear();
         self.epoch += 1;
         let (core, loaded) = self.fresh()?;

@@ -213,7 +213,7 @@ impl Run {
                 // A leader that waits for an AlterPartition response notices the broken connection.
                 match world.lab.queue.remove(slot) {
                     Message::Alter { request } => world.decided(request, None),
-                    Message::Altered { asked, .. } => world.decided(asked, None),
+                    Message::Altered { request: asked, .. } => world.decided(asked, None),
                     _ => {}
                 }
             }
@@ -263,7 +263,7 @@ impl Run {
     }
 
     /// Stops all faults: brokers restart, messages and metadata arrive, and a leader is elected.
-    fn calm_down(&mut self) {
+    fn stop_faults(&mut self) {
         let world = &mut self.world;
         for index in 0..world.brokers.len() {
             let id = world.brokers[index].id;
@@ -383,7 +383,7 @@ proptest! {
         limits.settings.wait_for_joining = waits;
         let mut run = run(&limits, taste, &choices).map_err(TestCaseError::fail)?;
         let before = show::status(&run.world);
-        run.calm_down();
+        run.stop_faults();
         prop_assert_eq!(run.broken(), Vec::<&str>::new());
         prop_assert!(run.has_converged(), "{}\n\n{}", before, show::status(&run.world));
     }

@@ -223,7 +223,7 @@ impl Session {
 
     /// Sends a duplicate of a leader's last AlterPartition.
     fn repeat_proposal(&mut self, args: &mut Args<'_>) -> Outcome {
-        let asked = self.world.brokers[broker(args)?].asked.clone();
+        let asked = self.world.brokers[broker(args)?].request.clone();
         if let Some(request) = asked {
             self.world.lab.send(Message::Alter { request });
         }

@@ -19,7 +19,7 @@ pub(crate) fn message(message: &Message) -> String {
             format!("{from} -> {to} {}", self::answer(answer, records))
         }
         Message::Alter { request } => alter(request),
-        Message::Altered { asked, result } => {
+        Message::Altered { request: asked, result } => {
             let result = match result {
                 None => "nobody knows".to_string(),
                 Some(Err(error)) => format!("{error:?}"),

@@ -47,7 +47,7 @@ pub(crate) struct Broker {
     /// The last metadata change that it applied.
     pub(crate) known: usize,
     /// Its last AlterPartition request.
-    pub(crate) asked: Option<AlterPartition>,
+    pub(crate) request: Option<AlterPartition>,
     /// The proposal that the controller rejected as outdated.
     pub(crate) outdated: Option<AlterPartition>,
     /// The last high watermark that it reported.
@@ -69,7 +69,7 @@ pub(crate) enum Message {
         from: NodeId,
         to: NodeId,
         broker_epoch: i64,
-        asked: PartitionFetch,
+        request: PartitionFetch,
         answer: PartitionFetched,
         records: Vec<Record>,
     },
@@ -77,7 +77,7 @@ pub(crate) enum Message {
         request: AlterPartition,
     },
     Altered {
-        asked: AlterPartition,
+        request: AlterPartition,
         result: Option<AlterPartitionResult>,
     },
 }
@@ -112,7 +112,7 @@ impl Message {
                 (End::Broker(*from), End::Broker(*to))
             }
             Message::Alter { request } => (End::Broker(request.leader), End::Controller),
-            Message::Altered { asked, .. } => (End::Controller, End::Broker(asked.leader)),
+            Message::Altered { request: asked, .. } => (End::Controller, End::Broker(asked.leader)),
         }
     }
 }
@@ -145,7 +145,7 @@ impl World {
                 epoch: 1,
                 host: PartitionHost::default(),
                 known: 0,
-                asked: None,
+                request: None,
                 outdated: None,
                 high_watermark: 0,
                 unclean: false,
@@ -256,7 +256,7 @@ impl World {
 
     /// Sends the controller's response. `None` means that the outcome is unknown.
     pub(crate) fn decided(&mut self, asked: AlterPartition, result: Option<AlterPartitionResult>) {
-        let message = Message::Altered { asked, result };
+        let message = Message::Altered { request: asked, result };
         self.lab.story.tell(|| show::message(&message));
         self.lab.send(message);
     }
@@ -271,7 +271,7 @@ impl World {
         let mut answer = self.running(index).fetch(now, reader, &fetch);
         let records = self.host(index).read(&mut answer, self.settings.answer_max);
         self.carry_out(index, &[]);
-        let message = Message::Fetched { from: to, to: from, broker_epoch, asked: fetch, answer, records };
+        let message = Message::Fetched { from: to, to: from, broker_epoch, request: fetch, answer, records };
         self.lab.story.tell(|| show::message(&message));
         self.lab.send(message);
     }
@@ -361,7 +361,7 @@ impl Cluster for World {
             Message::Fetch { from, to, broker_epoch, fetch } => {
                 self.serve(World::index(to), from, broker_epoch, fetch);
             }
-            Message::Fetched { from, to, broker_epoch, asked, answer, records } => {
+            Message::Fetched { from, to, broker_epoch, request: asked, answer, records } => {
                 let index = World::index(to);
                 let broker = &self.brokers[index];
                 if broker.host.core.is_some() && broker.epoch == broker_epoch {
@@ -372,7 +372,7 @@ impl Cluster for World {
                 let result = Some(self.controller.alter(&request));
                 self.decided(request, result);
             }
-            Message::Altered { asked, result } => {
+            Message::Altered { request: asked, result } => {
                 let index = World::index(asked.leader);
                 let broker = &self.brokers[index];
                 if broker.host.core.is_some() && broker.epoch == asked.broker_epoch {
@@ -400,10 +400,10 @@ impl Cluster for World {
                 self.deleted.extend(broker.host.deleted.iter().map(|record| record.value))
             }
             Effect::AlterPartition(request) => {
-                let is_new = broker.asked.as_ref() != Some(request);
+                let is_new = broker.request.as_ref() != Some(request);
                 forbid("proposals-eligible", is_new && !self.controller.is_eligible(broker, request));
                 forbid("refused-proposal-not-repeated", broker.outdated.as_ref() == Some(request));
-                broker.asked = Some(request.clone());
+                broker.request = Some(request.clone());
                 self.lab.send(Message::Alter { request: request.clone() });
             }
             Effect::Produced { token, result } => {

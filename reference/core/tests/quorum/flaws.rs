@@ -53,7 +53,7 @@ fn every_flaw_is_tried() {
 fn flaws_found_by_random_schedules() {
     FOUND.break_properties(|id, rules, seed| {
         let observers = i32::from(id == "A43");
-        random::wander(rules, seed, 3, observers, 3000, true).err()
+        random::random_walk(rules, seed, 3, observers, 3000, true).err()
     });
 }
 
@@ -68,7 +68,7 @@ fn controls_break_no_property() {
         let mut rules = Rules::default();
         change(&mut rules);
         for seed in 0..100 {
-            if let Err((step, violation)) = random::wander(rules, seed, 3, 0, 2000, true) {
+            if let Err((step, violation)) = random::random_walk(rules, seed, 3, 0, 2000, true) {
                 panic!("control {index}, seed {seed}, step {step}: {violation}");
             }
         }

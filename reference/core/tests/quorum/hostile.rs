@@ -156,7 +156,7 @@ fn step() -> BoxedStrategy<Step> {
 struct SingleNodeDriver {
     quorum: Quorum,
     now: Instant,
-    asked: Vec<(NodeId, Request)>,
+    pending: Vec<(NodeId, Request)>,
     open: BTreeSet<u64>,
     tokens: u64,
     saved: ElectionState,
@@ -233,14 +233,14 @@ impl SingleNodeDriver {
 
     fn outstanding(&self, index: prop::sample::Index) -> Option<(NodeId, Request)> {
         // Pick one of the latest requests.
-        let latest = self.asked.len().saturating_sub(1 + index.index(3));
-        self.asked.get(latest).cloned()
+        let latest = self.pending.len().saturating_sub(1 + index.index(3));
+        self.pending.get(latest).cloned()
     }
 
     fn carry_out(&mut self) {
         while let Some(effect) = self.quorum.poll() {
             match effect {
-                Effect::Send { to, request } => self.asked.push((to, request)),
+                Effect::Send { to, request } => self.pending.push((to, request)),
                 Effect::Reply { token, .. } => assert!(self.open.remove(&token), "{token} gets one response"),
                 Effect::SaveElection(saved) => self.saved = saved,
                 Effect::Flush { through } => self.quorum.handle(self.now, Input::Flushed { through }),
@@ -259,8 +259,8 @@ impl SingleNodeDriver {
                 _ => {}
             }
         }
-        let tail = self.asked.len().saturating_sub(8);
-        self.asked.drain(..tail);
+        let tail = self.pending.len().saturating_sub(8);
+        self.pending.drain(..tail);
     }
 
     fn check(&self, before: &Quorum) {
@@ -359,7 +359,7 @@ proptest! {
         let mut lone = SingleNodeDriver {
             quorum,
             now,
-            asked: Vec::new(),
+            pending: Vec::new(),
             open: BTreeSet::new(),
             tokens: 0,
             saved,

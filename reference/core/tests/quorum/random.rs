@@ -16,7 +16,7 @@ pub(crate) fn converge(
     seed: u64,
     (voters, observers, stopped): (i32, i32, i32),
 ) -> Result<(), Violation> {
-    let mut world = match wander(rules, seed, voters, observers, 500, false) {
+    let mut world = match random_walk(rules, seed, voters, observers, 500, false) {
         Ok(world) => world,
         Err((step, violation)) => return Err(format!("step {step}: {violation}")),
     };
@@ -58,7 +58,7 @@ pub(crate) fn converge(
 }
 
 /// Takes random steps. Returns the first violation, with its step.
-pub(crate) fn wander(
+pub(crate) fn random_walk(
     rules: Rules,
     seed: u64,
     voters: i32,

@@ -59,7 +59,7 @@ fn follower_under(rules: Rules) -> Quorum {
 /// of epoch 3.
 pub(crate) fn after_batches_of_two_epochs(rules: Rules) -> (Offset, Epoch) {
     let mut quorum = follower_under(rules);
-    let request = asked(&mut quorum);
+    let request = last_fetch(&mut quorum);
     let records = vec![Extent { epoch: 2, base: 3, end: 5 }, Extent { epoch: 3, base: 5, end: 6 }];
     answer(&mut quorum, request, FetchResponse { records, ..answered(6) });
     (quorum.log().end(), quorum.log().last_epoch())
@@ -110,7 +110,7 @@ fn effects(quorum: &mut Quorum) -> Vec<Effect> {
 }
 
 /// The follower's latest fetch.
-fn asked(quorum: &mut Quorum) -> FetchRequest {
+fn last_fetch(quorum: &mut Quorum) -> FetchRequest {
     let last = effects(quorum).pop();
     let Some(Effect::Send { request: Request::Fetch(fetch), .. }) = last else {
         panic!("no fetch: {last:?}")
@@ -171,10 +171,10 @@ fn flush_under_way_takes_in_what_follows() {
 /// A follower with the high watermark 2, after its leader has told it to truncate to 1.
 pub(crate) fn after_truncation_below_high_watermark(rules: Rules) -> Quorum {
     let mut quorum = follower_under(rules);
-    let request = asked(&mut quorum);
+    let request = last_fetch(&mut quorum);
     answer(&mut quorum, request, answered(2));
     assert_eq!(quorum.high_watermark(), Some(2));
-    let request = asked(&mut quorum);
+    let request = last_fetch(&mut quorum);
     let diverging = Some(EpochEnd { epoch: 1, end: 1 });
     answer(&mut quorum, request, FetchResponse { diverging, ..answered(2) });
     quorum
@@ -209,7 +209,7 @@ fn responses_that_no_leader_sends_are_reported() {
         (FetchResponse { leader: Some(NodeId(3)), ..answered(3) }, Some("kraft/safety/1")),
     ] {
         let mut quorum = follower();
-        let request = asked(&mut quorum);
+        let request = last_fetch(&mut quorum);
         answer(&mut quorum, request, response.clone());
         assert_eq!(invalid_clause(&mut quorum), clause, "{response:?}");
         assert_eq!((quorum.leader(), quorum.log().end()), (Some(NodeId(2)), 3), "{response:?}");
@@ -240,7 +240,7 @@ fn truncation_keeps_no_more_than_own_end_of_epoch() {
     let saved = ElectionState { epoch: 2, leader: Some(NodeId(2)), voted: None };
     let mut quorum = open(3, saved, log);
     quorum.expire(NOW, Timer::Retry);
-    let request = asked(&mut quorum);
+    let request = last_fetch(&mut quorum);
     let diverging = Some(EpochEnd { epoch: 1, end: 3 });
     answer(&mut quorum, request, FetchResponse { diverging, ..answered(1) });
     assert_eq!(effects(&mut quorum)[0], Effect::Truncate { end: 2 });
@@ -250,7 +250,7 @@ fn truncation_keeps_no_more_than_own_end_of_epoch() {
 fn records_that_do_not_follow_refused() {
     for (epoch, base, end) in [(1, 4, 5), (1, 2, 5), (0, 3, 5), (3, 3, 5), (1, 3, 3)] {
         let mut quorum = follower();
-        let request = asked(&mut quorum);
+        let request = last_fetch(&mut quorum);
         answer(
             &mut quorum,
             request,
@@ -266,7 +266,7 @@ fn records_that_do_not_follow_refused() {
 fn records_of_a_later_epoch_than_the_fetch_are_dropped_and_those_before_taken() {
     assert_eq!(after_batches_of_two_epochs(Rules::default()), (5, 2));
     let mut quorum = follower();
-    let request = asked(&mut quorum);
+    let request = last_fetch(&mut quorum);
     let records = vec![Extent { epoch: 2, base: 3, end: 5 }, Extent { epoch: 3, base: 5, end: 6 }];
     answer(&mut quorum, request, FetchResponse { records, ..answered(6) });
     assert_eq!(effects(&mut quorum)[0], Effect::AppendFetched { end: 5 });
@@ -379,7 +379,7 @@ fn fetch_is_held_for_less_than_its_follower_waits() {
         let opened = Quorum::open(config, Rules::default(), saved, log(3, 1), None, Rng::new(1), NOW);
         let mut quorum = opened.expect("in order");
         quorum.expire(NOW, Timer::Retry);
-        assert_eq!(asked(&mut quorum).max_wait_ms, asked_to_hold);
+        assert_eq!(last_fetch(&mut quorum).max_wait_ms, asked_to_hold);
     }
 }
 

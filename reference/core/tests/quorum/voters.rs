@@ -372,7 +372,7 @@ impl Cluster for World {
     }
 }
 
-fn wander(seeds: std::ops::Range<u64>) {
+fn random_walk(seeds: std::ops::Range<u64>) {
     let mut seen = BTreeMap::<&str, u32>::new();
     for seed in seeds {
         let mut world = World::new(seed, [4, 2, 4, 3, 1][seed as usize % 5]);
@@ -387,13 +387,13 @@ fn wander(seeds: std::ops::Range<u64>) {
 
 #[test]
 fn changes_under_faults_lose_nothing() {
-    wander(0..300);
+    random_walk(0..300);
 }
 
 #[test]
 #[ignore = "takes seconds: .ci/voters"]
 fn changes_under_faults_lose_nothing_in_many_more_schedules() {
-    wander(300..10_000);
+    random_walk(300..10_000);
 }
 
 #[test]

@@ -51,7 +51,7 @@ fn every_flaw_is_tried() {
 
 #[test]
 fn flaws_found_by_random_schedules() {
-    FOUND.break_properties(|_, rules, seed| random::wander(rules, seed, 3, 0, 3000).err());
+    FOUND.break_properties(|_, rules, seed| random::random_walk(rules, seed, 3, 0, 3000).err());
 }
 
 /// C01: two votes with the same zxid each beat the other. Records the vote changes of a server that receives
@@ -118,7 +118,7 @@ fn commit_between_sync_and_ack_is_missed() {
 
 /// Returns s3 of three servers, looking in its first round, after it receives `notices`. Each is (sender,
 /// sender's state, proposed leader, zxid counter, round).
-fn told(rules: Rules, notices: &[(u8, ServerState, u8, u32, u64)]) -> Zab {
+fn notified(rules: Rules, notices: &[(u8, ServerState, u8, u32, u64)]) -> Zab {
     let config = Config::new(ServerId(3), [1, 2, 3].map(ServerId).to_vec());
     let mut zab = Zab::open(config, rules, Saved::default(), Instant(0)).expect("a blank disk");
     for &(from, state, leader, counter, round) in notices {
@@ -135,31 +135,31 @@ fn told(rules: Rules, notices: &[(u8, ServerState, u8, u32, u64)]) -> Zab {
 #[test]
 fn server_finds_itself_elected_in_an_old_round() {
     let old = [(1, ServerState::Following, 3, 0, 0), (2, ServerState::Following, 3, 0, 0)];
-    assert_eq!(told(Rules::default(), &old).leader(), None);
-    assert_eq!(told(rules("C02"), &old).leader(), Some(ServerId(3)));
+    assert_eq!(notified(Rules::default(), &old).leader(), None);
+    assert_eq!(notified(rules("C02"), &old).leader(), Some(ServerId(3)));
 }
 
 /// C05: the leader and its follower report different rounds and zxids.
 #[test]
 fn server_does_not_join_where_votes_differ() {
     let settled = [(1, ServerState::Following, 2, 7, 5), (2, ServerState::Leading, 2, 8, 4)];
-    assert_eq!(told(Rules::default(), &settled).leader(), Some(ServerId(2)));
-    assert_eq!(told(rules("C05"), &settled).leader(), None);
+    assert_eq!(notified(Rules::default(), &settled).leader(), Some(ServerId(2)));
+    assert_eq!(notified(rules("C05"), &settled).leader(), None);
 }
 
 /// E60: one vote from the previous round, plus the server's own.
 #[test]
 fn votes_of_two_rounds_elect() {
     let late = [(1, ServerState::Looking, 3, 0, 0)];
-    assert_eq!(told(Rules::default(), &late).leader(), None);
-    assert_eq!(told(rules("E60"), &late).leader(), Some(ServerId(3)));
+    assert_eq!(notified(Rules::default(), &late).leader(), None);
+    assert_eq!(notified(rules("E60"), &late).leader(), Some(ServerId(3)));
 }
 
 /// E61: s3 was elected by s1, which has not connected yet.
 #[test]
 fn leader_proposes_an_epoch_before_anybody_has_come() {
     let elected = [(1, ServerState::Looking, 3, 0, 1)];
-    let accepted = |rules| told(rules, &elected).epochs().accepted;
+    let accepted = |rules| notified(rules, &elected).epochs().accepted;
     assert_eq!((accepted(Rules::default()), accepted(rules("E61"))), (0, 1));
 }
 
@@ -185,15 +185,15 @@ fn observer_makes_a_quorum_with_the_leader() {
 #[test]
 fn greater_server_wins_over_more_transactions() {
     let more = [(1, ServerState::Looking, 1, 7, 1)];
-    assert_eq!(told(Rules::default(), &more).leader(), Some(ServerId(1)));
-    assert_eq!(told(rules("E63"), &more).leader(), None);
+    assert_eq!(notified(Rules::default(), &more).leader(), Some(ServerId(1)));
+    assert_eq!(notified(rules("E63"), &more).leader(), None);
 }
 
 /// E64: no server has responded yet.
 #[test]
 fn lost_notification_is_not_made_up_for() {
     let again = |rules| {
-        let mut zab = told(rules, &[]);
+        let mut zab = notified(rules, &[]);
         while zab.poll().is_some() {}
         zab.expire(Instant(0), Timer::Notify);
         std::iter::from_fn(|| zab.poll()).filter(|effect| matches!(effect, Effect::Notify { .. })).count()
@@ -203,7 +203,7 @@ fn lost_notification_is_not_made_up_for() {
 
 /// Returns the effects of s3 once s1, which elected it and also has an empty log, has acknowledged its epoch.
 fn followed(rules: Rules) -> Vec<Effect> {
-    let mut zab = told(rules, &[(1, ServerState::Looking, 3, 0, 1)]);
+    let mut zab = notified(rules, &[(1, ServerState::Looking, 3, 0, 1)]);
     let (link, from) = (Link(1), ServerId(1));
     let introduction = Packet::LearnerInfo { from, observer: false, accepted: 0 };
     zab.handle(Instant(0), Input::Packet { link, packet: introduction });

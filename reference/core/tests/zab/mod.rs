@@ -19,7 +19,7 @@ fn random_schedules_break_no_property() {
     let mut committed = 0;
     for seed in 0..300 {
         let (participants, observers) = [(3, 0), (3, 1), (1, 1), (5, 0), (2, 0)][seed as usize % 5];
-        match random::wander(Rules::default(), seed, participants, observers, 3000) {
+        match random::random_walk(Rules::default(), seed, participants, observers, 3000) {
             Ok(world) => committed += world.committed.len(),
             Err((step, violation)) => panic!("seed {seed}, step {step}: {violation}"),
         }

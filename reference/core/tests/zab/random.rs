@@ -18,7 +18,7 @@ pub(crate) fn converge(
     seed: u64,
     (participants, observers, stopped): (u8, u8, u8),
 ) -> Result<(), Violation> {
-    let mut world = match wander(rules, seed, participants, observers, 500) {
+    let mut world = match random_walk(rules, seed, participants, observers, 500) {
         Ok(world) => world,
         Err((step, violation)) => return Err(format!("step {step}: {violation}")),
     };
@@ -64,7 +64,7 @@ fn keep_up(world: &World, ids: &[ServerId], leader: ServerId) -> Result<(), Viol
 }
 
 /// Takes random steps. Returns the first violation, with its step.
-pub(crate) fn wander(
+pub(crate) fn random_walk(
     rules: Rules,
     seed: u64,
     participants: u8,

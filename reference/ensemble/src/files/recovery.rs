@@ -20,7 +20,7 @@ use super::scan::{Found, Scan};
 use super::{DIRECTORY, LOG, SNAPSHOT, TRUNCATED, damaged, io, list, path};
 
 /// The advice to the operator when a disk has lost data.
-const CURE: &str = "The disk has lost data. Start this server with an empty directory, so that it copies \
+const ADVICE: &str = "The disk has lost data. Start this server with an empty directory, so that it copies \
     everything from the others; if there are none, restore the directory from a backup.";
 
 /// The result of opening a log.
@@ -89,7 +89,7 @@ pub(super) fn check_last_file(flushed: Option<Extent>, last: Option<Zxid>) -> Re
     let Some(missing) = flushed.filter(|flushed| last < Some(flushed.first)) else { return Ok(()) };
     let expected = format!("a file of which {} bytes were flushed", missing.end);
     let cure = format!(
-        "Check dataLogDir. If it is right: {CURE} If you removed the log on purpose, also remove version-2/flushed."
+        "Check dataLogDir. If it is right: {ADVICE} If you removed the log on purpose, also remove version-2/flushed."
     );
     Err(damaged(&path(LOG, missing.first), None, "no such file", expected, cure))
 }
@@ -101,7 +101,7 @@ impl<D: Disk> Reader<'_, D> {
     fn set_aside(&mut self, first: Zxid, file: &D::File, from: u64, found: &str) -> Result<(), LogError> {
         let name = path(LOG, first);
         if !mark::exists(self.disk)? {
-            return Err(damaged(&name, from, found, "a valid transaction, since valid ones follow", CURE));
+            return Err(damaged(&name, from, found, "a valid transaction, since valid ones follow", ADVICE));
         }
         let aside = format!("{}.{from}", path(TRUNCATED, first));
         let copy = self.disk.create(&aside).map_err(io(&aside, "make it"))?;
@@ -125,7 +125,7 @@ impl<D: Disk> Reader<'_, D> {
         let flushed = flushed.map_or(0, |flushed| flushed.end);
         let lost = |at, found: String| {
             let expected = format!("a valid transaction, since the file was flushed up to byte {flushed}");
-            damaged(&name, at, found, expected, CURE)
+            damaged(&name, at, found, expected, ADVICE)
         };
         let Some(mut scan) = Scan::open(&name, &file, 0)? else {
             if flushed > 0 {
@@ -177,7 +177,7 @@ impl<D: Disk> Reader<'_, D> {
             return match unsound {
                 Some(found) if goes_on => {
                     let expected = "a valid transaction, since valid ones follow";
-                    Err(damaged(&name, end, found, expected, CURE))
+                    Err(damaged(&name, end, found, expected, ADVICE))
                 }
                 _ => Ok(true),
             };

@@ -15,7 +15,7 @@ use crate::message::Output;
 /// Pending flushes, in the order in which they were requested from the driver.
 #[derive(Debug)]
 pub(super) struct Flushes<D: Disk> {
-    asked: VecDeque<Work<D>>,
+    pending: VecDeque<Work<D>>,
     /// The number of snapshot flushes requested or in progress.
     snapshots: usize,
     /// A durable snapshot that may get its name once the log is durable up to this transaction.
@@ -113,7 +113,7 @@ impl<D: Disk> Flusher<D> {
 
 impl<D: Disk> Default for Flushes<D> {
     fn default() -> Self {
-        Self { asked: VecDeque::new(), snapshots: 0, unpublished: None, is_waiting_allowed: true }
+        Self { pending: VecDeque::new(), snapshots: 0, unpublished: None, is_waiting_allowed: true }
     }
 }
 
@@ -148,24 +148,24 @@ impl<D: Disk> Replica<D> {
         let flushed = self.log.flushed_through();
         if let Some((_, publishing)) = self.flushes.unpublished.take_if(|(through, _)| *through <= flushed) {
             self.flushes.snapshots += 1;
-            self.flushes.asked.push_back(Work::Publish(publishing));
+            self.flushes.pending.push_back(Work::Publish(publishing));
             self.outputs.push_back(Output::Flush);
         }
     }
 
     pub(super) fn ask_for_flush(&mut self, turn: u32) {
-        self.flushes.asked.push_back(Work::Log(turn));
+        self.flushes.pending.push_back(Work::Log(turn));
         self.outputs.push_back(Output::Flush);
     }
 
     pub(super) fn ask_for_snapshot_flush(&mut self, work: SnapshotWork<D>) {
         self.flushes.snapshots += 1;
-        self.flushes.asked.push_back(Work::Snapshot(work));
+        self.flushes.pending.push_back(Work::Snapshot(work));
         self.outputs.push_back(Output::Flush);
     }
 
     pub(super) fn next_flusher(&mut self) -> Result<Option<Flusher<D>>, LogError> {
-        match self.flushes.asked.pop_front() {
+        match self.flushes.pending.pop_front() {
             Some(Work::Log(turn)) => match self.log.flusher()? {
                 Some(flusher) => Ok(Some(Flusher(Job::Log(flusher, turn)))),
                 // A truncation or a log roll has already flushed it.

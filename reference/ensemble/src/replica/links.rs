@@ -313,7 +313,7 @@ impl<D: Disk> Replica<D> {
             self.outputs.push_back(Output::CloseLink { link: LinkId(link.0) });
             self.report(format!("closed a connection to another server: {why}"));
             self.zab.handle(self.now, ZabInput::Broken { link });
-            self.has_news = true;
+            self.has_updates = true;
         }
         self.carry_out_all()
     }

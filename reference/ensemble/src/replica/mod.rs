@@ -94,7 +94,7 @@ pub struct Replica<D: Disk> {
     snapshot_bytes: u64,
     outputs: VecDeque<Output>,
     /// Whether anything has happened since the last [`Replica::say`].
-    has_news: bool,
+    has_updates: bool,
     /// A buffer for response bodies.
     scratch: Vec<u8>,
     metrics: Metrics,
@@ -148,7 +148,7 @@ impl<D: Disk> Replica<D> {
 
     /// Returns the next output.
     pub fn poll(&mut self) -> Option<Output> {
-        if self.outputs.is_empty() && std::mem::take(&mut self.has_news) {
+        if self.outputs.is_empty() && std::mem::take(&mut self.has_updates) {
             self.attempt(Self::say);
         }
         self.outputs.pop_front()
@@ -227,7 +227,7 @@ impl<D: Disk> Replica<D> {
 
     fn step(&mut self, now: Instant, act: impl FnOnce(&mut Self) -> Result<(), LogError>) {
         self.now = now;
-        self.has_news = true;
+        self.has_updates = true;
         self.attempt(|replica| {
             act(replica)?;
             replica.carry_out_all()

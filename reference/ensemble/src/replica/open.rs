@@ -124,7 +124,7 @@ impl<D: Disk> Replica<D> {
             snapshot_after,
             snapshot_bytes,
             outputs: reports.into_iter().map(Output::Report).collect(),
-            has_news: true,
+            has_updates: true,
             scratch: Vec::new(),
             metrics: Metrics::default(),
             keeps_digests: false,

@@ -23,7 +23,7 @@ pub(crate) struct Client {
     /// Its current connection, numbered by the world.
     pub(crate) connection: Option<u64>,
     /// When it abandons its connection if it receives nothing.
-    pub(crate) patience: u64,
+    pub(crate) deadline: u64,
     session: Option<(i64, Vec<u8>)>,
     timeout_ms: i32,
     is_connected: bool,

@@ -78,7 +78,7 @@ fn learner_behind_its_leaders_snapshot_gets_the_log_if_that_is_less() {
             config.log_sent_permille = log_sent_permille;
             config
         });
-        let mut world = World::calm(Rng::new(1), configs.collect(), 3);
+        let mut world = World::fault_free(Rng::new(1), configs.collect(), 3);
         world.run_for(1_000_000)?;
         let last = world.node(0).expect("it runs").status().logged;
         world.end(0, Loss::Nothing);

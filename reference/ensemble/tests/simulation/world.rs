@@ -152,13 +152,13 @@ impl World {
         });
         let configs: Vec<Config> = servers.collect();
         let clients = 2 + rng.below(4) as usize;
-        let mut world = Self::calm(rng, configs, clients);
+        let mut world = Self::fault_free(rng, configs, clients);
         world.lab.schedule_in(600_000, Event::Fault);
         world
     }
 
     /// A world without faults.
-    pub(crate) fn calm(mut rng: Rng, configs: Vec<Config>, clients: usize) -> Self {
+    pub(crate) fn fault_free(mut rng: Rng, configs: Vec<Config>, clients: usize) -> Self {
         let size = configs.len();
         let server = |config| Server {
             config,
@@ -434,7 +434,7 @@ impl World {
         let (servers, clients) = (self.servers.len() as u64, self.clients.len());
         let known = &mut self.clients[client];
         if let Some(connection) = known.connection {
-            if known.patience < self.lab.now.0 {
+            if known.deadline < self.lab.now.0 {
                 known.disconnected();
                 return self.end_client(connection);
             }
@@ -450,7 +450,7 @@ impl World {
         let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let input = Input::ClientOpened { client: ClientId(connection), address };
         self.give(server, self.lab.now.0 + 1, input);
-        self.clients[client].patience = self.lab.now.0 + 700_000;
+        self.clients[client].deadline = self.lab.now.0 + 700_000;
         let frame = self.clients[client].connect(connection, SESSION_TIMEOUT_MS);
         self.client_says(connection, frame);
     }
@@ -492,7 +492,7 @@ impl World {
             Some(bytes) => client.take(&bytes, &mut self.checks)?,
             None => true,
         };
-        client.patience = self.lab.now.0 + client.timeout() * 2 / 3;
+        client.deadline = self.lab.now.0 + client.timeout() * 2 / 3;
         if is_over {
             client.disconnected();
             self.end_client(connection);

@@ -12,7 +12,7 @@ use crate::disk::{Disk, replace};
 pub const NAME: &str = "meta.properties";
 
 const EXPECTED: &str = "version=1, cluster.id and node.id, one property per line";
-const CURE: &str =
+const ADVICE: &str =
     "If this is the right directory, restore the file; if you do not need its data, format a new one.";
 
 /// The file's contents. Version 0, which Kafka writes on ZooKeeper and keeps after a migration, calls the node `broker.id`.
@@ -127,12 +127,12 @@ fn escaped(value: &str) -> String {
 
 /// Loads the file, or returns `None` if the directory is not formatted.
 pub fn load<D: Disk>(disk: &D) -> Result<Option<MetaProperties>, LogError> {
-    super::load(disk, NAME, decode, EXPECTED, CURE)
+    super::load(disk, NAME, decode, EXPECTED, ADVICE)
 }
 
 /// Whether the file is in version 0, so that a broker on ZooKeeper formatted the directory.
 pub fn is_of_zookeeper<D: Disk>(disk: &D) -> Result<bool, LogError> {
-    let found = super::load(disk, NAME, decode_with_version, EXPECTED, CURE)?;
+    let found = super::load(disk, NAME, decode_with_version, EXPECTED, ADVICE)?;
     Ok(found.is_some_and(|(_, version)| version == 0))
 }
 

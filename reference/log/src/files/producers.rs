@@ -14,7 +14,7 @@ const SUFFIX: &str = ".snapshot";
 /// The maximum snapshot size, enough for a million producers at 46 bytes each.
 const SIZE_MAX: u64 = 64 << 20;
 
-const CURE: &str = "Remove it: the state is rebuilt from an older snapshot and the log.";
+const ADVICE: &str = "Remove it: the state is rebuilt from an older snapshot and the log.";
 
 /// The name of the file.
 pub fn name(offset: Offset) -> String {
@@ -39,7 +39,7 @@ pub fn list<D: Disk>(disk: &D, directory: &str) -> Result<Vec<Offset>, LogError>
 /// If it is damaged or missing.
 pub fn load<D: Disk>(disk: &D, directory: &str, offset: Offset) -> Result<Snapshot, LogError> {
     let path = join(directory, &name(offset));
-    let damage = |found: String| Damage::new(&path, found, "a producer snapshot of version 1", CURE).into();
+    let damage = |found: String| Damage::new(&path, found, "a producer snapshot of version 1", ADVICE).into();
     let bytes = match read_whole(disk, &path, SIZE_MAX) {
         Err(error) if error.kind() == std::io::ErrorKind::FileTooLarge => {
             return Err(damage(error.to_string()));

@@ -22,7 +22,7 @@ const BATCH_SIZE: usize = 1 << 16;
 /// The snapshot that `storage format` writes. It holds the initial voters and covers no log records.
 pub const INITIAL: SnapshotId = SnapshotId { end: 0, epoch: 0 };
 
-const CURE: &str = "Remove it: the state is rebuilt from an older snapshot and the log, or from the leader.";
+const ADVICE: &str = "Remove it: the state is rebuilt from an older snapshot and the log, or from the leader.";
 
 /// The name of a snapshot's file.
 pub fn name(id: SnapshotId) -> String {
@@ -263,6 +263,6 @@ fn check(path: &str, bytes: &[u8], take: impl FnMut(&Record<'_>)) -> Result<i64,
     decode(bytes, take).map_err(|(position, found)| {
         let expected =
             if bytes.len() < HEADER_SIZE { "batches" } else { "valid batches between a header and a footer" };
-        Damage::new(path, found, expected, CURE).at(position).into()
+        Damage::new(path, found, expected, ADVICE).at(position).into()
     })
 }

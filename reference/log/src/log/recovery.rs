@@ -118,7 +118,7 @@ pub(super) fn open<D: Disk>(
 ) -> Result<(Log<D>, Recovery), LogError> {
     let mut recovery = Recovery::default();
     let mut names = Names::of(disk, directory, &mut recovery)?;
-    let restart = restart::begun(disk, directory)?;
+    let restart = restart::unfinished(disk, directory)?;
     if restart.is_some() {
         names.drop_segments();
     }
@@ -139,7 +139,7 @@ pub(super) fn open<D: Disk>(
     }
     let epochs = looker.epochs(&found)?;
     // Nothing has been modified until this point.
-    mend(disk, directory, &names, &mut recovery)?;
+    clean_directory(disk, directory, &names, &mut recovery)?;
     let mut segments = Vec::with_capacity(found.len().max(1));
     let count = found.len();
     for (index, found) in found.into_iter().enumerate() {
@@ -640,7 +640,7 @@ fn sound_behind<D: Disk>(
 }
 
 /// Removes leftover files, and creates the directory if it does not exist.
-fn mend<D: Disk>(disk: &D, directory: &str, names: &Names, recovery: &mut Recovery) -> Result<(), LogError> {
+fn clean_directory<D: Disk>(disk: &D, directory: &str, names: &Names, recovery: &mut Recovery) -> Result<(), LogError> {
     disk.create_directory(directory).map_err(LogError::io(directory, "create the directory"))?;
     for path in &names.leftovers {
         disk.remove(path).map_err(LogError::io(path, "remove it"))?;

@@ -29,8 +29,14 @@ impl FetchSession {
     pub const NEW: Self = Self { id: 0, epoch: 0 };
 
     /// The first incremental fetch of a new session.
-    pub fn begun(id: i32) -> Self {
+    pub fn first_incremental(id: i32) -> Self {
         Self { id, epoch: 1 }
+    }
+
+    /// The former name of [`Self::first_incremental`].
+    #[doc(hidden)]
+    pub fn begun(id: i32) -> Self {
+        Self::first_incremental(id)
     }
 
     /// Starts a session that replaces this one.

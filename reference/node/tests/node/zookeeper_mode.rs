@@ -59,7 +59,7 @@ fn answer(node: &mut Node<SimulatedDisk>) -> Vec<Output> {
     others
 }
 
-fn told(leader_epoch: i32) -> MetadataUpdate {
+fn metadata_update(leader_epoch: i32) -> MetadataUpdate {
     let endpoint = Endpoint { name: "PLAINTEXT".into(), host: "h".into(), port: 1, security_protocol: 0 };
     let alive = [1, 2].map(|id| (NodeId(id), (vec![endpoint.clone()], None)));
     let state = PartitionState {
@@ -100,7 +100,7 @@ fn node_leads_what_it_is_told_to_once_it_is_registered() {
     let disk = SimulatedDisk::new(1);
     let mut node = registered(&disk);
     assert_eq!((node.broker_epoch(), node.fenced()), (Some(BROKER_EPOCH), true));
-    tell(&mut node, told(3));
+    tell(&mut node, metadata_update(3));
     node.elapse(node.deadline().expect("a heartbeat is due"));
     answer(&mut node);
     assert!(!node.fenced());
@@ -114,8 +114,8 @@ fn node_leads_what_it_is_told_to_once_it_is_registered() {
 fn older_metadata_change_nothing() {
     let disk = SimulatedDisk::new(1);
     let mut node = registered(&disk);
-    tell(&mut node, told(3));
-    tell(&mut node, told(2));
+    tell(&mut node, metadata_update(3));
+    tell(&mut node, metadata_update(2));
     assert_eq!(node.replica(PARTITION).expect("a replica").epoch, 3);
 }
 
@@ -123,10 +123,10 @@ fn older_metadata_change_nothing() {
 fn replica_of_a_topic_that_nobody_named_is_kept_until_all_were_named() {
     let disk = SimulatedDisk::new(1);
     let mut node = registered(&disk);
-    tell(&mut node, told(3));
+    tell(&mut node, metadata_update(3));
     drop(node);
     let mut node = registered(&disk);
-    let nothing = MetadataUpdate { topics: Vec::new(), ..told(3) };
+    let nothing = MetadataUpdate { topics: Vec::new(), ..metadata_update(3) };
     tell(&mut node, nothing.clone());
     assert!(node.replica(PARTITION).is_some());
     tell(&mut node, MetadataUpdate { is_complete: true, ..nothing });
@@ -136,10 +136,10 @@ fn replica_of_a_topic_that_nobody_named_is_kept_until_all_were_named() {
 #[test]
 fn replica_of_a_topic_that_was_deleted_while_the_broker_was_away_goes() {
     let disk = SimulatedDisk::new(1);
-    tell(&mut registered(&disk), told(3));
+    tell(&mut registered(&disk), metadata_update(3));
     let mut node = registered(&disk);
     assert!(node.replica(PARTITION).is_some());
-    tell(&mut node, MetadataUpdate { topics: Vec::new(), removed: vec!["t".into()], ..told(3) });
+    tell(&mut node, MetadataUpdate { topics: Vec::new(), removed: vec!["t".into()], ..metadata_update(3) });
     assert!(node.replica(PARTITION).is_none());
 }
 
@@ -148,7 +148,7 @@ fn deleted_topic_goes_with_its_configuration() {
     let disk = SimulatedDisk::new(1);
     let mut node = registered(&disk);
     let values = BTreeMap::from([("retention.ms".to_owned(), "5".to_owned())]);
-    tell(&mut node, MetadataUpdate { configs: vec![(ConfigKey::topic("t"), values)], ..told(3) });
+    tell(&mut node, MetadataUpdate { configs: vec![(ConfigKey::topic("t"), values)], ..metadata_update(3) });
     assert_eq!(node.image().topic_config("t", "retention.ms"), Some("5"));
     tell(&mut node, MetadataUpdate { removed: vec!["t".into()], ..MetadataUpdate::default() });
     assert!(node.replica(PARTITION).is_none());
@@ -193,7 +193,7 @@ fn topic_that_was_recreated_unnoticed_starts_empty_with_its_own_settings() {
     for restarts in [true, false] {
         let disk = SimulatedDisk::new(1);
         let mut node = registered(&disk);
-        tell(&mut node, told(3));
+        tell(&mut node, metadata_update(3));
         assert_eq!(produce(&mut node), Ok(0));
         if restarts {
             node = registered(&disk);
@@ -203,7 +203,7 @@ fn topic_that_was_recreated_unnoticed_starts_empty_with_its_own_settings() {
             &mut node,
             MetadataUpdate { configs: vec![(ConfigKey::topic("t"), values)], ..MetadataUpdate::default() },
         );
-        let mut again = told(0);
+        let mut again = metadata_update(0);
         again.topics[0].id = Uuid(6);
         tell(&mut node, again);
         assert!(!node.stopped());
@@ -215,7 +215,7 @@ fn topic_that_was_recreated_unnoticed_starts_empty_with_its_own_settings() {
 #[test]
 fn topic_with_the_name_of_the_metadata_log_gets_no_replica() {
     let mut node = registered(&SimulatedDisk::new(1));
-    let mut reserved = told(0);
+    let mut reserved = metadata_update(0);
     reserved.topics[0].name = "__cluster_metadata".into();
     tell(&mut node, reserved);
     assert!(!node.stopped() && node.replica(PARTITION).is_none());

@@ -96,7 +96,7 @@ pub fn elsewhere(name: &str) -> Untranslatable {
 // ---- Vote ----
 
 /// Builds the wire request.
-pub fn vote(asked: &VoteRequest, speaker: &SenderInfo) -> vote::VoteRequest {
+pub fn vote(asked: &VoteRequest, sender_info: &SenderInfo) -> vote::VoteRequest {
     let partition = vote::request::PartitionData {
         partition_index: 0,
         replica_epoch: asked.epoch,
@@ -108,14 +108,14 @@ pub fn vote(asked: &VoteRequest, speaker: &SenderInfo) -> vote::VoteRequest {
         pre_vote: asked.pre_vote,
     };
     vote::VoteRequest {
-        cluster_id: Some(speaker.cluster.clone()),
+        cluster_id: Some(sender_info.cluster.clone()),
         voter_id: asked.voter.id.0,
         topics: vec![vote::request::TopicData { topic_name: METADATA_TOPIC, partitions: vec![partition] }],
     }
 }
 
 /// Parses the wire request.
-pub fn vote_asked(request: vote::VoteRequest) -> Result<VoteRequest, Untranslatable> {
+pub fn parse_vote(request: vote::VoteRequest) -> Result<VoteRequest, Untranslatable> {
     let partition = only_partition!("Vote", request.topics, topic_name, partition_index)?;
     Ok(VoteRequest {
         epoch: partition.replica_epoch,
@@ -187,7 +187,7 @@ macro_rules! epoch_answers {
 /// Builds the wire request.
 pub fn begin(
     asked: &BeginQuorumEpochRequest,
-    speaker: &SenderInfo,
+    sender_info: &SenderInfo,
 ) -> begin_quorum_epoch::BeginQuorumEpochRequest {
     use begin_quorum_epoch::request::{BeginQuorumEpochRequest, PartitionData, TopicData};
     let partition = PartitionData {
@@ -197,7 +197,7 @@ pub fn begin(
         leader_epoch: asked.epoch,
     };
     BeginQuorumEpochRequest {
-        cluster_id: Some(speaker.cluster.clone()),
+        cluster_id: Some(sender_info.cluster.clone()),
         voter_id: asked.voter.id.0,
         topics: vec![TopicData { topic_name: METADATA_TOPIC, partitions: vec![partition] }],
         leader_endpoints: Vec::new(),
@@ -205,7 +205,7 @@ pub fn begin(
 }
 
 /// Parses the wire request.
-pub fn begin_asked(
+pub fn parse_begin(
     request: begin_quorum_epoch::BeginQuorumEpochRequest,
 ) -> Result<BeginQuorumEpochRequest, Untranslatable> {
     let partition = only_partition!("BeginQuorumEpoch", request.topics, topic_name, partition_index)?;
@@ -226,7 +226,7 @@ epoch_answers!(
 // ---- EndQuorumEpoch ----
 
 /// Builds the wire request.
-pub fn end(asked: &EndQuorumEpochRequest, speaker: &SenderInfo) -> end_quorum_epoch::EndQuorumEpochRequest {
+pub fn end(asked: &EndQuorumEpochRequest, sender_info: &SenderInfo) -> end_quorum_epoch::EndQuorumEpochRequest {
     use end_quorum_epoch::request::{EndQuorumEpochRequest, PartitionData, ReplicaInfo, TopicData};
     // The order of successors is only a hint, so the node id is enough.
     let candidate = |id: &NodeId| ReplicaInfo { candidate_id: id.0, candidate_directory_id: Uuid::ZERO };
@@ -238,14 +238,14 @@ pub fn end(asked: &EndQuorumEpochRequest, speaker: &SenderInfo) -> end_quorum_ep
         ..Default::default()
     };
     EndQuorumEpochRequest {
-        cluster_id: Some(speaker.cluster.clone()),
+        cluster_id: Some(sender_info.cluster.clone()),
         topics: vec![TopicData { topic_name: METADATA_TOPIC, partitions: vec![partition] }],
         leader_endpoints: Vec::new(),
     }
 }
 
 /// Parses the wire request.
-pub fn end_asked(
+pub fn parse_end(
     request: end_quorum_epoch::EndQuorumEpochRequest,
 ) -> Result<EndQuorumEpochRequest, Untranslatable> {
     let partition = only_partition!("EndQuorumEpoch", request.topics, topic_name, partition_index)?;
@@ -259,3 +259,7 @@ pub fn end_asked(
 }
 
 epoch_answers!(end_quorum_epoch::EndQuorumEpochResponse, "EndQuorumEpoch", end_answer, end_answered);
+
+// The former names.
+#[doc(hidden)]
+pub use {parse_vote as vote_asked, parse_begin as begin_asked, parse_end as end_asked};

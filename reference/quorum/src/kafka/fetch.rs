@@ -59,7 +59,7 @@ pub fn diverged(end: &EpochEndOffset) -> Option<EpochEnd> {
 // ---- metadata log ----
 
 /// Builds the wire request.
-pub fn quorum(asked: &FetchRequest, speaker: &SenderInfo) -> fetch::FetchRequest {
+pub fn quorum(asked: &FetchRequest, sender_info: &SenderInfo) -> fetch::FetchRequest {
     let partition = FetchPartition {
         partition: 0,
         current_leader_epoch: asked.epoch,
@@ -80,14 +80,14 @@ pub fn quorum(asked: &FetchRequest, speaker: &SenderInfo) -> fetch::FetchRequest
             partitions: vec![partition],
             ..Default::default()
         }],
-        cluster_id: Some(speaker.cluster.clone()),
+        cluster_id: Some(sender_info.cluster.clone()),
         replica_state: ReplicaState { replica_id: asked.replica.id.0, replica_epoch: -1 },
         ..Default::default()
     }
 }
 
 /// Parses the wire request.
-pub fn quorum_asked(request: fetch::FetchRequest) -> Result<FetchRequest, Untranslatable> {
+pub fn parse_quorum(request: fetch::FetchRequest) -> Result<FetchRequest, Untranslatable> {
     let (id, _) =
         fetcher(&request).ok_or_else(|| Untranslatable("Fetch does not identify its sender".to_owned()))?;
     let max_wait_ms = unsigned(request.max_wait_ms);
@@ -156,7 +156,7 @@ pub fn quorum_answered(response: fetch::FetchResponse) -> Result<(FetchResponse,
 // ---- snapshots ----
 
 /// Builds the wire request.
-pub fn snapshot(asked: &FetchSnapshotRequest, speaker: &SenderInfo) -> fetch_snapshot::FetchSnapshotRequest {
+pub fn snapshot(asked: &FetchSnapshotRequest, sender_info: &SenderInfo) -> fetch_snapshot::FetchSnapshotRequest {
     use fetch_snapshot::request::{FetchSnapshotRequest, PartitionSnapshot, SnapshotId, TopicSnapshot};
     let partition = PartitionSnapshot {
         partition: 0,
@@ -167,14 +167,14 @@ pub fn snapshot(asked: &FetchSnapshotRequest, speaker: &SenderInfo) -> fetch_sna
     };
     FetchSnapshotRequest {
         replica_id: asked.replica.id.0,
-        max_bytes: speaker.snapshot_bytes_max,
+        max_bytes: sender_info.snapshot_bytes_max,
         topics: vec![TopicSnapshot { name: METADATA_TOPIC, partitions: vec![partition] }],
-        cluster_id: Some(speaker.cluster.clone()),
+        cluster_id: Some(sender_info.cluster.clone()),
     }
 }
 
 /// Parses the wire request.
-pub fn snapshot_asked(
+pub fn parse_snapshot(
     request: fetch_snapshot::FetchSnapshotRequest,
 ) -> Result<FetchSnapshotRequest, Untranslatable> {
     let id = NodeId(request.replica_id);
@@ -233,3 +233,7 @@ pub fn snapshot_answered(
     };
     Ok((answer, partition.unaligned_records))
 }
+
+// The former names.
+#[doc(hidden)]
+pub use {parse_quorum as quorum_asked, parse_snapshot as snapshot_asked};

@@ -2,7 +2,7 @@
 //! FetchSnapshot.
 //!
 //! [`encode`] turns a member's request into a frame in the newest version, and [`decode`] parses the response
-//! frame. [`asked`] and [`answer`] are the server side, and use whichever version the peer speaks.
+//! frame. [`decode_request`] and [`answer`] are the server side, and use whichever version the peer speaks.
 //!
 //! When voters can change, these messages also carry the leader's endpoints (KIP-853). The functions ending
 //! in `_located` pass them on.
@@ -60,8 +60,8 @@ pub(crate) fn untranslatable<T>(what: impl Into<String>) -> Result<T, Untranslat
 ///
 /// # Errors
 /// If it is too long for the protocol.
-pub fn encode(request: &Request, speaker: &SenderInfo, correlation: i32) -> Result<Frame, Untranslatable> {
-    encode_located(request, speaker, correlation, &[])
+pub fn encode(request: &Request, sender_info: &SenderInfo, correlation: i32) -> Result<Frame, Untranslatable> {
+    encode_located(request, sender_info, correlation, &[])
 }
 
 /// Like [`encode`], with the sender's own endpoints, which a leader announces.
@@ -70,7 +70,7 @@ pub fn encode(request: &Request, speaker: &SenderInfo, correlation: i32) -> Resu
 /// Same as [`encode`].
 pub fn encode_located(
     request: &Request,
-    speaker: &SenderInfo,
+    sender_info: &SenderInfo,
     correlation: i32,
     own: &[VoterEndpoint],
 ) -> Result<Frame, Untranslatable> {
@@ -85,20 +85,20 @@ pub fn encode_located(
                     port: *port,
                 });
             }
-            ask(&request, speaker, correlation)
+            ask(&request, sender_info, correlation)
         }};
     }
     match request {
-        Request::Vote(asked) => ask(&election::vote(asked, speaker), speaker, correlation),
-        Request::BeginQuorumEpoch(asked) => announce!(election::begin(asked, speaker), begin_quorum_epoch),
-        Request::EndQuorumEpoch(asked) => announce!(election::end(asked, speaker), end_quorum_epoch),
-        Request::Fetch(asked) => ask(&fetch::quorum(asked, speaker), speaker, correlation),
-        Request::FetchSnapshot(asked) => ask(&fetch::snapshot(asked, speaker), speaker, correlation),
+        Request::Vote(asked) => ask(&election::vote(asked, sender_info), sender_info, correlation),
+        Request::BeginQuorumEpoch(asked) => announce!(election::begin(asked, sender_info), begin_quorum_epoch),
+        Request::EndQuorumEpoch(asked) => announce!(election::end(asked, sender_info), end_quorum_epoch),
+        Request::Fetch(asked) => ask(&fetch::quorum(asked, sender_info), sender_info, correlation),
+        Request::FetchSnapshot(asked) => ask(&fetch::snapshot(asked, sender_info), sender_info, correlation),
     }
 }
 
-fn ask<R: Asks>(request: &R, speaker: &SenderInfo, correlation: i32) -> Result<Frame, Untranslatable> {
-    Frame::request(request, *R::VERSIONS.end(), correlation, Some(speaker.name.clone()))
+fn ask<R: Asks>(request: &R, sender_info: &SenderInfo, correlation: i32) -> Result<Frame, Untranslatable> {
+    Frame::request(request, *R::VERSIONS.end(), correlation, Some(sender_info.name.clone()))
         .map_err(|error| Untranslatable(format!("{} has {error}", R::NAME)))
 }
 
@@ -168,25 +168,25 @@ pub enum DecodedRequest {
 
 // The former names.
 #[doc(hidden)]
-pub use {DecodedRequest as Asked, SenderInfo as Speaker};
+pub use {DecodedRequest as Asked, SenderInfo as Speaker, decode_request as asked, decode_request_with_endpoints as asked_located};
 
 /// Decodes a request to a member of `cluster`.
 ///
 /// # Errors
 /// If it is malformed, or for an API that members do not serve. The connection is then unusable.
-pub fn asked(
+pub fn decode_request(
     header: impl Into<ApiHeader>,
     body: Bytes,
     cluster: &str,
 ) -> Result<DecodedRequest, Untranslatable> {
-    asked_located(header, body, cluster, &mut Vec::new())
+    decode_request_with_endpoints(header, body, cluster, &mut Vec::new())
 }
 
-/// Like [`asked`]. Appends the endpoints that a leader announces to `leader`.
+/// Like [`decode_request`]. Appends the endpoints that a leader announces to `leader`.
 ///
 /// # Errors
-/// Same as [`asked`].
-pub fn asked_located(
+/// Same as [`decode_request`].
+pub fn decode_request_with_endpoints(
     header: impl Into<ApiHeader>,
     body: Bytes,
     cluster: &str,
@@ -213,16 +213,16 @@ pub fn asked_located(
         }};
     }
     match header.api {
-        ApiKey::Vote => read!(VoteRequest, Vote, election::vote_asked),
+        ApiKey::Vote => read!(VoteRequest, Vote, election::parse_vote),
         ApiKey::BeginQuorumEpoch => {
-            read!(BeginQuorumEpochRequest, BeginQuorumEpoch, election::begin_asked, leader_endpoints)
+            read!(BeginQuorumEpochRequest, BeginQuorumEpoch, election::parse_begin, leader_endpoints)
         }
         ApiKey::EndQuorumEpoch => {
-            read!(EndQuorumEpochRequest, EndQuorumEpoch, election::end_asked, leader_endpoints)
+            read!(EndQuorumEpochRequest, EndQuorumEpoch, election::parse_end, leader_endpoints)
         }
-        ApiKey::Fetch => read!(FetchRequest, Fetch, fetch::quorum_asked),
+        ApiKey::Fetch => read!(FetchRequest, Fetch, fetch::parse_quorum),
         ApiKey::FetchSnapshot => {
-            read!(FetchSnapshotRequest, FetchSnapshot, fetch::snapshot_asked)
+            read!(FetchSnapshotRequest, FetchSnapshot, fetch::parse_snapshot)
         }
         other => untranslatable(format!(
             "{} is not a quorum API; expected Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch or FetchSnapshot",

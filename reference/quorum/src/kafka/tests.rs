@@ -6,7 +6,7 @@ use super::*;
 const KEY: ReplicaKey = ReplicaKey { id: NodeId(2), directory: Uuid(77) };
 const OTHER: ReplicaKey = ReplicaKey { id: NodeId(3), directory: Uuid(78) };
 
-fn speaker() -> SenderInfo {
+fn sender_info() -> SenderInfo {
     let text = Str::from_static;
     SenderInfo { cluster: text("ours"), name: text("member-2"), snapshot_bytes_max: 1 << 20 }
 }
@@ -74,9 +74,9 @@ fn content(frame: &Frame) -> Bytes {
 #[test]
 fn requests_and_answers_come_out_as_they_went_in() {
     for (request, response, bytes) in conversations() {
-        let frame = encode(&request, &speaker(), 9).expect("it can be said");
+        let frame = encode(&request, &sender_info(), 9).expect("it can be said");
         let (header, body) = ApiHeader::decode(content(&frame)).expect("a header");
-        match asked(&header, body, "ours").expect("a request") {
+        match decode_request(&header, body, "ours").expect("a request") {
             DecodedRequest::Request(found) => assert_eq!(found, request),
             DecodedRequest::Refused(_) => panic!("refused {request:?}"),
         }
@@ -88,9 +88,9 @@ fn requests_and_answers_come_out_as_they_went_in() {
 #[test]
 fn request_of_another_cluster_is_refused() {
     for (request, ..) in conversations() {
-        let frame = encode(&request, &speaker(), 9).expect("it can be said");
+        let frame = encode(&request, &sender_info(), 9).expect("it can be said");
         let (header, body) = ApiHeader::decode(content(&frame)).expect("a header");
-        let DecodedRequest::Refused(refusal) = asked(&header, body, "theirs").expect("a request") else {
+        let DecodedRequest::Refused(refusal) = decode_request(&header, body, "theirs").expect("a request") else {
             panic!("taken, though it is of another cluster: {request:?}")
         };
         let Untranslatable(why) = decode(&request, content(&refusal)).expect_err("no response");
@@ -101,10 +101,10 @@ fn request_of_another_cluster_is_refused() {
 #[test]
 fn truncated_request_is_an_error() {
     for (request, ..) in conversations() {
-        let frame = content(&encode(&request, &speaker(), 9).expect("it can be said"));
+        let frame = content(&encode(&request, &sender_info(), 9).expect("it can be said"));
         for length in 0..frame.len() {
             let read = ApiHeader::decode(frame.slice(..length));
-            let read = read.map(|(header, body)| asked(&header, body, "ours").is_ok());
+            let read = read.map(|(header, body)| decode_request(&header, body, "ours").is_ok());
             assert!(!matches!(read, Ok(true)), "{length} bytes of {request:?}");
         }
     }

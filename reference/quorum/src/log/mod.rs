@@ -92,7 +92,7 @@ pub struct QuorumLog<D: Disk> {
     incoming_voters: voters::History,
     /// The fetching replicas, while this node leads.
     followers: Followers,
-    flush_asked: bool,
+    flush_requested: bool,
     invalid: InvalidMessages,
     /// The responses that wait for a queued read.
     unread: Vec<(Token, payloads::Unread)>,
@@ -116,7 +116,7 @@ impl<D: Disk> QuorumLog<D> {
             incoming: Bytes::new(),
             incoming_voters: Vec::new(),
             followers: Followers::none(),
-            flush_asked: false,
+            flush_requested: false,
             invalid: InvalidMessages::default(),
             unread: Vec::new(),
             unapplied: Default::default(),
@@ -240,7 +240,7 @@ impl<D: Disk> QuorumLog<D> {
     /// # Errors
     /// If the disk fails.
     pub fn flush(&mut self, now: Instant) -> Result<(), Fatal> {
-        self.flush_asked = false;
+        self.flush_requested = false;
         let through = self.log.flush()?;
         self.handle(now, quorum::Input::Flushed { through })
     }
@@ -252,7 +252,7 @@ impl<D: Disk> QuorumLog<D> {
     /// If the disk fails.
     pub fn flusher(&mut self) -> Result<Option<Flusher<D>>, Fatal> {
         let flusher = self.log.flusher()?;
-        self.flush_asked &= flusher.is_some();
+        self.flush_requested &= flusher.is_some();
         Ok(flusher)
     }
 
@@ -261,11 +261,11 @@ impl<D: Disk> QuorumLog<D> {
     /// # Errors
     /// If the disk failed.
     pub fn flushed(&mut self, now: Instant, flushed: Flushed) -> Result<(), Fatal> {
-        self.flush_asked = false;
+        self.flush_requested = false;
         let through = self.log.flushed(flushed)?;
         if through < self.log.view().end() {
             // Records appended in the meantime need a flush too.
-            self.flush_asked = true;
+            self.flush_requested = true;
             self.left.push_back(OwnerAction::Flush);
         }
         self.handle(now, quorum::Input::Flushed { through })
@@ -308,8 +308,8 @@ impl<D: Disk> QuorumLog<D> {
                 self.note_fetched_voters(now, end)?;
             }
             Effect::Flush { .. } => {
-                if !self.flush_asked {
-                    self.flush_asked = true;
+                if !self.flush_requested {
+                    self.flush_requested = true;
                     self.left.push_back(OwnerAction::Flush);
                 }
             }

@@ -74,7 +74,7 @@ impl<D: Disk, S: StateMachine, T: Transport> Driver<D, S, T> {
     pub(super) fn run(mut self, events: &mpsc::Receiver<Event<S>>) -> Result<(), String> {
         loop {
             self.hand_out()?;
-            let first = match events.recv_timeout(self.patience()) {
+            let first = match events.recv_timeout(self.timeout()) {
                 Ok(event) => Some(event),
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => return self.stop(),
@@ -93,7 +93,7 @@ impl<D: Disk, S: StateMachine, T: Transport> Driver<D, S, T> {
         }
     }
 
-    fn patience(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         self.replica.deadline().map_or(SLEEP, |deadline| deadline.since(self.now()).min(SLEEP))
     }
 

@@ -56,8 +56,8 @@ pub struct Tcp {
 
 struct Shared {
     addresses: Addresses,
-    speaker: SenderInfo,
-    patience: Duration,
+    sender_info: SenderInfo,
+    timeout: Duration,
     response_max: usize,
 }
 
@@ -78,7 +78,7 @@ impl Tcp {
     /// Serves other members on `listener`, and connects to them using `addresses`. Must be called on a tokio
     /// runtime, which it keeps using.
     pub fn new(config: &Config, listener: TcpListener, addresses: Addresses) -> Self {
-        let speaker = SenderInfo {
+        let sender_info = SenderInfo {
             cluster: Str::from(config.cluster_id.clone()),
             name: Str::from(format!("highwater-quorum-{}", config.id.0)),
             snapshot_bytes_max: i32::try_from(config.fetch_bytes_max).unwrap_or(i32::MAX),
@@ -87,8 +87,8 @@ impl Tcp {
         let longest = (config.fetch_bytes_max as usize).max(config.record_bytes_max.saturating_mul(2));
         let shared = Shared {
             addresses,
-            speaker,
-            patience: config.request_timeout,
+            sender_info,
+            timeout: config.request_timeout,
             response_max: longest.saturating_add(RESPONSE_BESIDE),
         };
         Self {
@@ -116,7 +116,7 @@ impl Transport for Tcp {
     fn start(&mut self, inbox: Inbox) {
         self.inbox = Some(inbox.clone());
         if let Some(listener) = self.listener.take() {
-            let cluster = self.shared.speaker.cluster.clone();
+            let cluster = self.shared.sender_info.cluster.clone();
             self.accepting = Some(self.runtime.spawn(accept(listener, inbox, cluster)).abort_handle());
         }
     }
@@ -192,7 +192,7 @@ async fn run_lane(
             _ => Duration::ZERO,
         };
         let exchange = exchange(&shared, to, &mut stream, &request, number);
-        let answered = match timeout(shared.patience + wait, exchange).await {
+        let answered = match timeout(shared.timeout + wait, exchange).await {
             Ok(answered) => answered,
             Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, "no response in time")),
         };
@@ -224,7 +224,7 @@ async fn exchange(
     request: &Request,
     number: i32,
 ) -> io::Result<(highwater_core::quorum::Response, Bytes)> {
-    let frame = kafka::encode(request, &shared.speaker, number).map_err(invalid)?;
+    let frame = kafka::encode(request, &shared.sender_info, number).map_err(invalid)?;
     let stream = match connection {
         Some(stream) => stream,
         None => connection.insert(connect(shared, to).await?),
@@ -279,7 +279,7 @@ async fn serve(stream: &mut TcpStream, inbox: &Inbox, cluster: &str) -> io::Resu
     stream.set_nodelay(true)?;
     while let Some(frame) = read_frame(stream, REQUEST_MAX).await? {
         let (header, body) = ApiHeader::decode(frame).map_err(invalid)?;
-        let answer = match kafka::asked(&header, body, cluster).map_err(invalid)? {
+        let answer = match kafka::decode_request(&header, body, cluster).map_err(invalid)? {
             DecodedRequest::Refused(frame) => frame,
             DecodedRequest::Request(request) => {
                 let Ok((response, bytes)) = inbox.serve(request).await else { return Ok(()) };

@@ -17,7 +17,7 @@ use crate::runtime::Stopped;
 use crate::translate::{rejection, unanswered};
 
 /// The cap on a request's timeout for the controller.
-const PATIENCE_MAX: Duration = Duration::from_secs(300);
+const TIMEOUT_MAX: Duration = Duration::from_secs(300);
 
 /// The retry delay when no controller was found.
 const RETRY: Duration = Duration::from_millis(50);
@@ -41,7 +41,7 @@ pub(super) type Checked<T> = Result<T, ControllerError>;
 /// The deadline for a request with this timeout in milliseconds.
 pub(crate) fn deadline(timeout_ms: i32) -> Instant {
     let timeout = Duration::from_millis(timeout_ms.max(0).unsigned_abs().into());
-    Instant::now() + timeout.min(PATIENCE_MAX)
+    Instant::now() + timeout.min(TIMEOUT_MAX)
 }
 
 /// Fails if a request names too many topics or resources.

@@ -33,7 +33,7 @@ pub(super) async fn respond(call: Call<'_>, request: DeleteTopicsRequest) -> Han
         let why = "the controller is configured with delete.topic.enable=false";
         return Ok(request.refused(&rejection(code, why)));
     }
-    let mut asked = asked(call.context, request).await?;
+    let mut asked = requested_topics(call.context, request).await?;
     refuse_repeated(&mut asked);
     if let Err(error) = controller::check_parts(asked.len()) {
         asked.iter_mut().for_each(|asked| asked.reference = Err(error.clone()));
@@ -51,7 +51,7 @@ pub(super) async fn respond(call: Call<'_>, request: DeleteTopicsRequest) -> Han
 }
 
 /// The requested topics, in request order.
-async fn asked(context: &Context, request: DeleteTopicsRequest) -> Handled<Vec<RequestedTopic>> {
+async fn requested_topics(context: &Context, request: DeleteTopicsRequest) -> Handled<Vec<RequestedTopic>> {
     let named = |name: Str| DeleteTopicState { name: Some(name), topic_id: Uuid::ZERO };
     let states: Vec<_> =
         request.topics.into_iter().chain(request.topic_names.into_iter().map(named)).collect();

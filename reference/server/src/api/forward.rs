@@ -18,7 +18,7 @@ use super::Context;
 use crate::controllers::Address;
 
 /// The overall timeout, if the controller does not need to wait for anything.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 
 const CLIENT: Str = Str::from_static("highwater-broker");
 
@@ -42,7 +42,7 @@ pub(crate) async fn ask<R: ApiRequest>(
     request: &R,
     version: i16,
 ) -> Result<R::Response, Unreachable> {
-    ask_at(to, context.node.controllers.address(to), request, version, PATIENCE).await
+    ask_at(to, context.node.controllers.address(to), request, version, FORWARD_TIMEOUT).await
 }
 
 /// Sends a request to a controller at this address.

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::{Call, Handled, controller};
 
 /// How long a producer waits for a block of ids before it is told to retry.
-const PATIENCE: Duration = Duration::from_secs(5);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The ids that this broker may hand out.
 #[derive(Debug, Default)]
@@ -48,7 +48,7 @@ pub(super) async fn respond(
 impl ProducerIds {
     /// Returns an unused id, or an error that makes the producer retry.
     async fn next(&self, call: Call<'_>) -> Handled<Result<i64, ErrorCode>> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         let Ok(mut block) = tokio::time::timeout_at(deadline, self.block.lock()).await else {
             return Ok(Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS));
         };

@@ -70,7 +70,7 @@ pub(super) async fn respond(call: Call<'_>, request: ListOffsetsRequest) -> Hand
     for (topic, id) in request.topics.iter().zip(ids) {
         for partition in &topic.partitions {
             let is_repeated = repeated.contains(&(&topic.name, partition.partition_index));
-            let asked = asked(call.header.version, partition, id, is_repeated);
+            let asked = offset_query(call.header.version, partition, id, is_repeated);
             if let Some(at) = asked.query() {
                 let leader_epoch = partition.current_leader_epoch;
                 ats.push(at);
@@ -122,7 +122,7 @@ pub(super) async fn respond(call: Call<'_>, request: ListOffsetsRequest) -> Hand
     Ok(ListOffsetsResponse { topics: topics.collect(), ..Default::default() })
 }
 
-fn asked(version: i16, partition: &ListOffsetsPartition, topic: Uuid, is_repeated: bool) -> Lookup {
+fn offset_query(version: i16, partition: &ListOffsetsPartition, topic: Uuid, is_repeated: bool) -> Lookup {
     if is_repeated {
         return Lookup::Refused(ErrorCode::INVALID_REQUEST);
     }

@@ -30,7 +30,7 @@ const IDS_SINCE: i16 = 10;
 
 /// A group with a request in flight to its coordinator.
 struct Open {
-    asked: OffsetFetchRequestGroup,
+    request: OffsetFetchRequestGroup,
     /// Whether each topic requested by id exists.
     is_known: Vec<bool>,
     reply: Reply,
@@ -61,7 +61,7 @@ pub(super) async fn begin(call: Call<'_>, request: OffsetFetchRequest) -> Handle
         let mut groups = Vec::with_capacity(open.len());
         for open in open {
             let GroupResponse::OffsetFetch(found) = open.reply.get().await? else { return other() };
-            groups.push(present(&context, version, &open.asked, &open.is_known, found).await?);
+            groups.push(present(&context, version, &open.request, &open.is_known, found).await?);
         }
         Ok(response(version, groups))
     })
@@ -110,7 +110,7 @@ async fn begin_group(
     }
     let fetch = OffsetFetch { group_id: asked.group_id.to_string(), topics, require_stable };
     let reply = ask(context, &asked.group_id, GroupRequest::OffsetFetch(fetch)).await;
-    Ok(Open { asked, is_known, reply })
+    Ok(Open { request: asked, is_known, reply })
 }
 
 /// Builds the response for a group.

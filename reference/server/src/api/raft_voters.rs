@@ -91,7 +91,7 @@ async fn add(
         // Version 1 only adds the option not to wait, and Kafka before 4.2 lacks it.
         let version = i16::from(!request.ack_when_committed);
         let response =
-            forward::ask_within(context, leader, &request, version, voters::patience(deadline)).await?;
+            forward::ask_within(context, leader, &request, version, voters::timeout(deadline)).await?;
         return outcome(response.error_code, response.error_message);
     }
     let key = ReplicaKey { id: NodeId(request.voter_id), directory: request.voter_directory_id };
@@ -110,7 +110,7 @@ async fn remove(
     // The request has no timeout of its own.
     let deadline = Instant::now() + context.config.limits.request_timeout / 2;
     if let Some(leader) = elsewhere(context, kind).await? {
-        let response = forward::ask_within(context, leader, &request, 0, voters::patience(deadline)).await?;
+        let response = forward::ask_within(context, leader, &request, 0, voters::timeout(deadline)).await?;
         return outcome(response.error_code, response.error_message);
     }
     let key = ReplicaKey { id: NodeId(request.voter_id), directory: request.voter_directory_id };

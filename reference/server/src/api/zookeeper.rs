@@ -22,7 +22,7 @@ fn agent(context: &Context) -> Handled<&Handle> {
         .ok_or_else(|| ResponseAction::Close("this cluster runs in KRaft mode".to_owned()))
 }
 
-async fn obey(context: &Context, order: Order) -> Handled<ErrorCode> {
+async fn apply_request(context: &Context, order: Order) -> Handled<ErrorCode> {
     agent(context)?.order(order).await.ok_or_else(|| Stopped.into())
 }
 
@@ -32,7 +32,7 @@ pub(super) async fn leader_and_isr(
     request: LeaderAndIsrRequest,
 ) -> Handled<LeaderAndIsrResponse> {
     use leader_and_isr::response::{PartitionError, TopicError};
-    let error_code = obey(call.context, Order::LeaderAndIsr(request.clone())).await?.0;
+    let error_code = apply_request(call.context, Order::LeaderAndIsr(request.clone())).await?.0;
     let mut response = LeaderAndIsrResponse { error_code, ..Default::default() };
     if error_code == 0 {
         // No per-partition errors: a disk failure stops the node, so it shows up later as silence.
@@ -59,7 +59,7 @@ pub(super) async fn update_metadata(
     call: Call<'_>,
     request: UpdateMetadataRequest,
 ) -> Handled<UpdateMetadataResponse> {
-    let error_code = obey(call.context, Order::UpdateMetadata(request)).await?.0;
+    let error_code = apply_request(call.context, Order::UpdateMetadata(request)).await?.0;
     Ok(UpdateMetadataResponse { error_code })
 }
 
@@ -69,7 +69,7 @@ pub(super) async fn stop_replica(
     request: StopReplicaRequest,
 ) -> Handled<StopReplicaResponse> {
     use stop_replica::response::PartitionError;
-    let error_code = obey(call.context, Order::StopReplica(request.clone())).await?.0;
+    let error_code = apply_request(call.context, Order::StopReplica(request.clone())).await?.0;
     let mut response = StopReplicaResponse { error_code, ..Default::default() };
     if error_code == 0 {
         for topic in request.topic_states {

@@ -60,7 +60,7 @@ enum Stage {
 
 /// A coordinator.
 ///
-/// - `errands` only holds tasks of the current term.
+/// - `tasks` only holds tasks of the current term.
 /// - `waiting` holds every token that the core has not answered.
 pub(super) struct Coordinator {
     partition: i32,
@@ -73,7 +73,7 @@ pub(super) struct Coordinator {
     stage: Stage,
     /// The term that the stage belongs to, or last belonged to.
     term: Option<Term>,
-    errands: JoinSet<Done>,
+    tasks: JoinSet<Done>,
     waiting: HashMap<Token, oneshot::Sender<GroupResponse>>,
     next_token: Token,
 }
@@ -102,7 +102,7 @@ impl Coordinator {
             origin,
             stage: Stage::Idle,
             term: None,
-            errands: JoinSet::new(),
+            tasks: JoinSet::new(),
             waiting: HashMap::new(),
             next_token: 0,
         }
@@ -121,7 +121,7 @@ impl Coordinator {
                 changed.map_err(|_| Stopped)?;
                 self.follow();
             }
-            Some(done) = self.errands.join_next() => {
+            Some(done) = self.tasks.join_next() => {
                 // A task that panicked or was aborted has no result. If it was a write, the end of its term
                 // fails it.
                 if let Ok(done) = done {
@@ -164,7 +164,7 @@ impl Coordinator {
 
     /// Begins the term, if there is one.
     fn begin(&mut self, now: Instant) {
-        self.errands = JoinSet::new();
+        self.tasks = JoinSet::new();
         self.stage = Stage::Idle;
         let Some(term) = self.term else {
             tracing::info!(partition = self.partition, "no longer coordinating the groups of this partition");
@@ -173,14 +173,14 @@ impl Coordinator {
         self.core.begin_load(now);
         self.stage = Stage::Loading { term, end: 0, loaded: Loaded::default(), began: Clock::now() };
         let node = self.node.clone();
-        self.errands.spawn(async move { Done::Measured(load::extent(node, term).await) });
+        self.tasks.spawn(async move { Done::Measured(load::extent(node, term).await) });
     }
 
     /// The node appears not to lead in this term. The watch's update may still be on its way.
     fn doubt(&mut self) {
         let now = self.now();
         self.core.unlead(now);
-        self.errands = JoinSet::new();
+        self.tasks = JoinSet::new();
         self.stage = Stage::Doubting(Clock::now() + AGAIN);
     }
 
@@ -192,7 +192,7 @@ impl Coordinator {
         );
         let now = self.now();
         self.core.unlead(now);
-        self.errands = JoinSet::new();
+        self.tasks = JoinSet::new();
         self.stage = Stage::Idle;
     }
 
@@ -250,7 +250,7 @@ impl Coordinator {
         let Stage::Loading { term, end, loaded, began } = &self.stage else { return };
         let (term, node) = (*term, self.node.clone());
         if from < *end {
-            self.errands.spawn(async move { Done::Read(from, load::piece(node, term, from).await) });
+            self.tasks.spawn(async move { Done::Read(from, load::piece(node, term, from).await) });
             return;
         }
         let (records, took) = (loaded.applied, began.elapsed());
@@ -302,7 +302,7 @@ impl Coordinator {
             partitions: vec![(term.partition, batch.build().into())],
         };
         let pending = self.node.submit_as_leader(term, ClientRequest::Produce(produce)).await?;
-        self.errands.spawn(async move {
+        self.tasks.spawn(async move {
             let result = match pending.await {
                 Ok(ClientResponse::Produce(mut results)) => results.pop().map(|(_, result)| result),
                 // The node does not lead in this term, or has stopped.

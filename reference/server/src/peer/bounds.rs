@@ -77,7 +77,7 @@ async fn list(
     followed: &[Followed],
     timestamp: i64,
 ) -> Result<Vec<Option<Offset>>, String> {
-    let mut request = ListOffsetsRequest { replica_id: shared.speaker.node.0, ..Default::default() };
+    let mut request = ListOffsetsRequest { replica_id: shared.sender_info.node.0, ..Default::default() };
     for Followed { id, topic, leader_epoch, .. } in followed {
         let partition = ListOffsetsPartition {
             partition_index: id.partition,
@@ -86,7 +86,7 @@ async fn list(
         };
         request.topics.push(ListOffsetsTopic { name: topic.clone(), partitions: vec![partition] });
     }
-    let response = ask(stream, &request, VERSION, &shared.speaker.quorum.name).await?;
+    let response = ask(stream, &request, VERSION, &shared.sender_info.quorum.name).await?;
     let mut found = std::collections::HashMap::new();
     for topic in &response.topics {
         let listed = topic.partitions.iter().filter(|listed| listed.error_code == 0 && listed.offset >= 0);

@@ -117,7 +117,7 @@ async fn open(
         return Ok((stream, Versions::default()));
     }
     let versions =
-        timeout(shared.patience.with(first), Versions::of(&mut stream, &shared.speaker.quorum.name));
+        timeout(shared.timeouts.with(first), Versions::of(&mut stream, &shared.sender_info.quorum.name));
     let versions = versions.await.map_err(|_| "no response in time".to_owned())??;
     Ok((stream, versions))
 }
@@ -219,14 +219,14 @@ impl Connection {
         self.next = self.next.wrapping_add(1);
         let frame = match &request {
             PeerRequest::Quorum(asked @ (Request::BeginQuorumEpoch(_) | Request::EndQuorumEpoch(_))) => {
-                kafka::encode_located(asked, &shared.speaker.quorum, number, &shared.node.controllers.own)
+                kafka::encode_located(asked, &shared.sender_info.quorum, number, &shared.node.controllers.own)
             }
-            _ => translate::encode(&request, &shared.speaker, number),
+            _ => translate::encode(&request, &shared.sender_info, number),
         };
         match frame.and_then(|frame| self.versions.adapt(frame).map_err(Untranslatable)) {
             Ok(frame) => {
                 self.out.push(frame.pieces);
-                let deadline = Instant::now() + shared.patience.with(&request);
+                let deadline = Instant::now() + shared.timeouts.with(&request);
                 self.sent.push_back(Sent { correlation, number, request, deadline });
             }
             Err(error) => {
@@ -268,7 +268,7 @@ impl Connection {
     /// Uses a connection of its own. The lane is idle meanwhile, since it has one fetch at a time.
     async fn ask_for_bounds(&self, shared: &Shared, fetched: &mut ReplicaFetched) -> Result<(), String> {
         let mut stream = connect(shared, self.to, Lane::ReplicaFetch).await?;
-        let asked = timeout(shared.patience.replica, bounds::complete(shared, self.to, &mut stream, fetched));
+        let asked = timeout(shared.timeouts.replica, bounds::complete(shared, self.to, &mut stream, fetched));
         asked.await.map_err(|_| "no response in time".to_owned())?
     }
 }

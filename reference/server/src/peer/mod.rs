@@ -115,13 +115,13 @@ impl RequestTimeouts {
 #[derive(Debug)]
 struct Shared {
     node: NodeHandle,
-    speaker: SenderInfo,
+    sender_info: SenderInfo,
     /// Without a quorum, controllers are brokers.
     has_quorum: bool,
     /// The listener at which brokers reach each other.
     inter_broker: Option<String>,
     connection_setup_timeout: Duration,
-    patience: RequestTimeouts,
+    timeouts: RequestTimeouts,
 }
 
 /// A request queued for a lane.
@@ -146,19 +146,19 @@ impl TcpPeers {
     /// Creates this node's peers. Lanes run on the current runtime, and each holds `running` until it ends.
     pub(crate) fn new(
         node: NodeHandle,
-        speaker: SenderInfo,
+        sender_info: SenderInfo,
         config: &NodeConfig,
         inter_broker: Option<String>,
         connection_setup_timeout: Duration,
         running: mpsc::Sender<()>,
     ) -> Self {
-        let patience = RequestTimeouts {
+        let timeouts = RequestTimeouts {
             quorum: config.quorum_request_timeout,
             replica: config.replica_socket_timeout,
             controller: config.controller_request_timeout,
         };
         let has_quorum = !config.zookeeper;
-        let shared = Shared { node, speaker, has_quorum, inter_broker, connection_setup_timeout, patience };
+        let shared = Shared { node, sender_info, has_quorum, inter_broker, connection_setup_timeout, timeouts };
         Self { shared: Arc::new(shared), runtime: Handle::current(), running, lanes: HashMap::new() }
     }
 }

@@ -25,7 +25,7 @@ use crate::translate::{brokers, fetch};
 pub(crate) async fn quorum(call: Call<'_>, body: Bytes) -> Handled<ResponseAction> {
     let Call { context, header, .. } = call;
     let mut announced = Vec::new();
-    let asked = kafka::asked_located(header, body, &context.cluster_id, &mut announced);
+    let asked = kafka::decode_request_with_endpoints(header, body, &context.cluster_id, &mut announced);
     let request = match asked.map_err(|error| ResponseAction::Close(error.to_string()))? {
         DecodedRequest::Request(request) => request,
         DecodedRequest::Refused(frame) => return Ok(ResponseAction::Ready(frame)),
@@ -79,7 +79,7 @@ pub(crate) async fn fetch_as_leader(call: Call<'_>, request: FetchRequest) -> Ha
     if request.cluster_id.as_ref().is_some_and(|cluster| *cluster != call.context.cluster_id) {
         return refuse(ErrorCode::INCONSISTENT_CLUSTER_ID);
     }
-    let Ok((from, mut asked)) = fetch::replica_asked(request) else {
+    let Ok((from, mut asked)) = fetch::parse_replica(request) else {
         return refuse(ErrorCode::INVALID_REQUEST);
     };
     if asked.session.is_full() && call.header.client.as_deref().is_some_and(is_further_fetcher) {
@@ -137,7 +137,7 @@ pub(crate) async fn broker_registration(
     call: Call<'_>,
     request: BrokerRegistrationRequest,
 ) -> Handled<ResponseAction> {
-    let asked = brokers::register_asked(request);
+    let asked = brokers::parse_register(request);
     let (from, asked) = (asked.id, ControllerRequest::RegisterBroker(asked));
     ask_controller::<BrokerRegistrationRequest>(call, from, asked, brokers::register_answer).await
 }
@@ -147,7 +147,7 @@ pub(crate) async fn broker_heartbeat(
     call: Call<'_>,
     request: BrokerHeartbeatRequest,
 ) -> Handled<ResponseAction> {
-    let asked = brokers::heartbeat_asked(&request);
+    let asked = brokers::parse_heartbeat(&request);
     if !request.offline_log_dirs.is_empty() {
         // The response to the heartbeat follows once this is committed.
         let (id, epoch, failed) = (asked.id, asked.broker_epoch, request.offline_log_dirs);
@@ -163,7 +163,7 @@ pub(crate) async fn alter_partition(
     request: AlterPartitionRequest,
 ) -> Handled<ResponseAction> {
     let from = NodeId(request.broker_id);
-    let Ok(asked) = brokers::alter_partitions_asked(request) else {
+    let Ok(asked) = brokers::parse_alter_partitions(request) else {
         let error_code = ErrorCode::INVALID_REQUEST.0;
         let response = highwater_wire::messages::AlterPartitionResponse { error_code, ..Default::default() };
         return ready::<AlterPartitionRequest>(call.header, &response);

@@ -53,7 +53,7 @@ pub(crate) fn register(asked: &RegisterBroker) -> BrokerRegistrationRequest {
 }
 
 /// Parses the wire request.
-pub(crate) fn register_asked(request: BrokerRegistrationRequest) -> RegisterBroker {
+pub(crate) fn parse_register(request: BrokerRegistrationRequest) -> RegisterBroker {
     let endpoint = |listener: broker_registration::request::Listener| Endpoint {
         name: listener.name.to_string(),
         host: listener.host.to_string(),
@@ -110,7 +110,7 @@ pub(crate) fn heartbeat(asked: &Heartbeat) -> BrokerHeartbeatRequest {
 }
 
 /// Parses the wire request.
-pub(crate) fn heartbeat_asked(request: &BrokerHeartbeatRequest) -> Heartbeat {
+pub(crate) fn parse_heartbeat(request: &BrokerHeartbeatRequest) -> Heartbeat {
     Heartbeat {
         id: NodeId(request.broker_id),
         broker_epoch: request.broker_epoch,
@@ -200,7 +200,7 @@ pub(crate) fn alter_partitions(asked: &[RequestedChange]) -> AlterPartitionReque
 }
 
 /// Parses the wire request.
-pub(crate) fn alter_partitions_asked(
+pub(crate) fn parse_alter_partitions(
     request: AlterPartitionRequest,
 ) -> Result<Vec<RequestedChange>, Untranslatable> {
     let (broker, broker_epoch) = (NodeId(request.broker_id), request.broker_epoch);

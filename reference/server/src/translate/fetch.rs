@@ -21,7 +21,7 @@ fn bytes_max(bytes: u32) -> i32 {
 
 /// Builds the wire request. Partitions keep their order, and consecutive partitions of a topic share one
 /// entry.
-pub(crate) fn replica(asked: &ReplicaFetch, me: NodeId, speaker: &SenderInfo) -> fetch::FetchRequest {
+pub(crate) fn replica(asked: &ReplicaFetch, me: NodeId, sender_info: &SenderInfo) -> fetch::FetchRequest {
     let mut topics: Vec<FetchTopic> = Vec::new();
     for ReplicaFetchPartition { partition: id, fetch, log_start, max_bytes } in &asked.partitions {
         let partition = FetchPartition {
@@ -50,7 +50,7 @@ pub(crate) fn replica(asked: &ReplicaFetch, me: NodeId, speaker: &SenderInfo) ->
         session_epoch: asked.session.epoch,
         topics,
         forgotten_topics_data: forgotten(&asked.forgotten),
-        cluster_id: Some(speaker.quorum.cluster.clone()),
+        cluster_id: Some(sender_info.quorum.cluster.clone()),
         replica_state: ReplicaState { replica_id: me.0, replica_epoch: asked.broker_epoch },
         ..Default::default()
     }
@@ -73,7 +73,7 @@ fn forgotten(partitions: &[TopicPartition]) -> Vec<ForgottenTopic> {
 }
 
 /// Parses the wire request, and returns it with its sender.
-pub(crate) fn replica_asked(request: fetch::FetchRequest) -> Result<(NodeId, ReplicaFetch), Untranslatable> {
+pub(crate) fn parse_replica(request: fetch::FetchRequest) -> Result<(NodeId, ReplicaFetch), Untranslatable> {
     let (from, broker_epoch) =
         fetcher(&request).ok_or_else(|| Untranslatable("the Fetch request has no replica id".to_owned()))?;
     let mut partitions = Vec::with_capacity(request.topics.iter().map(|topic| topic.partitions.len()).sum());

@@ -63,14 +63,14 @@ pub(crate) fn untranslatable<T>(what: impl Into<String>) -> Result<T, Untranslat
 /// Encodes a request to another node.
 pub(crate) fn encode(
     request: &PeerRequest,
-    speaker: &SenderInfo,
+    sender_info: &SenderInfo,
     correlation: i32,
 ) -> Result<Frame, Untranslatable> {
-    let asking = RequestEncoder { speaker, correlation };
+    let asking = RequestEncoder { sender_info, correlation };
     match request {
-        PeerRequest::Quorum(request) => kafka::encode(request, &speaker.quorum, correlation),
+        PeerRequest::Quorum(request) => kafka::encode(request, &sender_info.quorum, correlation),
         PeerRequest::Fetch(fetch) => {
-            asking.frame_in(speaker.fetch_version, &fetch::replica(fetch, speaker.node, speaker))
+            asking.frame_in(sender_info.fetch_version, &fetch::replica(fetch, sender_info.node, sender_info))
         }
         PeerRequest::Controller(request) => encode_for_controller(request, &asking),
     }
@@ -94,7 +94,7 @@ fn encode_for_controller(
     request: &ControllerRequest,
     asking: &RequestEncoder<'_>,
 ) -> Result<Frame, Untranslatable> {
-    let timeout_ms = asking.speaker.timeout_ms;
+    let timeout_ms = asking.sender_info.timeout_ms;
     match request {
         ControllerRequest::RegisterBroker(register) => asking.frame(&brokers::register(register)),
         ControllerRequest::Heartbeat(heartbeat) => asking.frame(&brokers::heartbeat(heartbeat)),
@@ -163,7 +163,7 @@ fn decode_of_controller(
 
 /// A request being encoded.
 struct RequestEncoder<'a> {
-    speaker: &'a SenderInfo,
+    sender_info: &'a SenderInfo,
     correlation: i32,
 }
 
@@ -174,7 +174,7 @@ impl RequestEncoder<'_> {
     }
 
     fn frame_in<R: ApiRequest>(&self, version: i16, request: &R) -> Result<Frame, Untranslatable> {
-        let name = self.speaker.quorum.name.clone();
+        let name = self.sender_info.quorum.name.clone();
         Frame::request(request, version, self.correlation, Some(name))
             .map_err(|error| Untranslatable(format!("{} has {error}", R::NAME)))
     }

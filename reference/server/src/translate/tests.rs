@@ -32,7 +32,7 @@ use super::{PARTITION_ERRORS, SenderInfo, brokers, decode, encode, fetch, quorum
 
 const CORRELATION: i32 = 7;
 
-fn speaker() -> SenderInfo {
+fn sender_info() -> SenderInfo {
     SenderInfo {
         quorum: kafka::SenderInfo {
             cluster: "cluster".into(),
@@ -47,7 +47,7 @@ fn speaker() -> SenderInfo {
 
 /// Encodes a request and decodes it again.
 pub(super) fn over_the_wire<R: Request>(request: &PeerRequest) -> R {
-    let frame = encode(request, &speaker(), CORRELATION).expect("a frame").to_bytes();
+    let frame = encode(request, &sender_info(), CORRELATION).expect("a frame").to_bytes();
     let (header, body) = RequestHeader::decode(Bytes::from(frame).slice(4..)).expect("a header");
     assert_eq!((header.api, header.version, header.correlation), (R::API, *R::VERSIONS.end(), CORRELATION));
     R::decode(header.version, body).expect("the request")
@@ -299,7 +299,7 @@ proptest! {
     #[test]
     fn votes_come_out_as_they_went_in(asked in vote(), granted in any::<bool>(), known in epoch_response()) {
         let request = QuorumRequest::Vote(asked.clone());
-        let decoded = quorum::vote_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
+        let decoded = quorum::parse_vote(over_the_wire(&PeerRequest::Quorum(request.clone())));
         prop_assert_eq!(decoded, Ok(asked));
         let EpochResponse { error, epoch, leader } = known;
         let answer = VoteResponse { error, epoch, leader, granted };
@@ -310,7 +310,7 @@ proptest! {
     #[test]
     fn begins_of_epochs_come_out_as_they_went_in(asked in begin(), answer in epoch_response()) {
         let request = QuorumRequest::BeginQuorumEpoch(asked.clone());
-        let decoded = quorum::begin_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
+        let decoded = quorum::parse_begin(over_the_wire(&PeerRequest::Quorum(request.clone())));
         prop_assert_eq!(decoded, Ok(asked));
         let decoded = back_of_quorum::<wire::BeginQuorumEpochRequest>(request, &quorum::begin_answer(&answer));
         prop_assert_eq!(decoded.0, QuorumResponse::BeginQuorumEpoch(answer));
@@ -319,7 +319,7 @@ proptest! {
     #[test]
     fn ends_of_epochs_come_out_as_they_went_in(asked in end(), answer in epoch_response()) {
         let request = QuorumRequest::EndQuorumEpoch(asked.clone());
-        let decoded = quorum::end_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
+        let decoded = quorum::parse_end(over_the_wire(&PeerRequest::Quorum(request.clone())));
         prop_assert_eq!(decoded, Ok(asked));
         let decoded = back_of_quorum::<wire::EndQuorumEpochRequest>(request, &quorum::end_answer(&answer));
         prop_assert_eq!(decoded.0, QuorumResponse::EndQuorumEpoch(answer));
@@ -330,7 +330,7 @@ proptest! {
         asked in quorum_fetch(), answer in quorum_fetched(), records in bytes(),
     ) {
         let request = QuorumRequest::Fetch(asked.clone());
-        let decoded = kafka::fetch::quorum_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
+        let decoded = kafka::fetch::parse_quorum(over_the_wire(&PeerRequest::Quorum(request.clone())));
         prop_assert_eq!(decoded, Ok(asked));
         let response = kafka::fetch::quorum_answer(&answer, records.clone());
         let decoded = back_of_quorum::<wire::FetchRequest>(request, &response);
@@ -342,7 +342,7 @@ proptest! {
         asked in snapshot_part(), known in epoch_response(), size in 0..i64::MAX as u64, part in bytes(),
     ) {
         let request = QuorumRequest::FetchSnapshot(asked.clone());
-        let decoded = kafka::fetch::snapshot_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
+        let decoded = kafka::fetch::parse_snapshot(over_the_wire(&PeerRequest::Quorum(request.clone())));
         prop_assert_eq!(decoded, Ok(asked.clone()));
         let FetchSnapshotRequest { snapshot, position, .. } = asked;
         let EpochResponse { error, epoch, leader } = known;
@@ -359,7 +359,7 @@ proptest! {
         answers in vec((topic_partition(), fetched(), bytes()), 0..8),
     ) {
         let request = PeerRequest::Fetch(asked.clone());
-        let (from, decoded) = fetch::replica_asked(over_the_wire(&request)).expect("a fetch");
+        let (from, decoded) = fetch::parse_replica(over_the_wire(&request)).expect("a fetch");
         prop_assert_eq!((from, decoded.broker_epoch, decoded.partitions), (NodeId(4), asked.broker_epoch, asked.partitions));
         let limits = (asked.max_wait_ms, asked.min_bytes, asked.max_bytes);
         prop_assert_eq!((decoded.max_wait_ms, decoded.min_bytes, decoded.max_bytes), limits);
@@ -377,7 +377,7 @@ proptest! {
     #[test]
     fn registrations_come_out_as_they_went_in(asked in register(), broker_epoch in any::<i64>(), code in 1..100_i16) {
         let request = ControllerRequest::RegisterBroker(asked.clone());
-        let decoded = brokers::register_asked(over_the_wire(&PeerRequest::Controller(request.clone())));
+        let decoded = brokers::parse_register(over_the_wire(&PeerRequest::Controller(request.clone())));
         prop_assert_eq!(decoded, asked);
         let answer = ControllerResponse::RegisterBroker(Ok(broker_epoch));
         let response = brokers::register_answer(&answer);
@@ -397,7 +397,7 @@ proptest! {
         let [want_fence, want_shut_down, caught_up, fenced, should_shut_down] = flags;
         let asked = Heartbeat { id, broker_epoch, metadata_offset, want_fence, want_shut_down };
         let request = ControllerRequest::Heartbeat(asked);
-        let decoded = brokers::heartbeat_asked(&over_the_wire(&PeerRequest::Controller(request.clone())));
+        let decoded = brokers::parse_heartbeat(&over_the_wire(&PeerRequest::Controller(request.clone())));
         prop_assert_eq!(decoded, asked);
         let answer = ControllerResponse::Heartbeat(Ok(BrokerStatus { caught_up, fenced, should_shut_down }));
         let response = brokers::heartbeat_answer(&answer);
@@ -412,7 +412,7 @@ proptest! {
     #[test]
     fn changes_of_isrs_come_out_as_they_went_in(asked in alterations(), results in vec(altered(), 20)) {
         let request = ControllerRequest::AlterPartitions(asked.clone());
-        let decoded = brokers::alter_partitions_asked(over_the_wire(&PeerRequest::Controller(request.clone())));
+        let decoded = brokers::parse_alter_partitions(over_the_wire(&PeerRequest::Controller(request.clone())));
         prop_assert_eq!(decoded, Ok(asked.clone()));
         let results = asked.iter().zip(results).map(|((topic, index, _), result)| (*topic, *index, result)).collect();
         let answer = ControllerResponse::AlterPartitions(Ok(results));
@@ -466,7 +466,7 @@ fn alterations_of_two_broker_epochs_send_the_newest_and_answer_the_others_stale(
     let request = PeerRequest::Controller(ControllerRequest::AlterPartitions(asked));
     let decoded: wire::AlterPartitionRequest = over_the_wire(&request);
     assert_eq!(decoded.broker_epoch, 11);
-    let decoded = brokers::alter_partitions_asked(decoded).expect("what was asked");
+    let decoded = brokers::parse_alter_partitions(decoded).expect("what was asked");
     assert_eq!(decoded, vec![(Uuid(1), 1, ask(11))]);
     let answer =
         ControllerResponse::AlterPartitions(Ok(vec![(Uuid(1), 1, Err(PartitionError::IneligibleReplica))]));
@@ -506,5 +506,5 @@ fn response_refused_as_a_whole_is_no_answer() {
 fn message_about_another_topic_is_refused() {
     let topic = wire::vote::request::TopicData { topic_name: "other".into(), ..Default::default() };
     let request = wire::VoteRequest { topics: vec![topic], ..Default::default() };
-    assert!(quorum::vote_asked(request).is_err());
+    assert!(quorum::parse_vote(request).is_err());
 }

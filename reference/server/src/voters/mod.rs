@@ -40,8 +40,8 @@ impl From<Unreachable> for ControllerError {
 }
 
 /// How long to wait for a leader that has until `deadline` to commit, after its checks.
-pub(crate) fn patience(deadline: Instant) -> Duration {
-    deadline.saturating_duration_since(Instant::now()) + SETTLE_MAX + forward::PATIENCE
+pub(crate) fn timeout(deadline: Instant) -> Duration {
+    deadline.saturating_duration_since(Instant::now()) + SETTLE_MAX + forward::FORWARD_TIMEOUT
 }
 
 /// Kafka's error for a refused change.
@@ -131,7 +131,7 @@ async fn probe(
     let request = ApiVersionsRequest { client_software_name: name.clone(), client_software_version: name };
     let (address, version) =
         (context.node.controllers.pick(&voter.endpoints), *ApiVersionsRequest::VERSIONS.end());
-    let response = forward::ask_at(id, address, &request, version, forward::PATIENCE).await?;
+    let response = forward::ask_at(id, address, &request, version, forward::FORWARD_TIMEOUT).await?;
     let feature = response.supported_features.iter().find(|feature| feature.name == KRAFT_FEATURE);
     (voter.kraft_version_min, voter.kraft_version_max) =
         feature.map_or((0, 0), |it| (it.min_version, it.max_version));

@@ -46,12 +46,12 @@ pub(crate) struct Dependencies {
 pub(crate) fn start(surroundings: Dependencies, handle: &Handle, jobs: mpsc::UnboundedReceiver<Job>) {
     let Dependencies { config, zookeeper, client, origin, node, peers, .. } = surroundings;
     let (setup, answer) = (surroundings.connection_setup_timeout, surroundings.request_timeout);
-    let patience = channel::RequestTimeouts { setup, answer };
+    let timeouts = channel::RequestTimeouts { setup, answer };
     let me = config.node.node_id;
     let (asked, answers) = mpsc::unbounded_channel();
     highwater_net::spawn(wait_for_answers(answers, handle.jobs.clone()));
     let driver = Driver {
-        asked,
+        pending_responses: asked,
         agent: Agent::new(config.clone(), Rules::default(), crate::server::seed(), now(origin)),
         me,
         listener: config.inter_broker_listener,
@@ -60,8 +60,8 @@ pub(crate) fn start(surroundings: Dependencies, handle: &Handle, jobs: mpsc::Unb
         peers,
         jobs: handle.jobs.clone(),
         client: None,
-        orders: ControllerChannelManager::new(me, patience),
-        patience,
+        orders: ControllerChannelManager::new(me, timeouts),
+        timeouts,
         obeyed: HashMap::new(),
         stopping: HashMap::new(),
         next: 0,
@@ -79,9 +79,9 @@ struct Driver {
     jobs: mpsc::UnboundedSender<Job>,
     client: Option<Client>,
     /// Feeds the task that awaits ZooKeeper's responses.
-    asked: mpsc::UnboundedSender<(u64, client::PendingResponse)>,
+    pending_responses: mpsc::UnboundedSender<(u64, client::PendingResponse)>,
     orders: ControllerChannelManager,
-    patience: channel::RequestTimeouts,
+    timeouts: channel::RequestTimeouts,
     /// Controller requests awaiting a response.
     obeyed: HashMap<Token, oneshot::Sender<ErrorCode>>,
     /// Controlled shutdown requests awaiting a response.
@@ -253,12 +253,12 @@ impl Driver {
             None => Box::pin(std::future::ready(ZkResponse::Lost)),
         };
         // The receiver only ends with this task.
-        let _ = self.asked.send((number, asked));
+        let _ = self.pending_responses.send((number, asked));
     }
 
     fn ask_to_stop(&self, to: NodeId, broker_epoch: i64) {
         let (node, listener, jobs) = (self.node.clone(), self.listener.clone(), self.jobs.clone());
-        let (me, patience) = (self.me, self.patience);
+        let (me, timeouts) = (self.me, self.timeouts);
         highwater_net::spawn(async move {
             let address = node.look(move |node| {
                 let broker = node.image().broker(to)?;
@@ -267,7 +267,7 @@ impl Driver {
             });
             let request = ControlledShutdownRequest { broker_id: me.0, broker_epoch };
             let still_led = match address.await {
-                Ok(Some(address)) => match channel::ask_once(&address, &request, me, patience).await {
+                Ok(Some(address)) => match channel::ask_once(&address, &request, me, timeouts).await {
                     Ok(response) if response.error_code == 0 => Ok(response
                         .remaining_partitions
                         .into_iter()

@@ -46,13 +46,13 @@ struct Lane {
 /// The request queues for all brokers.
 pub(super) struct ControllerChannelManager {
     me: NodeId,
-    patience: RequestTimeouts,
+    timeouts: RequestTimeouts,
     lanes: HashMap<NodeId, Lane>,
 }
 
 impl ControllerChannelManager {
-    pub(super) fn new(me: NodeId, patience: RequestTimeouts) -> Self {
-        Self { me, patience, lanes: HashMap::new() }
+    pub(super) fn new(me: NodeId, timeouts: RequestTimeouts) -> Self {
+        Self { me, timeouts, lanes: HashMap::new() }
     }
 
     /// Queues a request for a broker. If its broker epoch has changed, the earlier requests are dropped.
@@ -60,10 +60,10 @@ impl ControllerChannelManager {
         if self.lanes.get(&to).is_some_and(|lane| lane.broker_epoch != broker_epoch) {
             self.forget(to);
         }
-        let (me, patience) = (self.me, self.patience);
+        let (me, timeouts) = (self.me, self.timeouts);
         let lane = self.lanes.entry(to).or_insert_with(|| {
             let (orders, receiver) = mpsc::unbounded_channel();
-            let task = highwater_net::spawn(tell(me, to, receiver, patience)).abort_handle();
+            let task = highwater_net::spawn(send_requests(me, to, receiver, timeouts)).abort_handle();
             Lane { broker_epoch, orders, task }
         });
         // The task only ends with its lane.
@@ -87,17 +87,17 @@ impl Drop for ControllerChannelManager {
     }
 }
 
-async fn tell(
+async fn send_requests(
     me: NodeId,
     to: NodeId,
     mut orders: mpsc::UnboundedReceiver<(Address, Order)>,
-    patience: RequestTimeouts,
+    timeouts: RequestTimeouts,
 ) {
     let mut connection = None;
     while let Some((address, order)) = orders.recv().await {
         let mut told = false;
         loop {
-            let error = match deliver(&mut connection, &address, &order, me, patience).await {
+            let error = match deliver(&mut connection, &address, &order, me, timeouts).await {
                 Ok(ErrorCode::NONE) => break,
                 // There is a newer controller, or the broker has restarted. ZooKeeper will report it.
                 Ok(error) => {
@@ -120,11 +120,11 @@ async fn deliver(
     address: &Address,
     order: &Order,
     me: NodeId,
-    patience: RequestTimeouts,
+    timeouts: RequestTimeouts,
 ) -> Result<ErrorCode, String> {
     let connection = match connection {
         Some(connection) => connection,
-        None => connection.insert(Connection::open(address, me, patience).await?),
+        None => connection.insert(Connection::open(address, me, timeouts).await?),
     };
     let code = match order {
         Order::LeaderAndIsr(request) => connection.ask(request).await?.error_code,
@@ -142,27 +142,27 @@ pub(super) async fn ask_once<R: ApiRequest>(
     address: &Address,
     request: &R,
     me: NodeId,
-    patience: RequestTimeouts,
+    timeouts: RequestTimeouts,
 ) -> Result<R::Response, String> {
-    Connection::open(address, me, patience).await?.ask(request).await
+    Connection::open(address, me, timeouts).await?.ask(request).await
 }
 
 struct Connection {
     stream: TcpStream,
     client: String,
     correlation: i32,
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl Connection {
-    async fn open((host, port): &Address, me: NodeId, patience: RequestTimeouts) -> Result<Self, String> {
+    async fn open((host, port): &Address, me: NodeId, timeouts: RequestTimeouts) -> Result<Self, String> {
         let told = |error: io::Error| format!("connecting to {host}:{port}: {error}");
-        let connecting = timeout(patience.setup, TcpStream::connect((host.as_str(), *port))).await;
+        let connecting = timeout(timeouts.setup, TcpStream::connect((host.as_str(), *port))).await;
         let stream =
             connecting.map_err(|_| format!("connecting to {host}:{port}: no response"))?.map_err(told)?;
         stream.set_nodelay(true).map_err(told)?;
         let client = format!("controller-{}", me.0);
-        Ok(Self { stream, client, correlation: 0, patience: patience.answer })
+        Ok(Self { stream, client, correlation: 0, timeout: timeouts.answer })
     }
 
     /// Sends a request in its newest version, which Kafka brokers support from 3.4.
@@ -171,7 +171,7 @@ impl Connection {
         let version = *R::VERSIONS.end();
         let frame = Frame::request(request, version, self.correlation, Some(self.client.as_str().into()));
         let frame = frame.map_err(|error| format!("{} has {error}", R::NAME))?;
-        let response = timeout(self.patience, exchange(&mut self.stream, &frame, RESPONSE_MAX)).await;
+        let response = timeout(self.timeout, exchange(&mut self.stream, &frame, RESPONSE_MAX)).await;
         let response = response.map_err(|_| format!("{}: no response in time", R::NAME))?;
         let response = response.map_err(|error| format!("{}: {error}", R::NAME))?;
         decode_response::<R>(version, response)

@@ -22,7 +22,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 /// The timeout for everything in these tests.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) const CLUSTER: &str = "dGVzdHRlc3R0ZXN0dGVzdA";
 
@@ -30,7 +30,7 @@ pub(crate) const CLUSTER: &str = "dGVzdHRlc3R0ZXN0dGVzdA";
 pub(crate) fn run(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.expect("a runtime");
-    runtime.block_on(async { timeout(PATIENCE, test).await.expect("the test takes too long") });
+    runtime.block_on(async { timeout(WAIT_TIMEOUT, test).await.expect("the test takes too long") });
 }
 
 /// Waits until a condition holds.
@@ -40,7 +40,7 @@ pub(crate) async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
 
 /// Polls until `look` returns a value. For events that have no notification.
 pub(crate) async fn found<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         if let Some(found) = look().await {
             return found;

@@ -69,7 +69,7 @@ fn partition_changed(
     }
     if unclean_allowed {
         ledger.logs[log].tainted.get_or_insert("an unclean election");
-    } else if ledger.is_forsaken(log, &before)
+    } else if ledger.may_lack_eligible_replica(log, &before)
         && after.leader.is_some_and(|leader| before.last_known_elr == [leader])
     {
         ledger.forsaken += 1;

@@ -292,11 +292,11 @@ fn last_leader_taints_only_if_it_lost_what_was_committed() {
     let (mut ledger, log) = with_record();
     let was = ledger.logs[log].state.clone().expect("a partition");
     commit(&mut ledger, 0, log, 1).expect("committed");
-    assert!(!ledger.is_forsaken(log, &was));
+    assert!(!ledger.may_lack_eligible_replica(log, &was));
     for node in 0..3 {
         ledger.crashed(node, log, Loss::Nothing);
     }
-    assert!(ledger.is_forsaken(log, &was));
+    assert!(ledger.may_lack_eligible_replica(log, &was));
     assert!(!ledger.has_lost_committed(Some(NodeId(1)), log));
     ledger.crashed(0, log, Loss::Records);
     assert!(ledger.has_lost_committed(Some(NodeId(1)), log));

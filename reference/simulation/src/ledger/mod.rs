@@ -233,7 +233,7 @@ impl Ledger {
     /// Whether a partition in state `was` may legitimately have no eligible replica left: all of its ISR and
     /// ELR crashed, and lose their eligibility when they register again. That requires either more crashes
     /// than replication tolerates, or that nothing was committed and so nothing can be lost.
-    pub(crate) fn is_forsaken(&self, log: LogIndex, was: &PartitionState) -> bool {
+    pub(crate) fn may_lack_eligible_replica(&self, log: LogIndex, was: &PartitionState) -> bool {
         let book = &self.logs[log];
         let eligible = self.set(&was.isr) | self.set(&was.elr);
         let crashed = book.crashed.iter().fold(0, |set, one| set | 1 << one.node);
@@ -245,7 +245,7 @@ impl Ledger {
     pub(crate) fn awaits_operator(&self, log: LogIndex, state: &PartitionState) -> bool {
         let last_is_gone =
             members(self.set(&state.last_known_elr)).all(|node| self.is_on_lost_disk(node, log));
-        let nobody_is_eligible = state.isr.is_empty() && state.elr.is_empty() && self.is_forsaken(log, state);
+        let nobody_is_eligible = state.isr.is_empty() && state.elr.is_empty() && self.may_lack_eligible_replica(log, state);
         self.logs[log].tainted.is_some() || nobody_is_eligible && last_is_gone
     }
 

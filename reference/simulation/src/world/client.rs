@@ -18,7 +18,7 @@ use highwater_node::message::{
 use rustc_hash::FxHashMap;
 
 use super::event::Event;
-use super::external_client::GUEST;
+use super::external_client::EXTERNAL_CLIENT;
 use super::idempotent::Producer;
 use super::{Part, World};
 use crate::random::{Draw, Purpose, keyed};
@@ -305,8 +305,8 @@ impl World {
         number: u64,
         response: &ClientResponse,
     ) -> Check {
-        if client == GUEST {
-            return self.answering_guest(node, number, response);
+        if client == EXTERNAL_CLIENT {
+            return self.check_external_response(node, number, response);
         }
         let asking = self.clients[client as usize].asking.as_ref().filter(|asking| asking.number == number);
         match (asking.map(|asking| &asking.wants), response) {
@@ -340,8 +340,8 @@ impl World {
 
     /// Handles a response that arrives at a client.
     pub(super) fn answered(&mut self, client: u32, number: u64, response: ClientResponse) -> Check {
-        if client == GUEST {
-            self.guest.answers.insert(number, response);
+        if client == EXTERNAL_CLIENT {
+            self.external_client.answers.insert(number, response);
             return Ok(());
         }
         let index = client as usize;
@@ -421,7 +421,7 @@ impl World {
         let index = client as usize;
         let waiting = self.clients[index].asking.take_if(|asking| asking.number == number);
         if waiting.is_some() {
-            self.expect_patience(client)?;
+            self.check_request_timeout(client)?;
             self.clients[index].view = None;
             self.rest(index);
             if self.part != Part::Over {

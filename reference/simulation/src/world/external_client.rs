@@ -15,7 +15,7 @@ use crate::ledger::LogIndex;
 use crate::violation::Check;
 
 /// The client id of requests from outside.
-pub(super) const GUEST: u32 = u32::MAX;
+pub(super) const EXTERNAL_CLIENT: u32 = u32::MAX;
 /// How long a response may still be in flight after its node has ended.
 const LAST_WORDS_US: u64 = 50_000;
 
@@ -32,7 +32,7 @@ pub(super) struct ExternalClient {
 
 impl World {
     /// Sends a request to a running node, and waits up to `within_us`. Returns `None` on a timeout, or if the node ends.
-    pub(crate) fn ask_as_guest(
+    pub(crate) fn send_external_request(
         &mut self,
         node: usize,
         request: ClientRequest,
@@ -43,19 +43,19 @@ impl World {
             ClientRequest::Fetch(fetch) => fetch.partitions.first().map(|it| it.partition),
             _ => None,
         };
-        self.guest.number += 1;
+        self.external_client.number += 1;
         let (number, life, until) =
-            (self.guest.number, self.lab.incarnation(node), self.lab.after(within_us));
-        self.guest.checked.extend(partition.map(|partition| (number, self.ledger.partition(partition))));
+            (self.external_client.number, self.lab.incarnation(node), self.lab.after(within_us));
+        self.external_client.checked.extend(partition.map(|partition| (number, self.ledger.partition(partition))));
         self.send_client(
-            GUEST,
+            EXTERNAL_CLIENT,
             number,
-            Event::Requested { to: node, client: GUEST, number, request: request.into() },
+            Event::Requested { to: node, client: EXTERNAL_CLIENT, number, request: request.into() },
         );
-        let is_answered = move |world: &World| world.guest.answers.contains_key(&number);
+        let is_answered = move |world: &World| world.external_client.answers.contains_key(&number);
         self.wait(within_us, |world| is_answered(world) || !world.lab.lives(node, life))?;
         self.wait(LAST_WORDS_US.min(until.0 - self.lab.now.0), is_answered)?;
-        Ok(self.guest.answers.remove(&number))
+        Ok(self.external_client.answers.remove(&number))
     }
 
     /// Sends a request that poses as one from another node, and waits up to `within_us`.
@@ -66,18 +66,18 @@ impl World {
         request: PeerRequest,
         within_us: u64,
     ) -> Result<Option<PeerResponse>, Violation> {
-        self.guest.number += 1;
-        let (number, life) = (self.guest.number, self.lab.incarnation(node));
-        self.send_client(GUEST, number, Event::Probed { to: node, from, number, request: request.into() });
+        self.external_client.number += 1;
+        let (number, life) = (self.external_client.number, self.lab.incarnation(node));
+        self.send_client(EXTERNAL_CLIENT, number, Event::Probed { to: node, from, number, request: request.into() });
         self.wait(within_us, |world| {
-            world.guest.replies.contains_key(&number) || !world.lab.lives(node, life)
+            world.external_client.replies.contains_key(&number) || !world.lab.lives(node, life)
         })?;
-        Ok(self.guest.replies.remove(&number))
+        Ok(self.external_client.replies.remove(&number))
     }
 
     /// Checks a response to the guest when it is sent, even if the guest no longer waits.
-    pub(super) fn answering_guest(&mut self, node: usize, number: u64, response: &ClientResponse) -> Check {
-        match (self.guest.checked.remove(&number), response) {
+    pub(super) fn check_external_response(&mut self, node: usize, number: u64, response: &ClientResponse) -> Check {
+        match (self.external_client.checked.remove(&number), response) {
             (Some(log), ClientResponse::Produce(answers)) => {
                 let mut produced = answers.iter().filter_map(|(_, result)| result.as_ref().ok());
                 produced.try_for_each(|it| invariant::acknowledged(&mut self.ledger, node, log, it.base))

@@ -21,7 +21,7 @@ type Epochs = (Epoch, i32);
 
 impl World {
     /// How long a response may take, if a limit applies now.
-    fn patience_us(&self) -> Option<u64> {
+    fn response_timeout_us(&self) -> Option<u64> {
         self.scenario.shape.limits.answer_us.filter(|_| self.part == Part::Faults)
     }
 
@@ -33,7 +33,7 @@ impl World {
         wants: &ClientGoal,
         response: &ClientResponse,
     ) -> Check {
-        let Some(patience_us) = self.patience_us() else { return Ok(()) };
+        let Some(response_timeout_us) = self.response_timeout_us() else { return Ok(()) };
         if since_us < self.faults_from_us + RESTS_US {
             return Ok(());
         }
@@ -61,13 +61,13 @@ impl World {
             _ => {}
         }
         let took_us = self.lab.now.0 - since_us;
-        if took_us > patience_us { late(client, took_us, patience_us) } else { Ok(()) }
+        if took_us > response_timeout_us { late(client, took_us, response_timeout_us) } else { Ok(()) }
     }
 
     /// A client's request timed out.
-    pub(super) fn expect_patience(&self, client: u32) -> Check {
+    pub(super) fn check_request_timeout(&self, client: u32) -> Check {
         let waited_us = self.scenario.shape.timing.client_timeout * 1_000;
-        self.patience_us().map_or(Ok(()), |patience_us| late(client, waited_us, patience_us))
+        self.response_timeout_us().map_or(Ok(()), |response_timeout_us| late(client, waited_us, response_timeout_us))
     }
 
     /// The current epochs of all logs.
@@ -81,8 +81,8 @@ impl World {
     }
 
     /// Runs at the end of the fault phase.
-    pub(super) fn expect_calm(&self) -> Check {
-        if self.patience_us().is_none() {
+    pub(super) fn check_fault_free_run(&self) -> Check {
+        if self.response_timeout_us().is_none() {
             return Ok(());
         }
         let mut epochs = self.formed_with.iter().zip(self.epochs()).enumerate();
@@ -94,10 +94,10 @@ impl World {
     }
 }
 
-fn late(client: u32, took_us: u64, patience_us: u64) -> Check {
+fn late(client: u32, took_us: u64, response_timeout_us: u64) -> Check {
     let found =
         format!("client {client} without a response for {} ms, with no fault active", took_us / 1_000);
-    Invariant::Calm.fails(found, format!("one within {} ms", patience_us / 1_000))
+    Invariant::Calm.fails(found, format!("one within {} ms", response_timeout_us / 1_000))
 }
 
 fn refused(client: u32, wanted: &str, error: &dyn std::fmt::Debug) -> Check {

@@ -74,7 +74,7 @@ pub(crate) struct World {
     /// Whether unclean elections are allowed.
     pub(crate) unclean_allowed: bool,
     /// The client of a stage.
-    guest: external_client::ExternalClient,
+    external_client: external_client::ExternalClient,
     /// Held messages between nodes.
     pub(crate) holds: Holds<Channel, Message>,
     /// Latency measurements, if requested.
@@ -155,7 +155,7 @@ impl World {
             settling: settle::Settling::default(),
             counts: Counts { worlds: 1, ..Counts::default() },
             unclean_allowed: shape.topics.unclean || shape.loss_is_legal,
-            guest: external_client::ExternalClient::default(),
+            external_client: external_client::ExternalClient::default(),
             holds: Holds::default(),
             watch: None,
             monitored: None,
@@ -193,7 +193,7 @@ impl World {
     fn run_until(&mut self, done: impl Fn(&World) -> bool) -> Check {
         while !done(self) {
             self.part_ends()?;
-            if let Some((at_us, happening)) = self.next_happening() {
+            if let Some((at_us, happening)) = self.next_script_entry() {
                 self.lab.now.0 = self.lab.now.0.max(at_us);
                 self.receive(Event::Happens(Box::new(happening)));
             } else if !self.step() {
@@ -205,7 +205,7 @@ impl World {
     }
 
     /// The scenario's next fault or operation, unless a queued event is earlier.
-    fn next_happening(&mut self) -> Option<(u64, ScriptEntry)> {
+    fn next_script_entry(&mut self) -> Option<(u64, ScriptEntry)> {
         if self.part != Part::Faults {
             return None;
         }
@@ -258,7 +258,7 @@ impl World {
     pub(crate) fn outcome(&mut self, result: Check) -> Outcome {
         let script = match &self.scenario.script {
             Some(script) => script.clone(),
-            None => Script { happenings: self.done.clone(), mischief: self.drawn_mischief() },
+            None => Script { happenings: self.done.clone(), mischief: self.drawn_message_faults() },
         };
         self.counts.acknowledged = self.history.acknowledged;
         self.counts.read = self.history.records_read;

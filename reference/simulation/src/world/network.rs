@@ -70,7 +70,7 @@ impl World {
     }
 
     /// The message faults drawn so far.
-    pub(super) fn drawn_mischief(&self) -> Vec<MessageFault> {
+    pub(super) fn drawn_message_faults(&self) -> Vec<MessageFault> {
         let id = |node: usize| self.ledger.ids[node].0;
         let mischief = |&((from, to, number), fault)| MessageFault {
             from: id(from),
@@ -84,7 +84,7 @@ impl World {
     /// Sends a message on the network.
     pub(super) fn send(&mut self, message: Message) {
         let rates = &self.scenario.shape.rates;
-        let fate = self.network.fate(message.from, message.to, |rng| draw_fault(rng, rates, message.kind()));
+        let fate = self.network.transmission(message.from, message.to, |rng| draw_fault(rng, rates, message.kind()));
         if let Some(fault) = fate.fault {
             self.counts.fault(MessageFaultKind::of(fault).fault().1);
         }

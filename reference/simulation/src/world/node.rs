@@ -330,7 +330,7 @@ impl World {
                     let body = Body::Response(response.into());
                     self.send(Message { from: index, to, life, correlation, body });
                 }
-                Some(Requester::Probe { number }) => drop(self.guest.replies.insert(number, response)),
+                Some(Requester::Probe { number }) => drop(self.external_client.replies.insert(number, response)),
                 Some(Requester::Client { .. }) | None => {}
             },
             Output::Answer { token, response } => {

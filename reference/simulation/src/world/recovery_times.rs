@@ -79,7 +79,7 @@ impl World {
         happens: impl FnOnce(&ClusterRoles) -> Vec<ScriptEntry>,
     ) -> Result<Seen, Violation> {
         self.form()?;
-        let source: Source = Box::new(happens(&self.standing()).into_iter());
+        let source: Source = Box::new(happens(&self.roles()).into_iter());
         self.source = source.peekable();
         let (wrong_from_us, before) = (self.lab.now.0 + wrong_us, self.counts.clone());
         self.watch = Some(Watch {
@@ -106,7 +106,7 @@ impl World {
         })
     }
 
-    fn standing(&self) -> ClusterRoles {
+    fn roles(&self) -> ClusterRoles {
         let id = |node: usize| self.ledger.ids[node].0;
         let controller = self.ledger.presumed_leaders(METADATA).next().map_or(-1, |(node, _)| id(node));
         let state = self.ledger.logs.get(METADATA + 1).and_then(|log| log.state.as_ref());

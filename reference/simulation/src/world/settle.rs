@@ -87,7 +87,7 @@ impl World {
 
     /// Ends the fault phase: heals everything, and starts all nodes.
     pub(super) fn settle(&mut self) -> Check {
-        self.expect_calm()?;
+        self.check_fault_free_run()?;
         self.part = Part::Settling;
         self.network.faults = Faults::None;
         self.lab.heal_all();

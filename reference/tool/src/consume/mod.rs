@@ -197,7 +197,7 @@ async fn await_topic(
         return Ok(Presence::There);
     }
     writeln!(err, "warning: topic {name} does not exist; waiting for it")?;
-    let (began, patience) = (Instant::now(), args.patience().unwrap_or(cluster.config().api_timeout));
+    let (began, patience) = (Instant::now(), args.timeout().unwrap_or(cluster.config().api_timeout));
     while let Some(left) = patience.checked_sub(began.elapsed()) {
         tokio::time::sleep(left.min(TOPIC_INTERVAL)).await;
         if stop.load(Ordering::Relaxed) {
@@ -234,7 +234,7 @@ impl Reading<'_> {
     ) -> Result<(), ToolError> {
         let Self { args, cluster, selection, consumer, printer, stop } = self;
         args.bounded("looking up offsets", selection.update(cluster, consumer)).await?;
-        let patience = args.patience();
+        let patience = args.timeout();
         let mut last = Instant::now();
         loop {
             if args.max_messages.is_some_and(|max| *printed >= max) || stop.load(Ordering::Relaxed) {
@@ -284,7 +284,7 @@ impl Reading<'_> {
 }
 
 impl ConsumeArgs {
-    fn patience(&self) -> Option<Duration> {
+    fn timeout(&self) -> Option<Duration> {
         self.timeout_ms.map(Duration::from_millis)
     }
 
@@ -294,7 +294,7 @@ impl ConsumeArgs {
         doing: &str,
         step: impl Future<Output = Result<T, E>>,
     ) -> Result<T, ToolError> {
-        let limit = self.patience().map_or(Duration::MAX, |patience| patience + GRACE);
+        let limit = self.timeout().map_or(Duration::MAX, |patience| patience + GRACE);
         match tokio::time::timeout(limit, step).await {
             Ok(result) => result.map_err(Into::into),
             Err(_) => Err(ToolError::Refused(format!(

@@ -37,7 +37,7 @@ type Named = (String, i32);
 /// A restore in progress. The default has sent no requests, and waits to be restarted.
 #[derive(Debug, Default)]
 pub(crate) struct Restore {
-    asked: BTreeSet<u64>,
+    pending: BTreeSet<u64>,
     got: Vec<ZkResponse>,
     found: Option<Found>,
     missing: Vec<Named>,
@@ -86,7 +86,7 @@ impl Restore {
             ZkRequest::Names(tree::DELETE_TOPICS.to_owned()),
         ];
         let asked = asks.into_iter().map(|ask| out.ask(ask)).collect_tree();
-        Self { asked, ..Self::default() }
+        Self { pending: asked, ..Self::default() }
     }
 
     /// Handles the next response. Returns the restored state once it is complete.
@@ -100,21 +100,21 @@ impl Restore {
         rng: &mut Rng,
         out: &mut Out,
     ) -> Result<Option<Restored>, String> {
-        if !self.asked.remove(&number) {
+        if !self.pending.remove(&number) {
             return Ok(None);
         }
         if answer == ZkResponse::Lost {
             return Err("the connection to ZooKeeper was lost".to_owned());
         }
         self.got.push(answer);
-        if !self.asked.is_empty() {
+        if !self.pending.is_empty() {
             return Ok(None);
         }
         let got = std::mem::take(&mut self.got);
         let Some(mut found) = self.found.take() else {
             let found = first_stage(got)?;
             let states = found.partitions().map(|(name, index)| tree::state(&name, index)).collect();
-            self.asked.insert(out.ask(ZkRequest::Get(states)));
+            self.pending.insert(out.ask(ZkRequest::Get(states)));
             self.found = Some(found);
             return Ok(None);
         };
@@ -128,7 +128,7 @@ impl Restore {
             return restored(found, &[], &[], rng).map(Some);
         }
         let above = |(name, index): &Named| [tree::partitions(name), tree::partition(name, *index)];
-        self.asked.insert(out.ask(ZkRequest::Get(self.missing.iter().flat_map(above).collect())));
+        self.pending.insert(out.ask(ZkRequest::Get(self.missing.iter().flat_map(above).collect())));
         self.found = Some(found);
         Ok(None)
     }

@@ -102,7 +102,7 @@ pub(crate) struct RoleChange<'a> {
     /// The latest epoch that it has been told of.
     pub(crate) known_epoch: Epoch,
     /// Whether the input names a later epoch or a leader.
-    pub(crate) has_news: bool,
+    pub(crate) has_updates: bool,
 }
 
 impl RoleChange<'_> {
@@ -123,7 +123,7 @@ impl RoleChange<'_> {
     pub(crate) fn abandoned_role(&self) -> Option<RoleName> {
         let (was, is) = (self.model.role, self.after.role());
         let stays = is == was && self.after.epoch() == self.model.election.epoch;
-        let is_forced = matches!(self.trigger, Trigger::Start) || self.has_news || self.is_told_to_resign();
+        let is_forced = matches!(self.trigger, Trigger::Start) || self.has_updates || self.is_told_to_resign();
         (!stays && !is_forced && is != RoleName::Leader).then_some(was)
     }
 

@@ -117,13 +117,13 @@ fn idle_fetch_is_held(exchange: &FetchExchange<'_>) -> Outcome {
     let FetchExchange { node, server, request, response, when: Answered::AtOnce(_) } = *exchange else {
         return Ok(());
     };
-    let has_news = response.error.is_some()
+    let has_updates = response.error.is_some()
         || request.offset != server.log.end()
         || response.diverging.is_some()
         || response.snapshot.is_some()
         || request.high_watermark.unwrap_or(0) < server.high_watermark;
     ensure!(
-        has_news || request.max_wait_ms == 0,
+        has_updates || request.max_wait_ms == 0,
         "it to hold a fetch that may wait",
         "{node} sending an empty response at once"
     );

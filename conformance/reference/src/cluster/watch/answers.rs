@@ -114,7 +114,7 @@ impl Watch {
                 });
             }
         }
-        self.asked.push((node, token, PendingRequest::Follower { from, incarnation, since: at.now, parts }));
+        self.pending.push((node, token, PendingRequest::Follower { from, incarnation, since: at.now, parts }));
     }
 
     pub(super) fn follower_is_answered(
@@ -123,7 +123,7 @@ impl Watch {
         token: Token,
         fetched: Option<&ReplicaFetched>,
     ) -> Check {
-        let asked = answered(&mut self.asked, token);
+        let asked = answered(&mut self.pending, token);
         let (Some(PendingRequest::Follower { from, incarnation, since, parts }), Some(fetched)) =
             (asked, fetched)
         else {
@@ -167,7 +167,7 @@ impl Watch {
             let deletable = self.deletable.entry(id).or_default();
             *deletable = delete.before.max(*deletable);
         }
-        self.asked.push((at.node.id(), token, PendingRequest::Client(id, query)));
+        self.pending.push((at.node.id(), token, PendingRequest::Client(id, query)));
     }
 
     fn query(&self, at: &Moment<'_>, request: &ClientRequest) -> Option<(TopicPartition, Query)> {
@@ -211,7 +211,7 @@ impl Watch {
 
     /// Checks the produce requests that a node has left pending.
     pub(super) fn producers_wait(&self, at: &Moment<'_>) -> Check {
-        for (node, _, asked) in &self.asked {
+        for (node, _, asked) in &self.pending {
             if let PendingRequest::Client(id, Query::Produce(produce)) = asked
                 && *node == at.node.id()
                 && let Some(replica) = self.replica(at, *id)
@@ -231,7 +231,7 @@ impl Watch {
         token: Token,
         response: &ClientResponse,
     ) -> Check {
-        let Some(PendingRequest::Client(id, query)) = answered(&mut self.asked, token) else { return Ok(()) };
+        let Some(PendingRequest::Client(id, query)) = answered(&mut self.pending, token) else { return Ok(()) };
         let Some(replica) = self.replica(at, id) else { return Ok(()) };
         let (node, own) = (replica.node, replica.current());
         match (query, response) {

@@ -38,7 +38,7 @@ pub(super) struct Watch {
     pub(super) classes: BTreeSet<Class>,
     replicas: Vec<Replica>,
     /// Pending requests to brokers.
-    asked: Vec<(NodeId, Token, PendingRequest)>,
+    pending: Vec<(NodeId, Token, PendingRequest)>,
     /// Pending requests to controllers.
     requests: Vec<(NodeId, Token, Request)>,
     /// The most recent fetch responses, each with the step in which it arrived.
@@ -95,7 +95,7 @@ impl Monitor for Watch {
                 self.follower_asks(at, *token, *from, fetch);
             }
             Input::Request { token, request: PeerRequest::Controller(request), .. } => {
-                self.controller_is_asked(at, *token, request);
+                self.on_controller_request(at, *token, request);
             }
             Input::Response { response: PeerResponse::Fetch(Ok(fetched)), .. } => {
                 self.fetched.clear();
@@ -152,7 +152,7 @@ impl Monitor for Watch {
     }
 
     fn ended(&mut self, node: NodeId, clean: bool) {
-        self.asked.retain(|(at, ..)| *at != node);
+        self.pending.retain(|(at, ..)| *at != node);
         self.requests.retain(|(at, ..)| *at != node);
         for replica in self.replicas.iter_mut().filter(|replica| replica.node == node) {
             replica.end(clean);

@@ -38,7 +38,7 @@ fn defect(image: &Image, proposal: &AlterPartition, error: PartitionError) -> De
 }
 
 impl Watch {
-    pub(super) fn controller_is_asked(&mut self, at: &Moment<'_>, token: Token, request: &ControllerRequest) {
+    pub(super) fn on_controller_request(&mut self, at: &Moment<'_>, token: Token, request: &ControllerRequest) {
         let Some(controller) = at.node.controller() else { return };
         let image = controller.image();
         let request = match request {

@@ -30,11 +30,11 @@ fn offer(image: &mut Image, record: &MetadataRecord) -> CheckResult {
 
 impl Run<'_> {
     pub(super) fn fail_over(&mut self) -> CheckResult {
-        self.chance
+        self.random
             .step(format_args!("a failover with {} of {} records committed", self.committed, self.end));
         self.depose()?;
         // The next leader commits some of what this one left behind.
-        let kept = self.chance.between(self.committed, self.end);
+        let kept = self.random.between(self.committed, self.end);
         self.batches.retain(|(end, _)| *end <= kept.max(self.core.applied()));
         self.end = self.batches.last().map_or(self.base.0, |(end, _)| *end);
         self.standby = self.base.1.clone();
@@ -57,7 +57,7 @@ impl Run<'_> {
             Indexes { image: self.core.image(), model: &self.model }.check()?;
         }
         let end = self.end;
-        if self.chance.one_in(3) {
+        if self.random.one_in(3) {
             // A decision that has not yet been appended to the log.
             let id = self.broker();
             self.core.handle(self.now, 0, ControllerRequest::UnregisterBroker(id));
@@ -93,14 +93,14 @@ impl Run<'_> {
 
     fn take_over(&mut self) -> CheckResult {
         let (start, image) = (self.end, self.standby.clone());
-        let former = self.chance.one_in(2).then(|| (self.broker(), self.now));
-        if self.chance.one_in(4) {
-            let (config, rng) = (self.model.config.clone(), Rng::new(self.chance.rng.roll()));
+        let former = self.random.one_in(2).then(|| (self.broker(), self.now));
+        if self.random.one_in(4) {
+            let (config, rng) = (self.model.config.clone(), Rng::new(self.random.rng.roll()));
             self.core = Controller::open(config, self.rules, self.base.1.clone(), self.base.0, rng, self.now);
         }
         // No broker has the id 9.
         self.core.heard(self.now, former.map_or(NodeId(9), |(id, _)| id));
-        self.now = self.now + ms(self.chance.pick(&[0, 300, 900]));
+        self.now = self.now + ms(self.random.pick(&[0, 300, 900]));
         self.epoch += 1;
         self.core.lead(self.now, self.epoch, start);
         if self.core.applied() < start {
@@ -108,7 +108,7 @@ impl Run<'_> {
             let expected = vec![Err(vec![ControllerError::NOT_CONTROLLER])];
             self.due.push(DueResponse { token: Token::MAX, after: 0, input: Input::EarlyRequest, expected });
             self.core.handle(self.now, Token::MAX, ControllerRequest::DeleteTopics(Vec::new()));
-            if !image.is_in_transaction() && self.chance.one_in(3) {
+            if !image.is_in_transaction() && self.random.one_in(3) {
                 self.core.restore(self.now, from_snapshot(&image)?, start);
                 Takeover { core: &self.core, replayed: start, epoch_start: start }.check()?;
             }
@@ -147,9 +147,9 @@ impl Run<'_> {
         AbortedTransaction { before: &self.standby, after: &image }.check()?;
         self.model = Model::of(self.model.config.clone(), &self.standby);
 
-        for _ in 0..self.chance.below(4) {
+        for _ in 0..self.random.below(4) {
             let (record, change) = self.foreign_record();
-            self.chance.step(format_args!("another controller's {record:?}"));
+            self.random.step(format_args!("another controller's {record:?}"));
             ForeignRecord { result: &self.standby.apply(&record), change: &change }.check()?;
             self.model.adopt_choices(&self.standby);
             Decision::Metadata { input: Input::ForeignRecord, image: &self.standby, model: &self.model }
@@ -174,7 +174,7 @@ impl Run<'_> {
     fn partition_change(&mut self) -> PartitionChangeRecord {
         let partitions = self.model.partitions();
         let (topic, partition) =
-            if partitions.is_empty() { (Uuid(5), 0) } else { self.chance.pick(&partitions) };
+            if partitions.is_empty() { (Uuid(5), 0) } else { self.random.pick(&partitions) };
         PartitionChangeRecord {
             partition,
             topic,
@@ -192,7 +192,7 @@ impl Run<'_> {
 
     /// Applies a record to the model, and returns the record and the change it makes.
     fn foreign_record(&mut self) -> (MetadataRecord, Change) {
-        let (broker, partition, kind) = (self.broker(), self.partition_change(), self.chance.below(6));
+        let (broker, partition, kind) = (self.broker(), self.partition_change(), self.random.below(6));
         let (standing, leads) = (self.broker_change(broker), self.model.leads_anything(broker));
         let broker_epoch = standing.broker_epoch;
         let placed = self
@@ -275,7 +275,7 @@ impl Run<'_> {
         let (broker, partition) = (self.broker(), self.partition_change());
         let standing = self.broker_change(broker);
         let known = self.model.topics.iter().next().map(|(id, topic)| (*id, topic.name.clone()));
-        match (self.chance.below(13), known) {
+        match (self.random.below(13), known) {
             (0, Some((topic, _))) => TopicRecord { name: "other".to_owned(), topic }.into(),
             (1, Some((_, name))) => TopicRecord { name, topic: Uuid(5) }.into(),
             (2, _) => UnregisterBrokerRecord { broker, broker_epoch: standing.broker_epoch + 1 }.into(),

@@ -34,7 +34,7 @@ struct DueResponse {
 }
 
 struct Run<'a> {
-    chance: &'a mut FuzzRng,
+    random: &'a mut FuzzRng,
     rules: Rules,
     core: Controller,
     now: Instant,
@@ -57,28 +57,28 @@ struct Run<'a> {
     replies: Vec<(Token, ControllerResponse)>,
 }
 
-pub(super) fn run(rules: Rules, chance: &mut FuzzRng) -> CheckResult {
-    let version = chance.pick(&[11, 12, 13, 16, 17, 22, 23, 23, 25, 25, 25, 25, 30, 30]);
+pub(super) fn run(rules: Rules, random: &mut FuzzRng) -> CheckResult {
+    let version = random.pick(&[11, 12, 13, 16, 17, 22, 23, 23, 25, 25, 25, 25, 30, 30]);
     let mut features = BTreeMap::from([(MetadataVersion::FEATURE.to_owned(), version)]);
-    if version >= 23 && !chance.one_in(6) {
+    if version >= 23 && !random.one_in(6) {
         features.insert(ELR.to_owned(), 1);
     }
     let config = Config {
         cluster: CLUSTER.to_owned(),
         session_timeout: SESSION,
-        rebalance_interval: chance.one_in(2).then_some(REBALANCE),
-        default_partitions: chance.pick(&[1, 2, 2, 2, 10_001]),
-        default_replication_factor: chance.pick(&[2, 3]),
-        min_isr: chance.pick(&[1, 2, 2, 3]),
-        unclean_election: chance.one_in(6),
-        last_known_leader: !chance.one_in(3),
-        records_per_batch_max: chance.pick(&[2, 3, 4, 10_000]),
+        rebalance_interval: random.one_in(2).then_some(REBALANCE),
+        default_partitions: random.pick(&[1, 2, 2, 2, 10_001]),
+        default_replication_factor: random.pick(&[2, 3]),
+        min_isr: random.pick(&[1, 2, 2, 3]),
+        unclean_election: random.one_in(6),
+        last_known_leader: !random.one_in(3),
+        records_per_batch_max: random.pick(&[2, 3, 4, 10_000]),
         bootstrap_features: features,
     };
-    let rng = Rng::new(chance.rng.roll());
+    let rng = Rng::new(random.rng.roll());
     let mut run = Run {
-        racks: chance.pick(&[1, 1, 2, 3]),
-        chance,
+        racks: random.pick(&[1, 1, 2, 3]),
+        random,
         rules,
         core: Controller::open(config.clone(), rules, Image::default(), 0, rng, Instant(0)),
         now: Instant(0),
@@ -95,7 +95,7 @@ pub(super) fn run(rules: Rules, chance: &mut FuzzRng) -> CheckResult {
         replies: Vec::new(),
     };
     run.fail_over()?;
-    while run.chance.goes_on() {
+    while run.random.goes_on() {
         run.act()?;
     }
     Ok(())
@@ -176,8 +176,8 @@ impl Run<'_> {
     }
 
     fn ask(&mut self, request: &ControllerRequest) -> CheckResult {
-        self.chance.step(format_args!("at {} ms: {request:?}", self.now.0 / 1000));
-        let (token, first) = (self.chance.steps as Token, self.batches.len());
+        self.random.step(format_args!("at {} ms: {request:?}", self.now.0 / 1000));
+        let (token, first) = (self.random.steps as Token, self.batches.len());
         self.core.handle(self.now, token, request.clone());
         self.drain()?;
         let validates_only = matches!(
@@ -202,7 +202,7 @@ impl Run<'_> {
 
     /// Admits a broker that has registered in ZooKeeper, which takes effect at once.
     fn admit(&mut self, request: &RegisterBroker) -> CheckResult {
-        self.chance.step(format_args!("a registration elsewhere: {request:?}"));
+        self.random.step(format_args!("a registration elsewhere: {request:?}"));
         let (id, epoch) = (request.id, self.end);
         let record = RegisterBrokerRecord {
             broker: id,
@@ -241,7 +241,7 @@ impl Run<'_> {
             let deadline = self.core.deadline();
             ControllerTimer { deadline, due: self.model.deadline() }.check()?;
             let Some(now) = deadline.filter(|deadline| *deadline <= until) else { break };
-            self.chance.step(format_args!("the time is {} ms", now.0 / 1000));
+            self.random.step(format_args!("the time is {} ms", now.0 / 1000));
             self.now = self.now.max(now);
             self.core.elapse(self.now);
             Expiry { repeats: usize::from(self.core.deadline() == deadline), timers: 1 }.check()?;

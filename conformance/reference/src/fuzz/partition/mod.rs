@@ -46,7 +46,7 @@ enum Step {
 }
 
 struct Run<'a> {
-    chance: &'a mut FuzzRng,
+    random: &'a mut FuzzRng,
     rules: Rules,
     replicas: Vec<NodeId>,
     core: Partition,
@@ -56,25 +56,25 @@ struct Run<'a> {
     positions: Vec<(NodeId, PartitionFetch)>,
 }
 
-pub(super) fn run(rules: Rules, chance: &mut FuzzRng) -> CheckResult {
+pub(super) fn run(rules: Rules, random: &mut FuzzRng) -> CheckResult {
     let config = Config {
         me: ME,
         broker_epoch: 0,
-        min_isr: chance.pick(&[1, 2, 2, 3]),
+        min_isr: random.pick(&[1, 2, 2, 3]),
         replica_lag_max: LAG_MAX,
         alter_retry: RETRY,
-        wait_for_joining: !chance.one_in(3),
+        wait_for_joining: !random.one_in(3),
     };
     let mut run = Run {
-        replicas: (1..=chance.pick(&[1, 2, 3, 3, 3, 4])).map(NodeId).collect(),
-        chance,
+        replicas: (1..=random.pick(&[1, 2, 3, 3, 3, 4])).map(NodeId).collect(),
+        random,
         rules,
         core: Partition::open(config.clone(), rules, LogView::default(), 0, Instant(0)),
         model: Model::new(config, LogView::default(), 0, Instant(0)),
         proposed: Vec::new(),
         positions: Vec::new(),
     };
-    while run.chance.goes_on() {
+    while run.random.goes_on() {
         run.act()?;
     }
     Ok(())
@@ -83,10 +83,10 @@ pub(super) fn run(rules: Rules, chance: &mut FuzzRng) -> CheckResult {
 impl Run<'_> {
     /// Loses some unflushed data, and restarts from a checkpoint that may be beyond the log end.
     fn crash(&mut self) {
-        self.chance.step(format_args!("a restart"));
+        self.random.step(format_args!("a restart"));
         let Model { config, now, log, high_watermark, .. } = &mut self.model;
-        log.truncate_to(self.chance.between(log.flushed(), log.end()));
-        let checkpoint = self.chance.pick(&[0, *high_watermark]);
+        log.truncate_to(self.random.between(log.flushed(), log.end()));
+        let checkpoint = self.random.pick(&[0, *high_watermark]);
         self.core = Partition::open(config.clone(), self.rules, log.clone(), checkpoint, *now);
         self.model = Model::new(config.clone(), log.clone(), checkpoint, *now);
     }

@@ -32,8 +32,8 @@ fn remember<T>(latest: &mut Vec<T>, item: T) {
 impl Run<'_> {
     pub(super) fn step(&mut self, step: &Step) -> CheckResult {
         let (role, before) = (self.model.role, self.model.high_watermark);
-        self.chance.step(format_args!("{role:?} at {} ms: {step:?}", self.model.now.0 / 1000));
-        let (token, log) = (self.chance.steps as Token, self.model.log.clone());
+        self.random.step(format_args!("{role:?} at {} ms: {step:?}", self.model.now.0 / 1000));
+        let (token, log) = (self.random.steps as Token, self.model.log.clone());
         let mut required = Required { log, high_watermark: before, proposal: None, ends_role: false };
         self.give(step, token, &mut required)?;
         while let Some(effect) = self.core.poll() {
@@ -240,7 +240,7 @@ impl Run<'_> {
             Effect::AlterPartition(ref proposal) => self.propose(proposal, required)?,
             Effect::Produced { token, result } => self.respond(token, result, required)?,
             Effect::Wake { token } => {
-                Wake { model, token, is_new: token == self.chance.steps as Token }.check()?;
+                Wake { model, token, is_new: token == self.random.steps as Token }.check()?;
                 model.waiting.retain(|waiting| waiting.0 != token);
             }
             Effect::HighWatermark(offset) => model.high_watermark = offset,

@@ -90,7 +90,7 @@ impl Run<'_> {
     }
 
     /// The epoch and leader that an input names, unless the input must be refused.
-    fn news(&self, step: &Step) -> Option<(Epoch, Option<NodeId>)> {
+    fn epoch_and_leader(&self, step: &Step) -> Option<(Epoch, Option<NodeId>)> {
         match step {
             Step::Input(Input::Request { request, .. }) => self.claim(request)?.ok(),
             Step::Input(Input::Response { from, response, .. })
@@ -110,7 +110,7 @@ impl Run<'_> {
 
     pub(super) fn observe_election(&mut self, step: &Step) -> CheckResult {
         let (was, is, role, news) =
-            (self.model.election, self.core.election(), self.core.role(), self.news(step));
+            (self.model.election, self.core.election(), self.core.role(), self.epoch_and_leader(step));
         let resigns = matches!(step, Step::Input(Input::Request { request: Request::EndQuorumEpoch(_), .. }));
         // An observer adopts an epoch only together with its leader.
         let heard = news.filter(|(_, leader)| self.model.is_voter || leader.is_some() && !resigns);
@@ -128,7 +128,7 @@ impl Run<'_> {
             after: &self.core,
             effects: &self.effects,
             known_epoch,
-            has_news: heard.is_some_and(|(at, leader)| at > was.epoch || leader.is_some()),
+            has_updates: heard.is_some_and(|(at, leader)| at > was.epoch || leader.is_some()),
         };
         change.check()?;
         if change.abandoned_role() == Some(RoleName::Leader) {
@@ -274,7 +274,7 @@ impl Run<'_> {
             (self.model.now, (self.model.role, self.model.election.epoch, self.model.followed()));
         let successors = match step {
             Step::Input(Input::Request { request: Request::EndQuorumEpoch(end), .. }) => {
-                self.news(step).map(|_| &end.successors)
+                self.epoch_and_leader(step).map(|_| &end.successors)
             }
             _ => None,
         };

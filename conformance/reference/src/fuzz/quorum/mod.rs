@@ -31,7 +31,7 @@ enum Step {
 }
 
 struct Run<'a> {
-    chance: &'a mut FuzzRng,
+    random: &'a mut FuzzRng,
     rules: Rules,
     core: Quorum,
     model: Model,
@@ -44,37 +44,37 @@ pub(super) fn key(id: i32) -> ReplicaKey {
     ReplicaKey { id: NodeId(id), directory: Uuid(100 + id as u128) }
 }
 
-pub(super) fn run(rules: Rules, chance: &mut FuzzRng) -> CheckResult {
-    let count = chance.pick(&[1, 2, 3, 3, 3, 4, 4, 5]);
-    let own = key(chance.between(1, count.into()) as i32);
-    let me = match chance.below(10) {
+pub(super) fn run(rules: Rules, random: &mut FuzzRng) -> CheckResult {
+    let count = random.pick(&[1, 2, 3, 3, 3, 4, 4, 5]);
+    let own = key(random.between(1, count.into()) as i32);
+    let me = match random.below(10) {
         0 => key(9),
         1 if count > 1 => ReplicaKey { directory: key(9).directory, ..own },
         _ => own,
     };
     let mut config = Config::new(me, (1..=count).rev().map(key).collect());
-    if me == own && chance.one_in(6) {
+    if me == own && random.one_in(6) {
         config.voters.iter_mut().for_each(|voter| voter.directory = Uuid::ZERO);
     }
-    config.pre_vote = !chance.one_in(3);
-    config.first_election_timeout_max = chance.one_in(2).then_some(ms(100));
+    config.pre_vote = !random.one_in(3);
+    config.first_election_timeout_max = random.one_in(2).then_some(ms(100));
     (config.election_timeout, config.election_backoff_max, config.retry_backoff) = (ms(400), ms(200), ms(50));
-    config.request_timeout = ms(chance.pick(&[120, 300, 2000]));
-    config.fetch_max_wait_ms = chance.pick(&[50, 5000]);
+    config.request_timeout = ms(random.pick(&[120, 300, 2000]));
+    config.fetch_max_wait_ms = random.pick(&[50, 5000]);
 
     let mut log = LogView::default();
-    for epoch in chance.most_of(&[0, 1, 3]) {
+    for epoch in random.most_of(&[0, 1, 3]) {
         let base = log.end();
-        append(&mut log, Extent { epoch, base, end: base + chance.between(1, 3) })?;
+        append(&mut log, Extent { epoch, base, end: base + random.between(1, 3) })?;
     }
     log.flush_to(log.end());
     // The state file may be older than the log.
-    let voted = (me == own && chance.one_in(3)).then(|| key(chance.between(1, count.into()) as i32));
+    let voted = (me == own && random.one_in(3)).then(|| key(random.between(1, count.into()) as i32));
     let leader =
-        chance.one_in(3).then(|| NodeId(chance.between(1, count.into()) as i32)).filter(|id| *id != me.id);
-    let saved = ElectionState { epoch: chance.pick(&[0, 3, 4]), leader, voted };
-    refuses_bad_starts(&config, rules, chance)?;
-    if me == own && chance.one_in(20) {
+        random.one_in(3).then(|| NodeId(random.between(1, count.into()) as i32)).filter(|id| *id != me.id);
+    let saved = ElectionState { epoch: random.pick(&[0, 3, 4]), leader, voted };
+    refuses_bad_starts(&config, rules, random)?;
+    if me == own && random.one_in(20) {
         // The start time seeds its RNG.
         let timeout = |at| {
             open(&config, rules, ElectionState::default(), &log, None, Instant(at))
@@ -106,9 +106,9 @@ pub(super) fn run(rules: Rules, chance: &mut FuzzRng) -> CheckResult {
         in_role: RoleHistory::default(),
         held: Vec::new(),
     };
-    let mut run = Run { chance, rules, core, model, effects: Vec::new(), sent: Vec::new() };
+    let mut run = Run { random, rules, core, model, effects: Vec::new(), sent: Vec::new() };
     run.step(&Step::Start)?;
-    while run.chance.goes_on() {
+    while run.random.goes_on() {
         run.act()?;
     }
     Ok(())
@@ -136,12 +136,12 @@ fn open(
     started(Quorum::open(config.clone(), rules, saved, log.clone(), snapshot, Rng::new(now.0), now))
 }
 
-fn refuses_bad_starts(config: &Config, rules: Rules, chance: &mut FuzzRng) -> CheckResult {
+fn refuses_bad_starts(config: &Config, rules: Rules, random: &mut FuzzRng) -> CheckResult {
     let (mut config, mut saved) = (Config { me: key(1), ..config.clone() }, ElectionState::default());
     let (mut log, mut snapshot) = (LogView::default(), None);
     config.voters = vec![key(1), key(2)];
     let elsewhere = |id| ReplicaKey { directory: key(9).directory, ..key(id) };
-    match chance.below(10) {
+    match random.below(10) {
         0 => config.voters.clear(),
         1 => config.voters.push(elsewhere(2)),
         2 => {
@@ -151,12 +151,12 @@ fn refuses_bad_starts(config: &Config, rules: Rules, chance: &mut FuzzRng) -> Ch
         }
         3 => saved.epoch = -1,
         4 => saved.leader = Some(NodeId(3)),
-        5 => saved.voted = Some(chance.pick(&[key(3), elsewhere(2)])),
+        5 => saved.voted = Some(random.pick(&[key(3), elsewhere(2)])),
         6 => (config.me, saved.voted) = (elsewhere(1), Some(key(1))),
         7 => (config.me, saved.leader) = (key(3), Some(NodeId(3))),
         _ => {
             log = LogView::empty_from(2, 0);
-            snapshot = chance.pick(&[None, Some(SnapshotId { end: 1, epoch: 0 })]);
+            snapshot = random.pick(&[None, Some(SnapshotId { end: 1, epoch: 0 })]);
         }
     }
     let opened = Quorum::open(config.clone(), rules, saved, log.clone(), snapshot, Rng::new(0), Instant(0));
@@ -172,7 +172,7 @@ fn refuses_bad_starts(config: &Config, rules: Rules, chance: &mut FuzzRng) -> Ch
 impl Run<'_> {
     /// Loses some unflushed data and restarts.
     fn crash(&mut self) -> CheckResult {
-        self.model.log.truncate_to(self.chance.between(self.model.log.flushed(), self.model.log.end()));
+        self.model.log.truncate_to(self.random.between(self.model.log.flushed(), self.model.log.end()));
         self.model.log.flush_to(self.model.log.end());
         // A fetched snapshot is on disk before the log is emptied.
         self.model.snapshot =
@@ -202,7 +202,7 @@ impl Run<'_> {
 
     fn step(&mut self, step: &Step) -> CheckResult {
         let (now, role, epoch) = (self.model.now, self.model.role, self.model.election.epoch);
-        self.chance.step(format_args!("{role:?} in epoch {epoch} at {} ms: {step:?}", now.0 / 1000));
+        self.random.step(format_args!("{role:?} in epoch {epoch} at {} ms: {step:?}", now.0 / 1000));
         if !matches!(step, Step::Start) {
             self.observe_timers()?;
         }
@@ -214,7 +214,7 @@ impl Run<'_> {
                 let base = self.model.log.end();
                 let asked = Extent { epoch: decided_in, base, end: base + Offset::from(count) };
                 let appended = self.core.append(now, decided_in, count).ok();
-                Append { node: NODE, led_epoch: self.model.leads().then_some(epoch), asked, appended }
+                Append { node: NODE, led_epoch: self.model.leads().then_some(epoch), in_flight: asked, appended }
                     .check()?;
                 appended.map_or(Ok(()), |extent| append(&mut self.model.log, extent))?;
             }
@@ -223,7 +223,7 @@ impl Run<'_> {
                 LogStart {
                     node: NODE,
                     before: self.model.log.start(),
-                    asked,
+                    in_flight: asked,
                     snapshot: self.model.snapshot,
                     after,
                 }

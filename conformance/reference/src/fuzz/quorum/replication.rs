@@ -42,7 +42,7 @@ impl Run<'_> {
         }
         if is_new_role && matches!(step, Step::Input(Input::Response { .. })) {
             // The response that named the leader may also have been taken as the response to the first fetch.
-            self.model.in_role.asked = None;
+            self.model.in_role.in_flight = None;
         }
         let asks_all =
             matches!(self.model.role, RoleName::Prospective | RoleName::Candidate | RoleName::Leader);
@@ -104,7 +104,7 @@ impl Run<'_> {
             Step::Input(Input::Response { from, request, response }) => (from, request, Some(response)),
             Step::Input(Input::Failed { request: Request::Vote(_) | Request::EndQuorumEpoch(_), .. }) => {
                 // It may treat any broken connection as a reason to fetch again.
-                self.model.in_role.asked = None;
+                self.model.in_role.in_flight = None;
                 return instruction;
             }
             Step::Input(Input::Failed { to, request }) => (to, request, None),
@@ -123,7 +123,7 @@ impl Run<'_> {
         if !fits || self.model.followed() != Some(*from) || self.model.in_epoch.resigned {
             return instruction;
         }
-        instruction.is_binding = self.model.in_role.asked.take_if(|asked| *asked == ask).is_some();
+        instruction.is_binding = self.model.in_role.in_flight.take_if(|asked| *asked == ask).is_some();
         let (error, is_answer) = match (request, response) {
             (_, Some(Response::Fetch(answer))) => {
                 let is_answer = answer.error.is_none() && answer.epoch == epoch;
@@ -243,7 +243,7 @@ impl Run<'_> {
             }
         }
         EpochInUse { epoch: self.model.election.epoch, saved: self.model.saved }.check()?;
-        self.model.in_role.asked = pending_fetch(request).filter(|_| self.model.followed().is_some());
+        self.model.in_role.in_flight = pending_fetch(request).filter(|_| self.model.followed().is_some());
         self.model.in_role.contact.insert(to, self.model.now);
         if self.sent.len() == 8 {
             self.sent.remove(0);

@@ -11,31 +11,31 @@ use crate::checks::kraft::voters::{ChangeRequest, ChangeResponse};
 impl Run<'_> {
     /// A random node, sometimes with another disk.
     pub(super) fn replica(&mut self) -> ReplicaKey {
-        let key = key(self.chance.between(1, NODES.into()) as i32);
-        if self.chance.one_in(8) { wiped(key) } else { key }
+        let key = key(self.random.between(1, NODES.into()) as i32);
+        if self.random.one_in(8) { wiped(key) } else { key }
     }
 
     fn subject(&mut self) -> ReplicaKey {
         let key = self.replica();
-        match self.chance.below(24) {
+        match self.random.below(24) {
             0 => ReplicaKey { directory: Uuid::ZERO, ..key },
-            1 => ReplicaKey { id: NodeId(self.chance.pick(&[-1, 0])), ..key },
+            1 => ReplicaKey { id: NodeId(self.random.pick(&[-1, 0])), ..key },
             _ => key,
         }
     }
 
     fn draw_change(&mut self) -> VoterChange {
-        match self.chance.below(10) {
+        match self.random.below(10) {
             kind if kind == 0 || kind < 8 && !self.is_dynamic() => {
                 let mut given: Vec<Voter> = (1..=NODES).rev().map(key).map(voter).collect();
-                if self.chance.one_in(3) {
-                    let place = self.chance.below(given.len());
+                if self.random.one_in(3) {
+                    let place = self.random.below(given.len());
                     given[place].key = self.subject();
                 }
                 VoterChange::Upgrade(given)
             }
             1 => VoterChange::Update(Voter {
-                kraft_version_max: self.chance.between(1, 9) as i16,
+                kraft_version_max: self.random.between(1, 9) as i16,
                 ..voter(self.subject())
             }),
             2..6 => VoterChange::Remove(self.subject()),

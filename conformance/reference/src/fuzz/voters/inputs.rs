@@ -18,13 +18,13 @@ impl Run<'_> {
     pub(super) fn act(&mut self) -> CheckResult {
         let (leads, log) = (self.role == RoleName::Leader, self.core.log());
         let (flushed, end) = (log.flushed(), log.end());
-        match self.chance.below(60) {
+        match self.random.below(60) {
             0 => self.crash(),
             1 => self.begin_epoch(),
             2 => self.ask_for_vote(),
             3 => self.compact(),
             4 if leads => self.idle(),
-            4 if self.chance.one_in(3) => self.silence(),
+            4 if self.random.one_in(3) => self.silence(),
             5 => self.wait(200),
             6..10 if !leads => {
                 let due = [Timer::Election, Timer::Fetch]
@@ -39,8 +39,8 @@ impl Run<'_> {
             }
             kind @ 28..40 if leads || kind == 28 => self.change(),
             _ if leads => {
-                let (replica, anywhere) = (self.replica(), self.chance.between(self.core.log().start(), end));
-                let offset = self.chance.pick(&[end, end, anywhere]);
+                let (replica, anywhere) = (self.replica(), self.random.between(self.core.log().start(), end));
+                let offset = self.random.pick(&[end, end, anywhere]);
                 self.fetch_by(replica, offset)
             }
             _ if self.sent.is_empty() => self.wait(100),
@@ -49,11 +49,11 @@ impl Run<'_> {
     }
 
     fn request(&mut self, request: Request) -> CheckResult {
-        self.input(Input::Request { token: self.chance.steps as u64, request })
+        self.input(Input::Request { token: self.random.steps as u64, request })
     }
 
     fn other(&mut self) -> ReplicaKey {
-        key((self.config.me.id.0 + self.chance.between(0, (NODES - 2).into()) as i32) % NODES + 1)
+        key((self.config.me.id.0 + self.random.between(0, (NODES - 2).into()) as i32) % NODES + 1)
     }
 
     fn fetch_by(&mut self, replica: ReplicaKey, offset: Offset) -> CheckResult {
@@ -77,7 +77,7 @@ impl Run<'_> {
     fn idle(&mut self) -> CheckResult {
         let (me, voters) = (self.config.me.id, self.voters());
         let needed = voters.len() / 2 + 1 - usize::from(self.is_voter());
-        let is_enough = needed == 0 || self.chance.one_in(2);
+        let is_enough = needed == 0 || self.random.one_in(2);
         let chosen = voters.iter().filter(|voter| voter.id != me).take(needed - usize::from(!is_enough));
         let mut replicas: Vec<ReplicaKey> =
             chosen.map(|voter| if self.is_dynamic() { *voter } else { key(voter.id.0) }).collect();
@@ -142,8 +142,8 @@ impl Run<'_> {
     /// Sends a vote request from a candidate in a later epoch with an equal log.
     fn ask_for_vote(&mut self) -> CheckResult {
         let (candidate, me) = (self.other(), self.config.me);
-        let candidate = if self.chance.one_in(10) { wiped(me) } else { candidate };
-        let voter = if self.chance.one_in(4) { wiped(me) } else { me };
+        let candidate = if self.random.one_in(10) { wiped(me) } else { candidate };
+        let voter = if self.random.one_in(4) { wiped(me) } else { me };
         if candidate.id == me.id && !self.is_dynamic() {
             return Ok(());
         }
@@ -170,7 +170,7 @@ impl Run<'_> {
     }
 
     fn compact(&mut self) -> CheckResult {
-        let end = self.chance.between(self.core.log().start(), self.committed.min(self.core.log().flushed()));
+        let end = self.random.between(self.core.log().start(), self.committed.min(self.core.log().flushed()));
         if end == 0 {
             return Ok(());
         }
@@ -189,7 +189,7 @@ impl Run<'_> {
                 .chain(self.config.voters.is_empty().then_some(1));
             return ids.map(key).map(voter).collect();
         };
-        let key = if self.chance.one_in(3) { self.config.me } else { self.replica() };
+        let key = if self.random.one_in(3) { self.config.me } else { self.replica() };
         match set.iter().position(|voter| voter.key.id == key.id) {
             Some(place) if set.len() > 1 => drop(set.remove(place)),
             Some(_) => {}
@@ -200,14 +200,14 @@ impl Run<'_> {
 
     fn answer(&mut self) -> CheckResult {
         let recent = if self.core.leader().is_some() { 1 } else { self.sent.len().min(4) };
-        let (mut from, request) = self.sent.remove(self.sent.len() - 1 - self.chance.below(recent));
+        let (mut from, request) = self.sent.remove(self.sent.len() - 1 - self.random.below(recent));
         let (error, epoch) = (None, self.core.epoch());
         let response = match &request {
-            Request::Vote(vote) if vote.epoch == epoch && vote.pre_vote && self.chance.one_in(6) => {
+            Request::Vote(vote) if vote.epoch == epoch && vote.pre_vote && self.random.one_in(6) => {
                 return self.refuse_pre_vote(from, request);
             }
             Request::Vote(vote) if vote.epoch == epoch => {
-                from = if self.chance.one_in(6) { self.other().id } else { from };
+                from = if self.random.one_in(6) { self.other().id } else { from };
                 if !vote.pre_vote && self.granted.0 == epoch {
                     self.granted.1.insert(from);
                 }
@@ -218,7 +218,7 @@ impl Run<'_> {
                 let (snapshot, whole) = (part.snapshot, snapshot_byte(epoch, part.snapshot, 0, 1));
                 self.input(Input::Response { from, request, response: Response::FetchSnapshot(whole) })?;
                 let is_written = |effect: &Effect| matches!(effect, Effect::WriteSnapshot { .. });
-                self.incoming = (self.is_dynamic() || self.follows_a_new_voter() || self.chance.one_in(2))
+                self.incoming = (self.is_dynamic() || self.follows_a_new_voter() || self.random.one_in(2))
                     .then(|| self.next_set());
                 return if self.effects.iter().any(is_written) {
                     self.input(Input::Snapshot(snapshot))
@@ -256,18 +256,18 @@ impl Run<'_> {
     fn records_for(&mut self, from: NodeId, fetch: &FetchRequest) -> FetchResponse {
         let must_upgrade = self.follows_a_new_voter();
         let (epoch, end) =
-            (fetch.epoch, fetch.offset + if must_upgrade { 1 } else { self.chance.between(1, 2) });
+            (fetch.epoch, fetch.offset + if must_upgrade { 1 } else { self.random.between(1, 2) });
         let mut response = fetch_response(epoch);
         // No leader appends a voter set before the previous one is committed.
         let settled = self.membership.history.last().map_or(0, |(offset, _)| offset + 1);
         self.incoming = None;
-        match self.chance.below(12) {
+        match self.random.below(12) {
             _ if self.core.leader() != Some(from) => {
                 (response.error, response.epoch) = (Some(QuorumError::FencedLeaderEpoch), epoch + 1);
                 response.leader = Some(self.other().id);
             }
             0 | 1 => {
-                let end = self.chance.between(self.committed, fetch.offset);
+                let end = self.random.between(self.committed, fetch.offset);
                 response.diverging = Some(EpochEnd { epoch: fetch.last_epoch, end });
             }
             2 => response.snapshot = Some(SnapshotId { end, epoch }),
@@ -276,7 +276,7 @@ impl Run<'_> {
                 let is_change = kind < 7 || must_upgrade;
                 self.incoming = is_change.then(|| self.next_set());
                 let least = if is_change { settled } else { 0 };
-                response.high_watermark = Some(self.chance.between(least, end));
+                response.high_watermark = Some(self.random.between(least, end));
             }
         }
         response

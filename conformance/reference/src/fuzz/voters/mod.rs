@@ -47,7 +47,7 @@ struct LeaderState {
 }
 
 struct Run<'a> {
-    chance: &'a mut FuzzRng,
+    random: &'a mut FuzzRng,
     cores: Cores,
     config: Config,
     /// Its history covers the whole log, and starts with the voter set of the last installed snapshot.
@@ -68,14 +68,14 @@ struct Run<'a> {
     sent: Vec<(NodeId, Request)>,
 }
 
-pub(super) fn run(cores: Cores, chance: &mut FuzzRng) -> CheckResult {
-    let me = key(chance.between(1, NODES.into()) as i32);
-    let first: Vec<ReplicaKey> = (1..=chance.between(1, 4) as i32).map(key).collect();
+pub(super) fn run(cores: Cores, random: &mut FuzzRng) -> CheckResult {
+    let me = key(random.between(1, NODES.into()) as i32);
+    let first: Vec<ReplicaKey> = (1..=random.between(1, 4) as i32).map(key).collect();
     let mut config = Config::new(me, Vec::new());
     let mut membership = Membership::default();
     membership.rules = cores.reconfig;
-    membership.never_votes = chance.one_in(10);
-    match chance.below(5) {
+    membership.never_votes = random.one_in(10);
+    match random.below(5) {
         0 | 1 => {
             config.voters = first.iter().map(|key| ReplicaKey { directory: Uuid::ZERO, ..*key }).collect();
             membership.may_be_upgraded = true;
@@ -84,16 +84,16 @@ pub(super) fn run(cores: Cores, chance: &mut FuzzRng) -> CheckResult {
         2 => membership.contacts = CONTACTS.into(),
         _ => {
             membership.history.push((-1, first.into_iter().map(voter).collect()));
-            membership.contacts = chance.most_of(&CONTACTS);
+            membership.contacts = random.most_of(&CONTACTS);
         }
     }
-    config.pre_vote = !chance.one_in(3);
+    config.pre_vote = !random.one_in(3);
     (config.election_timeout, config.election_backoff_max, config.retry_backoff) = (ms(400), ms(200), ms(50));
     (config.request_timeout, config.fetch_timeout) = (ms(300), ms(2_000));
     let (saved, now) = (ElectionState::default(), Instant(0));
     let core = open(cores, &config, membership.clone(), saved, LogView::default(), None, now)?;
     let mut run = Run {
-        chance,
+        random,
         cores,
         config,
         membership,
@@ -109,7 +109,7 @@ pub(super) fn run(cores: Cores, chance: &mut FuzzRng) -> CheckResult {
         sent: Vec::new(),
     };
     run.step(format_args!("Start"), |_| ())?;
-    while run.chance.goes_on() {
+    while run.random.goes_on() {
         run.act()?;
     }
     Ok(())
@@ -183,7 +183,7 @@ impl Run<'_> {
     fn crash(&mut self) -> CheckResult {
         let (mut log, snapshot) = (self.core.log().clone(), self.core.snapshot());
         let covered = snapshot.map_or(0, |snapshot| snapshot.end);
-        log.truncate_to(self.chance.between(log.flushed().max(covered), log.end()));
+        log.truncate_to(self.random.between(log.flushed().max(covered), log.end()));
         log.flush_to(log.end());
         let first = self.set_below(covered).map(|set| (covered - 1, set.to_vec()));
         self.membership.history.retain(|(offset, _)| (covered..log.end()).contains(offset));
@@ -213,7 +213,7 @@ impl Run<'_> {
     /// Calls the core, carries out its effects as a driver would, and observes the result.
     fn step(&mut self, what: std::fmt::Arguments<'_>, call: impl FnOnce(&mut Quorum)) -> CheckResult {
         let (role, epoch, now) = (self.role, self.core.epoch(), self.now);
-        self.chance.step(format_args!("{role:?} in epoch {epoch} at {} ms: {what}", now.0 / 1000));
+        self.random.step(format_args!("{role:?} in epoch {epoch} at {} ms: {what}", now.0 / 1000));
         call(&mut self.core);
         self.effects.clear();
         while let Some(effect) = self.core.poll() {

@@ -5,35 +5,35 @@ use highwater_core::{ServerId, Zxid};
 
 use super::{CheckResult, Run};
 use crate::checks::zab::model::{
-    Learning, OBSERVER, Phase, Progress, Role, STRANGER, Stage, Step, end_of, single,
+    Learning, OBSERVER, Phase, Progress, Role, NON_MEMBER, Stage, Step, end_of, single,
 };
 
 impl Run<'_> {
     pub(super) fn act(&mut self) -> CheckResult {
-        let input = match (self.chance.below(60), &self.model.role) {
-            (0, _) if self.chance.one_in(2) => return self.restart(),
+        let input = match (self.random.below(60), &self.model.role) {
+            (0, _) if self.random.one_in(2) => return self.restart(),
             (0, _) => Input::Resign,
             // A snapshot stands in for a flush, which a handshake need not notice.
             (1, _)
                 if !matches!(self.model.role_name(), RoleName::Joining | RoleName::Elected)
                     || self.model.flush.is_none() && self.model.log.flushed == self.model.log.last() =>
             {
-                let zxid = self.chance.pick(&[&self.model.log.entries[..], &[self.model.log.base]].concat());
-                let step = self.chance.pick(&[Step::ForgetThrough(zxid), Step::SendLogFrom(zxid)]);
+                let zxid = self.random.pick(&[&self.model.log.entries[..], &[self.model.log.base]].concat());
+                let step = self.random.pick(&[Step::ForgetThrough(zxid), Step::SendLogFrom(zxid)]);
                 return self.step(step);
             }
             (2..6, _) => {
-                let millis = self.chance.pick(&[20, 40, 40, 100, 100, 150, 250, 700]);
+                let millis = self.random.pick(&[20, 40, 40, 100, 100, 150, 250, 700]);
                 return self.wait(millis);
             }
-            (6..9, _) if self.chance.one_in(2) && self.model.stale_flush.is_some() => {
+            (6..9, _) if self.random.one_in(2) && self.model.stale_flush.is_some() => {
                 let step = self.model.stale_flush.take().map_or(Step::Time, Step::StaleFlush);
                 return self.step(step);
             }
-            (6..13, _) if self.model.flush.is_some() && self.chance.one_in(2) => {
+            (6..13, _) if self.model.flush.is_some() && self.random.one_in(2) => {
                 self.model.flush.unwrap_or(Input::Resign)
             }
-            (29, Role::Leading(it)) if it.phase == Phase::Broadcast && self.chance.one_in(2) => {
+            (29, Role::Leading(it)) if it.phase == Phase::Broadcast && self.random.one_in(2) => {
                 return self.idle();
             }
             (13, _) => self.stray(),
@@ -44,10 +44,10 @@ impl Run<'_> {
             (_, Role::Looking(_)) => self.notify(),
             (_, &Role::Learning(learning)) => self.as_leader(&learning),
             (16..26, Role::Leading(it)) if it.phase == Phase::Broadcast => {
-                let count = self.chance.pick(&[1, 1, 2]);
+                let count = self.random.pick(&[1, 1, 2]);
                 return self.step(Step::Append(count));
             }
-            (26..29, Role::Leading(_)) => Input::Sync { token: self.chance.steps as u64 },
+            (26..29, Role::Leading(_)) => Input::Sync { token: self.random.steps as u64 },
             (_, Role::Leading(_)) => self.as_learner(),
         };
         // A learner never acknowledges a zxid that falls between two of its leader's transactions.
@@ -74,10 +74,10 @@ impl Run<'_> {
 
     /// A random server, usually a voter.
     fn server(&mut self) -> ServerId {
-        match self.chance.below(20) {
-            0 => STRANGER,
+        match self.random.below(20) {
+            0 => NON_MEMBER,
             1..4 => OBSERVER,
-            _ => self.chance.pick(&self.model.config.participants),
+            _ => self.random.pick(&self.model.config.participants),
         }
     }
 
@@ -90,12 +90,12 @@ impl Run<'_> {
     fn zxid(&mut self) -> Zxid {
         let (last, any) = (
             self.model.log.last(),
-            self.chance.pick(&[&self.model.log.entries[..], &[self.model.log.base]].concat()),
+            self.random.pick(&[&self.model.log.entries[..], &[self.model.log.base]].concat()),
         );
-        let zxid = self.chance.pick(&[last, last, self.model.committed, any, any]);
-        match self.chance.below(12) {
+        let zxid = self.random.pick(&[last, last, self.model.committed, any, any]);
+        match self.random.below(12) {
             0 => Zxid::ZERO,
-            1 => Zxid { epoch: zxid.epoch + self.chance.pick(&[0, 1]), counter: 0 },
+            1 => Zxid { epoch: zxid.epoch + self.random.pick(&[0, 1]), counter: 0 },
             2 => Zxid { epoch: zxid.epoch + 1, counter: 1 },
             3 | 4 => Zxid { counter: zxid.counter + 1, ..zxid },
             _ => zxid,
@@ -103,37 +103,37 @@ impl Run<'_> {
     }
 
     fn near(&mut self, number: u32, times: usize) -> u32 {
-        number.saturating_add_signed(self.chance.slip(times))
+        number.saturating_add_signed(self.random.slip(times))
     }
 
     fn notify(&mut self) -> Input {
         let from = self.server();
         let mut vote =
             Vote { epoch: self.near(self.model.epochs.current, 3), zxid: self.zxid(), leader: self.server() };
-        if let Some(own) = self.model.notification().vote.filter(|_| !self.chance.one_in(4)) {
+        if let Some(own) = self.model.notification().vote.filter(|_| !self.random.one_in(4)) {
             let (other_log, other_epoch) =
                 (Vote { zxid: vote.zxid, ..own }, Vote { epoch: vote.epoch, ..own });
-            vote = self.chance.pick(&[own, own, own, own, other_log, other_epoch]);
+            vote = self.random.pick(&[own, own, own, own, other_log, other_epoch]);
         }
         let mut state = ServerState::Looking;
         // Servers that already have a leader must come in bursts, or they would never form a quorum.
-        if self.chance.one_in(if self.model.round.is_multiple_of(3) { 2 } else { 10 }) {
-            if self.chance.one_in(2) {
+        if self.random.one_in(if self.model.round.is_multiple_of(3) { 2 } else { 10 }) {
+            if self.random.one_in(2) {
                 (vote.leader, vote.epoch) =
                     (self.model.config.participants[0], self.near(self.model.epochs.current, 6));
             }
             let fitting = if from == vote.leader { ServerState::Leading } else { ServerState::Following };
             let any =
-                self.chance.pick(&[ServerState::Leading, ServerState::Following, ServerState::Observing]);
-            state = if self.chance.one_in(6) { any } else { fitting };
+                self.random.pick(&[ServerState::Leading, ServerState::Following, ServerState::Observing]);
+            state = if self.random.one_in(6) { any } else { fitting };
         }
-        if self.chance.one_in(40) {
+        if self.random.one_in(40) {
             vote.zxid = Zxid::from(-1);
         }
-        let slip = self.chance.slip(if state == ServerState::Looking { 6 } else { 2 });
+        let slip = self.random.slip(if state == ServerState::Looking { 6 } else { 2 });
         let (round, vote) = (
             self.model.round.saturating_add_signed(slip.into()),
-            Some(vote).filter(|_| !self.chance.one_in(30)),
+            Some(vote).filter(|_| !self.random.one_in(30)),
         );
         Input::Notification { from, notification: Notification { state, vote, round } }
     }
@@ -141,8 +141,8 @@ impl Run<'_> {
     fn introduce(&mut self) -> Input {
         let from = self.server();
         let accepted =
-            if self.chance.one_in(30) { i32::MAX as u32 } else { self.near(self.model.epochs.accepted, 8) };
-        let observer = (from == OBSERVER) != self.chance.one_in(10);
+            if self.random.one_in(30) { i32::MAX as u32 } else { self.near(self.model.epochs.accepted, 8) };
+        let observer = (from == OBSERVER) != self.random.one_in(10);
         Input::Packet { link: self.new_link(), packet: Packet::LearnerInfo { from, observer, accepted } }
     }
 
@@ -150,7 +150,7 @@ impl Run<'_> {
     fn stray(&mut self) -> Input {
         let links = [self.model.open_links(), vec![Link(0)]].concat();
         let (link, to, epoch, zxid) =
-            (self.chance.pick(&links), self.server(), self.model.epochs.accepted, self.zxid());
+            (self.random.pick(&links), self.server(), self.model.epochs.accepted, self.zxid());
         let run = single(zxid);
         let packets = [
             Packet::LeaderInfo { epoch },
@@ -167,16 +167,16 @@ impl Run<'_> {
             Packet::Ping { last: zxid },
             Packet::LearnerInfo { from: to, observer: false, accepted: epoch },
         ];
-        match self.chance.below(10) {
+        match self.random.below(10) {
             0 => Input::Connected { link: self.new_link(), to },
             1 => Input::Refused { to },
             2 => Input::Broken { link },
             3 => Input::Unreachable { server: to },
             4 => self.introduce(),
             _ if link == Link(0) => {
-                Input::Packet { link: self.new_link(), packet: self.chance.pick(&packets) }
+                Input::Packet { link: self.new_link(), packet: self.random.pick(&packets) }
             }
-            _ => Input::Packet { link, packet: self.chance.pick(&packets) },
+            _ => Input::Packet { link, packet: self.random.pick(&packets) },
         }
     }
 
@@ -187,50 +187,50 @@ impl Run<'_> {
         zab::Run {
             epoch,
             first,
-            last: self.near(first, 3).max(first.saturating_sub(self.chance.one_in(8).into())),
+            last: self.near(first, 3).max(first.saturating_sub(self.random.one_in(8).into())),
         }
     }
 
     fn as_leader(&mut self, learning: &Learning) -> Input {
         let Some(link) = learning.link else {
-            let to = if self.chance.one_in(10) { self.server() } else { learning.leader };
-            return if self.chance.one_in(4) {
+            let to = if self.random.one_in(10) { self.server() } else { learning.leader };
+            return if self.random.one_in(4) {
                 Input::Refused { to }
             } else {
                 Input::Connected { link: self.new_link(), to }
             };
         };
         let (epoch, last, accepted) = (learning.epoch, self.model.log.last(), self.model.epochs.accepted);
-        let packet = match (learning.stage, self.chance.below(12)) {
-            (_, 0) if self.chance.one_in(2) => return Input::Heard { link },
+        let packet = match (learning.stage, self.random.below(12)) {
+            (_, 0) if self.random.one_in(2) => return Input::Heard { link },
             (_, 0) => Packet::Ping { last },
             (Stage::Introduced, 1) => {
-                Packet::LeaderInfo { epoch: self.chance.pick(&[0, accepted.saturating_sub(1), 1 << 31]) }
+                Packet::LeaderInfo { epoch: self.random.pick(&[0, accepted.saturating_sub(1), 1 << 31]) }
             }
             (Stage::Introduced, _) => {
-                Packet::LeaderInfo { epoch: accepted + self.chance.pick(&[0, 1, 1, 2]) }
+                Packet::LeaderInfo { epoch: accepted + self.random.pick(&[0, 1, 1, 2]) }
             }
             (Stage::Acknowledged, 1..5) => Packet::Diff { through: self.zxid() },
             (Stage::Acknowledged, 5..9) => Packet::Truncate { through: self.zxid() },
             (Stage::Acknowledged, _) => {
                 let later = Zxid { epoch: self.near(epoch, 2), counter: 2 };
                 let any = self.zxid();
-                Packet::Snapshot { through: self.chance.pick(&[later, any]).max(self.model.committed) }
+                Packet::Snapshot { through: self.random.pick(&[later, any]).max(self.model.committed) }
             }
             (Stage::Synchronising, 1..5) => Packet::NewLeader { epoch: self.near(epoch, 12) },
             (Stage::Synchronised, 1..6) => Packet::UpToDate,
             (Stage::Flushing, 1..6) if self.model.flush.is_some() => {
                 return self.model.flush.unwrap_or(Input::Resign);
             }
-            (Stage::Serving, 1) => return self.chance.pick(&[Input::Broken { link }, Input::Heard { link }]),
+            (Stage::Serving, 1) => return self.random.pick(&[Input::Broken { link }, Input::Heard { link }]),
             (_, 1..9) => {
-                let older = learning.stage == Stage::Synchronising && self.chance.one_in(2);
+                let older = learning.stage == Stage::Synchronising && self.random.one_in(2);
                 let run = self.run_after(last, if older { last.epoch } else { epoch });
-                if self.chance.one_in(5) { Packet::Informs(run) } else { Packet::Proposals(run) }
+                if self.random.one_in(5) { Packet::Informs(run) } else { Packet::Proposals(run) }
             }
             _ => {
                 let end = self
-                    .chance
+                    .random
                     .pick(&[&self.model.log.between(self.model.committed, last)[..], &[last]].concat());
                 let last = self.near(end.counter, 12);
                 Packet::Commits(zab::Run { epoch: end.epoch, first: self.near(last, 16), last })
@@ -244,16 +244,16 @@ impl Run<'_> {
         let (epoch, phase, learners) =
             (it.epoch, it.phase, it.learners.values().copied().collect::<Vec<_>>());
         let is_complete = learners.len() >= self.model.config.participants.len() - 1;
-        if learners.is_empty() || self.chance.one_in(if is_complete { 14 } else { 3 }) {
+        if learners.is_empty() || self.random.one_in(if is_complete { 14 } else { 3 }) {
             return self.introduce();
         }
-        let (learner, last) = (self.chance.pick(&learners), self.model.log.last());
-        let packet = match (learner.progress, self.chance.below(24)) {
+        let (learner, last) = (self.random.pick(&learners), self.model.log.last());
+        let packet = match (learner.progress, self.random.below(24)) {
             (_, 0) => return Input::Broken { link: learner.link },
             (_, 1) => return Input::Heard { link: learner.link },
             (Progress::SentLeaderInfo, _) => {
                 let current =
-                    Some(self.near(self.model.epochs.current, 6)).filter(|_| !self.chance.one_in(8));
+                    Some(self.near(self.model.epochs.current, 6)).filter(|_| !self.random.one_in(8));
                 Packet::AckEpoch { current, last: self.zxid() }
             }
             (Progress::Synchronising, 2..20) | (Progress::Serving, 2) => {

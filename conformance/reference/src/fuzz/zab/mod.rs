@@ -10,11 +10,11 @@ use super::{FuzzRng, CheckResult, ms};
 use crate::checks::zab::liveness::TimerExpiry;
 use crate::checks::zab::log::{Replay, Start};
 use crate::checks::zab::model::{
-    HistoryQueries, Log, Model, NewRun, OBSERVER, Returned, STRANGER, Step, TICK,
+    HistoryQueries, Log, Model, NewRun, OBSERVER, Returned, NON_MEMBER, Step, TICK,
 };
 
 struct Run<'a> {
-    chance: &'a mut FuzzRng,
+    random: &'a mut FuzzRng,
     rules: Rules,
     core: Zab,
     model: Model,
@@ -22,25 +22,25 @@ struct Run<'a> {
     links: u64,
 }
 
-pub(super) fn run(rules: Rules, chance: &mut FuzzRng) -> CheckResult {
-    let voters = [130, 1, 255, 66, 3].map(ServerId)[..chance.pick(&[1, 2, 3, 3, 3, 4, 5])].to_vec();
-    let me = if chance.one_in(8) { OBSERVER } else { chance.pick(&voters) };
+pub(super) fn run(rules: Rules, random: &mut FuzzRng) -> CheckResult {
+    let voters = [130, 1, 255, 66, 3].map(ServerId)[..random.pick(&[1, 2, 3, 3, 3, 4, 5])].to_vec();
+    let me = if random.one_in(8) { OBSERVER } else { random.pick(&voters) };
     let mut config = Config::new(me, voters);
     (config.observers, config.tick, config.init_limit, config.sync_limit) = (vec![OBSERVER], TICK, 6, 3);
     (config.finalize_wait, config.notification_min, config.notification_max) = (ms(40), ms(50), ms(250));
-    config.counter_max = chance.pick(&[6, 20, u32::MAX - 1]);
+    config.counter_max = random.pick(&[6, 20, u32::MAX - 1]);
     let mut log = Log::default();
-    for epoch in chance.most_of(&[1, 2, 4]) {
-        log.entries.extend((1..=chance.pick(&[1, 2, 3])).map(|counter| Zxid { epoch, counter }));
+    for epoch in random.most_of(&[1, 2, 4]) {
+        log.entries.extend((1..=random.pick(&[1, 2, 3])).map(|counter| Zxid { epoch, counter }));
     }
     log.flushed = log.last();
-    let current = log.last().epoch + chance.pick(&[0, 1]);
-    let epochs = Epochs { accepted: current + chance.pick(&[0, 1]), current };
-    start_badly(&config, rules, chance)?;
+    let current = log.last().epoch + random.pick(&[0, 1]);
+    let epochs = Epochs { accepted: current + random.pick(&[0, 1]), current };
+    start_badly(&config, rules, random)?;
     let core = open(&config, rules, Saved::default(), Instant(0))?;
-    let mut run = Run { chance, rules, core, model: Model::new(config, epochs, log), links: 0 };
+    let mut run = Run { random, rules, core, model: Model::new(config, epochs, log), links: 0 };
     run.restart()?;
-    while run.chance.goes_on() {
+    while run.random.goes_on() {
         run.act()?;
     }
     Ok(())
@@ -62,12 +62,12 @@ fn open(config: &Config, rules: Rules, saved: Saved, now: Instant) -> CheckResul
 }
 
 /// Tries to start with an invalid configuration or invalid files.
-fn start_badly(config: &Config, rules: Rules, chance: &mut FuzzRng) -> CheckResult {
+fn start_badly(config: &Config, rules: Rules, random: &mut FuzzRng) -> CheckResult {
     let (mut config, mut saved) = (config.clone(), Saved::default());
-    match chance.below(5) {
+    match random.below(5) {
         0 => (config.me, config.participants) = (OBSERVER, Vec::new()),
         1 => config.observers.push(config.participants[0]),
-        2 => config.me = STRANGER,
+        2 => config.me = NON_MEMBER,
         3 => saved.epochs = Epochs { accepted: 1, current: 2 },
         _ => {
             saved.epochs = Epochs { accepted: 1, current: 1 };
@@ -90,13 +90,13 @@ fn read_history(log: &Log) -> CheckResult<History> {
 impl Run<'_> {
     /// Restarts, losing some unflushed data and occasionally the epoch files.
     fn restart(&mut self) -> CheckResult {
-        let Self { chance, model, .. } = self;
+        let Self { random, model, .. } = self;
         let log = &mut model.log;
         let flushed = log.entries.partition_point(|zxid| *zxid <= log.flushed);
-        log.entries.truncate(chance.between(flushed as i64, log.entries.len() as i64) as usize);
+        log.entries.truncate(random.between(flushed as i64, log.entries.len() as i64) as usize);
         log.flushed = log.last();
-        let committed = chance.pick(&[Zxid::ZERO, model.committed]);
-        if chance.one_in(8) {
+        let committed = random.pick(&[Zxid::ZERO, model.committed]);
+        if random.one_in(8) {
             model.epochs = Epochs::default();
         }
         let saved = Saved { epochs: model.epochs, history: read_history(&model.log)?, committed };
@@ -121,7 +121,7 @@ impl Run<'_> {
 
     fn step(&mut self, step: Step) -> CheckResult {
         let (now, role) = (self.model.now, self.model.role_name());
-        self.chance.step(format_args!("{role:?} at {} ms: {step:?}", now.0 / 1000));
+        self.random.step(format_args!("{role:?} at {} ms: {step:?}", now.0 / 1000));
         let mut returned = Returned::Nothing;
         match step {
             Step::Start => {}
@@ -138,14 +138,14 @@ impl Run<'_> {
             self.model.effects.push(effect);
         }
         self.model.check_step(step, returned, &self.core)?;
-        if self.chance.one_in(10) { self.query_history() } else { Ok(()) }
+        if self.random.one_in(10) { self.query_history() } else { Ok(()) }
     }
 
     fn query_history(&mut self) -> CheckResult {
-        let Self { chance, core, model: Model { log, .. }, .. } = self;
-        HistoryQueries { history: core.history(), log, back: chance.below(log.entries.len() + 2) }.check()?;
+        let Self { random, core, model: Model { log, .. }, .. } = self;
+        HistoryQueries { history: core.history(), log, back: random.below(log.entries.len() + 2) }.check()?;
         let [first, last] =
-            [(); 2].map(|()| Zxid { epoch: chance.below(2) as u32, counter: chance.below(3) as u32 });
+            [(); 2].map(|()| Zxid { epoch: random.below(2) as u32, counter: random.below(3) as u32 });
         Ok(NewRun { first, last, run: zab::Run::new(first, last) }.check()?)
     }
 }

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::*;
 use crate::tests::changed;
-use highwater_conformance_suite::play::improvise;
+use highwater_conformance_suite::play::play_online;
 use highwater_conformance_suite::random::draw::{Mix, Resolver, draws};
 
 #[cfg(feature = "flaws")]
@@ -74,7 +74,7 @@ fn random_traces(count: u8) -> impl Iterator<Item = Trace> {
         let drawn: Vec<_> =
             (0..4).flat_map(|_| strategy.new_tree(&mut runner).expect("draws").current()).collect();
         let mut resolver = Resolver::new(&drawn);
-        let played = improvise(&head, &mut builder, 1, &mut |at| resolver.next(at)).played;
+        let played = play_online(&head, &mut builder, 1, &mut |at| resolver.next(at)).played;
         assert_eq!(played.verdict, Verdict::Pass);
         Trace { quorum: head.quorum, pre_vote, events: played.events, ..Trace::default() }
     })

@@ -8,7 +8,7 @@ use highwater_core::quorum::{
 };
 use highwater_core::{Epoch, Extent, Instant, Offset};
 
-use super::{Check, CoreCopy, STRANGER, reformatted};
+use super::{Check, CoreCopy, NON_MEMBER, reformatted};
 use crate::checks::kraft::commit::{Append, FetchesCounted, LeaderCommit};
 use crate::checks::kraft::epoch::ResignationRetry;
 use crate::checks::kraft::fetch::{Answered, FetchExchange, Server};
@@ -92,7 +92,7 @@ type Change = fn(&mut FetchRequest);
 /// Fetches that do not even show that a follower is alive.
 const FOREIGN: [(Change, &str); 3] = [
     (|fetch| fetch.epoch += 1, "fetches from a later epoch"),
-    (|fetch| fetch.replica = STRANGER, "fetches from an observer"),
+    (|fetch| fetch.replica = NON_MEMBER, "fetches from an observer"),
     (|fetch| fetch.replica = reformatted(fetch.replica), "fetches from other disks"),
 ];
 const DIVERGING: [Change; 2] = [|fetch| fetch.last_epoch -= 1, |fetch| fetch.offset += 1];

@@ -12,7 +12,7 @@ use highwater_core::{Instant, NodeId, Offset, Rng, Uuid};
 use super::{Check, TOKEN, pick};
 
 /// A node that is not a voter.
-const STRANGER: ReplicaKey = ReplicaKey { id: NodeId(1000), directory: Uuid(1000) };
+const NON_MEMBER: ReplicaKey = ReplicaKey { id: NodeId(1000), directory: Uuid(1000) };
 
 /// A copy of a core, and the effects of its last input.
 #[derive(Clone)]
@@ -52,7 +52,7 @@ pub(super) fn run(core: &Quorum, now: Instant, rng: &mut Rng) -> Check {
 
 /// The same node on another disk.
 fn reformatted(key: ReplicaKey) -> ReplicaKey {
-    ReplicaKey { id: key.id, ..STRANGER }
+    ReplicaKey { id: key.id, ..NON_MEMBER }
 }
 
 impl fmt::Display for CoreCopy {

@@ -9,7 +9,7 @@ use highwater_core::quorum::{
 };
 use highwater_core::{Epoch, NodeId, Rng};
 
-use super::{Check, CoreCopy, STRANGER, reformatted};
+use super::{Check, CoreCopy, NON_MEMBER, reformatted};
 use crate::checks::kraft::epoch::{Announcement, Start};
 use crate::checks::kraft::liveness::LeaderSearch;
 use crate::checks::kraft::member;
@@ -75,7 +75,7 @@ impl CoreCopy {
 pub(super) fn refuses_votes(copy: CoreCopy, other: ReplicaKey) -> Check {
     let fair = copy.ballot(other, copy.core.epoch() + 1);
     for request in [
-        VoteRequest { candidate: STRANGER, ..fair },
+        VoteRequest { candidate: NON_MEMBER, ..fair },
         VoteRequest { candidate: reformatted(other), ..fair },
         VoteRequest { voter: reformatted(copy.me()), ..fair },
         VoteRequest { last_epoch: fair.epoch, last_offset: 1, ..fair },
@@ -107,7 +107,7 @@ pub(super) fn compares_logs(mut copy: CoreCopy, other: ReplicaKey) -> Check {
 
 pub(super) fn ignores_false_leaders(copy: CoreCopy, other: ReplicaKey) -> Check {
     let (before, other_voters) = (copy.core.election(), &copy.other_ids());
-    let mut announced = vec![(other, before.epoch - 1), (STRANGER, before.epoch)];
+    let mut announced = vec![(other, before.epoch - 1), (NON_MEMBER, before.epoch)];
     if before.leader.is_some_and(|leader| leader != other.id) {
         announced.push((other, before.epoch));
     }
@@ -155,7 +155,7 @@ pub(super) fn counts_votes(mut copy: CoreCopy, other: ReplicaKey) -> Check {
     let (epoch, role, others) = (copy.core.epoch(), copy.core.role(), copy.others());
     let asked = VoteRequest { pre_vote: role == RoleName::Prospective, ..copy.ballot(copy.me(), epoch) };
     let grant = VoteResponse { error: None, epoch, leader: None, granted: true };
-    let (strangers, again) = ([STRANGER; 3], [other; 3]);
+    let (strangers, again) = ([NON_MEMBER; 3], [other; 3]);
     // Its earlier votes are no majority, so each case lists only its own and those that the case adds.
     let (own, with_other) = ([member(copy.me().id)], [member(copy.me().id), member(other.id)]);
     let mut answers = vec![

@@ -68,7 +68,7 @@ impl Inspector {
             views.insert(node, view);
         }
         let Some(events) = self.get::<Vec<Event>>(Act::Events)? else { return Ok(()) };
-        if let Err((found, expected)) = Recorder::default().told(events, &views) {
+        if let Err((found, expected)) = Recorder::default().record_events(events, &views) {
             self.judge(false, format!("{expected}, not {found}"));
         }
         if let Some(again) = self.get::<Vec<Event>>(Act::Events)? {

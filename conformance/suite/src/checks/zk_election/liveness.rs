@@ -11,9 +11,9 @@ use crate::{checks, ensure};
 /// The standing of every candidate.
 pub(crate) struct Standings<'a>(pub(crate) &'a BTreeMap<Client, CandidateStatus>);
 
-fn one_leads_and_the_others_wait(Standings(standings): &Standings<'_>) -> Outcome {
+fn one_leads_and_the_others_wait(Standings(statuses): &Standings<'_>) -> Outcome {
     let (mut leading, mut waiting, mut without) = (Vec::new(), 0, Vec::new());
-    for (client, standing) in *standings {
+    for (client, standing) in *statuses {
         match (standing.offers, standing.leads) {
             (_, Some(_)) => leading.push(client),
             (true, None) => waiting += 1,

@@ -8,7 +8,7 @@ use crate::scenario::{Step, NodeRef};
 #[derive(Default)]
 pub(super) struct Coverage {
     /// Each replica's standing when last observed.
-    standings: Vec<ReplicaStatus>,
+    statuses: Vec<ReplicaStatus>,
     epoch: u64,
 }
 
@@ -22,13 +22,13 @@ impl Coverage {
         if at.known(at.controller).is_none() || at.newest.leader_epoch < self.epoch {
             return;
         }
-        let now: Vec<ReplicaStatus> = at.topic.replicas.iter().map(|node| at.standing(*node)).collect();
-        for (from, &to) in std::mem::take(&mut self.standings).into_iter().zip(&now) {
+        let now: Vec<ReplicaStatus> = at.topic.replicas.iter().map(|node| at.replica_status(*node)).collect();
+        for (from, &to) in std::mem::take(&mut self.statuses).into_iter().zip(&now) {
             if from != to {
                 run.reach_class(Class::Move { from, to, size: at.newest.isr.len().cmp(&at.min_isr) }, steps);
             }
         }
-        (self.standings, self.epoch) = (now, at.newest.leader_epoch);
+        (self.statuses, self.epoch) = (now, at.newest.leader_epoch);
     }
 }
 
@@ -43,10 +43,10 @@ pub(super) fn class_of(at: &TopicState<'_>, step: &Step) -> Option<Class> {
         Step::Kill { node } | Step::Crash { node } | Step::Stop { node } => {
             let (node, clean) = (replica(node)?, matches!(step, Step::Stop { .. }));
             let (committed, end) = at.offsets(node)?;
-            Some(Class::End { standing: at.standing(node), clean, uncommitted: committed < end })
+            Some(Class::End { standing: at.replica_status(node), clean, uncommitted: committed < end })
         }
         Step::Start { node } => {
-            Some(Class::Start { standing: at.standing(replica(node)?), led: at.newest.leader.is_some() })
+            Some(Class::Start { standing: at.replica_status(replica(node)?), led: at.newest.leader.is_some() })
         }
         _ => None,
     }
@@ -59,7 +59,7 @@ fn abstract_state(at: &TopicState<'_>) -> u64 {
     let replica = |&node| {
         let log =
             at.offsets(node).map(|(committed, end)| (committed < end, leader_end.map(|it| end.cmp(&it))));
-        (at.standing(node), at.role(node), log)
+        (at.replica_status(node), at.role(node), log)
     };
     let mut replicas: Vec<_> = at.topic.replicas.iter().map(replica).collect();
     replicas.sort_unstable();

@@ -52,7 +52,7 @@ impl Moves<'_> {
                 64..76 => self.release(),
                 76..79 => self.fail_controller(),
                 79..87 => self.administer(),
-                _ => self.mend(),
+                _ => self.repair(),
             };
             if let Some(steps) = chosen {
                 return steps;
@@ -252,7 +252,7 @@ impl Moves<'_> {
     }
 
     /// Repairs one fault, or all of them.
-    fn mend(&mut self) -> Move {
+    fn repair(&mut self) -> Move {
         let view = self.at.view;
         let mut steps = revive(&view.down, &view.paused);
         if let Some((from, _)) = self.rng.choice(&view.cut) {

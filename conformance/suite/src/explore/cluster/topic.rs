@@ -79,7 +79,7 @@ impl<'a> TopicState<'a> {
         })
     }
 
-    pub(super) fn standing(&self, node: Member) -> ReplicaStatus {
+    pub(super) fn replica_status(&self, node: Member) -> ReplicaStatus {
         if self.newest.leader == Some(node) {
             ReplicaStatus::Leader
         } else if self.newest.isr.contains(&node) {

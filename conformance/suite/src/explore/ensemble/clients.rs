@@ -16,7 +16,7 @@ pub struct Candidates {
 
 impl Candidates {
     /// Classifies a step, given the candidates' standings before it.
-    pub fn class(&mut self, step: &Step, standings: &BTreeMap<Client, CandidateStatus>) -> Option<String> {
+    pub fn class(&mut self, step: &Step, statuses: &BTreeMap<Client, CandidateStatus>) -> Option<String> {
         let (hindered, killed) = (self.hindered, self.killed.take());
         let (client, verb) = match step {
             Step::Client(ClientAction::Offer { client }) if killed == Some(*client) => {
@@ -36,7 +36,7 @@ impl Candidates {
                 return None;
             }
         };
-        let role = standings
+        let role = statuses
             .get(client)
             .map_or("new", |own| if own.leads.is_some() { "leading" } else { "waiting" });
         Some(match hindered {
@@ -46,7 +46,7 @@ impl Candidates {
             ),
             None => format!(
                 "{role} candidate {verb}, {} others",
-                standings.keys().filter(|other| *other != client).count()
+                statuses.keys().filter(|other| *other != client).count()
             ),
         })
     }

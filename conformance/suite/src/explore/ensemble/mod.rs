@@ -107,7 +107,7 @@ struct Walk<'a> {
 
 impl Walk<'_> {
     fn take(&mut self, step: Step) {
-        let (before, standings) = (self.schedule.taken.len(), self.schedule.view.candidates.clone());
+        let (before, statuses) = (self.schedule.taken.len(), self.schedule.view.candidates.clone());
         let line = Line { line: 0, step };
         self.schedule.take(&line);
         let steps = self.schedule.taken.len();
@@ -121,7 +121,7 @@ impl Walk<'_> {
                 self.brokers.class(&line.step, &changed.told)
             }
             _ if self.head.needs.contains(&Capability::Candidates) => {
-                self.candidates.class(&line.step, &standings)
+                self.candidates.class(&line.step, &statuses)
             }
             _ => self.brokers.class(&line.step, ""),
         };

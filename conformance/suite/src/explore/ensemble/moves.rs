@@ -119,7 +119,7 @@ impl<'a> StepGenerator<'a> {
                 (schedule.view.down.contains(member), between(Kind::Flush, *member, *member));
             let crashes = self.can.contains(&Capability::LostTails);
             steps.push(if is_down { start(*member) } else { fail(*member, crashes) });
-            steps.extend((!schedule.posts.contains(&flush)).then_some(Step::Hold(flush)));
+            steps.extend((!schedule.selectors.contains(&flush)).then_some(Step::Hold(flush)));
         }
         steps.retain(|step| self.is_supported(std::slice::from_ref(step)));
         steps
@@ -316,14 +316,14 @@ impl Draft<'_> {
         let next = self.favourite(Some(leader))?;
         let kind = self.rng.choice([Kind::LeaderInfo, Kind::LeaderInfo, Kind::AckEpoch])?;
         let others = self.running().into_iter().filter(|node| ![leader, next].contains(node));
-        let posts: Vec<MessageSelector> = others.map(|node| between(kind, next, node)).collect();
+        let selectors: Vec<MessageSelector> = others.map(|node| between(kind, next, node)).collect();
         for failing in [leader, next] {
-            self.steps.extend(posts.iter().copied().map(Step::Hold));
+            self.steps.extend(selectors.iter().copied().map(Step::Hold));
             self.steps.push(fail(failing, false));
         }
-        self.steps.extend(posts.iter().copied().map(Step::Drop));
+        self.steps.extend(selectors.iter().copied().map(Step::Drop));
         self.steps.extend([start(next), fail(next, false)]);
-        self.steps.extend(posts.into_iter().map(Step::Drop));
+        self.steps.extend(selectors.into_iter().map(Step::Drop));
         self.steps.push(start(leader));
         Some(())
     }
@@ -496,7 +496,7 @@ impl Draft<'_> {
         }
         self.steps.push(match self.rng.u8(..4) {
             // This step waits for every server.
-            0 if is_whole && self.schedule.posts.is_empty() && self.schedule.view.cut.is_empty() => {
+            0 if is_whole && self.schedule.selectors.is_empty() && self.schedule.view.cut.is_empty() => {
                 Step::Client(ClientAction::Expire { client })
             }
             1 => Step::Kill { node },

@@ -42,7 +42,7 @@ const LOGS: [&str; 5] =
     ["same log", "shorter log", "longer log", "conflicting older log", "conflicting newer log"];
 
 fn message(stamp: &Stamp) -> &'static str {
-    match (stamp.post.kind, stamp.pre_vote) {
+    match (stamp.selector.kind, stamp.pre_vote) {
         (Kind::Vote, true) => "pre-vote",
         (Kind::VoteAnswer, true) => "pre-vote-answer",
         (kind, _) => kind.word(),
@@ -98,11 +98,11 @@ impl Coverage {
             return;
         }
         let cause = match trigger {
-            Trigger::Message(stamp) if stamp.post.kind != Kind::Flush => {
+            Trigger::Message(stamp) if stamp.selector.kind != Kind::Flush => {
                 reach(class(stamp, before));
-                let Stamp { post, sender, .. } = stamp;
+                let Stamp { selector, sender, .. } = stamp;
                 let counts = matches!(
-                    (before.role, post.kind),
+                    (before.role, selector.kind),
                     (Role::Candidate, Kind::VoteAnswer) | (Role::Leader, Kind::Position)
                 );
                 if counts && sender.epoch == before.epoch {
@@ -111,7 +111,7 @@ impl Coverage {
                 }
                 let (epochs, lengths) =
                     (sender.epoch.cmp(&before.epoch), sender.log_end().cmp(&before.log_end()));
-                mix(&[post.kind as u64, epochs as u64, lengths as u64, logs(sender, before) as u64])
+                mix(&[selector.kind as u64, epochs as u64, lengths as u64, logs(sender, before) as u64])
             }
             Trigger::Timer => {
                 reach(format!("{} among {voters} times out", role(before)));
@@ -158,11 +158,11 @@ impl Coverage {
         self.states.push((mix(&parts), steps));
         for flying in session.in_flight() {
             if flying.held
-                && let (Some(stamp), Some(receiver)) = (judge.stamp(flying.id), judge.state(flying.post.to))
+                && let (Some(stamp), Some(receiver)) = (judge.stamp(flying.id), judge.state(flying.selector.to))
             {
                 let epochs = stamp.sender.epoch.cmp(&receiver.epoch) as u64;
                 let log = logs(&stamp.sender, receiver) as u64;
-                let state = mix(&[5, flying.post.kind as u64, shape(flying.post.to, receiver), epochs, log]);
+                let state = mix(&[5, flying.selector.kind as u64, shape(flying.selector.to, receiver), epochs, log]);
                 self.states.push((state, steps));
             }
         }

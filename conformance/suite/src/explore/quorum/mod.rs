@@ -185,10 +185,10 @@ impl Play {
         let (session, judge) = (&self.session, self.session.judge());
         match step {
             // A flush comes first, and may release the message.
-            Step::Deliver(post) | Step::Drop(post) => session
+            Step::Deliver(selector) | Step::Drop(selector) => session
                 .in_flight()
                 .iter()
-                .any(|one| one.post == *post || one.post.kind == Kind::Flush && !one.held),
+                .any(|one| one.selector == *selector || one.selector.kind == Kind::Flush && !one.held),
             Step::Expire { node } | Step::Campaign { node, .. } => {
                 !session.is_down(*node) && (!leads(session, *node) || judge.can(Capability::CheckQuorum))
             }
@@ -199,7 +199,7 @@ impl Play {
             // Forging a response from a node that is not the leader would be invalid.
             Step::Forge { leader, follower, .. } => {
                 let fetch = MessageSelector { kind: Kind::Position, from: *follower, to: *leader };
-                let mut fetches = session.in_flight().into_iter().filter(|one| one.post == fetch).peekable();
+                let mut fetches = session.in_flight().into_iter().filter(|one| one.selector == fetch).peekable();
                 fetches.peek().is_some() && fetches.all(|one| judge.is_to_leader(one.id))
             }
             Step::Heal { .. } => session.has_cuts(),

@@ -130,7 +130,7 @@ fn stop(at: &Session, node: Member, hard: bool) -> Step {
 /// Returns the steps for the exhaustive search: deliveries, timeouts, appends, crashes and starts.
 pub(super) fn all(at: &Session) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
-    for step in at.in_flight().iter().map(|one| Step::Deliver(one.post)) {
+    for step in at.in_flight().iter().map(|one| Step::Deliver(one.selector)) {
         if !steps.contains(&step) {
             steps.push(step);
         }
@@ -254,13 +254,13 @@ impl StepGenerator {
         let half = at.members().len() / 2;
         let mut flying = at.in_flight();
         self.rng.shuffle(&mut flying);
-        let held = flying.iter().find(|one| one.held).map(|one| one.post);
-        let free = flying.iter().find(|one| !one.held && one.post.kind != Kind::Flush).map(|one| one.post);
+        let held = flying.iter().find(|one| one.held).map(|one| one.selector);
+        let free = flying.iter().find(|one| !one.held && one.selector.kind != Kind::Flush).map(|one| one.selector);
         match (chosen, leader) {
             (Move::Deliver, _) => self.steps([Step::Deliver(free?)]),
             (Move::Release, _) => self.steps([Step::Deliver(held.or(free)?)]),
             (Move::ReleaseAll, _) => {
-                self.steps(flying.iter().filter(|one| one.held).map(|one| Step::Deliver(one.post)))
+                self.steps(flying.iter().filter(|one| one.held).map(|one| Step::Deliver(one.selector)))
             }
             (Move::Replicate, Some(one)) => {
                 let left = self.rng.u8(1..=8);
@@ -296,7 +296,7 @@ impl StepGenerator {
             }
             (Move::Restart, _) => {
                 let node =
-                    flying.iter().find(|one| one.post.kind == Kind::Flush).map_or(node, |one| one.post.to);
+                    flying.iter().find(|one| one.selector.kind == Kind::Flush).map_or(node, |one| one.selector.to);
                 let hard = self.rng.u8(..4) > 0;
                 self.steps([stop(at, node, hard), start(node)]);
             }
@@ -320,8 +320,8 @@ impl StepGenerator {
                 }
             }
             (Move::LaterBatch, _) => {
-                let mut posts = flying.iter().map(|one| one.post);
-                let fetch = posts.find(|post| post.kind == Kind::Position && Some(post.to) == leader)?;
+                let mut selectors = flying.iter().map(|one| one.selector);
+                let fetch = selectors.find(|selector| selector.kind == Kind::Position && Some(selector.to) == leader)?;
                 let records =
                     vec![Forged { value: "later".to_owned(), epoch: Term { base: Base::Current, plus: 1 } }];
                 self.steps([Step::Forge { leader: fetch.to, follower: fetch.from, records }]);
@@ -346,8 +346,8 @@ impl StepGenerator {
         let records = [0, 0, 1, 2][self.rng.usize(..4)];
         self.steps((0..records).map(|_| append(one)));
         if self.rng.bool() {
-            let late = at.in_flight().into_iter().filter(|message| message.held && message.post.to == one);
-            self.steps(late.map(|message| Step::Deliver(message.post)));
+            let late = at.in_flight().into_iter().filter(|message| message.held && message.selector.to == one);
+            self.steps(late.map(|message| Step::Deliver(message.selector)));
         }
         if self.rng.bool() {
             followers.sort_by_key(|node| !has_led(node));
@@ -394,24 +394,24 @@ impl StepGenerator {
     fn talk(&mut self, at: &Session, (one, other): (Member, Member), votes: bool, left: u8) {
         let flying = at.in_flight();
         let next = flying.iter().find(|message| {
-            let MessageSelector { kind, from, to } = message.post;
+            let MessageSelector { kind, from, to } = message.selector;
             !message.held
                 && (from == one || from == other)
                 && (to == one || to == other)
                 && (kind == Kind::Flush || matches!(kind, Kind::Vote | Kind::VoteAnswer) == votes)
         });
-        let steps = match next.map(|message| message.post) {
+        let steps = match next.map(|message| message.selector) {
             None if votes => return,
             None => vec![Step::Beat { node: other }, Step::Beat { node: one }],
-            Some(post) => {
+            Some(selector) => {
                 // `deliver` would take the held one.
-                let overtakes = flying.iter().any(|message| message.held && message.post == post);
-                let arrives = if overtakes { Step::Bring(post) } else { Step::Deliver(post) };
+                let overtakes = flying.iter().any(|message| message.held && message.selector == selector);
+                let arrives = if overtakes { Step::Bring(selector) } else { Step::Deliver(selector) };
                 match self.rng.u8(..12) {
                     _ if self.by_terms && votes => vec![arrives],
-                    0 if self.copies > 0 => vec![Step::Hold(post)],
-                    drawn @ 1.. if drawn <= self.copies && post.kind != Kind::Flush => {
-                        vec![Step::Copy(post), arrives]
+                    0 if self.copies > 0 => vec![Step::Hold(selector)],
+                    drawn @ 1.. if drawn <= self.copies && selector.kind != Kind::Flush => {
+                        vec![Step::Copy(selector), arrives]
                     }
                     _ => vec![arrives],
                 }

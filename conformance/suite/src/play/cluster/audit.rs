@@ -30,7 +30,7 @@ const PROBES: usize = 3;
 #[derive(Default)]
 pub(super) struct Audit {
     /// What each replica reported when it was last probed.
-    asked: BTreeMap<(String, Member), PartitionReport>,
+    last_reports: BTreeMap<(String, Member), PartitionReport>,
     /// The last ListOffsets(latest) result, by topic and leader epoch.
     latest: BTreeMap<String, BTreeMap<i64, i64>>,
 }
@@ -83,7 +83,7 @@ impl Player {
         for (topic, nodes) in &self.seen.topics {
             for (node, said) in nodes.iter().filter(|(_, said)| said.replica.is_some()) {
                 let key = (topic.clone(), *node);
-                if self.audit.asked.get(&key) != Some(said) {
+                if self.audit.last_reports.get(&key) != Some(said) {
                     changed.push((key, said.clone()));
                 }
             }
@@ -96,7 +96,7 @@ impl Player {
             if let (Some(view), Some(end)) = (&said.partition, said.replica.and_then(|it| it.log_end)) {
                 self.audit_replica(&topic, node, view, end.cast_signed())?;
             }
-            self.audit.asked.insert((topic, node), said);
+            self.audit.last_reports.insert((topic, node), said);
         }
         Ok(any)
     }
@@ -110,12 +110,12 @@ impl Player {
     ) -> Result<(), End> {
         let (epoch, leads) = (view.leader_epoch.cast_signed(), view.leader == Some(node));
         // The same state gets the same requests, so a failure survives the removal of unrelated steps.
-        let state = (node, epoch, end, &view.isr, &view.elr, &self.ground.cut, &self.ground.down);
+        let state = (node, epoch, end, &view.isr, &view.elr, &self.environment.cut, &self.environment.down);
         let rng = &mut Rng::with_seed(highwater_model::check::fingerprint(&state));
         let replicas = self.topics.iter().filter(|it| it.name == topic).flat_map(|it| &it.replicas);
         let peer = rng.choice(replicas.copied().filter(|other| *other != node).collect::<Vec<_>>());
         let subject = Subject { topic, node, view, epoch, end, peer };
-        if self.ground.system.probes().is_some() {
+        if self.environment.system.probes().is_some() {
             let confirmed = leads && self.latest_offset(&subject)?;
             if self.is_simulated && confirmed {
                 (0..PROBES).try_for_each(|_| self.probe_leader(&subject, rng))?;
@@ -140,13 +140,13 @@ impl Player {
         question: ProbeRequest,
         observe: impl FnOnce(&mut Self, Exchange<'_>) -> Result<(), End>,
     ) -> Result<Option<ProbeResponse>, End> {
-        let answer = if_answered(probes(self.ground.system.as_mut())?.ask(node, &question))?;
+        let answer = if_answered(probes(self.environment.system.as_mut())?.ask(node, &question))?;
         let Some(answer) = answer else { return Ok(None) };
         if !matches!(answer, ProbeResponse::Refused { .. })
             && let Err(end) = observe(self, Exchange { node, request: &question, response: &answer })
         {
             if matches!(end, End::Broken(_)) {
-                self.ground.acts.push(Act::Asked(ProbeExchange { node, question, answer }));
+                self.environment.acts.push(Act::Asked(ProbeExchange { node, question, answer }));
             }
             return Err(end);
         }
@@ -230,7 +230,7 @@ impl Player {
     fn probe_epoch_end(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
         let (asked, current) = (rng.i64(0..=leader.epoch + 1), leader.epoch);
         let answer = self.probe(leader.node, leader.end_of(asked, current), |_, exchange| {
-            Ok(EpochEnd { exchange, asked, leader_epoch: current, log_end: leader.end }.check()?)
+            Ok(EpochEnd { exchange, last_reports: asked, leader_epoch: current, log_end: leader.end }.check()?)
         })?;
         let Some(ProbeResponse::EpochEnd { epoch, end }) = answer else { return Ok(()) };
         if asked >= current || end < 0 {
@@ -259,14 +259,14 @@ impl Player {
     }
 
     fn landmark(&mut self, node: Member, topic: &str, landmark: &ProbeParameter) -> Result<Option<i64>, End> {
-        Ok(if_answered(probes(self.ground.system.as_mut())?.landmark(node, Some(topic), landmark))?.flatten())
+        Ok(if_answered(probes(self.environment.system.as_mut())?.landmark(node, Some(topic), landmark))?.flatten())
     }
 
     /// Sends an AlterPartition with one defect.
     fn probe_controller(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
         // A controller without a majority would keep the probe waiting.
         let runs = |node| self.seen.controller.contains_key(node);
-        if !self.controllers.iter().all(runs) || self.controllers.len() > 1 && !self.ground.cut.is_empty() {
+        if !self.controllers.iter().all(runs) || self.controllers.len() > 1 && !self.environment.cut.is_empty() {
             return Ok(());
         }
         let Some(&Some(controller)) = self.seen.controller.get(&leader.node) else { return Ok(()) };
@@ -276,7 +276,7 @@ impl Player {
         let (mut from, mut leader_epoch, mut isr) = (leader.node, leader.epoch, leader.view.isr.clone());
         let replicas = self.topics.iter().find(|it| it.name == leader.topic).map(|it| &it.replicas);
         let stranger =
-            self.ground.members.iter().find(|node| replicas.is_some_and(|all| !all.contains(node)));
+            self.environment.members.iter().find(|node| replicas.is_some_and(|all| !all.contains(node)));
         let defect = rng.u8(..9);
         match (defect, leader.peer, stranger) {
             (0, ..) if partition_epoch > 0 => partition_epoch -= 1,

@@ -65,7 +65,7 @@ impl Player {
             }
             PartitionExpectation::LogEnd(offset) => self.look_at_replica(topic, "log end", *offset, at),
             _ => {
-                let nodes = self.ground.one_or_in_touch(at);
+                let nodes = self.environment.one_or_in_touch(at);
                 if nodes.is_empty() {
                     return Err(not_yet("no node that runs", format!("{topic} {sight}")));
                 }
@@ -105,7 +105,7 @@ impl Player {
     /// Returns the leader of the newest epoch known to any node that reaches a majority.
     pub(super) fn leader_now(&mut self, topic: &str) -> Result<Option<Member>, End> {
         let mut newest: Option<PartitionView> = None;
-        for node in self.ground.in_touch() {
+        for node in self.environment.in_touch() {
             let view = self.partitions()?.partition(node, topic)?;
             if let Some(view) = view
                 && newest.as_ref().is_none_or(|known| known.leader_epoch < view.leader_epoch)
@@ -125,7 +125,7 @@ impl Player {
             PartitionExpectation::LeaderNot(who) => view.leader.is_some() && view.leader != who.member(),
             PartitionExpectation::NoLeader => view.leader.is_none(),
             PartitionExpectation::Led => {
-                view.leader.is_some_and(|leader| self.ground.in_touch().contains(&leader))
+                view.leader.is_some_and(|leader| self.environment.in_touch().contains(&leader))
             }
             PartitionExpectation::Isr(nodes) => same(&view.isr, nodes),
             PartitionExpectation::IsrLacks(node) => !view.isr.contains(node),
@@ -139,7 +139,7 @@ impl Player {
     /// Returns the active controller, if all nodes that reach a majority agree on one among them.
     pub(super) fn agreed_controller(&mut self) -> Result<Member, End> {
         const EXPECTED: &str = "one active controller, named by all nodes that reach a majority";
-        let nodes = self.ground.in_touch();
+        let nodes = self.environment.in_touch();
         let mut agreed = None;
         for node in &nodes {
             let none = || not_yet(format!("{node}, which knows of no active controller"), EXPECTED);
@@ -162,7 +162,7 @@ impl Player {
         let records = retried(answer, &context, "one that is given records")?;
         let consumed = Consumed { topic: topic.to_owned(), at, records };
         let judged = self.history.consumed(&consumed);
-        self.ground.note_once(Act::Consumed(consumed));
+        self.environment.note_once(Act::Consumed(consumed));
         Ok(judged?)
     }
 }

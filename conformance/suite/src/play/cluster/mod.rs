@@ -39,7 +39,7 @@ use crate::targets::cluster::{Clients, PartitionView, Partitions, ReplicaView, T
 use crate::targets::{Capability, Fault, System};
 use history::History;
 pub use history::{Consumed, Outcome, Produced};
-pub(super) use online::improvise;
+pub(super) use online::play_online;
 pub(crate) use online::{Observed, drive};
 
 /// Timeout for one producer or consumer request.
@@ -97,7 +97,7 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
         })
     });
     let verdict = ended.unwrap_or_else(|| player.in_the_end(false));
-    player.ground.played(verdict)
+    player.environment.played(verdict)
 }
 
 /// The steps that create the topics of a scenario's head.
@@ -107,7 +107,7 @@ fn creations(head: &Scenario) -> impl Iterator<Item = Line> {
 
 /// Plays steps on one cluster.
 struct Player {
-    ground: Environment,
+    environment: Environment,
     topics: Vec<Topic>,
     history: History,
     controllers: Vec<Member>,
@@ -138,7 +138,7 @@ impl Player {
             audit: audit::Audit::default(),
             memory: application::Memory::default(),
             target_objects: false,
-            ground: Environment::new(system, scenario),
+            environment: Environment::new(system, scenario),
             topics: Vec::new(),
             history: History::new(&scenario.loses),
         }
@@ -159,7 +159,7 @@ impl Player {
     fn in_the_end(&mut self, must_converge: bool) -> Verdict {
         let result = self.finish().and_then(|()| if must_converge { self.converge() } else { Ok(()) });
         let verdict = self.close(&Line::unnumbered(Step::Settle), result);
-        self.ground.during(IN_THE_END, verdict.unwrap_or(Verdict::Pass))
+        self.environment.during(IN_THE_END, verdict.unwrap_or(Verdict::Pass))
     }
 
     fn ended(&mut self, line: &Line, end: End) -> Verdict {
@@ -180,13 +180,13 @@ impl Player {
         {
             end = Some(verdict(line, broken.into()));
         }
-        self.ground.scene(&line.step).cluster = Some(view);
+        self.environment.scene(&line.step).cluster = Some(view);
         end
     }
 
     /// Checks and stores the view after a step.
     fn judge(&mut self, step: &Step, view: &View) -> Result<(), super::invariant::Broken> {
-        let wiped = if let Step::Wipe { node } = step { node.member().or(self.ground.former) } else { None };
+        let wiped = if let Step::Wipe { node } = step { node.member().or(self.environment.former) } else { None };
         self.restarted.extend(view.down.iter().copied().chain(wiped));
         let before = std::mem::replace(&mut self.seen, view.clone());
         if before.topics == view.topics {
@@ -198,12 +198,12 @@ impl Player {
 
     fn view(&mut self) -> Result<View, Fault> {
         let mut view = View {
-            down: self.ground.down.clone(),
-            paused: self.ground.paused.clone(),
-            cut: self.ground.cut.clone(),
+            down: self.environment.down.clone(),
+            paused: self.environment.paused.clone(),
+            cut: self.environment.cut.clone(),
             ..View::default()
         };
-        let running = self.ground.running();
+        let running = self.environment.running();
         for &node in &running {
             let controller = match self.partitions()?.controller(node) {
                 // Only a step that names the controller needs one.
@@ -236,7 +236,7 @@ impl Player {
                 continue;
             }
             if polled(self.look_at(&topic.name, &PartitionExpectation::Led, None))?.is_err() {
-                self.mend()?;
+                self.repair()?;
             }
             let read = self.wait(|player| {
                 player.consume(&topic.name, None)?;
@@ -251,17 +251,17 @@ impl Player {
     // ---- access to the target ----
 
     fn partitions(&mut self) -> Result<&mut dyn Partitions, Fault> {
-        self.ground.system.partitions().ok_or_else(|| unsupported(Capability::Cluster))
+        self.environment.system.partitions().ok_or_else(|| unsupported(Capability::Cluster))
     }
 
     fn clients(&mut self) -> Result<&mut dyn Clients, Fault> {
-        self.ground.system.clients().ok_or_else(|| unsupported(Capability::Cluster))
+        self.environment.system.clients().ok_or_else(|| unsupported(Capability::Cluster))
     }
 }
 
 impl HasEnvironment for Player {
-    fn ground(&mut self) -> &mut Environment {
-        &mut self.ground
+    fn environment(&mut self) -> &mut Environment {
+        &mut self.environment
     }
 
     fn resolve(&mut self, who: NodeRef) -> Result<Member, End> {
@@ -277,11 +277,11 @@ impl HasEnvironment for Player {
                     .clone();
                 self.wait(|player| player.agreed_leader(&topic))?
             }
-            NodeRef::Former => self.ground.former.ok_or_else(|| {
+            NodeRef::Former => self.environment.former.ok_or_else(|| {
                 wrong("`former` before any step named the controller", "controller before former")
             })?,
             NodeRef::Client(_) => return Err(wrong(who.to_string(), "a node of a cluster")),
         };
-        Ok(*self.ground.former.insert(node))
+        Ok(*self.environment.former.insert(node))
     }
 }

@@ -13,23 +13,23 @@ use crate::targets::{Builder, Fault, System};
 pub(super) fn play_what_can_be(system: Box<dyn System>, scenario: &Scenario) -> Played {
     let mut lines = scenario.steps.iter();
     let mut last_line = 0;
-    let mut improvised = improvise(system, scenario, &mut |_| {
+    let mut online_run = play_online(system, scenario, &mut |_| {
         let line = lines.next()?;
         last_line = line.line;
         Some(line.step.clone())
     });
-    if let Verdict::Fail(failure) = &mut improvised.played.verdict
+    if let Verdict::Fail(failure) = &mut online_run.played.verdict
         && lines.len() == 0
         && failure.step != IN_THE_END
     {
         failure.line = last_line;
     }
-    improvised.judged()
+    online_run.judged()
 }
 
 /// Plays the steps from `next` until it returns `None` or an invariant fails. Then repairs all faults and
 /// reads back every acknowledged record.
-pub(in crate::play) fn improvise(
+pub(in crate::play) fn play_online(
     system: Box<dyn System>,
     head: &Scenario,
     next: &mut dyn FnMut(&Situation) -> Option<Step>,
@@ -46,7 +46,7 @@ pub(crate) struct Observed<'a> {
     pub(crate) transitions: &'a [String],
 }
 
-/// Like [`improvise`], but on a fresh system built for `head`, and with more state exposed.
+/// Like [`play_online`], but on a fresh system built for `head`, and with more state exposed.
 pub(crate) fn drive(
     head: &Scenario,
     builder: &mut dyn Builder,
@@ -74,7 +74,7 @@ fn run(
         player.close(&line, result)
     });
     let verdict = created.unwrap_or_else(|| player.follow(next, &mut taken));
-    OnlineRun { played: player.ground.played(verdict), taken }
+    OnlineRun { played: player.environment.played(verdict), taken }
 }
 
 impl Player {
@@ -106,7 +106,7 @@ impl Player {
             !taken.iter().any(|step| matches!(step, Step::Wipe { node } if is_voter(node.member())));
         let line = Line::unnumbered(Step::Heal { node: None });
         // Repair everything, whatever was broken and whichever nodes still claim to lead.
-        let ended = caught(|| match chosen.and_then(|_| self.mend()) {
+        let ended = caught(|| match chosen.and_then(|_| self.repair()) {
             Ok(()) => self.in_the_end(must_converge),
             Err(end) => self.ended(&line, end),
         });
@@ -125,7 +125,7 @@ impl Player {
         let Some(why) = topics.iter().find_map(|topic| partitions.lost_by_right(topic)) else {
             return verdict;
         };
-        if let Some(last) = self.ground.scenes.last_mut() {
+        if let Some(last) = self.environment.scenes.last_mut() {
             last.acts.push(Act::PassedOver(format!("no further checks apply: {why}")));
         }
         Verdict::Pass
@@ -133,10 +133,10 @@ impl Player {
 
     fn situation(&self) -> Situation {
         Situation {
-            members: self.ground.members.clone(),
-            down: self.ground.down.clone(),
-            paused: self.ground.paused.clone(),
-            cut: self.ground.cut.clone(),
+            members: self.environment.members.clone(),
+            down: self.environment.down.clone(),
+            paused: self.environment.paused.clone(),
+            cut: self.environment.cut.clone(),
             ..Situation::default()
         }
     }
@@ -146,9 +146,9 @@ impl Player {
     fn take_and_close(&mut self, line: &Line, went: &mut Option<Step>) -> Option<Verdict> {
         let result = self.take(&line.step).map(|taken| match taken {
             StepOutcome::As(step) => *went = Some(step),
-            StepOutcome::Not(because) => self.ground.acts.push(Act::PassedOver(because)),
+            StepOutcome::Not(because) => self.environment.acts.push(Act::PassedOver(because)),
         });
-        let result = result.and_then(|()| Ok(self.ground.system.self_check()?));
+        let result = result.and_then(|()| Ok(self.environment.system.self_check()?));
         self.close(line, result).or_else(|| self.audit_and_close(line))
     }
 
@@ -164,7 +164,7 @@ impl Player {
         if matches!(audited, Ok(false)) {
             return None;
         }
-        self.ground.acts.splice(..0, self.ground.scenes.pop().into_iter().flat_map(|scene| scene.acts));
+        self.environment.acts.splice(..0, self.environment.scenes.pop().into_iter().flat_map(|scene| scene.acts));
         self.close(line, audited.map(drop))
     }
 

@@ -12,23 +12,23 @@ impl Player {
     /// or a value needed for the request is unavailable.
     pub(super) fn ask(&mut self, ask: &ProbeStep) -> Result<(), End> {
         let node = self.resolve(ask.node)?;
-        self.ground.is_up(node)?;
+        self.environment.is_up(node)?;
         self.wait(|player| player.ask_once(node, ask))
     }
 
     pub(super) fn ask_once(&mut self, node: Member, ask: &ProbeStep) -> Result<(), End> {
-        let (question, expected) = match resolve(self.ground.system.as_mut(), &self.ground.members, node, ask)
+        let (question, expected) = match resolve(self.environment.system.as_mut(), &self.environment.members, node, ask)
         {
             Err(End::Fault(fault)) => retried(Err(fault), "", A_NUMBER)?,
             resolved => resolved?,
         };
-        let answer = probes(self.ground.system.as_mut())?.ask(node, &question);
+        let answer = probes(self.environment.system.as_mut())?.ask(node, &question);
         let asked = ProbeExchange {
             node,
             question,
             answer: retried(answer, "no response, ", &expected.to_string())?,
         };
-        self.ground.note_once(Act::Asked(asked.clone()));
+        self.environment.note_once(Act::Asked(asked.clone()));
         if expected.is_met_by(&asked.answer) {
             return Ok(());
         }

@@ -19,10 +19,10 @@ const PAUSES: [u64; 8] = [50, 250, 400, 700, 1100, 500, 500, 500];
 impl Player {
     /// Lets time pass until a node reports a different leader, ISR or ELR, or a message is caught.
     pub(super) fn settle(&mut self) -> Result<(), End> {
-        let running = self.ground.running();
+        let running = self.environment.running();
         let before = (self.reports(&running)?, self.held()?);
         for pause in PAUSES {
-            self.ground.clock()?.pass(Duration::from_millis(pause))?;
+            self.environment.clock()?.pass(Duration::from_millis(pause))?;
             let now = self.reports(&running)?;
             // A node merely catching up with the others does not count as a change.
             if now.iter().any(|view| !before.0.contains(view)) || self.held()? != before.1 {

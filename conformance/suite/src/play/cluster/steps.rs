@@ -16,7 +16,7 @@ type Request<'a> = &'a dyn Fn(&mut dyn Partitions) -> Result<(), Fault>;
 impl Player {
     /// Performs a step.
     pub(super) fn perform(&mut self, step: &Step) -> Result<(), End> {
-        if self.perform_on_ground(step)? || self.perform_on_post(step)? {
+        if self.perform_on_environment(step)? || self.perform_on_messages(step)? {
             if let Step::Hold(post) | Step::Copy(post) = step
                 && !self.watched.contains(post)
             {
@@ -54,7 +54,7 @@ impl Player {
         self.request(&expected, "UNKNOWN_TOPIC_OR_PARTITION", &|cluster| cluster.delete(topic))?;
         self.topics.retain(|known| known.name != topic);
         self.wait(|player| {
-            for node in player.ground.in_touch() {
+            for node in player.environment.in_touch() {
                 let is_gone = player.partitions()?.partition(node, topic)?.is_none();
                 met(is_gone, format!("{node}, which still knows {topic}"), "that it is gone")?;
             }
@@ -67,7 +67,7 @@ impl Player {
         let expected = format!("{} to be created", topic.name);
         self.request(&expected, "TOPIC_ALREADY_EXISTS", &|cluster| cluster.create(topic))?;
         self.topics.push(topic.clone());
-        let running = self.ground.in_touch();
+        let running = self.environment.in_touch();
         let in_sync: Vec<Member> =
             topic.replicas.iter().filter(|node| running.contains(node)).copied().collect();
         self.wait(|player| player.look_at(&topic.name, &PartitionExpectation::Led, None))?;
@@ -167,7 +167,7 @@ impl Player {
         let produced =
             Produced { topic: topic.clone(), to, acks, value: value.clone(), outcome, told: told.clone() };
         let judged = self.history.produced(&produced);
-        self.ground.acts.push(Act::Produced(produced));
+        self.environment.acts.push(Act::Produced(produced));
         judged?;
         Ok((outcome, told))
     }

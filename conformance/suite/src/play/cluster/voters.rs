@@ -35,7 +35,7 @@ impl Player {
         };
         self.wait(|player| {
             let at = player.agreed_controller()?;
-            let system = voters_of(player.ground.system.as_mut())?;
+            let system = voters_of(player.environment.system.as_mut())?;
             let response = if adds { system.add(at, voter) } else { system.remove(at, voter) };
             is_in_doubt |= matches!(response, Err(Fault::InDoubt(_)));
             let is_as_required = match (&response, fate) {
@@ -57,9 +57,9 @@ impl Player {
     }
 
     fn has_voters(&mut self, voters: &[Member]) -> Result<(), End> {
-        for node in self.ground.in_touch() {
+        for node in self.environment.in_touch() {
             let silent = || not_yet(format!("{node}, which cannot describe the quorum"), "its voters");
-            let view = voters_of(self.ground.system.as_mut())?.voters(node)?.ok_or_else(silent)?;
+            let view = voters_of(self.environment.system.as_mut())?.voters(node)?.ok_or_else(silent)?;
             if let Some((found, expected)) = mismatch(node, view, voters) {
                 return Err(not_yet(found, expected));
             }

@@ -63,7 +63,7 @@ impl Player {
                 met(found == *epoch, format!("{node} in epoch {found}"), epoch.to_string())
             }),
             Expectation::NoLeader => self.wait(|player| {
-                let mut nodes = player.ground.running().into_iter();
+                let mut nodes = player.environment.running().into_iter();
                 nodes.try_for_each(|node| {
                     met(player.role(node)? != Role::Leader, format!("{node} leader"), "none")
                 })
@@ -76,7 +76,7 @@ impl Player {
 
     /// Returns a server's reported role. A server that is not serving is unattached.
     fn role(&mut self, node: Member) -> Result<Role, End> {
-        self.ground.is_up(node)?;
+        self.environment.is_up(node)?;
         Ok(self.servers()?.server(node)?.map_or(Role::Unattached, |view| view.role))
     }
 
@@ -94,7 +94,7 @@ impl Player {
             EnsembleExpectation::Waits(client) => self.stands(*client, false),
             EnsembleExpectation::OneLeads => as_expectation(self.one_leads()),
             EnsembleExpectation::NobodyLeads => {
-                self.standings()?.iter().try_for_each(|(client, standing)| {
+                self.statuses()?.iter().try_for_each(|(client, standing)| {
                     met(standing.leads.is_none(), format!("{client}, which leads"), "nobody to lead")
                 })
             }
@@ -105,8 +105,8 @@ impl Player {
             | EnsembleExpectation::Current(_)
             | EnsembleExpectation::Elected(_)
             | EnsembleExpectation::Looking => {
-                self.ground.one_or_in_touch(at).into_iter().try_for_each(|node| {
-                    self.ground.is_up(node)?;
+                self.environment.one_or_in_touch(at).into_iter().try_for_each(|node| {
+                    self.environment.is_up(node)?;
                     let silent = || not_yet(format!("{node}, which does not respond"), prospect.to_string());
                     is_in(node, self.servers()?.zab(node)?.ok_or_else(silent)?, prospect)
                 })
@@ -114,7 +114,7 @@ impl Player {
             EnsembleExpectation::Is { path, .. }
             | EnsembleExpectation::Missing(path)
             | EnsembleExpectation::Children { path, .. } => {
-                let mut nodes = self.ground.one_or_in_touch(at).into_iter();
+                let mut nodes = self.environment.one_or_in_touch(at).into_iter();
                 nodes.try_for_each(|node| is_like(node, path, self.znode(node, path)?.as_ref(), prospect))
             }
         }
@@ -135,13 +135,13 @@ impl Player {
     }
 
     pub(super) fn one_leads(&mut self) -> Polled {
-        Ok(Standings(&self.standings()?).check())
+        Ok(Standings(&self.statuses()?).check())
     }
 
     /// Checks which clients received events from the last step. An unexpected one fails immediately, since
     /// waiting cannot undo it.
     fn woken(&mut self, expected: &[Client]) -> Result<(), End> {
-        let mut woken = self.standings()?;
+        let mut woken = self.statuses()?;
         woken.retain(|client, standing| standing.events > self.candidates[client]);
         let (found, named) =
             (format!("{} woken", names_or(woken.keys(), "nobody")), names_or(expected, "nobody"));
@@ -155,7 +155,7 @@ impl Player {
 
     /// Reads a znode from a server, once the server responds.
     pub(super) fn znode(&mut self, node: Member, path: &str) -> Result<Option<Znode>, End> {
-        self.ground.is_up(node)?;
+        self.environment.is_up(node)?;
         let context = format!("{node}, which does not tell of {path}: ");
         retried(self.servers()?.znode(node, path), &context, "its response")
     }
@@ -166,7 +166,7 @@ impl Player {
     }
 
     pub(super) fn compare_trees(&mut self) -> Polled<BTreeMap<String, Znode>> {
-        let nodes = self.ground.in_touch();
+        let nodes = self.environment.in_touch();
         let Some((&first, others)) = nodes.split_first() else { return Ok(Ok(BTreeMap::new())) };
         let known = self.tree(first)?;
         for &node in others {

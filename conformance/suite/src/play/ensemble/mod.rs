@@ -82,14 +82,14 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
     let verdict = ended.unwrap_or_else(|| {
         let result = player.finish();
         let verdict = player.close(&Line::unnumbered(Step::Settle), result).unwrap_or(Verdict::Pass);
-        player.ground.during("in the end all servers have what was acknowledged", verdict)
+        player.environment.during("in the end all servers have what was acknowledged", verdict)
     });
-    player.ground.played(verdict)
+    player.environment.played(verdict)
 }
 
 /// Plays steps on one ensemble.
 struct Player {
-    ground: Environment,
+    environment: Environment,
     /// Candidate clients, each with the number of events it had received before the last non-expectation
     /// step.
     candidates: BTreeMap<Client, u64>,
@@ -99,12 +99,12 @@ struct Player {
     /// Whether time advances only when the player advances it.
     is_simulated: bool,
     /// With `judge: invariants`, how long a write marked `anyhow` waits.
-    patience: Option<Duration>,
+    write_timeout: Option<Duration>,
 }
 
 impl HasEnvironment for Player {
-    fn ground(&mut self) -> &mut Environment {
-        &mut self.ground
+    fn environment(&mut self) -> &mut Environment {
+        &mut self.environment
     }
 
     fn resolve(&mut self, who: NodeRef) -> Result<Member, End> {
@@ -112,14 +112,14 @@ impl HasEnvironment for Player {
             NodeRef::Node(node) => return Ok(node),
             NodeRef::Leader => self.wait(Self::agreed_leader)?,
             NodeRef::Former => self
-                .ground
+                .environment
                 .former
                 .ok_or_else(|| wrong("`former` before any step named the leader", "leader before former"))?,
             NodeRef::Controller | NodeRef::Client(_) => {
                 return Err(wrong(who.to_string(), "a server of an ensemble"));
             }
         };
-        Ok(*self.ground.former.insert(node))
+        Ok(*self.environment.former.insert(node))
     }
 }
 
@@ -127,13 +127,13 @@ impl Player {
     fn new(mut system: Box<dyn System>, scenario: &Scenario) -> Self {
         let is_simulated = system.clock().is_some_and(|clock| clock.elapsed().is_some());
         Self {
-            ground: Environment::new(system, scenario),
+            environment: Environment::new(system, scenario),
             candidates: BTreeMap::new(),
             history: History::default(),
             epochs: Epochs::new(scenario),
             oracle: Oracle::new(is_simulated && scenario.config.is_empty()),
             is_simulated,
-            patience: None,
+            write_timeout: None,
         }
     }
 
@@ -149,52 +149,52 @@ impl Player {
             }
             self.view().unwrap_or_default()
         });
-        self.ground.scene(&line.step).ensemble = Some(view);
+        self.environment.scene(&line.step).ensemble = Some(view);
         end
     }
 
     fn judge(&mut self, view: &View) -> Result<(), Broken> {
         self.history.look(view)?;
         self.epochs.look(view, self.is_simulated)?;
-        let beliefs = self.ground.system.candidates().and_then(|candidates| candidates.beliefs().ok());
+        let beliefs = self.environment.system.candidates().and_then(|candidates| candidates.beliefs().ok());
         beliefs.map_or(Ok(()), |beliefs| self.history.believed(&beliefs))
     }
 
     fn view(&mut self) -> Result<View, Fault> {
         let mut view = View {
-            down: self.ground.down.clone(),
-            paused: self.ground.paused.clone(),
-            cut: self.ground.cut.clone(),
+            down: self.environment.down.clone(),
+            paused: self.environment.paused.clone(),
+            cut: self.environment.cut.clone(),
             ..View::default()
         };
-        for node in self.ground.running() {
-            if let Some(servers) = self.ground.system.servers() {
+        for node in self.environment.running() {
+            if let Some(servers) = self.environment.system.servers() {
                 view.servers.insert(node, servers.server(node)?);
                 if let Ok(Some(zab)) = servers.zab(node) {
                     view.zab.insert(node, zab);
                 }
             }
         }
-        view.candidates = self.standings()?;
+        view.candidates = self.statuses()?;
         Ok(view)
     }
 
-    fn standings(&mut self) -> Result<BTreeMap<Client, CandidateStatus>, Fault> {
+    fn statuses(&mut self) -> Result<BTreeMap<Client, CandidateStatus>, Fault> {
         let clients: Vec<Client> = self.candidates.keys().copied().collect();
         clients.into_iter().map(|client| Ok((client, self.candidates()?.standing(client)?))).collect()
     }
 
     /// Checks that every server that reaches a majority has all acknowledged writes at the end.
     fn finish(&mut self) -> Result<(), End> {
-        if self.ground.system.servers().is_none() {
+        if self.environment.system.servers().is_none() {
             return Ok(());
         }
         if polled(self.agreed_leader())?.is_err() {
             self.epochs.thaw();
-            self.mend()?;
+            self.repair()?;
         }
         self.wait(Self::agreed_tree)?;
-        let nodes = self.ground.in_touch();
+        let nodes = self.environment.in_touch();
         for path in self.history.paths() {
             for node in &nodes {
                 let znode = self.wait(|player| player.znode(*node, &path))?;
@@ -211,7 +211,7 @@ impl Player {
 
     fn find_leader(&mut self) -> Polled<Member> {
         let mut leader = None;
-        for node in self.ground.in_touch() {
+        for node in self.environment.in_touch() {
             let role = self.servers()?.server(node)?.map(|view| view.role);
             if let Err(violation) = (ServerRole { node, role, leader }).check() {
                 return Ok(Err(violation));
@@ -224,18 +224,18 @@ impl Player {
     // ---- access to the target ----
 
     fn servers(&mut self) -> Result<&mut dyn Servers, Fault> {
-        self.ground.system.servers().ok_or_else(|| unsupported(Capability::Ensemble))
+        self.environment.system.servers().ok_or_else(|| unsupported(Capability::Ensemble))
     }
 
     fn sessions(&mut self) -> Result<&mut dyn Sessions, Fault> {
-        self.ground.system.sessions().ok_or_else(|| unsupported(Capability::Candidates))
+        self.environment.system.sessions().ok_or_else(|| unsupported(Capability::Candidates))
     }
 
     fn candidates(&mut self) -> Result<&mut dyn Candidates, Fault> {
-        self.ground.system.candidates().ok_or_else(|| unsupported(Capability::Candidates))
+        self.environment.system.candidates().ok_or_else(|| unsupported(Capability::Candidates))
     }
 
     fn lines(&mut self) -> Result<&mut dyn Lines, Fault> {
-        self.ground.system.lines().ok_or_else(|| unsupported(Capability::Lines))
+        self.environment.system.lines().ok_or_else(|| unsupported(Capability::Lines))
     }
 }

@@ -30,7 +30,7 @@ pub(super) struct Oracle {
     sessions: BTreeMap<Client, i64>,
     opened: i64,
     /// Whether sessions end only on an explicit step, because time is simulated and there has been no fault.
-    pub(super) is_calm: bool,
+    pub(super) is_fault_free: bool,
 }
 
 fn top(path: &str) -> &str {
@@ -38,9 +38,9 @@ fn top(path: &str) -> &str {
 }
 
 impl Oracle {
-    pub(super) fn new(is_calm: bool) -> Self {
+    pub(super) fn new(is_fault_free: bool) -> Self {
         let unknown = ["zookeeper", "election"].map(str::to_owned).into();
-        Self { trees: vec![Tree::default()], unknown, is_calm, ..Self::default() }
+        Self { trees: vec![Tree::default()], unknown, is_fault_free, ..Self::default() }
     }
 
     /// Notes that a client abandons its session. Its znodes may linger unless the service confirmed the
@@ -48,7 +48,7 @@ impl Oracle {
     pub(super) fn leaves(&mut self, client: Client, is_confirmed: bool) {
         if let Some(session) = self.sessions.remove(&client)
             && is_confirmed
-            && self.is_calm
+            && self.is_fault_free
         {
             self.trees.iter_mut().for_each(|tree| tree.close(session, 0));
         }
@@ -63,7 +63,7 @@ impl Oracle {
     }
 
     fn may_vanish(&self, entry: &Entry) -> bool {
-        entry.owner.is_some() && (!self.is_calm || self.is_orphan(entry))
+        entry.owner.is_some() && (!self.is_fault_free || self.is_orphan(entry))
     }
 
     pub(super) fn changed(

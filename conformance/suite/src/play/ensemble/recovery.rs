@@ -22,11 +22,11 @@ const SIMULATED_FACTOR: u32 = 3;
 impl Schedule {
     pub(super) fn recover(&mut self) -> Result<(), End> {
         self.player.epochs.thaw();
-        self.player.mend()?;
+        self.player.repair()?;
         for client in std::mem::take(&mut self.isolated) {
             self.player.lines()?.heal(client)?;
         }
-        if self.player.ground.system.servers().is_some() {
+        if self.player.environment.system.servers().is_some() {
             let mut attempts = 0;
             self.eventually(|schedule| schedule.commits(&mut attempts))?;
             self.eventually(|Self { player, .. }| match player.compare_trees() {
@@ -43,13 +43,13 @@ impl Schedule {
 
     /// Keeps delivering held messages until `look` succeeds or times out.
     fn eventually(&mut self, mut look: impl FnMut(&mut Self) -> Polled) -> Result<(), End> {
-        let within = self.player.ground.within * if self.player.is_simulated { SIMULATED_FACTOR } else { 1 };
-        let (until, mut pause) = (self.player.ground.now()? + within, self.pace().1);
+        let within = self.player.environment.within * if self.player.is_simulated { SIMULATED_FACTOR } else { 1 };
+        let (until, mut pause) = (self.player.environment.now()? + within, self.pace().1);
         loop {
             for post in self.try_held()? {
                 if self.player.letters()?.held(&post)? > 0 {
                     self.player.letters()?.deliver(&post)?;
-                    remove_one(&mut self.posts, &post);
+                    remove_one(&mut self.selectors, &post);
                 }
             }
             for letter in &self.letters {
@@ -58,11 +58,11 @@ impl Schedule {
                 }
             }
             let Err(broken) = look(self)? else { return Ok(()) };
-            if self.player.ground.now()? >= until {
+            if self.player.environment.now()? >= until {
                 let expected = format!("{}, within {} s", broken.expected, within.as_secs());
                 return Err(Broken { expected, ..broken }.into());
             }
-            self.player.ground.clock()?.pass(pause)?;
+            self.player.environment.clock()?.pass(pause)?;
             pause = (pause * 2).min(LOOK * 10);
         }
     }
@@ -77,8 +77,8 @@ impl Schedule {
         let changes = vec![Change::Create { path, value, ephemeral: false, sequential: false }];
         let write = Changes { client: LAST, changes, fate: ExpectedOutcome::Anyhow };
         self.player.perform(&Step::Client(ClientAction::Change(write)))?;
-        self.player.patience = self.player.patience.map(|patience| REQUEST.min(patience * 2));
-        let Some(Act::Changed(changed)) = self.player.ground.acts.last() else { return Ok(Ok(())) };
+        self.player.write_timeout = self.player.write_timeout.map(|write_timeout| REQUEST.min(write_timeout * 2));
+        let Some(Act::Changed(changed)) = self.player.environment.acts.last() else { return Ok(Ok(())) };
         let zxid = if let Outcome::Acknowledged { zxid } = changed.outcome { Some(zxid) } else { None };
         Ok(NewWrite { zxid, outcome: &changed.outcome, message: &changed.told }.check())
     }

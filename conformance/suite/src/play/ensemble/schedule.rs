@@ -33,7 +33,7 @@ pub(crate) struct Schedule {
     pub(super) isolated: BTreeSet<Client>,
     pub(super) letters: Vec<ClientMessage>,
     /// Messages named by `hold` and not yet released. Some may have been lost with their connection.
-    pub(crate) posts: Vec<MessageSelector>,
+    pub(crate) selectors: Vec<MessageSelector>,
     /// The view after the last step.
     pub(crate) view: View,
     /// The acts of the last step.
@@ -48,7 +48,7 @@ pub(super) fn play(system: Box<dyn System>, scenario: &Scenario) -> Played {
     let mut schedule = Schedule::new(system, scenario, true);
     scenario.steps.iter().for_each(|line| schedule.take(line));
     schedule.finish();
-    OnlineRun { played: schedule.player.ground.played(schedule.verdict), taken: schedule.taken }.judged()
+    OnlineRun { played: schedule.player.environment.played(schedule.verdict), taken: schedule.taken }.judged()
 }
 
 impl Schedule {
@@ -68,17 +68,17 @@ impl Schedule {
             restarted: BTreeSet::new(),
             isolated: BTreeSet::new(),
             letters: Vec::new(),
-            posts: Vec::new(),
+            selectors: Vec::new(),
             view: View::default(),
             acts: Vec::new(),
             transitions: Vec::new(),
             taken: Vec::new(),
             verdict: Verdict::Pass,
         };
-        schedule.player.patience = Some(schedule.pace().0);
+        schedule.player.write_timeout = Some(schedule.pace().0);
         schedule.phase(BEGINNING, |_| Ok(()));
         if schedule.verdict == Verdict::Pass {
-            schedule.player.ground.scenes.clear();
+            schedule.player.environment.scenes.clear();
         }
         schedule
     }
@@ -92,7 +92,7 @@ impl Schedule {
         self.judged(line, |schedule| {
             let step = &line.step;
             if let Some(why) = schedule.obstacle(step) {
-                schedule.player.ground.acts.push(Act::PassedOver(why.to_owned()));
+                schedule.player.environment.acts.push(Act::PassedOver(why.to_owned()));
                 return Ok(());
             }
             schedule.taken.push(step.clone());
@@ -101,7 +101,7 @@ impl Schedule {
                 Err(end) => end.reason_to_skip()?,
                 Ok(()) => return Ok(()),
             };
-            schedule.player.ground.acts.push(Act::PassedOver(why));
+            schedule.player.environment.acts.push(Act::PassedOver(why));
             Ok(())
         });
     }
@@ -117,7 +117,7 @@ impl Schedule {
             return;
         }
         self.judged(&Line { line: 0, step: Step::Heal { node: None } }, act);
-        self.verdict = self.player.ground.during(name, self.verdict.clone());
+        self.verdict = self.player.environment.during(name, self.verdict.clone());
     }
 
     fn judged(&mut self, line: &Line, act: impl FnOnce(&mut Self) -> Result<(), End>) {
@@ -133,15 +133,15 @@ impl Schedule {
         if let Err(end) = result.flatten() {
             self.verdict = verdict(line, end);
         }
-        self.acts = std::mem::take(&mut self.player.ground.acts);
+        self.acts = std::mem::take(&mut self.player.environment.acts);
         if self.records {
-            let scene = self.player.ground.scene(&line.step);
+            let scene = self.player.environment.scene(&line.step);
             (scene.acts, scene.ensemble) = (self.acts.clone(), Some(self.view.clone()));
         }
     }
 
     fn look(&mut self) -> Result<(), End> {
-        if let Some(servers) = self.player.ground.system.servers() {
+        if let Some(servers) = self.player.environment.system.servers() {
             self.transitions.append(&mut servers.transitions());
         }
         self.view = self.player.view()?;
@@ -149,13 +149,13 @@ impl Schedule {
         self.restarted.retain(|node| !view.serves(*node));
         self.restarted.extend(&view.down);
         self.player.judge(view)?;
-        Ok(self.player.ground.system.self_check()?)
+        Ok(self.player.environment.system.self_check()?)
     }
 
     /// Returns the reason to skip a step without trying it, if any.
     fn obstacle(&self, step: &Step) -> Option<&'static str> {
-        let ground = &self.player.ground;
-        let is_down = |who: &NodeRef| who.member().is_some_and(|node| ground.down.contains(&node));
+        let environment = &self.player.environment;
+        let is_down = |who: &NodeRef| who.member().is_some_and(|node| environment.down.contains(&node));
         let is_candidate = |client| self.player.candidates.contains_key(client);
         let is_hindered = |client: &Client| {
             self.isolated.contains(client) || self.letters.iter().any(|letter| letter.client == *client)
@@ -166,15 +166,15 @@ impl Schedule {
             {
                 "the server is down"
             }
-            Step::Start { node: NodeRef::Node(node) } if !ground.down.contains(node) => "the server is up",
-            Step::Resume { node: NodeRef::Node(node) } if !ground.paused.contains(node) => {
+            Step::Start { node: NodeRef::Node(node) } if !environment.down.contains(node) => "the server is up",
+            Step::Resume { node: NodeRef::Node(node) } if !environment.paused.contains(node) => {
                 "the server is not paused"
             }
             Step::Wipe { node } if !node.member().is_some_and(|node| self.observers.contains(&node)) => {
                 "Zab is not safe if a voter loses its disk"
             }
             Step::Drop(MessageSelector { kind: Kind::Flush, .. }) => "a flush is lost only with its machine",
-            Step::Deliver(post) | Step::Drop(post) if !self.posts.contains(post) => {
+            Step::Deliver(post) | Step::Drop(post) if !self.selectors.contains(post) => {
                 "no such message was held"
             }
             Step::Client(ClientAction::Deliver(letter) | ClientAction::Drop(letter))
@@ -195,14 +195,14 @@ impl Schedule {
     }
 
     fn perform(&mut self, step: &Step) -> Result<(), End> {
-        let (patience, pause) = self.pace();
+        let (write_timeout, pause) = self.pace();
         match step {
             // A server never pings itself, so this only lets time pass.
             Step::Expect(Expectation::NotHeld {
                 post: MessageSelector { kind: Kind::Ping, from, to },
                 for_seconds: Some(seconds),
             }) if from == to => {
-                return Ok(self.player.ground.clock()?.pass(Duration::from_secs((*seconds).into()))?);
+                return Ok(self.player.environment.clock()?.pass(Duration::from_secs((*seconds).into()))?);
             }
             Step::Expect(_) => return self.player.perform(step),
             Step::Deliver(post) | Step::Drop(post) => self.await_held(post)?,
@@ -218,14 +218,14 @@ impl Schedule {
                 .map(|to| Transition::of_notice(&super::steps::notice(notification, &to.zab), &to)),
             _ => None,
         };
-        let within = std::mem::replace(&mut self.player.ground.within, patience);
+        let within = std::mem::replace(&mut self.player.environment.within, write_timeout);
         let result = self.player.perform(step);
-        self.player.ground.within = within;
+        self.player.environment.within = within;
         result?;
         self.transitions.extend(transition);
         match step {
-            Step::Hold(post) => self.posts.push(*post),
-            Step::Deliver(post) | Step::Drop(post) => remove_one(&mut self.posts, post),
+            Step::Hold(post) => self.selectors.push(*post),
+            Step::Deliver(post) | Step::Drop(post) => remove_one(&mut self.selectors, post),
             Step::Client(ClientAction::Hold(letter)) => self.letters.push(*letter),
             Step::Client(ClientAction::Deliver(letter) | ClientAction::Drop(letter)) => {
                 remove_one(&mut self.letters, letter)
@@ -246,13 +246,13 @@ impl Schedule {
                 | Step::Kill { node: NodeRef::Client(_) }
                 | Step::Client(ClientAction::Hold(_) | ClientAction::Change(_))
         );
-        if is_instant { Ok(()) } else { Ok(self.player.ground.clock()?.pass(pause)?) }
+        if is_instant { Ok(()) } else { Ok(self.player.environment.clock()?.pass(pause)?) }
     }
 
     fn await_held(&mut self, post: &MessageSelector) -> Result<(), End> {
         let (pause, mut pauses) = (self.pace().1, 0);
         while pauses < PAUSES_MAX && self.player.letters()?.held(post)? == 0 {
-            self.player.ground().clock()?.pass(pause)?;
+            self.player.environment().clock()?.pass(pause)?;
             pauses += 1;
         }
         if pauses > 0 { self.look() } else { Ok(()) }
@@ -268,7 +268,7 @@ impl Schedule {
 
     pub(super) fn try_held(&mut self) -> Result<Vec<MessageSelector>, Fault> {
         let mut held = Vec::new();
-        for post in &self.posts {
+        for post in &self.selectors {
             if !held.contains(post) && self.player.letters()?.held(post)? > 0 {
                 held.push(*post);
             }

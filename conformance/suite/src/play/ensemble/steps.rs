@@ -32,9 +32,9 @@ impl Player {
             return self.expect(expectation);
         }
         self.candidates =
-            self.standings()?.into_iter().map(|(client, standing)| (client, standing.events)).collect();
+            self.statuses()?.into_iter().map(|(client, standing)| (client, standing.events)).collect();
         self.epochs.before(step);
-        self.oracle.is_calm &= matches!(
+        self.oracle.is_fault_free &= matches!(
             step,
             Step::Client(
                 ClientAction::Connect { .. } | ClientAction::Change(_) | ClientAction::Expire { .. }
@@ -58,7 +58,7 @@ impl Player {
             Step::Heal { node: Some(NodeRef::Client(client)) } => Ok(self.lines()?.heal(*client)?),
             Step::ForgeNotification(notification) => self.spread(notification),
             Step::Client(deed) => self.client(deed),
-            step if self.perform_on_ground(step)? || self.perform_on_post(step)? => Ok(()),
+            step if self.perform_on_environment(step)? || self.perform_on_messages(step)? => Ok(()),
             _ => Err(wrong("a step of others", "one of ensembles")),
         }
     }
@@ -66,14 +66,14 @@ impl Player {
     /// Sends a server a forged notification, with numbers relative to its own.
     fn spread(&mut self, notification: &ForgedNotification) -> Result<(), End> {
         let to = notification.to;
-        self.ground.is_up(to)?;
+        self.environment.is_up(to)?;
         let silent = || wrong(format!("{to}, which does not respond"), "a server that takes messages");
         let own = self.servers()?.zab(to)?.ok_or_else(silent)?;
         Ok(self.servers()?.notify(&notice(notification, &own))?)
     }
 
     fn client(&mut self, deed: &ClientAction) -> Result<(), End> {
-        let within = self.ground.within;
+        let within = self.environment.within;
         match deed {
             ClientAction::Connect { client, to } => {
                 let to = to.map(|to| self.resolve(to)).transpose()?;
@@ -86,13 +86,13 @@ impl Player {
                 Ok(self.candidates()?.resign(*client, within)?)
             }
             ClientAction::Expire { client } => {
-                if let Some(candidates) = self.ground.system.candidates() {
+                if let Some(candidates) = self.environment.system.candidates() {
                     self.history.expires(*client, &candidates.beliefs()?);
                 }
                 let expired = self.sessions()?.expire(*client);
                 // Under faults, the session may survive the attempt.
-                self.oracle.is_calm &= expired.is_ok();
-                if self.oracle.is_calm {
+                self.oracle.is_fault_free &= expired.is_ok();
+                if self.oracle.is_fault_free {
                     self.oracle.leaves(*client, true);
                 }
                 Ok(expired?)
@@ -120,7 +120,7 @@ impl Player {
     fn offer(&mut self, client: Client) -> Result<(), End> {
         self.candidates()?.offer(client)?;
         self.candidates.insert(client, 0);
-        if 2 * self.ground.running().len() <= self.ground.members.len() {
+        if 2 * self.environment.running().len() <= self.environment.members.len() {
             return Ok(());
         }
         self.wait(|player| {
@@ -130,7 +130,7 @@ impl Player {
     }
 
     fn holds_any(&mut self, client: Client) -> Result<bool, End> {
-        let Some(lines) = self.ground.system.lines() else { return Ok(false) };
+        let Some(lines) = self.environment.system.lines() else { return Ok(false) };
         for kind in crate::scenario::Call::ALL {
             if lines.is_held(ClientMessage { kind, client })? {
                 return Ok(true);
@@ -144,8 +144,8 @@ impl Player {
     fn change(&mut self, changes: &Changes) -> Result<(), End> {
         let Changes { client, changes, fate } = changes;
         let within = match fate {
-            ExpectedOutcome::Acknowledged if self.patience.is_none() => self.ground.within,
-            ExpectedOutcome::Anyhow => self.patience.unwrap_or(REQUEST),
+            ExpectedOutcome::Acknowledged if self.write_timeout.is_none() => self.environment.within,
+            ExpectedOutcome::Anyhow => self.write_timeout.unwrap_or(REQUEST),
             _ => REQUEST,
         };
         let (outcome, told) = match self.servers()?.change(*client, changes, within) {
@@ -156,7 +156,7 @@ impl Player {
         };
         let changed = Changed { client: *client, changes: changes.clone(), outcome, told: told.clone() };
         let judged = self.history.changed(&changed).and_then(|()| self.oracle.changed(&changed));
-        self.ground.acts.push(Act::Changed(changed));
+        self.environment.acts.push(Act::Changed(changed));
         judged?;
         let is_as_said = match (fate, outcome) {
             (ExpectedOutcome::Anyhow, _)
@@ -169,8 +169,8 @@ impl Player {
         if is_as_said {
             // Wait so that the next step sees what the service has sent by then. In a simulated schedule, the
             // next step should overlap it instead.
-            let overlaps = self.is_simulated && self.patience.is_some();
-            return Ok(self.ground.clock()?.pass(LOOK / if overlaps { 100 } else { 10 })?);
+            let overlaps = self.is_simulated && self.write_timeout.is_some();
+            return Ok(self.environment.clock()?.pass(LOOK / if overlaps { 100 } else { 10 })?);
         }
         let expected = match fate {
             ExpectedOutcome::Refused(Some(name)) => name,

@@ -83,8 +83,8 @@ fn two_candidates_lead_at_once_only_after_the_first_was_expired() {
 
 /// Returns the clause that the oracle finds violated, if these writes have the stated outcomes and the
 /// service ends with the znodes in `end`.
-fn oracle(is_calm: bool, steps: &str, end: &[&str]) -> Option<&'static str> {
-    let mut oracle = Oracle::new(is_calm);
+fn oracle(is_fault_free: bool, steps: &str, end: &[&str]) -> Option<&'static str> {
+    let mut oracle = Oracle::new(is_fault_free);
     for line in parse(&format!("title: t\nensemble: n1\n{steps}")).expect("it parses").steps {
         let Step::Client(ClientAction::Change(Changes { client, changes, fate })) = line.step else {
             oracle.leaves(Client(1), false);

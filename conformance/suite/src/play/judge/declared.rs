@@ -59,7 +59,7 @@ impl StepJudge {
         Transition { node, before, after, .. }: &Transition,
         stamp: &Stamp,
     ) -> Result<(), Violation> {
-        let (kind, from, epoch) = (stamp.post.kind, stamp.post.from, stamp.sender.epoch);
+        let (kind, from, epoch) = (stamp.selector.kind, stamp.selector.from, stamp.sender.epoch);
         let is_pre_vote = stamp.pre_vote;
         let delivery = Delivery { node: *node, before, after, kind, from, epoch, is_pre_vote };
         delivery.check()?;

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::Views;
-use super::steps::post_of;
+use super::steps::selector_of;
 use crate::checks::Violation;
 use crate::checks::kraft::shared_log::SharedLog;
 pub(crate) use crate::checks::kraft::state::{Membership, NodeState};
@@ -30,7 +30,7 @@ pub(crate) use voters::Ledger;
 /// What is known about a message.
 #[derive(Debug, Clone)]
 pub(crate) struct Stamp {
-    pub(crate) post: MessageSelector,
+    pub(crate) selector: MessageSelector,
     /// The sender's state when the message appeared.
     pub(crate) sender: Rc<NodeState>,
     /// Whether it is a pre-vote request or response.
@@ -160,7 +160,7 @@ impl StepJudge {
     /// Whether a message is addressed to the leader of the epoch in which it was sent.
     pub(crate) fn is_to_leader(&self, id: u64) -> bool {
         self.stamp(id).is_some_and(|stamp| {
-            self.leaders.get(&stamp.sender.epoch).is_some_and(|(leader, _)| *leader == stamp.post.to)
+            self.leaders.get(&stamp.sender.epoch).is_some_and(|(leader, _)| *leader == stamp.selector.to)
         })
     }
 
@@ -200,7 +200,7 @@ impl StepJudge {
         let mut verdict = Ok(());
         for (member, view) in views {
             let trigger = match (&arrived, input) {
-                (Some(stamp), _) if stamp.post.to == *member => Trigger::Message(stamp.clone()),
+                (Some(stamp), _) if stamp.selector.to == *member => Trigger::Message(stamp.clone()),
                 (_, Input::Expired(node)) if node == *member => Trigger::Timer,
                 _ => Trigger::Other,
             };
@@ -228,7 +228,7 @@ impl StepJudge {
         let kept = self.stamps.get_mut(&id)?;
         let mut stamp = kept.clone();
         kept.duplicate = true;
-        let MessageSelector { kind, from, to } = stamp.post;
+        let MessageSelector { kind, from, to } = stamp.selector;
         let place = |state: &NodeState| (state.epoch, state.role, state.log_end());
         stamp.late = place(self.state(from)?) != place(&stamp.sender);
         let node = self.nodes.get_mut(&to)?;
@@ -337,9 +337,9 @@ impl StepJudge {
         let follows = envelope.kind == Kind::Position && self.matches_leader(envelope.from, envelope.to);
         let Some(node) = self.nodes.get_mut(&envelope.from) else { return };
         let Some(sender) = node.states.last().cloned() else { return };
-        let post = post_of(envelope);
+        let selector = selector_of(envelope);
         // An adapter may give the copy of a duplicated message a new id.
-        if let Some(original) = arrived.filter(|arrived| arrived.post == post && post.kind != Kind::Flush) {
+        if let Some(original) = arrived.filter(|arrived| arrived.selector == selector && selector.kind != Kind::Flush) {
             self.stamps.insert(envelope.id, Stamp { duplicate: true, ..original.clone() });
             return;
         }
@@ -349,19 +349,19 @@ impl StepJudge {
             && self.can.contains(&Capability::Pull)
             && node.states.iter().nth_back(1).is_some_and(differs);
         let acknowledges = node.wiped.is_none() && !joined;
-        match post.kind {
+        match selector.kind {
             Kind::Flush => node.flushing = true,
-            Kind::VoteAnswer if sender.voted == Some(post.to) => node.vote = Some((sender.epoch, post.to)),
+            Kind::VoteAnswer if sender.voted == Some(selector.to) => node.vote = Some((sender.epoch, selector.to)),
             Kind::Position if acknowledges && follows => {
                 node.acknowledged = Some(Rc::clone(&sender));
             }
             _ => {}
         }
-        let pre_vote = match post.kind {
+        let pre_vote = match selector.kind {
             Kind::Vote => sender.prospective,
             Kind::VoteAnswer => arrived.is_some_and(|request| request.pre_vote),
             _ => false,
         };
-        self.stamps.insert(envelope.id, Stamp { post, sender, pre_vote, duplicate: false, late: false });
+        self.stamps.insert(envelope.id, Stamp { selector, sender, pre_vote, duplicate: false, late: false });
     }
 }

@@ -28,12 +28,12 @@ impl StepJudge {
     /// A lease lets a node ignore candidates, but never a leader. With deferred flushes, a message may be
     /// older than its stamp.
     fn later_epoch(&self, Transition { node, trigger, after, .. }: &Transition) -> Result<(), Violation> {
-        let Trigger::Message(Stamp { post, sender, .. }) = trigger else { return Ok(()) };
+        let Trigger::Message(Stamp { selector, sender, .. }) = trigger else { return Ok(()) };
         let applies = self.can(Capability::Push) && !self.can(Capability::Flushes) && !self.is_wiped(*node);
-        if !(applies && post.kind == Kind::Records && sender.role == Role::Leader) {
+        if !(applies && selector.kind == Kind::Records && sender.role == Role::Leader) {
             return Ok(());
         }
-        let (from, received, epoch) = (post.from, sender.epoch, after.epoch);
+        let (from, received, epoch) = (selector.from, sender.epoch, after.epoch);
         ReceivedEpoch {
             event: &format_args!(
                 "{node} in epoch {epoch} after records from {from}, the leader of epoch {received}"
@@ -152,7 +152,7 @@ impl StepJudge {
             return Ok(());
         }
         let sent_in = match trigger {
-            Trigger::Message(stamp) if stamp.post.kind == Kind::Records => Some(stamp.sender.epoch),
+            Trigger::Message(stamp) if stamp.selector.kind == Kind::Records => Some(stamp.sender.epoch),
             _ => None,
         };
         let is_restart = matches!(trigger, Trigger::Restart);

@@ -21,7 +21,7 @@ impl Player {
 
     /// Retries at the leader until all nodes have these voters.
     pub(super) fn reconfigure(&mut self, voters: &[Member]) -> Result<(), End> {
-        let all = self.ground.members.clone();
+        let all = self.environment.members.clone();
         if self.majority().as_ref() != Some(&all) {
             let found = "a node that is down, paused or cut off".to_owned();
             return Err(wrong(found, "all nodes running and connected, or `reconfigure … at NODE`"));
@@ -46,13 +46,13 @@ impl Player {
 
     /// Makes all nodes voters again.
     pub(super) fn restore_voters(&mut self) -> Result<(), End> {
-        let all = self.ground.members.clone();
+        let all = self.environment.members.clone();
         if self.voters.as_ref() == Some(&all) { Ok(()) } else { self.reconfigure(&all) }
     }
 
     /// Describes a node whose voters differ from `voters`, if there is one.
     fn other_voters(&mut self, voters: &[Member]) -> Result<Option<String>, End> {
-        for node in self.ground.members.clone() {
+        for node in self.environment.members.clone() {
             match answered(self.live()?.members(node))?.flatten() {
                 Some(found) if BTreeSet::from_iter(&found) == BTreeSet::from_iter(voters) => {}
                 Some(found) => return Ok(Some(format!("{node} with the voters {}", names(&found)))),
@@ -90,7 +90,7 @@ impl Player {
 
     pub(super) fn running_node(&mut self, who: NodeRef) -> Result<Member, End> {
         let node = self.resolve(who)?;
-        if !self.ground.running().contains(&node) {
+        if !self.environment.running().contains(&node) {
             return Err(wrong(format!("{node} down or paused"), "a node that runs"));
         }
         Ok(node)

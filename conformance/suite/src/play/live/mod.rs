@@ -35,7 +35,7 @@ const LOOK: Duration = Duration::from_millis(25);
 /// Timeout for a call that should succeed. After a proposal times out, the next one waits twice as long.
 const CALL: Duration = Duration::from_secs(1);
 /// Timeout for a call to a node without a majority.
-const HOPELESS_CALL: Duration = Duration::from_millis(100);
+const MINORITY_CALL_TIMEOUT: Duration = Duration::from_millis(100);
 /// Timeout for a proposal that should still be in flight during the next step.
 const BRIEF_CALL: Duration = Duration::from_millis(1);
 /// Default time that the group has to make progress. A scenario can override it.
@@ -53,12 +53,12 @@ pub(super) fn play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) ->
         taken.map(drop)
     });
     let ended = taken.and_then(|()| player.finish().inspect_err(|_| player.scene(AT_THE_END)));
-    player.ground.played(ended.err().unwrap_or(Verdict::Pass))
+    player.environment.played(ended.err().unwrap_or(Verdict::Pass))
 }
 
 /// One run.
 pub(crate) struct Player {
-    ground: Environment,
+    environment: Environment,
     judge: Judge,
     reads: bool,
     capabilities: BTreeSet<Capability>,
@@ -77,12 +77,12 @@ pub(crate) struct Player {
 impl Player {
     /// Builds the group and waits until it is working.
     pub(crate) fn open(head: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Self, Verdict> {
-        let mut ground = Environment::new(open(head, builder, seed)?, head);
+        let mut environment = Environment::new(open(head, builder, seed)?, head);
         if head.within_seconds.is_none() {
-            ground.within = WITHIN;
+            environment.within = WITHIN;
         }
         let mut player = Self {
-            ground,
+            environment,
             judge: head.judge,
             reads: builder.capabilities().contains(&Capability::LinearizableReads),
             capabilities: builder.capabilities(),
@@ -103,7 +103,7 @@ impl Player {
         match taken.map_err(|panic| verdict(line, panic))? {
             Ok(()) => Ok(true),
             Err(End::Wrong { found, expected }) if self.judge == Judge::Invariants => {
-                self.ground.acts.push(Act::PassedOver(format!("found {found}, expected {expected}")));
+                self.environment.acts.push(Act::PassedOver(format!("found {found}, expected {expected}")));
                 Ok(false)
             }
             Err(end) => Err(verdict(line, end)),
@@ -112,7 +112,7 @@ impl Player {
 
     /// Repairs all faults, after which every node must catch up.
     pub(crate) fn finish(&mut self) -> Result<(), Verdict> {
-        let checks = [Self::mend, Self::restore_voters, Self::settle, Self::demand_reads, Self::check_steady];
+        let checks = [Self::repair, Self::restore_voters, Self::settle, Self::demand_reads, Self::check_steady];
         caught(|| checks.iter().try_for_each(|check| check(self))).flatten().map_err(at_the_end)
     }
 
@@ -129,16 +129,16 @@ impl Player {
     }
 
     pub(crate) fn down(&self) -> &BTreeSet<Member> {
-        &self.ground.down
+        &self.environment.down
     }
 
     pub(crate) fn paused(&self) -> &BTreeSet<Member> {
-        &self.ground.paused
+        &self.environment.paused
     }
 
     /// The node that claimed to lead the latest term at the last poll.
     pub(crate) fn leader(&self) -> Option<Member> {
-        self.leader_among(&self.ground.members, 0)
+        self.leader_among(&self.environment.members, 0)
     }
 
     /// Summarizes the state for the search, without node ids: faults, leaders, lagging nodes and elections so
@@ -147,9 +147,9 @@ impl Player {
         let longest = self.statuses.values().map(|status| status.applied.len()).max();
         let count = |is: &dyn Fn(&Status) -> bool| self.statuses.values().filter(|status| is(status)).count();
         [
-            self.ground.down.len(),
-            self.ground.paused.len(),
-            self.ground.cut.len(),
+            self.environment.down.len(),
+            self.environment.paused.len(),
+            self.environment.cut.len(),
             count(&|status| status.leads),
             count(&|status| Some(status.applied.len()) < longest),
             self.history.terms_led().min(4),
@@ -167,8 +167,8 @@ impl Player {
             committed: status.applied.len() as u64,
         };
         let views =
-            self.ground.members.iter().map(|node| (*node, self.statuses.get(node).map(view))).collect();
-        self.ground.scene(step).views = views;
+            self.environment.members.iter().map(|node| (*node, self.statuses.get(node).map(view))).collect();
+        self.environment.scene(step).views = views;
     }
 
     fn perform(&mut self, step: &Step) -> Result<(), End> {
@@ -177,7 +177,7 @@ impl Player {
             Step::Settle => self.settle(),
             Step::Campaign { node, .. } => self.campaign(*node),
             Step::Live(step) => self.perform_live(step),
-            _ if self.perform_on_ground(step)? => Ok(()),
+            _ if self.perform_on_environment(step)? => Ok(()),
             _ => Err(wrong(format!("\"{step}\""), "a step for live libraries")),
         }
     }
@@ -190,7 +190,7 @@ impl Player {
             LiveStep::Pass { ms } => self.pass(Duration::from_millis((*ms).into())),
             LiveStep::Read { at } => {
                 let node = self.resolve(*at)?;
-                if self.ground.down.contains(&node) || self.ground.paused.contains(&node) {
+                if self.environment.down.contains(&node) || self.environment.paused.contains(&node) {
                     return Err(wrong(format!("{node} down or paused"), "a running node"));
                 }
                 self.read_once(node, LOOK)
@@ -200,12 +200,12 @@ impl Player {
     }
 
     fn live(&mut self) -> Result<&mut dyn Live, Fault> {
-        self.ground.system.live().ok_or_else(|| Fault::Unsupported(format!("no {}", Capability::Live)))
+        self.environment.system.live().ok_or_else(|| Fault::Unsupported(format!("no {}", Capability::Live)))
     }
 
     fn look(&mut self) -> Result<(), End> {
-        let running = self.ground.running();
-        for node in self.ground.members.clone() {
+        let running = self.environment.running();
+        for node in self.environment.members.clone() {
             let status =
                 if running.contains(&node) { answered(self.live()?.status(node))?.flatten() } else { None };
             let judged = self.history.look(node, status.as_ref(), self.now);
@@ -219,14 +219,14 @@ impl Player {
     }
 
     fn pass(&mut self, time: Duration) -> Result<(), End> {
-        self.ground.clock()?.pass(time)?;
+        self.environment.clock()?.pass(time)?;
         self.now += time;
         self.look()
     }
 
     /// Returns the running nodes that must make progress, if any.
     pub(crate) fn majority(&self) -> Option<Vec<Member>> {
-        let (running, cut) = (self.ground.running(), &self.ground.cut);
+        let (running, cut) = (self.environment.running(), &self.environment.cut);
         let cuts = |one: Member, other: Member| {
             usize::from(cut.contains(&(one, other))) + usize::from(cut.contains(&(other, one)))
         };
@@ -240,7 +240,7 @@ impl Player {
                 Some(voters) => {
                     2 * voters.iter().filter(|voter| inside.contains(voter)).count() > voters.len()
                 }
-                None => inside.len() == self.ground.members.len(),
+                None => inside.len() == self.environment.members.len(),
             };
             (is_quorum && all(&inside, 0) && all(&outside, 2)).then_some(inside)
         })
@@ -263,15 +263,15 @@ impl Player {
                 let role = if *leads { "leading" } else { "not leading" };
                 format!("{node} {role}{} with {}", prefixed(" in term ", term), shown(applied))
             }
-            None if self.ground.down.contains(node) => format!("{node} down"),
+            None if self.environment.down.contains(node) => format!("{node} down"),
             None => format!("{node} without a status"),
         };
-        join(self.ground.members.iter().map(state), "; ")
+        join(self.environment.members.iter().map(state), "; ")
     }
 
     /// Observes that something has not happened yet. That fails once the time limit has passed.
     fn still_awaits(&self, awaited: Awaited<'_>, since: Duration) -> Result<(), End> {
-        let (waited, within, last_error) = (self.now - since, self.ground.within, self.last_error.as_deref());
+        let (waited, within, last_error) = (self.now - since, self.environment.within, self.last_error.as_deref());
         Ok(Wait { awaited, waited, within, nodes: &|| self.states(), last_error }.check()?)
     }
 
@@ -332,9 +332,9 @@ impl Player {
         };
         let node = self.running_node(who)?;
         let within = match fate {
-            ExpectedOutcome::Acknowledged => self.ground.within,
+            ExpectedOutcome::Acknowledged => self.environment.within,
             ExpectedOutcome::Anyhow if majority.is_some_and(|nodes| nodes.contains(&node)) => BRIEF_CALL,
-            ExpectedOutcome::Anyhow => HOPELESS_CALL,
+            ExpectedOutcome::Anyhow => MINORITY_CALL_TIMEOUT,
             ExpectedOutcome::Fails | ExpectedOutcome::Refused(_) => CALL / 2,
         };
         for name in values {
@@ -357,10 +357,10 @@ impl Player {
         if !self.reads {
             return Ok(());
         }
-        let (mut nodes, majority) = (self.ground.running(), self.majority().unwrap_or_default());
+        let (mut nodes, majority) = (self.environment.running(), self.majority().unwrap_or_default());
         nodes.sort_by_key(|node| majority.contains(node));
         for node in nodes {
-            self.read_once(node, HOPELESS_CALL)?;
+            self.read_once(node, MINORITY_CALL_TIMEOUT)?;
         }
         Ok(())
     }
@@ -395,7 +395,7 @@ impl Player {
     fn await_leader(&mut self) -> Result<Member, End> {
         self.look()?;
         let Some(nodes) = self.majority() else {
-            let leader = self.leader_among(&self.ground.members, 0);
+            let leader = self.leader_among(&self.environment.members, 0);
             return leader.ok_or_else(|| wrong("no leader and no connected majority", "a leader"));
         };
         let since = self.now;
@@ -410,8 +410,8 @@ impl Player {
 }
 
 impl HasEnvironment for Player {
-    fn ground(&mut self) -> &mut Environment {
-        &mut self.ground
+    fn environment(&mut self) -> &mut Environment {
+        &mut self.environment
     }
 
     fn resolve(&mut self, who: NodeRef) -> Result<Member, End> {
@@ -419,9 +419,9 @@ impl HasEnvironment for Player {
             NodeRef::Node(node) => Ok(node),
             NodeRef::Leader => {
                 let leader = self.await_leader()?;
-                Ok(*self.ground.former.insert(leader))
+                Ok(*self.environment.former.insert(leader))
             }
-            _ => self.ground.former.ok_or_else(|| {
+            _ => self.environment.former.ok_or_else(|| {
                 wrong(format!("{who} before any leader"), "a step that names the leader first")
             }),
         }

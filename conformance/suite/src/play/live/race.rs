@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::{BRIEF_CALL, HOPELESS_CALL, LOOK, Player, answered};
+use super::{BRIEF_CALL, MINORITY_CALL_TIMEOUT, LOOK, Player, answered};
 use crate::play::End;
 use crate::scenario::Member;
 
@@ -19,11 +19,11 @@ impl Player {
             let new = self.leaders().into_iter().filter(|leader| !before.contains(leader));
             let Some((_, node)) = new.max() else { continue };
             self.read_once(node, BRIEF_CALL)?;
-            if self.attempt(node, "r", HOPELESS_CALL)?.is_some() {
+            if self.attempt(node, "r", MINORITY_CALL_TIMEOUT)?.is_some() {
                 return self.leaders().into_iter().try_for_each(|(_, node)| self.read_once(node, LOOK));
             }
             if self.is_simulated {
-                self.now += HOPELESS_CALL;
+                self.now += MINORITY_CALL_TIMEOUT;
             }
         }
         Ok(())

@@ -23,11 +23,11 @@ impl Player {
         if !(self.reads && self.is_simulated) {
             return Ok(());
         }
-        let tries = self.ground.within.as_secs().max(1);
+        let tries = self.environment.within.as_secs().max(1);
         let mut refused_seconds = 0;
         loop {
             let mut outcomes = Vec::new();
-            for node in self.ground.members.clone() {
+            for node in self.environment.members.clone() {
                 outcomes.push((node, self.read_at(node, tries)?));
             }
             let all_refuse = outcomes.iter().all(|(_, outcome)| matches!(outcome, Err(Fault::Refused(_))));

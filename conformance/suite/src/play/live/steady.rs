@@ -29,7 +29,7 @@ impl Player {
         }
         let timing = self.await_steady()?;
         for check in [Self::keeps_leader, Self::shields_leader, Self::hands_over, Self::steps_down] {
-            self.mend()?;
+            self.repair()?;
             self.settle()?;
             let stable = self.stable_leader()?;
             check(self, &stable, &timing)?;
@@ -55,7 +55,7 @@ impl Player {
             let found = format!("no term in the status of {leader}");
             return Err(crate::play::steps::wrong(found, "one, since the adapter declares steady"));
         };
-        let mut followers = self.ground.members.clone();
+        let mut followers = self.environment.members.clone();
         followers.retain(|node| *node != leader);
         let turn = term as usize % followers.len().max(1);
         followers.rotate_left(turn);
@@ -87,9 +87,9 @@ impl Player {
     /// isolated node must time out.
     fn keeps_leader(&mut self, stable: &StableLeader, timing: &Timing) -> Result<(), End> {
         self.outlasts(stable, timing, Cut::Nothing)?;
-        let (near, far) = stable.followers.split_at(self.ground.members.len() / 2);
+        let (near, far) = stable.followers.split_at(self.environment.members.len() / 2);
         let Some(absent) = far.first() else { return Ok(()) };
-        self.ground.separate(far, &[near, &[stable.leader]].concat())?;
+        self.environment.separate(far, &[near, &[stable.leader]].concat())?;
         if self.capabilities.contains(&Capability::LeaderTransfer) {
             answered(self.live()?.transfer(stable.leader, *absent))?;
         }
@@ -100,7 +100,7 @@ impl Player {
     /// A follower with a complete log is cut off from the leader and asks the others for votes.
     fn shields_leader(&mut self, stable: &StableLeader, timing: &Timing) -> Result<(), End> {
         let ([rival, _, ..], true) = (&stable.followers[..], timing.sticky) else { return Ok(()) };
-        self.ground.separate(&[stable.leader], &[*rival])?;
+        self.environment.separate(&[stable.leader], &[*rival])?;
         self.outlasts(stable, timing, Cut::LinkTo(*rival))
     }
 
@@ -110,13 +110,13 @@ impl Player {
         let transfers = self.capabilities.contains(&Capability::LeaderTransfer);
         let (Some(&successor), true) = (stable.followers.first(), transfers) else { return Ok(()) };
         let bystander = stable.followers.get(1).copied();
-        bystander.map_or(Ok(()), |node| self.ground.cut(successor, node))?;
+        bystander.map_or(Ok(()), |node| self.environment.cut(successor, node))?;
         self.live()?.transfer(stable.leader, successor)?;
         let limit = 2 * timing.election_timeout();
         self.wait_until(timing.heartbeat(), limit, |player| player.leads(successor))?;
         self.observe(|group| Transfer { from: stable.leader, to: successor, limit, group }.check())?;
         let (Some(bystander), term) = (bystander, self.term(successor)) else { return Ok(()) };
-        self.mend()?;
+        self.repair()?;
         self.pass(2 * timing.heartbeat())?;
         self.observe(|group| Reconnected { node: bystander, leader: successor, term, group }.check())
     }
@@ -124,9 +124,9 @@ impl Player {
     /// Leaves the leader one follower short of a majority. If it need not step down, it is sent a read once
     /// the others have moved on.
     fn steps_down(&mut self, stable: &StableLeader, timing: &Timing) -> Result<(), End> {
-        let Some(kept) = (self.ground.members.len() / 2).checked_sub(1) else { return Ok(()) };
+        let Some(kept) = (self.environment.members.len() / 2).checked_sub(1) else { return Ok(()) };
         let (near, far) = stable.followers.split_at(kept);
-        self.ground.separate(far, &[near, &[stable.leader]].concat())?;
+        self.environment.separate(far, &[near, &[stable.leader]].concat())?;
         if !timing.check_quorum {
             return self.settle();
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use highwater_model::trace::{LaneView, Mark};
 
-use super::cluster::fates;
+use super::cluster::fault_events;
 use super::{Draft, bracketed, lane_of, lane_view, note};
 use crate::play::ensemble::{Outcome, View};
 use crate::play::{Act, Played};
@@ -47,7 +47,7 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Draft> {
         // If the ensemble could no longer be observed, reuse the previous view.
         let after = scene.ensemble.clone().unwrap_or_else(|| before.clone());
         let states = |view: &View| (view.down.clone(), view.paused.clone(), view.cut.clone());
-        let mut events = fates(members, step, &states(&before), &states(&after));
+        let mut events = fault_events(members, step, &states(&before), &states(&after));
         for act in &scene.acts {
             if let Act::Changed(changed) = act {
                 let is_done = matches!(changed.outcome, Outcome::Acknowledged { .. });

@@ -26,7 +26,7 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Draft> {
     for (scene, line) in played.scenes.iter().zip(scenario.steps.iter().chain([&end])) {
         // If the quorum could no longer be observed, reuse the previous views.
         let after = if scene.views.is_empty() { before.clone() } else { scene.views.clone() };
-        let mut events = deeds(members, &line.step);
+        let mut events = step_events(members, &line.step);
         events.extend(messages(members, &scene.acts));
         for (lane, member) in members.iter().enumerate() {
             let seen = |views: &BTreeMap<Member, Option<NodeView>>| views.get(member).cloned().flatten();
@@ -45,17 +45,17 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Draft> {
 }
 
 /// Returns events for what the step itself does to a node.
-fn deeds(members: &[Member], step: &Does) -> Vec<Event> {
+fn step_events(members: &[Member], step: &Does) -> Vec<Event> {
     if let Does::Heal { node: None } = step {
         return (0..members.len()).map(|lane| note(lane, Mark::Plain, "is reached again")).collect();
     }
     let event =
-        deed(step).and_then(|(who, mark, text)| Some(note(lane_of(members, who.member()?), mark, text)));
+        node_change(step).and_then(|(who, mark, text)| Some(note(lane_of(members, who.member()?), mark, text)));
     event.into_iter().collect()
 }
 
 /// Returns the one node that a step acts on, and what it does to it.
-fn deed(step: &Does) -> Option<(NodeRef, Mark, String)> {
+fn node_change(step: &Does) -> Option<(NodeRef, Mark, String)> {
     Some(match step {
         Does::Kill { node } => (*node, Mark::Crash, "is killed".to_owned()),
         Does::Crash { node } => (*node, Mark::Crash, "crashes, and loses what it has not flushed".to_owned()),

@@ -245,7 +245,7 @@ fn new_topic<'a>(
 impl Step {
     /// The nodes that the step names explicitly.
     pub fn members(&self) -> Vec<Member> {
-        if let Some(post) = self.post() {
+        if let Some(post) = self.selector() {
             return vec![post.from, post.to];
         }
         match self {
@@ -306,7 +306,7 @@ impl Step {
     }
 
     /// The message that the step refers to, if any.
-    fn post(&self) -> Option<&MessageSelector> {
+    fn selector(&self) -> Option<&MessageSelector> {
         match self {
             Self::Deliver(post)
             | Self::Bring(post)
@@ -357,7 +357,7 @@ impl Step {
     }
 
     fn is_of_clusters(&self) -> bool {
-        if let Some(post) = self.post() {
+        if let Some(post) = self.selector() {
             return !post.kind.is_of(ScenarioKind::Quorum) || matches!(self, Self::Expect(_));
         }
         self.topic().is_some()
@@ -376,7 +376,7 @@ impl Step {
     }
 
     fn is_of_quorums(&self) -> bool {
-        if let Some(post) = self.post() {
+        if let Some(post) = self.selector() {
             return !post.kind.is_of_clusters() || matches!(self, Self::Bring(_));
         }
         match self {

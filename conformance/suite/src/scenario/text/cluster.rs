@@ -1,7 +1,7 @@
 //! Parsing of cluster steps.
 
 use super::super::{ScenarioKind, Expectation, OfTopic, PartitionExpectation, Produce, Step, NodeRef};
-use super::words::{FATES, Words};
+use super::words::{OUTCOME_KEYWORDS, Words};
 use crate::scenario::{Acks, Election, Topic};
 
 pub(super) const SWITCH: [(&str, bool); 2] = [("on", true), ("off", false)];
@@ -43,7 +43,7 @@ pub(super) fn produce(words: &mut Words<'_>) -> Result<Produce, String> {
         Some("1") => Acks::Leader,
         Some(other) => return Err(format!("found acks {other}, expected 0, 1 or all")),
     };
-    let (values, fate) = words.records(&FATES)?;
+    let (values, fate) = words.records(&OUTCOME_KEYWORDS)?;
     Ok(Produce { topic, to, acks, values, fate })
 }
 
@@ -77,13 +77,13 @@ pub(super) fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> 
         return Ok(Expectation::Controller { node, not });
     }
     if words.flag("held") {
-        return super::steps::post(words, ScenarioKind::Cluster).map(Expectation::Held);
+        return super::steps::selector(words, ScenarioKind::Cluster).map(Expectation::Held);
     }
     if words.flag("not") {
         return not_held(words, ScenarioKind::Cluster);
     }
     let topic = words.word("controller, held, not held or a topic name")?.to_owned();
-    let sight = sight(words)?;
+    let sight = partition_expectation(words)?;
     let at = words.flag("at").then(|| words.node()).transpose()?;
     Ok(Expectation::Topic(OfTopic { topic, sight, at, for_seconds: how_long(words)? }))
 }
@@ -91,7 +91,7 @@ pub(super) fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> 
 /// The rest of `not held KIND NODE -> NODE [for Ns]`.
 pub(super) fn not_held(words: &mut Words<'_>, about: ScenarioKind) -> Result<Expectation, String> {
     words.exactly("held")?;
-    Ok(Expectation::NotHeld { post: super::steps::post(words, about)?, for_seconds: how_long(words)? })
+    Ok(Expectation::NotHeld { post: super::steps::selector(words, about)?, for_seconds: how_long(words)? })
 }
 
 /// `[for Ns]`.
@@ -99,7 +99,7 @@ pub(super) fn how_long(words: &mut Words<'_>) -> Result<Option<u32>, String> {
     words.flag("for").then(|| seconds(words.word("a duration")?)).transpose()
 }
 
-fn sight(words: &mut Words<'_>) -> Result<PartitionExpectation, String> {
+fn partition_expectation(words: &mut Words<'_>) -> Result<PartitionExpectation, String> {
     const ENDS: [&str; 2] = ["at", "for"];
     Ok(match words.word("a condition on the topic")? {
         "leader" if words.flag("not") => PartitionExpectation::LeaderNot(words.who()?),

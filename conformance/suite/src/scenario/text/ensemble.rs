@@ -7,7 +7,7 @@ use super::super::{
     ForgedNotification, Kind, OfEnsemble, State, Step,
 };
 use super::cluster;
-use super::words::{FATES, Words};
+use super::words::{OUTCOME_KEYWORDS, Words};
 use super::write::duration;
 use crate::wording::{join, prefixed, when};
 
@@ -29,7 +29,7 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, St
             ClientAction::Change(Changes {
                 client,
                 changes: vec![change(verb, words)?],
-                fate: words.fate(&FATES),
+                fate: words.expected_outcome(&OUTCOME_KEYWORDS),
             })
         }
         "multi" => {
@@ -38,10 +38,10 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, St
             while changes.is_empty() || words.flag(AND) {
                 changes.push(change(words.word("create, set, delete or check")?, words)?);
             }
-            ClientAction::Change(Changes { client, changes, fate: words.fate(&FATES) })
+            ClientAction::Change(Changes { client, changes, fate: words.expected_outcome(&OUTCOME_KEYWORDS) })
         }
         // Messages between servers are parsed as in a cluster.
-        "hold" | "deliver" | "drop" if is_post(words) => return Ok(None),
+        "hold" | "deliver" | "drop" if is_server_message(words) => return Ok(None),
         "hold" => ClientAction::Hold(letter(words)?),
         "deliver" => ClientAction::Deliver(letter(words)?),
         "drop" => ClientAction::Drop(letter(words)?),
@@ -117,7 +117,7 @@ fn notification(words: &mut Words<'_>) -> Result<ForgedNotification, String> {
 }
 
 /// Whether the next word is the kind of a message between servers.
-fn is_post(words: &Words<'_>) -> bool {
+fn is_server_message(words: &Words<'_>) -> bool {
     let kinds = Kind::ALL.into_iter().filter(|kind| kind.is_of(ScenarioKind::Ensemble));
     words.peek().is_some_and(|word| kinds.into_iter().any(|kind| kind.word() == word))
 }
@@ -127,9 +127,9 @@ fn letter(words: &mut Words<'_>) -> Result<ClientMessage, String> {
     let word = words.word("a message kind")?;
     let kind = Call::ALL.into_iter().find(|kind| kind.word() == word).ok_or_else(|| {
         let calls = join(Call::ALL.map(Call::word), ", ");
-        let posts =
+        let selectors =
             join(Kind::ALL.into_iter().filter(|kind| kind.is_of(ScenarioKind::Ensemble)).map(Kind::word), ", ");
-        format!("found {word:?}, expected a client message kind: {calls}, or a server message kind: {posts}")
+        format!("found {word:?}, expected a client message kind: {calls}, or a server message kind: {selectors}")
     })?;
     Ok(ClientMessage { kind, client: words.client()? })
 }
@@ -152,7 +152,7 @@ fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {
         "one" => words.exactly("leads").map(|()| EnsembleExpectation::OneLeads)?,
         "nobody" => words.exactly("leads").map(|()| EnsembleExpectation::NobodyLeads)?,
         "not" => return cluster::not_held(words, ScenarioKind::Ensemble),
-        "held" if is_post(words) => return super::steps::post(words, ScenarioKind::Ensemble).map(Expectation::Held),
+        "held" if is_server_message(words) => return super::steps::selector(words, ScenarioKind::Ensemble).map(Expectation::Held),
         "held" => EnsembleExpectation::Held(letter(words)?),
         "accepted-epoch" => EnsembleExpectation::Accepted(words.number("an epoch number")?),
         "current-epoch" => EnsembleExpectation::Current(words.number("an epoch number")?),

@@ -10,7 +10,7 @@ use super::super::{
     PartitionExpectation, Scenario, Step, Usage,
 };
 use super::check::{StepError, each_step};
-use super::words::FATES;
+use super::words::OUTCOME_KEYWORDS;
 
 /// The keywords that may follow the values of a write, and words that people use for them.
 const KEYWORDS: [&str; 8] =
@@ -61,7 +61,7 @@ pub(super) fn no_keyword_written(step: &Step) -> Result<(), String> {
     let is_needed = values.len() == 1 && created(step).next().is_none();
     let is_keyword = |value: &&String| {
         if is_needed {
-            return FATES.contains(&value.as_str());
+            return OUTCOME_KEYWORDS.contains(&value.as_str());
         }
         let lower = value.to_lowercase();
         let word = lower.split(['=', ':']).next().unwrap_or_default();

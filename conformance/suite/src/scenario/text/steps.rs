@@ -128,11 +128,11 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: ScenarioKind) -> Result<Ve
         "beat" => Step::Beat { node: words.node()? },
         "expire" => Step::Expire { node: words.node()? },
         "campaign" => Step::Campaign { node: words.node()?, loses: words.flag("loses") },
-        "deliver" => Step::Deliver(post(words, about)?),
-        "bring" => Step::Bring(post(words, about)?),
-        "drop" => Step::Drop(post(words, about)?),
-        "hold" => Step::Hold(post(words, about)?),
-        "copy" => Step::Copy(post(words, about)?),
+        "deliver" => Step::Deliver(selector(words, about)?),
+        "bring" => Step::Bring(selector(words, about)?),
+        "drop" => Step::Drop(selector(words, about)?),
+        "hold" => Step::Hold(selector(words, about)?),
+        "copy" => Step::Copy(selector(words, about)?),
         "exchange" => {
             let one = words.node()?;
             words.exactly("--")?;
@@ -188,7 +188,7 @@ fn forged(word: &str) -> Result<Forged, String> {
 }
 
 /// `KIND NODE -> NODE`.
-pub(super) fn post(words: &mut Words<'_>, about: ScenarioKind) -> Result<MessageSelector, String> {
+pub(super) fn selector(words: &mut Words<'_>, about: ScenarioKind) -> Result<MessageSelector, String> {
     let word = words.word("a message kind")?;
     let kinds = || Kind::ALL.into_iter().filter(|kind| kind.is_of(about));
     let kind = kinds().find(|kind| kind.word() == word).ok_or_else(|| {

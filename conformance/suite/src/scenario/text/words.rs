@@ -5,7 +5,7 @@ use std::str::FromStr;
 use super::super::{Client, Content, ExpectedOutcome, Member, NodeRef};
 
 /// The keywords that introduce a required outcome.
-pub(in crate::scenario) const FATES: [&str; 3] = ["fails", "refused", "anyhow"];
+pub(in crate::scenario) const OUTCOME_KEYWORDS: [&str; 3] = ["fails", "refused", "anyhow"];
 
 /// A cursor over the words of a step.
 #[derive(Clone)]
@@ -71,7 +71,7 @@ impl<'a> Words<'a> {
     }
 
     /// Parses the required outcome, if the next word is one of `allowed`: `fails`, `refused [NAME]` or `anyhow`.
-    pub(in crate::scenario) fn fate(&mut self, allowed: &[&str]) -> ExpectedOutcome {
+    pub(in crate::scenario) fn expected_outcome(&mut self, allowed: &[&str]) -> ExpectedOutcome {
         match allowed.iter().copied().find(|word| self.flag(word)) {
             None => ExpectedOutcome::Acknowledged,
             Some("fails") => ExpectedOutcome::Fails,
@@ -80,7 +80,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// Parses at least one value, and then their [`fate`](Self::fate).
+    /// Parses at least one value, and then their [`expected_outcome`](Self::expected_outcome).
     pub(in crate::scenario) fn records(
         &mut self,
         allowed: &[&str],
@@ -89,7 +89,7 @@ impl<'a> Words<'a> {
         if values.is_empty() {
             return Err("found no record, expected at least one value".to_owned());
         }
-        Ok((values, self.fate(allowed)))
+        Ok((values, self.expected_outcome(allowed)))
     }
 
     /// Parses `NODE -> NODE`.

@@ -58,7 +58,7 @@ pub(super) fn delete(
             Some(group) => match group.state {
                 State::Dead { .. } => Some(GroupError::GroupIdNotFound),
                 State::Empty => {
-                    let (of_group, keys) = group.bury_all(number);
+                    let (of_group, keys) = group.all_tombstones(number);
                     records.extend(of_group);
                     offsets.extend(keys);
                     deletes.push(id.clone());

@@ -286,7 +286,7 @@ impl Group {
             }
             topics.push((name, indexes.into_iter().map(|index| (index, error)).collect()));
         }
-        let records = self.bury(context.next_write(), &keys);
+        let records = self.tombstones(context.next_write(), &keys);
         let response = OffsetDeleteResponse { error: None, topics };
         finish(context, now, token, GroupResponse::OffsetDelete(response), records, keys);
     }
@@ -296,7 +296,7 @@ impl Group {
     }
 
     /// Builds tombstones for these offsets and marks them as in flight with `write`.
-    fn bury(&mut self, write: u64, keys: &[OffsetCommitKey]) -> Vec<GroupRecord> {
+    fn tombstones(&mut self, write: u64, keys: &[OffsetCommitKey]) -> Vec<GroupRecord> {
         let tombstone = |key: &OffsetCommitKey| {
             self.offsets.push(key, write, None);
             GroupRecord::OffsetCommit { key: key.clone(), value: None }
@@ -305,10 +305,10 @@ impl Group {
     }
 
     /// Builds the records with which `write` deletes the group and all its offsets.
-    pub(super) fn bury_all(&mut self, write: u64) -> (Vec<GroupRecord>, Vec<OffsetCommitKey>) {
+    pub(super) fn all_tombstones(&mut self, write: u64) -> (Vec<GroupRecord>, Vec<OffsetCommitKey>) {
         let keys: Vec<OffsetCommitKey> =
             self.offsets.keys().map(|(topic, partition)| self.key(topic, partition)).collect();
-        let mut records = self.bury(write, &keys);
+        let mut records = self.tombstones(write, &keys);
         records.push(GroupRecord::GroupMetadata { group: (*self.id).into(), value: None });
         self.pending.clear();
         self.state = State::Dead { write };
@@ -330,7 +330,7 @@ impl Group {
     /// Deletes these offsets in batches of the maximum size.
     fn expire_offsets(&mut self, context: &mut CoordinatorContext, now: Instant, keys: &[OffsetCommitKey]) {
         for keys in keys.chunks(context.config.records_per_write_max.max(1)) {
-            let records = self.bury(context.next_write(), keys);
+            let records = self.tombstones(context.next_write(), keys);
             context.append(now, records, Write { offsets: keys.to_vec(), ..Write::default() });
         }
     }
@@ -366,7 +366,7 @@ impl Group {
         }
         if is_bare && is_empty && expired.len() < context.config.records_per_write_max {
             let write = context.next_write();
-            let (records, offsets) = self.bury_all(write);
+            let (records, offsets) = self.all_tombstones(write);
             context.append(
                 now,
                 records,

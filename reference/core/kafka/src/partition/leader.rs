@@ -34,7 +34,7 @@ pub(super) struct Progress {
     pub(super) id: NodeId,
     /// `None` until it has fetched in this leader epoch (isr/commit/3).
     pub(super) fetched: Option<Fetched>,
-    pub(super) pace: FollowerLag,
+    pub(super) lag: FollowerLag,
 }
 
 impl Progress {
@@ -79,8 +79,8 @@ impl Leader {
             if id != replica.config.me {
                 let before = known.iter().find(|progress| progress.id == id);
                 let mut progress =
-                    before.copied().unwrap_or(Progress { id, fetched: None, pace: FollowerLag::default() });
-                progress.pace.joined_isr(replica.in_isr(id), now);
+                    before.copied().unwrap_or(Progress { id, fetched: None, lag: FollowerLag::default() });
+                progress.lag.joined_isr(replica.in_isr(id), now);
                 self.followers.push(progress);
             }
         }
@@ -183,10 +183,10 @@ impl Leader {
     fn wait_for_joining(&mut self, replica: &Replica, now: Instant, mut end: Offset) -> Offset {
         let lag_max = replica.config.replica_lag_max;
         for progress in &self.followers {
-            let joining = progress.pace.is_within(lag_max, now) && may_join(replica, progress);
+            let joining = progress.lag.is_within(lag_max, now) && may_join(replica, progress);
             if progress.end() < end && joining && !self.counts(replica, progress.id) {
                 end = progress.end();
-                let until = progress.pace.lags_from(lag_max);
+                let until = progress.lag.lags_from(lag_max);
                 self.held_until = Some(self.held_until.map_or(until, |held| held.min(until)));
             }
         }
@@ -280,7 +280,7 @@ impl Leader {
         if counted {
             let progress = &mut self.followers[index];
             progress.fetched = Some(Fetched { end: fetch.offset, broker_epoch });
-            progress.pace.fetched(fetch.offset, replica.log.end(), now);
+            progress.lag.fetched(fetch.offset, replica.log.end(), now);
             self.maybe_expand(replica, index);
             self.advance_high_watermark(replica, now);
         }
@@ -304,7 +304,7 @@ impl Leader {
         if let Some(progress) = follower
             && let Some(fetched) = progress.fetched
         {
-            progress.pace.repeated(fetched.end, at);
+            progress.lag.repeated(fetched.end, at);
         }
     }
 
@@ -349,7 +349,7 @@ impl Leader {
             recovery: if recovering { LeaderRecovery::Recovering } else { LeaderRecovery::Recovered },
         };
         replica.emit(Effect::AlterPartition(request.clone()));
-        self.proposal = Some(Proposal { request, standing: ProposalStatus::InFlight });
+        self.proposal = Some(Proposal { request, status: ProposalStatus::InFlight });
     }
 
     /// The broker epoch that a member last fetched with (KIP-903). A member that has not fetched in this
@@ -398,13 +398,13 @@ impl Leader {
                     | PartitionError::InvalidRequest,
                 ),
             ) if replica.rules.refusal() == Refusal::AwaitsMetadata => {
-                proposal.standing = ProposalStatus::AwaitsMetadata
+                proposal.status = ProposalStatus::AwaitsMetadata
             }
             // A proposal rejected for stale state keeps waiting for metadata, whatever happens to its
             // duplicates.
-            Some(_) | None if matches!(proposal.standing, ProposalStatus::AwaitsMetadata) => {}
+            Some(_) | None if matches!(proposal.status, ProposalStatus::AwaitsMetadata) => {}
             Some(_) | None => {
-                proposal.standing = ProposalStatus::Retrying(now + replica.config.alter_retry);
+                proposal.status = ProposalStatus::Retrying(now + replica.config.alter_retry);
             }
         }
         None
@@ -412,7 +412,7 @@ impl Leader {
 
     fn retry(&mut self, replica: &mut Replica) {
         if let Some(proposal) = &mut self.proposal {
-            proposal.standing = ProposalStatus::InFlight;
+            proposal.status = ProposalStatus::InFlight;
             replica.emit(Effect::AlterPartition(proposal.request.clone()));
         }
     }
@@ -426,7 +426,7 @@ impl Leader {
             Some(proposal) => proposal.retries_at(),
             None => {
                 let lag_max = replica.config.replica_lag_max;
-                self.members_behind(replica).map(|progress| progress.pace.lags_from(lag_max)).min()
+                self.members_behind(replica).map(|progress| progress.lag.lags_from(lag_max)).min()
             }
         };
         produce.into_iter().chain(alter).chain(self.held_until).min()
@@ -446,7 +446,7 @@ impl Leader {
             self.advance_high_watermark(replica, now);
         }
         let lag_max = replica.config.replica_lag_max;
-        self.shrink(replica, |progress| progress.pace.lags_from(lag_max) <= now);
+        self.shrink(replica, |progress| progress.lag.lags_from(lag_max) <= now);
     }
 
     /// The timers that could fire, regardless of the time.

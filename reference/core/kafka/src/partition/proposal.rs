@@ -7,7 +7,7 @@ use crate::{Instant, NodeId};
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Proposal {
     pub(super) request: AlterPartition,
-    pub(super) standing: ProposalStatus,
+    pub(super) status: ProposalStatus,
 }
 
 /// A proposal's status. While it may have been accepted, the high watermark also waits for its members.
@@ -27,7 +27,7 @@ impl Proposal {
     }
 
     pub(super) fn retries_at(&self) -> Option<Instant> {
-        match self.standing {
+        match self.status {
             ProposalStatus::Retrying(at) => Some(at),
             ProposalStatus::InFlight | ProposalStatus::AwaitsMetadata => None,
         }

@@ -527,10 +527,10 @@ impl Quorum {
     /// Sends EndQuorumEpoch to the voters that have not acknowledged it.
     pub(super) fn say_resigned(&mut self) {
         let Role::Resigned(resigned) = &self.role else { return };
-        let (told, epoch, leader) = (resigned.told, self.epoch, self.me().id);
+        let (acknowledged, epoch, leader) = (resigned.acknowledged, self.epoch, self.me().id);
         let request = EndQuorumEpochRequest { epoch, leader, successors: resigned.successors.clone() };
         for index in 0..self.voters().count() {
-            if Some(index) != self.own() && !told.contains(index) {
+            if Some(index) != self.own() && !acknowledged.contains(index) {
                 let to = self.voters().keys()[index].id;
                 self.send(to, Request::EndQuorumEpoch(request.clone()));
             }
@@ -541,7 +541,7 @@ impl Quorum {
         if let Role::Resigned(resigned) = &mut self.role
             && request.epoch == self.epoch
         {
-            resigned.told.insert(voter);
+            resigned.acknowledged.insert(voter);
         }
     }
 

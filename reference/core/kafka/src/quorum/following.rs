@@ -133,7 +133,7 @@ impl Quorum {
     /// Whether this is the outstanding fetch.
     fn is_outstanding(&self, from: NodeId, request: &FetchRequest) -> bool {
         self.pull_of().is_some_and(|(leader, pull)| {
-            pull.asked == InFlightRequest::Records
+            pull.in_flight == InFlightRequest::Records
                 && leader == from
                 && request.epoch == self.epoch
                 && (request.offset, request.last_epoch) == (self.log.end(), self.log.last_epoch())
@@ -201,11 +201,11 @@ impl Quorum {
             Role::Follower(follower) => {
                 follower.heard = true;
                 follower.election_timer = ElectionTimer::Until(silence);
-                follower.pull.asked = InFlightRequest::Nothing;
+                follower.pull.in_flight = InFlightRequest::Nothing;
             }
             Role::Observer(Observer::Following { pull, deadline, .. }) => {
                 *deadline = silence;
-                pull.asked = InFlightRequest::Nothing;
+                pull.in_flight = InFlightRequest::Nothing;
             }
             _ => {}
         }
@@ -214,7 +214,7 @@ impl Quorum {
     fn put_off_pull(&mut self, now: Instant) {
         let retry = now + self.config().retry_backoff;
         if let Some(pull) = self.pull_mut() {
-            *pull = FetchState { asked: InFlightRequest::Nothing, retry: Some(retry) };
+            *pull = FetchState { in_flight: InFlightRequest::Nothing, retry: Some(retry) };
         }
     }
 
@@ -293,8 +293,8 @@ impl Quorum {
     pub(super) fn pull(&mut self, now: Instant) {
         let must_flush =
             self.may_be_counted() && self.rules().follower_flush() && self.log.flushed() < self.log.end();
-        let retry = now + self.fetch_patience();
-        let Some((leader, &FetchState { asked, .. })) = self.pull_of() else { return };
+        let retry = now + self.fetch_retry_timeout();
+        let Some((leader, &FetchState { in_flight: asked, .. })) = self.pull_of() else { return };
         if let Role::Follower(follower) = &mut self.role
             && follower.resigned
         {
@@ -315,7 +315,7 @@ impl Quorum {
             }
         };
         if let Some(pull) = self.pull_mut() {
-            *pull = FetchState { asked, retry };
+            *pull = FetchState { in_flight: asked, retry };
         }
         if let Some(request) = request {
             self.send(leader, request);
@@ -323,7 +323,7 @@ impl Quorum {
     }
 
     /// The timeout for retrying a fetch, short enough that one lost fetch does not depose the leader.
-    fn fetch_patience(&self) -> Duration {
+    fn fetch_retry_timeout(&self) -> Duration {
         self.config().request_timeout.min(self.config().fetch_timeout / 2)
     }
 
@@ -335,19 +335,19 @@ impl Quorum {
             // A driver without time fires timers whenever it likes.
             return config.fetch_max_wait_ms;
         }
-        let patience_ms = u32::try_from(self.fetch_patience().as_millis()).unwrap_or(u32::MAX);
+        let patience_ms = u32::try_from(self.fetch_retry_timeout().as_millis()).unwrap_or(u32::MAX);
         config.fetch_max_wait_ms.min(patience_ms / 4 * 3)
     }
 
     /// Resends the current fetch or snapshot request.
     pub(super) fn pull_again(&mut self, now: Instant) {
-        match self.pull_mut().map(|pull| pull.asked) {
+        match self.pull_mut().map(|pull| pull.in_flight) {
             Some(InFlightRequest::Snapshot { snapshot, position }) => {
                 self.ask_for_part(now, snapshot, position)
             }
             Some(InFlightRequest::Nothing | InFlightRequest::Records) => {
                 if let Some(pull) = self.pull_mut() {
-                    pull.asked = InFlightRequest::Nothing;
+                    pull.in_flight = InFlightRequest::Nothing;
                 }
                 self.pull(now);
             }
@@ -370,18 +370,18 @@ impl Quorum {
             return false;
         }
         if let Some(pull) = self.pull_mut() {
-            pull.asked = InFlightRequest::Snapshot { snapshot, position: 0 };
+            pull.in_flight = InFlightRequest::Snapshot { snapshot, position: 0 };
             pull.retry = None;
         }
         true
     }
 
     fn ask_for_part(&mut self, now: Instant, snapshot: SnapshotId, position: u64) {
-        let retry = now + self.fetch_patience();
+        let retry = now + self.fetch_retry_timeout();
         let Some((leader, _)) = self.pull_of() else { return };
         let request = FetchSnapshotRequest { replica: self.me(), epoch: self.epoch, snapshot, position };
         if let Some(pull) = self.pull_mut() {
-            *pull = FetchState { asked: InFlightRequest::Snapshot { snapshot, position }, retry: Some(retry) };
+            *pull = FetchState { in_flight: InFlightRequest::Snapshot { snapshot, position }, retry: Some(retry) };
         }
         self.send(leader, Request::FetchSnapshot(request));
     }
@@ -389,7 +389,7 @@ impl Quorum {
     fn is_outstanding_part(&self, from: NodeId, request: &FetchSnapshotRequest) -> bool {
         let asked = InFlightRequest::Snapshot { snapshot: request.snapshot, position: request.position };
         self.pull_of().is_some_and(|(leader, pull)| {
-            pull.asked == asked && leader == from && request.epoch == self.epoch
+            pull.in_flight == asked && leader == from && request.epoch == self.epoch
         })
     }
 
@@ -419,7 +419,7 @@ impl Quorum {
         if !complete {
             self.ask_for_part(now, snapshot, end);
         } else if let Some(pull) = self.pull_mut() {
-            *pull = FetchState { asked: InFlightRequest::Durability(snapshot), retry: None };
+            *pull = FetchState { in_flight: InFlightRequest::Durability(snapshot), retry: None };
         }
     }
 
@@ -427,7 +427,7 @@ impl Quorum {
     /// lets the log's start advance.
     pub(super) fn handle_snapshot(&mut self, now: Instant, snapshot: SnapshotId) {
         let was_fetched =
-            self.pull_of().is_some_and(|(_, pull)| pull.asked == InFlightRequest::Durability(snapshot));
+            self.pull_of().is_some_and(|(_, pull)| pull.in_flight == InFlightRequest::Durability(snapshot));
         if was_fetched {
             self.snapshot = Some(snapshot);
             if self.reconfig_rules().install_discards_log() || self.log.end() <= snapshot.end {

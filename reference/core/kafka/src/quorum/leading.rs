@@ -63,7 +63,7 @@ impl Quorum {
             high_watermark: request.high_watermark,
             deadline: now + Duration::from_millis(request.max_wait_ms.into()),
         };
-        let may_wait = is_valid && request.max_wait_ms > 0 && !self.has_news(&held);
+        let may_wait = is_valid && request.max_wait_ms > 0 && !self.has_updates(&held);
         if let Role::Leader(leader) = &mut self.role
             && may_wait
             && leader.held.len() < HELD_MAX
@@ -185,7 +185,7 @@ impl Quorum {
         }
     }
 
-    fn has_news(&self, held: &Held) -> bool {
+    fn has_updates(&self, held: &Held) -> bool {
         held.offset < self.served_end() || held.high_watermark.unwrap_or(0) < self.committed_end()
     }
 
@@ -195,7 +195,7 @@ impl Quorum {
         while let Role::Leader(leader) = &self.role
             && let Some(held) = leader.held.get(index).copied()
         {
-            if self.has_news(&held) {
+            if self.has_updates(&held) {
                 self.answer_one(index);
             } else {
                 index += 1;

@@ -74,7 +74,7 @@ pub(super) struct Search {
 /// The state of a follower's or observer's request to its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct FetchState {
-    pub(super) asked: InFlightRequest,
+    pub(super) in_flight: InFlightRequest,
     /// When to send or retry the request. `None` while waiting for the log to be flushed.
     pub(super) retry: Option<Instant>,
 }
@@ -94,7 +94,7 @@ pub(super) enum InFlightRequest {
 
 impl FetchState {
     fn from(now: Instant) -> Self {
-        Self { asked: InFlightRequest::Nothing, retry: Some(now) }
+        Self { in_flight: InFlightRequest::Nothing, retry: Some(now) }
     }
 }
 
@@ -197,7 +197,7 @@ pub(super) struct Resigned {
     /// The preferred successors, as sent in EndQuorumEpoch.
     pub(super) successors: Vec<NodeId>,
     /// The voters that have acknowledged the resignation.
-    pub(super) told: VoterSet,
+    pub(super) acknowledged: VoterSet,
     pub(super) retry: Instant,
     seal: Seal,
 }
@@ -309,11 +309,11 @@ impl Prospective {
     ) -> PreviousRole {
         match (self.leader, self.voted) {
             (Some(leader), _) if leader == me => {
-                let told = VoterSet::default();
+                let acknowledged = VoterSet::default();
                 PreviousRole::Resigned(Resigned {
                     election_timer,
                     successors: Vec::new(),
-                    told,
+                    acknowledged,
                     retry: now,
                     seal: Seal,
                 })
@@ -369,7 +369,7 @@ impl Leader {
         successors: Vec<NodeId>,
         retry: Instant,
     ) -> Resigned {
-        Resigned { election_timer, successors, told: VoterSet::default(), retry, seal: Seal }
+        Resigned { election_timer, successors, acknowledged: VoterSet::default(), retry, seal: Seal }
     }
 }
 
@@ -402,7 +402,7 @@ impl Follower {
     pub(super) fn lose_leader(&mut self, campaign: Instant, frees: bool) {
         self.resigned = true;
         self.heard &= !frees;
-        self.pull = FetchState { asked: InFlightRequest::Nothing, retry: None };
+        self.pull = FetchState { in_flight: InFlightRequest::Nothing, retry: None };
         self.election_timer = ElectionTimer::Until(campaign);
     }
 }
@@ -410,7 +410,7 @@ impl Follower {
 impl Resigned {
     /// The role of a former leader at startup.
     pub(super) fn restarted(election_timer: ElectionTimer, now: Instant) -> Self {
-        Self { election_timer, successors: Vec::new(), told: VoterSet::default(), retry: now, seal: Seal }
+        Self { election_timer, successors: Vec::new(), acknowledged: VoterSet::default(), retry: now, seal: Seal }
     }
 }
 

@@ -369,7 +369,7 @@ impl Quorum {
     pub fn is_fetching(&self) -> bool {
         match &self.role {
             Role::Follower(Follower { pull, .. }) | Role::Observer(Observer::Following { pull, .. }) => {
-                matches!(pull.asked, InFlightRequest::Records | InFlightRequest::Snapshot { .. })
+                matches!(pull.in_flight, InFlightRequest::Records | InFlightRequest::Snapshot { .. })
             }
             _ => false,
         }

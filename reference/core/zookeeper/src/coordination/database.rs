@@ -369,6 +369,6 @@ impl Database {
             };
             node.children == 0 && is_over
         };
-        self.tree.mortals().filter(is_outlived).map(|id| self.tree.path(id)).collect()
+        self.tree.expirable().filter(is_outlived).map(|id| self.tree.path(id)).collect()
     }
 }

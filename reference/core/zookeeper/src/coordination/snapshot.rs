@@ -25,7 +25,7 @@ use crate::Zxid;
 pub struct Snapshot {
     walker: u32,
     zxid: Zxid,
-    has_begun: bool,
+    has_started: bool,
 }
 
 impl Snapshot {
@@ -38,14 +38,14 @@ impl Snapshot {
 impl Database {
     /// Starts a snapshot. Several can be in progress at once.
     pub fn begin_snapshot(&mut self) -> Snapshot {
-        Snapshot { walker: self.tree.walk(), zxid: self.zxid, has_begun: false }
+        Snapshot { walker: self.tree.walk(), zxid: self.zxid, has_started: false }
     }
 
     /// Appends the next piece, about `size` bytes, and returns whether there is more. The format is
     /// ZooKeeper's, as found after a file's header or sent by a leader after a SNAP.
     pub fn write_snapshot(&mut self, snapshot: &mut Snapshot, size: usize, out: &mut Vec<u8>) -> bool {
         let end = out.len().saturating_add(size);
-        if !core::mem::replace(&mut snapshot.has_begun, true) {
+        if !core::mem::replace(&mut snapshot.has_started, true) {
             self.write_tables(out);
         }
         while out.len() < end {

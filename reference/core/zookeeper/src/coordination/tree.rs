@@ -127,7 +127,7 @@ pub(super) struct Tree {
     /// Ephemeral nodes by session.
     ephemerals: BTreeSet<(i64, NodeId)>,
     /// Container and TTL nodes.
-    mortals: BTreeSet<NodeId>,
+    expirable: BTreeSet<NodeId>,
     /// Total size of paths and data in bytes.
     bytes: u64,
     /// Traversals in progress, each with the next node it will visit.
@@ -146,7 +146,7 @@ impl Tree {
             ttl_nodes,
             lists: Lists::new(),
             ephemerals: BTreeSet::new(),
-            mortals: BTreeSet::new(),
+            expirable: BTreeSet::new(),
             bytes: 0,
             walkers: Vec::new(),
         };
@@ -267,7 +267,7 @@ impl Tree {
         match Owner::of(stat.ephemeral_owner, self.ttl_nodes) {
             Owner::Nobody => {}
             Owner::Session(session) => _ = self.ephemerals.insert((session, id)),
-            Owner::Container | Owner::Ttl(_) => _ = self.mortals.insert(id),
+            Owner::Container | Owner::Ttl(_) => _ = self.expirable.insert(id),
         }
         let hash = self.hash(path);
         self.tables[hash as usize % TABLES].insert_unique(
@@ -328,7 +328,7 @@ impl Tree {
         match Owner::of(owner, self.ttl_nodes) {
             Owner::Nobody => {}
             Owner::Session(session) => _ = self.ephemerals.remove(&(session, id)),
-            Owner::Container | Owner::Ttl(_) => _ = self.mortals.remove(&id),
+            Owner::Container | Owner::Ttl(_) => _ = self.expirable.remove(&id),
         }
         self.lists.release(acl);
         self.bytes -= (path.len() + data.map_or(0, |data| data.len())) as u64;
@@ -426,8 +426,8 @@ impl Tree {
     }
 
     /// Container and TTL nodes.
-    pub(super) fn mortals(&self) -> impl Iterator<Item = NodeId> {
-        self.mortals.iter().copied()
+    pub(super) fn expirable(&self) -> impl Iterator<Item = NodeId> {
+        self.expirable.iter().copied()
     }
 
     /// The number of nodes, including the root.

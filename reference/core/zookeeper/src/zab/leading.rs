@@ -30,13 +30,13 @@ impl Zab {
         leading.introduced.insert(me);
         self.role = Role::Leading(leading);
         for learner in early {
-            self.welcome(now, learner);
+            self.add_learner(now, learner);
         }
         self.propose_epoch(now);
     }
 
     /// Handles a learner that has connected and reported its accepted epoch.
-    pub(super) fn welcome(&mut self, now: Instant, early: EarlyLearner) {
+    pub(super) fn add_learner(&mut self, now: Instant, early: EarlyLearner) {
         let EarlyLearner { link, from, observer, accepted } = early;
         let rules = self.rules();
         match &mut self.role {
@@ -405,7 +405,7 @@ impl Zab {
                 return self.close(link, Reason::UnknownServer);
             }
             let observer = observer || !self.servers().participates(from);
-            return self.welcome(now, EarlyLearner { link, from, observer, accepted });
+            return self.add_learner(now, EarlyLearner { link, from, observer, accepted });
         }
         if !self.has_learner(link) {
             return self.close(link, Reason::NotLeading);

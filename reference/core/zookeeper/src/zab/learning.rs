@@ -17,10 +17,10 @@ const CONNECT_RETRY: Duration = Duration::from_millis(100);
 impl Zab {
     /// Starts following or observing a server that leads or is about to.
     pub(super) fn learn(&mut self, now: Instant, leader: ServerId) {
-        let patience = now + self.init_limit();
+        let deadline = now + self.init_limit();
         let Role::Looking(looking) = &mut self.role else { return };
         let early = core::mem::take(&mut looking.early);
-        self.role = Role::Learning(looking.learn(leader, patience));
+        self.role = Role::Learning(looking.learn(leader, deadline));
         for learner in early {
             self.close(learner.link, Reason::NotLeading);
         }
@@ -50,7 +50,7 @@ impl Zab {
     }
 
     pub(super) fn handle_connected(&mut self, now: Instant, link: Link, to: ServerId) {
-        let patience = now + self.init_limit();
+        let deadline = now + self.init_limit();
         let (from, observer) = (self.me(), !self.is_participant());
         let accepted = self.epochs.accepted;
         match &mut self.role {
@@ -58,7 +58,7 @@ impl Zab {
                 learning.link = Some(link);
                 learning.stage = Stage::Introduced;
                 learning.retry = None;
-                learning.patience = patience;
+                learning.deadline = deadline;
                 self.send(link, Packet::LearnerInfo { from, observer, accepted });
             }
             _ => self.close(link, Reason::RoleChanged),
@@ -69,7 +69,7 @@ impl Zab {
     pub(super) fn hear_leader(&mut self, now: Instant) {
         let (init, sync) = (self.init_limit(), self.sync_limit());
         if let Role::Learning(learning) = &mut self.role {
-            learning.patience = now + if learning.stage.serves() { sync } else { init };
+            learning.deadline = now + if learning.stage.serves() { sync } else { init };
         }
     }
 

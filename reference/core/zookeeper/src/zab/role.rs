@@ -87,7 +87,7 @@ pub(super) struct Learning {
     /// The number of failed connection attempts.
     pub(super) refused: u8,
     /// When to give up if nothing arrives from the leader.
-    pub(super) patience: Instant,
+    pub(super) deadline: Instant,
     /// The last zxid in this server's log that the leader is known to have committed.
     pub(super) committed: Zxid,
     /// The last proposal it has acknowledged.
@@ -212,14 +212,14 @@ impl Looking {
     }
 
     /// Starts following the leader that a quorum has elected or already follows.
-    pub(super) fn learn(&self, leader: ServerId, patience: Instant) -> Learning {
+    pub(super) fn learn(&self, leader: ServerId, deadline: Instant) -> Learning {
         Learning {
             leader,
             link: None,
             stage: Stage::Connecting,
             retry: None,
             refused: 0,
-            patience,
+            deadline,
             committed: Zxid::ZERO,
             acked: Zxid::ZERO,
             seal: Seal,

@@ -45,7 +45,7 @@ impl Zab {
             (Role::Looking(looking), Timer::Notify) => Some(looking.notify),
             (Role::Looking(looking), Timer::Conclude) => looking.conclude,
             (Role::Learning(learning), Timer::Connect) => learning.retry,
-            (Role::Learning(learning), Timer::Silence) => Some(learning.patience),
+            (Role::Learning(learning), Timer::Silence) => Some(learning.deadline),
             (Role::Leading(leading), Timer::Establish) => leading.deadline,
             (Role::Leading(leading), Timer::Beat) => Some(leading.beat),
             _ => None,

@@ -60,7 +60,7 @@ pub(crate) struct Cluster<D: Disk> {
     disk_work: BTreeMap<NodeId, Vec<(Instant, DiskWork<D>)>>,
     pub(super) answers: BTreeMap<u64, ClientResponse>,
     /// Unanswered requests: maps receiver and token to sender and correlation id.
-    asked: BTreeMap<(NodeId, u64), (NodeId, u64)>,
+    pending: BTreeMap<(NodeId, u64), (NodeId, u64)>,
     starts: u64,
 }
 
@@ -77,7 +77,7 @@ impl<D: Disk> Driver for Cluster<D> {
         if self.nodes.contains_key(&id) {
             self.act(id, |node, now| node.handle(now, input));
         } else if let Input::Request { token, .. } = input {
-            let (sender, correlation) = self.asked.remove(&(id, token)).expect("a sender");
+            let (sender, correlation) = self.pending.remove(&(id, token)).expect("a sender");
             self.lab.send((sender, Input::Failed { correlation }));
         }
     }
@@ -131,7 +131,7 @@ impl<D: Disk> Cluster<D> {
             stalled: None,
             disk_work: BTreeMap::new(),
             answers: BTreeMap::new(),
-            asked: BTreeMap::new(),
+            pending: BTreeMap::new(),
             starts: 0,
         }
     }
@@ -223,7 +223,7 @@ impl<D: Disk> Cluster<D> {
         match output {
             Output::Send { to, correlation, request } => {
                 let token = self.lab.token();
-                self.asked.insert((to, token), (id, correlation));
+                self.pending.insert((to, token), (id, correlation));
                 self.requests.extend(self.keeps_requests.then(|| (id, to, request.clone())));
                 if self.lost_request.as_ref().is_some_and(|is_meant| is_meant(id, &request)) {
                     self.lost_request = None;
@@ -233,7 +233,7 @@ impl<D: Disk> Cluster<D> {
             }
             Output::Reply { token, mut response } => {
                 // Nobody waits for the response to a request from before a restart.
-                let Some((to, correlation)) = self.asked.remove(&(id, token)) else { return };
+                let Some((to, correlation)) = self.pending.remove(&(id, token)) else { return };
                 let arrives = self.tamper.as_mut().is_none_or(|tamper| tamper(id, to, &mut response));
                 if arrives {
                     self.lab.send((to, Input::Response { correlation, response }));

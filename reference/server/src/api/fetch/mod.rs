@@ -90,7 +90,7 @@ pub(super) async fn begin(
     let partitions: Vec<(Key, CachedPartition, Uuid)> =
         begun.partitions.into_iter().zip(ids).map(|((key, wanted), id)| (key, wanted, id)).collect();
     let known = partitions.iter().filter(|(_, _, id)| *id != Uuid::ZERO);
-    let asked: Vec<FetchPartition> = known.map(|(key, wanted, id)| asked(key, wanted, *id)).collect();
+    let asked: Vec<FetchPartition> = known.map(|(key, wanted, id)| fetch_partition(key, wanted, *id)).collect();
     // Respond at once if the request names an unknown topic.
     let waits = asked.len() == partitions.len();
     let bytes_max = i32::try_from(context.config.topics.fetch_bytes_max).unwrap_or(i32::MAX);
@@ -127,7 +127,7 @@ async fn topic_ids(
     Ok(partitions.iter().map(|(key, _)| by_name.get(&key.name).copied().unwrap_or(Uuid::ZERO)).collect())
 }
 
-fn asked(key: &Key, wanted: &CachedPartition, topic: Uuid) -> FetchPartition {
+fn fetch_partition(key: &Key, wanted: &CachedPartition, topic: Uuid) -> FetchPartition {
     FetchPartition {
         partition: TopicPartition { topic, partition: key.partition },
         fetch: PartitionFetch {
@@ -192,7 +192,7 @@ impl Open {
             let bytes = data.records.as_ref().map_or(0, |records| records.len() as u64);
             self.context.metrics.bytes_out.inc_by(bytes);
             if wants_session {
-                kept.push((key.clone(), wanted.told(&data)));
+                kept.push((key.clone(), wanted.with_response(&data)));
             }
             answers.push((key, data));
         }

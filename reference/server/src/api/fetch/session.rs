@@ -240,7 +240,7 @@ impl Sessions {
 
 impl CachedPartition {
     /// Records the response sent for the partition.
-    pub(super) fn told(mut self, answer: &PartitionData) -> Self {
+    pub(super) fn with_response(mut self, answer: &PartitionData) -> Self {
         self.said = said(answer);
         self
     }

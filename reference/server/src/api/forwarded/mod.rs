@@ -27,7 +27,7 @@ use crate::translate::rejection;
 const RETRY: Duration = Duration::from_millis(50);
 
 /// How long an attempt gets at least, so that a request without a timeout still reaches the controller.
-const PATIENCE_MIN: Duration = Duration::from_millis(250);
+const ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_millis(250);
 
 /// A request that the active controller decides.
 pub(super) trait Forwarded:
@@ -135,7 +135,7 @@ async fn send<R: Forwarded>(
         return Ok(Ok(request.refused(&rejection(ErrorCode::INVALID_REQUEST, message))));
     }
     let left = deadline.saturating_duration_since(Instant::now());
-    let patience = left.min(context.config.limits.request_timeout).max(PATIENCE_MIN);
+    let patience = left.min(context.config.limits.request_timeout).max(ATTEMPT_TIMEOUT_MIN);
     let answer = forward::ask_with::<R>(to, context.node.controllers.address(to), frame, version, patience);
     let replaced = async {
         loop {

@@ -7,7 +7,7 @@ use highwater_core::zab::{Effect, Notification, ServerState, Vote};
 use highwater_core::{Instant, ServerId};
 
 use super::leader::Introduction;
-use super::{Cause, CheckResult, Model, OBSERVER, Role, STRANGER, Stage};
+use super::{Cause, CheckResult, Model, OBSERVER, Role, NON_MEMBER, Stage};
 use crate::checks::zab::vote::ElectionTimers;
 
 #[derive(Default)]
@@ -74,7 +74,7 @@ impl Model {
     }
 
     pub(super) fn notified(&mut self, from: ServerId, received: Notification) {
-        if from == self.config.me || from == STRANGER {
+        if from == self.config.me || from == NON_MEMBER {
             return;
         }
         self.unreachable.remove(&from);

@@ -9,7 +9,7 @@ use highwater_core::zab::{self, Effect, Link, Packet, Reason, RoleName};
 use highwater_core::{Instant, ServerId, Token, Zxid};
 
 use super::log::{end_of, single, zxids};
-use super::{Cause, CheckResult, INIT_LIMIT, Model, OBSERVER, Role, STRANGER, SYNC_LIMIT, TICK};
+use super::{Cause, CheckResult, INIT_LIMIT, Model, OBSERVER, Role, NON_MEMBER, SYNC_LIMIT, TICK};
 use crate::checks::zab::broadcast::{AckWait, PingWait, QuorumWait, Silence, Wait};
 use crate::checks::zab::discovery::Waiting;
 
@@ -108,11 +108,11 @@ impl Model {
             proposed_at: BTreeMap::new(),
             quorum_at: self.now,
         });
-        early.into_iter().for_each(|(id, introduction)| self.welcome(id, introduction));
+        early.into_iter().for_each(|(id, introduction)| self.add_learner(id, introduction));
         self.advance();
     }
 
-    fn welcome(&mut self, id: ServerId, introduction: Introduction) {
+    fn add_learner(&mut self, id: ServerId, introduction: Introduction) {
         let (Introduction { link, counts, accepted }, now) = (introduction, self.now);
         let replaced = match &mut self.role {
             Role::Looking(looking) => looking.early.insert(id, introduction).map(|it| it.link),
@@ -151,10 +151,10 @@ impl Model {
         match packet {
             _ if self.open_links().contains(&link) => {}
             Some(Packet::LearnerInfo { from, observer, accepted })
-                if from != self.config.me && from != STRANGER =>
+                if from != self.config.me && from != NON_MEMBER =>
             {
                 return self
-                    .welcome(from, Introduction { link, counts: !observer && from != OBSERVER, accepted });
+                    .add_learner(from, Introduction { link, counts: !observer && from != OBSERVER, accepted });
             }
             Some(_) => return self.close(link),
             None => return,

@@ -39,7 +39,7 @@ pub(crate) const TICK: Duration = Duration::from_millis(100);
 const INIT_LIMIT: Duration = Duration::from_millis(600);
 const SYNC_LIMIT: Duration = Duration::from_millis(300);
 pub(crate) const OBSERVER: ServerId = ServerId(2);
-pub(crate) const STRANGER: ServerId = ServerId(67);
+pub(crate) const NON_MEMBER: ServerId = ServerId(67);
 
 type CheckResult = Result<(), Violation>;
 

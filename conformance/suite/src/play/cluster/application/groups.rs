@@ -30,7 +30,7 @@ impl Player {
         if self.memory.has_coordinator {
             return Ok(());
         }
-        let is_whole = self.ground.cut.is_empty() && self.ground.running() == self.ground.members;
+        let is_whole = self.environment.cut.is_empty() && self.environment.running() == self.environment.members;
         match self.wait(|player| player.coordinator(group)) {
             Err(End::Wrong { found, .. }) if is_whole && found.contains("COORDINATOR_NOT_AVAILABLE") => {
                 let why = "the cluster has no group coordinator; is offsets.topic.replication.factor above its number of nodes?";
@@ -99,7 +99,7 @@ impl Player {
         };
         FetchedOffset { node, group, topic, committed: offset, fetched }.check()?;
         // A client with a stale coordinator must be redirected, not given a fatal error.
-        for other in self.ground.in_touch().into_iter().filter(|other| *other != node) {
+        for other in self.environment.in_touch().into_iter().filter(|other| *other != node) {
             drop(polled(tried(other, "OffsetFetch", self.groups()?.committed(other, group, topic)))?);
         }
         Ok(())

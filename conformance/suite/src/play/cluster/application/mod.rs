@@ -65,7 +65,7 @@ impl Player {
             Action::Retry(values) => values.iter().try_for_each(|value| self.retry(topic, value)),
             Action::Join(group) => self.wait(|player| player.join(group, topic)),
             Action::Locate(group) => {
-                self.ground.former = Some(self.wait(|player| player.coordinator(group))?);
+                self.environment.former = Some(self.wait(|player| player.coordinator(group))?);
                 Ok(())
             }
             Action::Commit { group, offset } => self.wait(|player| player.commit(group, topic, *offset)),
@@ -95,7 +95,7 @@ impl Player {
         (request, role): (&str, &str),
         mut ask: impl FnMut(&mut Self, Member) -> Result<Member, Fault>,
     ) -> Result<Member, End> {
-        let nodes = self.ground.in_touch();
+        let nodes = self.environment.in_touch();
         let mut agreed = None;
         for &node in &nodes {
             let named = tried(node, request, ask(self, node))?;
@@ -121,14 +121,14 @@ impl Player {
     /// a client that asks them by mistake.
     fn is_served(&mut self, topic: &str) -> Result<(), End> {
         let mut leaders = Vec::new();
-        for node in self.ground.in_touch() {
+        for node in self.environment.in_touch() {
             let leader = self.leader_at(node, topic)?;
-            if !self.ground.running().contains(&leader) {
+            if !self.environment.running().contains(&leader) {
                 return Err(not_yet(names_leader(node, leader, topic), "one that runs"));
             }
             leaders.push(leader);
         }
-        for node in self.ground.running() {
+        for node in self.environment.running() {
             let end = polled(tried(node, "ListOffsets", self.applications()?.lookup(node, topic, None)))?;
             if leaders.contains(&node) {
                 end?;

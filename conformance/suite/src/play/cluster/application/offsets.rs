@@ -79,7 +79,7 @@ impl Player {
     /// Metadata says so, so one that earlier `refused` as a follower and now responds counts as the leader.
     fn first_end(&mut self, topic: &str, refused: &mut BTreeSet<Member>) -> Result<(Member, i64), End> {
         let mut last = not_yet(format!("no node that leads {topic}"), "a leader that gives the end offset");
-        for node in self.ground.in_touch() {
+        for node in self.environment.in_touch() {
             let leads = refused.contains(&node)
                 || polled(self.leader_at(node, topic))?.is_ok_and(|leader| leader == node);
             let answer = self.applications()?.lookup(node, topic, None);
@@ -117,7 +117,7 @@ impl Player {
     fn epoch_holds(&mut self, node: Member, topic: &str, epoch: i32, last: i64) -> Result<(), End> {
         let question =
             ProbeRequest::EndOffset { topic: topic.to_owned(), epoch: epoch.into(), current: None };
-        let answer = match self.ground.system.probes().map(|probes| probes.ask(node, &question)) {
+        let answer = match self.environment.system.probes().map(|probes| probes.ask(node, &question)) {
             // Consumers also manage without this request.
             None | Some(Err(Fault::Unsupported(_))) => return Ok(()),
             Some(Ok(ProbeResponse::Refused { error })) => Err(Fault::Refused(error)),

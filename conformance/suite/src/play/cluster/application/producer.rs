@@ -80,7 +80,7 @@ impl Player {
     /// Finds a node that reaches a majority and reports itself as the leader.
     pub(super) fn route(&mut self, topic: &str) -> Result<Member, End> {
         let mut last = not_yet("no node that runs", "a leader");
-        for node in self.ground.in_touch() {
+        for node in self.environment.in_touch() {
             last = match polled(self.leader_at(node, topic))? {
                 Ok(leader) if leader == node => return Ok(node),
                 Ok(leader) => {
@@ -116,7 +116,7 @@ impl Player {
         };
         let (to, acks) = (Some(node), Acks::All);
         let produced = Produced { topic: topic.to_owned(), to, acks, value: value.clone(), outcome, told };
-        self.ground.note_once(Act::Produced(produced.clone()));
+        self.environment.note_once(Act::Produced(produced.clone()));
         if let Some(error) = error_name(&answer) {
             ProduceError { node, value, sequence: index, error }.check()?;
         }

@@ -210,7 +210,7 @@ impl Decision<'_> {
     pub(in crate::controller) fn fence(&mut self, broker: NodeId) {
         let hosted: Vec<_> = self.image.hosted_by(broker).collect();
         self.update_partitions(hosted, Some(BrokerChange::Goes(broker)));
-        self.change_standing(broker, 1, 0);
+        self.change_broker_status(broker, 1, 0);
     }
 
     /// Fences several brokers, each as if the others were still active, so that one's records undo another's.
@@ -226,18 +226,18 @@ impl Decision<'_> {
 
     /// Unfences the broker, and elects it for partitions that have no leader.
     fn unfence(&mut self, broker: NodeId) {
-        self.change_standing(broker, -1, 0);
+        self.change_broker_status(broker, -1, 0);
         self.elect_leaderless();
     }
 
     /// Removes the broker from its leaderships and ISRs, while it keeps running for a time (KIP-841).
     fn enter_controlled_shutdown(&mut self, broker: NodeId) {
-        self.change_standing(broker, 0, 1);
+        self.change_broker_status(broker, 0, 1);
         let hosted: Vec<_> = self.image.hosted_by(broker).collect();
         self.update_partitions(hosted, Some(BrokerChange::Goes(broker)));
     }
 
-    fn change_standing(&mut self, broker: NodeId, fenced: i8, in_controlled_shutdown: i8) {
+    fn change_broker_status(&mut self, broker: NodeId, fenced: i8, in_controlled_shutdown: i8) {
         let Some(broker_epoch) = self.image.broker(broker).map(|broker| broker.epoch) else { return };
         self.record(BrokerRegistrationChangeRecord {
             broker,

@@ -105,7 +105,7 @@ impl Decision<'_> {
             return Err(PartitionError::UnknownTopicId);
         }
         let old = self.image.registration(topic, index).ok_or(PartitionError::UnknownTopicOrPartition)?;
-        if let Err(error) = self.check_wish(&old.state, wish) {
+        if let Err(error) = self.validate_request(&old.state, wish) {
             if error == PartitionError::IneligibleReplica {
                 self.use_up_epoch(topic, index, old.state.partition_epoch);
             }
@@ -137,7 +137,7 @@ impl Decision<'_> {
     }
 
     /// Validates a request, with the checks in Kafka's order.
-    fn check_wish(&self, state: &PartitionState, wish: &AlterPartition) -> Result<(), PartitionError> {
+    fn validate_request(&self, state: &PartitionState, wish: &AlterPartition) -> Result<(), PartitionError> {
         let is_ahead = wish.leader_epoch > state.leader_epoch || wish.partition_epoch > state.partition_epoch;
         if is_ahead {
             // The leader has seen decisions that this controller has not, so another controller is active.

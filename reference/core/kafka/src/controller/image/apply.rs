@@ -107,10 +107,10 @@ impl Image {
                 Ok(Change::Broker(record.broker))
             }
             MetadataRecord::FenceBroker(record) => {
-                self.change_broker(&standing(record.broker, record.broker_epoch, 1), journal)
+                self.change_broker(&registration_change(record.broker, record.broker_epoch, 1), journal)
             }
             MetadataRecord::UnfenceBroker(record) => {
-                self.change_broker(&standing(record.broker, record.broker_epoch, -1), journal)
+                self.change_broker(&registration_change(record.broker, record.broker_epoch, -1), journal)
             }
             MetadataRecord::BrokerRegistrationChange(record) => self.change_broker(record, journal),
             MetadataRecord::RegisterController(record) => {
@@ -285,7 +285,7 @@ fn registered_controller(record: &RegisterControllerRecord) -> ControllerRegistr
 }
 
 /// Converts an old-style fencing record to the newer form.
-fn standing(broker: NodeId, broker_epoch: i64, fenced: i8) -> BrokerRegistrationChangeRecord {
+fn registration_change(broker: NodeId, broker_epoch: i64, fenced: i8) -> BrokerRegistrationChangeRecord {
     BrokerRegistrationChangeRecord {
         broker,
         broker_epoch,
