@@ -136,11 +136,11 @@ fn write_random(
         outcome.counts.schedules as f64 / seconds.max(1e-9)
     ));
     if !sinks.take_stdout() {
-        let mut told = terminal::render(&report);
+        let mut output = terminal::render(&report);
         if let (Some(found), None) = (&outcome.found, &sinks.files.scenario) {
-            told = format!("{}\n{told}", found.scenario);
+            output = format!("{}\n{output}", found.scenario);
         }
-        output::print_styled(&told)?;
+        output::print_styled(&output)?;
     }
     // A schedule that failed is written even if it did not fail again.
     sinks.files.write(outcome.found.as_ref().and(report.cases.first()), Explored::default())?;

@@ -205,8 +205,8 @@ fn flaw_line(row: &FlawReport) -> String {
         .iter()
         .filter(|kept| kept.verdict != PropertyVerdict::Holds)
         .map(|kept| format!("{} ({:?}, must hold)", kept.claim, kept.verdict));
-    let told = breaks.chain(lost).collect::<Vec<_>>().join(", ");
-    format!("{verdict:<10} {:<14} {:<5} {told}\n", row.model, row.id)
+    let reported = breaks.chain(lost).collect::<Vec<_>>().join(", ");
+    format!("{verdict:<10} {:<14} {:<5} {reported}\n", row.model, row.id)
 }
 
 fn control_line(row: &ControlReport) -> String {

@@ -87,7 +87,7 @@ impl ProcessGroup {
     pub(crate) fn connect_processes(
         mut self,
         sharing: &Sharing,
-        charter: &SearchParameters,
+        parameters: &SearchParameters,
     ) -> Result<(Started, Flow), Failure> {
         let started = self.start_others()?;
         let given_up = || {
@@ -97,7 +97,7 @@ impl ProcessGroup {
             index: self.index,
             addresses: &self.addresses,
             listener: self.listener,
-            charter,
+            charter: parameters,
             patience: sharing.wait,
             tell: &output::say,
             given_up: &given_up,

@@ -55,16 +55,16 @@ pub(crate) fn run(arguments: &ReplayArguments) -> Result<Exit, Failure> {
     let Some(case) = report.cases.first() else { return Ok(Exit::Incomplete) };
     let sinks = [&json, &svg, &html, &events];
     if !sinks.into_iter().flatten().any(|sink| sink.is_stdout()) {
-        let mut told = String::new();
+        let mut output = String::new();
         if let Some(story) = case.story.as_ref().filter(|_| arguments.trace || case.failure.is_some()) {
-            told.push_str(&text::render(story, &output::text_style()));
-            told.push('\n');
+            output.push_str(&text::render(story, &output::text_style()));
+            output.push('\n');
         }
         if case.failure.is_some() || case.because.is_some() {
-            told.push_str(&terminal::failure(case));
-            told.push('\n');
+            output.push_str(&terminal::failure(case));
+            output.push('\n');
         }
-        output::print_styled(&format!("{told}{}\n", terminal::summary(&report)))?;
+        output::print_styled(&format!("{output}{}\n", terminal::summary(&report)))?;
     }
     if let Some(sink) = &json {
         sink.write(&report.json())?;

@@ -30,9 +30,9 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
     if arguments.pace {
         return pace(arguments);
     }
-    let wishes = scenario_options(arguments);
+    let options = scenario_options(arguments);
     if let Some(seed) = arguments.seed {
-        let scenario = Scenario::from_seed(seed, &wishes);
+        let scenario = Scenario::from_seed(seed, &options);
         let outcome = run(&scenario, arguments.trace).map_err(|error| Failure::usage(error.to_string()))?;
         if let Some(trace) = &outcome.trace {
             output::print(trace)?;
@@ -44,7 +44,7 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
     let (from, count) = (arguments.from, arguments.seeds.unwrap_or(SEEDS));
     let began = Instant::now();
     let threads = arguments.threads.map_or_else(searching::cores, usize::from);
-    let sweep = sweep(from, count, threads, &wishes, &|| !searching::interrupted())
+    let sweep = sweep(from, count, threads, &options, &|| !searching::interrupted())
         .map_err(|error| Failure::usage(error.to_string()))?;
     // Machine-dependent figures go to standard error, so that the same seeds print the same output.
     let seconds = began.elapsed().as_secs_f64();
@@ -62,8 +62,8 @@ fn pace(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     let threads = arguments.threads.map_or_else(searching::cores, usize::from);
     match recovery_times::measure(threads) {
         Ok(rows) => compared(arguments, expected.as_deref(), &recovery_times::table(&rows)),
-        Err((trouble, violation)) => {
-            output::complain(&format!("violation under this fault: {trouble}: {violation}"));
+        Err((fault_scenario, violation)) => {
+            output::complain(&format!("violation under this fault: {fault_scenario}: {violation}"));
             Ok(Exit::Violated)
         }
     }
@@ -258,10 +258,10 @@ fn script(shrunk: &Shrunk) -> (usize, usize) {
 }
 
 fn shrinking(shrunk: &Shrunk, path: &Path) -> String {
-    let (happenings, messages) = script(shrunk);
+    let (entries, messages) = script(shrunk);
     let found = shrunk.outcome.violation.as_ref().map_or("", |violation| &violation.found);
     format!(
-        "  shrunk    to {happenings} faults and operations and {messages} message faults, {} steps, in {} runs: \
+        "  shrunk    to {entries} faults and operations and {messages} message faults, {} steps, in {} runs: \
          {found}\n  replay    highwater simulate replay {}\n",
         shrunk.outcome.place.step,
         shrunk.tries,

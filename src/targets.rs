@@ -16,10 +16,10 @@ pub(crate) fn registry() -> Registry {
     registry.add(Kind::new(
         "exec:COMMAND",
         "an adapter, started with `sh -c COMMAND` (specs/adapter.md)",
-        |wish| {
-            let command = argument(wish, "the command that starts the adapter, such as exec:./adapter")?;
+        |request| {
+            let command = argument(request, "the command that starts the adapter, such as exec:./adapter")?;
             let command = tethered(&command)?;
-            alone(wish, move || match Adapter::start(&command, Limits::default()) {
+            alone(request, move || match Adapter::start(&command, Limits::default()) {
                 Ok(adapter) if adapter.capabilities().contains(&Capability::KafkaProtocol) => {
                     over_kafka(adapter)
                 }
@@ -40,8 +40,8 @@ pub(crate) fn registry() -> Registry {
         "zookeeper:HOST:PORT,…",
         "launch:FILE",
     ] {
-        registry.add(Kind::new(usage, "not in this build", |wish| {
-            Err(crate::features::Feature::Full.lacks(&format!("--target {}", wish.name)))
+        registry.add(Kind::new(usage, "not in this build", |request| {
+            Err(crate::features::Feature::Full.lacks(&format!("--target {}", request.name)))
         }));
     }
     registry
@@ -70,18 +70,18 @@ fn over_kafka(_: Adapter) -> Result<Box<dyn Builder>, String> {
 }
 
 /// The part of the target's name after the colon.
-fn argument(wish: &TargetRequest<'_>, expected: &str) -> Result<String, String> {
-    let found = wish.argument.filter(|argument| !argument.is_empty());
-    found.map(str::to_owned).ok_or_else(|| format!("--target {}: expected {expected}", wish.name))
+fn argument(request: &TargetRequest<'_>, expected: &str) -> Result<String, String> {
+    let found = request.argument.filter(|argument| !argument.is_empty());
+    found.map(str::to_owned).ok_or_else(|| format!("--target {}: expected {expected}", request.name))
 }
 
 /// A target that plays one case at a time, and has no flaws.
 fn alone(
-    wish: &TargetRequest<'_>,
+    request: &TargetRequest<'_>,
     make: impl Fn() -> Result<Box<dyn Builder>, String> + Send + Sync + 'static,
 ) -> Result<Target, String> {
-    wish.no_flaw()?;
-    Ok(Target::new(wish.name, 1, make))
+    request.no_flaw()?;
+    Ok(Target::new(request.name, 1, make))
 }
 
 /// Opens the requested target.

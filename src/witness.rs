@@ -14,11 +14,11 @@ use crate::output::{self, Exit, Failure};
 pub(crate) fn run(page: &Option<PathBuf>, chosen: &[Item]) -> Result<Exit, Failure> {
     let [page] = output::open_all([("--html", page)])?;
     let reasons = witness::unwitnessed();
-    let (told, played): (Vec<&Item>, Vec<&Item>) =
+    let (witnessed, played): (Vec<&Item>, Vec<&Item>) =
         chosen.iter().partition(|item| witness::needs_witness(&item.scenario));
     let (mut lines, mut unexplained) = (Vec::new(), 0);
     let mut found: Vec<(&Item, Witness)> = Vec::new();
-    for item in &told {
+    for item in &witnessed {
         let id = item.id.as_str();
         lines.push(match (witness::of(&item.scenario), reasons.get(id)) {
             (Ok(witness), _) => {
@@ -42,27 +42,27 @@ pub(crate) fn run(page: &Option<PathBuf>, chosen: &[Item]) -> Result<Exit, Failu
     lines.push(format!(
         "{} of {} cluster and ensemble cases have a matching execution in the model isr or zab",
         found.len(),
-        told.len()
+        witnessed.len()
     ));
 
     let story = match (chosen, found.as_slice()) {
         ([_], [(item, witness)]) => Some(witness.story(&item.id, &item.scenario)),
         _ => None,
     };
-    let told =
+    let witnessed =
         story.as_ref().map(|story| text::render(story, &output::text_style()) + "\n").unwrap_or_default();
-    let told = format!("{told}{}\n", lines.join("\n"));
+    let witnessed = format!("{witnessed}{}\n", lines.join("\n"));
     match (&page, &story) {
-        (None, _) => output::print_styled(&told)?,
+        (None, _) => output::print_styled(&witnessed)?,
         (Some(page), Some(story)) => {
             page.write(&html::render(story))?;
             if !page.is_stdout() {
-                output::print_styled(&told)?;
+                output::print_styled(&witnessed)?;
             }
         }
         (Some(page), None) => {
             page.leave("a page shows one execution: name a single case that has one")?;
-            output::print_styled(&told)?;
+            output::print_styled(&witnessed)?;
         }
     }
     Ok(match (unexplained, found.len()) {

@@ -104,6 +104,6 @@ fn coordination_service_passes_the_cases_of_requests() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_highwater"));
     let output =
         command.args(["conformance", "--target", "coordination-tcp", "ZR"]).output().expect("it runs");
-    let told = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success() && !told.contains("skip"), "{told}");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && !printed.contains("skip"), "{printed}");
 }

@@ -10,10 +10,10 @@ use highwater_conformance::play::invariant::Broken;
 use highwater_conformance::targets::cluster::Acks;
 
 fn main() -> Result<(), String> {
-    let asked = std::env::args().skip(1).map(|word| word.parse().map_err(|error| format!("{word}: {error}")));
-    let asked = asked.collect::<Result<Vec<u64>, String>>()?;
-    let asked = if asked.is_empty() { vec![1_000, 10_000, 100_000, 1_000_000] } else { asked };
-    for records in asked {
+    let requested = std::env::args().skip(1).map(|word| word.parse().map_err(|error| format!("{word}: {error}")));
+    let requested = requested.collect::<Result<Vec<u64>, String>>()?;
+    let requested = if requested.is_empty() { vec![1_000, 10_000, 100_000, 1_000_000] } else { requested };
+    for records in requested {
         let began = Instant::now();
         judge(records).map_err(|broken| format!("{}: {}", broken.invariant, broken.found))?;
         let seconds = began.elapsed().as_secs_f64();

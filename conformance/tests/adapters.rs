@@ -261,7 +261,7 @@ fn check_of_a_live_adapter_notices_cuts_that_do_nothing() {
 #[test]
 fn misbehaving_adapter_fails_once_with_the_cure() {
     let hello = r#"read -r line; echo '{"id":1,"ok":{"version":1,"name":"a","capabilities":["quorum","timers","messages","processes","no-pre-vote"]}}'"#;
-    for (rest, found, cure) in [
+    for (rest, found, advice) in [
         ("echo starting; sleep 600", "starting", "all logs to standard error"),
         ("yes flood", "flood", "all logs to standard error"),
         ("echo no disk >&2; exit 3", "no disk", "keep running until `bye`"),
@@ -269,7 +269,7 @@ fn misbehaving_adapter_fails_once_with_the_cure() {
         let report = run(&format!("{hello}; read -r line; {rest}"), "KE");
         let failures: Vec<_> = report.cases.iter().filter_map(|case| case.failure.as_ref()).collect();
         let [failure] = failures[..] else { panic!("{}", terminal::render(&report)) };
-        assert!(failure.found.contains(found) && failure.expected.contains(cure), "{failure}");
+        assert!(failure.found.contains(found) && failure.expected.contains(advice), "{failure}");
         assert_eq!(report.outcome, Outcome::Violated);
         let is_left_out = |case: &&report::CaseReport| {
             case.because.as_ref().is_some_and(|why| why.starts_with("not played after KE-01"))
@@ -335,8 +335,8 @@ fn exchange_in_the_documentation_is_what_the_toy_answers() {
     stdin.write_all((requests.join("\n") + "\n").as_bytes()).expect("the toy reads");
     drop(stdin);
     let output = toy.wait_with_output().expect("the toy ends");
-    let told = String::from_utf8(output.stdout).expect("text");
-    assert_eq!(told.lines().map(str::to_owned).collect::<Vec<_>>(), answers);
+    let printed = String::from_utf8(output.stdout).expect("text");
+    assert_eq!(printed.lines().map(str::to_owned).collect::<Vec<_>>(), answers);
 }
 
 #[test]

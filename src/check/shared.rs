@@ -37,11 +37,11 @@ pub(super) fn run(
         ..options
     };
     let (checkpoints, spill) = (checkpoints(&arguments.saving)?, spill(&arguments.saving)?);
-    let mut charter = search.charter(&options);
-    charter.add("--checkpoint", if checkpoints.is_some() { "given" } else { "not given" });
-    charter.add("--resume", if arguments.saving.resume { "given" } else { "not given" });
+    let mut parameters = search.charter(&options);
+    parameters.add("--checkpoint", if checkpoints.is_some() { "given" } else { "not given" });
+    parameters.add("--resume", if arguments.saving.resume { "given" } else { "not given" });
     // The child processes exit once this one leaves the flow, which is dropped first.
-    let (_started, mut flow) = company.connect_processes(&arguments.sharing, &charter)?;
+    let (_started, mut flow) = company.connect_processes(&arguments.sharing, &parameters)?;
     // Only one kind of search is distributed, so the label omits its name.
     let shown = if is_member { Shown::silent } else { Shown::new }(search.model().to_owned()).spilling(spill);
     let run = run_in(search.as_ref(), &options, &shown, Some(&mut flow), checkpoints);

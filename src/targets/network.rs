@@ -15,77 +15,77 @@ pub(super) fn add_to(registry: &mut Registry) {
     registry.add(Kind::new(
         "reference-tcp",
         "three processes of `highwater broker` on this machine",
-        |wish| {
-            wish.no_argument()?;
+        |request| {
+            request.no_argument()?;
             let program = std::env::current_exe()
                 .map_err(|error| format!("cannot find the path of this executable: {error}"))?;
-            started(wish, Product::Reference { program })
+            started(request, Product::Reference { program })
         },
     ));
     registry.add(Kind::new(
         "kafka-real:LIB",
         "three Apache Kafka processes, run from a directory of jars",
-        |wish| {
-            let lib = argument(wish, "the directory of Kafka's jars, such as kafka-real:target/kafka/lib; `bash -c 'source .ci/kafka-common'` \
+        |request| {
+            let lib = argument(request, "the directory of Kafka's jars, such as kafka-real:target/kafka/lib; `bash -c 'source .ci/kafka-common'` \
                 downloads them there")?;
-            started(wish, Product::Kafka { java: PathBuf::from("java"), lib: PathBuf::from(lib) })
+            started(request, Product::Kafka { java: PathBuf::from("java"), lib: PathBuf::from(lib) })
         },
     ));
-    registry.add(Kind::new("kafka:HOST:PORT,…", "a running cluster that speaks Kafka's protocol", |wish| {
-        let bootstrap = argument(wish, "the broker addresses, such as kafka:127.0.0.1:9092")?;
-        alone(wish, move || boxed(Reached::new(&bootstrap)))
+    registry.add(Kind::new("kafka:HOST:PORT,…", "a running cluster that speaks Kafka's protocol", |request| {
+        let bootstrap = argument(request, "the broker addresses, such as kafka:127.0.0.1:9092")?;
+        alone(request, move || boxed(Reached::new(&bootstrap)))
     }));
     registry.add(Kind::new(
         "coordination-tcp",
         "three processes of `highwater coordination` on this machine",
-        |wish| {
-            wish.no_argument()?;
+        |request| {
+            request.no_argument()?;
             let program = std::env::current_exe()
                 .map_err(|error| format!("cannot find the path of this executable: {error}"))?;
-            started(wish, Product::Coordination { program })
+            started(request, Product::Coordination { program })
         },
     ));
     registry.add(Kind::new(
         "zookeeper-real:LIB",
         "three Apache ZooKeeper processes, run from a directory of jars",
-        |wish| {
+        |request| {
             let expected = "the directory of ZooKeeper's jars, such as zookeeper-real:target/zookeeper/lib; `bash -c 'source \
                 .ci/zookeeper-common'` downloads them there";
-            let lib = argument(wish, expected)?;
-            wish.no_flaw()?;
-            started(wish, Product::ZooKeeper { java: PathBuf::from("java"), lib: PathBuf::from(lib) })
+            let lib = argument(request, expected)?;
+            request.no_flaw()?;
+            started(request, Product::ZooKeeper { java: PathBuf::from("java"), lib: PathBuf::from(lib) })
         },
     ));
     registry.add(Kind::new(
         "zookeeper:HOST:PORT,…",
         "a running service that speaks ZooKeeper's protocol; list all its servers",
-        |wish| {
-            let places = argument(wish, "the server addresses, such as zookeeper:127.0.0.1:2181")?;
-            alone(wish, move || boxed(ReachedEnsemble::new(&places)))
+        |request| {
+            let places = argument(request, "the server addresses, such as zookeeper:127.0.0.1:2181")?;
+            alone(request, move || boxed(ReachedEnsemble::new(&places)))
         },
     ));
     registry.add(Kind::new(
         "launch:FILE",
         "any broker or ZooKeeper server, started from a launch file (specs/launch.md)",
-        |wish| {
-            let file = argument(wish, "a launch file, such as launch:my-broker.toml (specs/launch.md)")?;
-            wish.no_flaw()?;
-            launched(wish, Launch::read(file.as_ref())?)
+        |request| {
+            let file = argument(request, "a launch file, such as launch:my-broker.toml (specs/launch.md)")?;
+            request.no_flaw()?;
+            launched(request, Launch::read(file.as_ref())?)
         },
     ));
 }
 
-fn started(wish: &TargetRequest<'_>, product: Product) -> Result<Target, String> {
-    launched(wish, product.launch().map_err(format_fault)?)
+fn started(request: &TargetRequest<'_>, product: Product) -> Result<Target, String> {
+    launched(request, product.launch().map_err(format_fault)?)
 }
 
 /// A target whose nodes the suite starts. An ensemble's candidates may have a flaw.
-fn launched(wish: &TargetRequest<'_>, launch: Launch) -> Result<Target, String> {
-    let (launch, flaw) = (Arc::new(launch), wish.flaw.map(str::to_owned));
+fn launched(request: &TargetRequest<'_>, launch: Launch) -> Result<Target, String> {
+    let (launch, flaw) = (Arc::new(launch), request.flaw.map(str::to_owned));
     match &flaw {
         // Report an unknown flaw before anything is played.
         Some(flaw) if launch.is_ensemble() => drop(ensemble(&launch, Some(flaw))?),
-        _ => wish.no_flaw()?,
+        _ => request.no_flaw()?,
     }
     let is_tried = AtomicBool::new(false);
     let make = move || {
@@ -102,7 +102,7 @@ fn launched(wish: &TargetRequest<'_>, launch: Launch) -> Result<Target, String> 
         }
         Ok(builder)
     };
-    Ok(Target::new(wish.name, 1, make).flawed(wish.flaw))
+    Ok(Target::new(request.name, 1, make).flawed(request.flaw))
 }
 
 fn ensemble(launch: &Arc<Launch>, flaw: Option<&str>) -> Result<StartedEnsemble, String> {

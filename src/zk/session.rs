@@ -399,14 +399,14 @@ impl Worker {
 }
 
 /// Connects to a server and asks for the session.
-fn dial(host: &str, hello: &ConnectRequest, patience: Duration) -> io::Result<(TcpStream, ConnectResponse)> {
+fn dial(host: &str, hello: &ConnectRequest, timeout: Duration) -> io::Result<(TcpStream, ConnectResponse)> {
     let mut stream = Err(io::Error::other("the name has no address"));
     for address in host.to_socket_addrs()? {
-        stream = stream.or_else(|_| TcpStream::connect_timeout(&address, patience));
+        stream = stream.or_else(|_| TcpStream::connect_timeout(&address, timeout));
     }
     let mut stream = stream?;
     stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(patience))?;
+    stream.set_read_timeout(Some(timeout))?;
     stream.write_all(&encode(&encode(hello)))?;
     let granted = ConnectResponse::read(&mut &read_frame(&mut stream)?[..]).map_err(io::Error::other)?;
     Ok((stream, granted))

@@ -77,14 +77,14 @@ fn cluster_of_processes_behind_the_protocol_passes_a_case() {
 fn check_of_a_sound_adapter_finds_sense_in_every_answer() {
     for target in ["model", "reference"] {
         let output = check(&[&serve(target)]);
-        let told = text(&output.stdout);
-        assert_eq!(output.status.code(), Some(0), "{told}{}", text(&output.stderr));
+        let printed = text(&output.stdout);
+        assert_eq!(output.status.code(), Some(0), "{printed}{}", text(&output.stderr));
         assert!(
-            told.starts_with(&format!("{target}, protocol version 1\npromises:         processes,")),
-            "{told}"
+            printed.starts_with(&format!("{target}, protocol version 1\npromises:         processes,")),
+            "{printed}"
         );
-        assert!(told.contains("\nlost-tails: crash\n  ok     {\"id\":"), "{told}");
-        assert!(told.ends_with(" make sense, 0 do not\n"), "{told}");
+        assert!(printed.contains("\nlost-tails: crash\n  ok     {\"id\":"), "{printed}");
+        assert!(printed.ends_with(" make sense, 0 do not\n"), "{printed}");
     }
 }
 
@@ -95,22 +95,22 @@ fn check_says_of_an_answer_without_sense_what_was_sent_what_came_and_what_was_ex
         *hello*) ok='{"version":1,"name":"blind","capabilities":["quorum"]}';; *) ok=null;; esac
         echo "{\"id\":$n,\"ok\":$ok}"; done"#;
     let output = check(&[adapter]);
-    let told = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(1), "{told}");
+    let printed = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{printed}");
     let wrong = "  WRONG  {\"id\":3,\"do\":\"view\",\"node\":\"n1\"}\n         {\"id\":3,\"ok\":null}\n         \
         expected a view of n1, which is up (build)\n";
-    assert!(told.contains(wrong), "{told}");
-    assert!(told.contains("\ndoes not promise: processes,"), "{told}");
+    assert!(printed.contains(wrong), "{printed}");
+    assert!(printed.contains("\ndoes not promise: processes,"), "{printed}");
 }
 
 #[test]
 fn check_of_what_is_no_adapter_ends_with_the_cause() {
     let output =
         check(&["--time-limit", "2s", "read -r line; echo 'no such port' >&2; echo 'starting'; exit 3"]);
-    let told = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(1), "{told}");
-    assert!(told.contains("BROKE OFF: found starting"), "{told}");
-    assert!(told.contains("its standard error ends in: no such port, expected"), "{told}");
+    let printed = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{printed}");
+    assert!(printed.contains("BROKE OFF: found starting"), "{printed}");
+    assert!(printed.contains("its standard error ends in: no such port, expected"), "{printed}");
 }
 
 #[test]

@@ -220,9 +220,9 @@ fn killed_leader_is_replaced_and_comes_back_with_what_was_written() {
         }
         is_so.then_some(())
     });
-    let told = cluster.errors();
-    assert!(told.contains(&format!("node {}: killed", before.leader)), "{told}");
-    assert!(told.contains("orders-0: ISR shrank to"), "{told}");
+    let output = cluster.errors();
+    assert!(output.contains(&format!("node {}: killed", before.leader)), "{output}");
+    assert!(output.contains("orders-0: ISR shrank to"), "{output}");
 }
 
 #[test]
@@ -325,9 +325,9 @@ fn interrupt_stops_all_nodes_in_good_order() {
     assert!(sent.success());
     let status = until("it ends", || cluster.process.try_wait().expect("its state"));
     assert_eq!(status.code(), Some(0), "{}", cluster.errors());
-    let told = cluster.errors();
-    let (broker, controller) = (told.find("node 1: stopped"), told.find("node 2: stopping"));
-    assert!(broker.is_some() && broker < controller, "{told}");
+    let output = cluster.errors();
+    let (broker, controller) = (output.find("node 1: stopped"), output.find("node 2: stopping"));
+    assert!(broker.is_some() && broker < controller, "{output}");
 }
 
 #[test]
@@ -339,8 +339,8 @@ fn node_that_cannot_start_is_told_of_with_the_end_of_its_log() {
     std::fs::write(&file, "nonsense").expect("written");
     cluster.order(&["start", "2"]);
     until("it has failed", || (cluster.node(2)["process"] == "failed").then_some(()));
-    let told = cluster.errors();
-    assert!(told.contains("node 2: exited unexpectedly") && told.contains("meta.properties"), "{told}");
+    let output = cluster.errors();
+    assert!(output.contains("node 2: exited unexpectedly") && output.contains("meta.properties"), "{output}");
 }
 
 #[test]
@@ -349,8 +349,8 @@ fn cluster_of_which_no_node_can_start_ends_and_says_why() {
     drop(Running::start(directory.path(), &["--nodes", "1"], 1));
     let file = directory.path().join("node-1/data/__cluster_metadata-0/quorum-state");
     std::fs::write(&file, "nonsense").expect("written");
-    let told = ends(1, &["cluster", "--dir", directory.path().to_str().expect("a path")]);
-    assert!(told.contains("quorum-state") && told.contains("no node is serving"), "{told}");
+    let output = ends(1, &["cluster", "--dir", directory.path().to_str().expect("a path")]);
+    assert!(output.contains("quorum-state") && output.contains("no node is serving"), "{output}");
 }
 
 #[test]
@@ -391,12 +391,12 @@ fn cluster_with_a_zookeeper_of_its_own_outlives_controller_and_ensemble_leader()
     cluster.create_topic(3);
     assert_eq!(cluster.write("one"), 0);
     let (controller, leader) = until("both are known", || elected(&cluster));
-    let told = cluster.order(&["status"]);
+    let output = cluster.order(&["status"]);
     assert!(
-        told.contains(&format!("zookeeper  controller {controller}, ensemble led by {leader} in epoch")),
-        "{told}"
+        output.contains(&format!("zookeeper  controller {controller}, ensemble led by {leader} in epoch")),
+        "{output}"
     );
-    assert!(told.contains("broker,zookeeper") && told.contains("bytes between nodes  brokers "), "{told}");
+    assert!(output.contains("broker,zookeeper") && output.contains("bytes between nodes  brokers "), "{output}");
     cluster.order(&["kill", &controller.to_string()]);
     until("there are another controller and a leader that lives", || {
         elected(&cluster).filter(|now| now.0 != controller && now.1 != controller)

@@ -19,8 +19,8 @@ fn report_has_every_moment_in_order_and_the_bytes_between_processes() {
         .args(["--partitions", "40", "--rounds", "1", "--session-timeout", "2s", "--pause", "1s"])
         .output()
         .expect("the command runs");
-    let (table, told) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert_eq!(output.status.code(), Some(0), "{table}{told}");
+    let (table, printed) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert_eq!(output.status.code(), Some(0), "{table}{printed}");
     let report = std::fs::read_to_string(json).expect("a report");
     let report: Value = serde_json::from_str(&report).expect("JSON");
     assert_eq!(number(&report["session_timeout_ms"]), 2_000.0);

@@ -23,7 +23,7 @@ fn model_and_reference_hold() {
 
 #[test]
 fn flawed_model_is_violated_and_the_failure_names_the_command_that_repeats_it() {
-    let told = prints(
+    let output = prints(
         1,
         "conformance --target model --flaw A01 --seed 5 KH-01",
         &[
@@ -34,10 +34,10 @@ fn flawed_model_is_violated_and_the_failure_names_the_command_that_repeats_it() 
             "1 case: 1 fail: violated",
         ],
     );
-    let repeat = told.lines().find_map(|line| line.trim().strip_prefix("repeat")).expect("a command").trim();
+    let repeat = output.lines().find_map(|line| line.trim().strip_prefix("repeat")).expect("a command").trim();
     assert_eq!(repeat, "highwater conformance --target model --flaw A01 --seed 5 KH-01");
     let words: Vec<&str> = repeat.split(' ').skip(1).collect();
-    assert_eq!(ends(1, &words), told);
+    assert_eq!(ends(1, &words), output);
 }
 
 #[test]
@@ -48,12 +48,12 @@ fn random_schedules_hold_and_one_that_fails_is_written_for_replay() {
         &["pass", "random-quorums", "200 schedules", "holds"],
     );
     let file = scratch("random").join("found.scenario");
-    let told = ends(
+    let output = ends(
         1,
         &["conformance", "--random", "200", "--target", "model", "--flaw", "A06", "--scenario", utf8(&file)],
     );
     contains(
-        &told,
+        &output,
         &["FAIL", "kraft/safety/5", "highwater conformance random 200 --target model --flaw A06 --seed 1"],
     );
     contains(
@@ -83,8 +83,8 @@ fn counterexample_is_written_as_a_scenario_that_fails_on_the_model_with_the_flaw
     for target in ["model", "reference"] {
         contains(&ends(0, &["replay", utf8(&file), "--target", target]), &["1 pass: holds"]);
     }
-    let told = ends(1, &["check", "kraft", "--flaw", "E09", "--scenario", utf8(&file)]);
-    contains(&told, &["cannot be written as a scenario"]);
+    let output = ends(1, &["check", "kraft", "--flaw", "E09", "--scenario", utf8(&file)]);
+    contains(&output, &["cannot be written as a scenario"]);
     contains(
         &ends(2, &["check", "raft", "--flaw", "A01", "--scenario", utf8(&file)]),
         &["counterexamples of raft cannot be written as scenarios"],
@@ -101,10 +101,10 @@ fn list_names_every_case_with_what_it_needs_and_kills() {
 }
 
 #[test]
-fn witness_of_a_case_about_a_cluster_is_told_and_drawn() {
+fn witness_of_a_case_about_a_cluster_is_reported_and_drawn() {
     let page = scratch("witness").join("witness.html");
-    let told = ends(0, &["conformance", "--witness", "IC-14", "--html", utf8(&page)]);
-    contains(&told, &["model isr", "IC-14: ", "1 of 1 cluster and ensemble cases"]);
+    let output = ends(0, &["conformance", "--witness", "IC-14", "--html", utf8(&page)]);
+    contains(&output, &["model isr", "IC-14: ", "1 of 1 cluster and ensemble cases"]);
     contains(&fs::read_to_string(&page).expect("the page"), &["<html", "<svg", "IC-14"]);
     prints(
         3,
@@ -190,8 +190,8 @@ fn reports_are_written_and_several_targets_make_one_page() {
     contains(&matrix, &["<html", "model with A01", "reference", "<svg", "leads epoch 3", "campaign n1"]);
     assert!(!matrix.contains("src=") && !matrix.contains("<link"), "the page is self-contained");
 
-    let told = ends(1, &["conformance", "--html", &page, "--with", &json]);
-    contains(&told, &["target model with A01, seed 1"]);
+    let output = ends(1, &["conformance", "--html", &page, "--with", &json]);
+    contains(&output, &["target model with A01, seed 1"]);
     contains(&ends(2, &["conformance", "--html", &page, "--with", &junit]), &["is not a conformance report"]);
 }
 
@@ -208,9 +208,9 @@ fn replay_passes_fails_and_draws() {
     let (svg, html) = (directory.join("f.svg"), directory.join("f.html"));
     let arguments =
         ["replay", &figure, "--target", "model", "--flaw", "A01", "--svg", utf8(&svg), "--html", utf8(&html)];
-    let told = ends(1, &arguments);
+    let output = ends(1, &arguments);
     contains(
-        &told,
+        &output,
         &[
             "★ n1 leads epoch 3",
             "FAIL  KH-01",

@@ -110,7 +110,7 @@ fn the_shell_takes_its_ephemeral_nodes_along() {
 }
 
 #[test]
-fn what_fails_in_the_shell_is_told_and_the_next_line_is_read() {
+fn what_fails_in_the_shell_is_reported_and_the_next_line_is_read() {
     let server = Server::start();
     let (out, err, exit) = outcome_of(&server.zk(&[], "get /none\nfly /away\nls 'x\nls /\n"));
     assert_eq!((out.as_str(), exit), ("[zookeeper]\n", Some(1)));

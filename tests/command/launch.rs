@@ -22,9 +22,9 @@ fn write(text: impl AsRef<[u8]>) -> (PathBuf, String) {
 
 /// The single error message that a launch file produces.
 fn refusal(text: &str) -> String {
-    let told = ends(2, &["conformance", "--target", &write(text).1]);
-    assert_eq!(told.matches("highwater: ").count(), 1, "{told}");
-    told
+    let output = ends(2, &["conformance", "--target", &write(text).1]);
+    assert_eq!(output.matches("highwater: ").count(), 1, "{output}");
+    output
 }
 
 fn until(what: &str, mut is_so: impl FnMut() -> bool) {
@@ -72,19 +72,19 @@ fn product_that_does_not_start_is_one_message_with_cause_last_lines_and_cure() {
         ),
         (&fixed, &[&format!("port {port} of n1 is in use"), "node.fixed_ports.client"]),
     ];
-    for (node, told) in cases {
-        contains(&refusal(&format!("nodes = 1\n[node]\n{node}")), told);
+    for (node, output) in cases {
+        contains(&refusal(&format!("nodes = 1\n[node]\n{node}")), output);
     }
     prints(2, "conformance --target launch:/nowhere.toml", &["/nowhere.toml", "No such file"]);
 }
 
 #[test]
-fn node_that_never_gets_ready_is_told_and_ended() {
+fn node_that_never_gets_ready_is_reported_and_ended() {
     let (home, target) =
         write("[node]\ncommand = 'sleep 600 & echo $! >> pids; wait'\nready_timeout = '500ms'");
-    let told = ends(2, &["conformance", "--target", &target]);
+    let output = ends(2, &["conformance", "--target", &target]);
     contains(
-        &told,
+        &output,
         &["n1 is not ready after 500ms: nothing listens on", "{{port.client}}", "raise node.ready_timeout"],
     );
     assert!(!pids(&home).iter().any(|pid| runs(pid)));
@@ -126,8 +126,8 @@ fn file_saved_as_utf16_with_a_daemon_passes_a_case() {
     let daemon = "command = 'setsid {{program}} broker {{dir}}/server.properties & echo $! >> pids'";
     let text = format!("\u{feff}nodes = 1\n{}", REFERENCE.replace(plain, daemon)).replace('\n', "\r\n");
     let (home, target) = write(text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>());
-    let told = ends(0, &["conformance", "--target", &target, "RQ-05", "IC-01"]);
-    contains(&told, &["1 pass", "1 skip", "has nodes = [1]"]);
+    let output = ends(0, &["conformance", "--target", &target, "RQ-05", "IC-01"]);
+    contains(&output, &["1 pass", "1 skip", "has nodes = [1]"]);
     assert!(!pids(&home).is_empty() && !pids(&home).iter().any(|pid| runs(pid)));
 }
 
@@ -209,8 +209,8 @@ fn launched_node_that_dies_ends_the_launcher_with_its_last_lines() {
 fn slow_cut_that_would_leak_is_skipped_with_the_port() {
     let leaking = REFERENCE.replace("{{advertised.controller}}", "{{port.controller}}");
     let (_, target) = write(leaking.replace("\"namespaces\", ", ""));
-    let told = text(&command(&["conformance", "--target", &target, "IC-04"]).output().expect("it runs"));
-    contains(&told, &["1 skip", "bypassing the proxies", "{{advertised.controller}}"]);
+    let output = text(&command(&["conformance", "--target", &target, "IC-04"]).output().expect("it runs"));
+    contains(&output, &["1 skip", "bypassing the proxies", "{{advertised.controller}}"]);
 }
 
 #[test]

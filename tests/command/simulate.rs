@@ -47,8 +47,8 @@ fn virtual_time_ends_the_faults() {
 #[test]
 fn scenario_in_a_file_runs() {
     let path = scratch("scenario").join("seed.json");
-    let wishes = ScenarioOptions { steps: Some(200), ..ScenarioOptions::default() };
-    fs::write(&path, Scenario::from_seed(4, &wishes).to_json()).expect("a file");
+    let options = ScenarioOptions { steps: Some(200), ..ScenarioOptions::default() };
+    fs::write(&path, Scenario::from_seed(4, &options).to_json()).expect("a file");
     ends(0, &["simulate", "--scenario", utf8(&path)]);
     fs::write(&path, "{}").expect("a file");
     ends(2, &["simulate", "--scenario", utf8(&path)]);

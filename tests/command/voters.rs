@@ -45,7 +45,7 @@ fn initial_controllers_go_into_the_first_snapshot_once() {
 fn wrong_settings_and_flags_are_refused_with_the_cure() {
     let [one, two] = DIRECTORIES;
     let broker = "process.roles=broker\nlisteners=PLAINTEXT://localhost:9092\n";
-    for (more, flags, code, told) in [
+    for (more, flags, code, output) in [
         ("", "", 1, "you must specify one of the following: --standalone"),
         ("", "--standalone -N", 2, "cannot be used with"),
         ("", "-I 2@localhost:9094", 1, "expected ID@HOST:PORT:DIRECTORY"),
@@ -62,7 +62,7 @@ fn wrong_settings_and_flags_are_refused_with_the_cure() {
         ),
     ] {
         let file = properties(more);
-        contains(&format(code, &file, flags), &[told]);
+        contains(&format(code, &file, flags), &[output]);
         assert!(!file.with_file_name("data").exists(), "{flags}");
     }
 }

@@ -58,9 +58,9 @@ pub(crate) fn check(notes: &[WriterHistory], logs: &BTreeMap<i32, Found>) -> Res
         if let Some((number, offset)) = by_number.range(outcomes.len()..).next() {
             wrong.push(format!("{writer}: record {number} at offset {offset} was never written"));
         }
-        for (number, fate) in outcomes.iter().enumerate() {
+        for (number, outcome) in outcomes.iter().enumerate() {
             let there = by_number.get(&number);
-            match fate {
+            match outcome {
                 // With acks=1, the leader may have lost it.
                 RecordOutcome::Acknowledged(_) if *mode == DeliveryMode::Careless => {}
                 RecordOutcome::Acknowledged(offset) => {
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn history_with_or_without_what_is_of_unknown_fate_is_right() {
+    fn history_with_or_without_what_is_of_unknown_outcome_is_right() {
         let summary = Summary { acknowledged: 2, unknown: 1, unknown_there: 0, refused: 1 };
         assert_eq!(verdict(&[(0, "w:0:"), (1, "w:1:")]), Ok(summary));
         let there = verdict(&[(0, "w:0:"), (1, "w:1:"), (2, "w:2:")]);

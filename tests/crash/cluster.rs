@@ -407,15 +407,15 @@ impl Nodes {
     }
 
     /// The quorum's leader and epoch according to these nodes, if the leader is one of them.
-    pub(crate) async fn quorum_of(&self, asked: &[i32]) -> Option<(i32, i32)> {
-        for &id in asked {
+    pub(crate) async fn quorum_of(&self, requested: &[i32]) -> Option<(i32, i32)> {
+        for &id in requested {
             let mut config = client_config(&self.node(id).place.address());
             config.api_timeout = Duration::from_secs(2);
             let Ok(cluster) = Cluster::connect(config).await else { continue };
             let Ok(QuorumDescription { quorum, .. }) = Admin::new(cluster).describe_quorum().await else {
                 continue;
             };
-            if asked.contains(&quorum.leader_id) {
+            if requested.contains(&quorum.leader_id) {
                 return Some((quorum.leader_id, quorum.leader_epoch));
             }
         }

@@ -22,11 +22,11 @@ const BOUND: Duration = Duration::from_secs(240);
 pub(crate) async fn gives_up(story: &Story, nodes: &mut Nodes, load: &Load, id: i32, because: &[&str]) {
     nodes.may_end(id);
     let status = until(nodes, &format!("node {id} gives up"), async |nodes| nodes.ended(id)).await;
-    let told = nodes.stderr_of(id);
-    let last = told.lines().last().unwrap_or_default();
+    let output = nodes.stderr_of(id);
+    let last = output.lines().last().unwrap_or_default();
     story.say(&format!("node {id} ended: {status}: {last}"));
     // The code is 2 if it failed at startup.
-    assert!(matches!(status.code(), Some(1 | 2)), "{status}: {told}");
+    assert!(matches!(status.code(), Some(1 | 2)), "{status}: {output}");
     let data = nodes.data(id).display().to_string();
     for expected in because.iter().copied().chain([&*data]) {
         assert!(last.contains(expected), "found {last:?}, expected {expected:?} in it");

@@ -144,7 +144,7 @@ async fn write(
     let (hand_on, mut taken) = mpsc::channel::<Result<Delivery, ClientError>>(WINDOW);
     let noting = tokio::spawn(async move {
         while let Some(taken) = taken.recv().await {
-            let fate = match taken {
+            let outcome = match taken {
                 Ok(delivery) => match delivery.wait().await {
                     Ok(written) => RecordOutcome::Acknowledged(written.offset),
                     Err(error) if error.is_in_doubt() => RecordOutcome::Unknown(error.to_string()),
@@ -152,11 +152,11 @@ async fn write(
                 },
                 Err(error) => RecordOutcome::Refused(error.to_string()),
             };
-            if mode == DeliveryMode::Patient && matches!(fate, RecordOutcome::Acknowledged(_)) {
+            if mode == DeliveryMode::Patient && matches!(outcome, RecordOutcome::Acknowledged(_)) {
                 let count = usize::try_from(partition).ok().and_then(|at| acknowledged.get(at));
                 count.expect("a partition").fetch_add(1, Ordering::SeqCst);
             }
-            notes.outcomes.push(fate);
+            notes.outcomes.push(outcome);
         }
         notes
     });

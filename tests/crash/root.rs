@@ -36,8 +36,8 @@ fn alone() -> MutexGuard<'static, ()> {
 fn run(program: &str, arguments: &str) {
     let output = Command::new(program).args(arguments.split_whitespace()).output();
     let output = output.unwrap_or_else(|error| panic!("{program}: {error}; is it installed?"));
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{program} {arguments}: {}: {told}", output.status);
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{program} {arguments}: {}: {printed}", output.status);
 }
 
 // ---- disks ----

@@ -28,9 +28,9 @@ impl Story {
             .map_or_else(|_| fastrand::u64(..), |seed| seed.parse().expect("HIGHWATER_SEED is a number"));
         println!("dice: HIGHWATER_SEED={seed}");
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-        let told = Self { rng: fastrand::Rng::with_seed(seed), began: Instant::now() };
+        let context = Self { rng: fastrand::Rng::with_seed(seed), began: Instant::now() };
         runtime.expect("a runtime").block_on(async {
-            let ended = tokio::time::timeout(bound, story(told)).await;
+            let ended = tokio::time::timeout(bound, story(context)).await;
             assert!(ended.is_ok(), "the story did not end within {} s", bound.as_secs());
         });
     }

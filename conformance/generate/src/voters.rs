@@ -70,7 +70,7 @@ fn set(voters: Voters) -> Vec<Voter> {
 }
 
 fn named((node, before, after, restarted): Change) -> Vec<String> {
-    let standing = |outline: Outline| VoterStatus {
+    let status = |outline: Outline| VoterStatus {
         me: Voter { node: member(node), disk: outline.has_new_disk.into() },
         leads: outline.leads,
         epoch: outline.epoch.into(),
@@ -78,7 +78,7 @@ fn named((node, before, after, restarted): Change) -> Vec<String> {
         voters: set(outline.voters),
         outgoing: outline.outgoing.map(set),
     };
-    classes(&standing(before), &standing(after), restarted)
+    classes(&status(before), &status(after), restarted)
 }
 
 /// Returns the steps that make a target follow a path.

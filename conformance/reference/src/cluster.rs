@@ -97,7 +97,7 @@ impl Builder for ReferenceCluster {
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         let ids = |members: &[Member]| members.iter().map(|member| member.0.into()).collect();
         let controllers = if setup.controllers.is_empty() { &setup.cluster } else { &setup.controllers };
-        let mut cast = StageSetup {
+        let mut stage_setup = StageSetup {
             nodes: ids(&setup.cluster),
             controllers: ids(controllers),
             seed: setup.seed,
@@ -108,16 +108,16 @@ impl Builder for ReferenceCluster {
         for (key, value) in &setup.config {
             let wrong = || Fault::Unsupported(format!("{key}={value} of the brokers"));
             match key.as_str() {
-                MIN_ISR => cast.min_insync_replicas = value.parse().map_err(|_| wrong())?,
-                UNCLEAN => cast.unclean = value.parse().map_err(|_| wrong())?,
+                MIN_ISR => stage_setup.min_insync_replicas = value.parse().map_err(|_| wrong())?,
+                UNCLEAN => stage_setup.unclean = value.parse().map_err(|_| wrong())?,
                 _ => return Err(wrong()),
             }
         }
-        let mut stage = Stage::new(&cast).map_err(|error| match error {
+        let mut stage = Stage::new(&stage_setup).map_err(|error| match error {
             NoStage::Violated(violation) => violated(violation),
             NoStage::Flaw(unknown) => Fault::Broken(unknown.to_string()),
         })?;
-        let watch = Arc::new(Mutex::new(Watch::new(cast.unclean)));
+        let watch = Arc::new(Mutex::new(Watch::new(stage_setup.unclean)));
         stage.monitor(watch.clone());
         Ok(Box::new(Cluster {
             stage,
@@ -179,12 +179,12 @@ impl Cluster {
     /// The node to send controller requests to: the one that believes it leads the quorum's newest epoch, or
     /// else any running node.
     fn adviser(&self) -> Result<Member, Fault> {
-        let standing = |node: &Member| {
+        let status = |node: &Member| {
             let view = self.stage.node(node.0.into())?.metadata();
             Some((view.role == Role::Leader, view.epoch))
         };
         let running = self.running();
-        let best = running.into_iter().max_by_key(|node| standing(node));
+        let best = running.into_iter().max_by_key(|node| status(node));
         best.ok_or_else(|| Fault::InDoubt("no node is running".to_owned()))
     }
 

@@ -90,11 +90,11 @@ pub(super) fn quorum_request(
 
 /// Builds a fetch response from `leader` and its bytes. Each record is in its own batch with the given epoch.
 pub(super) fn forged_answer(
-    asked: &FetchRequest,
+    requested: &FetchRequest,
     leader: NodeId,
     records: &[(Value, u64)],
 ) -> Result<(Response, Bytes), Fault> {
-    let (mut offset, mut bytes) = (asked.offset, Vec::new());
+    let (mut offset, mut bytes) = (requested.offset, Vec::new());
     for (value, number) in records {
         let mut batch = BatchBuilder::new(offset, epoch(i64::try_from(*number).unwrap_or(i64::MAX))?);
         batch.record(0, None, Some(value.as_bytes()));
@@ -102,8 +102,8 @@ pub(super) fn forged_answer(
         offset += 1;
     }
     // The node derives the response's records from the bytes.
-    let (leader, high_watermark) = (Some(leader), asked.high_watermark);
-    let response = FetchResponse { leader, high_watermark, ..fetch_response(asked.epoch) };
+    let (leader, high_watermark) = (Some(leader), requested.high_watermark);
+    let response = FetchResponse { leader, high_watermark, ..fetch_response(requested.epoch) };
     Ok((Response::Fetch(response), bytes.into()))
 }
 

@@ -521,16 +521,16 @@ impl Probes for World {
         &mut self,
         node: Member,
         _topic: Option<&str>,
-        landmark: &ProbeParameter,
+        parameter: &ProbeParameter,
     ) -> Result<Option<i64>, Fault> {
         let replica = self.node(node)?.replica.as_ref();
         let Some(status) = replica.map(Replica::status) else { return Ok(None) };
-        Ok(match landmark {
+        Ok(match parameter {
             ProbeParameter::Epoch => Some(status.epoch.into()),
             ProbeParameter::Start => Some(status.log_start),
             ProbeParameter::End => Some(status.log_end),
             ProbeParameter::EpochOf(value) | ProbeParameter::OffsetOf(value) => {
-                let is_offset = matches!(landmark, ProbeParameter::OffsetOf(_));
+                let is_offset = matches!(parameter, ProbeParameter::OffsetOf(_));
                 let view = self.view(node)?;
                 view.and_then(|view| {
                     let at = view.log.iter().position(|entry| entry.value.as_ref() == Some(value))?;
@@ -546,10 +546,10 @@ impl Probes for World {
 impl Forgeries for World {
     fn forge(&mut self, fetch: u64, records: &[(Value, u64)]) -> Result<(), Fault> {
         let (follower, leader, body) = self.lab.queue.remove(self.position(fetch)?);
-        let Body::Request { correlation, request: Request::Fetch(asked) } = body else {
+        let Body::Request { correlation, request: Request::Fetch(requested) } = body else {
             return Err(broken(format!("message {fetch} is not a fetch")));
         };
-        let (response, bytes) = forged_answer(&asked, id_of(leader), records)?;
+        let (response, bytes) = forged_answer(&requested, id_of(leader), records)?;
         self.handle(follower, Input::Response { correlation, response, bytes })
     }
 }

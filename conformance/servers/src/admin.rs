@@ -194,11 +194,11 @@ impl Wire {
             for node in self.awake.clone() {
                 let Some(found) = self.partition_metadata(node, real).await? else { continue };
                 let Some(leader) = self.member(found.leader_id)? else { continue };
-                let mut asked = topic.replicas.clone();
-                asked.sort();
+                let mut requested = topic.replicas.clone();
+                requested.sort();
                 self.dialect.other_leader |= topic.replicas.first() != Some(&leader);
                 self.dialect.other_replicas |=
-                    self.members_of(&found.replica_nodes)? != asked || found.isr_nodes.is_empty();
+                    self.members_of(&found.replica_nodes)? != requested || found.isr_nodes.is_empty();
                 return Ok(());
             }
             tokio::time::sleep(LOOK).await;

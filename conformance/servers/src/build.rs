@@ -196,9 +196,9 @@ impl Reached {
 /// host.
 async fn look(place: &str) -> Result<(BTreeMap<i32, Place>, bool), ClientError> {
     let connection = Connection::open(place, &connection_config(RESPONSE_TIMEOUT)).await?;
-    let asked =
+    let request =
         MetadataRequest { topics: Some(Vec::new()), allow_auto_topic_creation: false, ..Default::default() };
-    let brokers = connection.ask(&asked).await?.brokers.into_iter();
+    let brokers = connection.ask(&request).await?.brokers.into_iter();
     let controllers = controllers(&connection).await?;
     let brokers = brokers.map(|broker| {
         let port = u16::try_from(broker.port).unwrap_or(0);
@@ -208,11 +208,11 @@ async fn look(place: &str) -> Result<(BTreeMap<i32, Place>, bool), ClientError> 
             listeners.find(|listener| listener.host == broker.host).map(|listener| listener.port);
         (broker.node_id, Place { host: broker.host.to_string(), broker: port, controller, election: None })
     });
-    let asked = ApiVersionsRequest {
+    let request = ApiVersionsRequest {
         client_software_name: Str::from_static("highwater"),
         client_software_version: Str::from_static(env!("CARGO_PKG_VERSION")),
     };
-    let features = connection.ask(&asked).await?.finalized_features;
+    let features = connection.ask(&request).await?.finalized_features;
     let has_eligible_leaders = features
         .iter()
         .any(|feature| feature.name == "eligible.leader.replicas.version" && feature.max_version_level > 0);
@@ -240,9 +240,9 @@ impl Builder for Reached {
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         is_cluster(setup)?;
-        let (asked, found) = (setup.cluster.len(), self.places.len());
-        if asked != found {
-            return Err(Fault::Unsupported(format!("{asked} nodes: the cluster has {found}")));
+        let (requested, found) = (setup.cluster.len(), self.places.len());
+        if requested != found {
+            return Err(Fault::Unsupported(format!("{requested} nodes: the cluster has {found}")));
         }
         let clients = ClientSettings::of_external_system(setup, "cluster")?;
         Ok(Box::new(Cluster::new(Wire::new(&self.places), None, ReusableNodes::default())?.with_clients(clients)))
@@ -261,7 +261,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cluster_that_cannot_be_reached_is_told_with_address_and_cause() {
+    fn cluster_that_cannot_be_reached_is_reported_with_address_and_cause() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("its address").to_string();
         drop(listener);

@@ -338,14 +338,14 @@ impl Wire {
         &mut self,
         node: Member,
         topic: Option<&str>,
-        landmark: &ProbeParameter,
+        parameter: &ProbeParameter,
     ) -> Result<Option<i64>, Fault> {
-        if let ProbeParameter::BrokerEpoch(member) = landmark {
+        if let ProbeParameter::BrokerEpoch(member) = parameter {
             let id = NodeId(self.broker_id(*member)?);
             return Ok(self.image(node).await?.broker(id).map(|broker| broker.epoch));
         }
-        let Some(topic) = topic else { return self.landmark_of_quorum(node, landmark).await };
-        let edge = match landmark {
+        let Some(topic) = topic else { return self.landmark_of_quorum(node, parameter).await };
+        let edge = match parameter {
             ProbeParameter::Epoch => {
                 let view = self.partition(node, topic).await?;
                 if view.is_some() {
@@ -360,7 +360,7 @@ impl Wire {
             }
             ProbeParameter::OffsetOf(value) | ProbeParameter::EpochOf(value) => {
                 let placed = self.find(node, topic, value).await?;
-                let is_epoch = matches!(landmark, ProbeParameter::EpochOf(_));
+                let is_epoch = matches!(parameter, ProbeParameter::EpochOf(_));
                 return Ok(placed.map(|record| if is_epoch { record.epoch.into() } else { record.offset }));
             }
             ProbeParameter::Start => EARLIEST,
@@ -375,14 +375,14 @@ impl Wire {
         Ok(found.filter(|found| found.error_code == 0).map(|found| found.offset))
     }
 
-    async fn landmark_of_quorum(&mut self, node: Member, landmark: &ProbeParameter) -> Result<Option<i64>, Fault> {
+    async fn landmark_of_quorum(&mut self, node: Member, parameter: &ProbeParameter) -> Result<Option<i64>, Fault> {
         let Some((leader, epoch)) = self.controller(node).await? else { return Ok(None) };
-        match landmark {
+        match parameter {
             ProbeParameter::Epoch => Ok(Some(epoch.into())),
             ProbeParameter::Start | ProbeParameter::End if leader != node => Ok(None),
             ProbeParameter::Start | ProbeParameter::End => {
                 let (_, end, start) = self.metadata_log(node, epoch).await?;
-                Ok(Some(if *landmark == ProbeParameter::End { end } else { start }))
+                Ok(Some(if *parameter == ProbeParameter::End { end } else { start }))
             }
             _ => Ok(None),
         }

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn jars_that_are_missing_are_told_with_place_and_cure() {
+    fn jars_that_are_missing_are_reported_with_place_and_cure() {
         let kafka = Product::Kafka { java: "java".into(), lib: "/nowhere".into() };
         let Err(Fault::Broken(why)) = kafka.launch() else { panic!("no jars are there") };
         assert!(why.contains("/nowhere") && why.contains(".ci/kafka-cases"), "{why}");

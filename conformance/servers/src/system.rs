@@ -295,9 +295,9 @@ impl Probes for Cluster {
         &mut self,
         node: Member,
         topic: Option<&str>,
-        landmark: &ProbeParameter,
+        parameter: &ProbeParameter,
     ) -> Result<Option<i64>, Fault> {
         let topic = topic.map(|topic| self.real(topic));
-        self.of_node(node, async |wire| wire.landmark(node, topic.as_deref(), landmark).await)
+        self.of_node(node, async |wire| wire.landmark(node, topic.as_deref(), parameter).await)
     }
 }

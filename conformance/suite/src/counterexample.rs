@@ -272,7 +272,7 @@ impl<'a> Translator<'a> {
     fn translate(&mut self, place: usize, taken: &Taken) {
         self.hold_flushes(place);
         let Taken { action, before, .. } = taken;
-        let post =
+        let selector =
             |kind: Kind, from: u8, to: u8| MessageSelector { kind, from: member(from), to: member(to) };
         match *action {
             Action::FetchTimeout { node }
@@ -281,22 +281,22 @@ impl<'a> Translator<'a> {
                 self.on(node, Step::Expire { node: member(node) });
             }
             Action::RequestVote { voter, candidate } => {
-                let asked = before.nodes[usize::from(candidate)].asked;
+                let requested = before.nodes[usize::from(candidate)].asked;
                 let again = self.walk[place + 1..].iter().any(|later| {
-                    later.action == *action && later.before.nodes[usize::from(candidate)].asked == asked
+                    later.action == *action && later.before.nodes[usize::from(candidate)].asked == requested
                 });
                 if again {
-                    self.on(voter, Step::Copy(post(Kind::Vote, candidate, voter)));
+                    self.on(voter, Step::Copy(selector(Kind::Vote, candidate, voter)));
                 }
-                self.on(voter, Step::Bring(post(Kind::Vote, candidate, voter)));
+                self.on(voter, Step::Bring(selector(Kind::Vote, candidate, voter)));
                 // In the model, the candidate learns of a later epoch immediately.
-                if asked < before.nodes[usize::from(voter)].ballot.epoch {
-                    self.on(candidate, Step::Deliver(post(Kind::VoteAnswer, voter, candidate)));
+                if requested < before.nodes[usize::from(voter)].ballot.epoch {
+                    self.on(candidate, Step::Deliver(selector(Kind::VoteAnswer, voter, candidate)));
                 }
             }
             Action::BeginQuorumEpoch { voter, epoch } => {
                 let leader = before.leaders.get(epoch).saturating_sub(1);
-                self.on(voter, Step::Bring(post(Kind::Announcement, leader, voter)));
+                self.on(voter, Step::Bring(selector(Kind::Announcement, leader, voter)));
             }
             // A fetch that arrives before its sender does anything else is translated at its arrival.
             Action::Fetch { node } if self.arrival(place, node).is_some() => {}
@@ -324,8 +324,8 @@ impl<'a> Translator<'a> {
     /// Returns the step that delivers a message. It takes the latest one in flight, unless this is a copy or
     /// another is the latest.
     fn arrives(&self, place: usize, message: Message) -> Step {
-        let post = selector_of(&message.fields());
-        let on_its_way = |other: &Message| selector_of(&other.fields()) == post;
+        let selector = selector_of(&message.fields());
+        let on_its_way = |other: &Message| selector_of(&other.fields()) == selector;
         // A copy is held back so that nothing overtakes it.
         let copied = |message: &Message| {
             self.walk[..place].iter().any(|taken| taken.action == Action::Duplicate { message: *message })
@@ -344,9 +344,9 @@ impl<'a> Translator<'a> {
             _ => false,
         });
         if copied(&message) || comes_later || sent.last() != Some(&message) {
-            Step::Deliver(post)
+            Step::Deliver(selector)
         } else {
-            Step::Bring(post)
+            Step::Bring(selector)
         }
     }
 

@@ -70,13 +70,13 @@ parameters: SearchParameters,
 ///
 /// The message says which processes did not connect, which one runs a different search and how it differs, or
 /// why this process cannot listen.
-pub fn connect_processes(meeting: ConnectOptions<'_>) -> Result<Flow, String> {
-    let ConnectOptions { index, addresses, .. } = meeting;
-    let mut charter = meeting.charter.clone();
-    charter.add("the number of processes", addresses.len());
-    let introduction = Handshake { index, parameters: charter };
+pub fn connect_processes(options: ConnectOptions<'_>) -> Result<Flow, String> {
+    let ConnectOptions { index, addresses, .. } = options;
+    let mut parameters = options.charter.clone();
+    parameters.add("the number of processes", addresses.len());
+    let introduction = Handshake { index, parameters };
     let watch = Arc::new(Watch::default());
-    let sockets = connect(&meeting, &introduction)?;
+    let sockets = connect(&options, &introduction)?;
     let link = |(process, socket): (usize, Option<TcpStream>)| {
         socket.map(|socket| Link::new(socket, process, &watch))
     };
@@ -86,12 +86,12 @@ pub fn connect_processes(meeting: ConnectOptions<'_>) -> Result<Flow, String> {
 }
 
 fn connect(
-    meeting: &ConnectOptions<'_>,
+    options: &ConnectOptions<'_>,
     introduction: &Handshake,
 ) -> Result<Vec<Option<TcpStream>>, String> {
-    let ConnectOptions { index, addresses, .. } = *meeting;
+    let ConnectOptions { index, addresses, .. } = *options;
     let own = &addresses[index];
-    let listen = || match &meeting.listener {
+    let listen = || match &options.listener {
         Some(listener) => listener.try_clone(),
         None => TcpListener::bind(own),
     };
@@ -101,7 +101,7 @@ fn connect(
     })?;
     let mut sockets: Vec<Option<TcpStream>> = addresses.iter().map(|_| None).collect();
     let began = Instant::now();
-    let mut told = Instant::now();
+    let mut reported_at = Instant::now();
     let mut problems: Vec<String> = vec![String::new(); addresses.len()];
     let mut gone: Vec<Option<Instant>> = vec![None; addresses.len()];
     loop {
@@ -110,14 +110,14 @@ fn connect(
                 match call(&addresses[other]) {
                     Ok(socket) => {
                         sockets[other] =
-                            introduce(meeting, socket, introduction, Some(other))?.map(|met| met.1)
+                            introduce(options, socket, introduction, Some(other))?.map(|met| met.1)
                     }
                     Err(error) => problems[other] = format!(": {error}"),
                 }
             }
         }
         while let Ok((socket, _)) = listener.accept() {
-            if let Some((other, socket)) = introduce(meeting, socket, introduction, None)? {
+            if let Some((other, socket)) = introduce(options, socket, introduction, None)? {
                 if sockets[other].as_ref().is_some_and(|known| !has_ended(known)) {
                     return Err(not_as_listed(other));
                 }
@@ -140,22 +140,22 @@ fn connect(
         }
         let name = |other: &usize| format!("process {other} ({}){}", addresses[*other], problems[*other]);
         let names = missing.iter().map(name).collect::<Vec<_>>().join(", ");
-        if let Some(reason) = (meeting.given_up)() {
+        if let Some(reason) = (options.given_up)() {
             return Err(format!("{reason}, while this process waited for {names}"));
         }
-        if began.elapsed() >= meeting.patience {
+        if began.elapsed() >= options.patience {
             return Err(format!(
                 "did not connect within {:.0?}: {names}; start every process with the same arguments, except for --process",
-                meeting.patience
+                options.patience
             ));
         }
-        if told.elapsed() >= REPORT_INTERVAL {
-            (meeting.tell)(&format!("process {index} is waiting for {names}"));
-            told = Instant::now();
+        if reported_at.elapsed() >= REPORT_INTERVAL {
+            (options.tell)(&format!("process {index} is waiting for {names}"));
+            reported_at = Instant::now();
         }
         std::thread::sleep(Duration::from_millis(20));
     }
-    all_ready(meeting, &mut sockets, began)?;
+    all_ready(options, &mut sockets, began)?;
     Ok(sockets)
 }
 
@@ -173,7 +173,7 @@ fn call(address: &str) -> io::Result<TcpStream> {
 /// Exchanges introductions. Returns `None` if the peer is not one of our processes or disconnects, and an
 /// error if it runs a different search.
 fn introduce(
-    meeting: &ConnectOptions<'_>,
+    options: &ConnectOptions<'_>,
     mut socket: TcpStream,
     own: &Handshake,
     expected: Option<usize>,
@@ -198,7 +198,7 @@ fn introduce(
         Ok(introduction)
     };
     let Ok(other) = exchange() else { return Ok(None) };
-    let address = meeting.addresses.get(other.index).map_or("address unknown", String::as_str);
+    let address = options.addresses.get(other.index).map_or("address unknown", String::as_str);
     if let Some((what, here, there)) = own.parameters.difference(&other.parameters) {
         return Err(format!(
             "process {} ({address}) is running a different search: {what} is {there} there and {here} here; start \
@@ -207,7 +207,7 @@ fn introduce(
         ));
     }
     let is_expected = expected.map_or(other.index > own.index, |expected| other.index == expected);
-    if !is_expected || other.index >= meeting.addresses.len() {
+    if !is_expected || other.index >= options.addresses.len() {
         return Err(not_as_listed(other.index));
     }
     Ok(Some((other.index, socket)))
@@ -250,13 +250,13 @@ fn left(process: usize, address: &str) -> String {
 
 /// Waits until every process is connected to every other.
 fn all_ready(
-    meeting: &ConnectOptions<'_>,
+    options: &ConnectOptions<'_>,
     sockets: &mut [Option<TcpStream>],
     began: Instant,
 ) -> Result<(), String> {
     for (other, socket) in sockets.iter_mut().enumerate() {
         let Some(socket) = socket else { continue };
-        socket.write_all(&[READY]).map_err(|_| left(other, &meeting.addresses[other]))?;
+        socket.write_all(&[READY]).map_err(|_| left(other, &options.addresses[other]))?;
     }
     for (other, socket) in sockets.iter_mut().enumerate() {
         let Some(socket) = socket else { continue };
@@ -265,14 +265,14 @@ fn all_ready(
             match socket.read(&mut byte) {
                 Ok(1) if byte[0] == READY => break,
                 Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
-                    let late = || (began.elapsed() >= meeting.patience).then(|| "timed out".to_owned());
-                    if let Some(reason) = (meeting.given_up)().or_else(late) {
-                        let address = &meeting.addresses[other];
+                    let late = || (began.elapsed() >= options.patience).then(|| "timed out".to_owned());
+                    if let Some(reason) = (options.given_up)().or_else(late) {
+                        let address = &options.addresses[other];
                         return Err(format!("{reason}, while process {other} ({address}) waited for others"));
                     }
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                _ => return Err(left(other, &meeting.addresses[other])),
+                _ => return Err(left(other, &options.addresses[other])),
             }
         }
     }

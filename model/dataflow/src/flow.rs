@@ -191,9 +191,9 @@ impl Peers for Flow {
         self.inbox.borrow_mut().notices.pop_front()
     }
 
-    fn turn(&mut self, patience: Duration) {
+    fn turn(&mut self, timeout: Duration) {
         if let Some(worker) = &mut self.worker {
-            worker.step_or_park(Some(patience));
+            worker.step_or_park(Some(timeout));
         }
     }
 
@@ -217,9 +217,9 @@ impl Drop for Flow {
             self.watch.finish();
             self.input = None;
             let began = Instant::now();
-            let patience = || if self.watch.has_peer_exited() { PEER_EXITED_MAX } else { FINISHING_MAX };
+            let timeout = || if self.watch.has_peer_exited() { PEER_EXITED_MAX } else { FINISHING_MAX };
             if let Some(worker) = &mut self.worker {
-                while worker.step_or_park(Some(Duration::from_millis(10))) && began.elapsed() < patience() {}
+                while worker.step_or_park(Some(Duration::from_millis(10))) && began.elapsed() < timeout() {}
             }
         }
         self.input = None;

@@ -22,37 +22,37 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Connects one process per charter and runs `work` in each.
 fn processes<T: Send>(
-    charters: &[SearchParameters],
+    all_parameters: &[SearchParameters],
     work: impl Fn(Result<Flow, String>) -> T + Sync,
 ) -> Vec<T> {
-    let (listeners, addresses) = listen(charters.len());
-    processes_at(&addresses, listeners, charters, WAIT_TIMEOUT, work)
+    let (listeners, addresses) = listen(all_parameters.len());
+    processes_at(&addresses, listeners, all_parameters, WAIT_TIMEOUT, work)
 }
 
 fn processes_at<T: Send>(
     addresses: &[String],
     listeners: impl IntoIterator<Item = TcpListener>,
-    charters: &[SearchParameters],
-    patience: Duration,
+    all_parameters: &[SearchParameters],
+    timeout: Duration,
     work: impl Fn(Result<Flow, String>) -> T + Sync,
 ) -> Vec<T> {
     let work = &work;
     std::thread::scope(|scope| {
-        let start = |(index, (charter, listener)): (usize, (&'_ SearchParameters, TcpListener))| {
-            let charter = charter.clone();
+        let start = |(index, (parameters, listener)): (usize, (&'_ SearchParameters, TcpListener))| {
+            let parameters = parameters.clone();
             scope.spawn(move || {
                 work(connect_processes(ConnectOptions {
                     index,
                     addresses,
                     listener: Some(listener),
-                    charter: &charter,
-                    patience,
+                    charter: &parameters,
+                    patience: timeout,
                     tell: &|_| {},
                     given_up: &|| None,
                 }))
             })
         };
-        let threads: Vec<_> = charters.iter().zip(listeners).enumerate().map(start).collect();
+        let threads: Vec<_> = all_parameters.iter().zip(listeners).enumerate().map(start).collect();
         threads.into_iter().map(|thread| thread.join().expect("no panic")).collect()
     })
 }
@@ -120,8 +120,8 @@ fn process_that_gave_up_a_call_and_calls_again_is_no_other() {
 fn process_that_does_not_come_is_named_after_the_limit() {
     let (listeners, mut addresses) = listen(1);
     addresses.push("127.0.0.1:9".to_owned());
-    let (began, patience) = (Instant::now(), Duration::from_millis(300));
-    let refusal = processes_at(&addresses, listeners, &[parameters(4)], patience, Result::err).remove(0);
+    let (began, timeout) = (Instant::now(), Duration::from_millis(300));
+    let refusal = processes_at(&addresses, listeners, &[parameters(4)], timeout, Result::err).remove(0);
     let refusal = refusal.expect("a refusal");
     assert!(refusal.contains("process 1 (127.0.0.1:9)"), "{refusal}");
     assert!(began.elapsed() < Duration::from_secs(10));

@@ -197,9 +197,9 @@ impl<'a> Exchange<'a> {
         self.with.as_ref().is_some_and(|peers| peers.waiting_bytes() > WAITING_BYTES_MAX)
     }
 
-    /// Sends the workers' outgoing states and receives incoming ones, waiting up to `patience` for them.
+    /// Sends the workers' outgoing states and receives incoming ones, waiting up to `timeout` for them.
     /// Returns the reason to stop, if any process has announced one.
-    pub(crate) fn exchange_states<S>(&mut self, mailbox: &Mailbox<S>, patience: Duration) -> Option<Cut> {
+    pub(crate) fn exchange_states<S>(&mut self, mailbox: &Mailbox<S>, timeout: Duration) -> Option<Cut> {
         let (peers, codec) = (self.with.as_mut()?, mailbox.codec?);
         for OutgoingStates { to, states, parents } in mailbox.departures() {
             let mut payload = (codec.payload)(states);
@@ -209,7 +209,7 @@ impl<'a> Exchange<'a> {
             }
             peers.send(to, payload);
         }
-        peers.turn(patience);
+        peers.turn(timeout);
         while let Some((_, payload)) = peers.receive() {
             mailbox.arrive(payload);
         }
@@ -270,10 +270,10 @@ impl<'a> Exchange<'a> {
         }
     }
 
-    /// Receives parcels sent with [`Exchange::send`], waiting up to `patience` for one.
-    pub(crate) fn receive(&mut self, patience: Duration) -> Vec<Payload> {
+    /// Receives parcels sent with [`Exchange::send`], waiting up to `timeout` for one.
+    pub(crate) fn receive(&mut self, timeout: Duration) -> Vec<Payload> {
         let Some(peers) = &mut self.with else { return Vec::new() };
-        peers.turn(patience);
+        peers.turn(timeout);
         std::iter::from_fn(|| peers.receive()).map(|(_, payload)| payload).collect()
     }
 

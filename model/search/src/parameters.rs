@@ -19,8 +19,8 @@ impl SearchParameters {
 
     /// The first difference from another charter: its name, the value here, and the value there.
     pub fn difference(&self, other: &Self) -> Option<(String, String, String)> {
-        let value = |charter: &Self, name: &str| {
-            let found = charter.0.iter().find(|(known, _)| known == name);
+        let value = |parameters: &Self, name: &str| {
+            let found = parameters.0.iter().find(|(known, _)| known == name);
             found.map_or_else(|| "nothing".to_owned(), |(_, value)| value.clone())
         };
         let names = self.0.iter().chain(&other.0).map(|(name, _)| name);

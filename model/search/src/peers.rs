@@ -40,7 +40,7 @@ pub trait Peers {
     /// The next notice, and its sender.
     fn notice(&mut self) -> Option<(usize, Payload)>;
     /// Drives the links, waiting at most this long for input.
-    fn turn(&mut self, patience: Duration);
+    fn turn(&mut self, timeout: Duration);
     /// Whether a process was lost. If so, nothing more arrives and no step closes.
     fn is_broken(&self) -> bool;
     /// Bytes waiting to be sent. While this is high, the search should not produce more.

@@ -50,9 +50,9 @@ pub fn search_in<M: Spec<State: Pod>>(
     options: &Options<'_>,
     setting: Setting<'_, '_>,
 ) -> Result<Outcome<M>, String> {
-    let Setting { charter, peers, checkpoints } = setting;
+    let Setting { charter: parameters, peers, checkpoints } = setting;
     let exchange = peers.map_or_else(Exchange::alone, Exchange::among);
-    run(model, options, Some(Codec::POD), exchange, checkpoints.map(|checkpoints| (checkpoints, charter)))
+    run(model, options, Some(Codec::POD), exchange, checkpoints.map(|checkpoints| (checkpoints, parameters)))
 }
 
 /// The part of a search that depends on the model's type: its tests, its sweeps and its paths.

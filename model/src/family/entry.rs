@@ -387,23 +387,23 @@ impl<F: Compiled> Planned for Run<F> {
     }
 
     fn charter(&self, options: &Options<'_>) -> SearchParameters {
-        let mut charter = SearchParameters::default();
-        charter.add("the version", env!("CARGO_PKG_VERSION"));
-        charter.add("the model", F::NAME);
-        charter.add("the search", self.kind.name());
-        charter.add("the grain", self.granularity);
+        let mut parameters = SearchParameters::default();
+        parameters.add("the version", env!("CARGO_PKG_VERSION"));
+        parameters.add("the model", F::NAME);
+        parameters.add("the search", self.kind.name());
+        parameters.add("the grain", self.granularity);
         for (name, value) in bounds_by_name(&self.model) {
-            charter.add(&format!("--{name}"), value);
+            parameters.add(&format!("--{name}"), value);
         }
-        charter.add("what is switched", self.switched.as_deref().unwrap_or("nothing"));
-        charter.add("the claim", self.goal.map_or("all", |goal| goal.property));
-        charter.add("symmetry", if options.symmetry { "on" } else { "off" });
-        charter.add("byte order", if cfg!(target_endian = "big") { "big" } else { "little" });
-        charter.add(
+        parameters.add("what is switched", self.switched.as_deref().unwrap_or("nothing"));
+        parameters.add("the claim", self.goal.map_or("all", |goal| goal.property));
+        parameters.add("symmetry", if options.symmetry { "on" } else { "off" });
+        parameters.add("byte order", if cfg!(target_endian = "big") { "big" } else { "little" });
+        parameters.add(
             "the model's code (by its first states)",
             format!("{:016x}", check::signature(&self.model, options.symmetry)),
         );
-        charter
+        parameters
     }
 
     fn run_in(
@@ -418,10 +418,10 @@ impl<F: Compiled> Planned for Run<F> {
                     .to_owned(),
             ));
         }
-        let charter = self.charter(options);
+        let parameters = self.charter(options);
         let goal = self.goal.map(|goal| [goal.property]);
         let options = self.own_options(options, goal.as_ref());
-        let setting = Setting { charter: &charter, peers, checkpoints };
+        let setting = Setting { charter: &parameters, peers, checkpoints };
         let outcome = self.model.search_in(&options, setting).map_err(Usage)?;
         Ok(self.report(&options, &outcome))
     }

@@ -83,7 +83,7 @@ impl<'a> MessageIndex<'a> {
                     route.under_way.push_back(next);
                     continue;
                 }
-                let (message, fate) = match (route.under_way.pop_front(), route.arrived) {
+                let (message, outcome) = match (route.under_way.pop_front(), route.arrived) {
                     (Some(message), _) if lost => (message, MessageOutcome::Lost),
                     (Some(message), _) => (message, MessageOutcome::Received),
                     (None, Some(message)) if lost => {
@@ -101,7 +101,7 @@ impl<'a> MessageIndex<'a> {
                 }
                 let ends = &mut message_index.messages[message].ends;
                 message_index.by_moment.insert(at, (message, Some(ends.len())));
-                ends.push(End { at, fate });
+                ends.push(End { at, fate: outcome });
             }
         }
         message_index

@@ -116,7 +116,7 @@ fn draw_rail(out: &mut String, rail: &Rail) {
 
 fn draw_arrow(out: &mut String, arrow: &Arrow) {
     let Arrow { from, to, .. } = arrow;
-    let (class, fate) = match arrow.fate {
+    let (class, outcome) = match arrow.fate {
         Some(MessageOutcome::Received) => ("hw-arrow", ""),
         Some(MessageOutcome::Again) => ("hw-arrow hw-again", " (again)"),
         Some(MessageOutcome::Lost) => ("hw-arrow hw-lost", " (lost)"),
@@ -125,7 +125,7 @@ fn draw_arrow(out: &mut String, arrow: &Arrow) {
     let ended = arrow.ended.map(|state| format!(" data-ended=\"{state}\"")).unwrap_or_default();
     let _ = write!(
         out,
-        "<g class=\"hw-message-line\" data-sent=\"{}\"{ended}><title>{}{fate}</title><path class=\"{class}\" \
+        "<g class=\"hw-message-line\" data-sent=\"{}\"{ended}><title>{}{outcome}</title><path class=\"{class}\" \
          d=\"M{} {}L{} {}\"/>",
         arrow.sent,
         escape(&arrow.title),

@@ -201,10 +201,10 @@ impl Layout {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(ClusterError::file(&path, "could not be read", &error)),
         };
-        let cure = "Use another directory, or remove this one if you do not need its data.";
+        let advice = "Use another directory, or remove this one if you do not need its data.";
         let wrong = |found: String| {
             ClusterError::Refused(format!(
-                "{}: found {found}, expected a file written by `highwater cluster`. {cure}",
+                "{}: found {found}, expected a file written by `highwater cluster`. {advice}",
                 path.display()
             ))
         };
@@ -228,16 +228,16 @@ impl Layout {
         let others = shape.electorate.others();
         let mut nodes = Vec::new();
         // Reserve the requested ports first, so that none of them is picked as a free port.
-        let asked = shape.port.map_or(0..0, |first| first..first + shape.nodes);
-        let mut asked = asked.map(|port| ports.take(port)).collect::<Result<Vec<u16>, _>>()?.into_iter();
+        let requested = shape.port.map_or(0..0, |first| first..first + shape.nodes);
+        let mut requested = requested.map(|port| ports.take(port)).collect::<Result<Vec<u16>, _>>()?.into_iter();
         for id in 1..=i32::from(shape.nodes + others) {
             let is_broker = id <= i32::from(shape.nodes);
             let broker = match is_broker {
                 true => {
-                    let client = asked.next().map_or_else(|| ports.free(), Ok)?;
+                    let client = requested.next().map_or_else(|| ports.free(), Ok)?;
                     let internal = ports.free()?;
-                    let told = if shape.direct { internal } else { ports.free()? };
-                    Some(BrokerPorts { client, internal, told })
+                    let advertised = if shape.direct { internal } else { ports.free()? };
+                    Some(BrokerPorts { client, internal, told: advertised })
                 }
                 false => None,
             };
@@ -321,14 +321,14 @@ impl Layout {
 
     /// The port through which `from` reaches the controller `to`.
     fn controller_port(&self, from: i32, to: &NodePlan) -> Option<u16> {
-        let door = self.quorum_doors.iter().find(|door| (door.from, door.to) == (from, to.id));
-        door.map(|door| door.port).or(to.controller)
+        let proxy = self.quorum_doors.iter().find(|proxy| (proxy.from, proxy.to) == (from, to.id));
+        proxy.map(|proxy| proxy.port).or(to.controller)
     }
 
     /// The ports through which `from` reaches the coordination server of `to`.
     fn server_ports(&self, from: i32, to: &NodePlan) -> Option<ServerPorts> {
-        let door = self.ensemble_doors.iter().find(|door| (door.from, door.to) == (from, to.id));
-        door.map(|door| door.ports).or(to.coordination)
+        let proxy = self.ensemble_doors.iter().find(|proxy| (proxy.from, proxy.to) == (from, to.id));
+        proxy.map(|proxy| proxy.ports).or(to.coordination)
     }
 
     /// A node's `zookeeper.connect`, or `None` if there is a quorum.
@@ -465,13 +465,13 @@ impl Layout {
         let mut pairs = Vec::new();
         let controller = node.controller.map(|port| format!("CONTROLLER://127.0.0.1:{port}"));
         if let Some(ports) = node.broker {
-            let (client, internal, told) = (ports.client, ports.internal, ports.told);
+            let (client, internal, advertised) = (ports.client, ports.internal, ports.told);
             let brokers =
                 |internal| format!("PLAINTEXT://127.0.0.1:{client},INTERNAL://127.0.0.1:{internal}");
             let listeners: Vec<String> = [brokers(internal)].into_iter().chain(controller).collect();
             pairs.extend([
                 ("listeners", listeners.join(",")),
-                ("advertised.listeners", brokers(told)),
+                ("advertised.listeners", brokers(advertised)),
                 (
                     "listener.security.protocol.map",
                     "PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT".to_owned(),

@@ -56,8 +56,8 @@ impl Process {
         )?;
         let output = child.take_output().map(ChildStdout::from_std).transpose()?;
         let pid = child.id();
-        let (signals, told) = mpsc::unbounded_channel();
-        tokio::spawn(attend(child, output, told, (node, generation), news));
+        let (signals, signalled) = mpsc::unbounded_channel();
+        tokio::spawn(attend(child, output, signalled, (node, generation), news));
         Ok(Self { pid, signals })
     }
 

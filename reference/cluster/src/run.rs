@@ -144,15 +144,15 @@ fn electorate(arguments: &RunArguments) -> Result<Option<ControllerElection>, Cl
 
 /// Loads the directory's layout, which must match the arguments, or creates a new one.
 fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Result<Layout, ClusterError> {
-    let asked = electorate(arguments)?;
+    let requested = electorate(arguments)?;
     if let Some(layout) = Layout::load(directory)? {
         let shape = layout.shape();
-        let is_same = match (&asked, &shape.electorate) {
+        let is_same = match (&requested, &shape.electorate) {
             (None, _) => true,
-            (Some(ControllerElection::ZooKeeper(asked)), ControllerElection::ZooKeeper(found)) => {
-                found.starts_with(asked.as_str())
+            (Some(ControllerElection::ZooKeeper(requested)), ControllerElection::ZooKeeper(found)) => {
+                found.starts_with(requested.as_str())
             }
-            (Some(asked), found) => asked == found,
+            (Some(requested), found) => requested == found,
         };
         let refuse = |found: String, flags: &str| {
             let place = directory.display();
@@ -162,22 +162,22 @@ fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Res
         };
         if !is_same || arguments.nodes.is_some_and(|nodes| nodes != shape.nodes) {
             let (nodes, expected) =
-                (arguments.nodes.unwrap_or(shape.nodes), asked.as_ref().unwrap_or(&shape.electorate));
+                (arguments.nodes.unwrap_or(shape.nodes), requested.as_ref().unwrap_or(&shape.electorate));
             let found = format!("--nodes {} {}", shape.nodes, shape.electorate);
             return refuse(format!("with {found}, expected --nodes {nodes} {expected}"), "these flags");
         }
         if arguments.direct && !shape.direct {
             return refuse("that was created without --direct".to_owned(), "the flag");
         }
-        if let (Some(asked), Some(port)) = (arguments.port, shape.port)
-            && asked != port
+        if let (Some(requested), Some(port)) = (arguments.port, shape.port)
+            && requested != port
         {
-            return refuse(format!("with --port {port}, expected --port {asked}"), "the flag");
+            return refuse(format!("with --port {port}, expected --port {requested}"), "the flag");
         }
         ports.retake(&layout)?;
         return Ok(layout);
     }
-    let (nodes, electorate) = (arguments.nodes.unwrap_or(NODES), asked.unwrap_or(ControllerElection::Quorum(0)));
+    let (nodes, electorate) = (arguments.nodes.unwrap_or(NODES), requested.unwrap_or(ControllerElection::Quorum(0)));
     let shape = Shape { nodes, electorate, direct: arguments.direct, port: arguments.port };
     let layout = Layout::reserving(shape, ports)?;
     layout.save(directory)?;
@@ -275,9 +275,9 @@ async fn start(
     let (tell, news) = mpsc::unbounded_channel();
     let mut supervisor =
         Supervisor::new(program.to_owned(), home.path.clone(), layout.clone(), links.clone(), tell);
-    let (answering, asked) = watch::channel(BTreeSet::new());
+    let (answering, requested) = watch::channel(BTreeSet::new());
     let (see, seen) = mpsc::channel(1);
-    tokio::spawn(crate::watch::watch(layout.clone(), asked, see));
+    tokio::spawn(crate::watch::watch(layout.clone(), requested, see));
     let mut inbox = Inbox { events: news, orders, seen, answering, signals };
     let mut face = UserInterface::new(arguments, &layout, out, err)?;
     supervisor.tell(format!("cluster {} in {}", layout.cluster_id, home.path.display()));

@@ -291,7 +291,7 @@ impl ClusterState {
 
     /// Applies an observation, and records an event for each change.
     pub fn observe(&mut self, seen: Observation) -> Vec<String> {
-        let mut told = Vec::new();
+        let mut text = Vec::new();
         for node in &mut self.nodes {
             node.quorum = seen.beliefs.get(&node.id).copied();
             node.coordination = seen.servers.get(&node.id).copied();
@@ -306,25 +306,25 @@ impl ClusterState {
                 epoch: leader.map(|(_, server)| server.epoch()),
             };
             if now != before {
-                told.push(format!("zookeeper: {now}"));
+                text.push(format!("zookeeper: {now}"));
             }
             self.zookeeper = Some(now);
         }
         if let Some(quorum) = seen.quorum {
             let before = self.quorum.as_ref().map(|before| (before.leader, before.epoch));
             if before != Some((quorum.leader, quorum.epoch)) {
-                told.push(format!("quorum: node {} leads in epoch {}", quorum.leader, quorum.epoch));
+                text.push(format!("quorum: node {} leads in epoch {}", quorum.leader, quorum.epoch));
             }
             self.quorum = Some(quorum);
         } else if self.quorum.take().is_some() {
-            told.push("quorum: no node reports that it leads".to_owned());
+            text.push("quorum: no node reports that it leads".to_owned());
         }
         if let Some(partitions) = seen.partitions {
             for partition in &partitions {
                 let name = (partition.topic.as_str(), partition.partition);
                 let before =
                     self.partitions.iter().find(|before| (before.topic.as_str(), before.partition) == name);
-                told.extend(changes(before, partition));
+                text.extend(changes(before, partition));
             }
             self.partitions = partitions;
             self.more_partitions = seen.more_partitions;
@@ -334,7 +334,7 @@ impl ClusterState {
                 (replica.log_end, replica.high_watermark) = (None, None);
             }
         }
-        told
+        text
     }
 }
 
@@ -347,9 +347,9 @@ fn changes(before: Option<&PartitionState>, now: &PartitionState) -> Vec<String>
         None => format!("{name}: no leader in epoch {epoch}"),
     };
     let Some(before) = before else { return vec![leads()] };
-    let mut told = Vec::new();
+    let mut text = Vec::new();
     if (before.leader, before.leader_epoch) != (now.leader, now.leader_epoch) {
-        told.push(leads());
+        text.push(leads());
     }
     let set = |nodes: &[i32]| nodes.iter().copied().collect::<BTreeSet<i32>>();
     let (was, is) = (set(&before.isr), set(&now.isr));
@@ -359,9 +359,9 @@ fn changes(before: Option<&PartitionState>, now: &PartitionState) -> Vec<String>
             (_, true) => "grew",
             _ => "changed",
         };
-        told.push(format!("{name}: ISR {verb} to {}", listed(&now.isr)));
+        text.push(format!("{name}: ISR {verb} to {}", listed(&now.isr)));
     }
-    told
+    text
 }
 
 /// Formats a list like `[1,2,3]`.
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_that_moves_and_isr_that_changes_are_told_once() {
+    fn leader_that_moves_and_isr_that_changes_are_reported_once() {
         let mut state = ClusterState::default();
         assert_eq!(
             state.observe(seen(partition(Some(1), 0, &[1, 2, 3]))),
@@ -421,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn quorum_that_falls_silent_is_told() {
+    fn quorum_that_falls_silent_is_reported() {
         let mut state = ClusterState::default();
         let quorum = QuorumState { leader: 2, epoch: 7, high_watermark: 9, ends: BTreeMap::new() };
         let seen = Observation { quorum: Some(quorum), ..Observation::default() };
@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn new_controller_and_new_ensemble_leader_are_told_and_who_is_deposed_is_not_believed() {
+    fn new_controller_and_new_ensemble_leader_are_reported_and_who_is_deposed_is_not_believed() {
         let mut state =
             ClusterState { zookeeper: Some(ZooKeeperState::default()), ..ClusterState::default() };
         let server = |mode, epoch: u64| ServerState { mode, zxid: epoch << 32 };

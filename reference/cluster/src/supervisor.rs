@@ -193,8 +193,8 @@ impl Supervisor {
             }
             Command::Cut { node, other } => {
                 self.pair(node, other)?;
-                let told = format!("link between {node} and {other}: cut");
-                Ok(self.cut([(node, other), (other, node)], told))
+                let text = format!("link between {node} and {other}: cut");
+                Ok(self.cut([(node, other), (other, node)], text))
             }
             Command::CutFrom { node, from } => {
                 self.pair(node, from)?;
@@ -226,10 +226,10 @@ impl Supervisor {
         Done::saying(what)
     }
 
-    fn cut(&mut self, links: impl IntoIterator<Item = Link>, told: String) -> Done {
+    fn cut(&mut self, links: impl IntoIterator<Item = Link>, text: String) -> Done {
         self.links.cut(links);
         self.state.cuts = self.links.all_cut();
-        self.done(told)
+        self.done(text)
     }
 
     fn links_can_be_cut(&self) -> Result<(), String> {
@@ -336,15 +336,15 @@ impl Supervisor {
             ProcessEventKind::Ended(status) => {
                 let Some(running) = self.running.remove(&id) else { return };
                 let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
-                let told = match running.expected {
+                let text = match running.expected {
                     Some(ProcessState::Stopped) => format!("node {id}: stopped ({status})"),
                     Some(_) => format!("node {id}: its process exited ({status})"),
                     None => self.obituary(id, &status),
                 };
                 self.set(id, running.expected.unwrap_or(ProcessState::Failed));
                 let is_killed = running.expected == Some(ProcessState::Killed);
-                let reply = if is_killed { format!("node {id}: killed") } else { told.clone() };
-                self.tell(told);
+                let reply = if is_killed { format!("node {id}: killed") } else { text.clone() };
+                self.tell(text);
                 for waiting in running.waiting {
                     // The caller may be gone.
                     let _ = waiting.send(Done::saying(reply.clone()));
@@ -368,8 +368,8 @@ impl Supervisor {
 
     /// Applies the result of polling the nodes.
     pub(crate) fn observe(&mut self, seen: Observation) {
-        for told in self.state.observe(seen) {
-            self.tell(told);
+        for text in self.state.observe(seen) {
+            self.tell(text);
         }
     }
 }

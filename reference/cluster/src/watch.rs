@@ -116,10 +116,10 @@ pub(crate) async fn watch(
         .collect();
     loop {
         let began = Instant::now();
-        let asked = answering.borrow().clone();
+        let requested = answering.borrow().clone();
         let mut polls = JoinSet::new();
         for mut poller in pollers.drain(..) {
-            let is_asked = asked.contains(&poller.node);
+            let is_asked = requested.contains(&poller.node);
             polls.spawn(async move {
                 let report = if is_asked { poller.poll().await } else { poller.disconnect() };
                 (poller, report)

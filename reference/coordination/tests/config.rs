@@ -33,7 +33,7 @@ fn the_file_that_zookeeper_comes_with_is_obeyed() {
 }
 
 #[test]
-fn an_ensemble_is_read_with_its_roles_and_told_as_zookeeper_tells_it() {
+fn an_ensemble_is_read_with_its_roles_and_reported_as_zookeeper_tells_it() {
     let (_directory, data) = directory("2\n");
     let config = read(&format!("{data}{ENSEMBLE}")).unwrap();
     assert_eq!(config.id.0, 2);
@@ -60,12 +60,12 @@ fn share_of_the_snapshot_that_a_learner_is_sent_of_the_log_is_as_in_zookeeper() 
 }
 
 #[test]
-fn all_faults_are_told_at_once_by_line() {
+fn all_faults_are_reported_at_once_by_line() {
     let text = "dataDir=\ntickTime=soon\nclientPort=99999\nsecureClientPort=2182\nsnapCount=x\nserver.300=a:1:2\nserver.1=a:1\n";
     let error = read(text).unwrap_err();
     let places: Vec<Place> = error.faults.iter().map(|fault| fault.place).collect();
     assert_eq!(places, (1..=7).map(Place::Line).collect::<Vec<_>>());
-    let told = error.to_string();
+    let message = error.to_string();
     for said in [
         "zoo.cfg:1: dataDir",
         "\"soon\"",
@@ -75,7 +75,7 @@ fn all_faults_are_told_at_once_by_line() {
         "0 to 255",
         "no election port",
     ] {
-        assert!(told.contains(said), "{said}: {told}");
+        assert!(message.contains(said), "{said}: {message}");
     }
 }
 
@@ -94,8 +94,8 @@ fn keys_without_effect_and_unknown_ones_are_warned_of() {
 fn a_server_without_its_number_is_told_to_write_it() {
     for (id, found) in [("4", "\"4\""), ("x", "\"x\""), ("", "nothing")] {
         let (_directory, data) = directory(id);
-        let told = read(&format!("{data}{ENSEMBLE}")).unwrap_err().to_string();
-        assert!(told.contains(found) && told.contains("one of 1, 2, 3"), "{told}");
+        let message = read(&format!("{data}{ENSEMBLE}")).unwrap_err().to_string();
+        assert!(message.contains(found) && message.contains("one of 1, 2, 3"), "{message}");
     }
 }
 

@@ -152,9 +152,9 @@ async fn cons_has_zookeepers_fields_in_their_order() {
     let (_directory, server) = alone("").await;
     let mut client = Client::new(server.address()).await;
     client.ask(&set_root()).await;
-    let told = word(server.address(), b"cons").await;
-    let [first, own, ""] = told.lines().collect::<Vec<_>>()[..] else { panic!("{told}") };
-    assert!(own.ends_with("[0](queued=0,recved=1,sent=0)"), "{told}");
+    let output = word(server.address(), b"cons").await;
+    let [first, own, ""] = output.lines().collect::<Vec<_>>()[..] else { panic!("{output}") };
+    assert!(own.ends_with("[0](queued=0,recved=1,sent=0)"), "{output}");
     let fields = first.split_once("[1](").unwrap().1.strip_suffix(')').unwrap().split(',');
     let (names, values): (Vec<_>, Vec<_>) = fields.map(|field| field.split_once('=').unwrap()).unzip();
     assert_eq!(

@@ -152,8 +152,8 @@ async fn three_servers_go_on_without_their_leader() {
         }
     }
     let first = servers[leader.expect("one leads")].address();
-    let told = word(first, "srvr").await;
-    let zxid = told.lines().find_map(|line| line.strip_prefix("Zxid: 0x")).expect("a zxid");
+    let output = word(first, "srvr").await;
+    let zxid = output.lines().find_map(|line| line.strip_prefix("Zxid: 0x")).expect("a zxid");
     assert!(
         zxid.len() > 8 && zxid.ends_with("00000000"),
         "{zxid} is not the beginning of the leader's epoch"

@@ -35,8 +35,8 @@ impl Leader {
 
     fn write(&mut self, session: i64, request: Request) {
         self.zxid.counter += 1;
-        let asked = IncomingRequest { session, cxid: 0, via: ServerId(1), identities: &[], request };
-        let transaction = self.proposer.prepare(&self.database, asked, self.zxid, 0, self.now);
+        let requested = IncomingRequest { session, cxid: 0, via: ServerId(1), identities: &[], request };
+        let transaction = self.proposer.prepare(&self.database, requested, self.zxid, 0, self.now);
         self.database.apply(transaction).expect("a write that is granted");
     }
 

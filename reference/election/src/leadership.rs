@@ -70,18 +70,18 @@ pub struct Leadership<'offer> {
 }
 
 impl Leadership<'_> {
-    /// Begins a leadership for an offer that was first in the response to a request sent at `asked`. `states`
+    /// Begins a leadership for an offer that was first in the response to a request sent at `sent_at`. `states`
     /// has consumed all states up to then.
     pub(crate) fn begin(
         client: &Client,
         path: &str,
         token: Token,
-        asked: Instant,
+        sent_at: Instant,
         states: StateWatcher,
         rules: Rules,
     ) -> Self {
         let lease = client.session_timeout() * 3 / 4;
-        let until = Arc::new(Mutex::new(asked + lease));
+        let until = Arc::new(Mutex::new(sent_at + lease));
         let (end, ended) = watch::channel(None);
         let keeper = LeaseRenewer {
             client: client.clone(),
@@ -160,11 +160,11 @@ impl LeaseRenewer {
     /// Returns when a request fails or times out, or a response shows that the offer is gone.
     async fn ask(&self) -> Ended {
         loop {
-            let asked = Instant::now();
+            let sent_at = Instant::now();
             let until = *self.until.lock().unwrap_or_else(PoisonError::into_inner);
             match tokio::time::timeout_at(until, self.client.check_stat(&self.path)).await {
                 Ok(Ok(Some(stat))) if stat.czxid == self.token.0 => {
-                    *self.until.lock().unwrap_or_else(PoisonError::into_inner) = asked + self.lease;
+                    *self.until.lock().unwrap_or_else(PoisonError::into_inner) = sent_at + self.lease;
                 }
                 Ok(Ok(_)) => return Ended::OfferGone,
                 Ok(Err(error)) if !is_doubt(&error) => return Ended::SessionOver,

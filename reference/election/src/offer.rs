@@ -96,11 +96,11 @@ impl Offer {
                 let gone = retry(&self.client, || self.client.delete(&path, None)).await?;
                 return Err(gone.map_or_else(|cause| self.refused(cause), |()| Error::OfferGone(path)));
             }
-            let asked = Instant::now();
+            let sent_at = Instant::now();
             let before = match self.place().await? {
-                Some(Place::First) => return Ok(self.begin(asked, states)),
+                Some(Place::First) => return Ok(self.begin(sent_at, states)),
                 Some(Place::Behind(_)) if !rules.lead_order() || is_woken && !rules.children_reread() => {
-                    return Ok(self.begin(asked, states));
+                    return Ok(self.begin(sent_at, states));
                 }
                 Some(Place::Behind(before)) => format!("{}/{before}", self.parent),
                 Some(Place::Gone) => return Err(Error::OfferGone(self.path())),
@@ -120,9 +120,9 @@ impl Offer {
         }
     }
 
-    fn begin(&mut self, asked: Instant, states: StateWatcher) -> Leadership<'_> {
+    fn begin(&mut self, sent_at: Instant, states: StateWatcher) -> Leadership<'_> {
         self.has_led = true;
-        Leadership::begin(&self.client, &self.path(), self.token, asked, states, self.rules)
+        Leadership::begin(&self.client, &self.path(), self.token, sent_at, states, self.rules)
     }
 
     /// The data of the current leader's offer; `None` if there is no offer.

@@ -148,18 +148,18 @@ impl<Id: Copy + Ord, E, V> Lab<Id, E, V> {
     pub fn transmit<M: Clone + Into<E>>(
         &mut self,
         message: M,
-        fate: Transmission,
+        transmission: Transmission,
         broken: impl FnOnce(&M) -> E,
     ) {
-        match fate.fault {
-            None => self.schedule_in(fate.delay_us, message.into()),
+        match transmission.fault {
+            None => self.schedule_in(transmission.delay_us, message.into()),
             Some(Fault::Lost) => {}
-            Some(Fault::Broken) => self.schedule_in(fate.delay_us, broken(&message)),
+            Some(Fault::Broken) => self.schedule_in(transmission.delay_us, broken(&message)),
             Some(Fault::Twice(later_us)) => {
-                self.schedule_in(fate.delay_us, message.clone().into());
-                self.schedule_in(fate.delay_us + later_us, message.into());
+                self.schedule_in(transmission.delay_us, message.clone().into());
+                self.schedule_in(transmission.delay_us + later_us, message.into());
             }
-            Some(Fault::Late(by_us)) => self.schedule_in(fate.delay_us + by_us, message.into()),
+            Some(Fault::Late(by_us)) => self.schedule_in(transmission.delay_us + by_us, message.into()),
         }
     }
 }

@@ -133,9 +133,9 @@ impl<D: Disk> DataDirectory<D> {
     /// so the next attempt finds everything as it was.
     pub fn open(disk: &D, cluster_id: &str, node_id: NodeId) -> Result<Self, LogError> {
         let Some(properties) = meta_properties::load(disk)? else {
-            let cure = "Format the directory first, or mount the right one: a node that starts on an empty disk may have \
+            let advice = "Format the directory first, or mount the right one: a node that starts on an empty disk may have \
                         forgotten its votes.";
-            return Err(Damage::new(meta_properties::NAME, "no such file", "this node's file", cure).into());
+            return Err(Damage::new(meta_properties::NAME, "no such file", "this node's file", advice).into());
         };
         check(&properties, cluster_id, node_id)?;
         let recovery_points = OffsetFile::load(disk, RECOVERY_POINTS)?;
@@ -222,9 +222,9 @@ impl<D: Disk> DataDirectory<D> {
                 continue;
             }
             let Some((topic, partition)) = parse_name(&name) else {
-                let cure = "Move it out of the data directory, which may hold only logs.";
+                let advice = "Move it out of the data directory, which may hold only logs.";
                 return Err(
-                    Damage::new(&name, "a directory that is not a log", "TOPIC-PARTITION", cure).into()
+                    Damage::new(&name, "a directory that is not a log", "TOPIC-PARTITION", advice).into()
                 );
             };
             let topic_id = partition_metadata::load(&self.disk, &name)?;
@@ -245,8 +245,8 @@ impl<D: Disk> DataDirectory<D> {
             Some(found) => {
                 let found = format!("topic_id {}", crate::files::uuid::format(found));
                 let expected = format!("the topic's current id, {}", crate::files::uuid::format(topic_id));
-                let cure = "The topic was deleted and recreated: remove the directory.";
-                return Err(Damage::new(&name, found, expected, cure).into());
+                let advice = "The topic was deleted and recreated: remove the directory.";
+                return Err(Damage::new(&name, found, expected, advice).into());
             }
             // An operator may have removed the directory by hand, as some errors advise, and left its
             // checkpoints behind.
@@ -380,9 +380,9 @@ impl<D: Disk> DataDirectory<D> {
 
 pub(crate) fn check(found: &MetaProperties, cluster_id: &str, node_id: NodeId) -> Result<(), LogError> {
     let differs = |property: &str, found: String, expected: String| {
-        let cure = "This data directory belongs to another node or cluster: mount the right one, or correct the configuration.";
+        let advice = "This data directory belongs to another node or cluster: mount the right one, or correct the configuration.";
         let (found, expected) = (format!("{property}={found}"), format!("{property}={expected}"));
-        Err(Damage::new(meta_properties::NAME, found, expected, cure).into())
+        Err(Damage::new(meta_properties::NAME, found, expected, advice).into())
     };
     if found.cluster_id != cluster_id {
         return differs("cluster.id", found.cluster_id.clone(), cluster_id.to_owned());

@@ -92,10 +92,10 @@ impl Damage {
         file: &str,
         found: impl Into<String>,
         expected: impl Into<String>,
-        cure: impl Into<String>,
+        advice: impl Into<String>,
     ) -> Self {
-        let (found, expected, cure) = (found.into(), expected.into(), cure.into());
-        Self { file: file.to_owned(), position: None, found, expected, cure }
+        let (found, expected, advice) = (found.into(), expected.into(), advice.into());
+        Self { file: file.to_owned(), position: None, found, expected, cure: advice }
     }
 
     pub(crate) fn at(mut self, position: u64) -> Self {
@@ -179,13 +179,13 @@ mod tests {
 
     #[test]
     fn error_of_a_disk_names_file_error_and_cure() {
-        let told = |number| {
+        let describe = |number| {
             LogError::io("orders-0/0.log", "write it")(io::Error::from_raw_os_error(number)).to_string()
         };
         // Linux's ENOSPC, EROFS and EIO.
         let full = "No space left on device (os error 28). Free up space or raise the limit, then restart.";
-        assert_eq!(told(28), format!("orders-0/0.log: could not write it: {full}"));
-        assert!(told(30).ends_with("Give this process's user access to it, then restart."));
-        assert!(told(5).contains("Check the disk"));
+        assert_eq!(describe(28), format!("orders-0/0.log: could not write it: {full}"));
+        assert!(describe(30).ends_with("Give this process's user access to it, then restart."));
+        assert!(describe(5).contains("Check the disk"));
     }
 }

@@ -249,7 +249,7 @@ impl<D: Disk> Broker<D> {
         number: u64,
         response: Option<ControllerResponse>,
     ) -> Result<(), Fatal> {
-        let Some((_, asked)) = self.alterations.open.take_if(|(open, _)| *open == number) else {
+        let Some((_, request)) = self.alterations.open.take_if(|(open, _)| *open == number) else {
             return Ok(());
         };
         let mut results = match response {
@@ -257,7 +257,7 @@ impl<D: Disk> Broker<D> {
             _ => Vec::new(),
         }
         .into_iter();
-        for (id, ask) in asked {
+        for (id, ask) in request {
             let result = results
                 .next()
                 .filter(|(topic, partition, _)| (*topic, *partition) == (id.topic, id.partition))

@@ -168,11 +168,11 @@ impl<D: Disk> Node<D> {
         if !is_own && self.ports.outstanding() >= self.config.waiting_requests_max {
             return self.controller_answered(caller, Some(request.refused(too_many())));
         }
-        let patience = match caller {
+        let timeout = match caller {
             Caller::Register(_) | Caller::Heartbeat(_) => self.config.broker_session_timeout / 2,
             _ => self.config.controller_request_timeout,
         };
-        self.ports.send(to, PeerRequest::Controller(request), RequestContext::Controller(caller), patience);
+        self.ports.send(to, PeerRequest::Controller(request), RequestContext::Controller(caller), timeout);
         Ok(())
     }
 

@@ -125,9 +125,9 @@ impl<D: Disk> Broker<D> {
         ports: &mut Ports,
         image: &Image,
         token: Token,
-        asked: DeleteRecords,
+        request: DeleteRecords,
     ) -> Result<(), Fatal> {
-        let DeleteRecords { timeout_ms, partitions } = asked;
+        let DeleteRecords { timeout_ms, partitions } = request;
         let mut parts = BTreeMap::new();
         let order: Vec<TopicPartition> = partitions.iter().map(|(id, _)| *id).collect();
         for (id, offset) in partitions {

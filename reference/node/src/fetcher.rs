@@ -146,9 +146,9 @@ impl Fetchers {
     /// Forces a partition to be sent to this leader again.
     pub(crate) fn tell_again(&mut self, leader: NodeId, partition: TopicPartition) {
         if let Some(fetcher) = self.by_leader.get_mut(&leader) {
-            if let Some(told) = fetcher.last_sent.get_mut(&partition) {
+            if let Some(sent) = fetcher.last_sent.get_mut(&partition) {
                 // No fetch has this offset, so it differs from any real state.
-                told.fetch.offset = -1;
+                sent.fetch.offset = -1;
             }
             fetcher.changed.insert(partition);
         }
@@ -257,8 +257,8 @@ impl Fetchers {
     pub(crate) fn answered(&mut self, leader: NodeId, id: i32) {
         let Some(fetcher) = self.by_leader.get_mut(&leader) else { return };
         fetcher.session = match fetcher.session {
-            asked if asked.is_full() && id != 0 => FetchSession::first_incremental(id),
-            asked if !asked.is_full() && id == asked.id => asked.next(),
+            session if session.is_full() && id != 0 => FetchSession::first_incremental(id),
+            session if !session.is_full() && id == session.id => session.next(),
             _ => FetchSession::NEW,
         };
     }

@@ -63,8 +63,8 @@ impl<D: Disk> Broker<D> {
             max_bytes: config.replica_fetch_response_max_bytes,
         };
         // The time that the leader may hold the fetch does not count towards the timeout.
-        let patience = config.replica_socket_timeout + wait;
-        let correlation = ports.send(leader, PeerRequest::Fetch(request), RequestContext::Fetch, patience);
+        let timeout = config.replica_socket_timeout + wait;
+        let correlation = ports.send(leader, PeerRequest::Fetch(request), RequestContext::Fetch, timeout);
         self.fetchers.record_in_flight(leader, correlation);
     }
 
@@ -107,7 +107,7 @@ impl<D: Disk> Broker<D> {
         for answer in answers {
             let id = answer.0;
             match self.fetchers.last_sent(leader, id) {
-                Some(told) => self.take(ports, config, leader, &told.fetch, answer)?,
+                Some(sent) => self.take(ports, config, leader, &sent.fetch, answer)?,
                 None => {
                     let what = store::describe_response(leader, id.topic, id.partition);
                     ports.report_invalid(format_args!("{what}: it was not requested"));

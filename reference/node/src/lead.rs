@@ -67,10 +67,10 @@ impl<D: Disk> Broker<D> {
         self.note_starts(ports, image, follower, fetch);
         let looked = self.look_at_line(ports, image, follower)?;
         let reader = Reader::Replica { id: follower, broker_epoch: fetch.broker_epoch };
-        let asked = looked.parts.iter().map(|part| (&part.request, part.estimate));
+        let requested = looked.parts.iter().map(|part| (&part.request, part.estimate));
         let enough = looked.says
             || looked.bytes >= u64::from(fetch.min_bytes)
-            || looked.bytes > 0 && self.holds_minimum(reader, asked, fetch.min_bytes)?;
+            || looked.bytes > 0 && self.holds_minimum(reader, requested, fetch.min_bytes)?;
         let waiting = self.waiting.len() + self.sessions.waiting();
         if begins || enough || fetch.max_wait_ms == 0 || waiting >= config.waiting_requests_max {
             self.answer_in_session(ports, image, token, follower, looked);
@@ -168,8 +168,8 @@ impl<D: Disk> Broker<D> {
         }
         if !room.reads.is_empty() {
             // A read is kept until the follower has moved on, since this response may not be sent.
-            for Part { request: asked, .. } in looked.parts.iter().filter(|part| !part.settled) {
-                unsent.extend(room.reads.remove_entry(&(asked.partition, asked.fetch.offset)));
+            for Part { request: requested, .. } in looked.parts.iter().filter(|part| !part.settled) {
+                unsent.extend(room.reads.remove_entry(&(requested.partition, requested.fetch.offset)));
             }
         }
         self.reads.keep_session(follower, unsent, &room.begun);

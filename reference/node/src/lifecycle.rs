@@ -145,8 +145,8 @@ impl Lifecycle {
         self.caught_up = caught_up;
     }
 
-    /// Starts a controlled shutdown that may take up to `patience`.
-    pub(crate) fn leave(&mut self, ports: &mut Ports, patience: Duration) {
+    /// Starts a controlled shutdown that may take up to `timeout`.
+    pub(crate) fn leave(&mut self, ports: &mut Ports, timeout: Duration) {
         match self.state {
             State::Registering if self.attempt == 0 => return self.depart(ports),
             State::Registering => self.leaves_when_registered = true,
@@ -156,7 +156,7 @@ impl Lifecycle {
             }
             State::Leaving { .. } | State::Left => return,
         }
-        let deadline = Some(ports.now + patience);
+        let deadline = Some(ports.now + timeout);
         ports.timers.arm(Timer::ShutDown, &mut self.shut_down, deadline);
     }
 

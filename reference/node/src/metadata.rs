@@ -85,9 +85,9 @@ impl<D: Disk> Node<D> {
                     quorum::Request::Fetch(fetch) => Duration::from_millis(fetch.max_wait_ms.into()),
                     _ => Duration::ZERO,
                 };
-                let patience = self.config.quorum_request_timeout + wait;
-                let asked = RequestContext::Quorum(request.clone());
-                self.ports.send(to, PeerRequest::Quorum(request), asked, patience);
+                let timeout = self.config.quorum_request_timeout + wait;
+                let context = RequestContext::Quorum(request.clone());
+                self.ports.send(to, PeerRequest::Quorum(request), context, timeout);
             }
             OwnerAction::Reply(token, response, bytes) => {
                 self.ports.reply(token, PeerResponse::Quorum(response, bytes));

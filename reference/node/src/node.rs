@@ -168,7 +168,7 @@ impl<D: Disk> Node<D> {
                 }
                 Ok(())
             }
-            Input::Told(told) => self.apply_metadata_update(&told),
+            Input::Told(update) => self.apply_metadata_update(&update),
             Input::Flush(LogId::Metadata) => {
                 self.metadata.quorum.flush(self.ports.now)?;
                 self.drain_quorum()
@@ -219,13 +219,13 @@ impl<D: Disk> Node<D> {
     fn take_response(&mut self, correlation: u64, response: PeerResponse) -> Result<(), Fatal> {
         let Some(sent) = self.ports.settle(correlation) else { return Ok(()) };
         match (sent.context, response) {
-            (RequestContext::Quorum(asked), PeerResponse::Quorum(response, bytes)) => {
+            (RequestContext::Quorum(context), PeerResponse::Quorum(response, bytes)) => {
                 if let (Some(control), quorum::Response::Fetch(fetched)) = (&mut self.control, &response)
                     && fetched.error.is_none()
                 {
                     control.core.heard(self.ports.now, sent.to);
                 }
-                self.metadata.quorum.answered(self.ports.now, sent.to, asked, response, bytes)?;
+                self.metadata.quorum.answered(self.ports.now, sent.to, context, response, bytes)?;
                 self.drain_quorum()
             }
             (RequestContext::Fetch, PeerResponse::Fetch(response)) => match &mut self.broker {
@@ -235,16 +235,16 @@ impl<D: Disk> Node<D> {
             (RequestContext::Controller(caller), PeerResponse::Controller(response)) => {
                 self.controller_answered(caller, Some(response))
             }
-            (asked, _) => {
+            (context, _) => {
                 let to = sent.to;
                 self.ports.report_invalid(format_args!("a response of another kind from {to}"));
-                self.unanswered(correlation, to, asked)
+                self.unanswered(correlation, to, context)
             }
         }
     }
 
-    fn unanswered(&mut self, correlation: u64, to: NodeId, asked: RequestContext) -> Result<(), Fatal> {
-        match asked {
+    fn unanswered(&mut self, correlation: u64, to: NodeId, context: RequestContext) -> Result<(), Fatal> {
+        match context {
             RequestContext::Quorum(request) => {
                 self.metadata.quorum.handle(self.ports.now, quorum::Input::Failed { to, request })?;
                 self.drain_quorum()
@@ -268,15 +268,15 @@ impl<D: Disk> Node<D> {
                 let (reading, max_wait_ms) = fetching::of_client(token, fetch);
                 broker.fetch(ports, &self.config, image, reading, max_wait_ms)
             }
-            ClientRequest::ListOffsets(asked) => {
-                broker.list_offsets(ports, image, token, asked, BTreeMap::new())
+            ClientRequest::ListOffsets(context) => {
+                broker.list_offsets(ports, image, token, context, BTreeMap::new())
             }
-            ClientRequest::OffsetsForLeaderEpoch(asked) => {
-                let response = broker.offsets_for_leader_epoch(image, &asked);
+            ClientRequest::OffsetsForLeaderEpoch(context) => {
+                let response = broker.offsets_for_leader_epoch(image, &context);
                 ports.answer(token, response);
                 Ok(())
             }
-            ClientRequest::DeleteRecords(asked) => broker.delete_records(ports, image, token, asked),
+            ClientRequest::DeleteRecords(context) => broker.delete_records(ports, image, token, context),
             ClientRequest::Metadata | ClientRequest::Controller(_) => {
                 self.take_client_without_broker(token, request)
             }
@@ -420,8 +420,8 @@ impl<D: Disk> Node<D> {
         if let Some(broker) = &mut self.broker {
             match self.phase {
                 Phase::Running => {
-                    let patience = self.config.controlled_shutdown_timeout;
-                    broker.lifecycle.leave(&mut self.ports, patience);
+                    let timeout = self.config.controlled_shutdown_timeout;
+                    broker.lifecycle.leave(&mut self.ports, timeout);
                 }
                 Phase::Leaving => broker.lifecycle.on_shutdown_timeout(&mut self.ports),
                 Phase::Stopped => {}

@@ -32,11 +32,11 @@ impl<D: Disk> Broker<D> {
         ports: &mut Ports,
         image: &Image,
         token: Token,
-        asked: ListOffsets,
+        request: ListOffsets,
         mut searches: Searches,
     ) -> Result<(), Fatal> {
-        let (mut found, mut begun) = (Vec::with_capacity(asked.partitions.len()), Vec::new());
-        for (index, query) in asked.partitions.iter().enumerate() {
+        let (mut found, mut started) = (Vec::with_capacity(request.partitions.len()), Vec::new());
+        for (index, query) in request.partitions.iter().enumerate() {
             let search = |replica: &Replica<D>, since: Option<i64>| {
                 let (start, is_compacted) =
                     (replica.core.log().start(), replica.settings.compaction.is_some());
@@ -52,30 +52,30 @@ impl<D: Disk> Broker<D> {
                     return Ok(*found);
                 }
                 let read = replica.log.queue_search(search);
-                begun.push(read.number());
+                started.push(read.number());
                 searches.insert(index, read);
                 Ok(None)
             };
             let id = query.partition;
             let listed = match self.replicas.get(&id) {
                 None => Err(absence(image, id)),
-                Some(replica) => match may_ask(&replica.core, asked.reader, query.leader_epoch) {
+                Some(replica) => match may_ask(&replica.core, request.reader, query.leader_epoch) {
                     Some(error) => Err(error),
-                    None => list(replica, asked.reader, query, search)?,
+                    None => list(replica, request.reader, query, search)?,
                 },
             };
             found.push((id, listed));
         }
-        if begun.is_empty() {
+        if started.is_empty() {
             ports.answer(token, ClientResponse::ListOffsets(found));
         } else {
-            self.reads.park(token, Parked::ListOffsets(asked, searches), &begun);
+            self.reads.park(token, Parked::ListOffsets(request, searches), &started);
         }
         Ok(())
     }
 
     /// Handles OffsetsForLeaderEpoch.
-    pub(crate) fn offsets_for_leader_epoch(&self, image: &Image, asked: &[EpochQuery]) -> ClientResponse {
+    pub(crate) fn offsets_for_leader_epoch(&self, image: &Image, requested: &[EpochQuery]) -> ClientResponse {
         let answer = |query: &EpochQuery| {
             let id = query.partition;
             let end = match self.replicas.get(&id) {
@@ -90,7 +90,7 @@ impl<D: Disk> Broker<D> {
             };
             (id, end)
         };
-        ClientResponse::OffsetsForLeaderEpoch(asked.iter().map(answer).collect())
+        ClientResponse::OffsetsForLeaderEpoch(requested.iter().map(answer).collect())
     }
 }
 

@@ -96,19 +96,19 @@ impl Ports {
         }
     }
 
-    /// Sends a request that times out after `patience`.
+    /// Sends a request that times out after `timeout`.
     pub(crate) fn send(
         &mut self,
         to: NodeId,
         request: PeerRequest,
-        asked: RequestContext,
-        patience: Duration,
+        context: RequestContext,
+        timeout: Duration,
     ) -> u64 {
         self.correlation += 1;
         let correlation = self.correlation;
         let mut deadline = None;
-        self.timers.arm(Timer::Request(correlation), &mut deadline, Some(self.now + patience));
-        self.outstanding.insert(correlation, Sent { to, context: asked, deadline });
+        self.timers.arm(Timer::Request(correlation), &mut deadline, Some(self.now + timeout));
+        self.outstanding.insert(correlation, Sent { to, context, deadline });
         self.emit(Output::Send { to, correlation, request });
         correlation
     }

@@ -70,14 +70,14 @@ impl Reads {
         self.of_sessions.remove(&follower).unwrap_or_default()
     }
 
-    /// Keeps the reads of a session for its next fetch. `begun` has the numbers and partitions of the new ones.
+    /// Keeps the reads of a session for its next fetch. `started` has the numbers and partitions of the new ones.
     pub(crate) fn keep_session(
         &mut self,
         follower: NodeId,
         reads: FetchReads,
-        begun: &[(u64, TopicPartition)],
+        started: &[(u64, TopicPartition)],
     ) {
-        self.owners.extend(begun.iter().map(|(number, id)| (*number, Owner::Session(follower, *id))));
+        self.owners.extend(started.iter().map(|(number, id)| (*number, Owner::Session(follower, *id))));
         if !reads.is_empty() {
             self.of_sessions.insert(follower, reads);
         }
@@ -119,8 +119,8 @@ impl<D: Disk> Node<D> {
                 Some(Parked::Fetch(reading, deadline, reads)) => {
                     broker.fetch_until(ports, config, &metadata.image, reading, deadline, reads)?;
                 }
-                Some(Parked::ListOffsets(asked, searches)) => {
-                    broker.list_offsets(ports, &metadata.image, token, asked, searches)?;
+                Some(Parked::ListOffsets(request, searches)) => {
+                    broker.list_offsets(ports, &metadata.image, token, request, searches)?;
                 }
                 None => {}
             },

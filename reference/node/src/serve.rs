@@ -36,14 +36,14 @@ pub(crate) fn refused(request: ClientRequest) -> ClientResponse {
             let refused = |part: FetchPartition| fetching::not_here(part.partition);
             ClientResponse::Fetch(fetch.partitions.into_iter().map(refused).collect())
         }
-        ClientRequest::ListOffsets(asked) => ClientResponse::ListOffsets(
-            asked.partitions.into_iter().map(|query| (query.partition, Err(ERROR))).collect(),
+        ClientRequest::ListOffsets(requested) => ClientResponse::ListOffsets(
+            requested.partitions.into_iter().map(|query| (query.partition, Err(ERROR))).collect(),
         ),
-        ClientRequest::OffsetsForLeaderEpoch(asked) => ClientResponse::OffsetsForLeaderEpoch(
-            asked.into_iter().map(|query| (query.partition, Err(ERROR))).collect(),
+        ClientRequest::OffsetsForLeaderEpoch(requested) => ClientResponse::OffsetsForLeaderEpoch(
+            requested.into_iter().map(|query| (query.partition, Err(ERROR))).collect(),
         ),
-        ClientRequest::DeleteRecords(asked) => ClientResponse::DeleteRecords(
-            asked.partitions.into_iter().map(|(id, _)| (id, Err(ERROR))).collect(),
+        ClientRequest::DeleteRecords(requested) => ClientResponse::DeleteRecords(
+            requested.partitions.into_iter().map(|(id, _)| (id, Err(ERROR))).collect(),
         ),
         ClientRequest::Controller(_) | ClientRequest::Metadata => ClientResponse::Controller(None),
     }

@@ -65,8 +65,8 @@ impl From<LogError> for OpenError {
         match error {
             LogError::Damaged(damage) => {
                 let position = damage.position.map_or_else(String::new, |at| format!("at byte {at} "));
-                let (found, expected, cure) = (&damage.found, &damage.expected, &damage.cure);
-                let message = format!("{position}found {found}, expected {expected}. {cure}");
+                let (found, expected, advice) = (&damage.found, &damage.expected, &damage.cure);
+                let message = format!("{position}found {found}, expected {expected}. {advice}");
                 OpenError { place: damage.file, message }
             }
             LogError::Io { file, doing, error } => {

@@ -34,17 +34,17 @@ pub const ELECTED: NodeId = NodeId(-1);
 
 impl<D: Disk> Node<D> {
     /// Applies a controller's update.
-    pub(crate) fn apply_metadata_update(&mut self, told: &MetadataUpdate) -> Result<(), Fatal> {
+    pub(crate) fn apply_metadata_update(&mut self, update: &MetadataUpdate) -> Result<(), Fatal> {
         if !self.config.zookeeper {
             return Err(Fatal::new(
                 "the driver supplied metadata",
                 "this node gets its metadata from the quorum",
             ));
         }
-        if told.controller.is_some() {
-            self.metadata.elected = told.controller;
+        if update.controller.is_some() {
+            self.metadata.elected = update.controller;
         }
-        for name in &told.removed {
+        for name in &update.removed {
             if let Some(topic) = self.metadata.image.topic_id(name) {
                 self.learn(RemoveTopicRecord { topic }.into())?;
             } else if let Some(broker) = &mut self.broker {
@@ -53,16 +53,16 @@ impl<D: Disk> Node<D> {
                 broker.dirty.removed.extend(replicas.map(|(id, _)| id.topic));
             }
         }
-        if let Some(brokers) = &told.brokers {
+        if let Some(brokers) = &update.brokers {
             for record in changed_brokers(&self.metadata.image, brokers, self.config.node_id) {
                 self.learn(record)?;
             }
         }
-        for topic in &told.topics {
+        for topic in &update.topics {
             self.learn_topic(topic)?;
         }
-        if told.is_complete {
-            let named: BTreeSet<_> = told.topics.iter().map(|topic| topic.id).collect_tree();
+        if update.is_complete {
+            let named: BTreeSet<_> = update.topics.iter().map(|topic| topic.id).collect_tree();
             let gone: Vec<_> =
                 self.metadata.image.topics().keys().filter(|id| !named.contains(id)).copied().collect();
             for topic in gone {
@@ -73,7 +73,7 @@ impl<D: Disk> Node<D> {
                 broker.dirty.all = true;
             }
         }
-        for (key, values) in &told.configs {
+        for (key, values) in &update.configs {
             let old = self.metadata.image.configs().get(key).cloned().unwrap_or_default();
             let deleted = old.keys().filter(|name| !values.contains_key(*name)).map(|name| (name, None));
             let set = values.iter().filter(|(name, value)| old.get(*name) != Some(value));
@@ -100,13 +100,13 @@ impl<D: Disk> Node<D> {
         Ok(())
     }
 
-    fn learn_topic(&mut self, told: &TopicUpdate) -> Result<(), Fatal> {
-        if self.metadata.image.topic(told.id).is_none() {
+    fn learn_topic(&mut self, update: &TopicUpdate) -> Result<(), Fatal> {
+        if self.metadata.image.topic(update.id).is_none() {
             // An earlier topic with this name was deleted without this node being told.
-            if let Some(topic) = self.metadata.image.topic_id(&told.name) {
+            if let Some(topic) = self.metadata.image.topic_id(&update.name) {
                 // Settings arrive before their topic, so these belong to the new topic and must outlive the
                 // old one.
-                let resource = ConfigKey::topic(&told.name);
+                let resource = ConfigKey::topic(&update.name);
                 let settings = self.metadata.image.configs().get(&resource).cloned().unwrap_or_default();
                 self.learn(RemoveTopicRecord { topic }.into())?;
                 for (key, value) in settings {
@@ -116,13 +116,13 @@ impl<D: Disk> Node<D> {
                     )?;
                 }
             }
-            self.learn(TopicRecord { name: told.name.clone(), topic: told.id }.into())?;
+            self.learn(TopicRecord { name: update.name.clone(), topic: update.id }.into())?;
         }
-        for (index, state) in &told.partitions {
-            let known = self.metadata.image.partition(told.id, *index);
+        for (index, state) in &update.partitions {
+            let known = self.metadata.image.partition(update.id, *index);
             let age = |state: &PartitionState| (state.leader_epoch, state.partition_epoch);
             if known.is_none_or(|known| age(known) < age(state)) {
-                self.learn(partition(told, *index, state).into())?;
+                self.learn(partition(update, *index, state).into())?;
             }
         }
         Ok(())
@@ -143,15 +143,15 @@ pub(crate) fn normalize_fetch(fetch: &mut ReplicaFetch) {
 }
 
 /// The records that add, update and remove brokers.
-fn changed_brokers(image: &Image, told: &LiveBrokers, me: NodeId) -> Vec<MetadataRecord> {
+fn changed_brokers(image: &Image, update: &LiveBrokers, me: NodeId) -> Vec<MetadataRecord> {
     let mut records: Vec<MetadataRecord> = Vec::new();
     for (&broker, known) in image.brokers() {
-        if !told.alive.contains_key(&broker) {
+        if !update.alive.contains_key(&broker) {
             records.push(UnregisterBrokerRecord { broker, broker_epoch: known.epoch }.into());
         }
     }
-    for (&broker, (endpoints, rack)) in &told.alive {
-        let broker_epoch = if broker == me { told.own_epoch } else { -1 };
+    for (&broker, (endpoints, rack)) in &update.alive {
+        let broker_epoch = if broker == me { update.own_epoch } else { -1 };
         let is_known = image.broker(broker).is_some_and(|known| {
             known.epoch == broker_epoch && known.endpoints == *endpoints && known.rack == *rack
         });

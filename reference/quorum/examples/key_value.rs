@@ -122,7 +122,7 @@ async fn serve(stream: TcpStream, member: &Member<Store>) -> io::Result<()> {
 }
 
 async fn answer(line: &str, member: &Member<Store>) -> String {
-    let told = match line.split_once(' ') {
+    let reported = match line.split_once(' ') {
         Some(("SET", record)) if record.contains(' ') => {
             member.propose(record.to_owned()).await.map(|done| format!("OK {}", done.offset))
         }
@@ -145,7 +145,7 @@ async fn answer(line: &str, member: &Member<Store>) -> String {
             .map_err(|_| ProposeError::Stopped),
         _ => Ok("ERROR expected SET key value, GET key, LIST or STATUS".to_owned()),
     };
-    told.unwrap_or_else(|error| match error {
+    reported.unwrap_or_else(|error| match error {
         ProposeError::NotLeader { leader: Some(NodeId(id)) } => format!("LEADER {id}"),
         ProposeError::NotLeader { leader: None } => "ELECTION".to_owned(),
         ProposeError::Unknown => "UNKNOWN".to_owned(),

@@ -42,11 +42,11 @@ impl Bootstrap {
     /// A message, if the file is damaged or asks for something this version does not support.
     pub fn load(directory: &Path) -> Result<Self, String> {
         let path = directory.join(Self::FILE);
-        let cure = "Restore it from another node of the cluster, or reformat the directory if you do not need its data.";
+        let advice = "Restore it from another node of the cluster, or reformat the directory if you do not need its data.";
         let place = path.display();
         let bytes = match highwater_text::read_bytes(&path, SIZE_MAX) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
-            Err(error) => return Err(format!("{place}: could not read it: {error}. {cure}")),
+            Err(error) => return Err(format!("{place}: could not read it: {error}. {advice}")),
             Ok(bytes) => bytes,
         };
         let mut found = Self { metadata_version: MetadataVersion(0), eligible_leader_replicas: false };
@@ -68,15 +68,15 @@ impl Bootstrap {
             }
         });
         if let Err((position, error)) = decoded {
-            return Err(format!("{place}, byte {position}: found {error}, expected a snapshot. {cure}"));
+            return Err(format!("{place}, byte {position}: found {error}, expected a snapshot. {advice}"));
         }
         if let Some(error) = unreadable {
-            return Err(format!("{place}: {error}. {cure}"));
+            return Err(format!("{place}: {error}. {advice}"));
         }
         if !found.metadata_version.is_known() {
             let (lowest, highest) = (MetadataVersion::LOWEST, MetadataVersion::HIGHEST);
             return Err(format!(
-                "{place}: found metadata.version {}, expected {lowest} to {highest}. {cure}",
+                "{place}: found metadata.version {}, expected {lowest} to {highest}. {advice}",
                 found.metadata_version
             ));
         }

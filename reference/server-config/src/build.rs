@@ -96,8 +96,8 @@ fn quorum_trace_file(values: &mut Values, on_zookeeper: bool) -> Option<PathBuf>
     if on_zookeeper {
         values.refuse(KEY, "a quorum trace file", format!("none when {ZOOKEEPER} is set"), "Remove it.");
     } else if values.list(VOTERS).is_empty() && !values.list(BOOTSTRAP_SERVERS).is_empty() {
-        let cure = "Remove it: traces cannot show voters that change.";
-        values.refuse(KEY, "a quorum trace file", format!("none unless {VOTERS} is set"), cure);
+        let advice = "Remove it: traces cannot show voters that change.";
+        values.refuse(KEY, "a quorum trace file", format!("none unless {VOTERS} is set"), advice);
     }
     Some(path)
 }
@@ -105,8 +105,8 @@ fn quorum_trace_file(values: &mut Values, on_zookeeper: bool) -> Option<PathBuf>
 /// Rejects voters when there is no quorum.
 fn no_voters(values: &mut Values) -> Vec<VoterAddress> {
     if values.some_text(VOTERS).is_some() {
-        let cure = format!("Remove it; or set {ROLES} and remove {ZOOKEEPER}.");
-        values.refuse(VOTERS, "a quorum", format!("none when {ZOOKEEPER} is set"), cure);
+        let advice = format!("Remove it; or set {ROLES} and remove {ZOOKEEPER}.");
+        values.refuse(VOTERS, "a quorum", format!("none when {ZOOKEEPER} is set"), advice);
     }
     Vec::new()
 }
@@ -114,10 +114,10 @@ fn no_voters(values: &mut Values) -> Vec<VoterAddress> {
 /// `process.roles`. Nothing else can be validated without it.
 fn roles(values: &mut Values) -> Option<Roles> {
     if !values.is_tried(ROLES) {
-        let cure = "Set process.roles=broker,controller, node.id and controller.quorum.voters; or, for a broker on ZooKeeper, \
+        let advice = "Set process.roles=broker,controller, node.id and controller.quorum.voters; or, for a broker on ZooKeeper, \
                     zookeeper.connect.";
         let expected = "broker, controller or both";
-        values.refuse(ROLES, "nothing, which means ZooKeeper mode", expected, cure);
+        values.refuse(ROLES, "nothing, which means ZooKeeper mode", expected, advice);
         return None;
     }
     let list = values.list(ROLES);
@@ -127,8 +127,8 @@ fn roles(values: &mut Values) -> Option<Roles> {
         values.refuse(ROLES, list.join(","), "each role once", "Remove the duplicate.");
     }
     if values.given(ROLES).is_some() && list.is_empty() {
-        let cure = "Set process.roles=broker,controller, or one of them.";
-        values.refuse(ROLES, "nothing", "broker, controller or both", cure);
+        let advice = "Set process.roles=broker,controller, or one of them.";
+        values.refuse(ROLES, "nothing", "broker, controller or both", advice);
     }
     (roles.broker || roles.controller).then_some(roles)
 }
@@ -138,8 +138,8 @@ fn node_id(values: &mut Values) -> NodeId {
     let old = values.some_number("broker.id").filter(|id| *id != -1);
     let id = match (values.some_number(NODE_ID), old) {
         (Some(id), Some(old)) if id != old => {
-            let cure = "Remove broker.id: it is the old name of node.id.";
-            values.refuse("broker.id", old.to_string(), format!("{id}, the same as node.id"), cure);
+            let advice = "Remove broker.id: it is the old name of node.id.";
+            values.refuse("broker.id", old.to_string(), format!("{id}, the same as node.id"), advice);
             id
         }
         (Some(id), _) => id,
@@ -150,8 +150,8 @@ fn node_id(values: &mut Values) -> NodeId {
         }
         (None, None) => {
             if !values.is_tried(NODE_ID) {
-                let cure = "Set node.id to a number that no other node has.";
-                values.refuse(NODE_ID, "nothing", "a whole number, 0 or more", cure);
+                let advice = "Set node.id to a number that no other node has.";
+                values.refuse(NODE_ID, "nothing", "a whole number, 0 or more", advice);
             }
             0
         }
@@ -194,15 +194,15 @@ fn voters(values: &mut Values, own: NodeId) -> Vec<VoterAddress> {
     }
     if voters.len() > VOTERS_MAX {
         let found = format!("{} voters", voters.len());
-        let cure = "Remove some; three or five are enough.";
-        values.refuse(VOTERS, found, format!("at most {VOTERS_MAX}"), cure);
+        let advice = "Remove some; three or five are enough.";
+        values.refuse(VOTERS, found, format!("at most {VOTERS_MAX}"), advice);
     }
     let is_dynamic = !values.list(BOOTSTRAP_SERVERS).is_empty();
     if list.is_empty() && !is_dynamic && !(values.is_tried(VOTERS) && values.given(VOTERS).is_none()) {
-        let cure = format!(
+        let advice = format!(
             "Set {VOTERS}=ID@HOST:PORT, listing every controller of the cluster. For voters that change, set {BOOTSTRAP_SERVERS}=HOST:PORT instead."
         );
-        values.refuse(VOTERS, "nothing", "the controllers of the cluster", cure);
+        values.refuse(VOTERS, "nothing", "the controllers of the cluster", advice);
     }
     voters.sort();
     voters
@@ -217,13 +217,13 @@ fn check_voters(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAd
     let ids: Vec<String> = voters.iter().map(|voter| voter.id.0.to_string()).collect();
     let found = format!("voters {}", ids.join(", "));
     if roles.controller && !votes {
-        let cure = format!("Add {}@HOST:PORT, or remove controller from {ROLES}.", id.0);
+        let advice = format!("Add {}@HOST:PORT, or remove controller from {ROLES}.", id.0);
         let expected = format!("a list that includes this node, {}, since it is a controller", id.0);
-        values.refuse(VOTERS, found, expected, cure);
+        values.refuse(VOTERS, found, expected, advice);
     } else if !roles.controller && votes {
-        let cure = format!("Remove {}, or add controller to {ROLES}.", id.0);
+        let advice = format!("Remove {}, or add controller to {ROLES}.", id.0);
         let expected = format!("a list without this node, {}, since it is not a controller", id.0);
-        values.refuse(VOTERS, found, expected, cure);
+        values.refuse(VOTERS, found, expected, advice);
     }
 }
 
@@ -238,8 +238,8 @@ fn log_directories(values: &mut Values) -> (PathBuf, Vec<PathBuf>) {
         values.some_text("metadata.log.dir").map(PathBuf::from).or_else(|| directories.first().cloned());
     let mut seen = BTreeSet::new();
     if let Some(twice) = directories.iter().find(|directory| !seen.insert(*directory)) {
-        let cure = "Remove one of them.";
-        values.refuse(key, format!("{} twice", twice.display()), "each directory once", cure);
+        let advice = "Remove one of them.";
+        values.refuse(key, format!("{} twice", twice.display()), "each directory once", advice);
     }
     (main.unwrap_or_default(), directories)
 }
@@ -273,8 +273,8 @@ fn node(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAddress]) 
     if node.broker_heartbeat_interval >= node.broker_session_timeout {
         let (heartbeat, session) = (node.broker_heartbeat_interval, node.broker_session_timeout);
         let expected = format!("less than broker.session.timeout.ms, {}", session.as_millis());
-        let cure = "Set it to a quarter of that, so that a lost heartbeat does no harm.";
-        values.refuse("broker.heartbeat.interval.ms", heartbeat.as_millis().to_string(), expected, cure);
+        let advice = "Set it to a quarter of that, so that a lost heartbeat does no harm.";
+        values.refuse("broker.heartbeat.interval.ms", heartbeat.as_millis().to_string(), expected, advice);
     }
 
     node.replica_lag_time_max = values.milliseconds("replica.lag.time.max.ms", 1);
@@ -298,8 +298,8 @@ fn node(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAddress]) 
         if node.replica_fetch_wait_max > bound {
             let wait = node.replica_fetch_wait_max.as_millis().to_string();
             let expected = format!("at most {key}, {}, since {reason}", bound.as_millis());
-            let cure = "Lower it, or raise the other setting.";
-            values.refuse("replica.fetch.wait.max.ms", wait, expected, cure);
+            let advice = "Lower it, or raise the other setting.";
+            values.refuse("replica.fetch.wait.max.ms", wait, expected, advice);
         }
     }
 
@@ -307,8 +307,8 @@ fn node(values: &mut Values, id: NodeId, roles: Roles, voters: &[VoterAddress]) 
     node.unclean_leader_election_enable = values.is_on("unclean.leader.election.enable");
     node.default_replication_factor = values.count("default.replication.factor");
     if node.default_replication_factor == 0 {
-        let cure = "Correct it, or remove it to use the default, 1.";
-        values.refuse("default.replication.factor", "0", "1 or more", cure);
+        let advice = "Correct it, or remove it to use the default, 1.";
+        values.refuse("default.replication.factor", "0", "1 or more", advice);
     }
     node.num_partitions = values.count("num.partitions");
     let interval = Duration::from_secs(values.count("leader.imbalance.check.interval.seconds"));
@@ -342,8 +342,8 @@ fn topic_defaults(values: &mut Values) -> BTreeMap<String, String> {
 fn retention_bytes(values: &mut Values) -> Option<u64> {
     let bytes = values.number("log.retention.bytes");
     if bytes < -1 {
-        let cure = "Correct it, or remove it to use the default, -1.";
-        values.refuse("log.retention.bytes", bytes.to_string(), "0 or more, or -1 for no limit", cure);
+        let advice = "Correct it, or remove it to use the default, -1.";
+        values.refuse("log.retention.bytes", bytes.to_string(), "0 or more, or -1 for no limit", advice);
     }
     u64::try_from(bytes).ok()
 }
@@ -358,8 +358,8 @@ fn retention(values: &mut Values) -> Option<Duration> {
         -1 => None,
         1.. => Some(Duration::from_millis(number.unsigned_abs().saturating_mul(unit))),
         _ => {
-            let cure = "Correct it, or remove it.";
-            values.refuse(key, number.to_string(), "1 or more, or -1 for no limit", cure);
+            let advice = "Correct it, or remove it.";
+            values.refuse(key, number.to_string(), "1 or more, or -1 for no limit", advice);
             None
         }
     }
@@ -393,8 +393,8 @@ fn buffer(values: &mut Values, key: &'static str) -> Option<usize> {
         -1 => None,
         size @ 1.. => usize::try_from(size).ok(),
         other => {
-            let cure = "Correct it, or remove it to use the default, 102400.";
-            values.refuse(key, other.to_string(), "1 or more, or -1 for the system default", cure);
+            let advice = "Correct it, or remove it to use the default, 102400.";
+            values.refuse(key, other.to_string(), "1 or more, or -1 for the system default", advice);
             None
         }
     }
@@ -410,8 +410,8 @@ fn per_ip_overrides(values: &mut Values) -> BTreeMap<String, usize> {
                 overrides.insert(host, count);
             }
             None => {
-                let cure = "Use a value such as 127.0.0.1:200.";
-                values.refuse(KEY, shown(&element), "a comma-separated list of HOST:COUNT", cure);
+                let advice = "Use a value such as 127.0.0.1:200.";
+                values.refuse(KEY, shown(&element), "a comma-separated list of HOST:COUNT", advice);
             }
         }
     }
@@ -457,8 +457,8 @@ fn groups(values: &mut Values) -> Groups {
         let (found, most) = (groups.session_timeout_min.as_millis(), groups.session_timeout_max.as_millis());
         let key = if values.place(key) == Place::Unset { "group.max.session.timeout.ms" } else { key };
         let expected = "group.min.session.timeout.ms to be at most group.max.session.timeout.ms";
-        let cure = "Lower the minimum or raise the maximum.";
-        values.refuse(key, format!("minimum {found} and maximum {most}"), expected, cure);
+        let advice = "Lower the minimum or raise the maximum.";
+        values.refuse(key, format!("minimum {found} and maximum {most}"), expected, advice);
     }
     groups
 }

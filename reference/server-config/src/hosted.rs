@@ -18,13 +18,13 @@ pub(super) fn hosted(values: &mut Values, is_on_zookeeper: bool) -> Option<Servi
     let keys = std::mem::take(&mut values.hosted);
     let (first, key) = keys.iter().map(|(place, key, _)| (*place, format!("{PREFIX}{key}"))).min()?;
     if !is_on_zookeeper && values.is_tried(ROLES) {
-        let cure = format!("Remove all {PREFIX}* keys; or remove {ROLES} and set zookeeper.connect.");
+        let advice = format!("Remove all {PREFIX}* keys; or remove {ROLES} and set zookeeper.connect.");
         values.findings.fault(
             first,
             &key,
             "a coordination server",
             format!("none when {ROLES} is set, since KRaft does not use one"),
-            cure,
+            advice,
         );
     }
     match ServiceConfig::of_keys(values.findings.file(), keys) {
@@ -35,8 +35,8 @@ pub(super) fn hosted(values: &mut Values, is_on_zookeeper: bool) -> Option<Servi
             Some(config)
         }
         Err(ConfigError { faults, .. }) => {
-            for Fault { place, key, found, expected, cure } in faults {
-                values.findings.fault(place, &format!("{PREFIX}{key}"), found, expected, cure);
+            for Fault { place, key, found, expected, cure: advice } in faults {
+                values.findings.fault(place, &format!("{PREFIX}{key}"), found, expected, advice);
             }
             None
         }

@@ -132,12 +132,12 @@ impl Listeners {
         let mapped = protocols(values);
         let names = self.bound.iter().map(|listener| (LISTENERS, listener.name.as_str()));
         let names = names.chain(self.controller_names.iter().map(|name| (CONTROLLERS, name.as_str())));
-        let mut told: Vec<&str> = Vec::new();
+        let mut advertised: Vec<&str> = Vec::new();
         for (key, name) in names {
-            if told.contains(&name) {
+            if advertised.contains(&name) {
                 continue;
             }
-            told.push(name);
+            advertised.push(name);
             let plain = "PLAINTEXT, the only supported protocol";
             match mapped.get(name).map(String::as_str) {
                 Some("PLAINTEXT") => {}
@@ -145,16 +145,16 @@ impl Listeners {
                 Some(_) if values.given(PROTOCOLS).is_some() => {}
                 Some(protocol) => {
                     let found = format!("the listener {name}, which uses {protocol}");
-                    let cure = "Use PLAINTEXT, and put TLS and authentication in front of the broker.";
-                    values.refuse(key, found, plain, cure);
+                    let advice = "Use PLAINTEXT, and put TLS and authentication in front of the broker.";
+                    values.refuse(key, found, plain, advice);
                 }
                 // As in Kafka, a controller listener is PLAINTEXT if there is no explicit map.
                 None if values.given(PROTOCOLS).is_none() && self.is_controllers(name) => {}
                 None => {
                     let found = format!("the listener {name}, which is not in {PROTOCOLS}");
-                    let cure =
+                    let advice =
                         format!("Add {name}:PLAINTEXT to {PROTOCOLS}, along with all other listeners.");
-                    values.refuse(key, found, plain, cure);
+                    values.refuse(key, found, plain, advice);
                 }
             }
         }
@@ -176,28 +176,28 @@ impl Listeners {
             .collect();
         if !roles.controller {
             for listener in here {
-                let cure = format!(
+                let advice = format!(
                     "Remove it from {LISTENERS}; or add controller to process.roles, and this node to controller.quorum.voters."
                 );
                 let found = format!("the controller listener {listener}");
-                values.refuse(LISTENERS, found, "only broker listeners on a broker-only node", cure);
+                values.refuse(LISTENERS, found, "only broker listeners on a broker-only node", advice);
             }
             return;
         }
         for name in &self.controller_names {
             if !self.bound.iter().any(|listener| listener.name == *name) {
                 let expected = format!("names that are in {LISTENERS}");
-                let cure = format!("Add {name}://HOST:PORT to {LISTENERS}.");
-                values.refuse(CONTROLLERS, format!("{name}, which is not in {LISTENERS}"), expected, cure);
+                let advice = format!("Add {name}://HOST:PORT to {LISTENERS}.");
+                values.refuse(CONTROLLERS, format!("{name}, which is not in {LISTENERS}"), expected, advice);
             }
         }
         if !roles.broker {
             for listener in self.bound.iter().filter(|each| !self.is_controllers(&each.name)) {
-                let cure = format!(
+                let advice = format!(
                     "Remove it from {LISTENERS}, add it to {CONTROLLERS}, or add broker to process.roles."
                 );
                 let found = format!("the listener {listener}");
-                values.refuse(LISTENERS, found, "only controller listeners on a controller-only node", cure);
+                values.refuse(LISTENERS, found, "only controller listeners on a controller-only node", advice);
             }
         }
     }
@@ -205,37 +205,37 @@ impl Listeners {
     /// The listeners that a broker advertises to clients.
     fn read_advertised(&self, values: &mut Values) -> Vec<Listener> {
         let mut advertised = Vec::new();
-        let (key, told) = match values.given(ADVERTISED).map(str::to_owned) {
+        let (key, entries) = match values.given(ADVERTISED).map(str::to_owned) {
             Some(text) if !text.is_empty() => (ADVERTISED, parse(values, ADVERTISED, &text)),
             _ => (LISTENERS, self.bound.clone()),
         };
-        for mut listener in told {
+        for mut listener in entries {
             // Controller listeners are advertised to the quorum, not to clients.
             if self.is_controllers(&listener.name) {
                 continue;
             }
             let Some(bound) = self.bound.iter().find(|bound| bound.name == listener.name) else {
                 let found = format!("{listener}, but {LISTENERS} has no {}", listener.name);
-                let cure = format!("Add {} to {LISTENERS}, or remove it here.", listener.name);
-                values.refuse(key, found, format!("names that are in {LISTENERS}"), cure);
+                let advice = format!("Add {} to {LISTENERS}, or remove it here.", listener.name);
+                values.refuse(key, found, format!("names that are in {LISTENERS}"), advice);
                 continue;
             };
             if listener.host.is_empty() {
                 listener.host = bound.reachable_host();
             }
             if is_wildcard(&listener.host) {
-                let cure = format!("Set {ADVERTISED}={}://HOST:{}.", listener.name, listener.port);
+                let advice = format!("Set {ADVERTISED}={}://HOST:{}.", listener.name, listener.port);
                 let expected = "a host that clients can connect to";
-                values.refuse(key, format!("{listener} as the advertised address"), expected, cure);
+                values.refuse(key, format!("{listener} as the advertised address"), expected, advice);
                 continue;
             }
             advertised.push(listener);
         }
         if advertised.is_empty() && !values.findings.has_faults() {
-            let cure = format!("Add PLAINTEXT://HOST:PORT to {LISTENERS}.");
+            let advice = format!("Add PLAINTEXT://HOST:PORT to {LISTENERS}.");
             let expected =
                 format!("at least one that is not in {CONTROLLERS}, for clients and other brokers");
-            values.refuse(LISTENERS, "only controller listeners", expected, cure);
+            values.refuse(LISTENERS, "only controller listeners", expected, advice);
         }
         advertised
     }
@@ -243,8 +243,8 @@ impl Listeners {
     fn read_inter_broker(&self, values: &mut Values) -> Option<String> {
         let by_protocol = values.text(INTER_BROKER_PROTOCOL).unwrap_or_default().to_ascii_uppercase();
         if by_protocol != "PLAINTEXT" {
-            let cure = "Remove it: only PLAINTEXT is supported; put TLS in front of the broker.";
-            values.refuse(INTER_BROKER_PROTOCOL, by_protocol, "PLAINTEXT", cure);
+            let advice = "Remove it: only PLAINTEXT is supported; put TLS in front of the broker.";
+            values.refuse(INTER_BROKER_PROTOCOL, by_protocol, "PLAINTEXT", advice);
             return None;
         }
         let (key, name) = match values.some_text(INTER_BROKER) {
@@ -262,9 +262,9 @@ impl Listeners {
         // Invalid listeners have been reported already.
         if !self.advertised.is_empty() {
             let names: Vec<&str> = self.advertised.iter().map(|listener| listener.name.as_str()).collect();
-            let cure = format!("Set {INTER_BROKER} to one of them.");
+            let advice = format!("Set {INTER_BROKER} to one of them.");
             let expected = format!("one that is advertised: {}", names.join(", "));
-            values.refuse(INTER_BROKER, format!("the inter-broker listener {name}"), expected, cure);
+            values.refuse(INTER_BROKER, format!("the inter-broker listener {name}"), expected, advice);
         }
         None
     }
@@ -274,8 +274,8 @@ impl Listeners {
         let Some(text) = values.given(ADVERTISED).map(str::to_owned) else { return };
         for listener in parse(values, ADVERTISED, &text) {
             if is_wildcard(&listener.host) {
-                let cure = "Use a host that others can connect to, or remove it.";
-                values.refuse(ADVERTISED, listener.to_string(), "a host that others can connect to", cure);
+                let advice = "Use a host that others can connect to, or remove it.";
+                values.refuse(ADVERTISED, listener.to_string(), "a host that others can connect to", advice);
             }
         }
     }
@@ -286,8 +286,8 @@ fn parse(values: &mut Values, key: &'static str, text: &str) -> Vec<Listener> {
     let mut listeners: Vec<Listener> = Vec::new();
     for element in elements(text) {
         let Some(listener) = listener(element) else {
-            let cure = "Use a value such as PLAINTEXT://127.0.0.1:9092.";
-            values.refuse(key, shown(element), FORM, cure);
+            let advice = "Use a value such as PLAINTEXT://127.0.0.1:9092.";
+            values.refuse(key, shown(element), FORM, advice);
             continue;
         };
         if let Some(other) = listeners.iter().find(|other| other.name == listener.name) {
@@ -368,10 +368,10 @@ fn protocols(values: &mut Values) -> BTreeMap<String, String> {
         let (name, protocol) = (name.trim().to_ascii_uppercase(), protocol.trim().to_ascii_uppercase());
         // Templates map more names than they use.
         if is_given && protocol != "PLAINTEXT" && is_used(values, &name) {
-            let cure = format!(
+            let advice = format!(
                 "Write {name}:PLAINTEXT, and put TLS and authentication in front of the broker; or remove it."
             );
-            values.refuse(PROTOCOLS, format!("{name}:{protocol}"), "the protocol PLAINTEXT", cure);
+            values.refuse(PROTOCOLS, format!("{name}:{protocol}"), "the protocol PLAINTEXT", advice);
         }
         map.insert(name, protocol);
     }
@@ -395,8 +395,8 @@ fn metrics(values: &mut Values) -> Option<(String, u16)> {
         Some(("", port)) => Some((LOOPBACK.to_owned(), port)),
         Some((host, port)) => Some((host.to_owned(), port)),
         None => {
-            let cure = "Use a value such as 127.0.0.1:9404, or remove it to turn metrics off.";
-            values.refuse(METRICS, shown(&text), "HOST:PORT or PORT", cure);
+            let advice = "Use a value such as 127.0.0.1:9404, or remove it to turn metrics off.";
+            values.refuse(METRICS, shown(&text), "HOST:PORT or PORT", advice);
             None
         }
     }

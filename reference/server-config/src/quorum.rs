@@ -28,8 +28,8 @@ pub(super) fn bootstrap_servers(values: &mut Values, on_zookeeper: bool) -> Vec<
             }
             _ => {
                 let expected = "a comma-separated list of HOST:PORT, without node ids";
-                let cure = "Use a value such as 127.0.0.1:9093.";
-                values.refuse(BOOTSTRAP_SERVERS, shown(&element), expected, cure);
+                let advice = "Use a value such as 127.0.0.1:9093.";
+                values.refuse(BOOTSTRAP_SERVERS, shown(&element), expected, advice);
             }
         }
     }
@@ -40,8 +40,8 @@ pub(super) fn bootstrap_servers(values: &mut Values, on_zookeeper: bool) -> Vec<
 pub(super) fn joins_by_itself(values: &mut Values, roles: Roles) -> bool {
     let joins = values.is_on(AUTO_JOIN);
     if joins && !roles.controller {
-        let cure = "Remove it, or add controller to process.roles.";
-        values.refuse(AUTO_JOIN, "true", "false on a node that is not a controller", cure);
+        let advice = "Remove it, or add controller to process.roles.";
+        values.refuse(AUTO_JOIN, "true", "false on a node that is not a controller", advice);
     }
     joins
 }

@@ -49,8 +49,8 @@ impl Values {
                     Ok(value) => values.take(place, &name, value.trim()),
                     Err(why) => {
                         values.invalid_keys.extend(key.map(|key| key.name));
-                        let cure = "Correct the reference, or write the value directly.";
-                        values.findings.fault(place, &name, why, "a reference that can be resolved", cure);
+                        let advice = "Correct the reference, or write the value directly.";
+                        values.findings.fault(place, &name, why, "a reference that can be resolved", advice);
                     }
                 },
             }
@@ -70,25 +70,25 @@ impl Values {
         let Some(key) = table::find(name) else { return self.take_unknown(place, name) };
         if !key.kind.takes(value) {
             self.invalid_keys.push(key.name);
-            let (cure, found) = match key.kind {
+            let (advice, found) = match key.kind {
                 Kind::Password => ("Correct it, or remove it.".to_owned(), "a secret".to_owned()),
                 _ => (default_advice(key), shown(value)),
             };
-            return self.findings.fault(place, name, found, key.kind.expected(), cure);
+            return self.findings.fault(place, name, found, key.kind.expected(), advice);
         }
         let is_default = match key.default {
             Some(default) => key.kind.is_same(value, default),
             None => value.is_empty() && !key.is_required,
         };
         match key.support {
-            Support::OnlyDefault(cure) if !is_default => {
+            Support::OnlyDefault(advice) if !is_default => {
                 self.invalid_keys.push(key.name);
                 let found = if key.kind == Kind::Password { "a secret".to_owned() } else { shown(value) };
                 let expected = match key.default {
                     None | Some("") => "no value".to_owned(),
                     Some(default) => format!("the default, {default}"),
                 };
-                return self.findings.fault(place, name, found, expected, cure);
+                return self.findings.fault(place, name, found, expected, advice);
             }
             Support::NoEffect(reason) if !is_default => {
                 self.warn(place, name, format!("has no effect: {reason}"));
@@ -125,9 +125,9 @@ impl Values {
         key: &'static str,
         found: impl Into<String>,
         expected: impl Into<String>,
-        cure: impl Into<String>,
+        advice: impl Into<String>,
     ) {
-        self.findings.fault(self.place(key), key, found, expected, cure);
+        self.findings.fault(self.place(key), key, found, expected, advice);
     }
 
     pub(super) fn warn(&mut self, place: Place, key: &str, message: impl Into<String>) {
@@ -190,8 +190,8 @@ impl Values {
     pub(super) fn milliseconds(&mut self, key: &'static str, least: i64) -> Duration {
         let number = self.number(key);
         if number < least {
-            let cure = table::find(key).map(default_advice).unwrap_or_default();
-            self.refuse(key, number.to_string(), format!("{least} ms or more"), cure);
+            let advice = table::find(key).map(default_advice).unwrap_or_default();
+            self.refuse(key, number.to_string(), format!("{least} ms or more"), advice);
         }
         Duration::from_millis(u64::try_from(number).unwrap_or_default())
     }

@@ -36,10 +36,10 @@ pub(super) fn read(values: &mut Values) -> Option<ZooKeeper> {
     let is_server =
         |server: &String| host_and_port(server).is_some_and(|(host, port)| !host.is_empty() && port > 0);
     if servers.is_empty() || !servers.iter().all(is_server) {
-        let cure = "Use a value such as 127.0.0.1:2181 or 127.0.0.1:2181/kafka.";
-        values.refuse(ZOOKEEPER, shown(&given), "a comma-separated list of HOST:PORT", cure);
+        let advice = "Use a value such as 127.0.0.1:2181 or 127.0.0.1:2181/kafka.";
+        values.refuse(ZOOKEEPER, shown(&given), "a comma-separated list of HOST:PORT", advice);
     }
-    for (key, cure) in [
+    for (key, advice) in [
         (TLS, "TLS to ZooKeeper is not supported: remove it, and use a plaintext port."),
         (
             ACLS,
@@ -47,7 +47,7 @@ pub(super) fn read(values: &mut Values) -> Option<ZooKeeper> {
         ),
     ] {
         if values.is_on(key) {
-            values.refuse(key, "true", "false", cure);
+            values.refuse(key, "true", "false", advice);
         }
     }
     let session_timeout = values.milliseconds("zookeeper.session.timeout.ms", 1);

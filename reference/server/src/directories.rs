@@ -35,10 +35,10 @@ fn check_owner(config: &ServerConfig, (disk, identity): &(RealDisk, MetaProperti
     let identity = MetaProperties { directory_id: Some(Uuid::ZERO), ..identity.clone() };
     config.node_config(&identity, Bootstrap::load(disk.path())?, |_| None)?;
     let place = disk.path().display();
-    let told = |error: highwater_log::LogError| format!("{place}: {error}");
+    let describe = |error: highwater_log::LogError| format!("{place}: {error}");
     if config.roles.controller
-        && meta_properties::is_of_zookeeper(disk).map_err(told)?
-        && !highwater_log::has_metadata(disk).map_err(told)?
+        && meta_properties::is_of_zookeeper(disk).map_err(describe)?
+        && !highwater_log::has_metadata(disk).map_err(describe)?
     {
         return Err(format!(
             "{place}/meta.properties: found version 0, from a broker on ZooKeeper, where its topics are. Remove process.roles \
@@ -65,15 +65,15 @@ fn give_id((disk, identity): &mut (RealDisk, MetaProperties)) -> Result<(), Stri
 /// cannot be formatted in advance.
 pub(crate) fn format_if_new(directory: &Path, node_id: NodeId, cluster_id: &str) -> Result<(), String> {
     let place = directory.display();
-    let told = |why: String| format!("{place}: {why}");
-    std::fs::create_dir_all(directory).map_err(|error| told(error.to_string()))?;
+    let describe = |why: String| format!("{place}: {why}");
+    std::fs::create_dir_all(directory).map_err(|error| describe(error.to_string()))?;
     let disk = RealDisk::open(directory);
-    let disk = disk.map_err(|error| told(format!("{error}. {}", highwater_log::advice(&error))))?;
-    if let Some(found) = meta_properties::load(&disk).map_err(|error| told(error.to_string()))? {
+    let disk = disk.map_err(|error| describe(format!("{error}. {}", highwater_log::advice(&error))))?;
+    if let Some(found) = meta_properties::load(&disk).map_err(|error| describe(error.to_string()))? {
         if found.cluster_id == cluster_id {
             return Ok(());
         }
-        return Err(told(format!(
+        return Err(describe(format!(
             "found the cluster id {}, but ZooKeeper has {cluster_id}. Set log.dirs to another directory, or correct zookeeper.connect.",
             found.cluster_id
         )));
@@ -83,7 +83,7 @@ pub(crate) fn format_if_new(directory: &Path, node_id: NodeId, cluster_id: &str)
         node_id,
         directory_id: Some(zookeeper::random_uuid()),
     };
-    meta_properties::save_for_zookeeper(&disk, &identity).map_err(|error| told(error.to_string()))
+    meta_properties::save_for_zookeeper(&disk, &identity).map_err(|error| describe(error.to_string()))
 }
 
 /// Opens one directory, which must be formatted.

@@ -273,8 +273,8 @@ impl Server {
         tracing::info!("stopping");
         // It may have stopped on its own.
         let _ = self.node.handle.tell(Input::ShutDown).await;
-        let patience = self.node.handle.look(|node| node.config().controlled_shutdown_timeout).await;
-        let patience = patience.unwrap_or_default() + STOP_MAX;
+        let time_limit = self.node.handle.look(|node| node.config().controlled_shutdown_timeout).await;
+        let time_limit = time_limit.unwrap_or_default() + STOP_MAX;
         let (node, config) = (self.node.handle.clone(), self.context.config.clone());
         let leave = async {
             tokio::select! {
@@ -286,8 +286,8 @@ impl Server {
                 }
             }
         };
-        let ended = timeout(patience, leave).await;
-        let ended = ended.unwrap_or_else(|_| Err(format!("the node did not stop within {patience:?}")));
+        let ended = timeout(time_limit, leave).await;
+        let ended = ended.unwrap_or_else(|_| Err(format!("the node did not stop within {time_limit:?}")));
         if let Some(zookeeper) = &self.context.zookeeper {
             zookeeper.stop().await;
         }

@@ -108,9 +108,9 @@ async fn no_majority(node: &NodeHandle, config: &ServerConfig) -> bool {
     is_minority(voters.len(), others).await
 }
 
-/// Whether the servers still listening are not a majority of `all`. Any not in `asked` count as listening.
-async fn is_minority(all: usize, asked: Vec<(String, u16)>) -> bool {
-    let mut probes: JoinSet<bool> = asked.into_iter().map(|(host, port)| is_vacant(host, port)).collect();
+/// Whether the servers still listening are not a majority of `all`. Any not in `requested` count as listening.
+async fn is_minority(all: usize, requested: Vec<(String, u16)>) -> bool {
+    let mut probes: JoinSet<bool> = requested.into_iter().map(|(host, port)| is_vacant(host, port)).collect();
     let mut vacant = 0;
     while let Some(probed) = probes.join_next().await {
         vacant += usize::from(probed.unwrap_or(false));

@@ -165,7 +165,7 @@ fn values_reach_the_node() {
 
 /// Each mistake and its full error message.
 #[test]
-fn mistakes_are_told_with_line_key_value_and_cure() {
+fn mistakes_are_reported_with_line_key_value_and_cure() {
     let combined = [
         (
             "num.partitions=0",
@@ -330,11 +330,11 @@ fn mistakes_are_told_with_line_key_value_and_cure() {
 }
 
 #[test]
-fn mistakes_are_told_all_at_once_by_line() {
+fn mistakes_are_reported_all_at_once_by_line() {
     let text =
         "num.partitions=x\nprocess.roles=broker\nlog.dirs=/a,/a/\nauthorizer.class.name=A\nlisteners=\n";
-    let told = errors(text);
-    let begins: Vec<&str> = told.lines().map(|line| line.split(": found").next().unwrap_or(line)).collect();
+    let message = errors(text);
+    let begins: Vec<&str> = message.lines().map(|line| line.split(": found").next().unwrap_or(line)).collect();
     assert_eq!(
         begins,
         [
@@ -360,11 +360,11 @@ fn file_without_roles_is_one_of_zookeeper() {
 
 #[test]
 fn file_without_roles_and_zookeeper_is_none() {
-    let told = errors("broker.id=1\n");
-    assert!(told.contains("process.roles: found nothing, which means ZooKeeper mode"), "{told}");
-    assert!(told.contains("zookeeper.connect"), "{told}");
-    let told = errors("broker.id=1\nzookeeper.connect=localhost:x\n");
-    assert!(told.contains("Use a value such as 127.0.0.1:2181"), "{told}");
+    let message = errors("broker.id=1\n");
+    assert!(message.contains("process.roles: found nothing, which means ZooKeeper mode"), "{message}");
+    assert!(message.contains("zookeeper.connect"), "{message}");
+    let message = errors("broker.id=1\nzookeeper.connect=localhost:x\n");
+    assert!(message.contains("Use a value such as 127.0.0.1:2181"), "{message}");
 }
 
 #[test]
@@ -398,8 +398,8 @@ fn overrides_take_the_place_of_lines() {
     assert_eq!((setting.value, setting.place), (Some("7"), Place::Override(1)));
     assert_eq!(config.warnings, []);
     let error = ServerConfig::read("s", COMBINED.as_bytes(), &[given("num.partitions=-7")]);
-    let told = error.expect_err("a fault").to_string();
-    assert!(told.starts_with("--override: num.partitions: found \"-7\""), "{told}");
+    let message = error.expect_err("a fault").to_string();
+    assert!(message.starts_with("--override: num.partitions: found \"-7\""), "{message}");
     assert!(parse_override("num.partitions").is_err() && parse_override("=3").is_err());
 }
 
@@ -490,7 +490,7 @@ fn bytes_of_any_kind_give_an_error_or_a_configuration() {
 }
 
 #[test]
-fn file_that_is_not_there_is_told_by_name() {
+fn file_that_is_not_there_is_reported_by_name() {
     let error = ServerConfig::load(Path::new("/nowhere/s.properties"), &[]).expect_err("no such file");
     assert!(error.to_string().starts_with("/nowhere/s.properties: found "), "{error}");
 }
@@ -503,8 +503,8 @@ fn bootstrap_snapshot_is_read_as_it_was_written() {
     std::fs::write(directory.path().join(Bootstrap::FILE), written.encode(1)).expect("a file");
     assert_eq!(Bootstrap::load(directory.path()), Ok(written));
     std::fs::write(directory.path().join(Bootstrap::FILE), b"no batch").expect("a file");
-    let told = Bootstrap::load(directory.path()).expect_err("damaged");
-    assert!(told.contains("bootstrap.checkpoint, byte 0: found ") && told.contains("Restore"), "{told}");
+    let reported = Bootstrap::load(directory.path()).expect_err("damaged");
+    assert!(reported.contains("bootstrap.checkpoint, byte 0: found ") && reported.contains("Restore"), "{reported}");
 }
 
 #[test]
@@ -535,12 +535,12 @@ fn broker_on_zookeeper_may_host_a_server_of_it() {
 }
 
 #[test]
-fn mistakes_of_a_hosted_server_are_told_with_all_others() {
-    let told = errors(
+fn mistakes_of_a_hosted_server_are_reported_with_all_others() {
+    let message = errors(
         "broker.id=1\nzookeeper.connect=127.0.0.1:2181\nnum.partitions=0\nhighwater.coordination.clientPort=x\n\
          highwater.coordination.tickTme=500\n",
     );
-    let lines: Vec<&str> = told.lines().collect();
+    let lines: Vec<&str> = message.lines().collect();
     assert_eq!(
         lines,
         [
@@ -556,14 +556,14 @@ fn mistakes_of_a_hosted_server_are_told_with_all_others() {
 
 #[test]
 fn server_of_zookeeper_is_refused_beside_a_quorum() {
-    let told = errors(&with(
+    let message = errors(&with(
         COMBINED,
         "highwater.coordination.clientPort=2181\nhighwater.coordination.dataDir=/tmp/x",
     ));
     assert!(
-        told.contains(
+        message.contains(
             "highwater.coordination.clientPort: found a coordination server, expected none when process.roles"
         ),
-        "{told}"
+        "{message}"
     );
 }

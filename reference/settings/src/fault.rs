@@ -69,12 +69,12 @@ impl fmt::Display for ConfigError {
                 writeln!(f)?;
             }
             fault.place.write(&self.file, f)?;
-            let Fault { key, found, expected, cure, .. } = fault;
+            let Fault { key, found, expected, cure: advice, .. } = fault;
             write!(f, ": ")?;
             if !key.is_empty() {
                 write!(f, "{key}: ")?;
             }
-            write!(f, "found {found}, expected {expected}. {cure}")?;
+            write!(f, "found {found}, expected {expected}. {advice}")?;
         }
         Ok(())
     }

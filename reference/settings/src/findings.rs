@@ -35,18 +35,18 @@ pub fn shown(value: &str) -> String {
 /// If it cannot be read, or is too large for a properties file.
 pub fn load(path: &Path) -> Result<(String, Vec<u8>), ConfigError> {
     let file = path.display().to_string();
-    let refuse = |found: String, cure: &str| {
-        let (expected, cure) = ("a property file of at most 1 MiB".to_owned(), cure.to_owned());
-        let fault = Fault { place: Place::Unset, key: String::new(), found, expected, cure };
+    let refuse = |found: String, advice: &str| {
+        let (expected, advice) = ("a property file of at most 1 MiB".to_owned(), advice.to_owned());
+        let fault = Fault { place: Place::Unset, key: String::new(), found, expected, cure: advice };
         ConfigError { file: file.clone(), faults: vec![fault] }
     };
     let bytes = highwater_text::read_bytes(path, FILE_SIZE_MAX).map_err(|error| {
-        let cure = match error.kind() {
+        let advice = match error.kind() {
             ErrorKind::NotFound => "Check the path.",
             ErrorKind::FileTooLarge => "Check that it is the right file.",
             _ => "Give a readable file.",
         };
-        refuse(error.to_string(), cure)
+        refuse(error.to_string(), advice)
     })?;
     Ok((file, bytes))
 }
@@ -94,9 +94,9 @@ impl Findings {
             self.warn(Place::Line(each.line), &each.key, message);
         }
         for each in malformed {
-            let cure = "Write a literal backslash twice.";
+            let advice = "Write a literal backslash twice.";
             let expected = "\\u and four hexadecimal digits";
-            self.fault(Place::Line(each.line), "", shown(&each.found), expected, cure);
+            self.fault(Place::Line(each.line), "", shown(&each.found), expected, advice);
         }
         let in_file = properties.iter().map(|each| (Place::Line(each.line), &each.key, &each.value));
         let given = overrides.iter().zip(1..);
@@ -131,10 +131,10 @@ impl Findings {
         key: &str,
         found: impl Into<String>,
         expected: impl Into<String>,
-        cure: impl Into<String>,
+        advice: impl Into<String>,
     ) {
-        let (found, expected, cure) = (found.into(), expected.into(), cure.into());
-        self.faults.push(Fault { place, key: key.to_owned(), found, expected, cure });
+        let (found, expected, advice) = (found.into(), expected.into(), advice.into());
+        self.faults.push(Fault { place, key: key.to_owned(), found, expected, cure: advice });
     }
 
     /// Records a warning.

@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn escapes_without_four_digits_are_told_with_their_line() {
+    fn escapes_without_four_digits_are_reported_with_their_line() {
         let (properties, malformed) = parse(b"a=1\nb=\\u12\nc=\\u+123\nd=2");
         assert_eq!(properties.len(), 2);
         let lines: Vec<_> = malformed.iter().map(|each| (each.line, each.found.as_str())).collect();

@@ -35,9 +35,9 @@ fn main() {
     row("as in CI", ScenarioOptions::default());
 }
 
-fn row(name: &str, wishes: ScenarioOptions) {
+fn row(name: &str, options: ScenarioOptions) {
     let before = cpu_time();
-    let sweep = sweep(1_000_000, SEEDS, 1, &wishes, &|| true).expect("no flaw");
+    let sweep = sweep(1_000_000, SEEDS, 1, &options, &|| true).expect("no flaw");
     let seconds = (cpu_time() - before).as_secs_f64();
     assert!(sweep.failed.is_none(), "a seed fails: {:?}", sweep.failed.map(|(seed, _)| seed));
     let Counts { steps, events, .. } = sweep.counts;

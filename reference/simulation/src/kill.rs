@@ -125,12 +125,12 @@ fn still_falls(target: Target, text: &str) -> Result<Option<Row>, UnknownFlaw> {
 
 /// Runs up to `count` seeds starting at `from`, until the flaw is caught.
 fn fall(target: Target, from: u64, count: u64, threads: usize) -> Result<Row, UnknownFlaw> {
-    let wishes = ScenarioOptions {
+    let options = ScenarioOptions {
         profile: Some(target.profile),
         flaw: Some(target.id.to_owned()),
         ..ScenarioOptions::default()
     };
-    let sweep = sweep(from, count, threads, &wishes, &|| true)?;
+    let sweep = sweep(from, count, threads, &options, &|| true)?;
     let name = flaws().find(|(id, _)| *id == target.id).map_or("", |(_, name)| name);
     let killed = sweep.failed.and_then(|(_, outcome)| {
         let shrunk = shrink(&outcome, SHRINK_RUNS)?;
@@ -160,8 +160,8 @@ fn line_of(row: &Row) -> String {
     let (id, name, target) = (row.target.id, row.name, row.target);
     let (worlds, budget) = (target.profile.name(), target.seeds);
     match &row.killed {
-        Some(Killed { invariant, seeds, steps, steps_shrunk, happenings, mischief }) => format!(
-            "| {id} {name} | {worlds} | {budget} | {seeds} | {invariant} | {steps} | {steps_shrunk} | {happenings} | {mischief} |\n"
+        Some(Killed { invariant, seeds, steps, steps_shrunk, happenings: entries, mischief }) => format!(
+            "| {id} {name} | {worlds} | {budget} | {seeds} | {invariant} | {steps} | {steps_shrunk} | {entries} | {mischief} |\n"
         ),
         None => format!("| {id} {name} | {worlds} | {budget} | SURVIVED | - | - | - | - | - |\n"),
     }

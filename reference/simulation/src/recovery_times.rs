@@ -120,16 +120,16 @@ fn stopped(node: i32, seconds: u64) -> Fault {
 }
 
 /// The controller comes back with a log that is too short for it to be elected.
-fn cut_off(standing: &ClusterRoles) -> Vec<Fault> {
-    let others = standing.voters.iter().skip(1).chain([&standing.controller]).copied().collect();
+fn cut_off(roles: &ClusterRoles) -> Vec<Fault> {
+    let others = roles.voters.iter().skip(1).chain([&roles.controller]).copied().collect();
     let cut =
-        Fault::Cut { from: vec![standing.voters[0]], to: others, both_ways: true, for_us: 15 * SECOND_US };
-    vec![cut, killed(standing.followers[0], 20)]
+        Fault::Cut { from: vec![roles.voters[0]], to: others, both_ways: true, for_us: 15 * SECOND_US };
+    vec![cut, killed(roles.followers[0], 20)]
 }
 
-fn all_controllers_killed(standing: &ClusterRoles) -> Vec<Fault> {
-    let others = standing.voters.iter().map(|&voter| killed(voter, 1));
-    others.chain([killed(standing.controller, 1)]).collect()
+fn all_controllers_killed(roles: &ClusterRoles) -> Vec<Fault> {
+    let others = roles.voters.iter().map(|&voter| killed(voter, 1));
+    others.chain([killed(roles.controller, 1)]).collect()
 }
 
 /// The observations of a trouble across all its worlds.
@@ -146,8 +146,8 @@ pub struct Row {
 /// The violation, and the trouble in which it occurred.
 pub fn measure(threads: usize) -> Result<Vec<Row>, (&'static str, Violation)> {
     let played = numbered(threads, |number| {
-        let trouble = FAULT_SCENARIOS.get(number as usize / WORLDS)?;
-        Some(play(trouble, number % WORLDS as u64))
+        let fault_scenario = FAULT_SCENARIOS.get(number as usize / WORLDS)?;
+        Some(play(fault_scenario, number % WORLDS as u64))
     });
     let mut rows: Vec<Row> = FAULT_SCENARIOS.iter().map(|it| Row { name: it.name, seen: Vec::new() }).collect();
     for (number, seen) in played {
@@ -157,24 +157,24 @@ pub fn measure(threads: usize) -> Result<Vec<Row>, (&'static str, Violation)> {
     Ok(rows)
 }
 
-fn play(trouble: &FaultScenario, seed: u64) -> Result<Seen, Violation> {
-    let mut shape = shape(trouble.controllers);
-    (trouble.timing)(&mut shape.timing);
-    let script = Some(Script { happenings: Vec::new(), mischief: mischief(trouble, &shape, seed) });
+fn play(fault_scenario: &FaultScenario, seed: u64) -> Result<Seen, Violation> {
+    let mut shape = shape(fault_scenario.controllers);
+    (fault_scenario.timing)(&mut shape.timing);
+    let script = Some(Script { happenings: Vec::new(), mischief: message_faults(fault_scenario, &shape, seed) });
     let scenario = Scenario { version: SCENARIO_VERSION, seed, flaw: None, shape, script };
     let mut world = World::new(scenario, Rules::default(), false);
-    world.watch(WRONG_MS * 1_000, |standing| {
-        let faults = (trouble.faults)(standing).into_iter().map(ScriptAction::Fault);
+    world.watch(WRONG_MS * 1_000, |roles| {
+        let faults = (fault_scenario.faults)(roles).into_iter().map(ScriptAction::Fault);
         let faults = faults.map(|what| ScriptEntry { at_us: WRONG_MS * 1_000, what });
-        let mut happenings: Vec<ScriptEntry> = faults.chain(operations()).collect();
-        happenings.sort_by_key(|happening| happening.at_us);
-        happenings
+        let mut entries: Vec<ScriptEntry> = faults.chain(operations()).collect();
+        entries.sort_by_key(|entry| entry.at_us);
+        entries
     })
 }
 
 /// Applies the fault to every hundredth message, at a different offset in each world.
-fn mischief(trouble: &FaultScenario, shape: &Shape, seed: u64) -> Vec<MessageFault> {
-    let Some((kind, among)) = trouble.mischief else { return Vec::new() };
+fn message_faults(fault_scenario: &FaultScenario, shape: &Shape, seed: u64) -> Vec<MessageFault> {
+    let Some((kind, among)) = fault_scenario.mischief else { return Vec::new() };
     let nodes =
         || shape.nodes.iter().filter(|node| among == FaultScope::All || node.controller).map(|node| node.id);
     let ways = nodes().flat_map(|from| nodes().map(move |to| (from, to))).filter(|(from, to)| from != to);
@@ -248,8 +248,8 @@ mod tests {
 
     /// Runs the first world of a trouble.
     fn seen(name: &str) -> Seen {
-        let trouble = FAULT_SCENARIOS.iter().find(|trouble| trouble.name == name).expect("a trouble");
-        play(trouble, 0).unwrap_or_else(|violation| panic!("{name}: {violation}"))
+        let fault_scenario = FAULT_SCENARIOS.iter().find(|fault_scenario| fault_scenario.name == name).expect("a trouble");
+        play(fault_scenario, 0).unwrap_or_else(|violation| panic!("{name}: {violation}"))
     }
 
     #[test]

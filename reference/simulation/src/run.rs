@@ -54,10 +54,10 @@ pub fn sweep(
     from: u64,
     count: u64,
     threads: usize,
-    wishes: &ScenarioOptions,
+    options: &ScenarioOptions,
     go_on: &(dyn Fn() -> bool + Sync),
 ) -> Result<Sweep, UnknownFlaw> {
-    rules(wishes.flaw.as_deref())?;
+    rules(options.flaw.as_deref())?;
     let first_failed = AtomicU64::new(u64::MAX);
     let stopped = AtomicBool::new(false);
     let done = numbered(threads, |index| {
@@ -68,7 +68,7 @@ pub fn sweep(
             stopped.store(true, Ordering::Relaxed);
             return None;
         }
-        let scenario = Scenario::from_seed(from.wrapping_add(index), wishes);
+        let scenario = Scenario::from_seed(from.wrapping_add(index), options);
         let outcome = run(&scenario, false).ok()?;
         let failed = outcome.violation.is_some();
         if failed {

@@ -110,7 +110,7 @@ impl Shrinking {
                 self.best = before;
             }
         }
-        if let Some(first) = self.best.script.happenings.first().map(|happening| happening.at_us) {
+        if let Some(first) = self.best.script.happenings.first().map(|entry| entry.at_us) {
             self.retime(|at_us| at_us - first);
         }
     }

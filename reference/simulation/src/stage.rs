@@ -81,9 +81,9 @@ impl Stage {
     ///
     /// # Errors
     /// See [`NoStage`].
-    pub fn new(cast: &StageSetup) -> Result<Self, NoStage> {
-        let rules = rules(cast.flaw.as_deref()).map_err(NoStage::Flaw)?;
-        let mut world = World::new(scenario(cast), rules, false);
+    pub fn new(setup: &StageSetup) -> Result<Self, NoStage> {
+        let rules = rules(setup.flaw.as_deref()).map_err(NoStage::Flaw)?;
+        let mut world = World::new(scenario(setup), rules, false);
         for running in &mut world.nodes {
             // Leaders move only on request.
             running.config.leader_rebalance_interval = None;
@@ -271,9 +271,9 @@ fn micros(time: Duration) -> u64 {
 
 /// A world without random events. Session and lag timeouts match those used to test real clusters, and no
 /// request timeout exceeds a session.
-fn scenario(cast: &StageSetup) -> Scenario {
+fn scenario(setup: &StageSetup) -> Scenario {
     let mut shape =
-        Shape::plain("stage", cast.nodes.iter().map(|id| (*id, true, cast.controllers.contains(id))));
+        Shape::plain("stage", setup.nodes.iter().map(|id| (*id, true, setup.controllers.contains(id))));
     shape.timing = Timing {
         quorum_election_backoff_max: 500,
         quorum_request_timeout: 1_000,
@@ -288,10 +288,10 @@ fn scenario(cast: &StageSetup) -> Scenario {
         client_timeout: 3_000,
         ..shape.timing
     };
-    shape.topics.min_insync_replicas = cast.min_insync_replicas;
-    shape.topics.unclean = cast.unclean;
+    shape.topics.min_insync_replicas = setup.min_insync_replicas;
+    shape.topics.unclean = setup.unclean;
     let script = Some(Script::default());
-    Scenario { version: SCENARIO_VERSION, seed: cast.seed, flaw: cast.flaw.clone(), shape, script }
+    Scenario { version: SCENARIO_VERSION, seed: setup.seed, flaw: setup.flaw.clone(), shape, script }
 }
 
 impl std::fmt::Display for NoStage {
@@ -314,8 +314,8 @@ mod tests {
     /// Three brokers, of which these are controllers too.
     pub(super) fn stage(controllers: &[i32]) -> Stage {
         let (nodes, controllers) = (vec![1, 2, 3], controllers.to_vec());
-        let cast = StageSetup { nodes, controllers, seed: 1, flaw: None, min_insync_replicas: 1, unclean: false };
-        Stage::new(&cast).expect("a cluster")
+        let setup = StageSetup { nodes, controllers, seed: 1, flaw: None, min_insync_replicas: 1, unclean: false };
+        Stage::new(&setup).expect("a cluster")
     }
 
     fn leader(stage: &Stage, at: i32) -> Option<NodeId> {

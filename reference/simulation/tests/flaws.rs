@@ -7,12 +7,12 @@ use highwater_simulation::{Profile, Scenario, ScenarioOptions, Sweep, run, shrin
 
 /// A forgotten vote, which leads to two leaders in one epoch within a few seeds.
 fn planted(threads: usize) -> Sweep {
-    let wishes = ScenarioOptions {
+    let options = ScenarioOptions {
         flaw: Some("A06".to_owned()),
         profile: Some(Profile::Elections),
         ..ScenarioOptions::default()
     };
-    sweep(0, 200, threads, &wishes, &|| true).expect("a flaw")
+    sweep(0, 200, threads, &options, &|| true).expect("a flaw")
 }
 
 #[test]

@@ -139,8 +139,8 @@ fn happenings_have_every_kind_of_fault() {
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..60 {
         let outcome = run(&Scenario::from_seed(seed, &scenario_options()), false).expect("runs");
-        for happening in outcome.script.happenings {
-            let text = match happening.what {
+        for entry in outcome.script.happenings {
+            let text = match entry.what {
                 ScriptAction::Fault(fault) => format!("{fault:?}"),
                 ScriptAction::Operation { wants, .. } => format!("{wants:?}"),
             };
@@ -157,8 +157,8 @@ fn happenings_have_every_kind_of_fault() {
 #[cfg(feature = "flaws")]
 #[test]
 fn unknown_flaw_is_refused_with_those_that_there_are() {
-    let wishes = ScenarioOptions { flaw: Some("Z99".to_owned()), ..scenario_options() };
-    let refused = sweep(0, 1, 1, &wishes, &|| true).expect_err("no such flaw");
+    let options = ScenarioOptions { flaw: Some("Z99".to_owned()), ..scenario_options() };
+    let refused = sweep(0, 1, 1, &options, &|| true).expect_err("no such flaw");
     assert_eq!(refused, UnknownFlaw::Id("Z99".to_owned()));
     assert!(refused.to_string().contains("A01"), "{refused}");
 }

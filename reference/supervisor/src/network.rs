@@ -49,20 +49,20 @@ fn hardware_address(id: i32) -> String {
 impl Network {
     /// Returns why a private network cannot be created, or `None` if it can.
     pub fn obstacle() -> Option<String> {
-        let cure = "run as root within `unshare --net --mount --pid --fork --kill-child --mount-proc`";
+        let advice = "run as root within `unshare --net --mount --pid --fork --kill-child --mount-proc`";
         if !rustix::process::getuid().is_root() {
-            return Some(format!("found another user, expected root; {cure}"));
+            return Some(format!("found another user, expected root; {advice}"));
         }
         let routes = fs::read_to_string("/proc/net/route").unwrap_or_default();
         let foreign: Vec<&str> = routes.lines().skip(1).filter(|route| !route.starts_with(BRIDGE)).collect();
         if !foreign.is_empty() {
-            return Some(format!("found a network in use, {foreign:?}, expected an empty one; {cure}"));
+            return Some(format!("found a network in use, {foreign:?}, expected an empty one; {advice}"));
         }
         let without = ["ip", "unshare", "nsenter"].into_iter().find(|tool| {
-            let mut asked = Command::new(tool);
-            asked.arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+            let mut command = Command::new(tool);
+            command.arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
             // `ip` has no such option, but rejecting it shows that `ip` is installed.
-            asked.status().is_err()
+            command.status().is_err()
         });
         without.map(|tool| format!("{tool} is not installed: install iproute2 and util-linux"))
     }
@@ -189,6 +189,6 @@ fn run(program: &str, arguments: &str) -> io::Result<()> {
     if output.status.success() {
         return Ok(());
     }
-    let told = String::from_utf8_lossy(&output.stderr);
-    Err(io::Error::other(format!("{program} {arguments}: {}: {}", output.status, told.trim())))
+    let message = String::from_utf8_lossy(&output.stderr);
+    Err(io::Error::other(format!("{program} {arguments}: {}: {}", output.status, message.trim())))
 }

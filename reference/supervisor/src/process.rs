@@ -306,13 +306,13 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn end_is_told_with_its_status() {
-        for (script, told) in
+    fn end_is_reported_with_its_status() {
+        for (script, reported) in
             [("sleep 600 & exit 3", "exit status: 3"), ("kill -9 $$", "signal: 9 (SIGKILL)")]
         {
             let mut process = shell(script);
             until(script, || process.ended().unwrap().is_some());
-            assert_eq!(process.ended().unwrap().unwrap().to_string(), told);
+            assert_eq!(process.ended().unwrap().unwrap().to_string(), reported);
         }
     }
 

@@ -264,11 +264,11 @@ async fn found(args: &TopicsArgs, admin: &Admin, needed: bool) -> Result<Vec<Str
         }
     }
     names.sort();
-    let asked = id
+    let requested = id
         .map(|id| format!("TopicId '{}'", uuid::format(id)))
         .or(args.topic.as_ref().map(|topic| format!("Topic '{topic}'")));
-    match asked.filter(|_| names.is_empty() && needed && !args.if_exists) {
-        Some(asked) => Err(ToolError::Refused(format!("{asked} does not exist as expected"))),
+    match requested.filter(|_| names.is_empty() && needed && !args.if_exists) {
+        Some(requested) => Err(ToolError::Refused(format!("{requested} does not exist as expected"))),
         None => Ok(names),
     }
 }

@@ -101,7 +101,7 @@ impl fmt::Display for EncodeError {
         match self {
             Self::Null => write!(f, "a null that this version of the message cannot say"),
             Self::TooLong { length } => write!(f, "a length of {length}, which its field cannot say"),
-            Self::Version { asked } => write!(f, "no such version: {asked}"),
+            Self::Version { asked: requested } => write!(f, "no such version: {requested}"),
         }
     }
 }

@@ -343,7 +343,7 @@ impl Agent {
 
     fn ask_for_node(&mut self, token: Token, request: ControllerRequest) {
         match request {
-            ControllerRequest::RegisterBroker(wish) => self.register(token, wish),
+            ControllerRequest::RegisterBroker(requested) => self.register(token, requested),
             ControllerRequest::Heartbeat(heartbeat) => self.heartbeat(token, heartbeat),
             request => match self.controller_owner {
                 ControllerOwner::Own => self.ask_controller(token, request),
@@ -353,12 +353,12 @@ impl Agent {
         }
     }
 
-    fn register(&mut self, token: Token, wish: RegisterBroker) {
+    fn register(&mut self, token: Token, request: RegisterBroker) {
         if self.session.is_none() {
             // The node will retry soon.
             return self.out.push(Effect::Reply { token, response: None });
         }
-        self.broker = tree::Broker { endpoints: wish.listeners, rack: wish.rack };
+        self.broker = tree::Broker { endpoints: request.listeners, rack: request.rack };
         let ask = member::register(self.config.node.node_id, &self.broker, self.timestamp_ms());
         self.ask(ask, Purpose::Register(token));
     }
@@ -434,8 +434,8 @@ impl Agent {
                 return self.orders.push_front((token, order));
             }
             let error = match self.subject.take(self.rules, self.registered, &order) {
-                Ok(told) => {
-                    self.out.push(Effect::Tell(told));
+                Ok(update) => {
+                    self.out.push(Effect::Tell(update));
                     ErrorCode::NONE
                 }
                 Err(error) => error,
@@ -541,6 +541,6 @@ fn registration(token: Token, registered: Result<i64, ControllerError>) -> Effec
 }
 
 fn heartbeat_reply(token: Token, fenced: bool, should_shut_down: bool) -> Effect {
-    let standing = BrokerStatus { caught_up: true, fenced, should_shut_down };
-    Effect::Reply { token, response: Some(ControllerResponse::Heartbeat(Ok(standing))) }
+    let status = BrokerStatus { caught_up: true, fenced, should_shut_down };
+    Effect::Reply { token, response: Some(ControllerResponse::Heartbeat(Ok(status))) }
 }

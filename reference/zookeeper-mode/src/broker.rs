@@ -49,13 +49,13 @@ impl Subject {
         if broker_epoch != -1 && registered.is_some_and(|registered| broker_epoch < registered) {
             return Err(ErrorCode::STALE_BROKER_EPOCH);
         }
-        let told = match order {
+        let update = match order {
             Order::LeaderAndIsr(request) => leader_and_isr(request)?,
             Order::UpdateMetadata(request) => update_metadata(request, registered)?,
             Order::StopReplica(request) => stop_replica(request),
         };
         self.epoch = self.epoch.max(epoch);
-        Ok(told)
+        Ok(update)
     }
 }
 
@@ -96,9 +96,9 @@ fn leader_and_isr(request: &LeaderAndIsrRequest) -> Result<MetadataUpdate, Error
         (partition.partition_index, state)
     };
     let mut topics = Vec::with_capacity(request.topic_states.len());
-    for told in &request.topic_states {
-        let partitions = told.partition_states.iter().map(state).collect();
-        topics.push(topic(&told.topic_name, told.topic_id, partitions)?);
+    for update in &request.topic_states {
+        let partitions = update.partition_states.iter().map(state).collect();
+        topics.push(topic(&update.topic_name, update.topic_id, partitions)?);
     }
     Ok(MetadataUpdate {
         controller: Some(NodeId(request.controller_id)),
@@ -128,13 +128,13 @@ fn update_metadata(
         (partition.partition_index, state)
     };
     let (mut topics, mut removed) = (Vec::new(), Vec::new());
-    for told in &request.topic_states {
-        if told.partition_states.iter().any(|partition| partition.leader == LEADER_DURING_DELETE) {
-            removed.push(told.topic_name.to_string());
+    for update in &request.topic_states {
+        if update.partition_states.iter().any(|partition| partition.leader == LEADER_DURING_DELETE) {
+            removed.push(update.topic_name.to_string());
             continue;
         }
-        let partitions = told.partition_states.iter().map(state).collect();
-        topics.push(topic(&told.topic_name, told.topic_id, partitions)?);
+        let partitions = update.partition_states.iter().map(state).collect();
+        topics.push(topic(&update.topic_name, update.topic_id, partitions)?);
     }
     let endpoint = |endpoint: &update_metadata::request::Endpoint| Endpoint {
         name: endpoint.listener.to_string(),

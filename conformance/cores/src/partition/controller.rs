@@ -141,8 +141,8 @@ impl ControllerConfig {
             Request::Prefer => {
                 Some(ControllerRequest::ElectLeaders { kind: ElectionKind::Preferred, partitions: None })
             }
-            Request::Alter(asked) => {
-                Some(ControllerRequest::AlterPartitions(vec![(TOPIC, 0, asked.clone())]))
+            Request::Alter(requested) => {
+                Some(ControllerRequest::AlterPartitions(vec![(TOPIC, 0, requested.clone())]))
             }
         };
         if let Some(handled) = handled {
@@ -281,14 +281,14 @@ fn commit(controller: &mut Controller) -> Option<ControllerResponse> {
 /// Reads a register from `image`, continuing the broker epoch numbering of `before`.
 fn read(image: &Image, before: &Register) -> Register {
     let partition = sorted(image.partition(TOPIC, 0).expect("nobody deletes it").clone());
-    let standing = |(index, before): (u8, &RegistrationState)| {
+    let status = |(index, before): (u8, &RegistrationState)| {
         let broker = image.broker(id_of(index)).expect("nobody forgets it");
         let same = broker.epoch == i64::from(before.epoch);
         RegistrationState { epoch: before.epoch + u8::from(!same), fenced: broker.fenced }
     };
     let same = partition.leader_epoch == before.partition.leader_epoch;
     let since = if same { before.since } else { partition.partition_epoch };
-    Register { partition, brokers: (0..).zip(&before.brokers).map(standing).collect(), since }
+    Register { partition, brokers: (0..).zip(&before.brokers).map(status).collect(), since }
 }
 
 /// Sorts the ISR, whose order is irrelevant.

@@ -75,7 +75,7 @@ impl State {
     /// Converts a leader epoch to the model's numbering, which starts at 1 and skips leaderless epochs. 0
     /// means none.
     pub(super) fn epoch(&self, epoch: i32) -> u8 {
-        let begun = usize::try_from(epoch + 1).unwrap_or(0);
-        self.leaders.iter().take(begun).filter(|leader| **leader != LED_BY_NOBODY).count() as u8
+        let epochs_started = usize::try_from(epoch + 1).unwrap_or(0);
+        self.leaders.iter().take(epochs_started).filter(|leader| **leader != LED_BY_NOBODY).count() as u8
     }
 }

@@ -155,10 +155,10 @@ impl PartitionCores {
     fn enabled_at(&self, state: &State, index: u8, free: usize, actions: &mut Vec<Action>) {
         let replica = self.replica(state, index);
         let register = self.register(state);
-        let standing = register.brokers[usize::from(index)];
+        let status = register.brokers[usize::from(index)];
         let mut add = |event| actions.push(Action::At { replica: index, event });
         let Some(core) = &replica.host.core else {
-            if standing.fenced {
+            if status.fenced {
                 add(Event::Start);
             } else {
                 actions.push(Action::Fence { broker: index });
@@ -191,7 +191,7 @@ impl PartitionCores {
         if self.may_learn(state, replica) {
             actions.push(Action::Learn { replica: index });
         }
-        if standing.fenced {
+        if status.fenced {
             actions.push(Action::Unfence { broker: index });
         } else if matters(register, index) || self.bounds.unfence == 1 && self.is_proposed(state, index) {
             actions.push(Action::Fence { broker: index });
@@ -220,8 +220,8 @@ impl PartitionCores {
             return self.learned(name, state.controller).replica != name;
         }
         // Learning late that a broker must not join is equivalent to never learning it.
-        let joins = |(index, (told, is)): (u8, (&RegistrationState, &RegistrationState))| {
-            told != is && !is.fenced && !core.isr().contains(&id_of(index))
+        let joins = |(index, (reported, is)): (u8, (&RegistrationState, &RegistrationState))| {
+            reported != is && !is.fenced && !core.isr().contains(&id_of(index))
         };
         partition.partition_epoch > core.state().partition_epoch
             || (0..).zip(replica.brokers.iter().zip(&register.brokers)).any(joins)
@@ -440,10 +440,10 @@ impl PartitionCores {
 
     /// Sends the controller's response to a proposal, if the requesting process is still running.
     fn answer(&self, state: &mut State, request: &Message, decision: &Decision) {
-        if let (Body::Alter(asked_for), Some(result)) = (&request.body, &decision.altered)
+        if let (Body::Alter(requested), Some(result)) = (&request.body, &decision.altered)
             && self.awaits(state, request.from, request)
         {
-            let body = Body::Altered { request: asked_for.clone(), result: result.clone() };
+            let body = Body::Altered { request: requested.clone(), result: result.clone() };
             state.send(self.messages.name(Message { from: CONTROLLER, to: request.from, body }));
         }
     }

@@ -121,15 +121,15 @@ fn picture_of_message(message: &Message) -> Option<ModelMessage> {
             last: small_epoch(fetch.last_epoch),
             ..ends
         },
-        Body::Response { request: Request::Vote(asked), response: Response::Vote(vote), .. } => {
+        Body::Response { request: Request::Vote(requested), response: Response::Vote(vote), .. } => {
             let VoteResponse { granted: true, .. } = vote else { return None };
-            if asked.pre_vote {
+            if requested.pre_vote {
                 return None;
             }
-            Fields { kind: kind::VOTE_GRANTED, epoch: small_epoch(asked.epoch), ..ends }
+            Fields { kind: kind::VOTE_GRANTED, epoch: small_epoch(requested.epoch), ..ends }
         }
-        Body::Response { request: Request::Fetch(asked), response: Response::Fetch(fetched), records } => {
-            fetched_fields(ends, asked, fetched, *records)?
+        Body::Response { request: Request::Fetch(requested), response: Response::Fetch(fetched), records } => {
+            fetched_fields(ends, requested, fetched, *records)?
         }
         _ => return None,
     };
@@ -138,14 +138,14 @@ fn picture_of_message(message: &Message) -> Option<ModelMessage> {
 
 fn fetched_fields(
     ends: Fields,
-    asked: &FetchRequest,
+    requested: &FetchRequest,
     fetched: &FetchResponse,
     records: Log,
 ) -> Option<Fields> {
     let answer = Fields {
         epoch: small_epoch(fetched.epoch),
-        offset: small(asked.offset),
-        fetched: small_epoch(asked.last_epoch),
+        offset: small(requested.offset),
+        fetched: small_epoch(requested.last_epoch),
         high_watermark: fetched.high_watermark.map_or(0, small),
         ..ends
     };
@@ -350,14 +350,14 @@ impl Walk<'_> {
                 let (voter, candidate) = (to, message.from);
                 // Requests from any campaign may arrive, not just the latest.
                 let asking = &mut self.at.nodes[usize::from(candidate)];
-                let asked = (asking.asked, asking.asked_last, asking.asked_end);
+                let requested = (asking.asked, asking.asked_last, asking.asked_end);
                 (asking.asked, asking.asked_last, asking.asked_end) =
                     (small_epoch(vote.epoch), small_epoch(vote.last_epoch), small(vote.last_offset));
                 if self.node(voter).ballot.epoch <= small_epoch(vote.epoch) {
                     self.force(ModelAction::RequestVote { voter, candidate });
                 }
                 let asking = &mut self.at.nodes[usize::from(candidate)];
-                (asking.asked, asking.asked_last, asking.asked_end) = asked;
+                (asking.asked, asking.asked_last, asking.asked_end) = requested;
                 Ok(())
             }
             Body::Request(Request::Vote(vote)) => self.hear(to, vote.epoch, after),
@@ -432,12 +432,12 @@ impl Walk<'_> {
         match &message.body {
             Body::Request(Request::Fetch(_)) => self.say_fetch(voter, message),
             Body::Request(_) => Err("a request other than a fetch is sent as a transient message"),
-            Body::Response { request: Request::Vote(asked), response: Response::Vote(vote), .. } => {
+            Body::Response { request: Request::Vote(requested), response: Response::Vote(vote), .. } => {
                 let node = self.node(voter);
                 let bound = node.role == role::UNATTACHED
                     && node.ballot.voted == message.to + 1
-                    && node.ballot.epoch == small_epoch(asked.epoch);
-                if vote.granted && !asked.pre_vote && !bound {
+                    && node.ballot.epoch == small_epoch(requested.epoch);
+                if vote.granted && !requested.pre_vote && !bound {
                     return Err("a vote is granted that the model did not see");
                 }
                 self.check_response_epoch(voter, vote.epoch, vote.leader)
@@ -511,8 +511,8 @@ impl Walk<'_> {
         if !self.node(voter).leads() {
             return Err("a voter that is not a leader serves a fetch");
         }
-        let asked = Message { from: message.to, to: message.from, body: Body::Request(request.clone()) };
-        let fetch = picture_of_message(&asked).expect("the model has fetches");
+        let requested = Message { from: message.to, to: message.from, body: Body::Request(request.clone()) };
+        let fetch = picture_of_message(&requested).expect("the model has fetches");
         let fields = said.fields();
         let mut again = Self { ..*self };
         again.deliver(fetch);

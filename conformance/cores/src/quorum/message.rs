@@ -123,13 +123,13 @@ impl fmt::Display for Message {
 
 fn answer(f: &mut fmt::Formatter<'_>, request: &Request, response: &Response, records: Log) -> fmt::Result {
     match (request, response) {
-        (Request::Vote(asked), Response::Vote(vote)) => {
-            let name = if asked.pre_vote { "PreVote" } else { "Vote" };
+        (Request::Vote(requested), Response::Vote(vote)) => {
+            let name = if requested.pre_vote { "PreVote" } else { "Vote" };
             let said = if vote.granted { "Granted" } else { "Refused" };
-            write!(f, "{name}{said} epoch={} to-epoch={}{}", vote.epoch, asked.epoch, Led(vote.leader))?;
+            write!(f, "{name}{said} epoch={} to-epoch={}{}", vote.epoch, requested.epoch, Led(vote.leader))?;
             failure(f, vote.error)
         }
-        (Request::Fetch(asked), Response::Fetch(fetched)) => fetched_text(f, asked, fetched, records),
+        (Request::Fetch(requested), Response::Fetch(fetched)) => fetched_text(f, requested, fetched, records),
         (_, Response::BeginQuorumEpoch(answer)) => {
             write!(f, "BeginQuorumEpochHeard epoch={}{}", answer.epoch, Led(answer.leader))?;
             failure(f, answer.error)
@@ -144,11 +144,11 @@ fn answer(f: &mut fmt::Formatter<'_>, request: &Request, response: &Response, re
 
 fn fetched_text(
     f: &mut fmt::Formatter<'_>,
-    asked: &FetchRequest,
+    requested: &FetchRequest,
     fetched: &FetchResponse,
     records: Log,
 ) -> fmt::Result {
-    let position = format!("epoch={} to-epoch={} offset={}", fetched.epoch, asked.epoch, asked.offset);
+    let position = format!("epoch={} to-epoch={} offset={}", fetched.epoch, requested.epoch, requested.offset);
     if let Some(error) = fetched.error {
         return write!(f, "FetchRefused {position}{} error={error:?}", Led(fetched.leader));
     }

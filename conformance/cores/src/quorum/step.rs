@@ -474,11 +474,11 @@ impl QuorumCores {
         match output {
             Output::Request { to, request } => Message { from, to, body: Body::Request(request) },
             Output::Response { token, response, records } => {
-                let asked = self.messages.value(token);
-                let Body::Request(request) = asked.body.clone() else {
+                let requested = self.messages.value(token);
+                let Body::Request(request) = requested.body.clone() else {
                     unreachable!("only requests have responses");
                 };
-                Message { from, to: asked.from, body: Body::Response { request, response, records } }
+                Message { from, to: requested.from, body: Body::Response { request, response, records } }
             }
         }
     }
@@ -486,9 +486,9 @@ impl QuorumCores {
     fn react(&self, state: &mut State, voter: u8, reaction: &Reaction, kept: u8) {
         state.voters[usize::from(voter)] = reaction.voter;
         for (index, &message) in reaction.passing.iter().enumerate() {
-            let told = self.bounds.is_reduced() && self.messages.value(message).fetch().is_some();
+            let is_fetch = self.bounds.is_reduced() && self.messages.value(message).fetch().is_some();
             if kept >> index & 1 == 1
-                && !(told && self.messages.value(message).is_response() && !self.changes_receiver(state, message))
+                && !(is_fetch && self.messages.value(message).is_response() && !self.changes_receiver(state, message))
             {
                 state.send(message);
             }

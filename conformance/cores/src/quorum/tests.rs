@@ -154,16 +154,16 @@ mod flaws {
         let walk = outcome.claims.iter().find_map(|property| property.walk.as_ref()).expect("it is violated");
         let (action, after) = walk.steps.last().expect("it takes steps");
         let before = walk.steps[walk.steps.len() - 2].1;
-        let told = model.narrate(&before, action, after);
+        let shown = model.narrate(&before, action, after);
         assert!(
-            told.iter().any(
+            shown.iter().any(
                 |event| matches!(event, Event::Receive { text, .. } if text.starts_with("Vote epoch=1"))
             )
         );
         let why = "matches no model step: a vote is granted that the model did not see";
         assert!(
-            told.iter().any(|event| matches!(event, Event::Note { text, .. } if text == why)),
-            "{told:#?}"
+            shown.iter().any(|event| matches!(event, Event::Note { text, .. } if text == why)),
+            "{shown:#?}"
         );
     }
 

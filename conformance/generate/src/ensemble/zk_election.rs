@@ -125,13 +125,13 @@ impl Graph for Election {
 
     fn edges(&self, from: &Staged) -> Result<Vec<Edge<Staged>>, String> {
         let clients = 0..self.model.bounds().candidates;
-        let standing = |client: u8| CandidateStatus {
+        let status = |client: u8| CandidateStatus {
             leads: from.model.clients[usize::from(client)].phase.believes().then_some(0),
             ..CandidateStatus::default()
         };
         let offering = clients.clone().filter(|client| from.offers[usize::from(*client)]);
         let standings: BTreeMap<_, _> =
-            offering.map(|client| (Client(client + 1), standing(client))).collect();
+            offering.map(|client| (Client(client + 1), status(client))).collect();
         let mut edges = Vec::new();
         for client in clients {
             for (step, actions) in self.choices(from, client) {

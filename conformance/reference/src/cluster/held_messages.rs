@@ -8,8 +8,8 @@ use highwater_conformance_suite::targets::Fault;
 use highwater_conformance_suite::targets::cluster::HeldMessages;
 
 /// Converts a message's kind, sender and receiver to the stage's types.
-fn way(post: &MessageSelector) -> Result<(MessageKind, i32, i32), Fault> {
-    let letter = match post.kind {
+fn way(selector: &MessageSelector) -> Result<(MessageKind, i32, i32), Fault> {
+    let kind = match selector.kind {
         Kind::Fetch => MessageKind::Fetch,
         Kind::FetchAnswer => MessageKind::FetchAnswer,
         Kind::AlterPartition => MessageKind::AlterPartition,
@@ -21,48 +21,48 @@ fn way(post: &MessageSelector) -> Result<(MessageKind, i32, i32), Fault> {
         Kind::Metadata => MessageKind::Metadata,
         Kind::MetadataAnswer => MessageKind::MetadataAnswer,
         _ => {
-            return Err(Fault::Unsupported(format!("cluster messages of the kind {}", post.kind.word())));
+            return Err(Fault::Unsupported(format!("cluster messages of the kind {}", selector.kind.word())));
         }
     };
-    Ok((letter, post.from.0.into(), post.to.0.into()))
+    Ok((kind, selector.from.0.into(), selector.to.0.into()))
 }
 
-fn none(post: &MessageSelector) -> Fault {
-    Fault::Broken(format!("no {post} is being held"))
+fn none(selector: &MessageSelector) -> Fault {
+    Fault::Broken(format!("no {selector} is being held"))
 }
 
 impl HeldMessages for Cluster {
-    fn hold(&mut self, post: &MessageSelector) -> Result<(), Fault> {
-        let (letter, from, to) = way(post)?;
-        self.stage.hold(letter, from, to);
+    fn hold(&mut self, selector: &MessageSelector) -> Result<(), Fault> {
+        let (kind, from, to) = way(selector)?;
+        self.stage.hold(kind, from, to);
         Ok(())
     }
 
-    fn copy(&mut self, post: &MessageSelector) -> Result<(), Fault> {
-        let (letter, from, to) = way(post)?;
-        self.stage.copy(letter, from, to);
+    fn copy(&mut self, selector: &MessageSelector) -> Result<(), Fault> {
+        let (kind, from, to) = way(selector)?;
+        self.stage.copy(kind, from, to);
         Ok(())
     }
 
-    fn held(&mut self, post: &MessageSelector) -> Result<usize, Fault> {
-        let (letter, from, to) = way(post)?;
-        Ok(self.stage.kept(letter, from, to))
+    fn held(&mut self, selector: &MessageSelector) -> Result<usize, Fault> {
+        let (kind, from, to) = way(selector)?;
+        Ok(self.stage.kept(kind, from, to))
     }
 
-    fn deliver(&mut self, post: &MessageSelector) -> Result<(), Fault> {
-        let (letter, from, to) = way(post)?;
-        match self.stage.deliver(letter, from, to).map_err(violated)? {
+    fn deliver(&mut self, selector: &MessageSelector) -> Result<(), Fault> {
+        let (kind, from, to) = way(selector)?;
+        match self.stage.deliver(kind, from, to).map_err(violated)? {
             Delivery::Arrived => Ok(()),
-            Delivery::NoneKept => Err(none(post)),
-            Delivery::NobodyListens => Err(Fault::Refused(format!("{} is down", post.to))),
+            Delivery::NoneKept => Err(none(selector)),
+            Delivery::NobodyListens => Err(Fault::Refused(format!("{} is down", selector.to))),
             Delivery::NobodyAsks => {
-                Err(Fault::Refused(format!("{} has exited since it sent the request", post.to)))
+                Err(Fault::Refused(format!("{} has exited since it sent the request", selector.to)))
             }
         }
     }
 
-    fn lose(&mut self, post: &MessageSelector) -> Result<(), Fault> {
-        let (letter, from, to) = way(post)?;
-        if self.stage.lose(letter, from, to) { Ok(()) } else { Err(none(post)) }
+    fn lose(&mut self, selector: &MessageSelector) -> Result<(), Fault> {
+        let (kind, from, to) = way(selector)?;
+        if self.stage.lose(kind, from, to) { Ok(()) } else { Err(none(selector)) }
     }
 }

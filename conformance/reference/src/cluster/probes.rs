@@ -41,11 +41,11 @@ impl Probes for Cluster {
                 };
                 self.fetch_as(*reader, node, partition, fetch, broker_epoch.unwrap_or(-1))
             }
-            ProbeRequest::EndOffset { topic, epoch: asked, current } => {
+            ProbeRequest::EndOffset { topic, epoch: requested, current } => {
                 let query = EpochQuery {
                     partition: self.known(node, topic)?,
                     current_leader_epoch: epoch(current.unwrap_or(NO_EPOCH.into()))?,
-                    epoch: epoch(*asked)?,
+                    epoch: epoch(*requested)?,
                 };
                 match self.client(node, ClientRequest::OffsetsForLeaderEpoch(vec![query]))? {
                     ClientResponse::OffsetsForLeaderEpoch(results) => Ok(match only(node, results)?.1 {
@@ -91,8 +91,8 @@ impl Probes for Cluster {
             ProbeRequest::DeleteRecords { topic, before } => {
                 let timeout_ms = u32::try_from(RESPONSE_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
                 let partitions = vec![(self.known(node, topic)?, Some(*before))];
-                let asked = DeleteRecords { timeout_ms, partitions };
-                match self.client(node, ClientRequest::DeleteRecords(asked))? {
+                let requested = DeleteRecords { timeout_ms, partitions };
+                match self.client(node, ClientRequest::DeleteRecords(requested))? {
                     ClientResponse::DeleteRecords(results) => Ok(done(only(node, results)?.1)),
                     other => unexpected(node, &other),
                 }
@@ -145,15 +145,15 @@ impl Probes for Cluster {
         &mut self,
         node: Member,
         topic: Option<&str>,
-        landmark: &ProbeParameter,
+        parameter: &ProbeParameter,
     ) -> Result<Option<i64>, Fault> {
-        if let ProbeParameter::BrokerEpoch(member) = landmark {
+        if let ProbeParameter::BrokerEpoch(member) = parameter {
             return Ok(self.broker_epoch(node, *member));
         }
         let Some(known) = self.stage.node(node.0.into()) else { return Ok(None) };
         let Some(topic) = topic else {
             let view = known.metadata();
-            return Ok(match landmark {
+            return Ok(match parameter {
                 ProbeParameter::Epoch => Some(view.epoch.into()),
                 ProbeParameter::Start => Some(view.log.start()),
                 ProbeParameter::End => Some(view.log.end()),
@@ -162,13 +162,13 @@ impl Probes for Cluster {
         };
         let Some(partition) = self.partition_of(node, topic) else { return Ok(None) };
         let state = known.image().partition(partition.topic, partition.partition);
-        match landmark {
+        match parameter {
             ProbeParameter::Epoch => return Ok(state.map(|state| state.leader_epoch.into())),
             ProbeParameter::PartitionEpoch => return Ok(state.map(|state| state.partition_epoch.into())),
             _ => {}
         }
         let Some(log) = known.replica(partition).map(|view| view.log) else { return Ok(None) };
-        let value = match landmark {
+        let value = match parameter {
             ProbeParameter::Start => return Ok(Some(log.start())),
             ProbeParameter::End => return Ok(Some(log.end())),
             ProbeParameter::OffsetOf(value) | ProbeParameter::EpochOf(value) => value,
@@ -178,7 +178,7 @@ impl Probes for Cluster {
             cluster.fetch(node, partition, fetch, FetchReader::Debug)
         })?;
         let found = records.into_iter().find(|record| record.value == *value);
-        Ok(found.map(|found| match landmark {
+        Ok(found.map(|found| match parameter {
             ProbeParameter::EpochOf(_) => found.epoch.into(),
             _ => found.offset,
         }))
@@ -280,7 +280,7 @@ impl Cluster {
         broker_epoch: i64,
     ) -> Result<ProbeResponse, Fault> {
         let part = ReplicaFetchPartition { partition, fetch, log_start: 0, max_bytes: FETCH_BYTES };
-        let asked = ReplicaFetch {
+        let request = ReplicaFetch {
             broker_epoch,
             session: FetchSession::NONE,
             partitions: vec![part],
@@ -289,7 +289,7 @@ impl Cluster {
             min_bytes: 0,
             max_bytes: FETCH_BYTES,
         };
-        match self.peer(reader, node, PeerRequest::Fetch(asked))? {
+        match self.peer(reader, node, PeerRequest::Fetch(request))? {
             PeerResponse::Fetch(Err(error)) => {
                 Ok(ProbeResponse::Refused { error: errors::name(error as i16) })
             }

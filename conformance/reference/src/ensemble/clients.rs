@@ -134,8 +134,8 @@ impl Stage {
         {
             self.send(name, &Request::Sync(PathRequest { path: path.to_owned() }));
         }
-        let asked = self.write(name, changes);
-        self.await_answer(name, asked);
+        let requested = self.write(name, changes);
+        self.await_answer(name, requested);
         if let Some(path) = audited {
             let read = |path: &str| ReadRequest { path: path.to_owned(), watch: true };
             let request = match variant % 3 {
@@ -292,13 +292,13 @@ impl Stage {
     }
 
     fn ask(&mut self, name: Name, request: &Request) {
-        let asked = self.send(name, request).map(|(_, xid)| (xid, request.op()));
-        self.await_answer(name, asked);
+        let requested = self.send(name, request).map(|(_, xid)| (xid, request.op()));
+        self.await_answer(name, requested);
     }
 
-    fn await_answer(&mut self, name: Name, asked: Option<(i32, OpCode)>) {
+    fn await_answer(&mut self, name: Name, request: Option<(i32, OpCode)>) {
         if let Some(client) = self.clients.all.get_mut(&name) {
-            (client.last_request, client.answer) = (asked, None);
+            (client.last_request, client.answer) = (request, None);
         }
     }
 
@@ -419,7 +419,7 @@ impl Client {
             return Ok(());
         }
         self.last_seen = self.last_seen.max(header.zxid);
-        let Some((_, op)) = self.last_request.filter(|(asked, _)| *asked == header.xid) else { return Ok(()) };
+        let Some((_, op)) = self.last_request.filter(|(request, _)| *request == header.xid) else { return Ok(()) };
         self.last_request = None;
         let mut error = ErrorCode::from_number(header.err);
         if error.is_none() && op == OpCode::Multi {

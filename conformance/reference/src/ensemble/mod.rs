@@ -232,30 +232,30 @@ impl Pauses for Ensemble {
 }
 
 impl HeldMessages for Ensemble {
-    fn hold(&mut self, post: &MessageSelector) -> Result<(), Fault> {
-        self.stage.network.hold(post);
+    fn hold(&mut self, selector: &MessageSelector) -> Result<(), Fault> {
+        self.stage.network.hold(selector);
         Ok(())
     }
 
-    fn copy(&mut self, post: &MessageSelector) -> Result<(), Fault> {
-        Err(Fault::Unsupported(format!("a copy of {post}: a connection delivers each message once")))
+    fn copy(&mut self, selector: &MessageSelector) -> Result<(), Fault> {
+        Err(Fault::Unsupported(format!("a copy of {selector}: a connection delivers each message once")))
     }
 
-    fn held(&mut self, post: &MessageSelector) -> Result<usize, Fault> {
-        Ok(self.stage.network.held(post))
+    fn held(&mut self, selector: &MessageSelector) -> Result<usize, Fault> {
+        Ok(self.stage.network.held(selector))
     }
 
-    fn deliver(&mut self, post: &MessageSelector) -> Result<(), Fault> {
-        if self.stage.deliver_held(post)? { Ok(()) } else { Err(none(post)) }
+    fn deliver(&mut self, selector: &MessageSelector) -> Result<(), Fault> {
+        if self.stage.deliver_held(selector)? { Ok(()) } else { Err(none(selector)) }
     }
 
-    fn lose(&mut self, post: &MessageSelector) -> Result<(), Fault> {
-        if self.stage.lose_held(post)? { Ok(()) } else { Err(none(post)) }
+    fn lose(&mut self, selector: &MessageSelector) -> Result<(), Fault> {
+        if self.stage.lose_held(selector)? { Ok(()) } else { Err(none(selector)) }
     }
 }
 
-fn none(post: &MessageSelector) -> Fault {
-    Fault::Broken(format!("no {post} is being held"))
+fn none(selector: &MessageSelector) -> Fault {
+    Fault::Broken(format!("no {selector} is being held"))
 }
 
 impl Servers for Ensemble {
@@ -269,8 +269,8 @@ impl Servers for Ensemble {
                 Mode::Leading | Mode::Standalone => Role::Leader,
             };
             // In ZooKeeper, each epoch begins with its own zxid.
-            let begun = node.zab().established().map_or(Zxid::ZERO, |epoch| Zxid { epoch, counter: 0 });
-            ServerView { role, zxid: i64::from(status.zxid.max(begun)).cast_unsigned() }
+            let epoch_start = node.zab().established().map_or(Zxid::ZERO, |epoch| Zxid { epoch, counter: 0 });
+            ServerView { role, zxid: i64::from(status.zxid.max(epoch_start)).cast_unsigned() }
         }))
     }
 
@@ -310,9 +310,9 @@ impl Servers for Ensemble {
             let unread = |error| Fault::Broken(format!("{path}: unreadable response: {error}"));
             Response::read(op, &mut &body[..]).map(Some).map_err(unread)
         };
-        let asked = || ReadRequest { path: path.to_owned(), watch: false };
-        let data = read(Request::GetData(asked()), OpCode::GetData)?;
-        let children = read(Request::GetChildren(asked()), OpCode::GetChildren)?;
+        let requested = || ReadRequest { path: path.to_owned(), watch: false };
+        let data = read(Request::GetData(requested()), OpCode::GetData)?;
+        let children = read(Request::GetChildren(requested()), OpCode::GetChildren)?;
         let (Some(Response::GetData(data)), Some(Response::GetChildren(children))) = (data, children) else {
             return Ok(None);
         };

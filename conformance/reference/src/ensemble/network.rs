@@ -201,7 +201,7 @@ impl Network {
             return None;
         }
         let kind = line.waiting.front()?.kind;
-        let wanted = self.holding.iter().position(|post| *post == MessageSelector { kind, from, to });
+        let wanted = self.holding.iter().position(|selector| *selector == MessageSelector { kind, from, to });
         if let Some(place) = wanted {
             self.holding.remove(place);
             line.is_held = true;
@@ -229,15 +229,15 @@ impl Network {
 
     // ---- held messages ----
 
-    pub(super) fn hold(&mut self, post: &MessageSelector) {
-        self.holding.push(*post);
+    pub(super) fn hold(&mut self, selector: &MessageSelector) {
+        self.holding.push(*selector);
     }
 
     /// The channels on which a matching message is held back.
-    fn held_ways(&self, post: &MessageSelector) -> Vec<Channel> {
+    fn held_ways(&self, selector: &MessageSelector) -> Vec<Channel> {
         let is_it = |(way, line): (&Channel, &Line)| {
             let kind = line.waiting.front().filter(|_| line.is_held)?.kind;
-            let is_so = kind == post.kind && self.ends_of(*way) == Some((post.from, post.to));
+            let is_so = kind == selector.kind && self.ends_of(*way) == Some((selector.from, selector.to));
             is_so.then_some(*way)
         };
         self.lines.iter().filter_map(is_it).collect()
@@ -248,13 +248,13 @@ impl Network {
         self.lines.values().all(|line| !line.is_held)
     }
 
-    pub(super) fn held(&self, post: &MessageSelector) -> usize {
-        self.held_ways(post).len()
+    pub(super) fn held(&self, selector: &MessageSelector) -> usize {
+        self.held_ways(selector).len()
     }
 
     /// Removes the oldest matching held message from its queue, and returns it with its channel.
-    pub(super) fn release(&mut self, post: &MessageSelector) -> Option<(Channel, Piece)> {
-        let way = *self.held_ways(post).first()?;
+    pub(super) fn release(&mut self, selector: &MessageSelector) -> Option<(Channel, Piece)> {
+        let way = *self.held_ways(selector).first()?;
         let line = self.lines.get_mut(&way)?;
         line.is_held = false;
         Some((way, line.waiting.pop_front()?))

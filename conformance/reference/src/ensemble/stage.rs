@@ -450,16 +450,16 @@ impl Stage {
     }
 
     /// Delivers a held message. Returns whether there was one.
-    pub(super) fn deliver_held(&mut self, post: &MessageSelector) -> Result<bool, Fault> {
-        let Some((way, piece)) = self.network.release(post) else { return Ok(false) };
+    pub(super) fn deliver_held(&mut self, selector: &MessageSelector) -> Result<bool, Fault> {
+        let Some((way, piece)) = self.network.release(selector) else { return Ok(false) };
         self.hand_over(way, piece)?;
         self.go_on(way)?;
         Ok(true)
     }
 
     /// Drops a held message, and its connection if it has one. Returns whether there was one.
-    pub(super) fn lose_held(&mut self, post: &MessageSelector) -> Result<bool, Fault> {
-        let Some((way, _)) = self.network.release(post) else { return Ok(false) };
+    pub(super) fn lose_held(&mut self, selector: &MessageSelector) -> Result<bool, Fault> {
+        let Some((way, _)) = self.network.release(selector) else { return Ok(false) };
         self.dials = 0;
         for (node, life, link) in self.network.sever(way) {
             self.give_input(node, life, Input::LinkClosed { link })?;

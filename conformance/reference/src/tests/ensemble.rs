@@ -30,7 +30,7 @@ fn message_that_is_not_held_is_waited_for_and_missed() {
                     sent, within 5 s";
     assert_eq!(missed.as_deref(), Some(expected));
     let sent = failure("hold ping n3 -> n1\nexpect not held ping n3 -> n1 for 2s\n");
-    assert!(sent.is_some_and(|told| told.contains("found ping n3 -> n1 held back, expected none, for 2 s")));
+    assert!(sent.is_some_and(|reported| reported.contains("found ping n3 -> n1 held back, expected none, for 2 s")));
 }
 
 #[test]
@@ -59,12 +59,12 @@ fn session_ends_with_its_client_and_takes_its_nodes() {
 }
 
 #[test]
-fn refusals_are_told_by_their_names() {
+fn refusals_are_reported_by_their_names() {
     passes(
         "create c1 /a x\ncreate c1 /a x refused NODEEXISTS\nmulti c1 create /b x & delete /c refused NONODE\nexpect /b missing\n",
     );
     let found = failure("set c1 /a x\n");
-    assert!(found.as_ref().is_some_and(|told| told.contains("found it refused NONODE")), "{found:?}");
+    assert!(found.as_ref().is_some_and(|reported| reported.contains("found it refused NONODE")), "{found:?}");
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn same_seed_is_the_same_play() {
 fn schedule_passes_over_faults_that_zab_does_not_tolerate() {
     let steps = "judge: invariants\ncreate c1 /a x\nwipe n1; wipe n2; wipe n3; start n1\n";
     passes(steps);
-    assert!(failure(&format!("{steps}expect /a missing")).is_some_and(|told| told.starts_with("line 7")));
+    assert!(failure(&format!("{steps}expect /a missing")).is_some_and(|reported| reported.starts_with("line 7")));
 }
 
 #[test]

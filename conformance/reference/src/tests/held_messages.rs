@@ -21,7 +21,7 @@ fn nothing_that_was_held_cannot_be_delivered_and_says_so() {
         );
     }
     let unsaid = failure("hold alter-partition n1 -> n3\ndeliver alter-partition n1 -> n3\n");
-    assert!(unsaid.is_some_and(|told| told.contains("found nothing of the kind held back")));
+    assert!(unsaid.is_some_and(|reported| reported.contains("found nothing of the kind held back")));
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn message_outlives_its_sender_and_reaches_nobody_who_is_down_or_was_not_asked()
 }
 
 #[test]
-fn message_that_must_not_come_is_watched_for_and_told() {
+fn message_that_must_not_come_is_watched_for_and_reported() {
     let never = "hold alter-partition n1 -> n3\nexpect not held alter-partition n1 -> n3 for 2s\n";
     assert_eq!(failure(never), None);
     assert_eq!(failure("expect not held fetch n2 -> n1\n"), None);
@@ -73,5 +73,5 @@ fn copy_of_what_arrives_is_held() {
     let copied = "copy heartbeat n1 -> n3\nexpect held heartbeat n1 -> n3\n";
     let twice = "deliver heartbeat n1 -> n3\nexpect held heartbeat n1 -> n3\n";
     assert_eq!(failure(copied), None);
-    assert!(failure(&format!("{copied}{twice}")).is_some_and(|told| told.starts_with("line 9: expect held")));
+    assert!(failure(&format!("{copied}{twice}")).is_some_and(|reported| reported.starts_with("line 9: expect held")));
 }

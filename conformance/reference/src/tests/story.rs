@@ -26,7 +26,7 @@ const FIGURE_8: &str = "title: t\nclauses: kraft/commit/1\nquorum: n1 n2 n3\n\
     expect n3 log lacks x; replicate n1 -> n3 until x; expect n1 committed lacks x\n";
 
 #[test]
-fn failure_is_told_with_its_messages_and_what_became_of_nodes() {
+fn failure_is_reported_with_its_messages_and_what_became_of_nodes() {
     let story = story_of("model", Some("A01"), FIGURE_8);
     let transcript = text::render(&story, &TextStyle::default());
     for part in [
@@ -50,7 +50,7 @@ fn failure_is_told_with_its_messages_and_what_became_of_nodes() {
 }
 
 #[test]
-fn scenario_that_passes_is_told_as_a_witness() {
+fn scenario_that_passes_is_reported_as_a_witness() {
     let story = story_of("reference", None, FIGURE_8);
     assert_eq!((story.kind.as_str(), story.summary.as_str()), ("sometimes", "t"));
 }
@@ -58,14 +58,14 @@ fn scenario_that_passes_is_told_as_a_witness() {
 #[test]
 fn every_message_that_arrives_was_sent_before() {
     let story = story_of("model", None, FIGURE_8);
-    let post = highwater_model::trace::messages::MessageIndex::of(&story);
-    for message in &post.messages {
+    let selector = highwater_model::trace::messages::MessageIndex::of(&story);
+    for message in &selector.messages {
         assert!(message.sent.is_some(), "{message:?}");
     }
 }
 
 #[test]
-fn cluster_is_told_by_who_leads_and_what_clients_were_told() {
+fn cluster_is_reported_by_who_leads_and_what_clients_were_told() {
     let text = "title: t\ncluster: n1 n2\ntopic: t on n1 n2\nkill n1\nproduce t a\nexpect t reads is a\n";
     let scenario = parse(text).expect("a scenario");
     let [n1, n2] = [Member(1), Member(2)];

@@ -164,31 +164,31 @@ impl CoreCopy {
     }
 
     /// Gives a copy of it the response to a fetch.
-    fn takes(&self, asked: PartitionFetch, response: &PartitionFetched) -> Check {
+    fn takes(&self, request: PartitionFetch, response: &PartitionFetched) -> Check {
         let mut core = self.core.clone();
-        core.fetched(self.now, self.peer, &asked, response);
+        core.fetched(self.now, self.peer, &request, response);
         let step = FollowerStep {
             before: ReplicaState::of(&self.core),
             response: Some(response),
-            request: Some((self.peer, asked)),
+            request: Some((self.peer, request)),
             log_end: core.log().end(),
             high_watermark: core.high_watermark(),
         };
         step.check()
-            .map_err(|violation| with_context(violation, format_args!("after {response:?} to {asked:?}")))
+            .map_err(|violation| with_context(violation, format_args!("after {response:?} to {request:?}")))
     }
 }
 
 fn ignores_stale_answers(mut copy: CoreCopy) -> Check {
     copy.lead()?;
     copy.elect(&[copy.peer, copy.me()]);
-    let (asked, old) = (copy.position(copy.end()), copy.core.state().clone());
-    let diverging = Some(EpochEnd { epoch: asked.last_epoch, end: asked.offset - 3 });
+    let (request, old) = (copy.position(copy.end()), copy.core.state().clone());
+    let diverging = Some(EpochEnd { epoch: request.last_epoch, end: request.offset - 3 });
     let cut = PartitionFetched { diverging, ..copy.answer() };
-    copy.takes(PartitionFetch { offset: asked.offset + 1, ..asked }, &cut)?;
-    copy.takes(PartitionFetch { last_epoch: asked.last_epoch - 1, ..asked }, &cut)?;
+    copy.takes(PartitionFetch { offset: request.offset + 1, ..request }, &cut)?;
+    copy.takes(PartitionFetch { last_epoch: request.last_epoch - 1, ..request }, &cut)?;
     copy.takes(
-        asked,
+        request,
         &PartitionFetched { error: Some(PartitionError::NotLeaderOrFollower), ..copy.answer() },
     )?;
     for isr in [[copy.peer, copy.me()], [copy.me(), copy.peer]] {
@@ -197,7 +197,7 @@ fn ignores_stale_answers(mut copy: CoreCopy) -> Check {
         let before = ReplicaState::of(&before);
         let (log_end, high_watermark) = (copy.end(), copy.core.high_watermark());
         FollowerStep { before, response: None, request: None, log_end, high_watermark }.check()?;
-        copy.takes(asked, &cut)?;
+        copy.takes(request, &cut)?;
     }
     let newest = &copy.core.state().clone();
     copy.core.assign(copy.now, &old);
@@ -209,18 +209,18 @@ fn takes_answers(mut copy: CoreCopy) -> Check {
     let (shared, epoch) = (copy.end(), copy.core.leader_epoch());
     copy.lead()?;
     copy.elect(&[copy.peer, copy.me()]);
-    let (asked, end) = (copy.position(copy.end()), copy.end());
+    let (request, end) = (copy.position(copy.end()), copy.end());
     for theirs in [shared - 3, shared + 2, end + 1] {
         copy.takes(
-            asked,
+            request,
             &PartitionFetched { diverging: Some(EpochEnd { epoch, end: theirs }), ..copy.answer() },
         )?;
     }
     for (epoch, base) in
-        [(asked.leader_epoch, end), (asked.leader_epoch, end + 1), (asked.leader_epoch + 1, end)]
+        [(request.leader_epoch, end), (request.leader_epoch, end + 1), (request.leader_epoch + 1, end)]
     {
         copy.takes(
-            asked,
+            request,
             &PartitionFetched { records: vec![Extent { epoch, base, end: base + 3 }], ..copy.answer() },
         )?;
     }
@@ -297,7 +297,7 @@ fn keeps_proposals(mut copy: CoreCopy) -> Check {
     let earlier = AlterPartition { partition_epoch: open.partition_epoch - 1, ..open.clone() };
     // Otherwise it would wait for the follower anyway.
     copy.now = copy.now + 2 * copy.core.config().replica_lag_max;
-    for (asked, result, what) in [
+    for (request, result, what) in [
         (&open, None, "a lost response"),
         (&open, Some(Err(PartitionError::RequestTimedOut)), "REQUEST_TIMED_OUT"),
         (&open, Some(Err(PartitionError::NotController)), "NOT_CONTROLLER"),
@@ -307,7 +307,7 @@ fn keeps_proposals(mut copy: CoreCopy) -> Check {
         (&earlier, Some(Ok(state.clone())), "the grant of an earlier proposal"),
     ] {
         let mut after = copy.clone();
-        after.core.altered(copy.now, asked, result);
+        after.core.altered(copy.now, request, result);
         after.core.assign(copy.now, &state);
         after.produce()?;
         after.commits(&state, Some(&open), 1, (copy.core.high_watermark(), copy.end())).map_err(

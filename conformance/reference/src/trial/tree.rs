@@ -80,7 +80,7 @@ impl CoreCopy {
 
 fn snapshots(mut copy: CoreCopy, rng: &mut Rng) -> Check {
     (0..6).for_each(|_| _ = copy.write(rng));
-    let (mut snapshot, mut bytes, begun) = (copy.database.begin_snapshot(), Vec::new(), copy.log.len());
+    let (mut snapshot, mut bytes, start_zxid) = (copy.database.begin_snapshot(), Vec::new(), copy.log.len());
     while copy.database.write_snapshot(&mut snapshot, 1, &mut bytes) {
         (0..rng.below(6)).for_each(|_| _ = copy.write(rng));
     }
@@ -90,7 +90,7 @@ fn snapshots(mut copy: CoreCopy, rng: &mut Rng) -> Check {
     let mut loader = Loader::new(Settings::default());
     let mut restored = loader.read(&bytes).map(|_| loader.finish(snapshot.zxid()));
     if let Ok(Some(database)) = &mut restored {
-        copy.log.drain(begun..).for_each(|transaction| database.catch_up(transaction));
+        copy.log.drain(start_zxid..).for_each(|transaction| database.catch_up(transaction));
     }
     check(Restored { original: &copy.database, restored: &restored })
 }

@@ -100,12 +100,12 @@ impl Client {
 
     pub(crate) fn standing(&self) -> CandidateStatus {
         let beliefs = self.actor.shared.beliefs();
-        let own = beliefs.iter().find(|belief| belief.client == self.actor.name && belief.until.is_none());
+        let own = beliefs.iter().find(|interval| interval.client == self.actor.name && interval.until.is_none());
         let line = self.line.state.borrow();
         CandidateStatus {
             watches: line.watches,
             offers: self.actor.offers.load(Ordering::SeqCst),
-            leads: own.map(|belief| belief.token),
+            leads: own.map(|interval| interval.token),
             events: line.events,
         }
     }
@@ -212,8 +212,8 @@ impl Actor {
         while let Ok(leadership) = offer.lead().await {
             let token = u64::try_from(leadership.token().0).unwrap_or(0);
             let now = || self.shared.began.elapsed();
-            let belief = LeadershipInterval { client: self.name, token, from: now(), until: None };
-            self.shared.beliefs().push(belief);
+            let interval = LeadershipInterval { client: self.name, token, from: now(), until: None };
+            self.shared.beliefs().push(interval);
             // The belief also ends if the task is aborted.
             scopeguard::defer! {
                 for open in self.shared.beliefs().iter_mut().filter(|it| it.client == self.name) {

@@ -190,8 +190,8 @@ impl Direction {
             tokio::select! {
                 is_lost = is_dropped(&mut states, call) => {
                     self.state.send_modify(|state| {
-                        let fates = if is_lost { &mut state.lost } else { &mut state.released };
-                        fates.retain(|held| *held != call);
+                        let outcomes = if is_lost { &mut state.lost } else { &mut state.released };
+                        outcomes.retain(|held| *held != call);
                     });
                     return if is_lost { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(()) };
                 }

@@ -169,8 +169,8 @@ impl ReachedEnsemble {
                 Some(view) if view.role == Role::Leader => leader = Some(address.to_owned()),
                 Some(_) => others.push(address.to_owned()),
                 None => {
-                    let cure = "is a server running there, and does it respond to srvr?";
-                    return Err(Fault::Broken(format!("{address}: found no response; {cure}")));
+                    let advice = "is a server running there, and does it respond to srvr?";
+                    return Err(Fault::Broken(format!("{address}: found no response; {advice}")));
                 }
             }
         }
@@ -191,9 +191,9 @@ impl Builder for ReachedEnsemble {
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         is_ensemble(setup)?;
-        let (asked, found) = (setup.ensemble.len(), self.addresses.len());
-        if asked != found {
-            return Err(Fault::Unsupported(format!("{asked} servers: the service has {found}")));
+        let (requested, found) = (setup.ensemble.len(), self.addresses.len());
+        if requested != found {
+            return Err(Fault::Unsupported(format!("{requested} servers: the service has {found}")));
         }
         let clients = ClientSettings::of_external_system(setup, "service")?;
         let mut names = setup.ensemble.clone();

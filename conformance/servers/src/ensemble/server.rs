@@ -87,8 +87,8 @@ async fn srvr(address: &str) -> io::Result<String> {
 fn view(address: &str, text: &str) -> Result<Option<ServerView>, Fault> {
     let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
     if text.contains("not in the whitelist") {
-        let cure = "set 4lw.commands.whitelist=srvr in its zoo.cfg";
-        return Err(Fault::Broken(format!("{address}: found no response to srvr, expected one; {cure}")));
+        let advice = "set 4lw.commands.whitelist=srvr in its zoo.cfg";
+        return Err(Fault::Broken(format!("{address}: found no response to srvr, expected one; {advice}")));
     }
     let role = match value("Mode:") {
         Some("leader" | "standalone") => Role::Leader,

@@ -284,23 +284,23 @@ impl Lines for Ensemble {
         Ok(())
     }
 
-    fn hold(&mut self, letter: ClientMessage) -> Result<(), Fault> {
-        self.client(letter.client)?.line.state.send_modify(|state| state.holding.push(letter.kind));
+    fn hold(&mut self, message: ClientMessage) -> Result<(), Fault> {
+        self.client(message.client)?.line.state.send_modify(|state| state.holding.push(message.kind));
         Ok(())
     }
 
-    fn is_held(&mut self, letter: ClientMessage) -> Result<bool, Fault> {
-        let client = self.clients.get(&letter.client);
-        Ok(client.is_some_and(|client| client.line.state.borrow().held.contains(&letter.kind)))
+    fn is_held(&mut self, message: ClientMessage) -> Result<bool, Fault> {
+        let client = self.clients.get(&message.client);
+        Ok(client.is_some_and(|client| client.line.state.borrow().held.contains(&message.kind)))
     }
 
-    fn deliver(&mut self, letter: ClientMessage) -> Result<(), Fault> {
-        self.client(letter.client)?.line.state.send_modify(|state| state.release(letter.kind, false));
+    fn deliver(&mut self, message: ClientMessage) -> Result<(), Fault> {
+        self.client(message.client)?.line.state.send_modify(|state| state.release(message.kind, false));
         Ok(())
     }
 
-    fn lose(&mut self, letter: ClientMessage) -> Result<(), Fault> {
-        self.client(letter.client)?.line.state.send_modify(|state| state.release(letter.kind, true));
+    fn lose(&mut self, message: ClientMessage) -> Result<(), Fault> {
+        self.client(message.client)?.line.state.send_modify(|state| state.release(message.kind, true));
         Ok(())
     }
 }

@@ -206,7 +206,7 @@ impl Launch {
         }
         let renamed = |(key, value): (String, String)| {
             let name = rules.rename.get(&key);
-            let cure = if !self.uses("settings") && rules.env_prefix.is_none() {
+            let advice = if !self.uses("settings") && rules.env_prefix.is_none() {
                 format!(
                     "add the line {{{{settings}}}} to the node's configuration file in {origin}, or to its command"
                 )
@@ -215,7 +215,7 @@ impl Launch {
             } else {
                 return Ok((name.cloned().unwrap_or(key), value));
             };
-            Err(Fault::Unsupported(format!("the setting {key}={value}: if the product has it, {cure}")))
+            Err(Fault::Unsupported(format!("the setting {key}={value}: if the product has it, {advice}")))
         };
         settings.into_iter().map(renamed).collect()
     }

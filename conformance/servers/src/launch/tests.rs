@@ -19,9 +19,9 @@ fn layout(settings: BTreeMap<String, String>) -> Layout {
 }
 
 #[test]
-fn mistake_is_told_with_its_place_and_cure() {
+fn mistake_is_reported_with_its_place_and_cure() {
     let node = "[node]\ncommand = 'x'\n";
-    for (text, told) in [
+    for (text, reported) in [
         (String::new(), "x.toml: found no [node]"),
         (
             "[node]\ncomand = 'x'".into(),
@@ -58,7 +58,7 @@ fn mistake_is_told_with_its_place_and_cure() {
         ),
     ] {
         let found = parse(&text).expect_err(&text);
-        assert!(found.contains(told), "{text}\nfound {found}\nexpected {told}");
+        assert!(found.contains(reported), "{text}\nfound {found}\nexpected {reported}");
     }
 }
 
@@ -85,13 +85,13 @@ fn settings_replace_lines_and_reach_the_environment() {
 
 #[test]
 fn case_that_the_product_cannot_have_is_skipped_with_the_line_to_add() {
-    for (text, told) in [
+    for (text, reported) in [
         ("[node]\ncommand = 'x'", "add the line {{settings}}"),
         ("[node]\ncommand = 'x {{settings}}'\n[settings]\nonly = ['b']", "add \"a\" to settings.only"),
         ("nodes = 1\n[node]\ncommand = 'x {{settings}}'", "3 nodes: x.toml has nodes = [1]"),
     ] {
         let found = parse(text).unwrap().admit(3, settings(&[("a", "1")]));
-        assert!(matches!(&found, Err(Fault::Unsupported(why)) if why.contains(told)), "{found:?}");
+        assert!(matches!(&found, Err(Fault::Unsupported(why)) if why.contains(reported)), "{found:?}");
     }
 }
 

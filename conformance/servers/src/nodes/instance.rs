@@ -116,8 +116,8 @@ impl Instance<'_> {
         };
         spawn().map_err(|error| {
             let key = if directory.is_dir() { key } else { "directory" };
-            let cure = self.check(key);
-            self.broken(format!("cannot run {program} in {}: {error}. {cure}", directory.display()))
+            let advice = self.check(key);
+            self.broken(format!("cannot run {program} in {}: {error}. {advice}", directory.display()))
         })
     }
 
@@ -194,8 +194,8 @@ impl Instance<'_> {
 
     /// The error for an instance that exited unexpectedly.
     pub(super) fn died(&self, status: ExitStatus, is_starting: bool) -> Fault {
-        let cure = if is_starting { self.advice("command", status) } else { String::new() };
-        self.failure(&format!("exited unexpectedly ({status})"), &cure)
+        let advice = if is_starting { self.advice("command", status) } else { String::new() };
+        self.failure(&format!("exited unexpectedly ({status})"), &advice)
     }
 
     /// The error for an instance that did not stop when asked.
@@ -240,11 +240,11 @@ impl Instance<'_> {
     }
 
     /// Builds an error from the cause, its last log lines and the fix.
-    fn failure(&self, what: &str, cure: &str) -> Fault {
+    fn failure(&self, what: &str, advice: &str) -> Fault {
         let lines = self.last_lines();
         let said = if lines.is_empty() { "It printed nothing." } else { "Its last lines:" };
         let stop = if what.ends_with(['.', '?']) { "" } else { "." };
-        self.broken(format!("{what}{stop} {said}{lines}\n{cure}").trim_end())
+        self.broken(format!("{what}{stop} {said}{lines}\n{advice}").trim_end())
     }
 
     pub(super) fn broken(&self, what: impl Display) -> Fault {

@@ -210,8 +210,8 @@ impl ClusterAct {
                 json(Ok(system.partitions().ok_or_else(missing)?.lost_by_right(&topic)))
             }
             Self::Ask { node, question } => json(system.probes().ok_or_else(missing)?.ask(node, &question)),
-            Self::Landmark { node, topic, landmark } => {
-                json(system.probes().ok_or_else(missing)?.landmark(node, topic.as_deref(), &landmark))
+            Self::Landmark { node, topic, landmark: parameter } => {
+                json(system.probes().ok_or_else(missing)?.landmark(node, topic.as_deref(), &parameter))
             }
         }
     }
@@ -275,7 +275,7 @@ impl Probes for Remote {
     requests! {
         fn ask(node: Member, question: &ProbeRequest) -> ProbeResponse =
             ClusterAct::Ask { node, question: question.clone() };
-        fn landmark(node: Member, topic: Option<&str>, landmark: &ProbeParameter) -> Option<i64> =
-            ClusterAct::Landmark { node, topic: topic.map(str::to_owned), landmark: landmark.clone() };
+        fn landmark(node: Member, topic: Option<&str>, parameter: &ProbeParameter) -> Option<i64> =
+            ClusterAct::Landmark { node, topic: topic.map(str::to_owned), landmark: parameter.clone() };
     }
 }

@@ -211,10 +211,10 @@ impl EnsembleAct {
             }
             Self::Isolate { client } => json(system.lines().ok_or_else(missing)?.isolate(client)),
             Self::Rejoin { client } => json(system.lines().ok_or_else(missing)?.heal(client)),
-            Self::HoldLetter(letter) => json(system.lines().ok_or_else(missing)?.hold(letter)),
-            Self::LetterHeld(letter) => json(system.lines().ok_or_else(missing)?.is_held(letter)),
-            Self::ReleaseLetter(letter) => json(system.lines().ok_or_else(missing)?.deliver(letter)),
-            Self::DiscardLetter(letter) => json(system.lines().ok_or_else(missing)?.lose(letter)),
+            Self::HoldLetter(message) => json(system.lines().ok_or_else(missing)?.hold(message)),
+            Self::LetterHeld(message) => json(system.lines().ok_or_else(missing)?.is_held(message)),
+            Self::ReleaseLetter(message) => json(system.lines().ok_or_else(missing)?.deliver(message)),
+            Self::DiscardLetter(message) => json(system.lines().ok_or_else(missing)?.lose(message)),
         }
     }
 }
@@ -256,8 +256,8 @@ impl Candidates for Remote {
     }
 
     fn beliefs(&mut self) -> Result<Vec<LeadershipInterval>, Fault> {
-        let reigns: Vec<ReportedLeadership> = self.ask(EnsembleAct::Beliefs)?;
-        Ok(reigns.into_iter().map(LeadershipInterval::from).collect())
+        let leaderships: Vec<ReportedLeadership> = self.ask(EnsembleAct::Beliefs)?;
+        Ok(leaderships.into_iter().map(LeadershipInterval::from).collect())
     }
 }
 
@@ -265,9 +265,9 @@ impl Lines for Remote {
     requests! {
         fn isolate(client: Client) = EnsembleAct::Isolate { client };
         fn heal(client: Client) = EnsembleAct::Rejoin { client };
-        fn hold(letter: ClientMessage) = EnsembleAct::HoldLetter(letter);
-        fn is_held(letter: ClientMessage) -> bool = EnsembleAct::LetterHeld(letter);
-        fn deliver(letter: ClientMessage) = EnsembleAct::ReleaseLetter(letter);
-        fn lose(letter: ClientMessage) = EnsembleAct::DiscardLetter(letter);
+        fn hold(message: ClientMessage) = EnsembleAct::HoldLetter(message);
+        fn is_held(message: ClientMessage) -> bool = EnsembleAct::LetterHeld(message);
+        fn deliver(message: ClientMessage) = EnsembleAct::ReleaseLetter(message);
+        fn lose(message: ClientMessage) = EnsembleAct::DiscardLetter(message);
     }
 }

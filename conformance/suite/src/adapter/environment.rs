@@ -99,17 +99,17 @@ impl EnvironmentAct {
             Self::Heal { from, to } => json(system.links().ok_or_else(missing)?.heal(from, to)),
             Self::Pause { node } => json(system.pauses().ok_or_else(missing)?.pause(node)),
             Self::Resume { node } => json(system.pauses().ok_or_else(missing)?.resume(node)),
-            Self::Hold(post) => json(system.letters().ok_or_else(missing)?.hold(&post)),
-            Self::Copy(post) => json(system.letters().ok_or_else(missing)?.copy(&post)),
-            Self::Held(post) => json(system.letters().ok_or_else(missing)?.held(&post)),
-            Self::Release(post) | Self::Discard(post) => {
+            Self::Hold(selector) => json(system.letters().ok_or_else(missing)?.hold(&selector)),
+            Self::Copy(selector) => json(system.letters().ok_or_else(missing)?.copy(&selector)),
+            Self::Held(selector) => json(system.letters().ok_or_else(missing)?.held(&selector)),
+            Self::Release(selector) | Self::Discard(selector) => {
                 let letters = system.letters().ok_or_else(missing)?;
-                if letters.held(&post)? == 0 {
-                    let MessageSelector { kind, from, to } = post;
+                if letters.held(&selector)? == 0 {
+                    let MessageSelector { kind, from, to } = selector;
                     let why = format!("no {} from {from} to {to} is held back", kind.word());
                     return Err(Fault::Refused(why));
                 }
-                json(if word == "release" { letters.deliver(&post) } else { letters.lose(&post) })
+                json(if word == "release" { letters.deliver(&selector) } else { letters.lose(&selector) })
             }
         }
     }
@@ -160,10 +160,10 @@ impl Pauses for Remote {
 
 impl HeldMessages for Remote {
     requests! {
-        fn hold(post: &MessageSelector) = EnvironmentAct::Hold(*post);
-        fn copy(post: &MessageSelector) = EnvironmentAct::Copy(*post);
-        fn held(post: &MessageSelector) -> usize = EnvironmentAct::Held(*post);
-        fn deliver(post: &MessageSelector) = EnvironmentAct::Release(*post);
-        fn lose(post: &MessageSelector) = EnvironmentAct::Discard(*post);
+        fn hold(selector: &MessageSelector) = EnvironmentAct::Hold(*selector);
+        fn copy(selector: &MessageSelector) = EnvironmentAct::Copy(*selector);
+        fn held(selector: &MessageSelector) -> usize = EnvironmentAct::Held(*selector);
+        fn deliver(selector: &MessageSelector) = EnvironmentAct::Release(*selector);
+        fn lose(selector: &MessageSelector) = EnvironmentAct::Discard(*selector);
     }
 }

@@ -158,8 +158,8 @@ impl Follower {
     /// Takes an event of a node. Returns whether any state fits it, or why the model cannot tell.
     fn follow(&mut self, node: usize, seen: &Seen) -> Result<bool, String> {
         let too_many = || format!("more than {STATES_MAX} states fit what was seen so far");
-        if let Seen::Started(glimpse) | Seen::Up(glimpse) = seen {
-            self.take_note(glimpse)?;
+        if let Seen::Started(partial_state) | Seen::Up(partial_state) = seen {
+            self.take_note(partial_state)?;
         }
         if *seen == Seen::Down {
             self.down |= 1 << node;
@@ -209,11 +209,11 @@ impl Follower {
     }
 
     /// Assigns numbers to the values in a log.
-    fn take_note(&mut self, glimpse: &PartialState) -> Result<(), String> {
-        if glimpse.epoch.is_some_and(|epoch| epoch > 7) {
+    fn take_note(&mut self, partial_state: &PartialState) -> Result<(), String> {
+        if partial_state.epoch.is_some_and(|epoch| epoch > 7) {
             return Err("the model has room for seven epochs".to_owned());
         }
-        let Some(log) = &glimpse.log else { return Ok(()) };
+        let Some(log) = &partial_state.log else { return Ok(()) };
         if log.len() > usize::from(LOG_MAX) {
             return Err(format!("the model has room for {LOG_MAX} records in a log"));
         }
@@ -282,7 +282,7 @@ impl Follower {
         match seen {
             Seen::Down => true,
             Seen::Wiped => at.log.is_empty(),
-            Seen::Started(glimpse) | Seen::Up(glimpse) => glimpse.fits(&self.partial_state(at)),
+            Seen::Started(partial_state) | Seen::Up(partial_state) => partial_state.fits(&self.partial_state(at)),
         }
     }
 
@@ -313,13 +313,13 @@ impl Follower {
         let here = reachable.iter().map(|state| state.nodes[node]);
         let next = self.steps_of(&reachable, node);
         let next = next.iter().map(|state| state.nodes[node]);
-        let told: BTreeSet<String> = here.chain(next).map(|at| self.partial_state(&at).to_string()).collect();
-        let more = told.len().saturating_sub(ALTERNATIVES_MAX);
-        let mut told: Vec<String> = told.into_iter().take(ALTERNATIVES_MAX).collect();
+        let alternatives: BTreeSet<String> = here.chain(next).map(|at| self.partial_state(&at).to_string()).collect();
+        let more = alternatives.len().saturating_sub(ALTERNATIVES_MAX);
+        let mut alternatives: Vec<String> = alternatives.into_iter().take(ALTERNATIVES_MAX).collect();
         if more > 0 {
-            told.push(format!("and {more} more"));
+            alternatives.push(format!("and {more} more"));
         }
-        told
+        alternatives
     }
 }
 

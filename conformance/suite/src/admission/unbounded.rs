@@ -26,25 +26,25 @@ fn document(trace: &Trace) -> stream::Document {
         let seen = match &event.seen {
             Seen::Down => stream::Seen::Down,
             Seen::Wiped => stream::Seen::Wiped,
-            Seen::Started(glimpse) => stream::Seen::Started(state(glimpse)),
-            Seen::Up(glimpse) => stream::Seen::Up(state(glimpse)),
+            Seen::Started(partial_state) => stream::Seen::Started(state(partial_state)),
+            Seen::Up(partial_state) => stream::Seen::Up(state(partial_state)),
         };
         document.events.push(stream::Event::new(name(&event.node), event.number, seen));
     }
     document
 }
 
-fn state(glimpse: &PartialState) -> stream::State {
+fn state(partial_state: &PartialState) -> stream::State {
     let mut state = stream::State::default();
-    state.role = glimpse.role.map(|role| match role {
+    state.role = partial_state.role.map(|role| match role {
         Role::Leader => stream::Role::Leader,
         Role::Follower => stream::Role::Follower,
         Role::Candidate => stream::Role::Candidate,
         Role::Unattached => stream::Role::Unattached,
         Role::Observer => stream::Role::Observer,
     });
-    (state.epoch, state.high_watermark) = (glimpse.epoch, glimpse.high_watermark);
-    state.log = glimpse
+    (state.epoch, state.high_watermark) = (partial_state.epoch, partial_state.high_watermark);
+    state.log = partial_state
         .log
         .as_ref()
         .map(|log| log.iter().map(|entry| stream::Entry::new(entry.epoch, entry.value.clone())).collect());

@@ -132,9 +132,9 @@ impl ModelSystem {
             let client = self.state.clients[index];
             let token = client.phase.believes().then(|| u64::from(self.state.number(client.own)));
             let open =
-                self.beliefs.iter_mut().find(|belief| belief.client == *name && belief.until.is_none());
+                self.beliefs.iter_mut().find(|interval| interval.client == *name && interval.until.is_none());
             match (open, token) {
-                (Some(belief), token) if token != Some(belief.token) => belief.until = Some(self.now),
+                (Some(interval), token) if token != Some(interval.token) => interval.until = Some(self.now),
                 (None, Some(token)) => {
                     self.beliefs.push(LeadershipInterval {
                         client: *name,

@@ -26,20 +26,20 @@ pub(super) struct IdleDetector {
 impl Player {
     /// Whether each of these messages has had several turns without any effect. Always false for a textbook
     /// design, which must go quiet.
-    pub(super) fn is_idle(&mut self, lull: &mut IdleDetector, messages: &[Envelope]) -> Result<bool, End> {
+    pub(super) fn is_idle(&mut self, idle_detector: &mut IdleDetector, messages: &[Envelope]) -> Result<bool, End> {
         if self.design.is_textbook() {
             return Ok(false);
         }
         let views = self.views()?;
-        lull.idle = if lull.views.as_ref() == Some(&views) { lull.idle + 1 } else { 0 };
+        idle_detector.idle = if idle_detector.views.as_ref() == Some(&views) { idle_detector.idle + 1 } else { 0 };
         // A leader may search a follower's log entry by entry, which changes no view.
         let search = |envelope: &Envelope| match (&views[&envelope.from], &views[&envelope.to]) {
             (Some(from), Some(to)) if !is_same(from, to) => 2 * from.log.len().max(to.log.len()),
             _ => 0,
         };
         let turns = 4 + messages.iter().map(search).max().unwrap_or(0);
-        lull.views = Some(views);
-        Ok(lull.idle >= IDLE_MAX.min(turns * messages.len().max(2)))
+        idle_detector.views = Some(views);
+        Ok(idle_detector.idle >= IDLE_MAX.min(turns * messages.len().max(2)))
     }
 
     /// Whether any leader is connected to a node that has not caught up with it.

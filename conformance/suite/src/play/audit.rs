@@ -16,9 +16,9 @@ fn fetches(state: &NodeState) -> Vec<(u64, u64, u64)> {
     }
     let mut fetches = vec![(state.epoch + 1, 0, 0), (state.epoch - 1, 0, 0)];
     let first = state.log.get(0).map_or(u64::MAX, |entry| entry.epoch);
-    for asked in (first..=state.epoch).rev().take(4) {
-        let Some((_, end)) = state.end_of(asked) else { continue };
-        fetches.extend([(state.epoch, end, asked), (state.epoch, end + 1, asked)]);
+    for requested in (first..=state.epoch).rev().take(4) {
+        let Some((_, end)) = state.end_of(requested) else { continue };
+        fetches.extend([(state.epoch, end, requested), (state.epoch, end + 1, requested)]);
     }
     fetches
 }
@@ -102,8 +102,8 @@ impl Player {
         check: impl FnOnce(Response<'_>) -> Result<(), Violation>,
     ) -> Result<(), End> {
         let answer = probes(self.acting())?.ask(node, &question)?;
-        let asked = ProbeExchange { node, question, answer };
-        let checked = check(Response { response: &asked.answer, finding: &|| asked.finding() });
-        Ok(checked.inspect_err(|_| self.acts.push(Act::Asked(asked)))?)
+        let exchange = ProbeExchange { node, question, answer };
+        let checked = check(Response { response: &exchange.answer, finding: &|| exchange.finding() });
+        Ok(checked.inspect_err(|_| self.acts.push(Act::Asked(exchange)))?)
     }
 }

@@ -68,13 +68,13 @@ impl Player {
 
     /// Records a capability that is declared but not observed, or observed but not declared.
     fn compare(&mut self, capability: Capability, is_shown: bool, seen: &str) {
-        let cure = match (self.judge.can(capability), is_shown) {
+        let advice = match (self.judge.can(capability), is_shown) {
             (false, true) => format!("add \"{capability}\" to"),
             (true, false) => format!("remove \"{capability}\" from"),
             _ => return,
         };
         self.design.lacks_capability |= !is_shown;
-        self.design.advice.push(format!("{seen}: {cure} the capabilities in the response to hello"));
+        self.design.advice.push(format!("{seen}: {advice} the capabilities in the response to hello"));
     }
 
     fn count(&mut self, kind: Kind) -> Result<usize, End> {
@@ -125,19 +125,19 @@ fn timeout(player: &mut Player) -> Result<(), End> {
     if player.pending()?.iter().any(|envelope| envelope.kind == Kind::Flush) {
         player.compare(Capability::Flushes, true, "flushes are messages");
     }
-    let (asked, after) = (player.count(Kind::Vote)?, player.up(TWO)?);
-    let pre_votes = asked > 0 && after.epoch == before.epoch;
+    let (requested, after) = (player.count(Kind::Vote)?, player.up(TWO)?);
+    let pre_votes = requested > 0 && after.epoch == before.epoch;
     player.shows(Quirk::PreVoteAlways, pre_votes);
     player.shows(
         Quirk::UnevenEpochs,
-        asked == 0 || after.epoch > before.epoch + 1 || after.role != Role::Candidate,
+        requested == 0 || after.epoch > before.epoch + 1 || after.role != Role::Candidate,
     );
     if pre_votes {
         player.compare(Capability::PreVote, true, "candidates ask for pre-votes");
         player.compare(Capability::NoPreVote, false, "pre-vote cannot be switched off");
     }
     player.beat(TWO)?;
-    let again = player.count(Kind::Vote)? > asked;
+    let again = player.count(Kind::Vote)? > requested;
     player.shows(Quirk::RepeatsVotes, again);
     Ok(())
 }

@@ -17,12 +17,12 @@ pub(super) trait HoldsMessages: HasEnvironment {
     /// Performs a step on messages. Returns false for any other kind of step.
     fn perform_on_messages(&mut self, step: &Step) -> Result<bool, End> {
         match step {
-            Step::Hold(post) => self.letters()?.hold(post)?,
-            Step::Copy(post) => self.letters()?.copy(post)?,
-            Step::Deliver(post) => self.deliver(post)?,
-            Step::Drop(post) => {
-                self.expect_held(post)?;
-                self.letters()?.lose(post)?;
+            Step::Hold(selector) => self.letters()?.hold(selector)?,
+            Step::Copy(selector) => self.letters()?.copy(selector)?,
+            Step::Deliver(selector) => self.deliver(selector)?,
+            Step::Drop(selector) => {
+                self.expect_held(selector)?;
+                self.letters()?.lose(selector)?;
             }
             _ => return Ok(false),
         }
@@ -30,20 +30,20 @@ pub(super) trait HoldsMessages: HasEnvironment {
     }
 
     /// Waits until a matching message is held.
-    fn expect_held(&mut self, post: &MessageSelector) -> Result<(), End> {
-        let expected = format!("{post}; add a `hold` or `copy` step before it is sent");
-        self.wait(|player| met(player.letters()?.held(post)? > 0, "nothing of the kind held back", &expected))
+    fn expect_held(&mut self, selector: &MessageSelector) -> Result<(), End> {
+        let expected = format!("{selector}; add a `hold` or `copy` step before it is sent");
+        self.wait(|player| met(player.letters()?.held(selector)? > 0, "nothing of the kind held back", &expected))
     }
 
     /// Checks that no matching message is held, now or for the given time.
-    fn expect_not_held(&mut self, post: &MessageSelector, for_seconds: Option<u32>) -> Result<(), End> {
+    fn expect_not_held(&mut self, selector: &MessageSelector, for_seconds: Option<u32>) -> Result<(), End> {
         let until = self.environment().now()? + Duration::from_secs(for_seconds.unwrap_or(0).into());
         loop {
-            let held = self.letters()?.held(post)?;
+            let held = self.letters()?.held(selector)?;
             if held > 0 {
                 let for_so_long =
                     for_seconds.map_or_else(String::new, |seconds| format!(", for {seconds} s"));
-                return Err(wrong(format!("{post} held back"), format!("none{for_so_long}")));
+                return Err(wrong(format!("{selector} held back"), format!("none{for_so_long}")));
             }
             if self.environment().now()? >= until {
                 return Ok(());
@@ -53,13 +53,13 @@ pub(super) trait HoldsMessages: HasEnvironment {
     }
 
     /// Delivers the oldest matching message.
-    fn deliver(&mut self, post: &MessageSelector) -> Result<(), End> {
-        self.expect_held(post)?;
-        self.environment().is_up(post.to)?;
-        if self.environment().paused.contains(&post.to) {
-            return Err(wrong(format!("{} paused", post.to), "a node that takes messages"));
+    fn deliver(&mut self, selector: &MessageSelector) -> Result<(), End> {
+        self.expect_held(selector)?;
+        self.environment().is_up(selector.to)?;
+        if self.environment().paused.contains(&selector.to) {
+            return Err(wrong(format!("{} paused", selector.to), "a node that takes messages"));
         }
-        match self.letters()?.deliver(post) {
+        match self.letters()?.deliver(selector) {
             Err(Fault::Refused(why)) => Err(wrong(why, "a running recipient")),
             other => Ok(other?),
         }

@@ -536,8 +536,8 @@ impl Player {
             None => {}
             Some(written) => {
                 let events = written.events()?;
-                let told = self.recorder.record_events(events, &views);
-                told.map_err(|(found, expected)| End::Wrong { found, expected })?;
+                let reported = self.recorder.record_events(events, &views);
+                reported.map_err(|(found, expected)| End::Wrong { found, expected })?;
             }
         }
         if !Rc::ptr_eq(&views, &self.checked) {

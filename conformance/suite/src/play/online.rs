@@ -160,9 +160,9 @@ impl Player {
         let mut under_way: Vec<MessageSelector> = Vec::new();
         if self.system.messages().is_some() {
             for envelope in self.pending()?.iter() {
-                let post = super::steps::selector_of(envelope);
-                if self.arrives(envelope) && !under_way.contains(&post) {
-                    under_way.push(post);
+                let selector = super::steps::selector_of(envelope);
+                if self.arrives(envelope) && !under_way.contains(&selector) {
+                    under_way.push(selector);
                 }
             }
         }

@@ -26,8 +26,8 @@ pub(super) fn resolve(
     let mut number = |sort: NumberKind, of: Option<Member>, term: &Term| {
         let base = match term.landmark(sort, of).map_err(|why| not_yet(why, A_NUMBER))? {
             None => 0,
-            Some(landmark) => probes(system)?
-                .landmark(node, ask.question.topic(), &landmark)?
+            Some(parameter) => probes(system)?
+                .landmark(node, ask.question.topic(), &parameter)?
                 .ok_or_else(|| not_yet(format!("no {term} at {node}"), A_NUMBER))?,
         };
         Ok::<i64, End>(base.saturating_add(term.plus))
@@ -46,10 +46,10 @@ impl ProbeExchange {
 }
 
 /// Describes what was found and what was expected.
-pub(super) fn mismatch(asked: &ProbeExchange, expected: &ProbeResponse, ask: &ProbeStep) -> (String, String) {
+pub(super) fn mismatch(exchange: &ProbeExchange, expected: &ProbeResponse, ask: &ProbeStep) -> (String, String) {
     let (expected, written) = (expected.to_string(), ask.answer.to_string());
     let meaning = if expected == written { String::new() } else { format!(", which is {written}") };
-    (asked.finding(), format!("{expected}{meaning}"))
+    (exchange.finding(), format!("{expected}{meaning}"))
 }
 
 impl Player {
@@ -89,12 +89,12 @@ impl Player {
             })?;
         self.judge.blind = true;
         let answer = probes(self.acting())?.ask(node, &question)?;
-        let asked = ProbeExchange { node, question, answer };
-        self.acts.push(Act::Asked(asked.clone()));
-        if expected.is_met_by(&asked.answer) {
+        let exchange = ProbeExchange { node, question, answer };
+        self.acts.push(Act::Asked(exchange.clone()));
+        if expected.is_met_by(&exchange.answer) {
             return Ok(());
         }
-        let (found, expected) = mismatch(&asked, &expected, ask);
+        let (found, expected) = mismatch(&exchange, &expected, ask);
         Err(End::Wrong { found, expected })
     }
 }

@@ -77,27 +77,27 @@ impl Player {
             Step::Expire { node } => self.expire(*node),
             Step::Beat { node } => self.beat(*node),
             Step::Campaign { node, loses } => self.campaign(*node, *loses),
-            Step::Deliver(post) => {
+            Step::Deliver(selector) => {
                 // Searching for a message completes any flushes that are not held.
                 let pending = self.pending()?;
-                let flush = pending.iter().find(|one| one.kind == Kind::Flush && selector_of(one) == *post);
-                let envelope = match flush.filter(|_| !self.holding.contains(post) && self.held.is_empty()) {
+                let flush = pending.iter().find(|one| one.kind == Kind::Flush && selector_of(one) == *selector);
+                let envelope = match flush.filter(|_| !self.holding.contains(selector) && self.held.is_empty()) {
                     Some(flush) => flush.clone(),
-                    None => self.find(*post)?,
+                    None => self.find(*selector)?,
                 };
                 self.deliver(envelope)
             }
-            Step::Bring(post) => self.bring(*post),
-            Step::Drop(post) => {
-                let envelope = self.find(*post)?;
+            Step::Bring(selector) => self.bring(*selector),
+            Step::Drop(selector) => {
+                let envelope = self.find(*selector)?;
                 self.lose(envelope)
             }
-            Step::Hold(post) => {
-                self.holding.push(*post);
+            Step::Hold(selector) => {
+                self.holding.push(*selector);
                 self.under_way().map(drop)
             }
-            Step::Copy(post) => {
-                self.copying.push(*post);
+            Step::Copy(selector) => {
+                self.copying.push(*selector);
                 Ok(())
             }
             Step::Exchange { one, other } => self.exchange(*one, *other),
@@ -166,7 +166,7 @@ impl Player {
 
     pub(super) fn deliver(&mut self, envelope: Envelope) -> Result<(), End> {
         let (id, touched) = (envelope.id, self.cache.judged.then_some([envelope.from, envelope.to]));
-        if let Some(place) = self.copying.iter().position(|post| *post == selector_of(&envelope)) {
+        if let Some(place) = self.copying.iter().position(|selector| *selector == selector_of(&envelope)) {
             self.copying.swap_remove(place);
             self.messages()?.duplicate(id)?;
             self.held.insert(id);
@@ -251,7 +251,7 @@ impl Player {
             self.pending()?.iter().cloned().partition(|envelope| self.arrives(envelope));
         goes.into_iter().try_for_each(|envelope| self.lose(envelope))?;
         for envelope in &stays {
-            let place = self.holding.iter().position(|post| *post == selector_of(envelope));
+            let place = self.holding.iter().position(|selector| *selector == selector_of(envelope));
             if let Some(place) = place.filter(|_| !self.held.contains(&envelope.id)) {
                 self.holding.swap_remove(place);
                 self.held.insert(envelope.id);
@@ -260,14 +260,14 @@ impl Player {
         Ok(stays)
     }
 
-    pub(super) fn find(&mut self, post: MessageSelector) -> Result<Envelope, End> {
+    pub(super) fn find(&mut self, selector: MessageSelector) -> Result<Envelope, End> {
         let mut under_way = self.all_under_way()?;
         under_way.sort_by_key(|envelope| !self.held.contains(&envelope.id));
-        let found = under_way.iter().find(|envelope| selector_of(envelope) == post);
+        let found = under_way.iter().find(|envelope| selector_of(envelope) == selector);
         found.cloned().ok_or_else(|| {
-            let told: Vec<String> = under_way.iter().map(|envelope| selector_of(envelope).to_string()).collect();
-            let told = if told.is_empty() { "nothing".to_owned() } else { told.join("; ") };
-            wrong(format!("{told} under way"), format!("{post}"))
+            let text: Vec<String> = under_way.iter().map(|envelope| selector_of(envelope).to_string()).collect();
+            let text = if text.is_empty() { "nothing".to_owned() } else { text.join("; ") };
+            wrong(format!("{text} under way"), format!("{selector}"))
         })
     }
 
@@ -275,15 +275,15 @@ impl Player {
 
     /// Delivers the latest matching message, prompting a resend if there is none. The messages it overtakes
     /// are lost.
-    fn bring(&mut self, post: MessageSelector) -> Result<(), End> {
-        let is_it = |envelope: &Envelope| selector_of(envelope) == post;
+    fn bring(&mut self, selector: MessageSelector) -> Result<(), End> {
+        let is_it = |envelope: &Envelope| selector_of(envelope) == selector;
         if !self.under_way()?.iter().any(is_it) {
-            self.beat(post.from)?;
+            self.beat(selector.from)?;
         }
         let mut all = self.under_way()?;
         all.retain(is_it);
         let latest = all.pop().ok_or_else(|| {
-            wrong(format!("{} with nothing of the kind to say", post.from), post.to_string())
+            wrong(format!("{} with nothing of the kind to say", selector.from), selector.to_string())
         })?;
         all.into_iter().try_for_each(|overtaken| self.lose(overtaken))?;
         self.deliver(latest)
@@ -292,13 +292,13 @@ impl Player {
     /// Returns the oldest wanted message, unless the wanted messages are only repeating themselves.
     fn next_of(
         &mut self,
-        lull: &mut IdleDetector,
+        idle_detector: &mut IdleDetector,
         wanted: impl Fn(&Envelope) -> bool,
     ) -> Result<Option<Envelope>, End> {
         let mut messages = self.under_way()?;
         messages.retain(wanted);
-        if messages.is_empty() || self.is_idle(lull, &messages)? {
-            *lull = IdleDetector::default();
+        if messages.is_empty() || self.is_idle(idle_detector, &messages)? {
+            *idle_detector = IdleDetector::default();
             return Ok(None);
         }
         Ok(messages.into_iter().next())
@@ -341,7 +341,7 @@ impl Player {
 
     fn replicate(&mut self, leader: Member, follower: Member, until: Option<&Value>) -> Result<(), End> {
         let (mut idle, mut rested, mut before) = (0, None, None);
-        let mut lull = IdleDetector::default();
+        let mut idle_detector = IdleDetector::default();
         for _ in 0..self.exchange_max() {
             let (at, from) = (self.up(follower)?, self.up(leader)?);
             // Only rounds without progress count as idle, since some followers need a beat for every fetch.
@@ -353,7 +353,7 @@ impl Player {
             if until.is_some_and(|value| at.values().contains(value)) {
                 return self.acknowledge(leader, follower);
             }
-            let between = self.next_of(&mut lull, |envelope| {
+            let between = self.next_of(&mut idle_detector, |envelope| {
                 !matches!(envelope.kind, Kind::Vote | Kind::VoteAnswer)
                     && [(leader, follower), (follower, leader)].contains(&(envelope.from, envelope.to))
             })?;
@@ -389,9 +389,9 @@ impl Player {
     fn exchange(&mut self, one: Member, other: Member) -> Result<(), End> {
         let is_between =
             |envelope: &Envelope| [(one, other), (other, one)].contains(&(envelope.from, envelope.to));
-        let (mut rested, mut lull) = (None, IdleDetector::default());
+        let (mut rested, mut idle_detector) = (None, IdleDetector::default());
         for _ in 0..self.exchange_max() {
-            if let Some(envelope) = self.next_of(&mut lull, is_between)? {
+            if let Some(envelope) = self.next_of(&mut idle_detector, is_between)? {
                 self.deliver(envelope)?;
                 continue;
             }
@@ -460,8 +460,8 @@ impl Player {
         wanted: impl Fn(&Envelope) -> bool,
         too_many: fn() -> End,
     ) -> Result<(), End> {
-        let mut lull = IdleDetector::default();
-        while let Some(envelope) = self.next_of(&mut lull, &wanted)? {
+        let mut idle_detector = IdleDetector::default();
+        while let Some(envelope) = self.next_of(&mut idle_detector, &wanted)? {
             *left = left.checked_sub(1).ok_or_else(too_many)?;
             self.deliver(envelope)?;
         }

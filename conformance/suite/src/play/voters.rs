@@ -30,7 +30,7 @@ impl Player {
     pub(super) fn perform_on_voters(&mut self, step: &VoterStep) -> Result<(), End> {
         let at = step.at().ok_or_else(of_clusters)?;
         self.up(at)?;
-        let (VoterRequest { voter, fate, .. }, adds) = match step {
+        let (VoterRequest { voter, fate: expected_outcome, .. }, adds) = match step {
             VoterStep::Add(request) => (request, true),
             VoterStep::Remove(request) => (request, false),
             VoterStep::Snapshot(_) => return Ok(self.quorum()?.snapshot(at)?),
@@ -41,7 +41,7 @@ impl Player {
             }
         };
         let (voter, system) = (voter.member().ok_or_else(of_clusters)?, voters_of(self.acting())?);
-        match (if adds { system.add(at, voter) } else { system.remove(at, voter) }, fate) {
+        match (if adds { system.add(at, voter) } else { system.remove(at, voter) }, expected_outcome) {
             (Ok(()), ExpectedOutcome::Refused(_)) => {
                 Err(wrong(format!("{at} making the change"), "a refusal"))
             }

@@ -166,8 +166,8 @@ impl Resolver {
         }
         self.more.extend(at.paused.iter().copied().map(resume));
         self.more.extend(at.down.iter().copied().map(start));
-        let sight = PartitionExpectation::Isr(at.members.clone());
-        let of = OfTopic { topic: TOPIC.to_owned(), sight, at: None, for_seconds: None };
+        let expectation = PartitionExpectation::Isr(at.members.clone());
+        let of = OfTopic { topic: TOPIC.to_owned(), sight: expectation, at: None, for_seconds: None };
         self.more.push_back(Step::Expect(Expectation::Topic(of)));
         self.crashed = false;
     }

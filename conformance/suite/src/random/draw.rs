@@ -154,13 +154,13 @@ impl Resolver {
             }
             if let Some((leader, other, left)) = self.talk.take() {
                 self.talk = (left > 1).then_some((leader, other, left - 1));
-                let between = |post: &&MessageSelector| {
-                    [(leader, other), (other, leader)].contains(&(post.from, post.to))
+                let between = |selector: &&MessageSelector| {
+                    [(leader, other), (other, leader)].contains(&(selector.from, selector.to))
                 };
                 let is_of_logs =
-                    |post: &&MessageSelector| matches!(post.kind, Kind::Records | Kind::Position);
+                    |selector: &&MessageSelector| matches!(selector.kind, Kind::Records | Kind::Position);
                 match at.under_way.iter().filter(is_of_logs).find(between) {
-                    Some(post) => return Some(Step::Deliver(*post)),
+                    Some(selector) => return Some(Step::Deliver(*selector)),
                     // Either side may start: the follower fetches, or the leader pushes.
                     None => {
                         self.more.push_back(Step::Beat { node: leader });

@@ -35,14 +35,14 @@ fn is_xml(character: char) -> bool {
 }
 
 fn test_case(case: &CaseReport) -> TestCase {
-    let told = || match &case.failure {
+    let describe = || match &case.failure {
         Some(failure) => failure.to_string(),
         None => case.because.clone().unwrap_or_default(),
     };
     let bad = |kind: NonSuccessKind| {
         let mut status = TestCaseStatus::non_success(kind);
-        status.set_type(case.verdict.word()).set_message(told());
-        status.set_description(format!("{}\nrepeat: {}", told(), case.repeat));
+        status.set_type(case.verdict.word()).set_message(describe());
+        status.set_description(format!("{}\nrepeat: {}", describe(), case.repeat));
         status
     };
     let skipped = |why: String| {
@@ -52,13 +52,13 @@ fn test_case(case: &CaseReport) -> TestCase {
     };
     let status = match case.verdict {
         Verdict::Pass => TestCaseStatus::success(),
-        Verdict::Fail if !case.violates => skipped(format!("tolerated ({}): {}", case.stake(), told())),
+        Verdict::Fail if !case.violates => skipped(format!("tolerated ({}): {}", case.stake(), describe())),
         Verdict::Fail | Verdict::Xpass => bad(NonSuccessKind::Failure),
         Verdict::Inconclusive => bad(NonSuccessKind::Error),
         Verdict::Xfail => {
-            skipped(format!("expected to fail ({}): {}", case.because.as_deref().unwrap_or(""), told()))
+            skipped(format!("expected to fail ({}): {}", case.because.as_deref().unwrap_or(""), describe()))
         }
-        Verdict::Skip => skipped(told()),
+        Verdict::Skip => skipped(describe()),
     };
     let mut test = TestCase::new(format!("{} {}", case.id, case.title), status);
     test.set_classname(case.id.clone());

@@ -193,15 +193,15 @@ mod tests {
     }
 
     #[test]
-    fn failures_are_told_again_at_the_end_with_the_command_that_repeats_them() {
-        let told = plain(&report(vec![
+    fn failures_are_reported_again_at_the_end_with_the_command_that_repeats_them() {
+        let output = plain(&report(vec![
             case("KE-01", RequirementLevel::Must, Verdict::Pass, false),
             case("KH-01", RequirementLevel::Must, Verdict::Fail, true),
             case("KH-02", RequirementLevel::Must, Verdict::Skip, false),
             case("KH-03", RequirementLevel::Should, Verdict::Fail, false),
         ]));
         assert_eq!(
-            told,
+            output,
             "\
 KE  elections of the quorum
   pass          KE-01  The title of <KE-01>
@@ -240,15 +240,15 @@ target t, seed 1: 4 cases: 1 pass, 2 fail (1 tolerated), 1 skip: violated
 
     #[test]
     fn run_in_which_nothing_was_played_says_so() {
-        let told = plain(&report(vec![case("KH-01", RequirementLevel::Must, Verdict::Skip, false)]));
-        assert!(told.ends_with("1 case: 1 skip: incomplete: nothing was played\n"), "{told}");
+        let output = plain(&report(vec![case("KH-01", RequirementLevel::Must, Verdict::Skip, false)]));
+        assert!(output.ends_with("1 case: 1 skip: incomplete: nothing was played\n"), "{output}");
     }
 
     #[test]
     fn hostile_text_stays_text() {
         let mut hostile = case("KH-01", RequirementLevel::Must, Verdict::Fail, true);
         hostile.title = "\u{1b}[2Jgone".to_owned();
-        let told = render(&report(vec![hostile]));
-        assert!(!told.contains("\u{1b}[2J"), "{told:?}");
+        let output = render(&report(vec![hostile]));
+        assert!(!output.contains("\u{1b}[2J"), "{output:?}");
     }
 }

@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn violation_counts_more_than_what_could_not_be_told() {
+    fn violation_counts_more_than_what_could_not_be_reported() {
         let unknown = case("KH-01", RequirementLevel::Must, Verdict::Inconclusive, false);
         let failed = case("KH-02", RequirementLevel::Must, Verdict::Fail, true);
         let passed = case("KH-03", RequirementLevel::Must, Verdict::Pass, false);

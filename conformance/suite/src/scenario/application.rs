@@ -112,8 +112,8 @@ impl fmt::Display for Usage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let topic = &self.topic;
         match &self.action {
-            Action::Send { to, values, fate } => {
-                write!(f, "send {topic}{} {}{fate}", prefixed(" to ", to), values.join(" "))
+            Action::Send { to, values, fate: expected } => {
+                write!(f, "send {topic}{} {}{expected}", prefixed(" to ", to), values.join(" "))
             }
             Action::Retry(values) => write!(f, "retry {topic} {}", values.join(" ")),
             Action::Join(group) => write!(f, "join {group} {topic}"),

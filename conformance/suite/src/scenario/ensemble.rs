@@ -307,7 +307,7 @@ impl ClientAction {
             | Self::Resign { client }
             | Self::Expire { client } => *client,
             Self::Change(changes) => changes.client,
-            Self::Hold(letter) | Self::Deliver(letter) | Self::Drop(letter) => letter.client,
+            Self::Hold(message) | Self::Deliver(message) | Self::Drop(message) => message.client,
         }
     }
 

@@ -104,8 +104,8 @@ impl fmt::Display for LiveStep {
 
 impl Produce {
     /// The step `propose`: records for a live library, which has no topics.
-    pub fn proposal(to: Option<NodeRef>, values: Vec<String>, fate: ExpectedOutcome) -> Self {
-        Self { topic: String::new(), to, acks: Acks::All, values, fate }
+    pub fn proposal(to: Option<NodeRef>, values: Vec<String>, expected: ExpectedOutcome) -> Self {
+        Self { topic: String::new(), to, acks: Acks::All, values, fate: expected }
     }
 }
 
@@ -115,8 +115,8 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Step, String> {
     Ok(Step::Live(match verb {
         "propose" => {
             let to = words.flag("to").then(|| words.who()).transpose()?;
-            let (values, fate) = words.records(&["fails", "anyhow"])?;
-            return Ok(Step::Produce(Produce::proposal(to, values, fate)));
+            let (values, expected) = words.records(&["fails", "anyhow"])?;
+            return Ok(Step::Produce(Produce::proposal(to, values, expected)));
         }
         "pass" => LiveStep::Pass { ms: words.number(TIME)? },
         "race" => LiveStep::Race { ms: words.number(TIME)? },

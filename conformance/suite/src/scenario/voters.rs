@@ -90,8 +90,8 @@ impl fmt::Display for VoterStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let at = prefixed(" at ", self.at());
         match self {
-            Self::Add(VoterRequest { voter, fate, .. }) => write!(f, "add-voter {voter}{at}{fate}"),
-            Self::Remove(VoterRequest { voter, fate, .. }) => write!(f, "remove-voter {voter}{at}{fate}"),
+            Self::Add(VoterRequest { voter, fate: expected, .. }) => write!(f, "add-voter {voter}{at}{expected}"),
+            Self::Remove(VoterRequest { voter, fate: expected, .. }) => write!(f, "remove-voter {voter}{at}{expected}"),
             Self::Snapshot(node) => write!(f, "snapshot {node}"),
             Self::Expect { at, voters } => {
                 write!(f, "expect{} voters{}", prefixed(" ", at), prefixed(" ", voters))

@@ -171,8 +171,8 @@ impl Target {
 impl fmt::Debug for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, flaw, at_once, .. } = self;
-        let mut told = f.debug_struct("Target");
-        told.field("name", name).field("flaw", flaw).field("at_once", at_once).finish_non_exhaustive()
+        let mut shown = f.debug_struct("Target");
+        shown.field("name", name).field("flaw", flaw).field("at_once", at_once).finish_non_exhaustive()
     }
 }
 

@@ -179,7 +179,7 @@ fn results_are_the_same_on_any_number_of_threads() {
 }
 
 #[test]
-fn target_that_cannot_be_reached_is_told_before_anything_is_played() {
+fn target_that_cannot_be_reached_is_reported_before_anything_is_played() {
     let target = Target::new("kafka:127.0.0.1:1", 1, || Err("127.0.0.1:1: connection refused".to_owned()));
     let refusal = run(&target, &[item("T-01", "must", "append n1 x")], &Options::default(), &Silent);
     assert_eq!(refusal.expect_err("no target"), "127.0.0.1:1: connection refused");
@@ -216,7 +216,7 @@ fn model_conforms() {
     let mut registry = Registry::default();
     registry.add(Kind::built_in("model", "the models", crate::model::Models::with_flaw));
     let target = registry.open("model", None).expect("a target");
-    crate::conforms(&target).unwrap_or_else(|told| panic!("{told}"));
+    crate::conforms(&target).unwrap_or_else(|reported| panic!("{reported}"));
 }
 
 #[test]

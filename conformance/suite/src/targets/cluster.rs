@@ -173,20 +173,20 @@ pub trait Pauses {
 /// closes the connection.
 pub trait HeldMessages {
     /// Holds back the next matching message until it is delivered or lost.
-    fn hold(&mut self, post: &MessageSelector) -> Result<(), Fault>;
+    fn hold(&mut self, selector: &MessageSelector) -> Result<(), Fault>;
 
     /// Duplicates the next matching message that arrives, and holds back the copy.
-    fn copy(&mut self, post: &MessageSelector) -> Result<(), Fault>;
+    fn copy(&mut self, selector: &MessageSelector) -> Result<(), Fault>;
 
     /// Returns the number of matching messages that are held back.
-    fn held(&mut self, post: &MessageSelector) -> Result<usize, Fault>;
+    fn held(&mut self, selector: &MessageSelector) -> Result<usize, Fault>;
 
     /// Delivers the oldest matching held message. Fails with [`Fault::Refused`] if its receiver is down or
     /// has restarted since sending the request.
-    fn deliver(&mut self, post: &MessageSelector) -> Result<(), Fault>;
+    fn deliver(&mut self, selector: &MessageSelector) -> Result<(), Fault>;
 
     /// Drops the oldest matching held message.
-    fn lose(&mut self, post: &MessageSelector) -> Result<(), Fault>;
+    fn lose(&mut self, selector: &MessageSelector) -> Result<(), Fault>;
 }
 
 // The former name.

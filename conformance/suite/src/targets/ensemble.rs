@@ -194,16 +194,16 @@ pub trait Lines {
     fn heal(&mut self, client: Client) -> Result<(), Fault>;
 
     /// Holds back the next matching message, and everything after it in that direction except pings.
-    fn hold(&mut self, letter: ClientMessage) -> Result<(), Fault>;
+    fn hold(&mut self, message: ClientMessage) -> Result<(), Fault>;
 
     /// Whether a matching message is held back.
-    fn is_held(&mut self, letter: ClientMessage) -> Result<bool, Fault>;
+    fn is_held(&mut self, message: ClientMessage) -> Result<bool, Fault>;
 
     /// Delivers the held messages.
-    fn deliver(&mut self, letter: ClientMessage) -> Result<(), Fault>;
+    fn deliver(&mut self, message: ClientMessage) -> Result<(), Fault>;
 
     /// Drops the held messages and their connection.
-    fn lose(&mut self, letter: ClientMessage) -> Result<(), Fault>;
+    fn lose(&mut self, message: ClientMessage) -> Result<(), Fault>;
 }
 
 // The former names.

@@ -62,7 +62,7 @@ impl Seen {
             (Self::Down, view) => view.is_none(),
             (Self::Wiped, view) => view.is_some_and(|view| view.log.is_empty()),
             (_, None) => false,
-            (Self::Started(glimpse) | Self::Up(glimpse), Some(view)) => glimpse.fits(&view.into()),
+            (Self::Started(partial_state) | Self::Up(partial_state), Some(view)) => partial_state.fits(&view.into()),
         }
     }
 }
@@ -126,8 +126,8 @@ impl fmt::Display for Seen {
         match self {
             Self::Down => write!(f, "down"),
             Self::Wiped => write!(f, "on a blank disk"),
-            Self::Started(glimpse) => write!(f, "started, {glimpse}"),
-            Self::Up(glimpse) => write!(f, "{glimpse}"),
+            Self::Started(partial_state) => write!(f, "started, {partial_state}"),
+            Self::Up(partial_state) => write!(f, "{partial_state}"),
         }
     }
 }
@@ -264,9 +264,9 @@ impl Recorder {
     }
 
     fn keep(&mut self, mut event: Event) {
-        if let Seen::Started(glimpse) | Seen::Up(glimpse) = &mut event.seen {
-            self.records += glimpse.log.as_ref().map_or(0, Vec::len);
-            glimpse.log.take_if(|_| self.records > RECORDS_MAX);
+        if let Seen::Started(partial_state) | Seen::Up(partial_state) = &mut event.seen {
+            self.records += partial_state.log.as_ref().map_or(0, Vec::len);
+            partial_state.log.take_if(|_| self.records > RECORDS_MAX);
         }
         self.events.push(event);
     }

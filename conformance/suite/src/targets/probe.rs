@@ -31,7 +31,7 @@ pub trait Probes {
         &mut self,
         node: Member,
         topic: Option<&str>,
-        landmark: &ProbeParameter,
+        parameter: &ProbeParameter,
     ) -> Result<Option<i64>, Fault>;
 }
 

@@ -97,9 +97,9 @@ impl PacketKind {
 
     /// Returns a packet's kind, learner and leader. At this granularity the model has no notifications or
     /// pings.
-    fn of(post: &MessageSelector, index: impl Fn(NodeRef) -> Option<u8>) -> Option<(Self, u8, u8)> {
-        let (from, to) = (index(post.from.into())?, index(post.to.into())?);
-        let way = match post.kind {
+    fn of(selector: &MessageSelector, index: impl Fn(NodeRef) -> Option<u8>) -> Option<(Self, u8, u8)> {
+        let (from, to) = (index(selector.from.into())?, index(selector.to.into())?);
+        let way = match selector.kind {
             Kind::FollowerInfo => Self::FollowerInfo,
             Kind::LeaderInfo => Self::LeaderInfo,
             Kind::AckEpoch => Self::AckEpoch,
@@ -359,13 +359,13 @@ impl Planner<'_> {
                 self.leave.apart &= !(1 << self.server(*node)?);
             }
             Step::Heal { node: None } => self.leave.apart = 0,
-            Step::Hold(post) => {
-                if let Some((way, learner, leader)) = PacketKind::of(post, |who| self.index(who)) {
+            Step::Hold(selector) => {
+                if let Some((way, learner, leader)) = PacketKind::of(selector, |who| self.index(who)) {
                     self.leave.held |= way.bit(learner, leader);
                 }
             }
-            Step::Deliver(post) | Step::Drop(post) => {
-                let Some((way, learner, leader)) = PacketKind::of(post, |who| self.index(who)) else {
+            Step::Deliver(selector) | Step::Drop(selector) => {
+                let Some((way, learner, leader)) = PacketKind::of(selector, |who| self.index(who)) else {
                     return Ok(());
                 };
                 self.leave.held &= !way.bit(learner, leader);
@@ -450,21 +450,21 @@ impl Planner<'_> {
                 }
             }
             Expectation::NoLeader => Condition::NobodyLeads,
-            Expectation::Held(post) => match PacketKind::of(post, |who| self.index(who)) {
+            Expectation::Held(selector) => match PacketKind::of(selector, |who| self.index(who)) {
                 Some((way, learner, _)) => Condition::UnderWay(way, learner),
                 None => return Ok(None),
             },
             Expectation::NotHeld { .. } => return Ok(None),
-            Expectation::Ensemble(sight) => return self.condition(sight).map(Some),
+            Expectation::Ensemble(expected) => return self.condition(expected).map(Some),
             _ => return Err("the model has no such step".to_owned()),
         }))
     }
 
-    fn condition(&self, sight: &OfEnsemble) -> Result<Condition, String> {
-        let at = sight.at.map(|at| self.server(at)).transpose()?;
+    fn condition(&self, expectation: &OfEnsemble) -> Result<Condition, String> {
+        let at = expectation.at.map(|at| self.server(at)).transpose()?;
         let epoch = |epoch: u64| u8::try_from(epoch).map_err(|_| format!("{epoch} epochs are too many"));
         let last = |path: &str| self.nodes.get(path).and_then(|changes| changes.last());
-        Ok(match &sight.prospect {
+        Ok(match &expectation.prospect {
             EnsembleExpectation::Leader(who) => {
                 Condition::Leads { server: who.map(|who| self.server(who)).transpose()?, not: false }
             }

@@ -311,12 +311,12 @@ impl Planner<'_> {
             Step::Delete { topic } if *topic == self.topic.name => {
                 return Err("the model's topic stays".into());
             }
-            Step::Hold(post) | Step::Copy(post) if matches!(post.kind, Kind::Fetch | Kind::FetchAnswer) => {
+            Step::Hold(selector) | Step::Copy(selector) if matches!(selector.kind, Kind::Fetch | Kind::FetchAnswer) => {
                 self.messages = true;
             }
-            Step::Expect(Expectation::Topic(sight)) if sight.topic == self.topic.name => {
-                let moment = self.condition(sight)?;
-                match sight.sight {
+            Step::Expect(Expectation::Topic(expectation)) if expectation.topic == self.topic.name => {
+                let moment = self.condition(expectation)?;
+                match expectation.sight {
                     PartitionExpectation::NoLeader => self.leaderless = true,
                     PartitionExpectation::Leader(_)
                     | PartitionExpectation::LeaderNot(_)
@@ -325,13 +325,13 @@ impl Planner<'_> {
                 }
                 self.push(AllowedActions::default(), moment);
             }
-            Step::Expect(Expectation::Held(post)) => {
-                let kind = match post.kind {
+            Step::Expect(Expectation::Held(selector)) => {
+                let kind = match selector.kind {
                     Kind::Fetch => FETCH,
                     Kind::AlterPartition => ALTER,
                     _ => return Ok(()),
                 };
-                if let Some(from) = self.replica(post.from) {
+                if let Some(from) = self.replica(selector.from) {
                     self.push(AllowedActions::default(), Condition::UnderWay { kind, from });
                 }
             }
@@ -382,12 +382,12 @@ impl Planner<'_> {
         Ok(())
     }
 
-    fn condition(&self, sight: &OfTopic) -> Result<Condition, String> {
-        let at = sight.at.and_then(|at| self.replica(at));
+    fn condition(&self, expectation: &OfTopic) -> Result<Condition, String> {
+        let at = expectation.at.and_then(|at| self.replica(at));
         let of = |who: NodeRef| self.who(who).ok_or_else(|| format!("{who} is not a replica in the model"));
         let small =
             |number: u64| u8::try_from(number).map_err(|_| format!("{number} is too many for the model"));
-        Ok(match &sight.sight {
+        Ok(match &expectation.sight {
             PartitionExpectation::Leader(who) => Condition::Leads { node: of(*who)?, not: false },
             PartitionExpectation::LeaderNot(who) => Condition::Leads { node: of(*who)?, not: true },
             PartitionExpectation::NoLeader => Condition::Led(false),

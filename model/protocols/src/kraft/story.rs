@@ -52,8 +52,8 @@ fn message_text(fields: Fields) -> String {
 
 #[inline]
 fn vote_text(candidate: usize, sender: &Node) -> String {
-    let Node { asked, asked_end, asked_last, .. } = sender;
-    format!("Vote epoch={asked} candidate={} end={asked_end}@{asked_last}", node_name(candidate))
+    let Node { asked: requested, asked_end, asked_last, .. } = sender;
+    format!("Vote epoch={requested} candidate={} end={asked_end}@{asked_last}", node_name(candidate))
 }
 
 #[inline]

@@ -158,8 +158,8 @@ impl Unreduced {
             if self.votes[node] == 0 {
                 continue;
             }
-            let asked = state.nodes[node].voters.ids() & !self.votes[node];
-            for peer in each(asked).filter(|&peer| state.nodes[peer].epoch <= epoch) {
+            let requested = state.nodes[node].voters.ids() & !self.votes[node];
+            for peer in each(requested).filter(|&peer| state.nodes[peer].epoch <= epoch) {
                 let mut next = self.entering(peer, epoch);
                 if !next.voted[peer] && machine.supporters(state, node, true) & only(peer) != 0 {
                     next.voted[peer] = true;

@@ -121,12 +121,12 @@ impl Request {
 
     /// Packs the request.
     pub fn pack(request: RequestState) -> Self {
-        let RequestState { to, from, controller_epoch, reign, partition, state } = request;
+        let RequestState { to, from, controller_epoch, reign: win, partition, state } = request;
         Self(
             u32::from(to + 1)
                 | u32::from(from) << 2
                 | u32::from(controller_epoch) << 4
-                | u32::from(reign) << 7
+                | u32::from(win) << 7
                 | u32::from(partition) << 10
                 | u32::from(Partition::pack(state).0) << 16,
         )

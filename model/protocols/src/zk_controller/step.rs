@@ -399,17 +399,17 @@ impl ZkController {
         state.requests[slot] = Request::NONE;
         state.requests.sort_unstable();
         let me = &mut state.brokers[usize::from(broker)];
-        let (fence, reign) = (me.fence & 15, me.fence >> 4);
+        let (fence, win) = (me.fence & 15, me.fence >> 4);
         if self.rules.request_fence == RequestFence::ControllerEpoch && request.controller_epoch < fence {
             return;
         }
-        me.fence = fence.max(request.controller_epoch) | reign.max(request.reign) << 4;
+        me.fence = fence.max(request.controller_epoch) | win.max(request.reign) << 4;
         let partition = usize::from(request.partition);
         if request.state.epoch <= me.role[partition].unpack().epoch && !self.same_epoch_again(me, &request) {
             return;
         }
         me.role[partition] = Partition::pack(request.state);
-        if request.reign < reign {
+        if request.reign < win {
             state.stain |= DEPOSED_ACTED;
         }
         if request.state.leader == broker + 1 {

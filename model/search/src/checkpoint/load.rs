@@ -42,7 +42,7 @@ pub(crate) fn load(
     sweep: &mut dyn Levels,
     exchange: &mut Exchange<'_>,
 ) -> Result<Option<Vec<SavedDiscovery>>, Unloaded> {
-    let (checkpoints, charter) = saver.terms();
+    let (checkpoints, parameters) = saver.terms();
     let directory = checkpoints.directory;
     let newest = manifest::newest(directory);
     let level = newest.as_ref().ok().and_then(|newest| newest.as_ref()).map_or(0, |(level, _)| *level);
@@ -82,7 +82,7 @@ pub(crate) fn load(
     let name = directory.join(Manifest::name(u32::try_from(newest_level).unwrap_or(u32::MAX)));
     let manifest = Manifest::parse(&String::from_utf8_lossy((**text).as_ref()))
         .map_err(|problem| format!("{}: is damaged: {problem}", name.display()))?;
-    if let Some((what, here, there)) = charter.difference(&manifest.parameters) {
+    if let Some((what, here, there)) = parameters.difference(&manifest.parameters) {
         return Err(format!(
             "{}: belongs to a different search: {what} is {there} there and {here} here; use the same arguments, or another directory",
             name.display()
@@ -239,8 +239,8 @@ impl Distributor<'_, '_, '_> {
         self.exchange.next_step();
     }
 
-    fn receive(&mut self, patience: Duration) {
-        for payload in self.exchange.receive(patience) {
+    fn receive(&mut self, timeout: Duration) {
+        for payload in self.exchange.receive(timeout) {
             let bytes: &[u8] = (*payload).as_ref();
             let Some((kind, records)) = bytes.split_first_chunk::<8>() else { continue };
             let holds = if u64::from_le_bytes(*kind) == 0 { Holds::Visited } else { Holds::Waiting };

@@ -55,13 +55,13 @@ pub(super) enum Holds {
 
 impl Manifest {
     pub(super) fn new(
-        charter: &SearchParameters,
+        parameters: &SearchParameters,
         level: u32,
         totals: &Totals,
         found: Vec<SavedDiscovery>,
         files: Vec<File>,
     ) -> Self {
-        Self { format: FORMAT, parameters: charter.clone(), level, totals: totals.clone(), found, files }
+        Self { format: FORMAT, parameters: parameters.clone(), level, totals: totals.clone(), found, files }
     }
 
     pub(super) fn name(level: u32) -> String {

@@ -36,13 +36,13 @@ pub(crate) struct Saver<'a> {
 impl<'a> Saver<'a> {
     pub(crate) fn new(
         checkpoints: Checkpoints<'a>,
-        charter: &'a SearchParameters,
+        parameters: &'a SearchParameters,
         observer: Option<&'a dyn Observer>,
         process: usize,
     ) -> Self {
         Self {
             checkpoints,
-            parameters: charter,
+            parameters,
             observer,
             process,
             saved: Instant::now(),

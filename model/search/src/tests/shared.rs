@@ -91,8 +91,8 @@ impl Peers for ProcessView {
         self.room.notices[self.index].lock().unwrap().pop_front()
     }
 
-    fn turn(&mut self, patience: Duration) {
-        std::thread::sleep(patience.min(Duration::from_micros(50)));
+    fn turn(&mut self, timeout: Duration) {
+        std::thread::sleep(timeout.min(Duration::from_micros(50)));
     }
 
     fn is_broken(&self) -> bool {
@@ -118,15 +118,15 @@ pub(super) fn shared<M: Spec<State: Pod>>(
 where
     M::Action: Send,
 {
-    let charter = SearchParameters(vec![("the model".to_owned(), "the same".to_owned())]);
-    let run = |mut seat: ProcessView| {
-        let setting = Setting { charter: &charter, peers: Some(&mut seat), checkpoints };
+    let parameters = SearchParameters(vec![("the model".to_owned(), "the same".to_owned())]);
+    let run = |mut view: ProcessView| {
+        let setting = Setting { charter: &parameters, peers: Some(&mut view), checkpoints };
         search_in(model, options, setting)
     };
     let run = &run;
     std::thread::scope(|scope| {
         let threads: Vec<_> =
-            ProcessView::all(count).into_iter().map(|seat| scope.spawn(move || run(seat))).collect();
+            ProcessView::all(count).into_iter().map(|view| scope.spawn(move || run(view))).collect();
         threads.into_iter().map(|thread| thread.join().expect("no panic")).collect()
     })
 }
@@ -308,10 +308,10 @@ fn checkpoint_that_does_not_fit_into_memory_is_incomplete_and_stays() {
 fn checkpoint_of_another_search_is_refused_and_one_in_the_way_too() {
     let directory = scratch();
     interrupted(directory.path(), 1);
-    let charter = SearchParameters(vec![("the model".to_owned(), "another".to_owned())]);
+    let parameters = SearchParameters(vec![("the model".to_owned(), "another".to_owned())]);
     let refusal = |resume| {
         let checkpoints = Some(Checkpoints { resume, ..every_level(directory.path()) });
-        let setting = Setting { charter: &charter, peers: None, checkpoints };
+        let setting = Setting { charter: &parameters, peers: None, checkpoints };
         search_in(&Puzzle, &EXHAUSTED, setting).err().expect("a refusal")
     };
     assert!(refusal(true).contains("the model is the same there and another here"), "{}", refusal(true));
@@ -353,7 +353,7 @@ fn crash_at_any_moment_leaves_a_checkpoint_to_go_on_from() {
 }
 
 #[test]
-fn violation_found_before_the_checkpoint_is_told_after_it() {
+fn violation_found_before_the_checkpoint_is_reported_after_it() {
     let model = Counters { counters: 5, top: 8, forbidden_sum: Some(6) };
     let directory = scratch();
     let interrupter = Interrupter::at(20_000);

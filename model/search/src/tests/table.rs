@@ -77,19 +77,19 @@ fn growth_is_asked_for_and_refused() {
     let mut inserted = vec![0; SEGMENTS];
     inserted[7] = 64;
     table.note(&inserted);
-    let mut asked = 0;
+    let mut requested = 0;
     let refused = table.make_room(|bytes| {
-        asked = bytes;
+        requested = bytes;
         Err(())
     });
     assert_eq!(refused, Err(()));
     assert!(
-        asked > bytes && asked < bytes + bytes / 100,
-        "one segment more for the moment: {asked}, {bytes}"
+        requested > bytes && requested < bytes + bytes / 100,
+        "one segment more for the moment: {requested}, {bytes}"
     );
     assert_eq!(table.bytes(), bytes);
     table.make_room(|_| Ok::<(), ()>(())).unwrap();
-    assert!(table.bytes() > bytes && table.bytes() < asked);
+    assert!(table.bytes() > bytes && table.bytes() < requested);
 }
 
 #[test]

@@ -54,17 +54,17 @@ impl Store {
         };
         fs::create_dir_all(directory)
             .map_err(|error| format!("{}: cannot be created: {error}", directory.display()))?;
-        let mut charter = SearchParameters::default();
-        charter.add("the model", &settings.name);
+        let mut parameters = SearchParameters::default();
+        parameters.add("the model", &settings.name);
         let properties = task.properties.iter().map(|property| (property.name, &property.expectation));
-        charter.add("the list of properties", format!("{:?}", properties.collect::<Vec<_>>()));
+        parameters.add("the list of properties", format!("{:?}", properties.collect::<Vec<_>>()));
         let reduction = if task.subject.grouping.is_some() { ", with partial-order reduction" } else { "" };
-        charter.add("symmetry", format!("{}{reduction}", task.subject.symmetry.is_some()));
-        charter.add("ignore_cycles", settings.ignore_cycles);
-        charter.add("the hash of the initial states", format!("{:016x}", fingerprint(&starts)));
+        parameters.add("symmetry", format!("{}{reduction}", task.subject.symmetry.is_some()));
+        parameters.add("ignore_cycles", settings.ignore_cycles);
+        parameters.add("the hash of the initial states", format!("{:016x}", fingerprint(&starts)));
         let path = directory.join(format!("{}.checkpoint", task.name));
         let (resume, every) = (settings.resume, settings.checkpoint_every);
-        Ok(Some(Self { path, parameters: charter, resume, every, saved: Instant::now() }))
+        Ok(Some(Self { path, parameters, resume, every, saved: Instant::now() }))
     }
 
     /// Saves if the interval has passed. A failure does not stop the search, which may still finish.

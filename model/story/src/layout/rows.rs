@@ -270,12 +270,12 @@ impl<'a> Builder<'a> {
             if !self.connects(from, to) {
                 continue;
             }
-            let fate = message.ends[place].fate;
+            let outcome = message.ends[place].fate;
             let left = from < to;
             let inward = if left { -1 } else { 1 };
             let lane = self.columns[to].centre;
             let far = number - sent >= FAR || message.sent.is_none();
-            let mut label = match (fate, far) {
+            let mut label = match (outcome, far) {
                 (MessageOutcome::Received, false) => String::new(),
                 (MessageOutcome::Received, true) | (MessageOutcome::Again, _) => {
                     first_word(message.text).to_string()
@@ -283,13 +283,13 @@ impl<'a> Builder<'a> {
                 (MessageOutcome::Lost, false) => "lost".to_string(),
                 (MessageOutcome::Lost, true) => format!("{} lost", first_word(message.text)),
             };
-            if fate == MessageOutcome::Again {
+            if outcome == MessageOutcome::Again {
                 label.push_str(" again");
             }
             let below = stack.entry(gap(to, from)).or_default();
             let y = self.y + 3 + *below;
             *below += if label.is_empty() { BARE } else { LABELLED };
-            let (tip, edge, tone) = if fate == MessageOutcome::Lost {
+            let (tip, edge, tone) = if outcome == MessageOutcome::Lost {
                 let x = lane + inward * self.pitch * 45 / 100;
                 (Point { x, y: y + 4 }, x - inward * 10, Tone::Lost)
             } else {
@@ -298,7 +298,7 @@ impl<'a> Builder<'a> {
             self.tips[index][place] = tip;
             // A lost message's label goes between the cross and the lane. Other labels run outwards from the
             // lane.
-            let outward = if fate == MessageOutcome::Lost { -inward } else { inward };
+            let outward = if outcome == MessageOutcome::Lost { -inward } else { inward };
             let room = self.pitch * 45 / 100 - 16;
             if let Some(text) = SMALL.wrap(&words::clean(&label), room, 1).pop() {
                 let x = if outward > 0 { edge } else { edge - room };
@@ -477,7 +477,7 @@ impl<'a> Builder<'a> {
     fn legend(&mut self) {
         self.y += 8;
         let Layout { arrows, records, watermarks, rails, .. } = &self.out;
-        let outcomes = |fate| arrows.iter().any(|arrow| arrow.fate == fate);
+        let outcomes = |outcome| arrows.iter().any(|arrow| arrow.fate == outcome);
         let has_records = records.iter().any(|record| record.hue.is_some());
         let parts = [
             (has_records, "x@2: record x, written in epoch 2. Colour shows the epoch."),

@@ -79,7 +79,7 @@ fn arrows_run_downwards_one_for_each_end() {
     }
     let story = samples::figure_8();
     let arrows = layout(&story, &Frame::default()).arrows;
-    let outcomes = |fate| arrows.iter().filter(|arrow| arrow.fate == fate).count();
+    let outcomes = |outcome| arrows.iter().filter(|arrow| arrow.fate == outcome).count();
     use crate::messages::MessageOutcome;
     assert_eq!(outcomes(Some(MessageOutcome::Again)), 1, "one duplicate");
     assert_eq!(outcomes(Some(MessageOutcome::Lost)), 2, "two losses");

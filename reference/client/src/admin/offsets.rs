@@ -73,10 +73,10 @@ pub(crate) async fn list_offsets(
                 Err(error) => results.push((of.clone(), Err(error))),
             }
         }
-        for (broker, asked) in by_leader {
-            match ask_leader(cluster, broker, read_committed, &asked).await {
+        for (broker, request) in by_leader {
+            match ask_leader(cluster, broker, read_committed, &request).await {
                 Ok(listed) => results.extend(listed),
-                Err(error) => results.extend(asked.into_iter().map(|(of, ..)| (of, Err(error.clone())))),
+                Err(error) => results.extend(request.into_iter().map(|(of, ..)| (of, Err(error.clone())))),
             }
         }
         // Partitions that a broker omitted from its response are retried too.
@@ -112,10 +112,10 @@ async fn ask_leader(
     cluster: &Cluster,
     broker: i32,
     read_committed: bool,
-    asked: &[(TopicPartition, OffsetSpec, i32)],
+    requested: &[(TopicPartition, OffsetSpec, i32)],
 ) -> Result<Listed, ClientError> {
     let mut topics: BTreeMap<Str, Vec<ListOffsetsPartition>> = BTreeMap::new();
-    for (partition, spec, epoch) in asked {
+    for (partition, spec, epoch) in requested {
         topics.entry(partition.topic.clone()).or_default().push(ListOffsetsPartition {
             partition_index: partition.partition,
             current_leader_epoch: *epoch,
@@ -131,7 +131,7 @@ async fn ask_leader(
     };
     let connection = cluster.broker(broker, Lane::Ask).await?;
     let version = connection.version::<ListOffsetsRequest>(i16::MAX)?;
-    if asked.iter().any(|(_, spec, _)| spec.since() > version) {
+    if requested.iter().any(|(_, spec, _)| spec.since() > version) {
         let place = connection.place().to_owned();
         return Err(ClientError::Unsupported { place, api: "ListOffsets (largest timestamp)" });
     }
@@ -182,7 +182,7 @@ impl Admin {
                 timeout_ms: self.timeout_ms(),
             };
             let result = self.cluster().retry("DeleteRecords", true, || async {
-                let asked = async {
+                let requested = async {
                     let leader = self.cluster().leader(of).await?;
                     let answer = self.broker(leader.broker).await?.ask(&request).await?;
                     let partition = answer.topics.first().and_then(|topic| topic.partitions.first());
@@ -192,7 +192,7 @@ impl Admin {
                         });
                     check("DeleteRecords", || format!("partition {of}"), code, None).map(|()| low)
                 };
-                let result = asked.await;
+                let result = requested.await;
                 if result.is_err() {
                     // Refresh the metadata, if possible, so that the next attempt goes to the current leader.
                     let _ = self.cluster().refresh(Some(std::slice::from_ref(&of.topic))).await;

@@ -178,7 +178,7 @@ impl Admin {
             }
             let mut last = ClientError::broker(api, "the quorum", ErrorCode::NOT_LEADER_OR_FOLLOWER.0, None);
             for place in &cluster.config().bootstrap {
-                let asked = async {
+                let requested = async {
                     let connection = cluster.place(place, Lane::Ask).await?;
                     match ask(connection.clone()).await {
                         Err(error) if passes(&error) => match leader_named_by(&connection).await {
@@ -188,7 +188,7 @@ impl Admin {
                         answered => answered,
                     }
                 };
-                match asked.await {
+                match requested.await {
                     Err(error) if passes(&error) => last = error,
                     answered => return answered,
                 }

@@ -88,7 +88,7 @@ impl Fetcher {
         let mut by_leader: BTreeMap<i32, Vec<FetchPosition>> = BTreeMap::new();
         for want in wants {
             let broker = want.leader.broker;
-            let is_asked = self.in_flight.values().any(|asked| asked.contains(&want.partition));
+            let is_asked = self.in_flight.values().any(|requested| requested.contains(&want.partition));
             if !self.in_flight.contains_key(&broker) && !is_asked {
                 by_leader.entry(broker).or_default().push(want);
             }
@@ -242,8 +242,8 @@ impl Aborted {
     /// Whether the next batch of the log belongs to an aborted transaction.
     fn covers(&mut self, batch: &RecordBatch<'_>) -> bool {
         let header = batch.header();
-        while let Some(begun) = self.ahead.pop_if(|next| next.first_offset <= header.last_offset()) {
-            self.producers.insert(begun.producer_id);
+        while let Some(started) = self.ahead.pop_if(|next| next.first_offset <= header.last_offset()) {
+            self.producers.insert(started.producer_id);
         }
         if header.is_control()
             && let Some(Ok(marker)) = batch.records().ok().and_then(|mut records| records.next())

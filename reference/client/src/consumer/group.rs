@@ -435,12 +435,12 @@ impl Group {
             reason: None,
         };
         let wait = self.config.max_poll_interval + JOIN_GRACE;
-        let asked = self.ask(&request, i16::MAX, wait, |answer| match ErrorCode(answer.error_code) {
+        let requested = self.ask(&request, i16::MAX, wait, |answer| match ErrorCode(answer.error_code) {
             // Checked below, after saving the member id from the response.
             ErrorCode::MEMBER_ID_REQUIRED => 0,
             code => code.0,
         });
-        let answer = asked.await?;
+        let answer = requested.await?;
         self.lock().member_id = answer.member_id.clone();
         check("JoinGroup", || format!("group {}", self.id), answer.error_code, None)?;
         Ok(answer)

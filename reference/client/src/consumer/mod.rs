@@ -292,8 +292,8 @@ impl Consumer {
             self.keep_up_membership().await?;
             self.keep_up_commits().await;
             // Allow more than a short `wait`, or the lookup would restart on every poll and never finish.
-            let patience = deadline.saturating_duration_since(Instant::now()).max(Duration::from_secs(1));
-            if let Ok(result) = timeout(patience, self.find_positions()).await {
+            let time_limit = deadline.saturating_duration_since(Instant::now()).max(Duration::from_secs(1));
+            if let Ok(result) = timeout(time_limit, self.find_positions()).await {
                 result?;
             }
             let came = self.fetcher.come();
@@ -504,7 +504,7 @@ impl Consumer {
     async fn take(&mut self, came: Vec<Fetched>) -> Result<(), ClientError> {
         let mut stale: Vec<Str> = Vec::new();
         let mut reset = Vec::new();
-        let mut told = None;
+        let mut reported = None;
         for fetched in came {
             let Some(reading) = self.readings.get_mut(&fetched.partition) else { continue };
             if reading.position != Some(fetched.from) || !reading.came.is_empty() {
@@ -523,7 +523,7 @@ impl Consumer {
                     match error_action(&error) {
                         FetchErrorAction::Refresh => stale.push(fetched.partition.topic.clone()),
                         FetchErrorAction::Reset => reset.push(fetched.partition.clone()),
-                        FetchErrorAction::Tell => told = Some(error),
+                        FetchErrorAction::Tell => reported = Some(error),
                     }
                 }
             }
@@ -535,7 +535,7 @@ impl Consumer {
             let _ = self.cluster.refresh(Some(&stale)).await;
         }
         self.reset(reset, ErrorCode::OFFSET_OUT_OF_RANGE).await?;
-        told.map_or(Ok(()), Err)
+        reported.map_or(Ok(()), Err)
     }
 
     /// Takes buffered records, up to the limit for one poll.

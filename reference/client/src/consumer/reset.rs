@@ -55,8 +55,8 @@ impl Consumer {
         let specs = if since.is_some() { &[OffsetSpec::Latest, spec][..] } else { &[spec] };
         let mut positions = BTreeMap::new();
         for spec in specs {
-            let asked = partitions.iter().map(|partition| (partition.clone(), *spec)).collect();
-            for (partition, found) in list_offsets(&self.cluster, self.fetcher.read_committed, &asked).await?
+            let requested = partitions.iter().map(|partition| (partition.clone(), *spec)).collect();
+            for (partition, found) in list_offsets(&self.cluster, self.fetcher.read_committed, &requested).await?
             {
                 let offset = found?.offset;
                 // A lookup by time finds nothing if no record is that recent.

@@ -78,15 +78,15 @@ impl LeaderWatch {
             looks.spawn(async move {
                 let mut last = Instant::now();
                 loop {
-                    let asked = Instant::now();
+                    let sent_at = Instant::now();
                     if let Ok(seen) = look(address).await {
                         let now = Instant::now();
                         if tell.send((id, seen, now, now - last)).is_err() {
                             return;
                         }
-                        last = asked;
+                        last = sent_at;
                     }
-                    sleep(REST.max(asked.elapsed() * 9)).await;
+                    sleep(REST.max(sent_at.elapsed() * 9)).await;
                 }
             });
         }

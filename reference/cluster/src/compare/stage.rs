@@ -174,12 +174,12 @@ impl Stage {
     pub(super) async fn admin(&self) -> Result<Admin, ClusterError> {
         let places = self.layout.nodes.iter().filter_map(NodePlan::address);
         let places: Vec<String> = places.map(|place| place.to_string()).collect();
-        let told = |error: &dyn std::fmt::Display| failed("connecting to the cluster", error);
-        let mut config = ClusterConfig::new(&places.join(",")).map_err(|error| told(&error))?;
+        let describe = |error: &dyn std::fmt::Display| failed("connecting to the cluster", error);
+        let mut config = ClusterConfig::new(&places.join(",")).map_err(|error| describe(&error))?;
         // Ten thousand partitions take a while.
         config.connection.request_timeout = WAIT_TIMEOUT;
         config.api_timeout = WAIT_TIMEOUT;
-        let cluster = Cluster::connect(config).await.map_err(|error| told(&error))?;
+        let cluster = Cluster::connect(config).await.map_err(|error| describe(&error))?;
         Ok(Admin::new(cluster))
     }
 

@@ -109,15 +109,15 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_told_with_all_that_it_leaves_out() {
-        for (text, told) in [
+    fn a_line_is_reported_with_all_that_it_leaves_out() {
+        for (text, reported) in [
             ("a:2888:3888", "server.3=a:2888:3888:participant"),
             ("a:2888:3888:Observer", "server.3=a:2888:3888:observer"),
             ("a:2888:3888;2181", "server.3=a:2888:3888:participant;0.0.0.0:2181"),
             ("a:2888:3888:participant;b:2181", "server.3=a:2888:3888:participant;b:2181"),
             ("[::1]:2888:3888;[::2]:2181", "server.3=[::1]:2888:3888:participant;[::2]:2181"),
         ] {
-            assert_eq!(read(text), Ok(told.to_owned()), "{text}");
+            assert_eq!(read(text), Ok(reported.to_owned()), "{text}");
         }
     }
 

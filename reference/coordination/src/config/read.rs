@@ -87,11 +87,11 @@ impl Reader {
 
     fn take(&mut self, place: Place, name: String, mut value: String) {
         let Some(key) = table::find(&name) else {
-            let cure = match table::nearest(&name) {
+            let advice = match table::nearest(&name) {
                 Some(near) => format!("Did you mean {near}?"),
                 None => "Remove it.".to_owned(),
             };
-            return self.findings.fault(place, &name, "an unknown key", "a ZooKeeper 3.9 key", cure);
+            return self.findings.fault(place, &name, "an unknown key", "a ZooKeeper 3.9 key", advice);
         };
         if let Err(expected) = key.kind.check(&value) {
             self.findings.fault(place, &name, shown(&value), expected, "Correct it.");
@@ -106,9 +106,9 @@ impl Reader {
         match key.support {
             Support::Full => {}
             Support::NoEffect(why) => self.findings.warn(place, &name, format!("has no effect: {why}")),
-            Support::Only(only, cure) if !value.eq_ignore_ascii_case(only) => {
+            Support::Only(only, advice) if !value.eq_ignore_ascii_case(only) => {
                 let expected = if only.is_empty() { "no value" } else { only };
-                self.findings.fault(place, &name, shown(&value), expected, cure);
+                self.findings.fault(place, &name, shown(&value), expected, advice);
             }
             Support::Only(..) => {}
         }
@@ -116,8 +116,8 @@ impl Reader {
     }
 
     /// Records an error about a key, at the place where it is set.
-    fn fault(&mut self, key: &str, found: &str, expected: &str, cure: &str) {
-        self.findings.fault(self.place(key), key, found, expected, cure);
+    fn fault(&mut self, key: &str, found: &str, expected: &str, advice: &str) {
+        self.findings.fault(self.place(key), key, found, expected, advice);
     }
 
     /// Records a warning about a key, at the place where it is set.
@@ -239,7 +239,7 @@ impl Reader {
         let mut members = Vec::new();
         for (key, (value, place)) in &self.set {
             let Some(number) = key.strip_prefix("server.") else { continue };
-            let mut fault = |found, expected, cure| self.findings.fault(*place, key, found, expected, cure);
+            let mut fault = |found, expected, advice| self.findings.fault(*place, key, found, expected, advice);
             let Ok(id) = number.parse() else {
                 fault(format!("the number {number:?}"), "0 to 255", "Correct it.");
                 continue;
@@ -252,8 +252,8 @@ impl Reader {
         members.sort_by_key(|member| member.id);
         let voters = members.iter().filter(|member| !member.is_observer).count();
         if voters == 0 && !members.is_empty() {
-            let (expected, cure) = ("at least one voting server", "Add the voting servers.");
-            self.findings.fault(Place::Unset, "server.N", "observers only", expected, cure);
+            let (expected, advice) = ("at least one voting server", "Add the voting servers.");
+            self.findings.fault(Place::Unset, "server.N", "observers only", expected, advice);
         }
         members
     }
@@ -298,14 +298,14 @@ impl Reader {
         let path = data_directory.join("myid");
         let numbers: Vec<String> = members.iter().map(|member| member.id.0.to_string()).collect();
         let expected = format!("this server's id, one of {}", numbers.join(", "));
-        let cure = format!("Write it there: echo {} > {}", numbers.join("|"), path.display());
+        let advice = format!("Write it there: echo {} > {}", numbers.join("|"), path.display());
         let found = match read_myid(data_directory) {
             Ok(id) if members.iter().any(|member| member.id == id) => return id,
             Ok(id) => shown(&id.0.to_string()),
             Err(found) => found,
         };
         if !data_directory.as_os_str().is_empty() {
-            self.fault("dataDir", &format!("in {}: {found}", path.display()), &expected, &cure);
+            self.fault("dataDir", &format!("in {}: {found}", path.display()), &expected, &advice);
         }
         // The client port may be in this server's line, which cannot be identified, so do not report it as
         // missing.
@@ -326,8 +326,8 @@ impl Reader {
         }
         let Some(port) = port.or(in_line.as_ref().map(|(_, port)| *port)) else {
             if self.is_missing("clientPort") {
-                let cure = "A typical value is clientPort=2181.";
-                self.fault("clientPort", "nothing", "the client port", cure);
+                let advice = "A typical value is clientPort=2181.";
+                self.fault("clientPort", "nothing", "the client port", advice);
             }
             return (LOOPBACK.to_owned(), 0);
         };

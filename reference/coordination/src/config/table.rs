@@ -50,8 +50,8 @@ const fn idle(name: &'static str, why: &'static str) -> Key {
     Key { name, kind: Kind::Any, support: Support::NoEffect(why) }
 }
 
-const fn only(name: &'static str, value: &'static str, cure: &'static str) -> Key {
-    Key { name, kind: Kind::Any, support: Support::Only(value, cure) }
+const fn only(name: &'static str, value: &'static str, advice: &'static str) -> Key {
+    Key { name, kind: Kind::Any, support: Support::Only(value, advice) }
 }
 
 /// Zero or less switches the feature off.

@@ -214,11 +214,11 @@ impl Client {
         if is_event {
             return;
         }
-        let Some(asked) = state.pending.pop_front() else { return };
-        state.pending_bytes -= asked.bytes;
+        let Some(requested) = state.pending.pop_front() else { return };
+        state.pending_bytes -= requested.bytes;
         state.active = Some(now);
-        let Some(op) = asked.op.filter(|op| !matches!(op, OpCode::Auth | OpCode::Sasl)) else { return };
-        let took = now.saturating_duration_since(asked.at);
+        let Some(op) = requested.op.filter(|op| !matches!(op, OpCode::Auth | OpCode::Sasl)) else { return };
+        let took = now.saturating_duration_since(requested.at);
         state.known.latency.add(took);
         self.traffic.answered(took);
         let cxid = if header.xid >= 0 { header.xid } else { state.known.last.map_or(-1, |last| last.cxid) };

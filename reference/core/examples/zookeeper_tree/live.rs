@@ -30,8 +30,8 @@ pub(crate) fn run(address: &str, seed: u64, count: usize) -> Result<(), Box<dyn 
     for _ in 0..CLIENTS {
         pairs.push(begin(address, &mut world, &mut next_token)?);
     }
-    let (mut asked, mut refused, mut events) = (0, 0, 0);
-    while asked < count {
+    let (mut requested, mut refused, mut events) = (0, 0, 0);
+    while requested < count {
         let index = requests.below(CLIENTS as u64) as usize;
         let zxid = world.zxid.into();
         let mut batch: Vec<Request> = match requests.below(100) {
@@ -73,20 +73,20 @@ pub(crate) fn run(address: &str, seed: u64, count: usize) -> Result<(), Box<dyn 
         let theirs = pair
             .wire
             .ask(&batch)
-            .map_err(|error| format!("{error}, after {asked} requests, at {batch:#?}"))?;
+            .map_err(|error| format!("{error}, after {requested} requests, at {batch:#?}"))?;
         let ours = world.ask(pair.token, batch.clone());
         let (theirs, ours) = (comparable(theirs), comparable(ours));
         if theirs != ours {
             let differ = theirs.iter().zip(&ours).position(|(theirs, ours)| theirs != ours);
             let at = differ.unwrap_or(theirs.len().min(ours.len()));
             return Err(format!(
-                "after {asked} requests of seed {seed}, client {index} asks {batch:#?}\nframe {at} from ZooKeeper: {:#?}\nfrom us: {:#?}",
+                "after {requested} requests of seed {seed}, client {index} asks {batch:#?}\nframe {at} from ZooKeeper: {:#?}\nfrom us: {:#?}",
                 theirs.get(at),
                 ours.get(at)
             )
             .into());
         }
-        asked += batch.len();
+        requested += batch.len();
         refused += ours.iter().filter(|frame| matches!(frame, Frame::Answer(Err(_), _))).count();
         events += ours.iter().filter(|frame| matches!(frame, Frame::Event(..))).count();
         if matches!(batch[..], [Request::CloseSession(())]) {
@@ -95,18 +95,18 @@ pub(crate) fn run(address: &str, seed: u64, count: usize) -> Result<(), Box<dyn 
         }
     }
     let nodes = world.database.counts().nodes;
-    println!("{asked} requests, {refused} refused, {events} events, {nodes} nodes at the end: all the same");
+    println!("{requested} requests, {refused} refused, {events} events, {nodes} nodes at the end: all the same");
     Ok(())
 }
 
 /// Waits until the server responds, since it starts listening earlier. The probe asks for a session that
 /// cannot exist, so it leaves no state behind.
 fn wait_for(address: &str) -> Result<(), Box<dyn Error>> {
-    let begun = Instant::now();
+    let started_at = Instant::now();
     loop {
         match Wire::connect(address, 1, vec![0; 16], 0) {
             Err(error) if error.kind() == ErrorKind::InvalidData => return Ok(()),
-            Err(error) if begun.elapsed() > Duration::from_secs(60) => return Err(error.into()),
+            Err(error) if started_at.elapsed() > Duration::from_secs(60) => return Err(error.into()),
             _ => std::thread::sleep(Duration::from_millis(50)),
         }
     }

@@ -75,13 +75,13 @@ impl Wire {
             waiting.push_back((xid, request.op()));
         }
         self.send(&frames)?;
-        let mut told = Vec::new();
+        let mut reported = Vec::new();
         while let Some(&(expected, op)) = waiting.front() {
             let frame = self.receive()?;
             let mut rest = &frame[..];
             let header = ReplyHeader::read(&mut rest).map_err(invalid)?;
             if header.xid == xid::NOTIFICATION {
-                told.push(Frame::Event(decode::<WatcherEvent>(rest).map_err(invalid)?, header.zxid));
+                reported.push(Frame::Event(decode::<WatcherEvent>(rest).map_err(invalid)?, header.zxid));
                 continue;
             }
             if header.xid != expected {
@@ -97,8 +97,8 @@ impl Wire {
             if !rest.is_empty() {
                 return Err(invalid(format!("{} bytes more than a response to {op}", rest.len())));
             }
-            told.push(Frame::Answer(answer, header.zxid));
+            reported.push(Frame::Answer(answer, header.zxid));
         }
-        Ok(told)
+        Ok(reported)
     }
 }

@@ -134,7 +134,7 @@ fn record_that_does_not_fit_is_an_error() {
 }
 
 #[test]
-fn same_requests_with_the_same_dice_make_the_same_controller() {
+fn same_requests_with_the_same_seed_make_the_same_controller() {
     let live = || {
         let (mut controller, world) = standby();
         controller.lead(NOW, 2, world.end());

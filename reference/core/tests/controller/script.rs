@@ -151,7 +151,7 @@ impl Session {
             Ok((id, epoch.map_or(Ok(known(id)), str::parse)?))
         });
         let isr = isr.collect::<Outcome<Vec<_>>>()?;
-        let wish = AlterPartition {
+        let request = AlterPartition {
             leader,
             broker_epoch: args.key_or("broker-epoch", known(leader))?,
             leader_epoch: args.key_or("epoch", state.map_or(0, |state| state.leader_epoch))?,
@@ -163,7 +163,7 @@ impl Session {
                 LeaderRecovery::Recovered
             },
         };
-        Ok(self.world.ask(ControllerRequest::AlterPartitions(vec![(topic, index, wish)])))
+        Ok(self.world.ask(ControllerRequest::AlterPartitions(vec![(topic, index, request)])))
     }
 
     /// `elect preferred|unclean [t] [partition=0]`

@@ -113,11 +113,11 @@ fn answer(response: &ControllerResponse) -> String {
         ControllerResponse::RegisterBroker(response) => {
             result(response, |epoch| format!("broker epoch {epoch}"))
         }
-        ControllerResponse::Heartbeat(response) => result(response, |standing| {
+        ControllerResponse::Heartbeat(response) => result(response, |status| {
             let words = [
-                (standing.caught_up, "caught up"),
-                (standing.fenced, "fenced"),
-                (standing.should_shut_down, "may shut down"),
+                (status.caught_up, "caught up"),
+                (status.fenced, "fenced"),
+                (status.should_shut_down, "may shut down"),
             ];
             let said: Vec<&str> = words.iter().filter(|(said, _)| *said).map(|(_, word)| *word).collect();
             if said.is_empty() { "unfenced, behind".into() } else { said.join(", ") }

@@ -29,6 +29,6 @@ fn every_flaw_breaks_a_claim_in_its_transcript() {
 #[test]
 fn every_flaw_has_a_transcript() {
     let ids: BTreeSet<&str> = FLAWS.iter().map(|flaw| flaw.id).collect();
-    let told: BTreeSet<&str> = TRANSCRIPTS.iter().map(|(id, ..)| *id).collect();
-    assert_eq!(ids, told);
+    let reported: BTreeSet<&str> = TRANSCRIPTS.iter().map(|(id, ..)| *id).collect();
+    assert_eq!(ids, reported);
 }

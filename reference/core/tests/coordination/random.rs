@@ -63,8 +63,8 @@ proptest! {
                 batch.push(Request::CloseSession(()));
             }
             let mut zxid = i64::from(world.zxid);
-            let told = world.ask(who as u64, batch.clone());
-            for (request, frame) in batch.iter().zip(&told) {
+            let reported = world.ask(who as u64, batch.clone());
+            for (request, frame) in batch.iter().zip(&reported) {
                 zxid += 1;
                 let Frame::Answer(response, _) = frame else { panic!("nobody watches anything") };
                 let expected = naive.write(sessions[who], zxid, request);

@@ -55,8 +55,8 @@ impl Session {
                 self.world.propose(Some(client), session, &identities, request);
             }
             words => {
-                let told = self.world.ask(client, vec![request(words)?]);
-                self.world.peers.get_mut(&client).expect("a client that has asked").inbox = told;
+                let reported = self.world.ask(client, vec![request(words)?]);
+                self.world.peers.get_mut(&client).expect("a client that has asked").inbox = reported;
             }
         }
         Ok(())
@@ -241,7 +241,7 @@ fn answer(response: Response) -> String {
 
 /// Omits the fields that are zero.
 fn tell_stat(stat: &Stat) -> String {
-    let mut told = format!("czxid={} mzxid={} pzxid={}", stat.czxid, stat.mzxid, stat.pzxid);
+    let mut message = format!("czxid={} mzxid={} pzxid={}", stat.czxid, stat.mzxid, stat.pzxid);
     let rest = [
         ("version", i64::from(stat.version)),
         ("cversion", stat.cversion.into()),
@@ -251,9 +251,9 @@ fn tell_stat(stat: &Stat) -> String {
         ("session", stat.ephemeral_owner),
     ];
     for (name, value) in rest.iter().filter(|(_, value)| *value != 0) {
-        told.push_str(&format!(" {name}={value}"));
+        message.push_str(&format!(" {name}={value}"));
     }
-    told
+    message
 }
 
 #[test]

@@ -102,8 +102,8 @@ impl World {
         let transaction = match Request::read(request.op(), &mut &bytes[..]) {
             Ok(request) => {
                 let via = waiting.map_or(ServerId(1), |client| self.peers[&client].via);
-                let asked = IncomingRequest { session, cxid: 0, via, identities, request };
-                self.proposer.prepare(&self.database, asked, self.zxid, self.time, self.now)
+                let requested = IncomingRequest { session, cxid: 0, via, identities, request };
+                self.proposer.prepare(&self.database, requested, self.zxid, self.time, self.now)
             }
             Err(_) => Proposer::refuse(session, 0, ErrorCode::MarshallingError, self.zxid, self.time),
         };

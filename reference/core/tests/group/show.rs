@@ -51,8 +51,8 @@ fn result(error: Option<GroupError>) -> String {
 }
 
 pub(crate) fn append(names: &mut Names, write: u64, records: &[GroupRecord]) -> String {
-    let told = records.iter().map(|record| self::record(names, record));
-    format!("append #{write}: {}", told.collect::<Vec<_>>().join(", "))
+    let text = records.iter().map(|record| self::record(names, record));
+    format!("append #{write}: {}", text.collect::<Vec<_>>().join(", "))
 }
 
 fn record(names: &mut Names, record: &GroupRecord) -> String {
@@ -76,21 +76,21 @@ fn record(names: &mut Names, record: &GroupRecord) -> String {
 }
 
 fn offset(value: &OffsetCommitValue) -> String {
-    let mut told = value.offset.to_string();
+    let mut text = value.offset.to_string();
     if value.leader_epoch != -1 {
-        told += &format!("@{}", value.leader_epoch);
+        text += &format!("@{}", value.leader_epoch);
     }
     if !value.metadata.is_empty() {
-        told += &format!(" {:?}", value.metadata);
+        text += &format!(" {:?}", value.metadata);
     }
     if value.expire_timestamp != -1 {
-        told += &format!(" until +{}", value.expire_timestamp - value.commit_timestamp);
+        text += &format!(" until +{}", value.expire_timestamp - value.commit_timestamp);
     }
-    told
+    text
 }
 
 pub(crate) fn response(names: &mut Names, who: &str, response: &GroupResponse) -> String {
-    let told = match response {
+    let message = match response {
         GroupResponse::Join(response) => join(names, response),
         GroupResponse::Sync(response) => sync(response),
         GroupResponse::Heartbeat(error) => format!("heartbeat {}", result(*error)),
@@ -105,16 +105,16 @@ pub(crate) fn response(names: &mut Names, who: &str, response: &GroupResponse) -
             format!("leave {} {}", result(response.error), list(members))
         }
         GroupResponse::OffsetCommit(topics) => {
-            let told = topics.iter().flat_map(|topic| {
+            let message = topics.iter().flat_map(|topic| {
                 let tell = |(index, error): &(i32, Option<GroupError>)| {
                     format!("{}/{index} {}", topic.name, result(*error))
                 };
                 topic.partitions.iter().map(tell)
             });
-            format!("commit {}", list(told))
+            format!("commit {}", list(message))
         }
         GroupResponse::OffsetFetch(response) => {
-            let told = response.topics.iter().flat_map(|topic| {
+            let message = response.topics.iter().flat_map(|topic| {
                 topic.partitions.iter().map(|partition| {
                     let metadata = match partition.metadata.as_str() {
                         "" => String::new(),
@@ -124,10 +124,10 @@ pub(crate) fn response(names: &mut Names, who: &str, response: &GroupResponse) -
                     format!("{}/{index}={offset}{metadata}", topic.name)
                 })
             });
-            format!("fetch {} {}", result(response.error), list(told))
+            format!("fetch {} {}", result(response.error), list(message))
         }
         GroupResponse::Describe(groups) => {
-            let told = groups.iter().map(|group| {
+            let message = groups.iter().map(|group| {
                 let members = list(group.members.iter().map(|member| {
                     let name = names.short(&member.member_id);
                     format!("{name}:{}={}", text(&member.member_metadata), text(&member.member_assignment))
@@ -135,27 +135,27 @@ pub(crate) fn response(names: &mut Names, who: &str, response: &GroupResponse) -
                 let error = group.error.map_or_else(String::new, |error| format!(" {error}"));
                 format!("{} {} {:?} {members}{error}", group.group_id, group.group_state, group.protocol_data)
             });
-            format!("describe {}", list(told))
+            format!("describe {}", list(message))
         }
         GroupResponse::List(response) => {
-            let told = response.groups.iter().map(|group| {
+            let message = response.groups.iter().map(|group| {
                 let (id, state, kind) = (&group.group_id, group.group_state, &group.protocol_type);
                 format!("{id} {state} {kind:?}")
             });
-            format!("list {} {}", result(response.error), list(told))
+            format!("list {} {}", result(response.error), list(message))
         }
         GroupResponse::Delete(groups) => {
-            let told = groups.iter().map(|(group, error)| format!("{group} {}", result(*error)));
-            format!("delete {}", list(told))
+            let message = groups.iter().map(|(group, error)| format!("{group} {}", result(*error)));
+            format!("delete {}", list(message))
         }
         GroupResponse::OffsetDelete(response) => {
-            let told = response.topics.iter().flat_map(|(topic, partitions)| {
+            let message = response.topics.iter().flat_map(|(topic, partitions)| {
                 partitions.iter().map(move |(index, error)| format!("{topic}/{index} {}", result(*error)))
             });
-            format!("offset-delete {} {}", result(response.error), list(told))
+            format!("offset-delete {} {}", result(response.error), list(message))
         }
     };
-    format!("{who} <- {told}")
+    format!("{who} <- {message}")
 }
 
 fn join(names: &mut Names, response: &JoinGroupResponse) -> String {
@@ -164,7 +164,7 @@ fn join(names: &mut Names, response: &JoinGroupResponse) -> String {
         return format!("join {error} member={member:?}");
     }
     let leader = names.short(&response.leader);
-    let mut told = format!(
+    let mut message = format!(
         "join ok member={member} generation={} protocol={} leader={leader}",
         response.generation_id,
         response.protocol_name.as_deref().unwrap_or("-")
@@ -175,12 +175,12 @@ fn join(names: &mut Names, response: &JoinGroupResponse) -> String {
             let name = names.short(&member.member_id);
             format!("{name}{}:{}", instance.unwrap_or_default(), text(&member.metadata))
         });
-        told += &format!(" members={}", list(members));
+        message += &format!(" members={}", list(members));
     }
     if response.skip_assignment {
-        told += " skip-assignment";
+        message += " skip-assignment";
     }
-    told
+    message
 }
 
 fn sync(response: &SyncGroupResponse) -> String {

@@ -65,8 +65,8 @@ fn answer(records: Vec<Extent>) -> PartitionFetched {
 }
 
 fn take(core: &mut Partition, answer: &PartitionFetched) -> Vec<Effect> {
-    let (leader, asked) = core.position().expect("a follower");
-    core.fetched(NOW, leader, &asked, answer);
+    let (leader, request) = core.position().expect("a follower");
+    core.fetched(NOW, leader, &request, answer);
     effects(core)
 }
 
@@ -156,8 +156,8 @@ fn what_is_sound_of_an_answer_is_appended_without_its_high_watermark() {
 #[test]
 fn answer_of_another_broker_changes_nothing() {
     let mut core = follower();
-    let (_, asked) = core.position().expect("a follower");
-    core.fetched(NOW, NodeId(3), &asked, &answer(vec![Extent { epoch: 5, base: 30, end: 31 }]));
+    let (_, request) = core.position().expect("a follower");
+    core.fetched(NOW, NodeId(3), &request, &answer(vec![Extent { epoch: 5, base: 30, end: 31 }]));
     assert_eq!(effects(&mut core), []);
 }
 
@@ -371,8 +371,8 @@ fn high_watermark_does_not_wait_for_who_may_not_join() {
     let mut core = leader();
     fetch_of(&mut core, 1, 1, 30);
     fetch_of(&mut core, 3, 5, 30);
-    let asked = core.proposal().expect("a proposal").clone();
-    core.altered(NOW, &asked, Some(Err(PartitionError::IneligibleReplica)));
+    let request = core.proposal().expect("a proposal").clone();
+    core.altered(NOW, &request, Some(Err(PartitionError::IneligibleReplica)));
     core.produce(NOW, 1, Acks::Leader, 1, NOW).expect("appended");
     let reader = Reader::Replica { id: NodeId(1), broker_epoch: 1 };
     let fetch = PartitionFetch { leader_epoch: 6, offset: 31, last_epoch: 6 };
@@ -390,11 +390,11 @@ fn accepted_proposal_of_another_leader_epoch_awaits_metadata() {
     for (leader_epoch, partition_epoch) in [(7, 4), (6, 2)] {
         let mut core = leader();
         fetch_of(&mut core, 3, 5, 30);
-        let asked = core.proposal().expect("a proposal").clone();
+        let request = core.proposal().expect("a proposal").clone();
         effects(&mut core);
-        core.altered(NOW, &asked, Some(Ok(state(Some(3), leader_epoch, partition_epoch))));
+        core.altered(NOW, &request, Some(Ok(state(Some(3), leader_epoch, partition_epoch))));
         assert_eq!((core.role(), core.leader_epoch()), (Role::Leader, 6));
-        assert_eq!(core.proposal(), Some(&asked));
+        assert_eq!(core.proposal(), Some(&request));
         assert_eq!((effects(&mut core), core.timers().count()), (Vec::new(), 0));
     }
 }
@@ -466,11 +466,11 @@ fn deletion_of_the_partition_tells_all_that_wait() {
     core.wait(2, Reader::Consumer, &PartitionFetch { leader_epoch: -1, offset: 30, last_epoch: -1 });
     effects(&mut core);
     core.unassign();
-    let told = [
+    let reported = [
         Effect::Produced { token: 1, result: Err(PartitionError::NotLeaderOrFollower) },
         Effect::Wake { token: 2 },
     ];
-    assert_eq!(effects(&mut core), told);
+    assert_eq!(effects(&mut core), reported);
 }
 
 #[test]
@@ -603,8 +603,8 @@ fn any_input() -> impl Strategy<Value = Input> {
         3 => (any_reader(), any_fetch()).prop_map(|(reader, fetch)| Input::Fetch(reader, fetch)),
         1 => (any_reader(), any_fetch()).prop_map(|(reader, fetch)| Input::Wait(reader, fetch)),
         3 => (id(), proptest::option::weighted(0.2, any_fetch()), any_answer())
-            .prop_map(|(leader, asked, answer)| Input::Fetched(leader, asked, answer)),
-        2 => (proptest::option::weighted(0.2, any_request()), result).prop_map(|(asked, result)| Input::Altered(asked, result)),
+            .prop_map(|(leader, request, answer)| Input::Fetched(leader, request, answer)),
+        2 => (proptest::option::weighted(0.2, any_request()), result).prop_map(|(request, result)| Input::Altered(request, result)),
         1 => offset().prop_map(Input::Flushed),
         1 => offset().prop_map(Input::Forget),
         1 => any::<u64>().prop_map(Input::Elapse),
@@ -613,7 +613,7 @@ fn any_input() -> impl Strategy<Value = Input> {
     ]
 }
 
-fn feed(core: &mut Partition, input: Input, token: u64, asked: &mut Option<AlterPartition>) {
+fn feed(core: &mut Partition, input: Input, token: u64, requested: &mut Option<AlterPartition>) {
     match input {
         Input::Assign(state) => core.assign(NOW, &state),
         Input::Brokers(brokers) => core.set_brokers(&brokers),
@@ -639,11 +639,11 @@ fn feed(core: &mut Partition, input: Input, token: u64, asked: &mut Option<Alter
             let current = core.position();
             let leader = current.map_or(leader, |(leader, _)| leader);
             let none = PartitionFetch { leader_epoch: -1, offset: 0, last_epoch: -1 };
-            let asked = position.or(current.map(|(_, fetch)| fetch)).unwrap_or(none);
-            core.fetched(NOW, leader, &asked, &answer);
+            let requested = position.or(current.map(|(_, fetch)| fetch)).unwrap_or(none);
+            core.fetched(NOW, leader, &requested, &answer);
         }
         Input::Altered(request, result) => {
-            if let Some(request) = request.or(asked.clone()) {
+            if let Some(request) = request.or(requested.clone()) {
                 core.altered(NOW, &request, result);
             }
         }
@@ -656,7 +656,7 @@ fn feed(core: &mut Partition, input: Input, token: u64, asked: &mut Option<Alter
     // The effects describe every change to the log.
     while let Some(effect) = core.poll() {
         if let Effect::AlterPartition(request) = effect {
-            *asked = Some(request);
+            *requested = Some(request);
         }
     }
 }
@@ -667,9 +667,9 @@ proptest! {
     #[test]
     fn no_input_breaks_a_core(inputs in proptest::collection::vec(any_input(), 1..60)) {
         let mut core = follower();
-        let mut asked = None;
+        let mut request = None;
         for (token, input) in (0..).zip(inputs) {
-            feed(&mut core, input, token, &mut asked);
+            feed(&mut core, input, token, &mut request);
             let log = core.log();
             prop_assert!(log.start() <= core.high_watermark() && core.high_watermark() <= log.end());
             prop_assert!(log.start() <= log.flushed() && log.flushed() <= log.end());

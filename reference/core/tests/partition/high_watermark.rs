@@ -168,8 +168,8 @@ impl ExpectedLeader {
     fn check(&mut self) {
         let proposed = self.proposal.iter().flat_map(|request| request.isr.iter().map(|(id, _)| *id));
         let maximal: BTreeSet<NodeId> = self.state.isr.iter().copied().chain(proposed).collect();
-        let told: BTreeSet<NodeId> = self.core.maximal_isr().into_iter().collect();
-        assert_eq!(told, maximal);
+        let reported: BTreeSet<NodeId> = self.core.maximal_isr().into_iter().collect();
+        assert_eq!(reported, maximal);
         if self.state.isr.len() >= self.min_isr {
             let least = maximal.iter().map(|id| self.ends[id.0 as usize]).min().expect("the leader at least");
             self.high_watermark = self.high_watermark.max(least);

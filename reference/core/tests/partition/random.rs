@@ -213,7 +213,7 @@ impl Run {
                 // A leader that waits for an AlterPartition response notices the broken connection.
                 match world.lab.queue.remove(slot) {
                     Message::Alter { request } => world.decided(request, None),
-                    Message::Altered { request: asked, .. } => world.decided(asked, None),
+                    Message::Altered { request: requested, .. } => world.decided(requested, None),
                     _ => {}
                 }
             }

@@ -223,8 +223,8 @@ impl Session {
 
     /// Sends a duplicate of a leader's last AlterPartition.
     fn repeat_proposal(&mut self, args: &mut Args<'_>) -> Outcome {
-        let asked = self.world.brokers[broker(args)?].request.clone();
-        if let Some(request) = asked {
+        let requested = self.world.brokers[broker(args)?].request.clone();
+        if let Some(request) = requested {
             self.world.lab.send(Message::Alter { request });
         }
         Ok(())

@@ -19,7 +19,7 @@ pub(crate) fn message(message: &Message) -> String {
             format!("{from} -> {to} {}", self::answer(answer, records))
         }
         Message::Alter { request } => alter(request),
-        Message::Altered { request: asked, result } => {
+        Message::Altered { request: requested, result } => {
             let result = match result {
                 None => "nobody knows".to_string(),
                 Some(Err(error)) => format!("{error:?}"),
@@ -30,7 +30,7 @@ pub(crate) fn message(message: &Message) -> String {
                     recovery(state.recovery)
                 ),
             };
-            format!("controller -> {} {result}", asked.leader)
+            format!("controller -> {} {result}", requested.leader)
         }
     }
 }

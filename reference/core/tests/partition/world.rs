@@ -112,7 +112,7 @@ impl Message {
                 (End::Broker(*from), End::Broker(*to))
             }
             Message::Alter { request } => (End::Broker(request.leader), End::Controller),
-            Message::Altered { request: asked, .. } => (End::Controller, End::Broker(asked.leader)),
+            Message::Altered { request: requested, .. } => (End::Controller, End::Broker(requested.leader)),
         }
     }
 }
@@ -255,8 +255,8 @@ impl World {
     }
 
     /// Sends the controller's response. `None` means that the outcome is unknown.
-    pub(crate) fn decided(&mut self, asked: AlterPartition, result: Option<AlterPartitionResult>) {
-        let message = Message::Altered { request: asked, result };
+    pub(crate) fn decided(&mut self, request: AlterPartition, result: Option<AlterPartitionResult>) {
+        let message = Message::Altered { request, result };
         self.lab.story.tell(|| show::message(&message));
         self.lab.send(message);
     }
@@ -361,27 +361,27 @@ impl Cluster for World {
             Message::Fetch { from, to, broker_epoch, fetch } => {
                 self.serve(World::index(to), from, broker_epoch, fetch);
             }
-            Message::Fetched { from, to, broker_epoch, request: asked, answer, records } => {
+            Message::Fetched { from, to, broker_epoch, request: requested, answer, records } => {
                 let index = World::index(to);
                 let broker = &self.brokers[index];
                 if broker.host.core.is_some() && broker.epoch == broker_epoch {
-                    self.act(index, &records, |core, now| core.fetched(now, from, &asked, &answer));
+                    self.act(index, &records, |core, now| core.fetched(now, from, &requested, &answer));
                 }
             }
             Message::Alter { request } => {
                 let result = Some(self.controller.alter(&request));
                 self.decided(request, result);
             }
-            Message::Altered { request: asked, result } => {
-                let index = World::index(asked.leader);
+            Message::Altered { request: requested, result } => {
+                let index = World::index(requested.leader);
                 let broker = &self.brokers[index];
-                if broker.host.core.is_some() && broker.epoch == asked.broker_epoch {
+                if broker.host.core.is_some() && broker.epoch == requested.broker_epoch {
                     let is_open =
-                        broker.host.core.as_ref().is_some_and(|core| core.proposal() == Some(&asked));
+                        broker.host.core.as_ref().is_some_and(|core| core.proposal() == Some(&requested));
                     if is_open && result == Some(Err(PartitionError::InvalidUpdateVersion)) {
-                        self.brokers[index].outdated = Some(asked.clone());
+                        self.brokers[index].outdated = Some(requested.clone());
                     }
-                    self.act(index, &[], |core, now| core.altered(now, &asked, result));
+                    self.act(index, &[], |core, now| core.altered(now, &requested, result));
                 }
             }
         }

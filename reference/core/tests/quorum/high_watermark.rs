@@ -105,14 +105,14 @@ proptest! {
                 expected = expected.max(counted);
             }
             prop_assert_eq!(quorum.high_watermark().unwrap_or(0), expected);
-            let told: Vec<Offset> = std::iter::from_fn(|| quorum.poll())
+            let reported: Vec<Offset> = std::iter::from_fn(|| quorum.poll())
                 .filter_map(|effect| match effect {
                     Effect::Committed { high_watermark } => Some(high_watermark),
                     _ => None,
                 })
                 .collect();
-            prop_assert!(told.last().is_none_or(|&last| last == expected));
-            prop_assert!(told.is_sorted());
+            prop_assert!(reported.last().is_none_or(|&last| last == expected));
+            prop_assert!(reported.is_sorted());
         }
     }
 }

@@ -72,9 +72,9 @@ fn open_epoch_below_log_takes_that_of_log() {
 #[test]
 fn open_without_voters_refused() {
     let config = Config::timeless(key(1), Vec::new());
-    let told = refusal(open(config, ElectionState::default(), LogView::default(), None));
+    let message = refusal(open(config, ElectionState::default(), LogView::default(), None));
     assert_eq!(
-        told,
+        message,
         "found no voters, expected at least one: name the controllers in controller.quorum.voters"
     );
 }
@@ -82,66 +82,66 @@ fn open_without_voters_refused() {
 #[test]
 fn open_too_many_voters_refused() {
     let config = Config::timeless(key(1), (1..=65).map(key).collect());
-    let told = refusal(open(config, ElectionState::default(), LogView::default(), None));
-    assert!(told.starts_with("found 65 voters, expected at most 64"), "{told}");
+    let message = refusal(open(config, ElectionState::default(), LogView::default(), None));
+    assert!(message.starts_with("found 65 voters, expected at most 64"), "{message}");
 }
 
 #[test]
 fn open_voter_named_twice_refused() {
     let again = ReplicaKey { directory: Uuid(9), ..key(2) };
     let config = Config::timeless(key(1), vec![key(1), key(2), again]);
-    let told = refusal(open(config, ElectionState::default(), LogView::default(), None));
-    assert!(told.starts_with("found voter 2 twice"), "{told}");
+    let message = refusal(open(config, ElectionState::default(), LogView::default(), None));
+    assert!(message.starts_with("found voter 2 twice"), "{message}");
 }
 
 #[test]
 fn open_negative_epoch_refused() {
-    let told = refusal(open_saved(ElectionState { epoch: -1, leader: None, voted: None }));
-    assert!(told.starts_with("found epoch -1 in quorum-state, expected 0 or more"), "{told}");
+    let message = refusal(open_saved(ElectionState { epoch: -1, leader: None, voted: None }));
+    assert!(message.starts_with("found epoch -1 in quorum-state, expected 0 or more"), "{message}");
 }
 
 #[test]
 fn open_unknown_leader_refused() {
-    let told = refusal(open_saved(ElectionState { epoch: 1, leader: Some(NodeId(9)), voted: None }));
-    assert!(told.starts_with("found leader 9 in quorum-state, expected one of the voters 1, 2, 3"), "{told}");
+    let message = refusal(open_saved(ElectionState { epoch: 1, leader: Some(NodeId(9)), voted: None }));
+    assert!(message.starts_with("found leader 9 in quorum-state, expected one of the voters 1, 2, 3"), "{message}");
 }
 
 #[test]
 fn open_unknown_candidate_refused() {
-    let told = refusal(open_saved(ElectionState { epoch: 1, leader: None, voted: Some(key(9)) }));
-    assert!(told.starts_with("found a vote for 9 with directory"), "{told}");
+    let message = refusal(open_saved(ElectionState { epoch: 1, leader: None, voted: Some(key(9)) }));
+    assert!(message.starts_with("found a vote for 9 with directory"), "{message}");
 }
 
 #[test]
 fn open_vote_for_voter_with_other_directory_refused() {
     let other = ReplicaKey { directory: Uuid(77), ..key(2) };
-    let told = refusal(open_saved(ElectionState { epoch: 1, leader: None, voted: Some(other) }));
-    assert!(told.starts_with("found a vote for 2 with directory 0000000000000000000000000000004d"), "{told}");
+    let message = refusal(open_saved(ElectionState { epoch: 1, leader: None, voted: Some(other) }));
+    assert!(message.starts_with("found a vote for 2 with directory 0000000000000000000000000000004d"), "{message}");
 }
 
 #[test]
 fn open_own_vote_of_other_directory_refused() {
     let other = ReplicaKey { directory: Uuid(77), ..key(1) };
-    let told = refusal(open_saved(ElectionState { epoch: 1, leader: None, voted: Some(other) }));
-    assert!(told.starts_with("found a vote for this node, 1, with directory"), "{told}");
-    assert!(told.contains("put back that of this directory"), "{told}");
+    let message = refusal(open_saved(ElectionState { epoch: 1, leader: None, voted: Some(other) }));
+    assert!(message.starts_with("found a vote for this node, 1, with directory"), "{message}");
+    assert!(message.contains("put back that of this directory"), "{message}");
 }
 
 #[test]
 fn open_observer_that_led_refused() {
     let saved = ElectionState { epoch: 1, leader: Some(NodeId(7)), voted: None };
-    let told = refusal(open(config(key(7)), saved, LogView::default(), None));
-    assert!(told.starts_with("found in quorum-state that this node, 7, led"), "{told}");
+    let message = refusal(open(config(key(7)), saved, LogView::default(), None));
+    assert!(message.starts_with("found in quorum-state that this node, 7, led"), "{message}");
 }
 
 #[test]
 fn open_log_without_its_beginning_refused() {
     let log = LogView::empty_from(5, 1);
-    let told = refusal(open(config(key(1)), ElectionState::default(), log.clone(), None));
-    assert!(told.starts_with("found a log that starts at offset 5 and no snapshot"), "{told}");
+    let message = refusal(open(config(key(1)), ElectionState::default(), log.clone(), None));
+    assert!(message.starts_with("found a log that starts at offset 5 and no snapshot"), "{message}");
     let short = SnapshotId { end: 4, epoch: 1 };
-    let told = refusal(open(config(key(1)), ElectionState::default(), log, Some(short)));
-    assert!(told.contains("no snapshot that ends after 4"), "{told}");
+    let message = refusal(open(config(key(1)), ElectionState::default(), log, Some(short)));
+    assert!(message.contains("no snapshot that ends after 4"), "{message}");
 }
 
 #[test]

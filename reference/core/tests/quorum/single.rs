@@ -305,9 +305,9 @@ fn fetch_snapshot_other_than_latest_refused() {
         let request =
             Request::FetchSnapshot(FetchSnapshotRequest { replica: key(2), epoch: 1, snapshot, position: 0 });
         quorum.handle(NOW, Input::Request { token: 7, request });
-        let told = effects(&mut quorum);
-        let [Effect::Reply { token: 7, response: Response::FetchSnapshot(part) }] = &told[..] else {
-            panic!("{told:?}")
+        let reported = effects(&mut quorum);
+        let [Effect::Reply { token: 7, response: Response::FetchSnapshot(part) }] = &reported[..] else {
+            panic!("{reported:?}")
         };
         assert_eq!((part.error, part.snapshot), (error, snapshot));
     }
@@ -329,8 +329,8 @@ fn vote_request_for_other_directory_refused() {
     let request =
         VoteRequest { epoch: 5, candidate, voter, last_epoch: NO_EPOCH, last_offset: 0, pre_vote: false };
     quorum.handle(NOW, Input::Request { token: 7, request: Request::Vote(request) });
-    let told = effects(&mut quorum);
-    let [Effect::Reply { response: Response::Vote(vote), .. }] = &told[..] else { panic!("{told:?}") };
+    let reported = effects(&mut quorum);
+    let [Effect::Reply { response: Response::Vote(vote), .. }] = &reported[..] else { panic!("{reported:?}") };
     assert_eq!((vote.error, vote.granted, vote.epoch), (Some(QuorumError::InvalidVoterKey), false, 0));
 }
 

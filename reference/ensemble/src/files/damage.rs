@@ -16,8 +16,8 @@ pub(crate) fn damaged(
     position: impl Into<Option<u64>>,
     found: impl Into<String>,
     expected: impl Into<String>,
-    cure: impl Into<String>,
+    advice: impl Into<String>,
 ) -> LogError {
-    let (position, found, expected, cure) = (position.into(), found.into(), expected.into(), cure.into());
-    Damage { file: file.to_owned(), position, found, expected, cure }.into()
+    let (position, found, expected, advice) = (position.into(), found.into(), expected.into(), advice.into());
+    Damage { file: file.to_owned(), position, found, expected, cure: advice }.into()
 }

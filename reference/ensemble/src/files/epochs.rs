@@ -55,8 +55,8 @@ fn read<D: Disk, N: std::str::FromStr>(disk: &D, path: &str) -> Result<Option<N>
         highwater_text::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
     let number = text.trim_start().lines().next().and_then(|line| line.trim().parse().ok());
     number.map(Some).ok_or_else(|| {
-        let cure =
+        let advice =
             "Write the id that the other servers use for this one, or start it with an empty directory.";
-        damaged(path, None, format!("{text:?}"), "a number", cure)
+        damaged(path, None, format!("{text:?}"), "a number", advice)
     })
 }

@@ -72,10 +72,10 @@ pub(crate) fn check_snapshots<D: Disk>(disk: &D, latest: Option<Zxid>) -> Result
     for name in disk.list(DIRECTORY).map_err(io(DIRECTORY, "list it"))? {
         let stem = name.strip_suffix(".gz").or_else(|| name.strip_suffix(".snappy"));
         if stem.and_then(|stem| zxid_in(stem, SNAPSHOT)) > latest {
-            let cure = "Let ZooKeeper write one without zookeeper.snapshot.compression.method, or start this \
+            let advice = "Let ZooKeeper write one without zookeeper.snapshot.compression.method, or start this \
                 server with an empty directory, so that it copies everything from the others.";
             let (found, expected) = ("a compressed snapshot", "the latest one uncompressed");
-            return Err(damaged(&format!("{DIRECTORY}/{name}"), None, found, expected, cure));
+            return Err(damaged(&format!("{DIRECTORY}/{name}"), None, found, expected, advice));
         }
     }
     if latest.is_some() {
@@ -93,8 +93,8 @@ pub(crate) fn check_snapshots<D: Disk>(disk: &D, latest: Option<Zxid>) -> Result
 pub(crate) fn check_reach<D: Disk>(disk: &D, last: Zxid) -> Result<(), LogError> {
     let Some(lost) = list(disk, SNAPSHOT)?.pop().filter(|zxid| *zxid > last) else { return Ok(()) };
     let expected = format!("a complete snapshot, or a log that goes on from {last} to {lost}");
-    let cure = format!("{RESTORE_SNAPSHOT} To go on without those transactions, move the file away.");
-    Err(damaged(&path(SNAPSHOT, lost), None, "no end marker", expected, cure))
+    let advice = format!("{RESTORE_SNAPSHOT} To go on without those transactions, move the file away.");
+    Err(damaged(&path(SNAPSHOT, lost), None, "no end marker", expected, advice))
 }
 
 /// The path of a file named after a transaction.

@@ -88,10 +88,10 @@ pub(super) fn look_through<D: Disk>(
 pub(super) fn check_last_file(flushed: Option<Extent>, last: Option<Zxid>) -> Result<(), LogError> {
     let Some(missing) = flushed.filter(|flushed| last < Some(flushed.first)) else { return Ok(()) };
     let expected = format!("a file of which {} bytes were flushed", missing.end);
-    let cure = format!(
+    let advice = format!(
         "Check dataLogDir. If it is right: {ADVICE} If you removed the log on purpose, also remove version-2/flushed."
     );
-    Err(damaged(&path(LOG, missing.first), None, "no such file", expected, cure))
+    Err(damaged(&path(LOG, missing.first), None, "no such file", expected, advice))
 }
 
 impl<D: Disk> Reader<'_, D> {
@@ -151,14 +151,14 @@ impl<D: Disk> Reader<'_, D> {
                 Found::Transaction(zxid, _) => {
                     part.note(zxid, position);
                     self.take(zxid).map_err(|Gap { last, .. }| {
-                        let cure = "If a log file is missing, restore it; otherwise start this server with \
+                        let advice = "If a log file is missing, restore it; otherwise start this server with \
                             an empty directory, so that it copies everything from the others.";
                         damaged(
                             &name,
                             position,
                             format!("transaction {zxid}"),
                             format!("what follows {last}"),
-                            cure,
+                            advice,
                         )
                     })?;
                 }

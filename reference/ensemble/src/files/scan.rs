@@ -73,8 +73,8 @@ impl<'a, F: File> Scan<'a, F> {
             }
             if begin[..8] != HEADER[..8] {
                 let found = format!("{:02x?}", &begin[..8]);
-                let cure = "Move the file away if it is not a transaction log.";
-                return Err(damaged(path, 0, found, "ZKLG and version 2", cure));
+                let advice = "Move the file away if it is not a transaction log.";
+                return Err(damaged(path, 0, found, "ZKLG and version 2", advice));
             }
         }
         scan.position = from.max(header);

@@ -172,7 +172,7 @@ pub(crate) fn read<D: Disk>(
     mut take: impl FnMut(&[u8]) -> Result<ChunkProgress, String>,
 ) -> Result<(), LogError> {
     let name = path(SNAPSHOT, zxid);
-    let cure = "Remove the file if the log reaches back to the previous snapshot; otherwise start this \
+    let advice = "Remove the file if the log reaches back to the previous snapshot; otherwise start this \
         server with an empty directory, so that it copies everything from the others.";
     let file = disk.open(&name).map_err(io(&name, "open it"))?;
     let mut checksum = Adler32::new();
@@ -187,14 +187,14 @@ pub(crate) fn read<D: Disk>(
         if position == 0 {
             if !buffer.starts_with(&HEADER[..8]) {
                 let found = format!("{:02x?}", &buffer[..buffer.len().min(8)]);
-                return Err(damaged(&name, 0, found, "ZKSN and version 2, not compressed", cure));
+                return Err(damaged(&name, 0, found, "ZKSN and version 2, not compressed", advice));
             }
             begin = HEADER.len().min(buffer.len());
             checksum.write(&buffer[..begin]);
         }
         let at = position - kept as u64 + begin as u64;
         position += read as u64;
-        let taken = take(&buffer[begin..]).map_err(|found| damaged(&name, at, found, "nodes", cure))?;
+        let taken = take(&buffer[begin..]).map_err(|found| damaged(&name, at, found, "nodes", advice))?;
         let (ChunkProgress::More(left) | ChunkProgress::Done(left)) = taken;
         let end = buffer.len() - left;
         checksum.write(&buffer[begin..end]);
@@ -205,12 +205,12 @@ pub(crate) fn read<D: Disk>(
             let expected = u64::from(checksum.finish());
             if seal[..8] != expected.to_be_bytes() || seal[8..] != END {
                 let found = format!("a checksum of {:02x?}", &seal[..8]);
-                return Err(damaged(&name, at, found, format!("{expected:08x}"), cure));
+                return Err(damaged(&name, at, found, format!("{expected:08x}"), advice));
             }
             return Ok(());
         }
         if read == 0 {
-            return Err(damaged(&name, position, "its end", "more nodes", cure));
+            return Err(damaged(&name, position, "its end", "more nodes", advice));
         }
         buffer.drain(..end);
     }

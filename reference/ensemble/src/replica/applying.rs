@@ -27,18 +27,18 @@ impl<D: Disk> Replica<D> {
             let read = self.log.read(from, to, READ_BYTES)?;
             if read.is_empty() {
                 let expected = format!("the committed transactions up to {to}");
-                let cure = "Start this server with an empty directory, so that it copies everything from the others.";
-                return Err(damaged("the log", None, format!("no transaction after {from}"), expected, cure));
+                let advice = "Start this server with an empty directory, so that it copies everything from the others.";
+                return Err(damaged("the log", None, format!("no transaction after {from}"), expected, advice));
             }
             for (zxid, bytes) in read {
                 let transaction = Transaction::read(&bytes).map_err(|error| {
-                    let cure = "A later version wrote it; run that version.";
+                    let advice = "A later version wrote it; run that version.";
                     damaged(
                         "the log",
                         None,
                         format!("transaction {zxid}: {error}"),
                         "a transaction that this version can read",
-                        cure,
+                        advice,
                     )
                 })?;
                 self.apply(transaction);

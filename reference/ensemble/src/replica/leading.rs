@@ -100,8 +100,8 @@ impl<D: Disk> Replica<D> {
     ) {
         let time_ms = self.time_ms();
         let Role::Leading(leading) = &mut self.role else { return };
-        let asked = IncomingRequest { session, cxid, via, identities, request };
-        let transaction = leading.proposer.prepare(&self.database, asked, leading.next, time_ms, self.now);
+        let requested = IncomingRequest { session, cxid, via, identities, request };
+        let transaction = leading.proposer.prepare(&self.database, requested, leading.next, time_ms, self.now);
         leading.push(transaction);
     }
 
@@ -195,7 +195,7 @@ impl<D: Disk> Replica<D> {
     /// Completes a sync.
     pub(super) fn synced(&mut self, token: Token) {
         let Role::Leading(leading) = &mut self.role else { return };
-        match pop_front_if(&mut leading.syncs, |(asked, _)| *asked == token) {
+        match pop_front_if(&mut leading.syncs, |(requested, _)| *requested == token) {
             Some((_, Requester::Client(client))) => self.client_synced(client),
             Some((_, Requester::Learner(link))) => self.write_link(link, packet::SYNC, &[], &[]),
             None => {}

@@ -88,7 +88,7 @@ impl Client {
         };
         let read = |path: String| ReadRequest { path, watch: false };
         let other = path(rng.below(clients as u64) as usize);
-        let (request, asked) = match rng.below(16) {
+        let (request, requested) = match rng.below(16) {
             0 => (create(own, CreateMode::Persistent), None),
             1..=5 => {
                 self.sent += 1;
@@ -120,7 +120,7 @@ impl Client {
             self.next_xid += 1;
             self.next_xid
         };
-        self.under_way.push_back((number, asked.unwrap_or(PendingRequest::Other)));
+        self.under_way.push_back((number, requested.unwrap_or(PendingRequest::Other)));
         let mut frame = encode(&RequestHeader { xid: number, op: request.op().number() });
         request.write(&mut frame);
         Some(frame)
@@ -162,7 +162,7 @@ impl Client {
         if header.xid == xid::NOTIFICATION {
             return Ok(());
         }
-        let Some((number, asked)) = self.under_way.pop_front() else {
+        let Some((number, request)) = self.under_way.pop_front() else {
             return Err(format!("a response to {}, but it has asked nothing", header.xid));
         };
         if number != header.xid {
@@ -179,8 +179,8 @@ impl Client {
         if !matches!(error, None | Some(NoNode | NodeExists | BadVersion | SessionExpired | SessionMoved)) {
             return Err(format!("its request {number} is refused: {error:?}"));
         }
-        self.answers += u64::from(matches!(asked, PendingRequest::Write(_)) && error.is_none());
-        match (asked, error) {
+        self.answers += u64::from(matches!(request, PendingRequest::Write(_)) && error.is_none());
+        match (request, error) {
             (PendingRequest::Write(written), None) => {
                 self.acknowledged = written;
                 checks.acknowledge(header.zxid.into());

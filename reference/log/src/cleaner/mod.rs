@@ -254,8 +254,8 @@ impl Pass {
 
     fn damage(&self, found: &dyn std::fmt::Display) -> LogError {
         let found = format!("{found} in the batch at or after offset {}", self.next);
-        let cure = "Restore the segment, or remove this replica's directory so that it is copied from the leader again.";
-        Damage::new(&self.directory, found, "a valid batch", cure).into()
+        let advice = "Restore the segment, or remove this replica's directory so that it is copied from the leader again.";
+        Damage::new(&self.directory, found, "a valid batch", advice).into()
     }
 }
 

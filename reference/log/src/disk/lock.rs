@@ -27,8 +27,8 @@ impl Lock {
     /// Fails with [`io::ErrorKind::WouldBlock`] if the directory is in use.
     pub(super) fn take(directory: &Path) -> io::Result<Self> {
         let in_use = || {
-            let told = format!("{} is in use by another process", directory.display());
-            io::Error::new(io::ErrorKind::WouldBlock, told)
+            let message = format!("{} is in use by another process", directory.display());
+            io::Error::new(io::ErrorKind::WouldBlock, message)
         };
         let key = |found: fs::Metadata| (found.dev(), found.ino());
         let path = directory.join(NAME);

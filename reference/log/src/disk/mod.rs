@@ -198,8 +198,8 @@ pub fn read_whole<D: Disk>(disk: &D, path: &str, size_max: u64) -> io::Result<Op
     };
     let size = file.size()?;
     if size > size_max {
-        let told = format!("{size} bytes, expected at most {size_max}");
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, told));
+        let message = format!("{size} bytes, expected at most {size_max}");
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
     }
     let mut bytes = vec![0; usize::try_from(size).map_err(io::Error::other)?];
     let read = file.read_at(0, &mut bytes)?;

@@ -60,8 +60,8 @@ pub fn encode(directories: &LogDirectories) -> Vec<u8> {
 /// Loads the file. The result is empty for a node with one directory.
 pub fn load<D: Disk>(disk: &D) -> Result<LogDirectories, LogError> {
     let expected = "version 1, then lines `member ID PATH` or `adopted ID`";
-    let cure = "Correct it; or check that log.dirs lists every directory of this node, and remove it.";
-    Ok(super::load(disk, NAME, decode, expected, cure)?.unwrap_or_default())
+    let advice = "Correct it; or check that log.dirs lists every directory of this node, and remove it.";
+    Ok(super::load(disk, NAME, decode, expected, advice)?.unwrap_or_default())
 }
 
 /// Replaces the file.

@@ -39,17 +39,17 @@ use crate::{Damage, LogError};
 /// The maximum size of these files, except for checkpoints.
 const SIZE_MAX: u64 = 1 << 20;
 
-/// Reads and decodes a file, if it exists. An invalid one is reported with what was `expected`, and the `cure`.
+/// Reads and decodes a file, if it exists. An invalid one is reported with what was `expected`, and the `advice`.
 fn load<D: Disk, T>(
     disk: &D,
     path: &str,
     decode: fn(&[u8]) -> Result<T, String>,
     expected: &str,
-    cure: &str,
+    advice: &str,
 ) -> Result<Option<T>, LogError> {
     let bytes = read_whole(disk, path, SIZE_MAX).map_err(LogError::io(path, "read it"))?;
     let decoded = bytes.map(|bytes| decode(&bytes)).transpose();
-    Ok(decoded.map_err(|found| Damage::new(path, found, expected, cure))?)
+    Ok(decoded.map_err(|found| Damage::new(path, found, expected, advice))?)
 }
 
 /// Parses a file that holds one offset.

@@ -82,11 +82,11 @@ pub(super) fn write<D: Disk>(disk: &D, name: &str, bytes: &[u8]) -> Result<(), L
 
 pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<OffsetMap, LogError> {
     decode(bytes).map_err(|found| {
-        let cure = match name {
+        let advice = match name {
             CLEANER_OFFSETS => "Remove it: compaction then begins at the start of each log.",
             _ => "Remove it: recovery then scans each log from its last segment, and high watermarks are recomputed.",
         };
-        Damage::new(name, found, checkpoint::EXPECTED, cure).into()
+        Damage::new(name, found, checkpoint::EXPECTED, advice).into()
     })
 }
 

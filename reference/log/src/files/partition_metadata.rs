@@ -55,9 +55,9 @@ pub fn load<D: Disk>(disk: &D, directory: &str) -> Result<Option<Uuid>, LogError
     let bytes = read_whole(disk, &path, SIZE_MAX).map_err(LogError::io(&path, "read it"))?;
     let Some(bytes) = bytes.filter(|bytes| !is_torn(bytes)) else { return Ok(None) };
     let decoded = decode(&bytes).map_err(|found| {
-        let cure =
+        let advice =
             "Restore the file, or remove the directory so that the replica is copied from the leader again.";
-        Damage::new(&path, found, "version: 0 and the topic_id", cure)
+        Damage::new(&path, found, "version: 0 and the topic_id", advice)
     })?;
     Ok(Some(decoded))
 }

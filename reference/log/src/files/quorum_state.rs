@@ -82,9 +82,9 @@ pub fn encode_version_0(state: &ElectionState, voters: &[NodeId]) -> Vec<u8> {
 
 /// Loads the file. Returns `None` if it does not exist, which only happens before the first election.
 pub fn load<D: Disk>(disk: &D, directory: &str) -> Result<Option<ElectionState>, LogError> {
-    let cure = "Restore the file. Without it this voter has forgotten its vote and must not take part. As a last resort, \
+    let advice = "Restore the file. Without it this voter has forgotten its vote and must not take part. As a last resort, \
         remove the whole directory and let the node rejoin as a new voter.";
-    super::load(disk, &join(directory, NAME), decode, EXPECTED, cure)
+    super::load(disk, &join(directory, NAME), decode, EXPECTED, advice)
 }
 
 /// Saves the file durably and atomically. A file in version 0 stays in it, since Kafka before 3.8 reads no other. It gets the

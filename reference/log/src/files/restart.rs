@@ -25,6 +25,6 @@ pub(crate) fn done<D: Disk>(disk: &D, directory: &str) -> Result<(), LogError> {
 
 /// Returns the offset of an unfinished restart, if there is one.
 pub(crate) fn unfinished<D: Disk>(disk: &D, directory: &str) -> Result<Option<Offset>, LogError> {
-    let cure = "Remove the log's directory so that the replica is copied from the leader again.";
-    super::load(disk, &join(directory, NAME), super::decode_offset, "an offset", cure)
+    let advice = "Remove the log's directory so that the replica is copied from the leader again.";
+    super::load(disk, &join(directory, NAME), super::decode_offset, "an offset", advice)
 }

@@ -19,8 +19,8 @@ pub(crate) fn save<D: Disk>(disk: &D, directory: &str, start: Offset) -> Result<
 }
 
 pub(crate) fn load<D: Disk>(disk: &D, directory: &str) -> Result<Option<Offset>, LogError> {
-    let cure = "Remove it: the log then starts with its first segment.";
-    super::load(disk, &join(directory, NAME), super::decode_offset, "an offset", cure)
+    let advice = "Remove it: the log then starts with its first segment.";
+    super::load(disk, &join(directory, NAME), super::decode_offset, "an offset", advice)
 }
 
 pub(crate) fn remove<D: Disk>(disk: &D, directory: &str) -> Result<(), LogError> {

@@ -95,6 +95,6 @@ fn check(disk: &RealDisk, found: &MetaProperties, identity: &MetaProperties) -> 
             "found {METADATA} here. Set metadata.log.dir to this directory, or list it first in log.dirs."
         ));
     }
-    let cure = "Add the line directory.id= with an id from `highwater storage random-uuid`.";
-    found.directory_id.ok_or_else(|| format!("meta.properties has no directory.id. {cure}"))
+    let advice = "Add the line directory.id= with an id from `highwater storage random-uuid`.";
+    found.directory_id.ok_or_else(|| format!("meta.properties has no directory.id. {advice}"))
 }

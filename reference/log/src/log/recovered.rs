@@ -55,8 +55,8 @@ pub(super) fn view<D: Disk>(
         .and_then(|cache| LogView::recovered(start, end, base_epoch, cache))
         .ok_or_else(|| {
             let found = format!("leader epochs {epochs:?} in a log from {start} to {end} after epoch {base_epoch}");
-            let cure = "Remove leader-epoch-checkpoint: it is rebuilt from the batches. If a snapshot ends where the log starts, \
+            let advice = "Remove leader-epoch-checkpoint: it is rebuilt from the batches. If a snapshot ends where the log starts, \
                 one of the two belongs to another log.";
-            Damage::new(directory, found, "epochs that match the log", cure).into()
+            Damage::new(directory, found, "epochs that match the log", advice).into()
         })
 }

@@ -251,9 +251,9 @@ impl<D: Disk> SegmentScanner<'_, D> {
         let file_size = file.size().map_err(LogError::io(&path, "read its size"))?;
         let log = SegmentFile::new(base, path, file);
         if file_size > SIZE_MAX {
-            let cure = "No broker writes a segment this large. Remove it.";
+            let advice = "No broker writes a segment this large. Remove it.";
             let found = format!("{file_size} bytes");
-            return Err(Damage::new(&log.path, found, "at most 2^31 - 1 bytes", cure).into());
+            return Err(Damage::new(&log.path, found, "at most 2^31 - 1 bytes", advice).into());
         }
         let indexes = (
             Index::open(self.disk, self.path(base, OFFSET_INDEX))?,
@@ -358,9 +358,9 @@ impl<D: Disk> SegmentScanner<'_, D> {
                 Err(error) => return Err(log.fault(error, position)),
             };
             if is_of_old_kafka(log, error, position, bounds.file_size)? {
-                let cure = "These records are intact, but only Kafka can read them. Copy them to a new topic with Kafka first.";
+                let advice = "These records are intact, but only Kafka can read them. Copy them to a new topic with Kafka first.";
                 let expected = "record batch format 2 with a leader epoch";
-                return Err(Damage::new(&log.path, error.to_string(), expected, cure).at(position).into());
+                return Err(Damage::new(&log.path, error.to_string(), expected, advice).at(position).into());
             }
             let is_tail = bounds.next_base.is_none();
             if self.recorded.clean || !is_tail || contents.end < self.recorded.recovery_point {
@@ -424,13 +424,13 @@ impl<D: Disk> SegmentScanner<'_, D> {
         let (base, found) = (header.base_offset, header.leader_epoch);
         match saved.epoch_at(base) {
             Some(expected) if expected != found && base < self.recorded.recovery_point => {
-                let cure = format!(
+                let advice = format!(
                     "One of the two is damaged. If it is {}, remove that file: it is rebuilt from the batches.",
                     self.path_of(epochs::NAME)
                 );
                 let (found, expected) =
                     (format!("leader epoch {found}"), format!("{expected}, according to the checkpoint"));
-                Err(Damage::new(&log.path, found, expected, cure).at(position).into())
+                Err(Damage::new(&log.path, found, expected, advice).at(position).into())
             }
             _ => Ok(()),
         }

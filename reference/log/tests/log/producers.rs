@@ -151,8 +151,8 @@ on_both_disks! {
         disk.open(&path).and_then(|file| file.write_at(8, &[9])).expect("damaged");
         let pair = Pair::open(disk, false).expect("opened");
         assert_eq!(pair.damages.len(), 1);
-        let told = pair.damages[0].to_string();
-        assert!(told.starts_with(&path) && told.contains("the checksum"), "{told}");
+        let message = pair.damages[0].to_string();
+        assert!(message.starts_with(&path) && message.contains("the checksum"), "{message}");
         assert_eq!(snapshots(disk), taken[..1]);
         pair.check();
         // Without any snapshot the log itself is read, even after a clean shutdown.

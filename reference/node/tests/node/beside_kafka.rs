@@ -154,9 +154,9 @@ fn fetch(
 fn session_ends_if_its_follower_still_counts_on_a_partition_that_was_unknown() {
     let mut cluster = cluster();
     let unknown = TopicPartition { topic: Uuid(1234), partition: 0 };
-    let begun = fetch(&mut cluster, FetchSession::NEW, &[unknown]).expect("a session");
-    assert_eq!(begun.answers[0].1.error, Some(PartitionError::UnknownTopicId));
-    let session = FetchSession::first_incremental(begun.session);
+    let started = fetch(&mut cluster, FetchSession::NEW, &[unknown]).expect("a session");
+    assert_eq!(started.answers[0].1.error, Some(PartitionError::UnknownTopicId));
+    let session = FetchSession::first_incremental(started.session);
     assert_eq!(fetch(&mut cluster, session, &[unknown]).map(|fetched| fetched.answers.len()), Ok(1));
     assert_eq!(fetch(&mut cluster, session.next(), &[]), Err(FetchSessionError::InvalidEpoch));
 }

@@ -105,9 +105,9 @@ fn lagging_follower_copies_the_compacted_log_and_then_knows_its_producers() {
     cluster.run_for(SECOND);
     assert_eq!(offsets(&mut cluster, 2, partition), [4, 5, 6]);
     assert_eq!(send(&mut cluster, partition, idempotent), Ok(2), "a duplicate");
-    let asked =
+    let request =
         [OffsetAt::Earliest, OffsetAt::Timestamp(1), OffsetAt::Timestamp(500), OffsetAt::MaxTimestamp];
-    let found = asked.map(|at| listed(cluster.ask(2, offset_request(partition, at))).expect("a response"));
+    let found = request.map(|at| listed(cluster.ask(2, offset_request(partition, at))).expect("a response"));
     assert_eq!(found.map(|found| found.map(|found| found.offset)), [Some(0), Some(4), None, Some(5)]);
 }
 

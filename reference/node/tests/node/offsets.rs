@@ -191,14 +191,14 @@ fn deletion_is_answered_once_all_replicas_start_there() {
     let (mut cluster, partition) =
         with_records(5, |config| config.replica_fetch_wait_max = Duration::from_secs(20));
     cluster.run_for(Duration::from_secs(1));
-    let asked = cluster.lab.now;
+    let sent_at = cluster.lab.now;
     let answer = deleted(cluster.ask(1, delete_request(partition, Some(3), 30_000)));
     assert_eq!(answer, Ok(3));
     for id in 1..=3 {
         assert_eq!(start(&cluster, id, partition), 3, "node {id}");
     }
     // Followers are told at once, although their fetches could wait longer.
-    assert!(cluster.lab.now.since(asked) < Duration::from_millis(100), "{:?}", cluster.lab.now.since(asked));
+    assert!(cluster.lab.now.since(sent_at) < Duration::from_millis(100), "{:?}", cluster.lab.now.since(sent_at));
     let earliest = listed(cluster.ask(1, offset_request(partition, OffsetAt::Earliest)));
     assert_eq!(earliest, Ok(Some(ListedOffset { timestamp: -1, offset: 3, leader_epoch: 0 })));
 }

@@ -54,14 +54,14 @@ fn produce_of_bytes_that_are_no_batch_is_refused() {
 #[test]
 fn consumer_that_waits_is_answered_when_a_record_is_committed() {
     let (mut cluster, partition) = orders(&[1, 2, 3]);
-    let asked = cluster.lab.now;
+    let sent_at = cluster.lab.now;
     let waiting = cluster.send(1, fetch_request(partition, 0, 20_000));
     cluster.run_for(Duration::from_secs(2));
     assert!(cluster.answer(waiting).is_none(), "a response before there was anything to say");
     cluster.commit(1, partition, "a");
     cluster.run_for(Duration::from_millis(10));
     let Some(answer) = cluster.answer(waiting) else {
-        panic!("no response {:?} after the fetch", cluster.lab.now.since(asked));
+        panic!("no response {:?} after the fetch", cluster.lab.now.since(sent_at));
     };
     let (fetched, bytes) = fetched(answer);
     assert_eq!((fetched.error, fetched.high_watermark), (None, 1));
@@ -71,10 +71,10 @@ fn consumer_that_waits_is_answered_when_a_record_is_committed() {
 #[test]
 fn consumer_that_waits_in_vain_is_answered_at_its_deadline() {
     let (mut cluster, partition) = orders(&[1, 2, 3]);
-    let asked = cluster.lab.now;
+    let sent_at = cluster.lab.now;
     let (fetched, bytes) = cluster.fetch(1, partition, 0, 700);
     assert_eq!((fetched.error, bytes.len()), (None, 0));
-    assert_eq!(cluster.lab.now.since(asked), Duration::from_millis(700));
+    assert_eq!(cluster.lab.now.since(sent_at), Duration::from_millis(700));
 }
 
 #[test]

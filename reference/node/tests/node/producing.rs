@@ -37,13 +37,13 @@ fn partitions_of_one_request_are_answered_together_each_with_its_own() {
     let mut cluster = settled();
     let here = cluster.create_topic_with(1, "orders", &[&[1, 2, 3], &[1, 3, 2], &[2, 1, 3]], &[]);
     produce(&mut cluster, 1, Acks::All, vec![(here[1], records(&["a", "b"]))]);
-    let asked = vec![
+    let requested = vec![
         (here[2], records(&["elsewhere"])),
         (here[1], records(&["c"])),
         (here[0], records(&["d", "e"])),
         (here[1], records(&["twice"])),
     ];
-    let answers = produce(&mut cluster, 1, Acks::All, asked);
+    let answers = produce(&mut cluster, 1, Acks::All, requested);
     let ids: Vec<_> = answers.iter().map(|(id, _)| *id).collect();
     assert_eq!(ids, [here[2], here[1], here[0], here[1]]);
     let bases: Vec<_> = answers
@@ -61,8 +61,8 @@ fn request_of_all_is_answered_when_its_slowest_partition_is_committed() {
     let partitions = [cluster.create_topic(1, "orders", &[1, 2, 3]), cluster.create_topic(1, "alone", &[1])];
     // The produced records are never replicated.
     cluster.tamper = Some(Box::new(|_, to, _| to == NodeId(1)));
-    let asked = partitions.iter().map(|id| (*id, records(&["a"]))).collect();
-    let request = Produce { acks: Acks::All, timeout_ms: 60_000, partitions: asked };
+    let requested = partitions.iter().map(|id| (*id, records(&["a"]))).collect();
+    let request = Produce { acks: Acks::All, timeout_ms: 60_000, partitions: requested };
     let token = cluster.send(1, ClientRequest::Produce(request));
     cluster.run_for(Duration::from_millis(100));
     assert!(cluster.answer(token).is_none(), "a response before all were committed");

@@ -107,10 +107,10 @@ fn fetch_that_nobody_answers_is_given_up_and_sent_again() {
     let (mut cluster, partition) =
         orders_with(&[1, 2, 3], |config| config.replica_socket_timeout = Duration::from_secs(1));
     cluster.lose_one(|to, response| matches!(response, PeerResponse::Fetch(_)) && to == NodeId(2));
-    let asked = cluster.lab.now;
+    let sent_at = cluster.lab.now;
     assert_eq!(cluster.produce(1, partition, Acks::All, "a"), Ok(0));
     // One second until the fetch times out, and another until the retry.
-    let took = cluster.lab.now.since(asked);
+    let took = cluster.lab.now.since(sent_at);
     assert!((Duration::from_secs(1)..Duration::from_secs(3)).contains(&took), "{took:?}");
 }
 

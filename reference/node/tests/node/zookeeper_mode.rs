@@ -48,8 +48,8 @@ fn answer(node: &mut Node<SimulatedDisk>) -> Vec<Output> {
             ControllerRequest::RegisterBroker(_) => ControllerResponse::RegisterBroker(Ok(BROKER_EPOCH)),
             ControllerRequest::Heartbeat(heartbeat) => {
                 let fenced = heartbeat.want_fence;
-                let standing = BrokerStatus { caught_up: true, fenced, should_shut_down: false };
-                ControllerResponse::Heartbeat(Ok(standing))
+                let status = BrokerStatus { caught_up: true, fenced, should_shut_down: false };
+                ControllerResponse::Heartbeat(Ok(status))
             }
             other => panic!("{other:?}"),
         };
@@ -80,8 +80,8 @@ fn metadata_update(leader_epoch: i32) -> MetadataUpdate {
     }
 }
 
-fn tell(node: &mut Node<SimulatedDisk>, told: MetadataUpdate) {
-    node.handle(Instant(2), Input::Told(Box::new(told)));
+fn tell(node: &mut Node<SimulatedDisk>, update: MetadataUpdate) {
+    node.handle(Instant(2), Input::Told(Box::new(update)));
     answer(node);
 }
 

@@ -96,20 +96,20 @@ pub fn elsewhere(name: &str) -> Untranslatable {
 // ---- Vote ----
 
 /// Builds the wire request.
-pub fn vote(asked: &VoteRequest, sender_info: &SenderInfo) -> vote::VoteRequest {
+pub fn vote(request: &VoteRequest, sender_info: &SenderInfo) -> vote::VoteRequest {
     let partition = vote::request::PartitionData {
         partition_index: 0,
-        replica_epoch: asked.epoch,
-        replica_id: asked.candidate.id.0,
-        replica_directory_id: asked.candidate.directory,
-        voter_directory_id: asked.voter.directory,
-        last_offset_epoch: last_epoch(asked.last_epoch),
-        last_offset: asked.last_offset,
-        pre_vote: asked.pre_vote,
+        replica_epoch: request.epoch,
+        replica_id: request.candidate.id.0,
+        replica_directory_id: request.candidate.directory,
+        voter_directory_id: request.voter.directory,
+        last_offset_epoch: last_epoch(request.last_epoch),
+        last_offset: request.last_offset,
+        pre_vote: request.pre_vote,
     };
     vote::VoteRequest {
         cluster_id: Some(sender_info.cluster.clone()),
-        voter_id: asked.voter.id.0,
+        voter_id: request.voter.id.0,
         topics: vec![vote::request::TopicData { topic_name: METADATA_TOPIC, partitions: vec![partition] }],
     }
 }
@@ -186,19 +186,19 @@ macro_rules! epoch_answers {
 
 /// Builds the wire request.
 pub fn begin(
-    asked: &BeginQuorumEpochRequest,
+    request: &BeginQuorumEpochRequest,
     sender_info: &SenderInfo,
 ) -> begin_quorum_epoch::BeginQuorumEpochRequest {
     use begin_quorum_epoch::request::{BeginQuorumEpochRequest, PartitionData, TopicData};
     let partition = PartitionData {
         partition_index: 0,
-        voter_directory_id: asked.voter.directory,
-        leader_id: asked.leader.0,
-        leader_epoch: asked.epoch,
+        voter_directory_id: request.voter.directory,
+        leader_id: request.leader.0,
+        leader_epoch: request.epoch,
     };
     BeginQuorumEpochRequest {
         cluster_id: Some(sender_info.cluster.clone()),
-        voter_id: asked.voter.id.0,
+        voter_id: request.voter.id.0,
         topics: vec![TopicData { topic_name: METADATA_TOPIC, partitions: vec![partition] }],
         leader_endpoints: Vec::new(),
     }
@@ -226,15 +226,15 @@ epoch_answers!(
 // ---- EndQuorumEpoch ----
 
 /// Builds the wire request.
-pub fn end(asked: &EndQuorumEpochRequest, sender_info: &SenderInfo) -> end_quorum_epoch::EndQuorumEpochRequest {
+pub fn end(request: &EndQuorumEpochRequest, sender_info: &SenderInfo) -> end_quorum_epoch::EndQuorumEpochRequest {
     use end_quorum_epoch::request::{EndQuorumEpochRequest, PartitionData, ReplicaInfo, TopicData};
     // The order of successors is only a hint, so the node id is enough.
     let candidate = |id: &NodeId| ReplicaInfo { candidate_id: id.0, candidate_directory_id: Uuid::ZERO };
     let partition = PartitionData {
         partition_index: 0,
-        leader_id: asked.leader.0,
-        leader_epoch: asked.epoch,
-        preferred_candidates: asked.successors.iter().map(candidate).collect(),
+        leader_id: request.leader.0,
+        leader_epoch: request.epoch,
+        preferred_candidates: request.successors.iter().map(candidate).collect(),
         ..Default::default()
     };
     EndQuorumEpochRequest {

@@ -59,19 +59,19 @@ pub fn diverged(end: &EpochEndOffset) -> Option<EpochEnd> {
 // ---- metadata log ----
 
 /// Builds the wire request.
-pub fn quorum(asked: &FetchRequest, sender_info: &SenderInfo) -> fetch::FetchRequest {
+pub fn quorum(request: &FetchRequest, sender_info: &SenderInfo) -> fetch::FetchRequest {
     let partition = FetchPartition {
         partition: 0,
-        current_leader_epoch: asked.epoch,
-        fetch_offset: asked.offset,
-        last_fetched_epoch: last_epoch(asked.last_epoch),
+        current_leader_epoch: request.epoch,
+        fetch_offset: request.offset,
+        last_fetched_epoch: last_epoch(request.last_epoch),
         log_start_offset: 0,
         partition_max_bytes: i32::MAX,
-        replica_directory_id: asked.replica.directory,
-        high_watermark: asked.high_watermark.unwrap_or(-1),
+        replica_directory_id: request.replica.directory,
+        high_watermark: request.high_watermark.unwrap_or(-1),
     };
     fetch::FetchRequest {
-        max_wait_ms: milliseconds(asked.max_wait_ms),
+        max_wait_ms: milliseconds(request.max_wait_ms),
         // Kafka's leader would otherwise send a whole segment, which may not arrive within the fetch timeout.
         max_bytes: 1 << 20,
         session_epoch: NO_SESSION,
@@ -81,7 +81,7 @@ pub fn quorum(asked: &FetchRequest, sender_info: &SenderInfo) -> fetch::FetchReq
             ..Default::default()
         }],
         cluster_id: Some(sender_info.cluster.clone()),
-        replica_state: ReplicaState { replica_id: asked.replica.id.0, replica_epoch: -1 },
+        replica_state: ReplicaState { replica_id: request.replica.id.0, replica_epoch: -1 },
         ..Default::default()
     }
 }
@@ -156,17 +156,17 @@ pub fn quorum_answered(response: fetch::FetchResponse) -> Result<(FetchResponse,
 // ---- snapshots ----
 
 /// Builds the wire request.
-pub fn snapshot(asked: &FetchSnapshotRequest, sender_info: &SenderInfo) -> fetch_snapshot::FetchSnapshotRequest {
+pub fn snapshot(request: &FetchSnapshotRequest, sender_info: &SenderInfo) -> fetch_snapshot::FetchSnapshotRequest {
     use fetch_snapshot::request::{FetchSnapshotRequest, PartitionSnapshot, SnapshotId, TopicSnapshot};
     let partition = PartitionSnapshot {
         partition: 0,
-        current_leader_epoch: asked.epoch,
-        snapshot_id: SnapshotId { end_offset: asked.snapshot.end, epoch: asked.snapshot.epoch },
-        position: i64::try_from(asked.position).unwrap_or(i64::MAX),
-        replica_directory_id: asked.replica.directory,
+        current_leader_epoch: request.epoch,
+        snapshot_id: SnapshotId { end_offset: request.snapshot.end, epoch: request.snapshot.epoch },
+        position: i64::try_from(request.position).unwrap_or(i64::MAX),
+        replica_directory_id: request.replica.directory,
     };
     FetchSnapshotRequest {
-        replica_id: asked.replica.id.0,
+        replica_id: request.replica.id.0,
         max_bytes: sender_info.snapshot_bytes_max,
         topics: vec![TopicSnapshot { name: METADATA_TOPIC, partitions: vec![partition] }],
         cluster_id: Some(sender_info.cluster.clone()),

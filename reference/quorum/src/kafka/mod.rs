@@ -89,11 +89,11 @@ pub fn encode_located(
         }};
     }
     match request {
-        Request::Vote(asked) => ask(&election::vote(asked, sender_info), sender_info, correlation),
-        Request::BeginQuorumEpoch(asked) => announce!(election::begin(asked, sender_info), begin_quorum_epoch),
-        Request::EndQuorumEpoch(asked) => announce!(election::end(asked, sender_info), end_quorum_epoch),
-        Request::Fetch(asked) => ask(&fetch::quorum(asked, sender_info), sender_info, correlation),
-        Request::FetchSnapshot(asked) => ask(&fetch::snapshot(asked, sender_info), sender_info, correlation),
+        Request::Vote(requested) => ask(&election::vote(requested, sender_info), sender_info, correlation),
+        Request::BeginQuorumEpoch(requested) => announce!(election::begin(requested, sender_info), begin_quorum_epoch),
+        Request::EndQuorumEpoch(requested) => announce!(election::end(requested, sender_info), end_quorum_epoch),
+        Request::Fetch(requested) => ask(&fetch::quorum(requested, sender_info), sender_info, correlation),
+        Request::FetchSnapshot(requested) => ask(&fetch::snapshot(requested, sender_info), sender_info, correlation),
     }
 }
 
@@ -204,7 +204,7 @@ pub fn decode_request_with_endpoints(
             let is_ours = request.cluster_id.as_ref().is_none_or(|found| &**found == cluster);
             let refused = match $translate(request) {
                 _ if !is_ours => ErrorCode::INCONSISTENT_CLUSTER_ID,
-                Ok(asked) => return Ok(DecodedRequest::Request(Request::$kind(asked))),
+                Ok(requested) => return Ok(DecodedRequest::Request(Request::$kind(requested))),
                 Err(_) => ErrorCode::INVALID_REQUEST,
             };
             let mut response = <wire::$request as Asks>::Response::default();

@@ -434,19 +434,19 @@ fn delete_other_snapshots<D: Disk>(disk: &D, kept: SnapshotId) -> Result<(), Fat
 }
 
 /// Validates a response's payload before the core sees it, and fills in the fields that describe it.
-fn checked(asked: &quorum::Request, response: &mut quorum::Response, bytes: &Bytes) -> Result<(), String> {
-    match (asked, response) {
-        (quorum::Request::Fetch(asked), quorum::Response::Fetch(fetch)) => {
-            fetch.records = records::check(bytes, asked.offset).map_err(|error| error.to_string())?;
+fn checked(request: &quorum::Request, response: &mut quorum::Response, bytes: &Bytes) -> Result<(), String> {
+    match (request, response) {
+        (quorum::Request::Fetch(request), quorum::Response::Fetch(fetch)) => {
+            fetch.records = records::check(bytes, request.offset).map_err(|error| error.to_string())?;
         }
-        (quorum::Request::FetchSnapshot(asked), quorum::Response::FetchSnapshot(part)) => {
+        (quorum::Request::FetchSnapshot(request), quorum::Response::FetchSnapshot(part)) => {
             let length = bytes.len() as u64;
             let fits = part.position.checked_add(length).is_some_and(|end| end <= part.size);
-            let other = part.snapshot != asked.snapshot || part.position != asked.position;
+            let other = part.snapshot != request.snapshot || part.position != request.position;
             if part.error.is_none() && (other || !fits) {
                 return Err(format!(
                     "{length} bytes at {} of {} of a snapshot, where {} was asked for",
-                    part.position, part.size, asked.position
+                    part.position, part.size, request.position
                 ));
             }
             part.length = length;

@@ -184,7 +184,7 @@ async fn run_lane(
     let mut stream: Option<TcpStream> = None;
     let mut number = 0_i32;
     // Log each error once, until a request succeeds again.
-    let mut told: Option<String> = None;
+    let mut last_error: Option<String> = None;
     while let Some((correlation, request)) = requests.recv().await {
         number = number.wrapping_add(1);
         let wait = match &request {
@@ -198,15 +198,15 @@ async fn run_lane(
         };
         let heard = match answered {
             Ok((response, bytes)) => {
-                told = None;
+                last_error = None;
                 inbox.answered(correlation, response, bytes)
             }
             Err(error) => {
                 stream = None;
                 let why = error.to_string();
-                if told.as_ref() != Some(&why) {
+                if last_error.as_ref() != Some(&why) {
                     tracing::info!(member = to.0, "a request got no response: {why}");
-                    told = Some(why);
+                    last_error = Some(why);
                 }
                 inbox.failed(correlation)
             }

@@ -512,8 +512,8 @@ impl Key {
         Self { support: Support::NoEffect(reason), ..self }
     }
 
-    const fn only_default(self, cure: &'static str) -> Self {
-        Self { support: Support::OnlyDefault(cure), ..self }
+    const fn only_default(self, advice: &'static str) -> Self {
+        Self { support: Support::OnlyDefault(advice), ..self }
     }
 
     const fn dynamic(self) -> Self {

@@ -57,9 +57,9 @@ async fn describe(context: &Context, topic: &NewTopic, answer: &mut CreatableTop
         [] => (topic.partitions, topic.replication_factor),
         [first, ..] => (topic.assignments.len() as i32, first.len() as i16),
     };
-    let asked = topic.clone();
+    let requested = topic.clone();
     let described = context.node.look(move |node| {
-        let configs = describe_configs::of_new_topic(node, &asked.name, &asked.configs);
+        let configs = describe_configs::of_new_topic(node, &requested.name, &requested.configs);
         (node.config().num_partitions, node.config().default_replication_factor, configs)
     });
     let (default_partitions, default_factor, configs) = described.await?;

@@ -24,9 +24,9 @@ const CREATION_WAIT: Duration = Duration::from_secs(1);
 /// cannot be created.
 pub(super) async fn create_missing(call: Call<'_>, names: &BTreeSet<Str>) -> Handled<Vec<(Str, ErrorCode)>> {
     let context = call.context;
-    let asked: Vec<&Str> = names.iter().collect();
-    let ids = context.state.topics.ids(&context.node, &asked).await?;
-    let missing = asked
+    let requested: Vec<&Str> = names.iter().collect();
+    let ids = context.state.topics.ids(&context.node, &requested).await?;
+    let missing = requested
         .into_iter()
         .zip(ids)
         .filter(|(name, id)| *id == Uuid::ZERO && cluster::is_valid_name(name) && **name != METADATA_TOPIC);

@@ -23,18 +23,18 @@ pub(super) async fn respond(call: Call<'_>, request: DeleteRecordsRequest) -> Ha
         _ if catalog.is_internal(id, partition) => Some(ErrorCode::INVALID_TOPIC_EXCEPTION),
         _ => None,
     };
-    let mut asked = Vec::new();
+    let mut requested = Vec::new();
     for (topic, id) in request.topics.iter().zip(&ids) {
         for partition in &topic.partitions {
             if refusal(*id, partition.partition_index).is_none() {
                 let offset = Some(partition.offset).filter(|offset| *offset != HIGH_WATERMARK);
-                asked.push((TopicPartition { topic: *id, partition: partition.partition_index }, offset));
+                requested.push((TopicPartition { topic: *id, partition: partition.partition_index }, offset));
             }
         }
     }
     let timeout_ms = request.timeout_ms.max(0).unsigned_abs();
-    let asked = ClientRequest::DeleteRecords(DeleteRecords { timeout_ms, partitions: asked });
-    let ClientResponse::DeleteRecords(results) = call.context.node.ask(asked).await? else {
+    let requested = ClientRequest::DeleteRecords(DeleteRecords { timeout_ms, partitions: requested });
+    let ClientResponse::DeleteRecords(results) = call.context.node.ask(requested).await? else {
         return Err(ResponseAction::Close(WRONG_TYPE.to_owned()));
     };
     let mut results = results.into_iter().map(|(_, result)| result);

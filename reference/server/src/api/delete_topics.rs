@@ -33,20 +33,20 @@ pub(super) async fn respond(call: Call<'_>, request: DeleteTopicsRequest) -> Han
         let why = "the controller is configured with delete.topic.enable=false";
         return Ok(request.refused(&rejection(code, why)));
     }
-    let mut asked = requested_topics(call.context, request).await?;
-    refuse_repeated(&mut asked);
-    if let Err(error) = controller::check_parts(asked.len()) {
-        asked.iter_mut().for_each(|asked| asked.reference = Err(error.clone()));
+    let mut requested = requested_topics(call.context, request).await?;
+    refuse_repeated(&mut requested);
+    if let Err(error) = controller::check_parts(requested.len()) {
+        requested.iter_mut().for_each(|requested| requested.reference = Err(error.clone()));
     }
-    let references: Vec<_> = asked.iter().map(|asked| asked.reference.clone()).collect();
+    let references: Vec<_> = requested.iter().map(|requested| requested.reference.clone()).collect();
     let delete = ControllerRequest::DeleteTopics;
     let results = controller::decide(call, &references, deadline, delete, |response| match response {
         ControllerResponse::DeleteTopics(results) => results,
         _ => Ok(Vec::new()),
     });
-    let decided = asked.into_iter().zip(results.await?);
+    let decided = requested.into_iter().zip(results.await?);
     let responses =
-        decided.map(|(asked, result)| topics::deleted(asked.name.as_deref(), asked.id, result)).collect();
+        decided.map(|(requested, result)| topics::deleted(requested.name.as_deref(), requested.id, result)).collect();
     Ok(DeleteTopicsResponse { responses, ..Default::default() })
 }
 
@@ -72,11 +72,11 @@ async fn requested_topics(context: &Context, request: DeleteTopicsRequest) -> Ha
 }
 
 /// Rejects every occurrence of a topic after the first.
-fn refuse_repeated(asked: &mut [RequestedTopic]) {
+fn refuse_repeated(requested: &mut [RequestedTopic]) {
     let mut seen = HashSet::new();
-    for asked in asked.iter_mut().filter(|asked| asked.id != Uuid::ZERO) {
-        if !seen.insert(asked.id) {
-            asked.reference =
+    for requested in requested.iter_mut().filter(|requested| requested.id != Uuid::ZERO) {
+        if !seen.insert(requested.id) {
+            requested.reference =
                 Err(rejection(ErrorCode::INVALID_REQUEST, "the topic appears twice in the request"));
         }
     }

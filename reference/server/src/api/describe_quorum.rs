@@ -52,10 +52,10 @@ pub(super) async fn respond(
 /// The error response, if the request is for anything but the metadata log.
 fn refusal(request: &DescribeQuorumRequest) -> Option<DescribeQuorumResponse> {
     let is_known = |name: &Str, index: i32| name == TOPIC && index == 0;
-    let mut asked = request.topics.iter().flat_map(|topic| {
+    let mut requested = request.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(move |partition| (&topic.topic_name, partition.partition_index))
     });
-    if request.topics.is_empty() || asked.all(|(name, index)| is_known(name, index)) {
+    if request.topics.is_empty() || requested.all(|(name, index)| is_known(name, index)) {
         return None;
     }
     let unknown = |partition_index| PartitionData {

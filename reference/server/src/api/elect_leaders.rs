@@ -16,8 +16,8 @@ pub(super) async fn respond(call: Call<'_>, request: ElectLeadersRequest) -> Han
         Ok(kind) => kind,
         Err(error) => return Ok(refused(&request, &error)),
     };
-    let asked = ControllerRequest::ElectLeaders { kind, partitions: elections::partitions(&request) };
-    let mut response = match controller::ask(call, asked, controller::deadline(request.timeout_ms)).await? {
+    let requested = ControllerRequest::ElectLeaders { kind, partitions: elections::partitions(&request) };
+    let mut response = match controller::ask(call, requested, controller::deadline(request.timeout_ms)).await? {
         ControllerResponse::ElectLeaders(Ok(results)) => elections::elected(Ok(results)),
         ControllerResponse::ElectLeaders(Err(error)) => return Ok(refused(&request, &error)),
         _ => return Ok(refused(&request, &unanswered())),

@@ -56,8 +56,8 @@ async fn serve(context: &Arc<Context>, frame: Bytes) -> Result<Frame, ErrorCode>
         Ok((header, body)) if FORWARDED.contains(&header.api) => {
             // None of these APIs depends on the client's address or listener.
             let mut client = Client::new(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)), KIND, "".into());
-            let begun = (context.rare.begin)(context, &mut client, &header, body).await;
-            let response = finish(begun.unwrap_or_else(|refused| refused)).await;
+            let action = (context.rare.begin)(context, &mut client, &header, body).await;
+            let response = finish(action.unwrap_or_else(|refused| refused)).await;
             // A controller that resigns refuses the requests that it has not answered. But a leader that removes itself resigns, and has succeeded.
             let changes_voters = matches!(header.api, ApiKey::AddRaftVoter | ApiKey::RemoveRaftVoter);
             if changes_voters || active_epoch(context).await == Some(epoch) {
@@ -83,8 +83,8 @@ async fn active_epoch(context: &Context) -> Option<Epoch> {
 
 /// Waits for the response. On UNSUPPORTED_VERSION the broker closes the client's connection, as this node
 /// would have.
-async fn finish(begun: ResponseAction) -> Result<Frame, ErrorCode> {
-    let outcome = match begun {
+async fn finish(action: ResponseAction) -> Result<Frame, ErrorCode> {
+    let outcome = match action {
         ResponseAction::Ready(frame) => return Ok(frame),
         ResponseAction::Later(later) => later.await,
         ResponseAction::Silent => RequestOutcome::Silent,

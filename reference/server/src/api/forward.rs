@@ -51,9 +51,9 @@ pub(crate) async fn ask_at<R: ApiRequest>(
     address: Option<Address>,
     request: &R,
     version: i16,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<R::Response, Unreachable> {
-    ask_with::<R>(to, address, Frame::request(request, version, 0, Some(CLIENT)), version, patience).await
+    ask_with::<R>(to, address, Frame::request(request, version, 0, Some(CLIENT)), version, timeout).await
 }
 
 /// Sends the frame of an `R` to a controller at this address.
@@ -62,9 +62,9 @@ pub(super) async fn ask_with<R: ApiRequest>(
     address: Option<Address>,
     frame: Result<Frame, EncodeError>,
     version: i16,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<R::Response, Unreachable> {
-    decode_response::<R>(version, send(to, address, frame, patience).await?)
+    decode_response::<R>(version, send(to, address, frame, timeout).await?)
         .map_err(|error| undecodable(to, &error))
 }
 
@@ -87,7 +87,7 @@ async fn send(
     to: NodeId,
     address: Option<Address>,
     frame: Result<Frame, EncodeError>,
-    patience: Duration,
+    time_limit: Duration,
 ) -> Result<Bytes, Unreachable> {
     let (host, port) =
         address.ok_or_else(|| Unreachable(format!("controller {} has no known address", to.0)))?;
@@ -95,9 +95,9 @@ async fn send(
     let frame = frame.map_err(|error| Unreachable(format!("the request to {place} has {error}")))?;
     let response =
         async { exchange(&mut TcpStream::connect((host.as_str(), port)).await?, &frame, ANSWER_MAX).await };
-    match tokio::time::timeout(patience, response).await {
+    match tokio::time::timeout(time_limit, response).await {
         Ok(answer) => answer.map_err(|error| Unreachable(format!("{place}: {error}"))),
-        Err(_) => Err(Unreachable(format!("{place} did not respond within {patience:?}"))),
+        Err(_) => Err(Unreachable(format!("{place} did not respond within {time_limit:?}"))),
     }
 }
 

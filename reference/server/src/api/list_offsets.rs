@@ -70,14 +70,14 @@ pub(super) async fn respond(call: Call<'_>, request: ListOffsetsRequest) -> Hand
     for (topic, id) in request.topics.iter().zip(ids) {
         for partition in &topic.partitions {
             let is_repeated = repeated.contains(&(&topic.name, partition.partition_index));
-            let asked = offset_query(call.header.version, partition, id, is_repeated);
-            if let Some(at) = asked.query() {
+            let requested = offset_query(call.header.version, partition, id, is_repeated);
+            if let Some(at) = requested.query() {
                 let leader_epoch = partition.current_leader_epoch;
                 ats.push(at);
                 let partition = TopicPartition { topic: id, partition: partition.partition_index };
                 queries.push(OffsetQuery { partition, leader_epoch, at });
             }
-            parts.push(asked);
+            parts.push(requested);
         }
     }
     let reader = match request.replica_id {
@@ -85,8 +85,8 @@ pub(super) async fn respond(call: Call<'_>, request: ListOffsetsRequest) -> Hand
         DEBUG => OffsetReader::Debug,
         _ => OffsetReader::Replica,
     };
-    let asked = ClientRequest::ListOffsets(ListOffsets { reader, partitions: queries });
-    let ClientResponse::ListOffsets(mut found) = call.context.node.ask(asked).await? else {
+    let requested = ClientRequest::ListOffsets(ListOffsets { reader, partitions: queries });
+    let ClientResponse::ListOffsets(mut found) = call.context.node.ask(requested).await? else {
         return Err(ResponseAction::Close(WRONG_TYPE.to_owned()));
     };
     for ((partition, found), at) in found.iter_mut().zip(ats) {
@@ -102,8 +102,8 @@ pub(super) async fn respond(call: Call<'_>, request: ListOffsetsRequest) -> Hand
                 ..Default::default()
             };
             match parts.next() {
-                Some(asked @ (Lookup::Node(_) | Lookup::Nothing)) => match found.next() {
-                    Some(Ok(Some(found))) if matches!(asked, Lookup::Node(_)) => {
+                Some(requested @ (Lookup::Node(_) | Lookup::Nothing)) => match found.next() {
+                    Some(Ok(Some(found))) if matches!(requested, Lookup::Node(_)) => {
                         answer.timestamp = found.timestamp;
                         answer.offset = found.offset;
                         answer.leader_epoch = found.leader_epoch;

@@ -25,10 +25,10 @@ pub(super) async fn respond(
 
 fn ongoing(
     image: &Image,
-    asked: Option<&[ListPartitionReassignmentsTopics]>,
+    requested: Option<&[ListPartitionReassignmentsTopics]>,
 ) -> Vec<OngoingTopicReassignment> {
-    let asked: Option<HashSet<(&Str, i32)>> = asked.map(|asked| {
-        asked
+    let requested: Option<HashSet<(&Str, i32)>> = requested.map(|requested| {
+        requested
             .iter()
             .flat_map(|topic| topic.partition_indexes.iter().map(|index| (&topic.name, *index)))
             .collect()
@@ -37,7 +37,7 @@ fn ongoing(
         let name = Str::from(topic.name.as_str());
         let partitions = topic.partitions.iter().filter(|(index, partition)| {
             let is_ongoing = !partition.adding.is_empty() || !partition.removing.is_empty();
-            is_ongoing && asked.as_ref().is_none_or(|asked| asked.contains(&(&name, **index)))
+            is_ongoing && requested.as_ref().is_none_or(|requested| requested.contains(&(&name, **index)))
         });
         let partitions: Vec<_> = partitions
             .map(|(index, partition)| OngoingPartitionReassignment {

@@ -51,7 +51,7 @@ pub(super) async fn respond(call: Call<'_>, request: MetadataRequest) -> Handled
     {
         refused = creation::create_missing(call, names).await?;
     }
-    let operations = |asked: bool, operations: i32| match asked {
+    let operations = |requested: bool, operations: i32| match requested {
         true => operations,
         false => cluster::OPERATIONS_OMITTED,
     };

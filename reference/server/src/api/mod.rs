@@ -362,7 +362,7 @@ async fn begin_with(
     }
     let call = Call { context, client, header: &header };
     // Only Produce and Fetch are awaited in place. Inlining every handler makes one huge function, which is slow to compile.
-    let begun: Handler<'_> = match header.api {
+    let handler: Handler<'_> = match header.api {
         ApiKey::Produce => {
             return produce::begin(context, client, &header, body).await.unwrap_or_else(|refused| refused);
         }
@@ -385,7 +385,7 @@ async fn begin_with(
         ApiKey::StopReplica => call.respond(body, zookeeper::stop_replica),
         _ => (context.rare.begin)(context, client, &header, body),
     };
-    begun.await.unwrap_or_else(|refused| refused)
+    handler.await.unwrap_or_else(|refused| refused)
 }
 
 /// Dispatches a Fetch, whose meaning depends on the listener.

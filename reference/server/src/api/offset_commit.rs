@@ -29,7 +29,7 @@ pub(super) async fn begin(call: Call<'_>, request: OffsetCommitRequest) -> Handl
     let named: Vec<_> = named.collect();
     groups::check_budgets(call.header.api, &request.group_id, &named)?;
     let found = groups::find_topics(call.context, uses_ids, named).await?;
-    let (mut asked, mut answers) = (Vec::new(), Vec::new());
+    let (mut requested, mut answers) = (Vec::new(), Vec::new());
     for (topic, found) in request.topics.iter().zip(found) {
         let refusal = groups::unknown(uses_ids, &found);
         let mut known = Vec::new();
@@ -45,7 +45,7 @@ pub(super) async fn begin(call: Call<'_>, request: OffsetCommitRequest) -> Handl
             && !known.is_empty()
         {
             let topic_id = if uses_ids { topic.topic_id } else { Uuid::ZERO };
-            asked.push(OffsetCommitTopic { name, topic_id, partitions: known });
+            requested.push(OffsetCommitTopic { name, topic_id, partitions: known });
         }
     }
     let respond = move |committed: Vec<group::OffsetCommitResponseTopic>| {
@@ -64,7 +64,7 @@ pub(super) async fn begin(call: Call<'_>, request: OffsetCommitRequest) -> Handl
         });
         OffsetCommitResponse { topics: topics.collect(), ..Default::default() }
     };
-    if asked.is_empty() {
+    if requested.is_empty() {
         return ready::<OffsetCommitRequest>(call.header, &respond(Vec::new()));
     }
     let commit = OffsetCommit {
@@ -74,7 +74,7 @@ pub(super) async fn begin(call: Call<'_>, request: OffsetCommitRequest) -> Handl
         group_instance_id: owned(&request.group_instance_id),
         retention_time_ms: request.retention_time_ms,
         names_missing_group: call.header.version >= MISSING_IS_ERROR_SINCE,
-        topics: asked,
+        topics: requested,
     };
     call.context.state.coordinators.forget_deleted_topics().await?;
     let reply = ask(call.context, &request.group_id, GroupRequest::OffsetCommit(commit)).await;

@@ -20,7 +20,7 @@ pub(super) async fn begin(call: Call<'_>, request: OffsetDeleteRequest) -> Handl
     let named: Vec<_> = named.collect();
     groups::check_budgets(call.header.api, &request.group_id, &named)?;
     let found = groups::find_topics(call.context, false, named).await?;
-    let (mut asked, mut answers) = (Vec::new(), Vec::new());
+    let (mut requested, mut answers) = (Vec::new(), Vec::new());
     for (topic, found) in request.topics.into_iter().zip(found) {
         let mut known = Vec::new();
         let partitions = topic.partitions.iter().enumerate().map(|(place, partition)| {
@@ -32,10 +32,10 @@ pub(super) async fn begin(call: Call<'_>, request: OffsetDeleteRequest) -> Handl
         });
         answers.push((topic.name.clone(), partitions.collect::<Vec<_>>()));
         if !known.is_empty() {
-            asked.push((topic.name.to_string(), known));
+            requested.push((topic.name.to_string(), known));
         }
     }
-    let delete = OffsetDelete { group_id: request.group_id.to_string(), topics: asked };
+    let delete = OffsetDelete { group_id: request.group_id.to_string(), topics: requested };
     let reply = ask(call.context, &request.group_id, GroupRequest::OffsetDelete(delete)).await;
     call.defer::<OffsetDeleteRequest>(async move {
         let GroupResponse::OffsetDelete(response) = reply.get().await? else { return other() };

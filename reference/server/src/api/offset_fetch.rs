@@ -49,12 +49,12 @@ pub(super) async fn begin(call: Call<'_>, request: OffsetFetchRequest) -> Handle
         topics.map(|topic| (topic.name.len(), topic.partition_indexes.len())),
     )?;
     budget::repeats(call.header.api, groups.iter().map(|group| &group.group_id))?;
-    for asked in groups {
-        let named = asked.topics.iter().flatten().flat_map(|topic| {
+    for requested in groups {
+        let named = requested.topics.iter().flatten().flat_map(|topic| {
             topic.partition_indexes.iter().map(|index| (&topic.name, topic.topic_id, *index))
         });
         budget::repeats(call.header.api, named)?;
-        open.push(begin_group(call.context, version, require_stable, asked).await?);
+        open.push(begin_group(call.context, version, require_stable, requested).await?);
     }
     let context = call.context.clone();
     call.defer::<OffsetFetchRequest>(async move {
@@ -87,10 +87,10 @@ async fn begin_group(
     context: &Context,
     version: i16,
     require_stable: bool,
-    asked: OffsetFetchRequestGroup,
+    request: OffsetFetchRequestGroup,
 ) -> Handled<Open> {
     let (mut topics, mut is_known) = (None, Vec::new());
-    if let Some(wanted) = &asked.topics {
+    if let Some(wanted) = &request.topics {
         let names: Vec<Option<Str>> = if version >= IDS_SINCE {
             let named = wanted.iter().map(|topic| NamedTopic { id: topic.topic_id, ..NamedTopic::default() });
             let found = groups::find_topics(context, true, named.collect()).await?;
@@ -108,26 +108,26 @@ async fn begin_group(
         });
         topics = Some(known.collect());
     }
-    let fetch = OffsetFetch { group_id: asked.group_id.to_string(), topics, require_stable };
-    let reply = ask(context, &asked.group_id, GroupRequest::OffsetFetch(fetch)).await;
-    Ok(Open { request: asked, is_known, reply })
+    let fetch = OffsetFetch { group_id: request.group_id.to_string(), topics, require_stable };
+    let reply = ask(context, &request.group_id, GroupRequest::OffsetFetch(fetch)).await;
+    Ok(Open { request, is_known, reply })
 }
 
 /// Builds the response for a group.
 async fn present(
     context: &Context,
     version: i16,
-    asked: &OffsetFetchRequestGroup,
+    request: &OffsetFetchRequestGroup,
     is_known: &[bool],
     found: group::OffsetFetchResponse,
 ) -> Result<OffsetFetchResponseGroup, Stopped> {
-    let mut answer = OffsetFetchResponseGroup { group_id: asked.group_id.clone(), ..Default::default() };
+    let mut answer = OffsetFetchResponseGroup { group_id: request.group_id.clone(), ..Default::default() };
     if let Some(error) = found.error {
         answer.error_code = error.code();
-        answer.topics = refused(version, asked, error);
+        answer.topics = refused(version, request, error);
         return Ok(answer);
     }
-    let Some(wanted) = &asked.topics else {
+    let Some(wanted) = &request.topics else {
         let mut topics: Vec<OffsetFetchResponseTopics> = found.topics.into_iter().map(offsets).collect();
         if version >= IDS_SINCE {
             name_by_ids(context, &mut topics).await?;
@@ -151,7 +151,7 @@ async fn present(
 /// Versions without a group-level error report it on each partition.
 fn refused(
     version: i16,
-    asked: &OffsetFetchRequestGroup,
+    request: &OffsetFetchRequestGroup,
     error: GroupError,
 ) -> Vec<OffsetFetchResponseTopics> {
     if version >= GROUP_ERROR_SINCE {
@@ -162,7 +162,7 @@ fn refused(
         topic_id: topic.topic_id,
         partitions: no_offsets(&topic.partition_indexes, ErrorCode(error.code())),
     };
-    asked.topics.iter().flatten().map(topic).collect()
+    request.topics.iter().flatten().map(topic).collect()
 }
 
 fn no_offsets(partitions: &[i32], error: ErrorCode) -> Vec<OffsetFetchResponsePartitions> {

@@ -25,8 +25,8 @@ pub(super) async fn respond(
             epoch: partition.leader_epoch,
         })
     });
-    let asked = ClientRequest::OffsetsForLeaderEpoch(queries.collect());
-    let ClientResponse::OffsetsForLeaderEpoch(ends) = call.context.node.ask(asked).await? else {
+    let requested = ClientRequest::OffsetsForLeaderEpoch(queries.collect());
+    let ClientResponse::OffsetsForLeaderEpoch(ends) = call.context.node.ask(requested).await? else {
         return Err(ResponseAction::Close(WRONG_TYPE.to_owned()));
     };
     let mut ends = ends.into_iter().map(|(_, end)| end);

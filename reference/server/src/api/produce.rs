@@ -101,7 +101,7 @@ pub(super) async fn begin(
     };
     let ids = topic_ids(context, header.version, &request.topic_data).await?;
     let catalog = context.node.catalog();
-    let mut asked = Vec::new();
+    let mut requested = Vec::new();
     let topics = request.topic_data.into_iter().zip(ids).map(|(topic, id)| {
         let partitions = topic.partition_data.into_iter().map(|partition| {
             let outcome = match check(header.version, id, partition.records) {
@@ -111,7 +111,7 @@ pub(super) async fn begin(
                 ),
                 Ok(records) => {
                     let sent = Sent::of(&records);
-                    asked.push((TopicPartition { topic: id, partition: partition.index }, records));
+                    requested.push((TopicPartition { topic: id, partition: partition.index }, records));
                     Outcome::Submitted(sent)
                 }
                 Err((error, message)) => Outcome::Refused(error, message),
@@ -127,7 +127,7 @@ pub(super) async fn begin(
     });
     let topics = topics.collect();
     let timeout_ms = request.timeout_ms.max(0).unsigned_abs();
-    let produce = Produce { acks, timeout_ms, partitions: asked };
+    let produce = Produce { acks, timeout_ms, partitions: requested };
     let pending = context.node.submit(ClientRequest::Produce(produce)).await?;
     let (context, listener) = (context.clone(), client.listener.clone());
     let open = Open { context, header: header.clone(), listener, acks, topics };

@@ -51,8 +51,8 @@ fn begin<'a>(
         ApiKey::CreateTopics => call.respond(body, forwarded::respond::<CreateTopicsRequest>),
         ApiKey::CreatePartitions => call.respond(body, forwarded::respond::<CreatePartitionsRequest>),
         ApiKey::DeleteTopics => Box::pin(async move {
-            let begun = call.respond(body, forwarded::respond::<DeleteTopicsRequest>).await;
-            context.state.coordinators.forget_deleted_topics().await.map_err(ResponseAction::from).and(begun)
+            let action = call.respond(body, forwarded::respond::<DeleteTopicsRequest>).await;
+            context.state.coordinators.forget_deleted_topics().await.map_err(ResponseAction::from).and(action)
         }),
         ApiKey::DeleteRecords => call.respond(body, delete_records::respond),
         ApiKey::InitProducerId => call.respond(body, init_producer_id::respond),

@@ -48,9 +48,9 @@ fn needs_metadata(api: ApiKey) -> bool {
 
 /// Waits until the broker is ready, or fails with the reason to close the connection.
 pub(super) async fn wait(context: &Context, api: ApiKey) -> Handled<()> {
-    let patience =
+    let timeout =
         if api == ApiKey::Metadata { METADATA_WAIT_MAX } else { context.config.limits.request_timeout };
-    if !controller::until(context, Instant::now() + patience, is_ready).await? {
+    if !controller::until(context, Instant::now() + timeout, is_ready).await? {
         return Err(ResponseAction::Close(
             "this broker is starting, and has not joined the cluster yet".to_owned(),
         ));

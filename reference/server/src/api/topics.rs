@@ -38,11 +38,11 @@ impl Topics {
         if missing.is_empty() {
             return Ok(found);
         }
-        let asked = node.look(move |node| {
+        let requested = node.look(move |node| {
             let id = |name: &Str| node.image().topic_id(name).unwrap_or(Uuid::ZERO);
             missing.into_iter().map(|name| (id(&name), name)).collect::<Vec<_>>()
         });
-        let answered = asked.await?;
+        let answered = requested.await?;
         let places = found.iter_mut().filter(|id| **id == Uuid::ZERO);
         places.zip(&answered).for_each(|(place, (id, _))| *place = *id);
         let mut ids = self.ids.write().unwrap_or_else(|poisoned| poisoned.into_inner());

@@ -15,7 +15,7 @@ pub(super) async fn respond(
     call: Call<'_>,
     request: UnregisterBrokerRequest,
 ) -> Handled<UnregisterBrokerResponse> {
-    let asked = ControllerRequest::UnregisterBroker(NodeId(request.broker_id));
-    let answer = controller::ask(call, asked, controller::deadline(TIMEOUT_MS)).await?;
+    let requested = ControllerRequest::UnregisterBroker(NodeId(request.broker_id));
+    let answer = controller::ask(call, requested, controller::deadline(TIMEOUT_MS)).await?;
     Ok(brokers::unregister_answer(&answer))
 }

@@ -63,11 +63,11 @@ async fn update(
         None => None,
     };
     let others = updates.iter().filter(|update| update.feature != KRAFT_FEATURE);
-    let asked = ControllerRequest::UpdateFeatures {
+    let request = ControllerRequest::UpdateFeatures {
         updates: others.map(|update| (update.feature.to_string(), update.max_version_level)).collect(),
         validate_only,
     };
-    match controller::ask(call, asked, deadline).await? {
+    match controller::ask(call, request, deadline).await? {
         ControllerResponse::UpdateFeatures(result) => result?,
         _ => return Err(crate::translate::unanswered()),
     }

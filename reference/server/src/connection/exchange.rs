@@ -220,14 +220,14 @@ async fn read(
                 }
             };
             answers.room().await;
-            let asked = RequestTiming::by(&frame);
+            let timing = RequestTiming::by(&frame);
             match api::answer_with(context, client, frame, Some(&answers.files)).await {
                 ResponseAction::Ready(frame) => {
-                    asked.answered(context);
+                    timing.answered(context);
                     answers.push(Slot::Ready(frame.pieces));
                 }
-                ResponseAction::Later(later) => answers.push(Slot::Later(later, asked)),
-                ResponseAction::Silent => asked.answered(context),
+                ResponseAction::Later(later) => answers.push(Slot::Later(later, timing)),
+                ResponseAction::Silent => timing.answered(context),
                 ResponseAction::Close(reason) => return End::because(reason),
             }
             reserved = None;
@@ -337,9 +337,9 @@ impl Writing<'_> {
             let pieces = match state.slots.front_mut() {
                 None => break,
                 Some(Slot::Ready(pieces)) => std::mem::take(pieces),
-                Some(Slot::Later(later, asked)) => {
+                Some(Slot::Later(later, timing)) => {
                     let Poll::Ready(answer) = later.as_mut().poll(poller) else { break };
-                    asked.answered(self.context);
+                    timing.answered(self.context);
                     match answer {
                         RequestOutcome::Frame(frame) => frame.pieces,
                         RequestOutcome::Silent => Vec::new(),

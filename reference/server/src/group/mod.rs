@@ -102,8 +102,8 @@ impl Coordinators {
             commit_timeout: config.groups.commit_timeout,
             origin: Instant::now(),
         };
-        let (checks, asked) = mpsc::channel(QUEUE);
-        highwater_net::spawn(keeper.run(asked));
+        let (checks, receiver) = mpsc::channel(QUEUE);
+        highwater_net::spawn(keeper.run(receiver));
         Self { leads, routes, checks }
     }
 
@@ -152,7 +152,7 @@ struct CoordinatorManager {
 
 impl CoordinatorManager {
     /// Runs until the node stops.
-    async fn run(mut self, mut asked: mpsc::Receiver<oneshot::Sender<()>>) {
+    async fn run(mut self, mut receiver: mpsc::Receiver<oneshot::Sender<()>>) {
         let mut ticks = interval(TOPICS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut topics = Topics::default();
@@ -163,7 +163,7 @@ impl CoordinatorManager {
                 let _ = done.send(());
             }
             tokio::select! {
-                count = asked.recv_many(&mut waiting, QUEUE) => if count == 0 {
+                count = receiver.recv_many(&mut waiting, QUEUE) => if count == 0 {
                     return;
                 },
                 changed = self.leads.changed() => if changed.is_err() {

@@ -62,13 +62,13 @@ pub(super) async fn run(
     mut requests: mpsc::UnboundedReceiver<Sending>,
 ) {
     // Log each error once, until a connection succeeds again.
-    let mut told: Option<String> = None;
+    let mut last_error: Option<String> = None;
     while let Some(first) = requests.recv().await {
         let (sent, out, versions) = (VecDeque::new(), Outgoing::default(), Versions::default());
         let mut connection = Connection { to, versions, sent, next: 0, out };
         let broken = match open(&shared, to, lane, &first.request).await {
             Ok((mut stream, versions)) => {
-                told = None;
+                last_error = None;
                 connection.versions = versions;
                 connection.talk(&shared, &mut stream, first, &mut requests).await
             }
@@ -87,9 +87,9 @@ pub(super) async fn run(
         match broken {
             Ok(()) | Err(Broken::Stopped) => return,
             Err(Broken::Because(why)) => {
-                if told.as_ref() != Some(&why) {
+                if last_error.as_ref() != Some(&why) {
                     tracing::info!(peer = to.0, ?lane, "no connection: {why}");
-                    told = Some(why);
+                    last_error = Some(why);
                 }
             }
         }
@@ -179,7 +179,7 @@ impl Connection {
         let (mut reader, mut writer) = stream.split();
         let mut incoming = Incoming::for_batches(RESPONSE_MAX);
         loop {
-            let patience = self.sent.front().map(|sent| sent.deadline);
+            let deadline = self.sent.front().map(|sent| sent.deadline);
             tokio::select! {
                 biased;
                 request = requests.recv() => match request {
@@ -197,7 +197,7 @@ impl Connection {
                         self.receive(shared, frame).await?;
                     }
                 }
-                () = until(patience), if patience.is_some() => {
+                () = until(deadline), if deadline.is_some() => {
                     return Err(Broken::Because("no response in time".to_owned()));
                 }
             }
@@ -218,8 +218,8 @@ impl Connection {
         let number = self.next;
         self.next = self.next.wrapping_add(1);
         let frame = match &request {
-            PeerRequest::Quorum(asked @ (Request::BeginQuorumEpoch(_) | Request::EndQuorumEpoch(_))) => {
-                kafka::encode_located(asked, &shared.sender_info.quorum, number, &shared.node.controllers.own)
+            PeerRequest::Quorum(requested @ (Request::BeginQuorumEpoch(_) | Request::EndQuorumEpoch(_))) => {
+                kafka::encode_located(requested, &shared.sender_info.quorum, number, &shared.node.controllers.own)
             }
             _ => translate::encode(&request, &shared.sender_info, number),
         };
@@ -268,8 +268,8 @@ impl Connection {
     /// Uses a connection of its own. The lane is idle meanwhile, since it has one fetch at a time.
     async fn ask_for_bounds(&self, shared: &Shared, fetched: &mut ReplicaFetched) -> Result<(), String> {
         let mut stream = connect(shared, self.to, Lane::ReplicaFetch).await?;
-        let asked = timeout(shared.timeouts.replica, bounds::complete(shared, self.to, &mut stream, fetched));
-        asked.await.map_err(|_| "no response in time".to_owned())?
+        let request = timeout(shared.timeouts.replica, bounds::complete(shared, self.to, &mut stream, fetched));
+        request.await.map_err(|_| "no response in time".to_owned())?
     }
 }
 

@@ -25,8 +25,8 @@ use crate::translate::{brokers, fetch};
 pub(crate) async fn quorum(call: Call<'_>, body: Bytes) -> Handled<ResponseAction> {
     let Call { context, header, .. } = call;
     let mut announced = Vec::new();
-    let asked = kafka::decode_request_with_endpoints(header, body, &context.cluster_id, &mut announced);
-    let request = match asked.map_err(|error| ResponseAction::Close(error.to_string()))? {
+    let requested = kafka::decode_request_with_endpoints(header, body, &context.cluster_id, &mut announced);
+    let request = match requested.map_err(|error| ResponseAction::Close(error.to_string()))? {
         DecodedRequest::Request(request) => request,
         DecodedRequest::Refused(frame) => return Ok(ResponseAction::Ready(frame)),
     };
@@ -61,11 +61,11 @@ pub(crate) async fn quorum(call: Call<'_>, body: Bytes) -> Handled<ResponseActio
 /// The node that sent a request.
 fn sender(request: &Request) -> NodeId {
     match request {
-        Request::Vote(asked) => asked.candidate.id,
-        Request::BeginQuorumEpoch(asked) => asked.leader,
-        Request::EndQuorumEpoch(asked) => asked.leader,
-        Request::Fetch(asked) => asked.replica.id,
-        Request::FetchSnapshot(asked) => asked.replica.id,
+        Request::Vote(requested) => requested.candidate.id,
+        Request::BeginQuorumEpoch(requested) => requested.leader,
+        Request::EndQuorumEpoch(requested) => requested.leader,
+        Request::Fetch(requested) => requested.replica.id,
+        Request::FetchSnapshot(requested) => requested.replica.id,
     }
 }
 
@@ -79,13 +79,13 @@ pub(crate) async fn fetch_as_leader(call: Call<'_>, request: FetchRequest) -> Ha
     if request.cluster_id.as_ref().is_some_and(|cluster| *cluster != call.context.cluster_id) {
         return refuse(ErrorCode::INCONSISTENT_CLUSTER_ID);
     }
-    let Ok((from, mut asked)) = fetch::parse_replica(request) else {
+    let Ok((from, mut requested)) = fetch::parse_replica(request) else {
         return refuse(ErrorCode::INVALID_REQUEST);
     };
-    if asked.session.is_full() && call.header.client.as_deref().is_some_and(is_further_fetcher) {
-        asked.session = FetchSession::NONE;
+    if requested.session.is_full() && call.header.client.as_deref().is_some_and(is_further_fetcher) {
+        requested.session = FetchSession::NONE;
     }
-    let pending = call.context.node.submit_of_peer(from, PeerRequest::Fetch(asked)).await?;
+    let pending = call.context.node.submit_of_peer(from, PeerRequest::Fetch(requested)).await?;
     call.defer::<FetchRequest>(async move {
         match pending.await? {
             PeerResponse::Fetch(mut fetched) => {
@@ -137,9 +137,9 @@ pub(crate) async fn broker_registration(
     call: Call<'_>,
     request: BrokerRegistrationRequest,
 ) -> Handled<ResponseAction> {
-    let asked = brokers::parse_register(request);
-    let (from, asked) = (asked.id, ControllerRequest::RegisterBroker(asked));
-    ask_controller::<BrokerRegistrationRequest>(call, from, asked, brokers::register_answer).await
+    let requested = brokers::parse_register(request);
+    let (from, requested) = (requested.id, ControllerRequest::RegisterBroker(requested));
+    ask_controller::<BrokerRegistrationRequest>(call, from, requested, brokers::register_answer).await
 }
 
 /// `BrokerHeartbeat`.
@@ -147,14 +147,14 @@ pub(crate) async fn broker_heartbeat(
     call: Call<'_>,
     request: BrokerHeartbeatRequest,
 ) -> Handled<ResponseAction> {
-    let asked = brokers::parse_heartbeat(&request);
+    let requested = brokers::parse_heartbeat(&request);
     if !request.offline_log_dirs.is_empty() {
         // The response to the heartbeat follows once this is committed.
-        let (id, epoch, failed) = (asked.id, asked.broker_epoch, request.offline_log_dirs);
+        let (id, epoch, failed) = (requested.id, requested.broker_epoch, request.offline_log_dirs);
         call.context.node.call(move |node, now| node.fail_directories(now, id, epoch, &failed)).await?;
     }
-    let (from, asked) = (asked.id, ControllerRequest::Heartbeat(asked));
-    ask_controller::<BrokerHeartbeatRequest>(call, from, asked, brokers::heartbeat_answer).await
+    let (from, requested) = (requested.id, ControllerRequest::Heartbeat(requested));
+    ask_controller::<BrokerHeartbeatRequest>(call, from, requested, brokers::heartbeat_answer).await
 }
 
 /// `AlterPartition`.
@@ -163,13 +163,13 @@ pub(crate) async fn alter_partition(
     request: AlterPartitionRequest,
 ) -> Handled<ResponseAction> {
     let from = NodeId(request.broker_id);
-    let Ok(asked) = brokers::parse_alter_partitions(request) else {
+    let Ok(requested) = brokers::parse_alter_partitions(request) else {
         let error_code = ErrorCode::INVALID_REQUEST.0;
         let response = highwater_wire::messages::AlterPartitionResponse { error_code, ..Default::default() };
         return ready::<AlterPartitionRequest>(call.header, &response);
     };
-    let asked = ControllerRequest::AlterPartitions(asked);
-    ask_controller::<AlterPartitionRequest>(call, from, asked, brokers::alter_partitions_answer).await
+    let requested = ControllerRequest::AlterPartitions(requested);
+    ask_controller::<AlterPartitionRequest>(call, from, requested, brokers::alter_partitions_answer).await
 }
 
 /// `AllocateProducerIds`.
@@ -178,6 +178,6 @@ pub(crate) async fn allocate_producer_ids(
     request: AllocateProducerIdsRequest,
 ) -> Handled<ResponseAction> {
     let (broker, broker_epoch) = (NodeId(request.broker_id), request.broker_epoch);
-    let asked = ControllerRequest::AllocateProducerIds { broker, broker_epoch };
-    ask_controller::<AllocateProducerIdsRequest>(call, broker, asked, brokers::allocate_answer).await
+    let requested = ControllerRequest::AllocateProducerIds { broker, broker_epoch };
+    ask_controller::<AllocateProducerIdsRequest>(call, broker, requested, brokers::allocate_answer).await
 }

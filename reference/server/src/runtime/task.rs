@@ -107,9 +107,9 @@ pub(crate) async fn spawn<P: Peers>(
                 driver.run(jobs).await
             }
             Err(error) => {
-                let told = error.to_string();
+                let text = error.to_string();
                 let _ = opening.send(Err(error));
-                Err(told)
+                Err(text)
             }
         };
         ending.send_replace(Some(end));

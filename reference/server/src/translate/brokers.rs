@@ -26,7 +26,7 @@ pub(crate) type RequestedChange = (Uuid, i32, AlterPartition);
 // ---- BrokerRegistration ----
 
 /// Builds the wire request.
-pub(crate) fn register(asked: &RegisterBroker) -> BrokerRegistrationRequest {
+pub(crate) fn register(request: &RegisterBroker) -> BrokerRegistrationRequest {
     use broker_registration::request::{Feature, Listener};
     let listener = |endpoint: &Endpoint| Listener {
         name: endpoint.name.clone().into(),
@@ -40,15 +40,15 @@ pub(crate) fn register(asked: &RegisterBroker) -> BrokerRegistrationRequest {
         max_supported_version: *highest,
     };
     BrokerRegistrationRequest {
-        broker_id: asked.id.0,
-        cluster_id: asked.cluster.clone().into(),
-        incarnation_id: asked.incarnation,
-        listeners: asked.listeners.iter().map(listener).collect(),
-        features: asked.features.iter().map(feature).collect(),
-        rack: asked.rack.clone().map(Into::into),
+        broker_id: request.id.0,
+        cluster_id: request.cluster.clone().into(),
+        incarnation_id: request.incarnation,
+        listeners: request.listeners.iter().map(listener).collect(),
+        features: request.features.iter().map(feature).collect(),
+        rack: request.rack.clone().map(Into::into),
         is_migrating_zk_broker: false,
-        log_dirs: asked.directories.clone(),
-        previous_broker_epoch: asked.previous_broker_epoch,
+        log_dirs: request.directories.clone(),
+        previous_broker_epoch: request.previous_broker_epoch,
     }
 }
 
@@ -98,13 +98,13 @@ pub(crate) fn registered(response: &BrokerRegistrationResponse) -> ControllerRes
 // ---- BrokerHeartbeat ----
 
 /// Builds the wire request. The wire has the offset of the last applied record, the core the one after it.
-pub(crate) fn heartbeat(asked: &Heartbeat) -> BrokerHeartbeatRequest {
+pub(crate) fn heartbeat(request: &Heartbeat) -> BrokerHeartbeatRequest {
     BrokerHeartbeatRequest {
-        broker_id: asked.id.0,
-        broker_epoch: asked.broker_epoch,
-        current_metadata_offset: asked.metadata_offset - 1,
-        want_fence: asked.want_fence,
-        want_shut_down: asked.want_shut_down,
+        broker_id: request.id.0,
+        broker_epoch: request.broker_epoch,
+        current_metadata_offset: request.metadata_offset - 1,
+        want_fence: request.want_fence,
+        want_shut_down: request.want_shut_down,
         ..Default::default()
     }
 }
@@ -124,10 +124,10 @@ pub(crate) fn parse_heartbeat(request: &BrokerHeartbeatRequest) -> Heartbeat {
 pub(crate) fn heartbeat_answer(answer: &ControllerResponse) -> BrokerHeartbeatResponse {
     let mut response = BrokerHeartbeatResponse::default();
     match answer {
-        ControllerResponse::Heartbeat(Ok(standing)) => {
-            response.is_caught_up = standing.caught_up;
-            response.is_fenced = standing.fenced;
-            response.should_shut_down = standing.should_shut_down;
+        ControllerResponse::Heartbeat(Ok(status)) => {
+            response.is_caught_up = status.caught_up;
+            response.is_fenced = status.fenced;
+            response.should_shut_down = status.should_shut_down;
         }
         ControllerResponse::Heartbeat(Err(error)) => response.error_code = error.code,
         _ => response.error_code = -1,
@@ -171,16 +171,16 @@ pub(crate) fn unregistered(response: &UnregisterBrokerResponse) -> ControllerRes
 // ---- AlterPartition ----
 
 /// The newest broker epoch among the changes, which is the only one that can still be valid.
-fn newest_epoch(asked: &[RequestedChange]) -> i64 {
-    asked.iter().map(|(_, _, ask)| ask.broker_epoch).max().unwrap_or(-1)
+fn newest_epoch(requested: &[RequestedChange]) -> i64 {
+    requested.iter().map(|(_, _, ask)| ask.broker_epoch).max().unwrap_or(-1)
 }
 
 /// Builds the wire request.
-pub(crate) fn alter_partitions(asked: &[RequestedChange]) -> AlterPartitionRequest {
+pub(crate) fn alter_partitions(requested: &[RequestedChange]) -> AlterPartitionRequest {
     use alter_partition::request::{BrokerState, PartitionData, TopicData};
-    let broker_epoch = newest_epoch(asked);
+    let broker_epoch = newest_epoch(requested);
     let mut topics: Vec<TopicData> = Vec::new();
-    for (topic, index, ask) in asked.iter().filter(|(_, _, ask)| ask.broker_epoch == broker_epoch) {
+    for (topic, index, ask) in requested.iter().filter(|(_, _, ask)| ask.broker_epoch == broker_epoch) {
         let member = |(id, epoch): &(NodeId, i64)| BrokerState { broker_id: id.0, broker_epoch: *epoch };
         let partition = PartitionData {
             partition_index: *index,
@@ -195,7 +195,7 @@ pub(crate) fn alter_partitions(asked: &[RequestedChange]) -> AlterPartitionReque
             _ => topics.push(TopicData { topic_id: *topic, partitions: vec![partition] }),
         }
     }
-    let broker_id = asked.first().map_or(-1, |(_, _, ask)| ask.leader.0);
+    let broker_id = requested.first().map_or(-1, |(_, _, ask)| ask.leader.0);
     AlterPartitionRequest { broker_id, broker_epoch, topics }
 }
 
@@ -204,7 +204,7 @@ pub(crate) fn parse_alter_partitions(
     request: AlterPartitionRequest,
 ) -> Result<Vec<RequestedChange>, Untranslatable> {
     let (broker, broker_epoch) = (NodeId(request.broker_id), request.broker_epoch);
-    let mut asked = Vec::new();
+    let mut requested = Vec::new();
     for topic in request.topics {
         for partition in topic.partitions {
             let with_epochs = partition
@@ -220,10 +220,10 @@ pub(crate) fn parse_alter_partitions(
                 isr: with_epochs.chain(without).collect(),
                 recovery: recovery(partition.leader_recovery_state)?,
             };
-            asked.push((topic.topic_id, partition.partition_index, ask));
+            requested.push((topic.topic_id, partition.partition_index, ask));
         }
     }
-    Ok(asked)
+    Ok(requested)
 }
 
 fn recovery(found: i8) -> Result<LeaderRecovery, Untranslatable> {
@@ -266,7 +266,7 @@ pub(crate) fn alter_partitions_answer(answer: &ControllerResponse) -> AlterParti
 
 /// Parses the wire response into request order. It carries no replicas or ELR, so those stay empty.
 pub(crate) fn altered(
-    asked: &[RequestedChange],
+    requested: &[RequestedChange],
     response: AlterPartitionResponse,
 ) -> Result<ControllerResponse, Untranslatable> {
     if let Err(error) = accepted(response.error_code) {
@@ -291,9 +291,9 @@ pub(crate) fn altered(
             found.insert((topic.topic_id, partition.partition_index), result);
         }
     }
-    let newest = newest_epoch(asked);
-    let mut results = Vec::with_capacity(asked.len());
-    for (topic, index, ask) in asked {
+    let newest = newest_epoch(requested);
+    let mut results = Vec::with_capacity(requested.len());
+    for (topic, index, ask) in requested {
         let result = if ask.broker_epoch == newest {
             found.remove(&(*topic, *index)).ok_or_else(|| {
                 Untranslatable(format!("the AlterPartition response lacks partition {index} of a topic"))

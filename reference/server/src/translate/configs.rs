@@ -100,13 +100,13 @@ pub(crate) fn changes(
 
 /// Parses the response for these resources.
 pub(crate) fn configs_altered(
-    asked: &[(ConfigResource, Vec<ConfigChange>)],
+    requested: &[(ConfigResource, Vec<ConfigChange>)],
     response: IncrementalAlterConfigsResponse,
 ) -> ControllerResponse {
     let answers = response.responses.into_iter();
     let mut answers: HashMap<_, _> =
         answers.map(|answer| ((answer.resource_type, answer.resource_name.clone()), answer)).collect();
-    let altered = asked.iter().map(|(resource, _)| match answers.remove(&name_of(resource)) {
+    let altered = requested.iter().map(|(resource, _)| match answers.remove(&name_of(resource)) {
         Some(answer) => outcome(answer.error_code, answer.error_message),
         None => Err(unanswered()),
     });

@@ -21,9 +21,9 @@ fn bytes_max(bytes: u32) -> i32 {
 
 /// Builds the wire request. Partitions keep their order, and consecutive partitions of a topic share one
 /// entry.
-pub(crate) fn replica(asked: &ReplicaFetch, me: NodeId, sender_info: &SenderInfo) -> fetch::FetchRequest {
+pub(crate) fn replica(request: &ReplicaFetch, me: NodeId, sender_info: &SenderInfo) -> fetch::FetchRequest {
     let mut topics: Vec<FetchTopic> = Vec::new();
-    for ReplicaFetchPartition { partition: id, fetch, log_start, max_bytes } in &asked.partitions {
+    for ReplicaFetchPartition { partition: id, fetch, log_start, max_bytes } in &request.partitions {
         let partition = FetchPartition {
             partition: id.partition,
             current_leader_epoch: fetch.leader_epoch,
@@ -43,15 +43,15 @@ pub(crate) fn replica(asked: &ReplicaFetch, me: NodeId, sender_info: &SenderInfo
         }
     }
     fetch::FetchRequest {
-        max_wait_ms: milliseconds(asked.max_wait_ms),
-        min_bytes: bytes_max(asked.min_bytes),
-        max_bytes: bytes_max(asked.max_bytes),
-        session_id: asked.session.id,
-        session_epoch: asked.session.epoch,
+        max_wait_ms: milliseconds(request.max_wait_ms),
+        min_bytes: bytes_max(request.min_bytes),
+        max_bytes: bytes_max(request.max_bytes),
+        session_id: request.session.id,
+        session_epoch: request.session.epoch,
         topics,
-        forgotten_topics_data: forgotten(&asked.forgotten),
+        forgotten_topics_data: forgotten(&request.forgotten),
         cluster_id: Some(sender_info.quorum.cluster.clone()),
-        replica_state: ReplicaState { replica_id: me.0, replica_epoch: asked.broker_epoch },
+        replica_state: ReplicaState { replica_id: me.0, replica_epoch: request.broker_epoch },
         ..Default::default()
     }
 }
@@ -78,18 +78,18 @@ pub(crate) fn parse_replica(request: fetch::FetchRequest) -> Result<(NodeId, Rep
         fetcher(&request).ok_or_else(|| Untranslatable("the Fetch request has no replica id".to_owned()))?;
     let mut partitions = Vec::with_capacity(request.topics.iter().map(|topic| topic.partitions.len()).sum());
     for topic in request.topics {
-        for asked in topic.partitions {
-            let id = TopicPartition { topic: topic.topic_id, partition: asked.partition };
+        for requested in topic.partitions {
+            let id = TopicPartition { topic: topic.topic_id, partition: requested.partition };
             let fetch = PartitionFetch {
-                leader_epoch: asked.current_leader_epoch,
-                offset: asked.fetch_offset,
-                last_epoch: asked.last_fetched_epoch,
+                leader_epoch: requested.current_leader_epoch,
+                offset: requested.fetch_offset,
+                last_epoch: requested.last_fetched_epoch,
             };
             partitions.push(ReplicaFetchPartition {
                 partition: id,
                 fetch,
-                log_start: asked.log_start_offset,
-                max_bytes: unsigned(asked.partition_max_bytes),
+                log_start: requested.log_start_offset,
+                max_bytes: unsigned(requested.partition_max_bytes),
             });
         }
     }

@@ -39,12 +39,12 @@ fn topics_to_create() {
         assignments: vec![vec![NodeId(1), NodeId(2)], vec![NodeId(2), NodeId(1)]],
         ..new_topic("assigned")
     };
-    let asked = vec![new_topic("a"), assigned, new_topic("c")];
-    let request = ControllerRequest::CreateTopics { topics: asked.clone(), validate_only: true };
+    let requested = vec![new_topic("a"), assigned, new_topic("c")];
+    let request = ControllerRequest::CreateTopics { topics: requested.clone(), validate_only: true };
     let got: wire::CreateTopicsRequest = sent(&request);
     assert!(got.validate_only);
     let read: Vec<_> = got.topics.iter().map(topics::new_topic).collect();
-    assert_eq!(read, asked.into_iter().map(Ok).collect::<Vec<_>>());
+    assert_eq!(read, requested.into_iter().map(Ok).collect::<Vec<_>>());
     // The response is in a different order and omits the last topic.
     let refused = refusal(ErrorCode::INVALID_PARTITIONS);
     let answers = vec![topics::created("assigned", Err(refused.clone())), topics::created("a", Ok(Uuid(5)))];
@@ -62,10 +62,10 @@ fn topics_to_create() {
 fn partitions_to_add() {
     let more = MorePartitions { name: "a".to_owned(), count: 7, assignments: Vec::new() };
     let assigned = MorePartitions { assignments: vec![vec![NodeId(3)]], name: "b".to_owned(), count: 2 };
-    let asked = vec![more, assigned];
-    let request = ControllerRequest::CreatePartitions { topics: asked.clone(), validate_only: false };
+    let requested = vec![more, assigned];
+    let request = ControllerRequest::CreatePartitions { topics: requested.clone(), validate_only: false };
     let got: wire::CreatePartitionsRequest = sent(&request);
-    assert_eq!(got.topics.iter().map(topics::more_partitions).collect::<Vec<_>>(), asked);
+    assert_eq!(got.topics.iter().map(topics::more_partitions).collect::<Vec<_>>(), requested);
     let refused = refusal(ErrorCode::INVALID_PARTITIONS);
     let results = vec![topics::added("a", Ok(())), topics::added("b", Err(refused.clone()))];
     let response = wire::CreatePartitionsResponse { results, ..Default::default() };
@@ -75,11 +75,11 @@ fn partitions_to_add() {
 
 #[test]
 fn topics_to_delete() {
-    let asked = vec![TopicReference::Name("a".to_owned()), TopicReference::Id(Uuid(9))];
-    let request = ControllerRequest::DeleteTopics(asked.clone());
+    let requested = vec![TopicReference::Name("a".to_owned()), TopicReference::Id(Uuid(9))];
+    let request = ControllerRequest::DeleteTopics(requested.clone());
     let got: wire::DeleteTopicsRequest = sent(&request);
     let read: Vec<_> = got.topics.iter().flat_map(topics::topic_reference).collect();
-    assert_eq!(read, asked);
+    assert_eq!(read, requested);
     let refused = refusal(ErrorCode::UNKNOWN_TOPIC_ID);
     // The controller returns the name and id of both topics, where it knows them.
     let responses = vec![
@@ -113,18 +113,18 @@ fn leaders_to_elect() {
 fn configs_to_alter() {
     let change = |operation| ConfigChange { key: "cleanup.policy".to_owned(), operation };
     let value = || "compact".to_owned();
-    let asked = vec![
+    let requested = vec![
         (ConfigResource::Topic("t".to_owned()), vec![change(ConfigOperation::Set(value()))]),
         (ConfigResource::Broker(None), vec![change(ConfigOperation::Delete)]),
         (ConfigResource::Broker(Some(NodeId(3))), vec![change(ConfigOperation::Append(value()))]),
         (ConfigResource::Topic("u".to_owned()), vec![change(ConfigOperation::Subtract(value()))]),
     ];
-    let request = ControllerRequest::AlterConfigs { changes: asked.clone(), validate_only: true };
+    let request = ControllerRequest::AlterConfigs { changes: requested.clone(), validate_only: true };
     let got: wire::IncrementalAlterConfigsRequest = sent(&request);
     assert!(got.validate_only);
-    assert_eq!(got.resources.iter().flat_map(configs::changes).collect::<Vec<_>>(), asked);
+    assert_eq!(got.resources.iter().flat_map(configs::changes).collect::<Vec<_>>(), requested);
     let refused = refusal(ErrorCode::INVALID_CONFIG);
-    let mut responses: Vec<_> = asked
+    let mut responses: Vec<_> = requested
         .iter()
         .map(|(resource, _)| {
             let (kind, name) = configs::name_of(resource);

@@ -99,7 +99,7 @@ fn encode_for_controller(
         ControllerRequest::RegisterBroker(register) => asking.frame(&brokers::register(register)),
         ControllerRequest::Heartbeat(heartbeat) => asking.frame(&brokers::heartbeat(heartbeat)),
         ControllerRequest::UnregisterBroker(broker) => asking.frame(&brokers::unregister(*broker)),
-        ControllerRequest::AlterPartitions(asked) => asking.frame(&brokers::alter_partitions(asked)),
+        ControllerRequest::AlterPartitions(requested) => asking.frame(&brokers::alter_partitions(requested)),
         ControllerRequest::AllocateProducerIds { broker, broker_epoch } => {
             asking.frame(&brokers::allocate_producer_ids(*broker, *broker_epoch))
         }
@@ -134,8 +134,8 @@ fn decode_of_controller(
         ControllerRequest::UnregisterBroker(_) => {
             brokers::unregistered(&answer::<wire::UnregisterBrokerRequest>(frame)?)
         }
-        ControllerRequest::AlterPartitions(asked) => {
-            brokers::altered(asked, answer::<wire::AlterPartitionRequest>(frame)?)?
+        ControllerRequest::AlterPartitions(requested) => {
+            brokers::altered(requested, answer::<wire::AlterPartitionRequest>(frame)?)?
         }
         ControllerRequest::AllocateProducerIds { .. } => {
             brokers::allocated(&answer::<wire::AllocateProducerIdsRequest>(frame)?)

@@ -297,10 +297,10 @@ fn refused<T>(result: &Result<T, ControllerError>) -> Option<i16> {
 
 proptest! {
     #[test]
-    fn votes_come_out_as_they_went_in(asked in vote(), granted in any::<bool>(), known in epoch_response()) {
-        let request = QuorumRequest::Vote(asked.clone());
+    fn votes_come_out_as_they_went_in(requested in vote(), granted in any::<bool>(), known in epoch_response()) {
+        let request = QuorumRequest::Vote(requested.clone());
         let decoded = quorum::parse_vote(over_the_wire(&PeerRequest::Quorum(request.clone())));
-        prop_assert_eq!(decoded, Ok(asked));
+        prop_assert_eq!(decoded, Ok(requested));
         let EpochResponse { error, epoch, leader } = known;
         let answer = VoteResponse { error, epoch, leader, granted };
         let decoded = back_of_quorum::<wire::VoteRequest>(request, &quorum::vote_answer(&answer));
@@ -308,30 +308,30 @@ proptest! {
     }
 
     #[test]
-    fn begins_of_epochs_come_out_as_they_went_in(asked in begin(), answer in epoch_response()) {
-        let request = QuorumRequest::BeginQuorumEpoch(asked.clone());
+    fn begins_of_epochs_come_out_as_they_went_in(requested in begin(), answer in epoch_response()) {
+        let request = QuorumRequest::BeginQuorumEpoch(requested.clone());
         let decoded = quorum::parse_begin(over_the_wire(&PeerRequest::Quorum(request.clone())));
-        prop_assert_eq!(decoded, Ok(asked));
+        prop_assert_eq!(decoded, Ok(requested));
         let decoded = back_of_quorum::<wire::BeginQuorumEpochRequest>(request, &quorum::begin_answer(&answer));
         prop_assert_eq!(decoded.0, QuorumResponse::BeginQuorumEpoch(answer));
     }
 
     #[test]
-    fn ends_of_epochs_come_out_as_they_went_in(asked in end(), answer in epoch_response()) {
-        let request = QuorumRequest::EndQuorumEpoch(asked.clone());
+    fn ends_of_epochs_come_out_as_they_went_in(requested in end(), answer in epoch_response()) {
+        let request = QuorumRequest::EndQuorumEpoch(requested.clone());
         let decoded = quorum::parse_end(over_the_wire(&PeerRequest::Quorum(request.clone())));
-        prop_assert_eq!(decoded, Ok(asked));
+        prop_assert_eq!(decoded, Ok(requested));
         let decoded = back_of_quorum::<wire::EndQuorumEpochRequest>(request, &quorum::end_answer(&answer));
         prop_assert_eq!(decoded.0, QuorumResponse::EndQuorumEpoch(answer));
     }
 
     #[test]
     fn fetches_of_the_metadata_log_come_out_as_they_went_in(
-        asked in quorum_fetch(), answer in quorum_fetched(), records in bytes(),
+        requested in quorum_fetch(), answer in quorum_fetched(), records in bytes(),
     ) {
-        let request = QuorumRequest::Fetch(asked.clone());
+        let request = QuorumRequest::Fetch(requested.clone());
         let decoded = kafka::fetch::parse_quorum(over_the_wire(&PeerRequest::Quorum(request.clone())));
-        prop_assert_eq!(decoded, Ok(asked));
+        prop_assert_eq!(decoded, Ok(requested));
         let response = kafka::fetch::quorum_answer(&answer, records.clone());
         let decoded = back_of_quorum::<wire::FetchRequest>(request, &response);
         prop_assert_eq!(decoded, (QuorumResponse::Fetch(answer), records));
@@ -339,12 +339,12 @@ proptest! {
 
     #[test]
     fn parts_of_snapshots_come_out_as_they_went_in(
-        asked in snapshot_part(), known in epoch_response(), size in 0..i64::MAX as u64, part in bytes(),
+        requested in snapshot_part(), known in epoch_response(), size in 0..i64::MAX as u64, part in bytes(),
     ) {
-        let request = QuorumRequest::FetchSnapshot(asked.clone());
+        let request = QuorumRequest::FetchSnapshot(requested.clone());
         let decoded = kafka::fetch::parse_snapshot(over_the_wire(&PeerRequest::Quorum(request.clone())));
-        prop_assert_eq!(decoded, Ok(asked.clone()));
-        let FetchSnapshotRequest { snapshot, position, .. } = asked;
+        prop_assert_eq!(decoded, Ok(requested.clone()));
+        let FetchSnapshotRequest { snapshot, position, .. } = requested;
         let EpochResponse { error, epoch, leader } = known;
         let length = part.len() as u64;
         let answer = FetchSnapshotResponse { error, epoch, leader, snapshot, size, position, length };
@@ -355,15 +355,15 @@ proptest! {
 
     #[test]
     fn fetches_of_followers_come_out_as_they_went_in(
-        asked in replica_fetch(), session in any::<i32>(),
+        requested in replica_fetch(), session in any::<i32>(),
         answers in vec((topic_partition(), fetched(), bytes()), 0..8),
     ) {
-        let request = PeerRequest::Fetch(asked.clone());
+        let request = PeerRequest::Fetch(requested.clone());
         let (from, decoded) = fetch::parse_replica(over_the_wire(&request)).expect("a fetch");
-        prop_assert_eq!((from, decoded.broker_epoch, decoded.partitions), (NodeId(4), asked.broker_epoch, asked.partitions));
-        let limits = (asked.max_wait_ms, asked.min_bytes, asked.max_bytes);
+        prop_assert_eq!((from, decoded.broker_epoch, decoded.partitions), (NodeId(4), requested.broker_epoch, requested.partitions));
+        let limits = (requested.max_wait_ms, requested.min_bytes, requested.max_bytes);
         prop_assert_eq!((decoded.max_wait_ms, decoded.min_bytes, decoded.max_bytes), limits);
-        prop_assert_eq!((decoded.session, decoded.forgotten), (asked.session, asked.forgotten));
+        prop_assert_eq!((decoded.session, decoded.forgotten), (requested.session, requested.forgotten));
         let lost = [FetchSessionError::NotFound, FetchSessionError::InvalidEpoch].map(Err);
         for answered in [Ok(ReplicaFetched { session, answers })].into_iter().chain(lost) {
             let response = fetch::replica_answer(answered.clone());
@@ -375,10 +375,10 @@ proptest! {
     }
 
     #[test]
-    fn registrations_come_out_as_they_went_in(asked in register(), broker_epoch in any::<i64>(), code in 1..100_i16) {
-        let request = ControllerRequest::RegisterBroker(asked.clone());
+    fn registrations_come_out_as_they_went_in(requested in register(), broker_epoch in any::<i64>(), code in 1..100_i16) {
+        let request = ControllerRequest::RegisterBroker(requested.clone());
         let decoded = brokers::parse_register(over_the_wire(&PeerRequest::Controller(request.clone())));
-        prop_assert_eq!(decoded, asked);
+        prop_assert_eq!(decoded, requested);
         let answer = ControllerResponse::RegisterBroker(Ok(broker_epoch));
         let response = brokers::register_answer(&answer);
         prop_assert_eq!(back_of_controller::<wire::BrokerRegistrationRequest>(&request, &response), answer);
@@ -395,10 +395,10 @@ proptest! {
         id in node(), broker_epoch in any::<i64>(), metadata_offset in offset(), flags in any::<[bool; 5]>(), code in 1..100_i16,
     ) {
         let [want_fence, want_shut_down, caught_up, fenced, should_shut_down] = flags;
-        let asked = Heartbeat { id, broker_epoch, metadata_offset, want_fence, want_shut_down };
-        let request = ControllerRequest::Heartbeat(asked);
+        let requested = Heartbeat { id, broker_epoch, metadata_offset, want_fence, want_shut_down };
+        let request = ControllerRequest::Heartbeat(requested);
         let decoded = brokers::parse_heartbeat(&over_the_wire(&PeerRequest::Controller(request.clone())));
-        prop_assert_eq!(decoded, asked);
+        prop_assert_eq!(decoded, requested);
         let answer = ControllerResponse::Heartbeat(Ok(BrokerStatus { caught_up, fenced, should_shut_down }));
         let response = brokers::heartbeat_answer(&answer);
         prop_assert_eq!(back_of_controller::<wire::BrokerHeartbeatRequest>(&request, &response), answer);
@@ -410,11 +410,11 @@ proptest! {
     }
 
     #[test]
-    fn changes_of_isrs_come_out_as_they_went_in(asked in alterations(), results in vec(altered(), 20)) {
-        let request = ControllerRequest::AlterPartitions(asked.clone());
+    fn changes_of_isrs_come_out_as_they_went_in(requested in alterations(), results in vec(altered(), 20)) {
+        let request = ControllerRequest::AlterPartitions(requested.clone());
         let decoded = brokers::parse_alter_partitions(over_the_wire(&PeerRequest::Controller(request.clone())));
-        prop_assert_eq!(decoded, Ok(asked.clone()));
-        let results = asked.iter().zip(results).map(|((topic, index, _), result)| (*topic, *index, result)).collect();
+        prop_assert_eq!(decoded, Ok(requested.clone()));
+        let results = requested.iter().zip(results).map(|((topic, index, _), result)| (*topic, *index, result)).collect();
         let answer = ControllerResponse::AlterPartitions(Ok(results));
         let response = brokers::alter_partitions_answer(&answer);
         prop_assert_eq!(back_of_controller::<wire::AlterPartitionRequest>(&request, &response), answer);
@@ -462,8 +462,8 @@ fn alterations_of_two_broker_epochs_send_the_newest_and_answer_the_others_stale(
         isr: vec![(NodeId(4), broker_epoch)],
         recovery: LeaderRecovery::Recovered,
     };
-    let asked = vec![(Uuid(1), 0, ask(10)), (Uuid(1), 1, ask(11)), (Uuid(2), 0, ask(10))];
-    let request = PeerRequest::Controller(ControllerRequest::AlterPartitions(asked));
+    let requested = vec![(Uuid(1), 0, ask(10)), (Uuid(1), 1, ask(11)), (Uuid(2), 0, ask(10))];
+    let request = PeerRequest::Controller(ControllerRequest::AlterPartitions(requested));
     let decoded: wire::AlterPartitionRequest = over_the_wire(&request);
     assert_eq!(decoded.broker_epoch, 11);
     let decoded = brokers::parse_alter_partitions(decoded).expect("what was asked");

@@ -82,10 +82,10 @@ pub(crate) fn new_topic(topic: &CreatableTopic) -> Result<NewTopic, ControllerEr
 }
 
 /// Parses the response for these topics.
-pub(crate) fn topics_created(asked: &[NewTopic], response: CreateTopicsResponse) -> ControllerResponse {
+pub(crate) fn topics_created(requested: &[NewTopic], response: CreateTopicsResponse) -> ControllerResponse {
     let mut answers: HashMap<_, _> =
         response.topics.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
-    let created = asked.iter().map(|topic| match answers.remove(topic.name.as_str()) {
+    let created = requested.iter().map(|topic| match answers.remove(topic.name.as_str()) {
         Some(answer) => outcome(answer.error_code, answer.error_message).map(|()| answer.topic_id),
         None => Err(unanswered()),
     });
@@ -131,12 +131,12 @@ pub(crate) fn more_partitions(topic: &CreatePartitionsTopic) -> MorePartitions {
 
 /// Parses the response for these topics.
 pub(crate) fn partitions_created(
-    asked: &[MorePartitions],
+    requested: &[MorePartitions],
     response: CreatePartitionsResponse,
 ) -> ControllerResponse {
     let mut answers: HashMap<_, _> =
         response.results.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
-    let created = asked.iter().map(|topic| match answers.remove(topic.name.as_str()) {
+    let created = requested.iter().map(|topic| match answers.remove(topic.name.as_str()) {
         Some(answer) => outcome(answer.error_code, answer.error_message),
         None => Err(unanswered()),
     });
@@ -178,17 +178,17 @@ pub(crate) fn topic_reference(topic: &DeleteTopicState) -> Result<TopicReference
 
 /// Parses the response for these topics.
 pub(crate) fn topics_deleted(
-    asked: &[TopicReference],
+    requested: &[TopicReference],
     response: &DeleteTopicsResponse,
 ) -> ControllerResponse {
     // A response may add the name of a topic requested by id, and vice versa.
-    let find = |asked: &TopicReference| {
-        response.responses.iter().find(|answer| match asked {
+    let find = |requested: &TopicReference| {
+        response.responses.iter().find(|answer| match requested {
             TopicReference::Name(name) => answer.name.as_deref() == Some(name.as_str()),
             TopicReference::Id(id) => answer.topic_id == *id,
         })
     };
-    let deleted = asked.iter().map(|asked| match find(asked) {
+    let deleted = requested.iter().map(|requested| match find(requested) {
         Some(answer) => outcome(answer.error_code, answer.error_message.clone()),
         None => Err(unanswered()),
     });

@@ -67,8 +67,8 @@ async fn check(context: &Context, change: &VoterChange) -> Result<(), Controller
     use ChangeError::{EpochNotCommitted, NoMajority, NotCaughtUp};
     let deadline = Instant::now() + SETTLE_MAX;
     loop {
-        let asked = change.clone();
-        match context.node.call(move |node, now| node.check_voter_change(now, &asked)).await? {
+        let requested = change.clone();
+        match context.node.call(move |node, now| node.check_voter_change(now, &requested)).await? {
             Err(EpochNotCommitted | NotCaughtUp | NoMajority) if Instant::now() < deadline => {
                 sleep(LOOK).await
             }

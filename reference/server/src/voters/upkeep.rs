@@ -40,7 +40,7 @@ enum DueRequest {
 /// Runs until the node stops. A leader sends these requests to itself.
 pub(crate) async fn keep_up(context: Arc<Context>) {
     let incarnation = random_uuid();
-    let (mut updated, mut told) = (None, String::new());
+    let (mut updated, mut reported) = (None, String::new());
     loop {
         let looked = context.clone();
         let look = context.node.look(move |node| {
@@ -52,11 +52,11 @@ pub(crate) async fn keep_up(context: Arc<Context>) {
                 (Ok(()), DueRequest::Update(_, epoch)) => updated = Some(epoch),
                 (Err(error), _) => {
                     let why = format!("{} {}", ErrorCode(error.code), error.message);
-                    if why != told {
+                    if why != reported {
                         tracing::warn!(
                             "the leader did not take this controller's entry; trying again: {why}"
                         );
-                        told = why;
+                        reported = why;
                     }
                 }
                 _ => {}
@@ -111,7 +111,7 @@ async fn ask(
     chore: DueRequest,
     incarnation: Uuid,
 ) -> Result<(), ControllerError> {
-    let (cluster_id, patience) =
+    let (cluster_id, timeout) =
         (Some(context.cluster_id.clone()), context.config.limits.request_timeout / 4);
     let own = context.node.controllers.own.iter();
     let own = own.map(|each| (Str::from(each.name.as_str()), Str::from(each.host.as_str()), each.port));
@@ -119,13 +119,13 @@ async fn ask(
         DueRequest::Remove(key) => {
             let request =
                 RemoveRaftVoterRequest { cluster_id, voter_id: key.id.0, voter_directory_id: key.directory };
-            let response = ask_within(context, leader, &request, 0, patience).await?;
+            let response = ask_within(context, leader, &request, 0, timeout).await?;
             outcome(response.error_code, response.error_message)
         }
         DueRequest::Join(key) => {
             let request = AddRaftVoterRequest {
                 cluster_id,
-                timeout_ms: i32::try_from(patience.as_millis()).unwrap_or(i32::MAX),
+                timeout_ms: i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX),
                 voter_id: key.id.0,
                 voter_directory_id: key.directory,
                 listeners: own
@@ -133,7 +133,7 @@ async fn ask(
                     .collect(),
                 ack_when_committed: true,
             };
-            let response = ask_within(context, leader, &request, 0, patience).await?;
+            let response = ask_within(context, leader, &request, 0, timeout).await?;
             outcome(response.error_code, response.error_message)
         }
         DueRequest::Update(key, current_leader_epoch) => {
@@ -149,7 +149,7 @@ async fn ask(
                     max_supported_version: KRAFT_VERSION,
                 },
             };
-            outcome(ask_within(context, leader, &request, 0, patience).await?.error_code, None)
+            outcome(ask_within(context, leader, &request, 0, timeout).await?.error_code, None)
         }
         DueRequest::Register => {
             use controller_registration::request::{Feature, Listener};
@@ -167,7 +167,7 @@ async fn ask(
                     .collect(),
                 features: features().map(feature).collect(),
             };
-            let response = ask_within(context, leader, &request, 0, patience).await?;
+            let response = ask_within(context, leader, &request, 0, timeout).await?;
             outcome(response.error_code, response.error_message)
         }
     }

@@ -48,10 +48,10 @@ pub(crate) fn start(surroundings: Dependencies, handle: &Handle, jobs: mpsc::Unb
     let (setup, answer) = (surroundings.connection_setup_timeout, surroundings.request_timeout);
     let timeouts = channel::RequestTimeouts { setup, answer };
     let me = config.node.node_id;
-    let (asked, answers) = mpsc::unbounded_channel();
+    let (pending, answers) = mpsc::unbounded_channel();
     highwater_net::spawn(wait_for_answers(answers, handle.jobs.clone()));
     let driver = Driver {
-        pending_responses: asked,
+        pending_responses: pending,
         agent: Agent::new(config.clone(), Rules::default(), crate::server::seed(), now(origin)),
         me,
         listener: config.inter_broker_listener,
@@ -91,11 +91,11 @@ struct Driver {
 
 /// Forwards ZooKeeper's responses in request order, so that an older state is never mistaken for a newer one.
 async fn wait_for_answers(
-    mut asked: mpsc::UnboundedReceiver<(u64, client::PendingResponse)>,
+    mut pending: mpsc::UnboundedReceiver<(u64, client::PendingResponse)>,
     jobs: mpsc::UnboundedSender<Job>,
 ) {
-    while let Some((number, asked)) = asked.recv().await {
-        let answer = asked.await;
+    while let Some((number, pending)) = pending.recv().await {
+        let answer = pending.await;
         if jobs.send(Job::Input(Input::Answer { number, answer })).is_err() {
             return;
         }
@@ -208,7 +208,7 @@ impl Driver {
         while let Some(effect) = self.agent.poll() {
             match effect {
                 Effect::Ask { number, ask } => self.ask(number, ask).await,
-                Effect::Tell(told) => self.tell_node(ToNode::Told(Box::new(told))).await,
+                Effect::Tell(update) => self.tell_node(ToNode::Told(Box::new(update))).await,
                 Effect::Reply { token: correlation, response } => {
                     let input = match response {
                         Some(response) => {
@@ -248,12 +248,12 @@ impl Driver {
     }
 
     async fn ask(&mut self, number: u64, ask: ZkRequest) {
-        let asked = match &self.client {
+        let pending = match &self.client {
             Some(client) => client::ask(client, ask).await,
             None => Box::pin(std::future::ready(ZkResponse::Lost)),
         };
         // The receiver only ends with this task.
-        let _ = self.pending_responses.send((number, asked));
+        let _ = self.pending_responses.send((number, pending));
     }
 
     fn ask_to_stop(&self, to: NodeId, broker_epoch: i64) {

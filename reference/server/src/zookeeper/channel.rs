@@ -95,7 +95,7 @@ async fn send_requests(
 ) {
     let mut connection = None;
     while let Some((address, order)) = orders.recv().await {
-        let mut told = false;
+        let mut is_reported = false;
         loop {
             let error = match deliver(&mut connection, &address, &order, me, timeouts).await {
                 Ok(ErrorCode::NONE) => break,
@@ -107,7 +107,7 @@ async fn send_requests(
                 Err(error) => error,
             };
             connection = None;
-            if !std::mem::replace(&mut told, true) {
+            if !std::mem::replace(&mut is_reported, true) {
                 tracing::info!(broker = to.0, "a controller request got no response: {error}");
             }
             tokio::time::sleep(RETRY).await;
@@ -156,11 +156,11 @@ struct Connection {
 
 impl Connection {
     async fn open((host, port): &Address, me: NodeId, timeouts: RequestTimeouts) -> Result<Self, String> {
-        let told = |error: io::Error| format!("connecting to {host}:{port}: {error}");
+        let describe = |error: io::Error| format!("connecting to {host}:{port}: {error}");
         let connecting = timeout(timeouts.setup, TcpStream::connect((host.as_str(), *port))).await;
         let stream =
-            connecting.map_err(|_| format!("connecting to {host}:{port}: no response"))?.map_err(told)?;
-        stream.set_nodelay(true).map_err(told)?;
+            connecting.map_err(|_| format!("connecting to {host}:{port}: no response"))?.map_err(describe)?;
+        stream.set_nodelay(true).map_err(describe)?;
         let client = format!("controller-{}", me.0);
         Ok(Self { stream, client, correlation: 0, timeout: timeouts.answer })
     }

@@ -14,13 +14,13 @@ pub(super) type PendingResponse = Pin<Box<dyn Future<Output = ZkResponse> + Send
 /// Starts a request. It has been sent by the time this returns.
 pub(super) async fn ask(client: &Client, ask: ZkRequest) -> PendingResponse {
     let client = client.clone();
-    let mut asked: PendingResponse =
+    let mut pending: PendingResponse =
         Box::pin(async move { perform(&client, ask).await.unwrap_or(ZkResponse::Lost) });
     // The library sends a request when it is first polled.
-    let first = std::future::poll_fn(|context| std::task::Poll::Ready(asked.as_mut().poll(context))).await;
+    let first = std::future::poll_fn(|context| std::task::Poll::Ready(pending.as_mut().poll(context))).await;
     match first {
         std::task::Poll::Ready(answer) => Box::pin(std::future::ready(answer)),
-        std::task::Poll::Pending => asked,
+        std::task::Poll::Pending => pending,
     }
 }
 
@@ -52,10 +52,10 @@ async fn names(client: &Client, path: &str) -> Result<Vec<String>, Error> {
 
 /// Reads all the paths concurrently.
 async fn get(client: &Client, paths: &[String]) -> Result<Vec<Option<Node>>, Error> {
-    let asked: Vec<_> = paths.iter().map(|path| client.get_data(path)).collect();
+    let pending: Vec<_> = paths.iter().map(|path| client.get_data(path)).collect();
     let mut nodes = Vec::with_capacity(paths.len());
-    for asked in asked {
-        nodes.push(match asked.await {
+    for pending in pending {
+        nodes.push(match pending.await {
             Ok((data, stat)) => {
                 let stat = Stat {
                     czxid: stat.czxid,
@@ -79,7 +79,7 @@ fn path(op: &Op) -> &str {
 }
 
 async fn write(client: &Client, transactions: &[Vec<Op>]) -> Result<ZkResponse, Error> {
-    let mut asked = Vec::with_capacity(transactions.len());
+    let mut pending = Vec::with_capacity(transactions.len());
     for ops in transactions {
         let mut writer = client.new_multi_writer();
         for op in ops {
@@ -97,12 +97,12 @@ async fn write(client: &Client, transactions: &[Vec<Op>]) -> Result<ZkResponse, 
                 Op::Delete { path } => writer.add_delete(path, None)?,
             }
         }
-        asked.push(writer.commit());
+        pending.push(writer.commit());
     }
     // Report the first failure, since later ones may be caused by it. But wait for all to finish.
     let mut answer = ZkResponse::Written;
-    for (ops, asked) in transactions.iter().zip(asked) {
-        let refused = match asked.await {
+    for (ops, pending) in transactions.iter().zip(pending) {
+        let refused = match pending.await {
             Ok(_) => continue,
             Err(MultiWriteError::OperationFailed { index, source }) => match source {
                 Error::BadVersion | Error::NoNode | Error::NodeExists | Error::NotEmpty => {

@@ -128,9 +128,9 @@ impl Peers for Routes {
 /// A message, if ZooKeeper is unreachable or refuses.
 pub(crate) async fn join(config: &ZooKeeper, known: Option<String>) -> Result<(Client, String), String> {
     let connect = &config.connect;
-    let patience = (config.session_timeout * CONNECT_SESSIONS).max(CONNECT_LEAST);
+    let time_limit = (config.session_timeout * CONNECT_SESSIONS).max(CONNECT_LEAST);
     let new = known.unwrap_or_else(random_id);
-    let deadline = tokio::time::Instant::now() + patience;
+    let deadline = tokio::time::Instant::now() + time_limit;
     loop {
         let joining = async {
             let client = open(config).await?;
@@ -153,7 +153,7 @@ pub(crate) async fn join(config: &ZooKeeper, known: Option<String>) -> Result<(C
         };
         if tokio::time::Instant::now() >= deadline {
             return Err(format!(
-                "zookeeper.connect={connect}: no response within {patience:?}{why}. Start ZooKeeper, or correct the address."
+                "zookeeper.connect={connect}: no response within {time_limit:?}{why}. Start ZooKeeper, or correct the address."
             ));
         }
         tokio::time::sleep(RETRY).await;

@@ -76,8 +76,8 @@ fn all_topics_are_none_named_in_version_0_and_null_later() {
         assert_eq!(all.topics.len(), 2);
         assert_eq!((all.controller_id, all.brokers.len(), all.brokers[0].node_id), (1, 1, 1));
         assert_eq!(all.topics[0].topic_authorized_operations, i32::MIN);
-        let asked = MetadataRequest { include_topic_authorized_operations: true, ..null };
-        let all = connection.ask(&asked, newest::<MetadataRequest>()).await;
+        let request = MetadataRequest { include_topic_authorized_operations: true, ..null };
+        let all = connection.ask(&request, newest::<MetadataRequest>()).await;
         // What Kafka answers without an authorizer.
         assert_eq!(all.topics[0].topic_authorized_operations, 3576);
     });

@@ -39,7 +39,7 @@ fn records_are_read_in_every_version() {
 }
 
 #[test]
-fn errors_are_told_by_partition() {
+fn errors_are_reported_by_partition() {
     with_node(&[], async |_server, mut connection| {
         let id = create(&mut connection, "t", 1, 1).await;
         let (error, _, _) = fetched(&connection.ask(&fetch("t", id, 7), 18).await);

@@ -99,7 +99,7 @@ fn api_of_nodes_closes_a_clients_connection() {
 }
 
 #[test]
-fn features_are_told_with_their_levels() {
+fn features_are_reported_with_their_levels() {
     with_node(&[], async |_server, mut connection| {
         let request =
             ApiVersionsRequest { client_software_name: "test".into(), client_software_version: "1".into() };

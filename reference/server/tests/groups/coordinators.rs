@@ -87,7 +87,7 @@ async fn three() -> (Vec<crate::support::Place>, Vec<Server>) {
 }
 
 #[test]
-fn coordinator_that_loads_asks_for_patience_and_then_knows_everything() {
+fn coordinator_that_loads_asks_for_a_retry_and_then_knows_everything() {
     run(async {
         let (place, server, mut connection) = one().await;
         // More than one chunk of log, all in one partition.

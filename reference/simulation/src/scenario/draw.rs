@@ -103,7 +103,7 @@ impl Shape {
 }
 
 /// Draws the world for a seed.
-pub(super) fn shape(seed: u64, wishes: &ScenarioOptions) -> Shape {
+pub(super) fn shape(seed: u64, options: &ScenarioOptions) -> Shape {
     let mut rng = keyed(seed, Purpose::Shape, 0, 0);
     let drawn = match rng.below(100) {
         0..35 => Profile::Mixed,
@@ -117,14 +117,14 @@ pub(super) fn shape(seed: u64, wishes: &ScenarioOptions) -> Shape {
         92..97 => Profile::Lossy,
         _ => Profile::Retries,
     };
-    let profile = wishes.profile.unwrap_or(drawn);
-    let nodes = nodes(&mut rng, profile, wishes.nodes);
+    let profile = options.profile.unwrap_or(drawn);
+    let nodes = nodes(&mut rng, profile, options.nodes);
     let brokers = nodes.iter().filter(|node| node.broker).count() as u64;
     let topics = topics(&mut rng, profile, brokers);
     // If the network or disk is slower than the timeouts, the cluster never converges.
     let slow = !matches!(profile, Profile::Elections | Profile::Stale | Profile::Calm) && rng.permille(200);
     let timing = timing(&mut rng, profile, slow);
-    let is_imperfect = wishes.profile.is_none()
+    let is_imperfect = options.profile.is_none()
         && profile != Profile::Calm
         && keyed(seed, Purpose::Machine, 0, 0).permille(IMPERFECT_PERMILLE);
     Shape {
@@ -135,8 +135,8 @@ pub(super) fn shape(seed: u64, wishes: &ScenarioOptions) -> Shape {
         network: Network { delay_us_min: 100, delay_us_max: if slow { 15_000 } else { 2_000 } },
         disk: Disk { flush_us_min: 100, flush_us_max: if slow { 20_000 } else { 2_000 } },
         limits: Limits {
-            steps: wishes.steps.unwrap_or(if wishes.time_us.is_some() { u64::MAX } else { STEPS }),
-            time_us: wishes.time_us,
+            steps: options.steps.unwrap_or(if options.time_us.is_some() { u64::MAX } else { STEPS }),
+            time_us: options.time_us,
             settle_us: SETTLE_US,
             answer_us: (profile == Profile::Calm).then_some(ANSWER_US),
         },
@@ -218,7 +218,7 @@ fn timing(rng: &mut Rng, profile: Profile, slow: bool) -> Timing {
         if brief { rng.between(60, 160) } else { rng.between(200, 900) } + if slow { 600 } else { 0 };
     let lag = if brief { rng.between(30, 120) } else { rng.between(60, 500) } + if slow { 200 } else { 0 };
     // Delayed requests must not time out before they have become stale.
-    let patience = if profile == Profile::Stale { session * rng.between(1, 4) } else { 0 };
+    let timeout = if profile == Profile::Stale { session * rng.between(1, 4) } else { 0 };
     let drawn = Timing {
         quorum_election_timeout: quorum,
         quorum_fetch_timeout: quorum * rng.between(1, 2),
@@ -229,12 +229,12 @@ fn timing(rng: &mut Rng, profile: Profile, slow: bool) -> Timing {
         quorum_pre_vote: !hasty && rng.permille(700),
         broker_session_timeout: session,
         broker_heartbeat_interval: session / 5,
-        controller_request_timeout: (session / 2).max(60) + patience,
+        controller_request_timeout: (session / 2).max(60) + timeout,
         controlled_shutdown_timeout: rng.between(200, 2_000),
         replica_lag_time_max: lag,
         replica_fetch_wait_max: rng.between(10, 50),
         replica_fetch_backoff: rng.between(2, 30),
-        replica_socket_timeout: rng.between(80, 200) + if slow { 100 } else { patience },
+        replica_socket_timeout: rng.between(80, 200) + if slow { 100 } else { timeout },
         high_watermark_checkpoint_interval: rng.between(50, 1_000),
         client_timeout: rng.between(100, 1_000),
         metadata_snapshot_bytes: if rng.permille(300) { rng.between(400, 4_000) } else { 20 << 20 },

@@ -65,9 +65,9 @@ pub struct ScenarioOptions {
 
 impl Scenario {
     /// Draws a scenario from a seed.
-    pub fn from_seed(seed: u64, wishes: &ScenarioOptions) -> Self {
-        let shape = draw::shape(seed, wishes);
-        Self { version: SCENARIO_VERSION, seed, flaw: wishes.flaw.clone(), shape, script: None }
+    pub fn from_seed(seed: u64, options: &ScenarioOptions) -> Self {
+        let shape = draw::shape(seed, options);
+        Self { version: SCENARIO_VERSION, seed, flaw: options.flaw.clone(), shape, script: None }
     }
 
     /// The same world with these events.

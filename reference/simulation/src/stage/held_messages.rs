@@ -6,40 +6,40 @@ use crate::world::Channel;
 
 impl Stage {
     /// Holds the next message of this kind from one node to another, until it is delivered or dropped.
-    pub fn hold(&mut self, letter: MessageKind, from: i32, to: i32) {
-        if let Some(way) = self.way(letter, from, to) {
+    pub fn hold(&mut self, kind: MessageKind, from: i32, to: i32) {
+        if let Some(way) = self.way(kind, from, to) {
             self.world.holds.hold_next(way);
         }
     }
 
     /// Holds a copy of the next message of this kind that arrives from one node at another.
-    pub fn copy(&mut self, letter: MessageKind, from: i32, to: i32) {
-        if let Some(way) = self.way(letter, from, to) {
+    pub fn copy(&mut self, kind: MessageKind, from: i32, to: i32) {
+        if let Some(way) = self.way(kind, from, to) {
             self.world.holds.copy_next(way);
         }
     }
 
     /// The number of such messages that are held.
-    pub fn kept(&self, letter: MessageKind, from: i32, to: i32) -> usize {
-        self.way(letter, from, to).map_or(0, |way| self.world.holds.count(&way))
+    pub fn kept(&self, kind: MessageKind, from: i32, to: i32) -> usize {
+        self.way(kind, from, to).map_or(0, |way| self.world.holds.count(&way))
     }
 
     /// Drops the oldest such held message. Returns whether there was one.
-    pub fn lose(&mut self, letter: MessageKind, from: i32, to: i32) -> bool {
-        self.way(letter, from, to).and_then(|way| self.world.holds.release(&way)).is_some()
+    pub fn lose(&mut self, kind: MessageKind, from: i32, to: i32) -> bool {
+        self.way(kind, from, to).and_then(|way| self.world.holds.release(&way)).is_some()
     }
 
     /// Delivers the oldest such held message, regardless of the state of its sender and the link.
     ///
     /// # Errors
     /// See [`Stage::pass`].
-    pub fn deliver(&mut self, letter: MessageKind, from: i32, to: i32) -> Result<Delivery, Violation> {
-        let Some(way) = self.way(letter, from, to) else { return Ok(Delivery::NoneKept) };
+    pub fn deliver(&mut self, kind: MessageKind, from: i32, to: i32) -> Result<Delivery, Violation> {
+        let Some(way) = self.way(kind, from, to) else { return Ok(Delivery::NoneKept) };
         self.act(|world| world.deliver_held(way))
     }
 
-    fn way(&self, letter: MessageKind, from: i32, to: i32) -> Option<Channel> {
-        Some((letter, self.world.index(from)?, self.world.index(to)?))
+    fn way(&self, kind: MessageKind, from: i32, to: i32) -> Option<Channel> {
+        Some((kind, self.world.index(from)?, self.world.index(to)?))
     }
 }
 
@@ -51,8 +51,8 @@ mod tests {
     use crate::scenario::Tail;
     use crate::stage::tests::{stage, wait};
 
-    fn wait_for(stage: &mut Stage, letter: MessageKind, from: i32, to: i32) {
-        wait(stage, &format!("{letter:?} of n{from} to n{to}"), |stage| stage.kept(letter, from, to) > 0);
+    fn wait_for(stage: &mut Stage, kind: MessageKind, from: i32, to: i32) {
+        wait(stage, &format!("{kind:?} of n{from} to n{to}"), |stage| stage.kept(kind, from, to) > 0);
     }
 
     #[test]

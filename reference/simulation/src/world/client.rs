@@ -167,8 +167,8 @@ impl World {
         client.asking = waits.then_some(InFlightRequest { number, since_us: self.lab.now.0, wants });
         self.send_client(id, number, Event::Requested { to: node, client: id, number, request: request.into() });
         if waits {
-            let patience = self.scenario.shape.timing.client_timeout * 1_000;
-            self.lab.schedule_in(patience, Event::GivesUp { client: id, number });
+            let timeout = self.scenario.shape.timing.client_timeout * 1_000;
+            self.lab.schedule_in(timeout, Event::GivesUp { client: id, number });
         }
     }
 
@@ -243,8 +243,8 @@ impl World {
         let partitions = vec![FetchPartition { partition, fetch, max_bytes: FETCH_BYTES }];
         let reader = FetchReader::Consumer;
         // When latency is being measured, a consumer waits for new records.
-        let calm = self.scenario.shape.limits.answer_us.is_some() || self.watch.is_some();
-        let max_wait_ms = if calm { self.scenario.shape.timing.client_timeout as u32 / 2 } else { 20 };
+        let is_fault_free = self.scenario.shape.limits.answer_us.is_some() || self.watch.is_some();
+        let max_wait_ms = if is_fault_free { self.scenario.shape.timing.client_timeout as u32 / 2 } else { 20 };
         let fetch = Fetch { reader, max_wait_ms, min_bytes: 1, max_bytes: FETCH_BYTES, partitions };
         let request = ClientRequest::Fetch(fetch);
         self.ask(index, leader, request, ClientGoal::Records { log, from });

@@ -116,7 +116,7 @@ impl World {
             Event::Answered { client, response, .. } => format!("client {client} <- {}", brief(response)),
             Event::Flushed { node, log, .. } => format!("{} flushes {log:?}", name(node)),
             Event::Killed { node, .. } => format!("{} is killed if it has not stopped", name(node)),
-            Event::Happens(happening) => format!("* {:?}", happening.what),
+            Event::Happens(entry) => format!("* {:?}", entry.what),
             Event::Works { .. }
             | Event::Reads { .. }
             | Event::Look

@@ -41,9 +41,9 @@ impl World {
                 let Some(node) = self.up(node).filter(is_free) else { return Ok(()) };
                 self.counts.fault(kind);
                 self.nodes[node].leaving = Some(down_us);
-                let patience = (self.scenario.shape.timing.controlled_shutdown_timeout + 1_000) * 1_000;
+                let timeout = (self.scenario.shape.timing.controlled_shutdown_timeout + 1_000) * 1_000;
                 self.lab
-                    .schedule_in(patience, Event::Killed { node, life: self.lab.incarnation(node), down_us });
+                    .schedule_in(timeout, Event::Killed { node, life: self.lab.incarnation(node), down_us });
                 return self.drive(node, Input::ShutDown);
             }
             Fault::Pause { node, for_us } => {

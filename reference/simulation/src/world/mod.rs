@@ -193,9 +193,9 @@ impl World {
     fn run_until(&mut self, done: impl Fn(&World) -> bool) -> Check {
         while !done(self) {
             self.part_ends()?;
-            if let Some((at_us, happening)) = self.next_script_entry() {
+            if let Some((at_us, entry)) = self.next_script_entry() {
                 self.lab.now.0 = self.lab.now.0.max(at_us);
-                self.receive(Event::Happens(Box::new(happening)));
+                self.receive(Event::Happens(Box::new(entry)));
             } else if !self.step() {
                 break;
             }

@@ -84,12 +84,12 @@ impl World {
     /// Sends a message on the network.
     pub(super) fn send(&mut self, message: Message) {
         let rates = &self.scenario.shape.rates;
-        let fate = self.network.transmission(message.from, message.to, |rng| draw_fault(rng, rates, message.kind()));
-        if let Some(fault) = fate.fault {
+        let transmission = self.network.transmission(message.from, message.to, |rng| draw_fault(rng, rates, message.kind()));
+        if let Some(fault) = transmission.fault {
             self.counts.fault(MessageFaultKind::of(fault).fault().1);
         }
         if self.lab.reaches(message.from, message.to) {
-            self.lab.transmit(message, fate, Message::failure);
+            self.lab.transmit(message, transmission, Message::failure);
         }
     }
 

@@ -182,10 +182,10 @@ impl World {
                 self.restart_in(node, down_us);
             }
             Event::Look => self.look()?,
-            Event::Happens(happening) => {
+            Event::Happens(entry) => {
                 self.count();
-                self.done.push((*happening).clone());
-                match happening.what {
+                self.done.push((*entry).clone());
+                match entry.what {
                     ScriptAction::Fault(fault) => self.fault(fault)?,
                     ScriptAction::Operation { client, wants } => self.operate(client, wants),
                 }

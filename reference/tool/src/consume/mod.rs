@@ -197,8 +197,8 @@ async fn await_topic(
         return Ok(Presence::There);
     }
     writeln!(err, "warning: topic {name} does not exist; waiting for it")?;
-    let (began, patience) = (Instant::now(), args.timeout().unwrap_or(cluster.config().api_timeout));
-    while let Some(left) = patience.checked_sub(began.elapsed()) {
+    let (began, time_limit) = (Instant::now(), args.timeout().unwrap_or(cluster.config().api_timeout));
+    while let Some(left) = time_limit.checked_sub(began.elapsed()) {
         tokio::time::sleep(left.min(TOPIC_INTERVAL)).await;
         if stop.load(Ordering::Relaxed) {
             return Ok(Presence::Missing);
@@ -210,7 +210,7 @@ async fn await_topic(
     match args.timeout_ms {
         Some(_) => Ok(Presence::Missing),
         None => Err(ToolError::Refused(format!(
-            "topic {name} still does not exist after {patience:?}; create it, or correct --topic"
+            "topic {name} still does not exist after {time_limit:?}; create it, or correct --topic"
         ))),
     }
 }
@@ -234,17 +234,17 @@ impl Reading<'_> {
     ) -> Result<(), ToolError> {
         let Self { args, cluster, selection, consumer, printer, stop } = self;
         args.bounded("looking up offsets", selection.update(cluster, consumer)).await?;
-        let patience = args.timeout();
+        let time_limit = args.timeout();
         let mut last = Instant::now();
         loop {
             if args.max_messages.is_some_and(|max| *printed >= max) || stop.load(Ordering::Relaxed) {
                 return Ok(());
             }
             args.bounded("looking up topics", selection.update(cluster, consumer)).await?;
-            let wait = match patience {
+            let wait = match time_limit {
                 None => POLL,
-                Some(patience) if last.elapsed() >= patience => return Ok(()),
-                Some(patience) => patience.saturating_sub(last.elapsed()).min(POLL),
+                Some(time_limit) if last.elapsed() >= time_limit => return Ok(()),
+                Some(time_limit) => time_limit.saturating_sub(last.elapsed()).min(POLL),
             };
             let records = args.bounded("fetching", consumer.poll(wait)).await?;
             for (at, record) in records.iter().enumerate() {
@@ -294,7 +294,7 @@ impl ConsumeArgs {
         doing: &str,
         step: impl Future<Output = Result<T, E>>,
     ) -> Result<T, ToolError> {
-        let limit = self.timeout().map_or(Duration::MAX, |patience| patience + GRACE);
+        let limit = self.timeout().map_or(Duration::MAX, |time_limit| time_limit + GRACE);
         match tokio::time::timeout(limit, step).await {
             Ok(result) => result.map_err(Into::into),
             Err(_) => Err(ToolError::Refused(format!(

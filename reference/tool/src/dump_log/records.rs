@@ -130,8 +130,8 @@ fn introduce(path: &Path, report: &mut Report<'_>) -> Result<bool, ToolError> {
     match base_offset(path) {
         Some(base) => writeln!(report.out, "Log starting offset: {base}")?,
         None => {
-            let told = "found a file name that does not start with an offset, expected one like 00000000000000000000.log.";
-            report.fail(path, &told)?;
+            let message = "found a file name that does not start with an offset, expected one like 00000000000000000000.log.";
+            report.fail(path, &message)?;
             return Ok(false);
         }
     }

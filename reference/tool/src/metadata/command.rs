@@ -327,8 +327,8 @@ impl Shell {
             let names = COMMANDS.iter().map(|command| command.name).filter(|name| name.starts_with(word));
             return (from, names.map(str::to_owned).collect());
         }
-        let (above, begun) = word.rsplit_once('/').map_or(("", word), |(above, begun)| (above, begun));
-        let prefix = &word[..word.len() - begun.len()];
+        let (above, typed) = word.rsplit_once('/').map_or(("", word), |(above, typed)| (above, typed));
+        let prefix = &word[..word.len() - typed.len()];
         let directory = self.absolute(if prefix == "/" { "/" } else { above });
         let names = self.names_in(&directory);
         let complete = |name: String| {
@@ -343,7 +343,7 @@ impl Shell {
             from,
             names
                 .into_iter()
-                .filter(|name| name.starts_with(begun) && printable(name) == *name)
+                .filter(|name| name.starts_with(typed) && printable(name) == *name)
                 .map(complete)
                 .collect(),
         )

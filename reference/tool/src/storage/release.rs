@@ -87,8 +87,8 @@ pub(super) fn bootstrap(args: &FormatArgs, is_dynamic: bool) -> Result<Bootstrap
     }
     let version = match (version, &args.release_version) {
         (Some(_), Some(_)) => {
-            let told = "Use --release-version instead of --feature metadata.version=X to avoid ambiguity.";
-            return refuse(told.to_owned());
+            let text = "Use --release-version instead of --feature metadata.version=X to avoid ambiguity.";
+            return refuse(text.to_owned());
         }
         (Some(version), None) if version.is_known() => version,
         (Some(version), None) => {

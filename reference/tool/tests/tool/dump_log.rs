@@ -139,7 +139,7 @@ fn indexes_fit_the_log_that_was_written_with_them() {
 }
 
 #[test]
-fn index_that_does_not_fit_is_told_at_the_end() {
+fn index_that_does_not_fit_is_reported_at_the_end() {
     let (directory, log) = file(LOG, &[batch(0, 2), batch(2, 2)].concat());
     let size = u32::try_from(batch(0, 2).len()).expect("small");
     let entry = |offset: u32, position: u32| [offset.to_be_bytes(), position.to_be_bytes()].concat();
@@ -171,7 +171,7 @@ fn index_that_does_not_fit_is_told_at_the_end() {
 }
 
 #[test]
-fn offsets_with_a_gap_are_told_at_the_end() {
+fn offsets_with_a_gap_are_reported_at_the_end() {
     let (_directory, path) = file(LOG, &[batch(0, 2), batch(5, 1)].concat());
     let dumped = dump(&["--deep-iteration"], &path);
     assert_eq!(dumped.err, format!("Non-consecutive offsets in {}\n  1 is followed by 5\n", path.display()));
@@ -240,7 +240,7 @@ fn aborted_transactions_are_shown() {
 }
 
 #[test]
-fn files_of_other_kinds_and_names_are_passed_over_or_told() {
+fn files_of_other_kinds_and_names_are_passed_over_or_reported() {
     let (_directory, path) = file("leader-epoch-checkpoint", b"0\n0\n");
     let dumped = dump(&[], &path);
     assert_eq!(dumped.err, format!("Ignoring unknown file {}\n", path.display()));

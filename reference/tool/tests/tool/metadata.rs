@@ -72,7 +72,7 @@ fn ls_lists_files_before_directories() {
 }
 
 #[test]
-fn find_goes_down_from_where_it_is_told() {
+fn find_goes_down_from_where_it_is_reported() {
     assert_eq!(
         lines("find /image/features"),
         "/image/features\n/image/features/finalized_eligible.leader.replicas.version\n/image/features/metadataVersion\n"
@@ -178,8 +178,8 @@ fn refusal(name: &str, bytes: &[u8]) -> String {
 fn files_that_are_none_of_metadata_are_refused() {
     assert!(refusal("x.log", &[7; 100]).contains("expected a snapshot or a segment of the metadata log"));
     let middle: Vec<MetadataRecord> = metadata_records()[4..].to_vec();
-    let told = refusal("00000000000000000004.log", &metadata_batch(4, &middle));
-    assert!(told.contains("offset 4: no topic has the id") && told.contains("use --directory"), "{told}");
+    let message = refusal("00000000000000000004.log", &metadata_batch(4, &middle));
+    assert!(message.contains("offset 4: no topic has the id") && message.contains("use --directory"), "{message}");
     let mut damaged = metadata_batch(0, &metadata_records());
     damaged[70] ^= 1;
     assert!(refusal(LOG, &damaged).contains("wrong checksum"));

@@ -140,8 +140,8 @@ fn directory_with_logs_and_without_an_owner_is_refused() {
     std::fs::create_dir_all(&log).expect("a directory");
     std::fs::write(log.join("partition.metadata"), "version: 0\ntopic_id: AQIDBAUGBwgJCgsMDQ4PEA")
         .expect("a file");
-    let (told, code) = node.refused(&[]);
-    assert!(told.contains("found the log orders-0 and no meta.properties") && code == 1, "{told}");
+    let (message, code) = node.refused(&[]);
+    assert!(message.contains("found the log orders-0 and no meta.properties") && code == 1, "{message}");
     assert_eq!(std::fs::read_dir(node.data()).expect("a directory").count(), 1);
     let (out, _) = node.info();
     assert!(out.ends_with(" is not formatted.\n\n"), "{out}");
@@ -151,8 +151,8 @@ fn directory_with_logs_and_without_an_owner_is_refused() {
 fn directory_in_use_is_refused() {
     let node = Node::new();
     let held = RealDisk::open(node.data()).expect("a directory");
-    let (told, code) = node.refused(&[]);
-    assert!(told.contains("is in use by another process") && code == 1, "{told}");
+    let (message, code) = node.refused(&[]);
+    assert!(message.contains("is in use by another process") && code == 1, "{message}");
     drop(held);
 }
 
@@ -211,8 +211,8 @@ fn features_that_are_not_here_are_refused_by_name() {
         (&["-S", "x"], "--add-scram is not supported: there is no authentication", 2),
     ];
     for (more, expected, code) in cases {
-        let (told, found) = node.refused(more);
-        assert!(told.starts_with(expected), "{more:?}: {told}");
+        let (message, found) = node.refused(more);
+        assert!(message.starts_with(expected), "{more:?}: {message}");
         assert_eq!(found, code, "{more:?}");
     }
     assert!(!node.data().exists(), "nothing is made of what is refused");
@@ -221,7 +221,7 @@ fn features_that_are_not_here_are_refused_by_name() {
 }
 
 #[test]
-fn wrong_property_file_is_told_as_the_server_does() {
+fn wrong_property_file_is_reported_as_the_server_does() {
     let node = Node::new();
     std::fs::write(&node.file, "process.roles=broker\nnode.id=x\n").expect("a file");
     let error = storage(&["info", "-c", &node.file]).expect_err("a wrong file");

@@ -85,8 +85,8 @@ impl Restore {
             ZkRequest::Get(vec![tree::PRODUCER_IDS.to_owned()]),
             ZkRequest::Names(tree::DELETE_TOPICS.to_owned()),
         ];
-        let asked = asks.into_iter().map(|ask| out.ask(ask)).collect_tree();
-        Self { pending: asked, ..Self::default() }
+        let requested = asks.into_iter().map(|ask| out.ask(ask)).collect_tree();
+        Self { pending: requested, ..Self::default() }
     }
 
     /// Handles the next response. Returns the restored state once it is complete.

@@ -286,7 +286,7 @@ impl World {
                 }
                 self.give(id, Input::Answer { number, answer });
             }
-            Effect::Tell(told) => self.broker(id).known.take(told),
+            Effect::Tell(update) => self.broker(id).known.take(update),
             Effect::Reply { token, response } => {
                 self.broker(id).replies.insert(token, response);
             }
@@ -357,20 +357,20 @@ impl Driver for World {
 
 impl Known {
     /// Applies metadata as `highwater-node` does.
-    fn take(&mut self, told: MetadataUpdate) {
-        for name in told.removed {
+    fn take(&mut self, update: MetadataUpdate) {
+        for name in update.removed {
             self.partitions.retain(|(topic, _), _| *topic != name);
             self.ids.remove(&name);
         }
-        if let Some(brokers) = told.brokers {
+        if let Some(brokers) = update.brokers {
             self.alive = brokers.alive.keys().map(|id| id.0).collect();
         }
-        if told.is_complete {
-            let named: BTreeSet<&String> = told.topics.iter().map(|topic| &topic.name).collect();
+        if update.is_complete {
+            let named: BTreeSet<&String> = update.topics.iter().map(|topic| &topic.name).collect();
             self.partitions.retain(|(topic, _), _| named.contains(topic));
             self.ids.retain(|topic, _| named.contains(topic));
         }
-        for topic in told.topics {
+        for topic in update.topics {
             self.ids.insert(topic.name.clone(), topic.id);
             for (index, state) in topic.partitions {
                 let age = |state: &PartitionState| (state.leader_epoch, state.partition_epoch);
@@ -380,6 +380,6 @@ impl Known {
                 }
             }
         }
-        self.configs.extend(told.configs.into_iter().map(|(key, values)| (key.name, values)));
+        self.configs.extend(update.configs.into_iter().map(|(key, values)| (key.name, values)));
     }
 }

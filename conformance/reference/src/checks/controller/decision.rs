@@ -100,7 +100,7 @@ fn results(response: &ControllerResponse) -> Vec<Result<Content, i16>> {
     }
     match response {
         ControllerResponse::RegisterBroker(result) => vec![one(result, |epoch| Content::Numbers(*epoch, 0))],
-        ControllerResponse::Heartbeat(result) => vec![one(result, |standing| Content::Standing(*standing))],
+        ControllerResponse::Heartbeat(result) => vec![one(result, |status| Content::Standing(*status))],
         ControllerResponse::AllocateProducerIds(result) => {
             vec![one(result, |it| Content::Numbers(it.0, it.1.into()))]
         }

@@ -185,7 +185,7 @@ fn unfences_only_caught_up_brokers(
     let is_current = request.broker_epoch == registered_epoch;
     let leaves = request.want_fence || request.want_shut_down;
     let stays_fenced = was_fenced && (!is_current || leaves || request.metadata_offset <= registered_epoch);
-    let shuts_down = response.is_some_and(|standing| standing.should_shut_down);
+    let shuts_down = response.is_some_and(|status| status.should_shut_down);
     ensure!(
         (is_current || response.is_none()) && (is_fenced || !stays_fenced && !shuts_down),
         "only a registered broker that has caught up and stays to be unfenced",

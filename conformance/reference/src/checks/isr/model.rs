@@ -251,17 +251,17 @@ impl Model {
     /// Handles the response to a proposal.
     pub(crate) fn altered(
         &mut self,
-        asked: &AlterPartition,
+        requested: &AlterPartition,
         result: Option<&AlterPartitionResult>,
         required: &mut Required,
     ) {
-        if self.leader.proposal.as_ref() != Some(asked) {
+        if self.leader.proposal.as_ref() != Some(requested) {
             return;
         }
         match result {
             Some(Ok(state))
-                if state.leader_epoch == asked.leader_epoch
-                    && state.partition_epoch >= asked.partition_epoch =>
+                if state.leader_epoch == requested.leader_epoch
+                    && state.partition_epoch >= requested.partition_epoch =>
             {
                 self.adopt(
                     PartitionState { replicas: self.state.replicas.clone(), ..state.clone() },

@@ -128,8 +128,8 @@ pub(crate) struct Append<'a> {
     pub(crate) appended: Option<Extent>,
 }
 
-fn only_the_epochs_leader_appends(&Append { node, led_epoch, asked, appended }: &Append<'_>) -> Outcome {
-    let expected = (led_epoch == Some(asked.epoch)).then_some(asked);
+fn only_the_epochs_leader_appends(&Append { node, led_epoch, asked: requested, appended }: &Append<'_>) -> Outcome {
+    let expected = (led_epoch == Some(requested.epoch)).then_some(requested);
     ensure!(
         appended == expected,
         "{expected:?}: records are appended only by the leader of the epoch in which they were decided",

@@ -147,9 +147,9 @@ pub(crate) struct LeaderSearch<'a> {
     pub(crate) asked: &'a [NodeId],
 }
 
-fn every_known_node_is_asked(&LeaderSearch { node, known, asked }: &LeaderSearch<'_>) -> Outcome {
+fn every_known_node_is_asked(&LeaderSearch { node, known, asked: requested }: &LeaderSearch<'_>) -> Outcome {
     for id in known {
-        ensure!(asked.contains(id), "it to ask every voter in turn", "{node} never asking {id} who leads");
+        ensure!(requested.contains(id), "it to ask every voter in turn", "{node} never asking {id} who leads");
     }
     Ok(())
 }

@@ -64,9 +64,9 @@ pub(crate) struct PartRequest<'a> {
 }
 
 fn next_part_is_requested(&PartRequest { node, request, written, offer }: &PartRequest<'_>) -> Outcome {
-    let asked = Some((request.snapshot, request.position));
+    let requested = Some((request.snapshot, request.position));
     ensure!(
-        asked == written || asked == offer.map(|offer| (offer, 0)),
+        requested == written || requested == offer.map(|offer| (offer, 0)),
         "the next part of a snapshot that undoes no commit and is not from a later epoch",
         "{node} sending {request:?}"
     );
@@ -131,9 +131,9 @@ pub(crate) struct LogStart<'a> {
 }
 
 fn log_starts_within_the_snapshot(
-    &LogStart { node, before, asked, snapshot, after }: &LogStart<'_>,
+    &LogStart { node, before, asked: requested, snapshot, after }: &LogStart<'_>,
 ) -> Outcome {
-    let expected = asked.min(snapshot.map_or(0, |snapshot| snapshot.end)).max(before);
+    let expected = requested.min(snapshot.map_or(0, |snapshot| snapshot.end)).max(before);
     ensure!(
         after == expected,
         "{expected}: only a snapshot of committed records replaces them",

@@ -123,9 +123,9 @@ impl Watch {
         token: Token,
         fetched: Option<&ReplicaFetched>,
     ) -> Check {
-        let asked = answered(&mut self.pending, token);
+        let requested = answered(&mut self.pending, token);
         let (Some(PendingRequest::Follower { from, incarnation, since, parts }), Some(fetched)) =
-            (asked, fetched)
+            (requested, fetched)
         else {
             return Ok(());
         };
@@ -192,14 +192,14 @@ impl Watch {
             ClientRequest::Fetch(fetch) => {
                 fetch.partitions.first().map(|part| (part.partition, Query::Read(fetch.reader, part.fetch)))
             }
-            ClientRequest::ListOffsets(asked) => {
-                asked.partitions.first().map(|query| (query.partition, Query::Offset(*query)))
+            ClientRequest::ListOffsets(requested) => {
+                requested.partitions.first().map(|query| (query.partition, Query::Offset(*query)))
             }
-            ClientRequest::OffsetsForLeaderEpoch(asked) => {
-                asked.first().map(|query| (query.partition, Query::EpochEnd(*query)))
+            ClientRequest::OffsetsForLeaderEpoch(requested) => {
+                requested.first().map(|query| (query.partition, Query::EpochEnd(*query)))
             }
-            ClientRequest::DeleteRecords(asked) => {
-                let (id, before) = *asked.partitions.first()?;
+            ClientRequest::DeleteRecords(requested) => {
+                let (id, before) = *requested.partitions.first()?;
                 let own = &self.replica(at, id)?.now;
                 let (was_leader, high_watermark) = (own.role == Role::Leader, own.high_watermark);
                 let before = before.unwrap_or(high_watermark);
@@ -211,8 +211,8 @@ impl Watch {
 
     /// Checks the produce requests that a node has left pending.
     pub(super) fn producers_wait(&self, at: &Moment<'_>) -> Check {
-        for (node, _, asked) in &self.pending {
-            if let PendingRequest::Client(id, Query::Produce(produce)) = asked
+        for (node, _, requested) in &self.pending {
+            if let PendingRequest::Client(id, Query::Produce(produce)) = requested
                 && *node == at.node.id()
                 && let Some(replica) = self.replica(at, *id)
             {

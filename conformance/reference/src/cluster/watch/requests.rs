@@ -88,12 +88,12 @@ impl Watch {
                     AlterPartitionResponse { rejections, result, committed }.check()?;
                 }
             }
-            (Some(Request::Heartbeat(heartbeat, since)), ControllerResponse::Heartbeat(Ok(standing))) => {
-                HeartbeatResult { heartbeat, response: Some(*standing), is_fenced: standing.fenced }
+            (Some(Request::Heartbeat(heartbeat, since)), ControllerResponse::Heartbeat(Ok(status))) => {
+                HeartbeatResult { heartbeat, response: Some(*status), is_fenced: status.fenced }
                     .check()?;
                 // With several controllers, the one that responds may have been deposed.
                 let (config, id) = (at.node.config(), heartbeat.request.id);
-                if config.voters.len() == 1 && !standing.fenced && is_active(at.committed, id) {
+                if config.voters.len() == 1 && !status.fenced && is_active(at.committed, id) {
                     let session = self.decisions.sessions.entry(id).or_default();
                     if since > session.0 {
                         *session = (since, config.broker_session_timeout);

@@ -193,8 +193,8 @@ impl Run<'_> {
     /// Applies a record to the model, and returns the record and the change it makes.
     fn foreign_record(&mut self) -> (MetadataRecord, Change) {
         let (broker, partition, kind) = (self.broker(), self.partition_change(), self.random.below(6));
-        let (standing, leads) = (self.broker_change(broker), self.model.leads_anything(broker));
-        let broker_epoch = standing.broker_epoch;
+        let (status, leads) = (self.broker_change(broker), self.model.leads_anything(broker));
+        let broker_epoch = status.broker_epoch;
         let placed = self
             .model
             .topics
@@ -215,7 +215,7 @@ impl Run<'_> {
                 let (directories, cordoned_directories) =
                     (known.directories.clone(), known.cordoned_directories.clone());
                 (
-                    BrokerRegistrationChangeRecord { directories, cordoned_directories, ..standing }.into(),
+                    BrokerRegistrationChangeRecord { directories, cordoned_directories, ..status }.into(),
                     Change::Broker(broker),
                 )
             }
@@ -273,14 +273,14 @@ impl Run<'_> {
     /// Returns a record that is inconsistent with the metadata.
     fn inconsistent_record(&mut self) -> MetadataRecord {
         let (broker, partition) = (self.broker(), self.partition_change());
-        let standing = self.broker_change(broker);
+        let status = self.broker_change(broker);
         let known = self.model.topics.iter().next().map(|(id, topic)| (*id, topic.name.clone()));
         match (self.random.below(13), known) {
             (0, Some((topic, _))) => TopicRecord { name: "other".to_owned(), topic }.into(),
             (1, Some((_, name))) => TopicRecord { name, topic: Uuid(5) }.into(),
-            (2, _) => UnregisterBrokerRecord { broker, broker_epoch: standing.broker_epoch + 1 }.into(),
-            (3, _) => BrokerRegistrationChangeRecord { fenced: 2, ..standing }.into(),
-            (4, _) => BrokerRegistrationChangeRecord { in_controlled_shutdown: 2, ..standing }.into(),
+            (2, _) => UnregisterBrokerRecord { broker, broker_epoch: status.broker_epoch + 1 }.into(),
+            (3, _) => BrokerRegistrationChangeRecord { fenced: 2, ..status }.into(),
+            (4, _) => BrokerRegistrationChangeRecord { in_controlled_shutdown: 2, ..status }.into(),
             (5, _) => PartitionChangeRecord { leader: -3, ..partition }.into(),
             (6, _) => PartitionChangeRecord { recovery: 2, ..partition }.into(),
             (7, _) => PartitionChangeRecord { partition: 99, ..partition }.into(),

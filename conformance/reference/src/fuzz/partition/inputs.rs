@@ -132,16 +132,16 @@ impl Run<'_> {
     }
 
     fn altered(&mut self) -> Step {
-        let asked = match &self.model.leader.proposal {
+        let request = match &self.model.leader.proposal {
             Some(open) if !self.random.one_in(6) => open.clone(),
             _ => self.random.pick(&self.proposed),
         };
         let mut granted = PartitionState {
-            isr: asked.isr.iter().map(|(id, _)| *id).collect(),
+            isr: request.isr.iter().map(|(id, _)| *id).collect(),
             leader: Some(ME),
-            leader_epoch: asked.leader_epoch + self.random.slip(12),
-            partition_epoch: asked.partition_epoch + self.random.pick(&[-1, 0, 1, 1, 1, 1, 1, 1]),
-            recovery: asked.recovery,
+            leader_epoch: request.leader_epoch + self.random.slip(12),
+            partition_epoch: request.partition_epoch + self.random.pick(&[-1, 0, 1, 1, 1, 1, 1, 1]),
+            recovery: request.recovery,
             ..self.model.state.clone()
         };
         if self.random.one_in(2) {
@@ -164,21 +164,21 @@ impl Run<'_> {
         let is_granted = self.random.one_in(2);
         let result =
             if is_granted { Some(Ok(granted)) } else { self.random.pick(&[None, error.clone(), error]) };
-        Step::Altered(asked, result)
+        Step::Altered(request, result)
     }
 
     fn fetched(&mut self) -> Step {
         let count = self.positions.len();
         let place = if self.random.one_in(8) { self.random.below(count) } else { count - 1 };
-        let (mut leader, mut asked) = self.positions[place];
+        let (mut leader, mut request) = self.positions[place];
         leader.0 += self.random.slip(20);
-        asked.last_epoch += self.random.slip(20);
-        let (start, end) = (self.model.log.start(), asked.offset);
-        let leader_epoch = asked.leader_epoch + self.random.slip(16);
+        request.last_epoch += self.random.slip(20);
+        let (start, end) = (self.model.log.start(), request.offset);
+        let leader_epoch = request.leader_epoch + self.random.slip(16);
         let high_watermark = self.random.between(self.model.high_watermark - 1, end + 4);
         let log_start = self.random.pick(&[0, start, start, start, start + 1, end + 1]);
         let mut answer = fetched(leader_epoch, high_watermark, log_start);
-        let epoch = asked.last_epoch - self.random.pick(&[0, 0, 1, 2]);
+        let epoch = request.last_epoch - self.random.pick(&[0, 0, 1, 2]);
         let theirs = EpochEnd { epoch, end: self.random.between(start - 1, end + 1) };
         match self.random.below(12) {
             0 => answer.error = Some(PartitionError::NotLeaderOrFollower),
@@ -189,9 +189,9 @@ impl Run<'_> {
             }
             2..5 => answer.diverging = Some(theirs),
             _ => {
-                let (mut base, mut epoch) = (end, asked.last_epoch.max(0));
+                let (mut base, mut epoch) = (end, request.last_epoch.max(0));
                 for _ in 0..self.random.below(3) {
-                    epoch = self.random.pick(&[epoch, asked.leader_epoch]) + self.random.slip(12);
+                    epoch = self.random.pick(&[epoch, request.leader_epoch]) + self.random.slip(12);
                     base += i64::from(self.random.slip(8));
                     let end = base + self.random.between(1, 2);
                     answer.records.push(Extent { epoch, base, end });
@@ -199,6 +199,6 @@ impl Run<'_> {
                 }
             }
         }
-        Step::Fetched(leader, asked, answer)
+        Step::Fetched(leader, request, answer)
     }
 }

@@ -141,10 +141,10 @@ impl Run<'_> {
                 core.followed_until(id, at);
                 model.leader.followers.get_mut(&id).into_iter().for_each(|it| it.repeats_its_fetch(at));
             }
-            Step::Fetched(leader, asked, ref response) => self.take(leader, asked, response, required)?,
-            Step::Altered(ref asked, ref result) => {
-                core.altered(now, asked, result.clone());
-                model.altered(asked, result.as_ref(), required);
+            Step::Fetched(leader, requested, ref response) => self.take(leader, requested, response, required)?,
+            Step::Altered(ref requested, ref result) => {
+                core.altered(now, requested, result.clone());
+                model.altered(requested, result.as_ref(), required);
             }
             Step::Flushed(through) => {
                 core.flushed(through);
@@ -195,15 +195,15 @@ impl Run<'_> {
     fn take(
         &mut self,
         leader: NodeId,
-        asked: PartitionFetch,
+        request: PartitionFetch,
         response: &PartitionFetched,
         required: &mut Required,
     ) -> CheckResult {
-        self.core.fetched(self.model.now, leader, &asked, response);
+        self.core.fetched(self.model.now, leader, &request, response);
         let step = FollowerStep {
             before: self.model.replica(),
             response: Some(response),
-            request: Some((leader, asked)),
+            request: Some((leader, request)),
             log_end: self.core.log().end(),
             high_watermark: self.core.high_watermark(),
         };

@@ -167,9 +167,9 @@ impl Run<'_> {
             return;
         }
         match (request, response, self.model.role) {
-            (Request::Vote(asked), Response::Vote(vote), RoleName::Prospective | RoleName::Candidate)
-                if asked.pre_vote == (self.model.role == RoleName::Prospective)
-                    && (asked.epoch, vote.epoch) == (epoch, epoch) =>
+            (Request::Vote(requested), Response::Vote(vote), RoleName::Prospective | RoleName::Candidate)
+                if requested.pre_vote == (self.model.role == RoleName::Prospective)
+                    && (requested.epoch, vote.epoch) == (epoch, epoch) =>
             {
                 if vote.granted && vote.error.is_none() {
                     self.model.in_role.granted.insert(*from);

@@ -177,7 +177,7 @@ impl Run<'_> {
         if self.random.one_in(12) && self.model.in_role.complete.is_none() {
             return Input::Failed { to: from, request };
         }
-        let asked_in = match &request {
+        let request_epoch = match &request {
             Request::Vote(it) => it.epoch,
             Request::BeginQuorumEpoch(it) => it.epoch,
             Request::EndQuorumEpoch(it) => it.epoch,
@@ -185,10 +185,10 @@ impl Run<'_> {
             Request::FetchSnapshot(it) => it.epoch,
         };
         let epoch = match self.random.below(30) {
-            0 => asked_in + 1,
-            1 if !matches!(request, Request::Vote(VoteRequest { pre_vote: true, .. })) => asked_in - 1,
+            0 => request_epoch + 1,
+            1 if !matches!(request, Request::Vote(VoteRequest { pre_vote: true, .. })) => request_epoch - 1,
             2..5 => self.model.election.epoch,
-            _ => asked_in,
+            _ => request_epoch,
         };
         let errors = [
             QuorumError::NotLeaderOrFollower,

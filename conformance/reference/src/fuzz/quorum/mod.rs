@@ -212,18 +212,18 @@ impl Run<'_> {
             Step::Time => self.core.elapse(now),
             Step::Append(decided_in, count) => {
                 let base = self.model.log.end();
-                let asked = Extent { epoch: decided_in, base, end: base + Offset::from(count) };
+                let requested = Extent { epoch: decided_in, base, end: base + Offset::from(count) };
                 let appended = self.core.append(now, decided_in, count).ok();
-                Append { node: NODE, led_epoch: self.model.leads().then_some(epoch), in_flight: asked, appended }
+                Append { node: NODE, led_epoch: self.model.leads().then_some(epoch), in_flight: requested, appended }
                     .check()?;
                 appended.map_or(Ok(()), |extent| append(&mut self.model.log, extent))?;
             }
-            Step::ForgetBefore(asked) => {
-                let after = self.core.forget_before(asked);
+            Step::ForgetBefore(requested) => {
+                let after = self.core.forget_before(requested);
                 LogStart {
                     node: NODE,
                     before: self.model.log.start(),
-                    in_flight: asked,
+                    in_flight: requested,
                     snapshot: self.model.snapshot,
                     after,
                 }
@@ -233,7 +233,7 @@ impl Run<'_> {
         }
         if let Step::Input(Input::Flushed { through }) = *step {
             self.model.log.flush_to(through);
-            self.model.flush.take_if(|asked| *asked <= through);
+            self.model.flush.take_if(|requested| *requested <= through);
         }
         self.effects.clear();
         while let Some(effect) = self.core.poll() {

@@ -123,7 +123,7 @@ impl Run<'_> {
         if !fits || self.model.followed() != Some(*from) || self.model.in_epoch.resigned {
             return instruction;
         }
-        instruction.is_binding = self.model.in_role.in_flight.take_if(|asked| *asked == ask).is_some();
+        instruction.is_binding = self.model.in_role.in_flight.take_if(|requested| *requested == ask).is_some();
         let (error, is_answer) = match (request, response) {
             (_, Some(Response::Fetch(answer))) => {
                 let is_answer = answer.error.is_none() && answer.epoch == epoch;
@@ -132,8 +132,8 @@ impl Run<'_> {
                 }
                 (answer.error, is_answer)
             }
-            (Request::FetchSnapshot(asked), Some(Response::FetchSnapshot(answer))) => {
-                instruction.part = Part::of(asked, answer);
+            (Request::FetchSnapshot(requested), Some(Response::FetchSnapshot(answer))) => {
+                instruction.part = Part::of(requested, answer);
                 instruction.fetches_again = instruction.part.is_some_and(|part| !part.is_last);
                 (answer.error, instruction.part.is_some())
             }
@@ -253,11 +253,11 @@ impl Run<'_> {
     }
 
     fn reply(&mut self, token: Token, response: &Response, step: &Step) -> CheckResult {
-        let asked = match step {
+        let requested = match step {
             Step::Input(Input::Request { token: own, request }) => Some((*own, request)),
             _ => None,
         };
-        match (response, asked) {
+        match (response, requested) {
             (Response::Vote(response), Some((_, Request::Vote(request)))) => {
                 let vote = (response.granted && !request.pre_vote).then_some(request.candidate);
                 VoteMessage { node: NODE, epoch: response.epoch, vote, saved: self.model.saved }.check()?;
@@ -270,7 +270,7 @@ impl Run<'_> {
                 let place = self.model.held.iter().position(|(held, ..)| *held == token);
                 let (_, request, _) =
                     self.model.held.remove(place.expect("the fetch was checked to be held"));
-                let when = match asked {
+                let when = match requested {
                     Some((own, _)) if own == token => Answered::AtOnce(self.core.leader()),
                     Some((_, Request::Fetch(later))) if later.replica == request.replica => {
                         Answered::OnNextFetch

@@ -120,11 +120,11 @@ impl Run<'_> {
         }
         let (leader, from) = (self.core.leader(), self.sent.len());
         self.wait(5_000)?;
-        let asked: Vec<NodeId> = self.sent[from..].iter().map(|(to, _)| *to).chain(leader).collect();
+        let requested: Vec<NodeId> = self.sent[from..].iter().map(|(to, _)| *to).chain(leader).collect();
         let contacts = self.membership.contacts.iter().copied().filter(|_| self.is_dynamic());
         let mut known: Vec<_> = self.voters().into_iter().map(|voter| voter.id).chain(contacts).collect();
         known.retain(|id| *id != self.config.me.id);
-        Ok(LeaderSearch { node: NODE, known: &known, asked: &asked }.check()?)
+        Ok(LeaderSearch { node: NODE, known: &known, asked: &requested }.check()?)
     }
 
     /// Its voters, unless they can change.

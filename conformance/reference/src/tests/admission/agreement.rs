@@ -40,8 +40,8 @@ fn assert_sound(trace: &Trace) {
     let without = |omit: fn(u64, &mut PartialState)| {
         let mut partial = trace.clone();
         for event in &mut partial.events {
-            if let Seen::Up(glimpse) | Seen::Started(glimpse) = &mut event.seen {
-                omit(event.number, glimpse);
+            if let Seen::Up(partial_state) | Seen::Started(partial_state) = &mut event.seen {
+                omit(event.number, partial_state);
             }
         }
         partial
@@ -51,9 +51,9 @@ fn assert_sound(trace: &Trace) {
     let variants = [
         trace.clone(),
         unwatched,
-        without(|number, glimpse| glimpse.log = glimpse.log.take().filter(|_| number % 3 != 0)),
-        without(|number, glimpse| {
-            glimpse.high_watermark = glimpse.high_watermark.filter(|_| number % 3 != 0)
+        without(|number, partial_state| partial_state.log = partial_state.log.take().filter(|_| number % 3 != 0)),
+        without(|number, partial_state| {
+            partial_state.high_watermark = partial_state.high_watermark.filter(|_| number % 3 != 0)
         }),
     ];
     for variant in variants.iter().filter(|variant| !variant.events.is_empty()) {

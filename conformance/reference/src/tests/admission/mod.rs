@@ -100,10 +100,10 @@ fn figure_8() -> Trace {
 fn first_event_that_does_not_fit_is_named_with_what_could_have_been() {
     let mut trace = figure_8();
     let at = trace.events.len() / 2;
-    let (Seen::Up(glimpse) | Seen::Started(glimpse)) = &mut trace.events[at].seen else {
+    let (Seen::Up(partial_state) | Seen::Started(partial_state)) = &mut trace.events[at].seen else {
         panic!("{:?}", trace.events[at]);
     };
-    glimpse.high_watermark = Some(6);
+    partial_state.high_watermark = Some(6);
     let said = admit(&trace, Rules::default());
     let Admission::Refused { at: found, event, possible } = &said else { panic!("{said}") };
     assert_eq!((*found, event), (at, &trace.events[at]));
@@ -115,8 +115,8 @@ fn first_event_that_does_not_fit_is_named_with_what_could_have_been() {
 fn part_of_what_was_seen_is_admitted_as_well() {
     let mut trace = figure_8();
     for event in &mut trace.events {
-        if let Seen::Up(glimpse) | Seen::Started(glimpse) = &mut event.seen {
-            glimpse.high_watermark = None;
+        if let Seen::Up(partial_state) | Seen::Started(partial_state) = &mut event.seen {
+            partial_state.high_watermark = None;
         }
     }
     let said = admit(&trace, Rules::default());

@@ -150,8 +150,8 @@ pub(super) fn serves_snapshots(mut copy: CoreCopy, replica: ReplicaKey) -> Check
         FetchExchange { node: &copy, server: copy.server(snapshot), request: behind, response, when }
             .check()?;
     }
-    for (asked_in, asked) in [(epoch - 1, snapshot), (epoch + 1, snapshot), (epoch, uncommitted)] {
-        let request = &FetchSnapshotRequest { replica, epoch: asked_in, snapshot: asked, position: 0 };
+    for (request_epoch, requested) in [(epoch - 1, snapshot), (epoch + 1, snapshot), (epoch, uncommitted)] {
+        let request = &FetchSnapshotRequest { replica, epoch: request_epoch, snapshot: requested, position: 0 };
         if let Some(Response::FetchSnapshot(response)) = &copy.ask(Request::FetchSnapshot(request.clone())) {
             SnapshotExchange { node: &copy, server: copy.server(snapshot), request, response }.check()?;
         }

@@ -153,7 +153,7 @@ pub(super) fn keeps_its_vote(mut copy: CoreCopy, first: ReplicaKey) -> Check {
 pub(super) fn counts_votes(mut copy: CoreCopy, other: ReplicaKey) -> Check {
     copy.flush();
     let (epoch, role, others) = (copy.core.epoch(), copy.core.role(), copy.others());
-    let asked = VoteRequest { pre_vote: role == RoleName::Prospective, ..copy.ballot(copy.me(), epoch) };
+    let requested = VoteRequest { pre_vote: role == RoleName::Prospective, ..copy.ballot(copy.me(), epoch) };
     let grant = VoteResponse { error: None, epoch, leader: None, granted: true };
     let (strangers, again) = ([NON_MEMBER; 3], [other; 3]);
     // Its earlier votes are no majority, so each case lists only its own and those that the case adds.
@@ -161,17 +161,17 @@ pub(super) fn counts_votes(mut copy: CoreCopy, other: ReplicaKey) -> Check {
     let mut answers = vec![
         (
             &others[..],
-            VoteRequest { epoch: epoch - 1, ..asked },
+            VoteRequest { epoch: epoch - 1, ..requested },
             VoteResponse { epoch: epoch - 1, ..grant },
             &own[..],
             "votes from the previous epoch",
         ),
-        (&others, asked.clone(), VoteResponse { granted: false, ..grant }, &own, "refusals"),
-        (&strangers, asked.clone(), grant.clone(), &own, "votes from a node that is not a voter"),
+        (&others, requested.clone(), VoteResponse { granted: false, ..grant }, &own, "refusals"),
+        (&strangers, requested.clone(), grant.clone(), &own, "votes from a node that is not a voter"),
     ];
     let has = others.iter().filter(|key| **key == other || copy.core.is_granted_by(key.id)).count();
     if 2 * (has + 1) <= others.len() + 1 {
-        answers.push((&again, asked, grant, &with_other, "one vote that arrives three times"));
+        answers.push((&again, requested, grant, &with_other, "one vote that arrives three times"));
     }
     for (senders, request, response, votes, what) in answers {
         let mut after = copy.clone();
@@ -203,15 +203,15 @@ pub(super) fn searches(mut copy: CoreCopy, _: ReplicaKey) -> Check {
     if matches!(copy.core.role(), RoleName::Candidate | RoleName::Prospective) {
         return Ok(());
     }
-    let mut asked = Vec::new();
+    let mut requested = Vec::new();
     for _ in 0..2 * copy.core.voters().count() {
         copy.expire(Timer::Retry);
-        asked.extend(copy.effects.iter().filter_map(|effect| match effect {
+        requested.extend(copy.effects.iter().filter_map(|effect| match effect {
             Effect::Send { to, .. } => Some(*to),
             _ => None,
         }));
     }
-    Ok(LeaderSearch { node: &copy, known: &copy.other_ids(), asked: &asked }.check()?)
+    Ok(LeaderSearch { node: &copy, known: &copy.other_ids(), asked: &requested }.check()?)
 }
 
 /// Restarts it from its current state, and also as if it had crashed between storing a fetched snapshot and

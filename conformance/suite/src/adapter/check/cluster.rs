@@ -87,18 +87,18 @@ impl Inspector {
             self.wait(ClusterAct::Ask { node: ONE, question }, &expected, |answer: &ProbeResponse| {
                 *answer == leads
             })?;
-            let landmark = ProbeParameter::End;
-            let asked = ClusterAct::Landmark { node: leader, topic: Some("t".to_owned()), landmark };
-            self.wait(asked, "2, where the log ends", |end: &Option<i64>| *end == Some(2))?;
+            let parameter = ProbeParameter::End;
+            let request = ClusterAct::Landmark { node: leader, topic: Some("t".to_owned()), landmark: parameter };
+            self.wait(request, "2, where the log ends", |end: &Option<i64>| *end == Some(2))?;
         }
         if self.has(C::LateMessages) {
             self.part = "late-messages: a fetch is held back";
-            let post = MessageSelector { kind: Kind::Fetch, from: follower, to: leader };
-            self.done(EnvironmentAct::Hold(post))?;
-            self.wait(EnvironmentAct::Held(post), "1, as soon as it fetches", |held: &u64| *held == 1)?;
-            self.done(EnvironmentAct::Release(post))?;
-            self.wait(EnvironmentAct::Held(post), "0, since it was released", |held: &u64| *held == 0)?;
-            self.refused(EnvironmentAct::Release(post), "none of these is held back")?;
+            let selector = MessageSelector { kind: Kind::Fetch, from: follower, to: leader };
+            self.done(EnvironmentAct::Hold(selector))?;
+            self.wait(EnvironmentAct::Held(selector), "1, as soon as it fetches", |held: &u64| *held == 1)?;
+            self.done(EnvironmentAct::Release(selector))?;
+            self.wait(EnvironmentAct::Held(selector), "0, since it was released", |held: &u64| *held == 0)?;
+            self.refused(EnvironmentAct::Release(selector), "none of these is held back")?;
         }
         if self.has(C::Pauses) {
             self.part = "pauses: a follower pauses and resumes";

@@ -116,17 +116,17 @@ impl Inspector {
     }
 
     fn candidates(&mut self) -> CheckResult<()> {
-        let leads = |standing: &CandidateStatus| standing.leads.is_some();
-        let waits = |standing: &CandidateStatus| standing.offers && standing.leads.is_none();
+        let leads = |status: &CandidateStatus| status.leads.is_some();
+        let waits = |status: &CandidateStatus| status.offers && status.leads.is_none();
         self.done(EnsembleAct::Offer { client: FIRST })?;
         self.wait(EnsembleAct::Standing { client: FIRST }, "it to lead: it is the only candidate", leads)?;
         self.done(EnsembleAct::Offer { client: SECOND })?;
         self.wait(EnsembleAct::Standing { client: SECOND }, "that it offers, and waits", waits)?;
         self.done(EnsembleAct::Withdraw { client: FIRST, within_ms: WITHIN_MS })?;
         self.wait(EnsembleAct::Standing { client: SECOND }, "it to lead: the former leader resigned", leads)?;
-        let in_turn = |reigns: &Vec<ReportedLeadership>| {
-            reigns.iter().map(|reign| reign.client).eq([FIRST, SECOND])
-                && reigns.is_sorted_by(|one, next| one.until_us.is_some_and(|until| until <= next.from_us))
+        let in_turn = |leaderships: &Vec<ReportedLeadership>| {
+            leaderships.iter().map(|leadership| leadership.client).eq([FIRST, SECOND])
+                && leaderships.is_sorted_by(|one, next| one.until_us.is_some_and(|until| until <= next.from_us))
         };
         self.wait(
             EnsembleAct::Beliefs,

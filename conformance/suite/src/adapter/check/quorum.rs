@@ -125,12 +125,12 @@ impl Inspector {
         }
         self.done(Act::Expire { node: ONE })?;
         let pending = self.pending()?;
-        let asked: BTreeSet<Member> = pending
+        let requested: BTreeSet<Member> = pending
             .iter()
             .filter(|envelope| envelope.kind == Kind::Vote && envelope.from == ONE)
             .map(|envelope| envelope.to)
             .collect();
-        self.judge(asked == [TWO, THREE].into(), "a message of the kind vote from n1 to n2 and one to n3");
+        self.judge(requested == [TWO, THREE].into(), "a message of the kind vote from n1 to n2 and one to n3");
         if let (Some(before), Some(after)) = (before, self.up(ONE)?) {
             self.judge(after.role == Role::Candidate, "n1 to be a candidate");
             let grown = after.epoch > before.epoch;
@@ -153,8 +153,8 @@ impl Inspector {
                 "a log that ends in a record of its epoch without a value: opening-record is declared";
             self.judge(opening, expected);
         } else {
-            let cure = "if there is one, add \"opening-record\" to the capabilities";
-            self.judge(!opening, format!("no record of the protocol's own; {cure}"));
+            let advice = "if there is one, add \"opening-record\" to the capabilities";
+            self.judge(!opening, format!("no record of the protocol's own; {advice}"));
         }
         if self.has(C::Votes) {
             self.judge(leader.voted == Some(ONE), "n1 to have voted for itself: votes is declared");
@@ -163,8 +163,8 @@ impl Inspector {
         if self.has(C::Announcements) {
             self.judge(announced, "announcements as promised");
         } else {
-            let cure = "add \"announcements\" to the capabilities";
-            self.judge(!announced, format!("announcements to be declared, since there was one: {cure}"));
+            let advice = "add \"announcements\" to the capabilities";
+            self.judge(!announced, format!("announcements to be declared, since there was one: {advice}"));
         }
         Ok(())
     }

@@ -62,10 +62,10 @@ pub(crate) struct EpochEnd<'a> {
     pub(crate) log_end: i64,
 }
 
-fn epoch_end_is_accurate(&EpochEnd { exchange, asked, leader_epoch, log_end }: &EpochEnd<'_>) -> Outcome {
+fn epoch_end_is_accurate(&EpochEnd { exchange, asked: requested, leader_epoch, log_end }: &EpochEnd<'_>) -> Outcome {
     ensure!(
         matches!(*exchange.response, ProbeResponse::EpochEnd { epoch, end }
-            if epoch <= asked.min(leader_epoch) && (asked != leader_epoch || end >= log_end)),
+            if epoch <= requested.min(leader_epoch) && (requested != leader_epoch || end >= log_end)),
         "an epoch up to the one asked for, and the log end for its own",
         "{exchange}"
     );

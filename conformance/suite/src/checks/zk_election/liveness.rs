@@ -13,8 +13,8 @@ pub(crate) struct Standings<'a>(pub(crate) &'a BTreeMap<Client, CandidateStatus>
 
 fn one_leads_and_the_others_wait(Standings(statuses): &Standings<'_>) -> Outcome {
     let (mut leading, mut waiting, mut without) = (Vec::new(), 0, Vec::new());
-    for (client, standing) in *statuses {
-        match (standing.offers, standing.leads) {
+    for (client, status) in *statuses {
+        match (status.offers, status.leads) {
             (_, Some(_)) => leading.push(client),
             (true, None) => waiting += 1,
             (false, None) => without.push(client),

@@ -76,15 +76,15 @@ impl Assumptions {
                 from != to && !view.cut.contains(&(*from, *to))
             }
             Step::Heal { .. } => !view.cut.is_empty(),
-            Step::Hold(post) | Step::Copy(post) => post.from != post.to,
+            Step::Hold(selector) | Step::Copy(selector) => selector.from != selector.to,
             // To the controller, a dead process's registration looks like another unclean restart.
-            Step::Deliver(post)
-                if post.kind == Kind::Registration && self.registering.get(&post.from) == Some(&true) =>
+            Step::Deliver(selector)
+                if selector.kind == Kind::Registration && self.registering.get(&selector.from) == Some(&true) =>
             {
                 false
             }
-            Step::Deliver(post) => at.held.contains(post) && at.runs(post.to),
-            Step::Drop(post) => at.held.contains(post),
+            Step::Deliver(selector) => at.held.contains(selector) && at.runs(selector.to),
+            Step::Drop(selector) => at.held.contains(selector),
             Step::Produce(produce) => {
                 let receiver = produce.to.map_or(at.newest.leader, NodeRef::member);
                 view.topics.contains_key(&produce.topic) && receiver.is_some_and(|node| at.runs(node))
@@ -99,9 +99,9 @@ impl Assumptions {
             // the partition is quiet.
             Step::Configure { key, value, .. } if key == MIN_ISR => {
                 let size = value.parse().unwrap_or(usize::MAX).min(at.topic.replicas.len());
-                let calm = view.cut.is_empty() && self.damaged.is_empty() && !self.delays_metadata;
+                let is_fault_free = view.cut.is_empty() && self.damaged.is_empty() && !self.delays_metadata;
                 let isr = &at.newest.isr;
-                calm && at.is_agreed() && isr.len() >= size && isr.iter().all(|node| at.runs(*node))
+                is_fault_free && at.is_agreed() && isr.len() >= size && isr.iter().all(|node| at.runs(*node))
             }
             Step::Configure { .. } => view.cut.is_empty() && at.is_agreed(),
             _ => true,
@@ -134,11 +134,11 @@ impl Assumptions {
             Step::Stop { node: NodeRef::Node(node) } => {
                 self.registering.entry(*node).and_modify(|ended| *ended = true);
             }
-            Step::Hold(post) | Step::Copy(post) if post.kind == Kind::Registration => {
-                self.registering.entry(post.from).or_default();
+            Step::Hold(selector) | Step::Copy(selector) if selector.kind == Kind::Registration => {
+                self.registering.entry(selector.from).or_default();
             }
-            Step::Hold(post) => {
-                self.delays_metadata |= matches!(post.kind, Kind::Metadata | Kind::MetadataAnswer)
+            Step::Hold(selector) => {
+                self.delays_metadata |= matches!(selector.kind, Kind::Metadata | Kind::MetadataAnswer)
             }
             Step::Create(topic) => self.created.push(topic.name.clone()),
             Step::Configure { key, value, .. } if key == MIN_ISR => self.min_isr = value.parse().ok(),

@@ -180,11 +180,11 @@ impl fmt::Display for Class {
             }
             Self::Move { from, to, size } => write!(f, "{from} becomes {to}, {}", word(size, SIZE)),
             Self::Produce { role, size } => write!(f, "{role} gets record, {}", word(size, SIZE)),
-            Self::End { standing, clean, uncommitted } => {
+            Self::End { standing: status, clean, uncommitted } => {
                 let verb = if clean { "shuts down" } else { "fails" };
-                write!(f, "{standing} {verb}{}", when(uncommitted, ", log beyond HW"))
+                write!(f, "{status} {verb}{}", when(uncommitted, ", log beyond HW"))
             }
-            Self::Start { standing, led } => write!(f, "{standing} starts{}", when(!led, ", no leader")),
+            Self::Start { standing: status, led } => write!(f, "{status} starts{}", when(!led, ", no leader")),
         }
     }
 }

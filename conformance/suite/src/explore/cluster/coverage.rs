@@ -63,5 +63,5 @@ fn abstract_state(at: &TopicState<'_>) -> u64 {
     };
     let mut replicas: Vec<_> = at.topic.replicas.iter().map(replica).collect();
     replicas.sort_unstable();
-    hash(&(replicas, at.min_isr, at.may_lose(), at.held.iter().map(|post| post.kind).min()))
+    hash(&(replicas, at.min_isr, at.may_lose(), at.held.iter().map(|selector| selector.kind).min()))
 }

@@ -154,13 +154,13 @@ impl Moves<'_> {
 
     /// Holds a message, possibly with its retries, or keeps a copy of it.
     fn catch(&mut self, [request, answer]: [Kind; 2], from: Member, to: Member) -> Vec<Step> {
-        let post = match self.rng.u8(..5) {
+        let selector = match self.rng.u8(..5) {
             0..3 => MessageSelector { kind: request, from, to },
             _ => MessageSelector { kind: answer, from: to, to: from },
         };
         match self.rng.usize(..4) {
-            0 => vec![Step::Copy(post)],
-            count => vec![Step::Hold(post); count],
+            0 => vec![Step::Copy(selector)],
+            count => vec![Step::Hold(selector); count],
         }
     }
 
@@ -205,8 +205,8 @@ impl Moves<'_> {
     }
 
     fn release(&mut self) -> Move {
-        let post = *self.rng.choice(self.at.held)?;
-        Some(vec![if self.rng.u8(..8) == 0 { Step::Drop(post) } else { Step::Deliver(post) }])
+        let selector = *self.rng.choice(self.at.held)?;
+        Some(vec![if self.rng.u8(..8) == 0 { Step::Drop(selector) } else { Step::Deliver(selector) }])
     }
 
     /// Fails the controller, and possibly some brokers.

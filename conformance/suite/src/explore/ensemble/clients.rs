@@ -30,7 +30,7 @@ impl Candidates {
             _ => {
                 self.hindered = match step {
                     Step::Isolate { node: NodeRef::Client(client) } => Some((*client, "connection")),
-                    Step::Client(ClientAction::Hold(letter)) => Some((letter.client, letter.kind.word())),
+                    Step::Client(ClientAction::Hold(message)) => Some((message.client, message.kind.word())),
                     _ => None,
                 };
                 return None;

@@ -78,12 +78,12 @@ impl Domain for Ensembles {
         job.before.iter().for_each(|step| walk.take(step.clone()));
         // Candidates rely on timing that server faults can break, so their scenarios are not extended.
         if !job.head.needs.contains(&Capability::Candidates) {
-            let mut mover = StepGenerator::new(&job.head, builder.capabilities(), job.seed);
-            for _ in 0..job.extend.moves(&mut mover.rng) {
-                mover.choose(&walk.schedule, &walk.held).into_iter().for_each(|step| walk.take(step));
+            let mut generator = StepGenerator::new(&job.head, builder.capabilities(), job.seed);
+            for _ in 0..job.extend.moves(&mut generator.rng) {
+                generator.choose(&walk.schedule, &walk.held).into_iter().for_each(|step| walk.take(step));
             }
             if job.extend == Extend::No {
-                walk.run.next = mover.all(&walk.schedule, &walk.held);
+                walk.run.next = generator.all(&walk.schedule, &walk.held);
             }
         }
         job.after.iter().for_each(|step| walk.take(step.clone()));

@@ -77,8 +77,8 @@ fn write(client: Client, changes: Vec<Change>) -> Step {
 }
 
 impl<'a> StepGenerator<'a> {
-    pub(super) fn new(head: &'a Scenario, can: BTreeSet<Capability>, dice: u64) -> Self {
-        let mut rng = Rng::with_seed(dice);
+    pub(super) fn new(head: &'a Scenario, can: BTreeSet<Capability>, seed: u64) -> Self {
+        let mut rng = Rng::with_seed(seed);
         let moves =
             MOVES.iter().flat_map(|(weight, one)| vec![*one; weight * [1, 1, 4][rng.usize(..3)]]).collect();
         Self { head, can, rng, moves, guess: Default::default() }
@@ -113,7 +113,7 @@ impl<'a> StepGenerator<'a> {
     /// Returns the steps for the exhaustive search to try.
     pub(super) fn all(&self, schedule: &Schedule, held: &[MessageSelector]) -> Vec<Step> {
         let mut steps = vec![write(ROAMING, vec![writes::fresh(schedule.taken.len(), false)])];
-        steps.extend(held.iter().map(|post| Step::Deliver(*post)));
+        steps.extend(held.iter().map(|selector| Step::Deliver(*selector)));
         for member in &self.head.ensemble {
             let (is_down, flush) =
                 (schedule.view.down.contains(member), between(Kind::Flush, *member, *member));
@@ -176,15 +176,15 @@ impl Draft<'_> {
         Some(*voters.max_by_key(|(node, zab)| (zab.elected == Some(**node), zab.current, zab.logged))?.0)
     }
 
-    fn hold(&mut self, post: MessageSelector) {
-        if !self.held.contains(&post) && (post.from != post.to || post.kind == Kind::Flush) {
-            self.steps.push(Step::Hold(post));
+    fn hold(&mut self, selector: MessageSelector) {
+        if !self.held.contains(&selector) && (selector.from != selector.to || selector.kind == Kind::Flush) {
+            self.steps.push(Step::Hold(selector));
         }
     }
 
     /// Holds the next message of a kind, and then releases the oldest.
-    fn let_one_pass(&mut self, post: MessageSelector) {
-        self.steps.extend([Step::Hold(post), Step::Deliver(post)]);
+    fn let_one_pass(&mut self, selector: MessageSelector) {
+        self.steps.extend([Step::Hold(selector), Step::Deliver(selector)]);
     }
 
     /// Returns a server's client, connecting it if necessary.
@@ -385,17 +385,17 @@ impl Draft<'_> {
 
     /// A held message is delivered or dropped, or its sender or receiver fails first.
     fn release(&mut self) -> Option<()> {
-        let post = *self.rng.choice(self.held)?;
+        let selector = *self.rng.choice(self.held)?;
         match self.rng.u8(..10) {
-            0 => self.restart(post.to),
-            1 => self.bring_down(post.from),
-            2..=4 if post.kind != Kind::Flush => self.steps.push(Step::Drop(post)),
+            0 => self.restart(selector.to),
+            1 => self.bring_down(selector.from),
+            2..=4 if selector.kind != Kind::Flush => self.steps.push(Step::Drop(selector)),
             2 | 3 => {
-                let leader = self.favourite(None).filter(|leader| *leader != post.to)?;
-                self.disconnect(leader, post.to);
+                let leader = self.favourite(None).filter(|leader| *leader != selector.to)?;
+                self.disconnect(leader, selector.to);
             }
-            5 | 6 if BROADCAST.contains(&post.kind) => self.let_one_pass(post),
-            _ => self.steps.push(Step::Deliver(post)),
+            5 | 6 if BROADCAST.contains(&selector.kind) => self.let_one_pass(selector),
+            _ => self.steps.push(Step::Deliver(selector)),
         }
         Some(())
     }

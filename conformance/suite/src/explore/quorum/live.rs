@@ -39,34 +39,34 @@ pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
         Err(verdict) => return Run::empty(verdict),
     };
     let mut run = Run { committed: true, ..Run::empty(Verdict::Pass) };
-    let mut mover =
+    let mut generator =
         StepGenerator { rng: Rng::with_seed(job.seed), can: builder.capabilities(), nodes: given.quorum };
     let moves = match job.extend {
         Extend::No => 0,
-        Extend::Little => mover.rng.usize(2..=4),
-        Extend::Much => mover.rng.usize(8..=14),
+        Extend::Little => generator.rng.usize(2..=4),
+        Extend::Much => generator.rng.usize(8..=14),
     };
     // Schedules are cheap in simulated time, so some do nothing but wait for a stall that the next election
     // would otherwise clear.
-    let is_gentle = player.is_simulated() && mover.rng.u8(..4) == 0;
+    let is_gentle = player.is_simulated() && generator.rng.u8(..4) == 0;
     // Not drawn from the mover's RNG, so that the other schedules are the same whether or not a target
     // supports these moves.
-    let is_challenge = job.seed.is_multiple_of(3) && RaceGenerator::applies(&player, &mover.can);
+    let is_challenge = job.seed.is_multiple_of(3) && RaceGenerator::applies(&player, &generator.can);
     let mut play = || {
         take(&mut player, &mut run, job.before.clone())?;
         if is_challenge {
-            let mut challenger =
-                RaceGenerator { rng: &mut mover.rng, can: &mover.can, nodes: mover.nodes.clone() };
+            let mut race_generator =
+                RaceGenerator { rng: &mut generator.rng, can: &generator.can, nodes: generator.nodes.clone() };
             for moves in
                 [RaceGenerator::repair, RaceGenerator::challenge].into_iter().cycle().take(moves / 2 * 2)
             {
-                let steps = moves(&mut challenger, &player);
+                let steps = moves(&mut race_generator, &player);
                 take(&mut player, &mut run, steps)?;
             }
         } else {
             for _ in 0..if is_gentle { moves / 3 } else { moves } {
                 let steps =
-                    if is_gentle { mover.outage() } else { [mover.fault(&player), mover.load()].concat() };
+                    if is_gentle { generator.outage() } else { [generator.fault(&player), generator.load()].concat() };
                 take(&mut player, &mut run, steps)?;
             }
         }
@@ -96,8 +96,8 @@ fn take(player: &mut Player, run: &mut Run, steps: Vec<Step>) -> Result<(), Verd
     Ok(())
 }
 
-fn propose(count: usize, to: Option<NodeRef>, fate: ExpectedOutcome) -> Step {
-    Step::Produce(Produce::proposal(to, vec![String::new(); count], fate))
+fn propose(count: usize, to: Option<NodeRef>, expected: ExpectedOutcome) -> Step {
+    Step::Produce(Produce::proposal(to, vec![String::new(); count], expected))
 }
 
 struct StepGenerator {

@@ -136,8 +136,8 @@ impl Play {
         job.after.iter().try_for_each(|step| self.take(step.clone()))
     }
 
-    fn follow(&mut self, mut mover: StepGenerator) -> Result<(), Verdict> {
-        while let Some(step) = mover.next(&self.session) {
+    fn follow(&mut self, mut generator: StepGenerator) -> Result<(), Verdict> {
+        while let Some(step) = generator.next(&self.session) {
             self.take(step)?;
         }
         Ok(())

@@ -164,8 +164,8 @@ fn overtake(at: &Session, one: Member, mut followers: Vec<Member>) -> Option<Vec
 }
 
 impl StepGenerator {
-    pub(super) fn new(dice: u64, extend: Extend) -> Self {
-        let mut rng = Rng::with_seed(dice);
+    pub(super) fn new(seed: u64, extend: Extend) -> Self {
+        let mut rng = Rng::with_seed(seed);
         let (moves, faults) = match extend {
             Extend::No => (0, 0),
             Extend::Little => (rng.u32(1..=3), u32::MAX),
@@ -244,7 +244,7 @@ impl StepGenerator {
         self.rng.shuffle(&mut nodes);
         let node = *nodes.first()?;
         let leader = nodes.iter().copied().find(|node| leads(at, *node));
-        let challenger = nodes.iter().copied().find(|node| !leads(at, *node));
+        let rival = nodes.iter().copied().find(|node| !leads(at, *node));
         let others = |one: Member| nodes.iter().copied().filter(move |other| *other != one);
         // Usually the same followers keep up and the same ones lag.
         let mut followers: Vec<Member> = others(leader.unwrap_or(node)).collect();
@@ -273,7 +273,7 @@ impl StepGenerator {
             }
             (Move::Append, Some(one)) => self.steps([append(one)]),
             (Move::Canvass | Move::Replicate | Move::Commit | Move::Append, _) => {
-                let one = challenger?;
+                let one = rival?;
                 let count = if self.rng.u8(..5) == 0 { self.rng.usize(..=half + 1) } else { half };
                 self.steps([Step::Expire { node: one }]);
                 // One round for pre-votes, and one for votes.
@@ -284,7 +284,7 @@ impl StepGenerator {
                 }
             }
             (Move::Term, _) => self.term(at, &nodes)?,
-            (Move::Campaign, _) => self.steps([Step::Campaign { node: challenger?, loses: true }]),
+            (Move::Campaign, _) => self.steps([Step::Campaign { node: rival?, loses: true }]),
             (Move::Expire, _) => self.steps([Step::Expire { node }]),
             (Move::Beat, _) => self.steps([Step::Beat { node }]),
             (Move::Hold, _) => self.steps([Step::Hold(free?)]),
@@ -307,7 +307,7 @@ impl StepGenerator {
             (Move::Resign, _) => self.steps([Step::Resign { node: leader? }]),
             (Move::Wipe, _) => self.steps([Step::Wipe { node: NodeRef::Node(node) }]),
             (Move::RunAhead, _) => {
-                let from = challenger?;
+                let from = rival?;
                 for _ in 0..3 {
                     self.steps([Step::Expire { node: from }]);
                     for to in others(from).filter(|to| Some(*to) != leader).take(half) {

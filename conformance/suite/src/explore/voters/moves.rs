@@ -16,9 +16,9 @@ pub(in crate::explore) fn next_move(at: &Session, rng: &mut Rng) -> Vec<Step> {
     rng.shuffle(&mut up);
     let up = up.into_iter().filter_map(|node| Node::of(at, node)).collect();
     let steps = down.into_iter().map(start).collect();
-    let mut mover = StepGenerator { rng, has_pre_vote: at.judge().has_pre_vote(), up, steps };
-    mover.choose();
-    mover.steps
+    let mut generator = StepGenerator { rng, has_pre_vote: at.judge().has_pre_vote(), up, steps };
+    generator.choose();
+    generator.steps
 }
 
 #[derive(Clone, Copy)]
@@ -124,9 +124,9 @@ impl<'a> StepGenerator<'a> {
 
     /// Plays one fetch, which acknowledges the records from the previous one.
     fn fetch_once(&mut self, leader: Node<'_>, follower: Member) {
-        let post = |kind, from, to| Step::Bring(MessageSelector { kind, from, to });
-        self.steps.push(post(Kind::Position, follower, leader.name));
-        self.steps.extend(self.rng.bool().then(|| post(Kind::Records, leader.name, follower)));
+        let selector = |kind, from, to| Step::Bring(MessageSelector { kind, from, to });
+        self.steps.push(selector(Kind::Position, follower, leader.name));
+        self.steps.extend(self.rng.bool().then(|| selector(Kind::Records, leader.name, follower)));
     }
 
     /// Adds or removes a node. The others usually fetch first, so that the leader accepts the change.

@@ -172,8 +172,8 @@ impl Player {
     fn latest_offset(&mut self, leader: &Subject<'_>) -> Result<bool, End> {
         let Subject { topic, node, epoch, .. } = *leader;
         let since = if self.history.may_lose(topic) { epoch } else { 0 };
-        let told = self.audit.latest.get(topic).into_iter().flat_map(|told| told.range(since..=epoch));
-        let least = told.map(|(_, offset)| *offset).max().unwrap_or(0);
+        let reported = self.audit.latest.get(topic).into_iter().flat_map(|reported| reported.range(since..=epoch));
+        let least = reported.map(|(_, offset)| *offset).max().unwrap_or(0);
         let answer = self.probe(node, leader.list(Edge::Latest, epoch), |player, exchange| {
             let may_have_lost_records = player.partitions()?.lost_by_right(topic).is_some();
             let high_watermark = player.high_watermark(leader)?;
@@ -228,18 +228,18 @@ impl Player {
 
     /// OffsetForLeaderEpoch and a diverging fetch must agree on where an epoch ends.
     fn probe_epoch_end(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
-        let (asked, current) = (rng.i64(0..=leader.epoch + 1), leader.epoch);
-        let answer = self.probe(leader.node, leader.end_of(asked, current), |_, exchange| {
-            Ok(EpochEnd { exchange, last_reports: asked, leader_epoch: current, log_end: leader.end }.check()?)
+        let (requested, current) = (rng.i64(0..=leader.epoch + 1), leader.epoch);
+        let answer = self.probe(leader.node, leader.end_of(requested, current), |_, exchange| {
+            Ok(EpochEnd { exchange, last_reports: requested, leader_epoch: current, log_end: leader.end }.check()?)
         })?;
         let Some(ProbeResponse::EpochEnd { epoch, end }) = answer else { return Ok(()) };
-        if asked >= current || end < 0 {
+        if requested >= current || end < 0 {
             return Ok(());
         }
-        let offset = if epoch < asked { rng.i64(end.min(1)..=end + 1) } else { end + 1 };
-        let question = leader.fetch(leader.peer, current, offset.max(1), Some(asked));
+        let offset = if epoch < requested { rng.i64(end.min(1)..=end + 1) } else { end + 1 };
+        let question = leader.fetch(leader.peer, current, offset.max(1), Some(requested));
         let observe = |_: &mut Self, exchange: Exchange<'_>| {
-            Ok(DivergingFetch { exchange, last_epoch: asked, epoch_end: end }.check()?)
+            Ok(DivergingFetch { exchange, last_epoch: requested, epoch_end: end }.check()?)
         };
         self.probe(leader.node, question, observe).map(drop)
     }
@@ -258,8 +258,8 @@ impl Player {
         self.probe(leader.node, question, |_, exchange| Ok(FetchFromEmptyLog(exchange).check()?)).map(drop)
     }
 
-    fn landmark(&mut self, node: Member, topic: &str, landmark: &ProbeParameter) -> Result<Option<i64>, End> {
-        Ok(if_answered(probes(self.environment.system.as_mut())?.landmark(node, Some(topic), landmark))?.flatten())
+    fn landmark(&mut self, node: Member, topic: &str, parameter: &ProbeParameter) -> Result<Option<i64>, End> {
+        Ok(if_answered(probes(self.environment.system.as_mut())?.landmark(node, Some(topic), parameter))?.flatten())
     }
 
     /// Sends an AlterPartition with one defect.

@@ -15,7 +15,7 @@ impl Player {
     pub(super) fn expect(&mut self, expectation: &Expectation) -> Result<(), End> {
         match expectation {
             Expectation::Topic(of) => {
-                let sight = match &of.sight {
+                let condition = match &of.sight {
                     PartitionExpectation::Leader(who) => {
                         PartitionExpectation::Leader(NodeRef::Node(self.resolve(*who)?))
                     }
@@ -24,7 +24,7 @@ impl Player {
                     }
                     other => other.clone(),
                 };
-                self.wait_and_watch(of.for_seconds, |player| player.look_at(&of.topic, &sight, of.at))
+                self.wait_and_watch(of.for_seconds, |player| player.look_at(&of.topic, &condition, of.at))
             }
             Expectation::Controller { node, not } => {
                 let node = node.map(|node| self.resolve(node)).transpose()?;
@@ -35,8 +35,8 @@ impl Player {
                     met(holds, format!("{found} the active controller"), &expected)
                 })
             }
-            Expectation::Held(post) => self.expect_held(post),
-            Expectation::NotHeld { post, for_seconds } => self.expect_not_held(post, *for_seconds),
+            Expectation::Held(selector) => self.expect_held(selector),
+            Expectation::NotHeld { post: selector, for_seconds } => self.expect_not_held(selector, *for_seconds),
             _ => Err(super::super::steps::wrong("an expectation of quorums", "one of clusters")),
         }
     }
@@ -45,10 +45,10 @@ impl Player {
     pub(super) fn look_at(
         &mut self,
         topic: &str,
-        sight: &PartitionExpectation,
+        expectation: &PartitionExpectation,
         at: Option<Member>,
     ) -> Result<(), End> {
-        match sight {
+        match expectation {
             PartitionExpectation::Reads(content) => {
                 self.consume(topic, at)?;
                 let values = self.history.last_read(topic);
@@ -67,14 +67,14 @@ impl Player {
             _ => {
                 let nodes = self.environment.one_or_in_touch(at);
                 if nodes.is_empty() {
-                    return Err(not_yet("no node that runs", format!("{topic} {sight}")));
+                    return Err(not_yet("no node that runs", format!("{topic} {expectation}")));
                 }
                 for node in nodes {
                     let view = self.partitions()?.partition(node, topic)?;
-                    if !view.as_ref().is_some_and(|view| self.is_like(view, sight)) {
+                    if !view.as_ref().is_some_and(|view| self.is_like(view, expectation)) {
                         return Err(not_yet(
                             partition_text(node, topic, view.as_ref()),
-                            format!("{topic} {sight}"),
+                            format!("{topic} {expectation}"),
                         ));
                     }
                 }
@@ -116,11 +116,11 @@ impl Player {
         Ok(newest.and_then(|view| view.leader))
     }
 
-    fn is_like(&self, view: &PartitionView, sight: &PartitionExpectation) -> bool {
+    fn is_like(&self, view: &PartitionView, expectation: &PartitionExpectation) -> bool {
         let same = |one: &[Member], other: &[Member]| {
             one.len() == other.len() && one.iter().all(|node| other.contains(node))
         };
-        match sight {
+        match expectation {
             PartitionExpectation::Leader(who) => view.leader.is_some() && view.leader == who.member(),
             PartitionExpectation::LeaderNot(who) => view.leader.is_some() && view.leader != who.member(),
             PartitionExpectation::NoLeader => view.leader.is_none(),

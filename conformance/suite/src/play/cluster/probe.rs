@@ -23,16 +23,16 @@ impl Player {
             resolved => resolved?,
         };
         let answer = probes(self.environment.system.as_mut())?.ask(node, &question);
-        let asked = ProbeExchange {
+        let exchange = ProbeExchange {
             node,
             question,
             answer: retried(answer, "no response, ", &expected.to_string())?,
         };
-        self.environment.note_once(Act::Asked(asked.clone()));
-        if expected.is_met_by(&asked.answer) {
+        self.environment.note_once(Act::Asked(exchange.clone()));
+        if expected.is_met_by(&exchange.answer) {
             return Ok(());
         }
-        let (found, expected) = mismatch(&asked, &expected, ask);
-        Err(if asked.answer.passes() { not_yet(found, expected) } else { wrong(found, expected) })
+        let (found, expected) = mismatch(&exchange, &expected, ask);
+        Err(if exchange.answer.passes() { not_yet(found, expected) } else { wrong(found, expected) })
     }
 }

@@ -47,8 +47,8 @@ impl Player {
     /// Returns one entry for each held message.
     pub(super) fn held(&mut self) -> Result<Vec<MessageSelector>, End> {
         let mut held = Vec::new();
-        for post in self.watched.clone() {
-            held.extend(std::iter::repeat_n(post, self.letters()?.held(&post)?));
+        for selector in self.watched.clone() {
+            held.extend(std::iter::repeat_n(selector, self.letters()?.held(&selector)?));
         }
         Ok(held)
     }

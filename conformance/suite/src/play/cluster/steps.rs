@@ -17,10 +17,10 @@ impl Player {
     /// Performs a step.
     pub(super) fn perform(&mut self, step: &Step) -> Result<(), End> {
         if self.perform_on_environment(step)? || self.perform_on_messages(step)? {
-            if let Step::Hold(post) | Step::Copy(post) = step
-                && !self.watched.contains(post)
+            if let Step::Hold(selector) | Step::Copy(selector) = step
+                && !self.watched.contains(selector)
             {
-                self.watched.push(*post);
+                self.watched.push(*selector);
             }
             return Ok(());
         }
@@ -28,8 +28,8 @@ impl Player {
             Step::Create(topic) => self.create(topic),
             Step::Produce(produce) => self.produce(produce),
             Step::Elect { topic, election, refused } => {
-                let asked = format!("the election of {topic}");
-                self.change(&asked, refused.as_deref(), &|cluster| cluster.elect(topic, *election))
+                let requested = format!("the election of {topic}");
+                self.change(&requested, refused.as_deref(), &|cluster| cluster.elect(topic, *election))
             }
             Step::Delete { topic } => self.delete(topic),
             Step::Configure { topic, key, value, refused } => {
@@ -75,8 +75,8 @@ impl Player {
         if !self.can_have_isr(&topic.name, &in_sync)? {
             return Ok(());
         }
-        let sight = PartitionExpectation::Isr(in_sync);
-        self.wait(|player| player.look_at(&topic.name, &sight, None))
+        let expectation = PartitionExpectation::Isr(in_sync);
+        self.wait(|player| player.look_at(&topic.name, &expectation, None))
     }
 
     /// Retries a request until it succeeds. The error `repeated` means that an earlier attempt did, although
@@ -109,15 +109,15 @@ impl Player {
         produce.values.iter().try_for_each(|value| match &produce.fate {
             // A record that was not accepted can be resent.
             ExpectedOutcome::Acknowledged => self.wait(|player| {
-                let (outcome, told) = player.send(produce, to, value)?;
-                let is_misdirected = told.starts_with("NOT_LEADER_OR_FOLLOWER");
+                let (outcome, message) = player.send(produce, to, value)?;
+                let is_misdirected = message.starts_with("NOT_LEADER_OR_FOLLOWER");
                 match outcome {
                     Outcome::Acknowledged { .. } | Outcome::Sent => Ok(()),
                     Outcome::InDoubt if !is_misdirected => {
-                        Err(wrong(format!("{value} in doubt, {told}"), "its acknowledgement"))
+                        Err(wrong(format!("{value} in doubt, {message}"), "its acknowledgement"))
                     }
                     Outcome::InDoubt | Outcome::Refused => {
-                        Err(not_yet(format!("{value} not acknowledged, {told}"), "its acknowledgement"))
+                        Err(not_yet(format!("{value} not acknowledged, {message}"), "its acknowledgement"))
                     }
                 }
             }),
@@ -128,14 +128,14 @@ impl Player {
             },
             ExpectedOutcome::Refused(name) => match (self.send(produce, to, value)?, name) {
                 ((Outcome::Refused, _), None) => Ok(()),
-                ((Outcome::Refused | Outcome::InDoubt, told), Some(name))
-                    if told.starts_with(name.as_str()) =>
+                ((Outcome::Refused | Outcome::InDoubt, message), Some(name))
+                    if message.starts_with(name.as_str()) =>
                 {
                     Ok(())
                 }
-                ((outcome, told), name) => {
+                ((outcome, message), name) => {
                     let expected = name.as_deref().unwrap_or("a refusal");
-                    Err(wrong(format!("{value} {outcome} {told}").trim_end().to_owned(), expected))
+                    Err(wrong(format!("{value} {outcome} {message}").trim_end().to_owned(), expected))
                 }
             },
         })
@@ -155,7 +155,7 @@ impl Player {
             None => self.clients()?.produce(topic, acks, values, REQUEST),
             Some(node) => self.clients()?.produce_to(node, topic, acks, values, REQUEST),
         };
-        let (outcome, told) = match answer {
+        let (outcome, message) = match answer {
             Ok(offsets) => match offsets.first() {
                 Some(offset) => (Outcome::Acknowledged { offset: *offset }, String::new()),
                 None => (Outcome::Sent, String::new()),
@@ -165,10 +165,10 @@ impl Player {
             Err(fault) => return Err(fault.into()),
         };
         let produced =
-            Produced { topic: topic.clone(), to, acks, value: value.clone(), outcome, told: told.clone() };
+            Produced { topic: topic.clone(), to, acks, value: value.clone(), outcome, told: message.clone() };
         let judged = self.history.produced(&produced);
         self.environment.acts.push(Act::Produced(produced));
         judged?;
-        Ok((outcome, told))
+        Ok((outcome, message))
     }
 }

@@ -21,7 +21,7 @@ impl Player {
     /// Retries until the change succeeds or is refused as expected.
     fn change_voters(
         &mut self,
-        VoterRequest { voter, fate, .. }: &VoterRequest,
+        VoterRequest { voter, fate: expected_outcome, .. }: &VoterRequest,
         adds: bool,
     ) -> Result<(), End> {
         let voter = self.resolve(*voter)?;
@@ -29,7 +29,7 @@ impl Player {
         let (verb, repeated) =
             if adds { ("added", "DUPLICATE_VOTER") } else { ("removed", "VOTER_NOT_FOUND") };
         let mut is_in_doubt = false;
-        let expected = match fate {
+        let expected = match expected_outcome {
             ExpectedOutcome::Refused(name) => name.as_deref().unwrap_or("a refusal").to_owned(),
             _ => format!("{voter} to be {verb}"),
         };
@@ -38,7 +38,7 @@ impl Player {
             let system = voters_of(player.environment.system.as_mut())?;
             let response = if adds { system.add(at, voter) } else { system.remove(at, voter) };
             is_in_doubt |= matches!(response, Err(Fault::InDoubt(_)));
-            let is_as_required = match (&response, fate) {
+            let is_as_required = match (&response, expected_outcome) {
                 (Ok(()), ExpectedOutcome::Refused(_)) => {
                     return Err(wrong(format!("{voter} {verb}"), &expected));
                 }

@@ -29,9 +29,9 @@ impl Player {
     /// Waits until the expectation holds, then checks that it keeps holding for the required time.
     pub(super) fn expect(&mut self, expectation: &Expectation) -> Result<(), End> {
         match expectation {
-            Expectation::Ensemble(OfEnsemble { prospect, at, for_seconds }) => {
+            Expectation::Ensemble(OfEnsemble { prospect: expected, at, for_seconds }) => {
                 let at = at.map(|at| self.resolve(at)).transpose()?;
-                let prospect = match prospect {
+                let expected = match expected {
                     EnsembleExpectation::Elected(who) => {
                         EnsembleExpectation::Elected(NodeRef::Node(self.resolve(*who)?))
                     }
@@ -43,7 +43,7 @@ impl Player {
                     }
                     other => other.clone(),
                 };
-                self.wait_and_watch(*for_seconds, |player| player.look_for(&prospect, at))
+                self.wait_and_watch(*for_seconds, |player| player.look_for(&expected, at))
             }
             Expectation::Role { node, role, not } => self.wait(|player| {
                 let is = player.role(*node)?;
@@ -68,8 +68,8 @@ impl Player {
                     met(player.role(node)? != Role::Leader, format!("{node} leader"), "none")
                 })
             }),
-            Expectation::Held(post) => self.expect_held(post),
-            Expectation::NotHeld { post, for_seconds } => self.expect_not_held(post, *for_seconds),
+            Expectation::Held(selector) => self.expect_held(selector),
+            Expectation::NotHeld { post: selector, for_seconds } => self.expect_not_held(selector, *for_seconds),
             _ => Err(wrong("an expectation of others", "one of ensembles")),
         }
     }
@@ -80,8 +80,8 @@ impl Player {
         Ok(self.servers()?.server(node)?.map_or(Role::Unattached, |view| view.role))
     }
 
-    fn look_for(&mut self, prospect: &EnsembleExpectation, at: Option<Member>) -> Result<(), End> {
-        match prospect {
+    fn look_for(&mut self, expectation: &EnsembleExpectation, at: Option<Member>) -> Result<(), End> {
+        match expectation {
             EnsembleExpectation::Leader(who) => {
                 let (found, node) = (self.agreed_leader()?, who.and_then(NodeRef::member));
                 met(node.is_none_or(|node| node == found), format!("{found} leader"), names(node))
@@ -94,11 +94,11 @@ impl Player {
             EnsembleExpectation::Waits(client) => self.stands(*client, false),
             EnsembleExpectation::OneLeads => as_expectation(self.one_leads()),
             EnsembleExpectation::NobodyLeads => {
-                self.statuses()?.iter().try_for_each(|(client, standing)| {
-                    met(standing.leads.is_none(), format!("{client}, which leads"), "nobody to lead")
+                self.statuses()?.iter().try_for_each(|(client, status)| {
+                    met(status.leads.is_none(), format!("{client}, which leads"), "nobody to lead")
                 })
             }
-            EnsembleExpectation::Held(letter) => self.is_held(*letter),
+            EnsembleExpectation::Held(message) => self.is_held(*message),
             EnsembleExpectation::Woken(clients) => self.woken(clients),
             EnsembleExpectation::TreesAgree => self.agreed_tree().map(drop),
             EnsembleExpectation::Accepted(_)
@@ -107,15 +107,15 @@ impl Player {
             | EnsembleExpectation::Looking => {
                 self.environment.one_or_in_touch(at).into_iter().try_for_each(|node| {
                     self.environment.is_up(node)?;
-                    let silent = || not_yet(format!("{node}, which does not respond"), prospect.to_string());
-                    is_in(node, self.servers()?.zab(node)?.ok_or_else(silent)?, prospect)
+                    let silent = || not_yet(format!("{node}, which does not respond"), expectation.to_string());
+                    is_in(node, self.servers()?.zab(node)?.ok_or_else(silent)?, expectation)
                 })
             }
             EnsembleExpectation::Is { path, .. }
             | EnsembleExpectation::Missing(path)
             | EnsembleExpectation::Children { path, .. } => {
                 let mut nodes = self.environment.one_or_in_touch(at).into_iter();
-                nodes.try_for_each(|node| is_like(node, path, self.znode(node, path)?.as_ref(), prospect))
+                nodes.try_for_each(|node| is_like(node, path, self.znode(node, path)?.as_ref(), expectation))
             }
         }
     }
@@ -123,14 +123,14 @@ impl Player {
     // ---- candidates ----
 
     fn stands(&mut self, client: Client, leads: bool) -> Result<(), End> {
-        let standing = self.candidates()?.standing(client)?;
-        let found = match (standing.offers, standing.leads) {
+        let status = self.candidates()?.standing(client)?;
+        let found = match (status.offers, status.leads) {
             (_, Some(_)) => format!("{client}, which leads"),
-            (true, None) if standing.watches => format!("{client}, which waits"),
+            (true, None) if status.watches => format!("{client}, which waits"),
             (true, None) => format!("{client}, which has an offer and watches nobody"),
             (false, None) => format!("{client} without an offer"),
         };
-        let holds = standing.offers && standing.leads.is_some() == leads && (leads || standing.watches);
+        let holds = status.offers && status.leads.is_some() == leads && (leads || status.watches);
         met(holds, found, if leads { "that it leads" } else { "that it waits" })
     }
 
@@ -142,7 +142,7 @@ impl Player {
     /// waiting cannot undo it.
     fn woken(&mut self, expected: &[Client]) -> Result<(), End> {
         let mut woken = self.statuses()?;
-        woken.retain(|client, standing| standing.events > self.candidates[client]);
+        woken.retain(|client, status| status.events > self.candidates[client]);
         let (found, named) =
             (format!("{} woken", names_or(woken.keys(), "nobody")), names_or(expected, "nobody"));
         if woken.keys().any(|client| !expected.contains(client)) {
@@ -194,11 +194,11 @@ impl Player {
 }
 
 /// Checks that a server is at the expected stage of joining a leader.
-fn is_in(node: Member, zab: ZabView, prospect: &EnsembleExpectation) -> Result<(), End> {
+fn is_in(node: Member, zab: ZabView, expectation: &EnsembleExpectation) -> Result<(), End> {
     let elected = || {
         zab.elected.map_or_else(|| format!("{node} looking"), |leader| format!("{leader} elected at {node}"))
     };
-    let (holds, found) = match prospect {
+    let (holds, found) = match expectation {
         EnsembleExpectation::Accepted(epoch) => {
             (zab.accepted == *epoch, format!("accepted-epoch {} at {node}", zab.accepted))
         }
@@ -210,26 +210,26 @@ fn is_in(node: Member, zab: ZabView, prospect: &EnsembleExpectation) -> Result<(
         }
         _ => (zab.elected.is_none(), elected()),
     };
-    met(holds, found, prospect.to_string())
+    met(holds, found, expectation.to_string())
 }
 
 fn is_like(
     node: Member,
     path: &str,
     znode: Option<&Znode>,
-    prospect: &EnsembleExpectation,
+    expectation: &EnsembleExpectation,
 ) -> Result<(), End> {
-    let holds = match (prospect, znode) {
+    let holds = match (expectation, znode) {
         (EnsembleExpectation::Is { value, .. }, Some(znode)) => znode.value == *value,
         (EnsembleExpectation::Missing(_), znode) => znode.is_none(),
         (EnsembleExpectation::Children { content, .. }, Some(znode)) => content.holds(&znode.children),
         _ => false,
     };
-    let found = match (prospect, znode) {
+    let found = match (expectation, znode) {
         (EnsembleExpectation::Children { .. }, Some(znode)) => {
             format!("{path} with the children {} at {node}", znode.children.join(" "))
         }
         _ => format!("{path} {} at {node}", znode_text(znode)),
     };
-    met(holds, found, prospect.to_string())
+    met(holds, found, expectation.to_string())
 }

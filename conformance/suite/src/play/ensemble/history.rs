@@ -164,8 +164,8 @@ impl History {
 
     /// Notes that the service is about to forcibly expire a client's session.
     pub(super) fn expires(&mut self, client: Client, beliefs: &[LeadershipInterval]) {
-        let own = beliefs.iter().filter(|belief| belief.client == client && belief.until.is_none());
-        self.expired.extend(own.map(|belief| (client, belief.token)));
+        let own = beliefs.iter().filter(|interval| interval.client == client && interval.until.is_none());
+        self.expired.extend(own.map(|interval| (client, interval.token)));
     }
 
     /// Checks the candidates' leadership beliefs, given in order of their start.
@@ -173,7 +173,7 @@ impl History {
     /// # Errors
     /// The first violated invariant.
     pub fn believed(&self, beliefs: &[LeadershipInterval]) -> Result<(), Broken> {
-        let is_expired = |belief: &LeadershipInterval| self.expired.contains(&(belief.client, belief.token));
+        let is_expired = |interval: &LeadershipInterval| self.expired.contains(&(interval.client, interval.token));
         for (place, later) in beliefs.iter().enumerate() {
             for earlier in &beliefs[..place] {
                 let (is_earlier_expired, is_later_expired) = (is_expired(earlier), is_expired(later));

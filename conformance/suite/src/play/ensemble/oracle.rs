@@ -68,9 +68,9 @@ impl Oracle {
 
     pub(super) fn changed(
         &mut self,
-        Changed { client, changes, outcome, told }: &Changed,
+        Changed { client, changes, outcome, told: reported }: &Changed,
     ) -> Result<(), Violation> {
-        let refusal = REFUSALS.into_iter().find(|name| told.starts_with(name));
+        let refusal = REFUSALS.into_iter().find(|name| reported.starts_with(name));
         if *outcome == Outcome::Refused && refusal.is_none() {
             return Ok(());
         }

@@ -46,15 +46,15 @@ impl Schedule {
         let within = self.player.environment.within * if self.player.is_simulated { SIMULATED_FACTOR } else { 1 };
         let (until, mut pause) = (self.player.environment.now()? + within, self.pace().1);
         loop {
-            for post in self.try_held()? {
-                if self.player.letters()?.held(&post)? > 0 {
-                    self.player.letters()?.deliver(&post)?;
-                    remove_one(&mut self.selectors, &post);
+            for selector in self.try_held()? {
+                if self.player.letters()?.held(&selector)? > 0 {
+                    self.player.letters()?.deliver(&selector)?;
+                    remove_one(&mut self.selectors, &selector);
                 }
             }
-            for letter in &self.letters {
-                if self.player.lines()?.is_held(*letter)? {
-                    self.player.lines()?.deliver(*letter)?;
+            for message in &self.letters {
+                if self.player.lines()?.is_held(*message)? {
+                    self.player.lines()?.deliver(*message)?;
                 }
             }
             let Err(broken) = look(self)? else { return Ok(()) };
@@ -88,8 +88,8 @@ impl Schedule {
         if let Err(broken) = self.player.one_leads()? {
             return Ok(Err(broken));
         }
-        for (client, standing) in self.player.view()?.candidates {
-            if standing.leads.is_some() {
+        for (client, status) in self.player.view()?.candidates {
+            if status.leads.is_some() {
                 self.player.candidates.remove(&client);
                 self.player.sessions()?.close(client)?;
             }

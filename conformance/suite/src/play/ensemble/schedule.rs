@@ -158,7 +158,7 @@ impl Schedule {
         let is_down = |who: &NodeRef| who.member().is_some_and(|node| environment.down.contains(&node));
         let is_candidate = |client| self.player.candidates.contains_key(client);
         let is_hindered = |client: &Client| {
-            self.isolated.contains(client) || self.letters.iter().any(|letter| letter.client == *client)
+            self.isolated.contains(client) || self.letters.iter().any(|message| message.client == *client)
         };
         Some(match step {
             Step::Kill { node } | Step::Crash { node } | Step::Stop { node } | Step::Pause { node }
@@ -174,11 +174,11 @@ impl Schedule {
                 "Zab is not safe if a voter loses its disk"
             }
             Step::Drop(MessageSelector { kind: Kind::Flush, .. }) => "a flush is lost only with its machine",
-            Step::Deliver(post) | Step::Drop(post) if !self.selectors.contains(post) => {
+            Step::Deliver(selector) | Step::Drop(selector) if !self.selectors.contains(selector) => {
                 "no such message was held"
             }
-            Step::Client(ClientAction::Deliver(letter) | ClientAction::Drop(letter))
-                if !self.letters.contains(letter) =>
+            Step::Client(ClientAction::Deliver(message) | ClientAction::Drop(message))
+                if !self.letters.contains(message) =>
             {
                 "no such message was held"
             }
@@ -205,14 +205,14 @@ impl Schedule {
                 return Ok(self.player.environment.clock()?.pass(Duration::from_secs((*seconds).into()))?);
             }
             Step::Expect(_) => return self.player.perform(step),
-            Step::Deliver(post) | Step::Drop(post) => self.await_held(post)?,
+            Step::Deliver(selector) | Step::Drop(selector) => self.await_held(selector)?,
             _ => {}
         }
         let transition = match step {
-            Step::Deliver(post) if post.kind != Kind::Notification => self
-                .peer(post.from)
-                .zip(self.peer(post.to))
-                .map(|(from, to)| Transition::of_packet(post.kind, &from, &to)),
+            Step::Deliver(selector) if selector.kind != Kind::Notification => self
+                .peer(selector.from)
+                .zip(self.peer(selector.to))
+                .map(|(from, to)| Transition::of_packet(selector.kind, &from, &to)),
             Step::ForgeNotification(notification) => self
                 .peer(notification.to)
                 .map(|to| Transition::of_notice(&super::steps::notice(notification, &to.zab), &to)),
@@ -224,11 +224,11 @@ impl Schedule {
         result?;
         self.transitions.extend(transition);
         match step {
-            Step::Hold(post) => self.selectors.push(*post),
-            Step::Deliver(post) | Step::Drop(post) => remove_one(&mut self.selectors, post),
-            Step::Client(ClientAction::Hold(letter)) => self.letters.push(*letter),
-            Step::Client(ClientAction::Deliver(letter) | ClientAction::Drop(letter)) => {
-                remove_one(&mut self.letters, letter)
+            Step::Hold(selector) => self.selectors.push(*selector),
+            Step::Deliver(selector) | Step::Drop(selector) => remove_one(&mut self.selectors, selector),
+            Step::Client(ClientAction::Hold(message)) => self.letters.push(*message),
+            Step::Client(ClientAction::Deliver(message) | ClientAction::Drop(message)) => {
+                remove_one(&mut self.letters, message)
             }
             Step::Isolate { node: NodeRef::Client(client) } => _ = self.isolated.insert(*client),
             Step::Heal { node: Some(NodeRef::Client(client)) } => _ = self.isolated.remove(client),
@@ -249,9 +249,9 @@ impl Schedule {
         if is_instant { Ok(()) } else { Ok(self.player.environment.clock()?.pass(pause)?) }
     }
 
-    fn await_held(&mut self, post: &MessageSelector) -> Result<(), End> {
+    fn await_held(&mut self, selector: &MessageSelector) -> Result<(), End> {
         let (pause, mut pauses) = (self.pace().1, 0);
-        while pauses < PAUSES_MAX && self.player.letters()?.held(post)? == 0 {
+        while pauses < PAUSES_MAX && self.player.letters()?.held(selector)? == 0 {
             self.player.environment().clock()?.pass(pause)?;
             pauses += 1;
         }
@@ -268,9 +268,9 @@ impl Schedule {
 
     pub(super) fn try_held(&mut self) -> Result<Vec<MessageSelector>, Fault> {
         let mut held = Vec::new();
-        for post in &self.selectors {
-            if !held.contains(post) && self.player.letters()?.held(post)? > 0 {
-                held.push(*post);
+        for selector in &self.selectors {
+            if !held.contains(selector) && self.player.letters()?.held(selector)? > 0 {
+                held.push(*selector);
             }
         }
         Ok(held)

@@ -32,7 +32,7 @@ impl Player {
             return self.expect(expectation);
         }
         self.candidates =
-            self.statuses()?.into_iter().map(|(client, standing)| (client, standing.events)).collect();
+            self.statuses()?.into_iter().map(|(client, status)| (client, status.events)).collect();
         self.epochs.before(step);
         self.oracle.is_fault_free &= matches!(
             step,
@@ -57,7 +57,7 @@ impl Player {
             Step::Isolate { node: NodeRef::Client(client) } => Ok(self.lines()?.isolate(*client)?),
             Step::Heal { node: Some(NodeRef::Client(client)) } => Ok(self.lines()?.heal(*client)?),
             Step::ForgeNotification(notification) => self.spread(notification),
-            Step::Client(deed) => self.client(deed),
+            Step::Client(action) => self.client(action),
             step if self.perform_on_environment(step)? || self.perform_on_messages(step)? => Ok(()),
             _ => Err(wrong("a step of others", "one of ensembles")),
         }
@@ -72,9 +72,9 @@ impl Player {
         Ok(self.servers()?.notify(&notice(notification, &own))?)
     }
 
-    fn client(&mut self, deed: &ClientAction) -> Result<(), End> {
+    fn client(&mut self, action: &ClientAction) -> Result<(), End> {
         let within = self.environment.within;
-        match deed {
+        match action {
             ClientAction::Connect { client, to } => {
                 let to = to.map(|to| self.resolve(to)).transpose()?;
                 self.oracle.leaves(*client, false);
@@ -98,21 +98,21 @@ impl Player {
                 Ok(expired?)
             }
             ClientAction::Change(changes) => self.change(changes),
-            ClientAction::Hold(letter) => Ok(self.lines()?.hold(*letter)?),
-            ClientAction::Deliver(letter) => {
-                self.wait(|player| player.is_held(*letter))?;
-                Ok(self.lines()?.deliver(*letter)?)
+            ClientAction::Hold(message) => Ok(self.lines()?.hold(*message)?),
+            ClientAction::Deliver(message) => {
+                self.wait(|player| player.is_held(*message))?;
+                Ok(self.lines()?.deliver(*message)?)
             }
-            ClientAction::Drop(letter) => {
-                self.wait(|player| player.is_held(*letter))?;
-                Ok(self.lines()?.lose(*letter)?)
+            ClientAction::Drop(message) => {
+                self.wait(|player| player.is_held(*message))?;
+                Ok(self.lines()?.lose(*message)?)
             }
         }
     }
 
-    pub(super) fn is_held(&mut self, letter: ClientMessage) -> Result<(), End> {
-        let expected = format!("{letter}; add a `hold` step before it is sent");
-        met(self.lines()?.is_held(letter)?, "nothing of the kind held back", expected)
+    pub(super) fn is_held(&mut self, message: ClientMessage) -> Result<(), End> {
+        let expected = format!("{message}; add a `hold` step before it is sent");
+        met(self.lines()?.is_held(message)?, "nothing of the kind held back", expected)
     }
 
     /// Makes a client a candidate. Waits for its offer if a majority of servers could accept it and none of
@@ -142,28 +142,28 @@ impl Player {
     // ---- writes ----
 
     fn change(&mut self, changes: &Changes) -> Result<(), End> {
-        let Changes { client, changes, fate } = changes;
-        let within = match fate {
+        let Changes { client, changes, fate: expected_outcome } = changes;
+        let within = match expected_outcome {
             ExpectedOutcome::Acknowledged if self.write_timeout.is_none() => self.environment.within,
             ExpectedOutcome::Anyhow => self.write_timeout.unwrap_or(REQUEST),
             _ => REQUEST,
         };
-        let (outcome, told) = match self.servers()?.change(*client, changes, within) {
+        let (outcome, message) = match self.servers()?.change(*client, changes, within) {
             Ok(zxid) => (Outcome::Acknowledged { zxid }, String::new()),
             Err(Fault::Refused(why)) => (Outcome::Refused, why),
             Err(Fault::InDoubt(why)) => (Outcome::InDoubt, why),
             Err(fault) => return Err(fault.into()),
         };
-        let changed = Changed { client: *client, changes: changes.clone(), outcome, told: told.clone() };
+        let changed = Changed { client: *client, changes: changes.clone(), outcome, told: message.clone() };
         let judged = self.history.changed(&changed).and_then(|()| self.oracle.changed(&changed));
         self.environment.acts.push(Act::Changed(changed));
         judged?;
-        let is_as_said = match (fate, outcome) {
+        let is_as_said = match (expected_outcome, outcome) {
             (ExpectedOutcome::Anyhow, _)
             | (ExpectedOutcome::Acknowledged, Outcome::Acknowledged { .. })
             | (ExpectedOutcome::Fails, Outcome::Refused | Outcome::InDoubt)
             | (ExpectedOutcome::Refused(None), Outcome::Refused) => true,
-            (ExpectedOutcome::Refused(Some(name)), Outcome::Refused) => told.starts_with(name.as_str()),
+            (ExpectedOutcome::Refused(Some(name)), Outcome::Refused) => message.starts_with(name.as_str()),
             _ => false,
         };
         if is_as_said {
@@ -172,12 +172,12 @@ impl Player {
             let overlaps = self.is_simulated && self.write_timeout.is_some();
             return Ok(self.environment.clock()?.pass(LOOK / if overlaps { 100 } else { 10 })?);
         }
-        let expected = match fate {
+        let expected = match expected_outcome {
             ExpectedOutcome::Refused(Some(name)) => name,
             ExpectedOutcome::Refused(None) => "a refusal",
             ExpectedOutcome::Fails => "no acknowledgement",
             ExpectedOutcome::Acknowledged | ExpectedOutcome::Anyhow => "its acknowledgement",
         };
-        Err(wrong(format!("it {outcome} {told}").trim_end().to_owned(), expected))
+        Err(wrong(format!("it {outcome} {message}").trim_end().to_owned(), expected))
     }
 }

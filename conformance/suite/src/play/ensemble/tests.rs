@@ -56,7 +56,7 @@ fn epoch_with_two_leaders_and_server_that_goes_back_are_refused() {
 
 #[test]
 fn two_candidates_lead_at_once_only_after_the_first_was_expired() {
-    let belief = |client: u8, token: u64, from: u64, until: Option<u64>| LeadershipInterval {
+    let interval = |client: u8, token: u64, from: u64, until: Option<u64>| LeadershipInterval {
         client: Client(client),
         token,
         from: Duration::from_secs(from),
@@ -66,17 +66,17 @@ fn two_candidates_lead_at_once_only_after_the_first_was_expired() {
         history.believed(beliefs).map_err(|broken| broken.invariant)
     };
     let mut history = History::default();
-    assert_eq!(believed(&history, &[belief(1, 5, 0, Some(3)), belief(2, 7, 3, None)]), Ok(()));
-    let overlap = [belief(1, 5, 0, Some(4)), belief(2, 7, 3, None)];
+    assert_eq!(believed(&history, &[interval(1, 5, 0, Some(3)), interval(2, 7, 3, None)]), Ok(()));
+    let overlap = [interval(1, 5, 0, Some(4)), interval(2, 7, 3, None)];
     assert_eq!(believed(&history, &overlap), Err("zk-election/safety/2"));
     assert_eq!(
-        believed(&history, &[belief(1, 8, 0, Some(3)), belief(2, 7, 3, None)]),
+        believed(&history, &[interval(1, 8, 0, Some(3)), interval(2, 7, 3, None)]),
         Err("zk-election/safety/1")
     );
-    history.expires(Client(1), &[belief(1, 5, 0, None)]);
+    history.expires(Client(1), &[interval(1, 5, 0, None)]);
     assert_eq!(believed(&history, &overlap), Ok(()));
     // Only an expired candidate may briefly keep leading after one with a higher token.
-    let again = [belief(1, 5, 0, Some(3)), belief(2, 7, 4, None), belief(1, 5, 5, Some(6))];
+    let again = [interval(1, 5, 0, Some(3)), interval(2, 7, 4, None), interval(1, 5, 5, Some(6))];
     assert_eq!(believed(&history, &again), Ok(()));
     assert_eq!(believed(&History::default(), &again), Err("zk-election/safety/1"));
 }
@@ -86,17 +86,17 @@ fn two_candidates_lead_at_once_only_after_the_first_was_expired() {
 fn oracle(is_fault_free: bool, steps: &str, end: &[&str]) -> Option<&'static str> {
     let mut oracle = Oracle::new(is_fault_free);
     for line in parse(&format!("title: t\nensemble: n1\n{steps}")).expect("it parses").steps {
-        let Step::Client(ClientAction::Change(Changes { client, changes, fate })) = line.step else {
+        let Step::Client(ClientAction::Change(Changes { client, changes, fate: expected })) = line.step else {
             oracle.leaves(Client(1), false);
             continue;
         };
-        let (outcome, told) = match fate {
+        let (outcome, message) = match expected {
             ExpectedOutcome::Acknowledged => (Outcome::Acknowledged { zxid: 1 }, None),
             ExpectedOutcome::Refused(name) => (Outcome::Refused, name),
             _ => (Outcome::InDoubt, None),
         };
         if let Err(broken) =
-            oracle.changed(&Changed { client, changes, outcome, told: told.unwrap_or_default() })
+            oracle.changed(&Changed { client, changes, outcome, told: message.unwrap_or_default() })
         {
             return Some(broken.invariant);
         }

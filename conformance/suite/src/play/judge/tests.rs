@@ -56,8 +56,8 @@ impl Stage {
         };
         self.set(node, vote(Role::Candidate)).or_else(|| {
             voters.iter().find_map(|voter| {
-                let asked = self.tell(Kind::Vote, node, *voter, vote(Role::Unattached));
-                asked.or(self.tell(Kind::VoteAnswer, *voter, node, |_| {}))
+                let requested = self.tell(Kind::Vote, node, *voter, vote(Role::Unattached));
+                requested.or(self.tell(Kind::VoteAnswer, *voter, node, |_| {}))
             })
         })
     }

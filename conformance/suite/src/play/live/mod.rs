@@ -317,9 +317,9 @@ impl Player {
         }
     }
 
-    fn propose(&mut self, Produce { to, values, fate, .. }: &Produce) -> Result<(), End> {
+    fn propose(&mut self, Produce { to, values, fate: expected, .. }: &Produce) -> Result<(), End> {
         let majority = self.majority();
-        if let (None, ExpectedOutcome::Acknowledged) = (to, fate) {
+        if let (None, ExpectedOutcome::Acknowledged) = (to, expected) {
             let nodes = majority.ok_or_else(|| wrong("no connected majority", "one to commit"))?;
             for name in values {
                 self.commit(&nodes, name)?;
@@ -331,14 +331,14 @@ impl Player {
             None => NodeRef::Node(self.await_leader()?),
         };
         let node = self.running_node(who)?;
-        let within = match fate {
+        let within = match expected {
             ExpectedOutcome::Acknowledged => self.environment.within,
             ExpectedOutcome::Anyhow if majority.is_some_and(|nodes| nodes.contains(&node)) => BRIEF_CALL,
             ExpectedOutcome::Anyhow => MINORITY_CALL_TIMEOUT,
             ExpectedOutcome::Fails | ExpectedOutcome::Refused(_) => CALL / 2,
         };
         for name in values {
-            match (self.attempt(node, name, within)?, fate) {
+            match (self.attempt(node, name, within)?, expected) {
                 (Some(value), ExpectedOutcome::Fails | ExpectedOutcome::Refused(_)) => {
                     return Err(wrong(format!("{node} acknowledging {value}"), "no acknowledgement"));
                 }

@@ -82,13 +82,13 @@ pub(super) fn fault_events(members: &[Member], step: Option<&Does>, before: &Sta
 
 /// Returns the event for delivering or dropping a held message.
 fn late(members: &[Member], step: &Does) -> Option<Event> {
-    let (post, fate) = match step {
-        Does::Deliver(post) => (post, "arrives late"),
-        Does::Drop(post) => (post, "is lost"),
+    let (selector, expected) = match step {
+        Does::Deliver(selector) => (selector, "arrives late"),
+        Does::Drop(selector) => (selector, "is lost"),
         _ => return None,
     };
-    let text = format!("{} of {} {fate}", post.kind.word().replace('-', " "), post.from);
-    Some(Event::Note { lane: lane_of(members, post.to), mark: Mark::Plain, text })
+    let text = format!("{} of {} {expected}", selector.kind.word().replace('-', " "), selector.from);
+    Some(Event::Note { lane: lane_of(members, selector.to), mark: Mark::Plain, text })
 }
 
 /// Returns the event for a client's request and its response.
@@ -101,8 +101,8 @@ fn client(members: &[Member], act: &Act) -> Option<Event> {
                 Outcome::Sent => Mark::Append,
                 Outcome::Refused | Outcome::InDoubt => Mark::Plain,
             };
-            let (to, told) = (prefixed(" to ", produced.to), bracketed(&produced.told));
-            note(mark, format!("{} in {}{to}: {}{told}", produced.value, produced.topic, produced.outcome))
+            let (to, reported) = (prefixed(" to ", produced.to), bracketed(&produced.told));
+            note(mark, format!("{} in {}{to}: {}{reported}", produced.value, produced.topic, produced.outcome))
         }
         Act::Consumed(consumed) => {
             let values = names_or(consumed.records.iter().map(|(_, value)| value), "nothing");
@@ -111,7 +111,7 @@ fn client(members: &[Member], act: &Act) -> Option<Event> {
                 format!("read {values} from {}{}", consumed.topic, prefixed(" at ", consumed.at)),
             )
         }
-        Act::Asked(asked) => note(Mark::Plain, format!("{} {}", asked.node, super::probe(asked))),
+        Act::Asked(exchange) => note(Mark::Plain, format!("{} {}", exchange.node, super::probe(exchange))),
         _ => None,
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn clients(scenario: &Scenario) -> Vec<Client> {
 
 fn client_of(step: &Does) -> Option<Client> {
     match step {
-        Does::Client(deed) => Some(deed.client()),
+        Does::Client(action) => Some(action.client()),
         Does::Kill { node: NodeRef::Client(client) }
         | Does::Stop { node: NodeRef::Client(client) }
         | Does::Isolate { node: NodeRef::Client(client) }
@@ -103,19 +103,19 @@ fn lanes(members: &[Member], clients: &[Client], view: &View) -> Vec<LaneView> {
             view.zab.get(member).and_then(|zab| zab.elected).filter(|_| server.role == Role::Unattached);
         let role =
             elected.map_or_else(|| server.role.word().to_owned(), |leader| format!("elected {leader}"));
-        let mut told = lane_view(true, &role);
-        told.fields.push(("epoch".to_owned(), server.epoch().to_string()));
-        told.fields.push(("zxid".to_owned(), format!("{:#x}", server.zxid)));
+        let mut shown = lane_view(true, &role);
+        shown.fields.push(("epoch".to_owned(), server.epoch().to_string()));
+        shown.fields.push(("zxid".to_owned(), format!("{:#x}", server.zxid)));
         if let Some(zab) = view.zab.get(member) {
-            told.fields.push(("accepted".to_owned(), zab.accepted.to_string()));
-            told.fields.push(("current".to_owned(), zab.current.to_string()));
+            shown.fields.push(("accepted".to_owned(), zab.accepted.to_string()));
+            shown.fields.push(("current".to_owned(), zab.current.to_string()));
         }
-        told
+        shown
     };
     let client = |client: &Client| match view.candidates.get(client) {
         None => lane_view(true, ""),
-        Some(standing) if standing.leads.is_some() => lane_view(true, "leading"),
-        Some(standing) if standing.offers => lane_view(true, "waiting"),
+        Some(status) if status.leads.is_some() => lane_view(true, "leading"),
+        Some(status) if status.offers => lane_view(true, "waiting"),
         Some(_) => lane_view(true, "without an offer"),
     };
     members.iter().map(server).chain(clients.iter().map(client)).collect()

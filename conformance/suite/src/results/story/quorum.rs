@@ -104,7 +104,7 @@ fn messages(members: &[Member], acts: &[Act]) -> Vec<Event> {
             })
         }
         Act::Expired(node) => Some(note(lane(*node), Mark::Timeout, "its timer runs out")),
-        Act::Asked(asked) => Some(note(lane(asked.node), Mark::Plain, super::probe(asked))),
+        Act::Asked(exchange) => Some(note(lane(exchange.node), Mark::Plain, super::probe(exchange))),
         _ => None,
     };
     let omitted = format!("and {} more messages that change nothing", idle.len());

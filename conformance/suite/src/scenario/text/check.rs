@@ -245,8 +245,8 @@ fn new_topic<'a>(
 impl Step {
     /// The nodes that the step names explicitly.
     pub fn members(&self) -> Vec<Member> {
-        if let Some(post) = self.selector() {
-            return vec![post.from, post.to];
+        if let Some(selector) = self.selector() {
+            return vec![selector.from, selector.to];
         }
         match self {
             Self::Campaign { node, .. }
@@ -263,7 +263,7 @@ impl Step {
             Self::ForgeNotification(notification) => {
                 vec![notification.from, notification.to, notification.leader]
             }
-            Self::Client(deed) => deed.member().into_iter().collect(),
+            Self::Client(action) => action.member().into_iter().collect(),
             Self::Expect(expectation) => expectation.members(),
             _ => self.who().into_iter().filter_map(NodeRef::member).collect(),
         }
@@ -308,12 +308,12 @@ impl Step {
     /// The message that the step refers to, if any.
     fn selector(&self) -> Option<&MessageSelector> {
         match self {
-            Self::Deliver(post)
-            | Self::Bring(post)
-            | Self::Drop(post)
-            | Self::Hold(post)
-            | Self::Copy(post)
-            | Self::Expect(Expectation::Held(post) | Expectation::NotHeld { post, .. }) => Some(post),
+            Self::Deliver(selector)
+            | Self::Bring(selector)
+            | Self::Drop(selector)
+            | Self::Hold(selector)
+            | Self::Copy(selector)
+            | Self::Expect(Expectation::Held(selector) | Expectation::NotHeld { post: selector, .. }) => Some(selector),
             _ => None,
         }
     }
@@ -333,11 +333,11 @@ impl Step {
             | Self::Resume { .. }
             | Self::ForgeNotification(_)
             | Self::Client(_) => true,
-            Self::Hold(post)
-            | Self::Deliver(post)
-            | Self::Drop(post)
-            | Self::Expect(Expectation::Held(post) | Expectation::NotHeld { post, .. }) => {
-                post.kind.is_of(ScenarioKind::Ensemble)
+            Self::Hold(selector)
+            | Self::Deliver(selector)
+            | Self::Drop(selector)
+            | Self::Expect(Expectation::Held(selector) | Expectation::NotHeld { post: selector, .. }) => {
+                selector.kind.is_of(ScenarioKind::Ensemble)
             }
             Self::Expect(expectation) => matches!(
                 expectation,
@@ -357,8 +357,8 @@ impl Step {
     }
 
     fn is_of_clusters(&self) -> bool {
-        if let Some(post) = self.selector() {
-            return !post.kind.is_of(ScenarioKind::Quorum) || matches!(self, Self::Expect(_));
+        if let Some(selector) = self.selector() {
+            return !selector.kind.is_of(ScenarioKind::Quorum) || matches!(self, Self::Expect(_));
         }
         self.topic().is_some()
             || matches!(
@@ -376,8 +376,8 @@ impl Step {
     }
 
     fn is_of_quorums(&self) -> bool {
-        if let Some(post) = self.selector() {
-            return !post.kind.is_of_clusters() || matches!(self, Self::Bring(_));
+        if let Some(selector) = self.selector() {
+            return !selector.kind.is_of_clusters() || matches!(self, Self::Bring(_));
         }
         match self {
             Self::Expire { .. }
@@ -411,7 +411,7 @@ impl Expectation {
             Self::Follows { node, leader } => vec![*node, *leader],
             Self::Voted { node, candidate } => [Some(*node), *candidate].into_iter().flatten().collect(),
             Self::LogsAgree | Self::NoLeader => Vec::new(),
-            Self::Held(post) | Self::NotHeld { post, .. } => vec![post.from, post.to],
+            Self::Held(selector) | Self::NotHeld { post: selector, .. } => vec![selector.from, selector.to],
             Self::Controller { node, .. } => node.iter().copied().filter_map(NodeRef::member).collect(),
             Self::Topic(of) => of.at.iter().copied().chain(of.sight.members()).collect(),
             Self::Ensemble(of) => of.who().into_iter().filter_map(NodeRef::member).collect(),

@@ -43,8 +43,8 @@ pub(super) fn produce(words: &mut Words<'_>) -> Result<Produce, String> {
         Some("1") => Acks::Leader,
         Some(other) => return Err(format!("found acks {other}, expected 0, 1 or all")),
     };
-    let (values, fate) = words.records(&OUTCOME_KEYWORDS)?;
-    Ok(Produce { topic, to, acks, values, fate })
+    let (values, expected) = words.records(&OUTCOME_KEYWORDS)?;
+    Ok(Produce { topic, to, acks, values, fate: expected })
 }
 
 /// `preferred|unclean TOPIC [refused NAME]`.
@@ -83,9 +83,9 @@ pub(super) fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> 
         return not_held(words, ScenarioKind::Cluster);
     }
     let topic = words.word("controller, held, not held or a topic name")?.to_owned();
-    let sight = partition_expectation(words)?;
+    let expectation = partition_expectation(words)?;
     let at = words.flag("at").then(|| words.node()).transpose()?;
-    Ok(Expectation::Topic(OfTopic { topic, sight, at, for_seconds: how_long(words)? }))
+    Ok(Expectation::Topic(OfTopic { topic, sight: expectation, at, for_seconds: how_long(words)? }))
 }
 
 /// The rest of `not held KIND NODE -> NODE [for Ns]`.

@@ -16,7 +16,7 @@ const AND: &str = "&";
 
 /// Parses an ensemble-only step. Returns `None` if the verb means the same in other kinds of scenario.
 pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, String> {
-    let deed = match verb {
+    let action = match verb {
         "connect" => {
             let client = words.client()?;
             ClientAction::Connect { client, to: words.flag("to").then(|| words.who()).transpose()? }
@@ -51,7 +51,7 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, St
         "expect" => return expectation(words).map(|expectation| Some(Step::Expect(expectation))),
         _ => return Ok(None),
     };
-    Ok(Some(Step::Client(deed)))
+    Ok(Some(Step::Client(action)))
 }
 
 /// `/a VALUE…`, depending on the verb.
@@ -138,7 +138,7 @@ fn letter(words: &mut Words<'_>) -> Result<ClientMessage, String> {
 fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {
     const ENDS: [&str; 2] = ["at", "for"];
     let start = words.clone();
-    let prospect = match words.maybe().unwrap_or_default() {
+    let expectation = match words.maybe().unwrap_or_default() {
         word if word.starts_with('/') => {
             let path = path(word)?;
             match words.word("is, missing or children")? {
@@ -173,7 +173,7 @@ fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {
         }
     };
     let at = words.flag("at").then(|| words.who()).transpose()?;
-    Ok(Expectation::Ensemble(OfEnsemble { prospect, at, for_seconds: cluster::how_long(words)? }))
+    Ok(Expectation::Ensemble(OfEnsemble { prospect: expectation, at, for_seconds: cluster::how_long(words)? }))
 }
 
 impl fmt::Display for ClientAction {
@@ -184,9 +184,9 @@ impl fmt::Display for ClientAction {
             Self::Resign { client } => write!(f, "resign {client}"),
             Self::Expire { client } => write!(f, "expire {client}"),
             Self::Change(changes) => write!(f, "{changes}"),
-            Self::Hold(letter) => write!(f, "hold {letter}"),
-            Self::Deliver(letter) => write!(f, "deliver {letter}"),
-            Self::Drop(letter) => write!(f, "drop {letter}"),
+            Self::Hold(message) => write!(f, "hold {message}"),
+            Self::Deliver(message) => write!(f, "deliver {message}"),
+            Self::Drop(message) => write!(f, "drop {message}"),
         }
     }
 }
@@ -208,13 +208,13 @@ impl fmt::Display for ClientMessage {
 
 impl fmt::Display for Changes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { client, changes, fate } = self;
+        let Self { client, changes, fate: expected } = self;
         let words = changes.iter().map(Change::words);
         match &words.collect::<Vec<_>>()[..] {
-            [(verb, rest)] if *verb != "check" => write!(f, "{verb} {client} {rest}{fate}"),
+            [(verb, rest)] if *verb != "check" => write!(f, "{verb} {client} {rest}{expected}"),
             all => {
                 let all = join(all.iter().map(|(verb, rest)| format!(" {verb} {rest}")), " &");
-                write!(f, "multi {client}{all}{fate}")
+                write!(f, "multi {client}{all}{expected}")
             }
         }
     }
@@ -252,7 +252,7 @@ impl fmt::Display for EnsembleExpectation {
             Self::Waits(client) => write!(f, "{client} waits"),
             Self::OneLeads => write!(f, "one leads"),
             Self::NobodyLeads => write!(f, "nobody leads"),
-            Self::Held(letter) => write!(f, "held {letter}"),
+            Self::Held(message) => write!(f, "held {message}"),
             Self::Woken(clients) => write!(f, "woken{}", prefixed(" ", clients)),
             Self::Is { path, value } => write!(f, "{path} is {value}"),
             Self::Missing(path) => write!(f, "{path} missing"),

@@ -54,11 +54,11 @@ impl fmt::Display for Step {
             Self::Expire { node } => write!(f, "expire {node}"),
             Self::Beat { node } => write!(f, "beat {node}"),
             Self::Campaign { node, loses } => write!(f, "campaign {node}{}", when(*loses, " loses")),
-            Self::Deliver(post) => write!(f, "deliver {post}"),
-            Self::Bring(post) => write!(f, "bring {post}"),
-            Self::Drop(post) => write!(f, "drop {post}"),
-            Self::Hold(post) => write!(f, "hold {post}"),
-            Self::Copy(post) => write!(f, "copy {post}"),
+            Self::Deliver(selector) => write!(f, "deliver {selector}"),
+            Self::Bring(selector) => write!(f, "bring {selector}"),
+            Self::Drop(selector) => write!(f, "drop {selector}"),
+            Self::Hold(selector) => write!(f, "hold {selector}"),
+            Self::Copy(selector) => write!(f, "copy {selector}"),
             Self::Exchange { one, other } => write!(f, "exchange {one} -- {other}"),
             Self::Append { node, value, refused } => {
                 write!(f, "append {node} {value}{}", when(*refused, " refused"))
@@ -91,7 +91,7 @@ impl fmt::Display for Step {
                 records.iter().try_for_each(|record| write!(f, " {}@{}", record.value, record.epoch))
             }
             Self::ForgeNotification(notification) => write!(f, "forge {notification}"),
-            Self::Client(deed) => write!(f, "{deed}"),
+            Self::Client(action) => write!(f, "{action}"),
             Self::Expect(expectation) => write!(f, "expect {expectation}"),
             Self::Application(usage) => write!(f, "{usage}"),
             Self::Voters(step) => write!(f, "{step}"),
@@ -121,8 +121,8 @@ impl fmt::Display for Expectation {
             Self::NoLeader => write!(f, "no leader"),
             Self::Topic(of) => write!(f, "{of}"),
             Self::Ensemble(of) => write!(f, "{of}"),
-            Self::Held(post) => write!(f, "held {post}"),
-            Self::NotHeld { post, for_seconds } => write!(f, "not held {post}{}", duration(*for_seconds)),
+            Self::Held(selector) => write!(f, "held {selector}"),
+            Self::NotHeld { post: selector, for_seconds } => write!(f, "not held {selector}{}", duration(*for_seconds)),
             Self::Controller { node, not } => {
                 write!(f, "controller{}{}", when(*not, " not"), prefixed(" ", node))
             }
@@ -163,13 +163,13 @@ impl fmt::Display for Topic {
 
 impl fmt::Display for Produce {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { topic, to, acks, values, fate } = self;
+        let Self { topic, to, acks, values, fate: expected } = self;
         let acks = match acks {
             Acks::None => " acks 0",
             Acks::Leader => " acks 1",
             Acks::All => "",
         };
-        write!(f, "{topic}{}{acks}{}{fate}", prefixed(" to ", to), prefixed(" ", values))
+        write!(f, "{topic}{}{acks}{}{expected}", prefixed(" to ", to), prefixed(" ", values))
     }
 }
 

@@ -489,8 +489,8 @@ impl Controller {
                 self.forget_session(*broker, result.as_ref().is_some_and(Result::is_ok));
                 result.map(ControllerResponse::UnregisterBroker)
             }
-            ControllerRequest::AlterPartitions(wishes) => self
-                .decide(|decision| decision.alter_partitions(wishes))
+            ControllerRequest::AlterPartitions(requests) => self
+                .decide(|decision| decision.alter_partitions(requests))
                 .map(|results| ControllerResponse::AlterPartitions(Ok(results))),
             ControllerRequest::CreateTopics { topics, validate_only } => self
                 .decide_unless(*validate_only, |decision| decision.create_topics(topics))
@@ -540,8 +540,8 @@ impl Controller {
         let lowest_applied = others.map(|(_, session)| session.applied).min().unwrap_or(Offset::MAX);
         let moved_by = active.sessions.get(&request.id).map_or(self.applied, |session| session.moved_by);
         let was_shutting_down = self.is_shutting_down(request.id);
-        let standing = BrokerHeartbeatState { lowest_applied, moved_by };
-        let result = self.decide(|decision| decision.heartbeat(request, standing))?;
+        let status = BrokerHeartbeatState { lowest_applied, moved_by };
+        let result = self.decide(|decision| decision.heartbeat(request, status))?;
         if let Ok(stands) = result {
             let mut session = self.session(now, request.broker_epoch, request.metadata_offset);
             if was_shutting_down {

@@ -28,7 +28,7 @@ impl Groups {
     pub fn written(&mut self, now: Instant, write: u64, result: Result<Offset, PartitionError>) {
         // Ignore writes from before the last `unlead`.
         let Some(what) = self.context.writes.remove(&write) else { return };
-        let fate = match result {
+        let outcome = match result {
             // With this error the high watermark has passed the write, and the ISR has merely shrunk.
             Ok(_) | Err(PartitionError::NotEnoughReplicasAfterAppend) => WriteOutcome::Committed,
             Err(PartitionError::RequestTimedOut) => WriteOutcome::Appended,
@@ -37,7 +37,7 @@ impl Groups {
         let error = result.err().map(error_of_write);
         let mut touched: BTreeSet<String> = BTreeSet::new();
         let doubt = InDoubtWrite { offsets: what.offsets, deletes: what.deletes };
-        match fate {
+        match outcome {
             WriteOutcome::Committed => {
                 // This also commits everything before it in the log.
                 let later = self.context.doubtful.split_off(&write);

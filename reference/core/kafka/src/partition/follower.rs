@@ -40,7 +40,7 @@ impl Follower {
         &self,
         replica: &mut Replica,
         leader: NodeId,
-        asked: &PartitionFetch,
+        request: &PartitionFetch,
         answer: &PartitionFetched,
     ) {
         let epoch = replica.state.leader_epoch;
@@ -48,8 +48,8 @@ impl Follower {
         let answered_in_it = answer.error.is_some()
             || answer.leader_epoch == epoch
             || replica.rules.fetch_fence() == Fence::Open;
-        let is_awaited = leader == self.leader && *asked == self.position(replica);
-        let late = replica.rules.response_fence() == Fence::Open && asked.offset == replica.log.end();
+        let is_awaited = leader == self.leader && *request == self.position(replica);
+        let late = replica.rules.response_fence() == Fence::Open && request.offset == replica.log.end();
         if is_awaited && answered_in_it || late {
             replica.take_answer(answer);
         } else if is_awaited {

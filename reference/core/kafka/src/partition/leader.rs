@@ -372,12 +372,12 @@ impl Leader {
         &mut self,
         replica: &mut Replica,
         now: Instant,
-        asked: &AlterPartition,
+        request: &AlterPartition,
         result: Option<AlterPartitionResult>,
     ) -> Option<PartitionState> {
-        let proposal = self.proposal.as_mut().filter(|proposal| proposal.request == *asked)?;
+        let proposal = self.proposal.as_mut().filter(|proposal| proposal.request == *request)?;
         let known = |state: &PartitionState| {
-            state.leader_epoch == asked.leader_epoch && state.partition_epoch >= asked.partition_epoch
+            state.leader_epoch == request.leader_epoch && state.partition_epoch >= request.partition_epoch
         };
         match result {
             Some(Ok(state)) if known(&state) => return Some(with_replicas(state, &replica.state)),

@@ -240,13 +240,13 @@ impl Partition {
                 self.leave(role);
                 Current::Unassigned
             }
-            (Current::Leader(mut reign), Some(leader)) if leader == me => {
+            (Current::Leader(mut leadership), Some(leader)) if leader == me => {
                 if same_epoch {
-                    reign.adopt(&mut self.replica, now);
-                    Current::Leader(reign)
+                    leadership.adopt(&mut self.replica, now);
+                    Current::Leader(leadership)
                 } else {
-                    let produces = core::mem::take(&mut reign.produces);
-                    self.leave(Current::Leader(reign));
+                    let produces = core::mem::take(&mut leadership.produces);
+                    self.leave(Current::Leader(leadership));
                     Current::Leader(Leader::new(&mut self.replica, now, produces))
                 }
             }
@@ -410,19 +410,19 @@ impl Partition {
         &mut self,
         _now: Instant,
         leader: NodeId,
-        asked: &PartitionFetch,
+        request: &PartitionFetch,
         answer: &PartitionFetched,
     ) {
         self.step(|core| match &core.role {
-            Current::Follower(follower) => follower.fetched(&mut core.replica, leader, asked, answer),
-            _ => core.replica.take_late(asked, answer),
+            Current::Follower(follower) => follower.fetched(&mut core.replica, leader, request, answer),
+            _ => core.replica.take_late(request, answer),
         });
     }
 
     /// Handles the outcome of an AlterPartition, or `None` if it is unknown. The driver must eventually call
     /// this for every request, even if no response arrives, because nothing else is proposed until then.
-    pub fn altered(&mut self, now: Instant, asked: &AlterPartition, result: Option<AlterPartitionResult>) {
-        let state = self.step_as_leader(|leader, replica| leader.altered(replica, now, asked, result));
+    pub fn altered(&mut self, now: Instant, request: &AlterPartition, result: Option<AlterPartitionResult>) {
+        let state = self.step_as_leader(|leader, replica| leader.altered(replica, now, request, result));
         if let Some(state) = state.flatten() {
             self.step(|core| core.adopt(now, state));
         }

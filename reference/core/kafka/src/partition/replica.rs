@@ -320,9 +320,9 @@ impl Replica {
     }
 
     /// Handles a response that is no longer expected. The correct rules ignore it.
-    pub(super) fn take_late(&mut self, asked: &PartitionFetch, answer: &PartitionFetched) {
+    pub(super) fn take_late(&mut self, request: &PartitionFetch, answer: &PartitionFetched) {
         if self.rules.response_fence() == Fence::Open
-            && asked.offset == self.log.end()
+            && request.offset == self.log.end()
             && let Some(end) = answer.diverging
         {
             self.truncate_by(end);

@@ -294,7 +294,7 @@ impl Quorum {
         let must_flush =
             self.may_be_counted() && self.rules().follower_flush() && self.log.flushed() < self.log.end();
         let retry = now + self.fetch_retry_timeout();
-        let Some((leader, &FetchState { in_flight: asked, .. })) = self.pull_of() else { return };
+        let Some((leader, &FetchState { in_flight, .. })) = self.pull_of() else { return };
         if let Role::Follower(follower) = &mut self.role
             && follower.resigned
         {
@@ -302,7 +302,7 @@ impl Quorum {
             follower.pull.retry = None;
             return;
         }
-        let (asked, retry, request) = match asked {
+        let (in_flight, retry, request) = match in_flight {
             InFlightRequest::Nothing if must_flush => {
                 self.flush();
                 (InFlightRequest::Nothing, None, None)
@@ -315,7 +315,7 @@ impl Quorum {
             }
         };
         if let Some(pull) = self.pull_mut() {
-            *pull = FetchState { in_flight: asked, retry };
+            *pull = FetchState { in_flight, retry };
         }
         if let Some(request) = request {
             self.send(leader, request);
@@ -335,8 +335,8 @@ impl Quorum {
             // A driver without time fires timers whenever it likes.
             return config.fetch_max_wait_ms;
         }
-        let patience_ms = u32::try_from(self.fetch_retry_timeout().as_millis()).unwrap_or(u32::MAX);
-        config.fetch_max_wait_ms.min(patience_ms / 4 * 3)
+        let timeout_ms = u32::try_from(self.fetch_retry_timeout().as_millis()).unwrap_or(u32::MAX);
+        config.fetch_max_wait_ms.min(timeout_ms / 4 * 3)
     }
 
     /// Resends the current fetch or snapshot request.
@@ -387,9 +387,9 @@ impl Quorum {
     }
 
     fn is_outstanding_part(&self, from: NodeId, request: &FetchSnapshotRequest) -> bool {
-        let asked = InFlightRequest::Snapshot { snapshot: request.snapshot, position: request.position };
+        let in_flight = InFlightRequest::Snapshot { snapshot: request.snapshot, position: request.position };
         self.pull_of().is_some_and(|(leader, pull)| {
-            pull.in_flight == asked && leader == from && request.epoch == self.epoch
+            pull.in_flight == in_flight && leader == from && request.epoch == self.epoch
         })
     }
 

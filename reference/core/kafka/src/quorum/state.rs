@@ -596,7 +596,7 @@ impl Quorum {
 
     fn handle_flushed(&mut self, now: Instant, through: Offset) {
         self.log.flush_to(through);
-        if self.flushing.is_some_and(|asked| asked <= through) {
+        if self.flushing.is_some_and(|requested| requested <= through) {
             self.flushing = None;
         }
         if self.may_be_counted() {

@@ -145,12 +145,12 @@ impl Quorum {
         if flushing {
             return;
         }
-        let asked = search.next % count;
-        search.next = (asked + 1) % count;
+        let index = search.next % count;
+        search.next = (index + 1) % count;
         if Some(search.next) == own {
             search.next = (search.next + 1) % count;
         }
-        if let Some(to) = self.peer(asked) {
+        if let Some(to) = self.peer(index) {
             self.send(to, self.fetch_request(0));
         }
     }

@@ -146,13 +146,13 @@ impl Proposer {
     pub fn prepare(
         &mut self,
         database: &Database,
-        asked: IncomingRequest<'_>,
+        requested: IncomingRequest<'_>,
         zxid: Zxid,
         time_ms: i64,
         now: Instant,
     ) -> Transaction {
         self.settle(database);
-        let IncomingRequest { session, cxid, via, identities, request } = asked;
+        let IncomingRequest { session, cxid, via, identities, request } = requested;
         let op = request.op().number();
         let mut header = TxnHeader { session_id: session, cxid, zxid: zxid.into(), time: time_ms, op };
         let turn = RequestContext { database, header: &header, identities, via };

@@ -223,21 +223,21 @@ impl Watches {
         self.trigger(event::NODE_CHILDREN_CHANGED, path, CHILD, CHILD | PERSISTENT, zxid, acl);
     }
 
-    /// Notifies clients that watch `path` in one of the `told` modes, and those with a recursive watch on an
+    /// Notifies clients that watch `path` in one of the `notified` modes, and those with a recursive watch on an
     /// ancestor. Clears the `spent` modes.
-    fn trigger(&mut self, kind: i32, path: &str, spent: Modes, told: Modes, zxid: i64, acl: &Arc<[Acl]>) {
+    fn trigger(&mut self, kind: i32, path: &str, spent: Modes, notified: Modes, zxid: i64, acl: &Arc<[Acl]>) {
         if self.by_path.is_empty() {
             return;
         }
         let mut clients = Vec::new();
         if let Some(&number) = self.numbers.get(path) {
             let watching = self.by_path.range((number, 0)..=(number, Token::MAX));
-            clients.extend(watching.filter(|(_, modes)| *modes & told != 0).map(|((_, client), _)| *client));
+            clients.extend(watching.filter(|(_, modes)| *modes & notified != 0).map(|((_, client), _)| *client));
             for client in &clients {
                 self.clear(number, *client, spent);
             }
         }
-        if self.recursive > 0 && told & RECURSIVE != 0 {
+        if self.recursive > 0 && notified & RECURSIVE != 0 {
             let above = |path: &str| path::split(path).map(|(above, _)| above.len());
             let mut end = above(path).filter(|_| path != "/");
             while let Some(length) = end {

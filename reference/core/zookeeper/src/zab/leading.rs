@@ -99,15 +99,15 @@ impl Zab {
         leading.phase = Phase::Discovery { epoch };
         leading.deadline = Some(deadline);
         leading.in_epoch.insert(me);
-        let mut told = alloc::vec::Vec::with_capacity(leading.learners.len());
+        let mut notified = alloc::vec::Vec::with_capacity(leading.learners.len());
         for learner in &mut leading.learners {
             learner.step = Step::EpochSent;
-            told.push(learner.link);
+            notified.push(learner.link);
         }
         if self.rules().epoch_stored_first() {
             self.save_accepted(epoch);
         }
-        told.into_iter().for_each(|link| self.send(link, Packet::LeaderInfo { epoch }));
+        notified.into_iter().for_each(|link| self.send(link, Packet::LeaderInfo { epoch }));
         self.begin_synchronisation(now);
     }
 

@@ -77,35 +77,35 @@ pub(super) async fn begin(
     };
     let session = (request.session_id, request.session_epoch);
     let sessions = &context.state.sessions;
-    let begun =
+    let fetch_context =
         sessions.begin(session, uses_ids, request.topics, request.forgotten_topics_data, Instant::now());
-    let begun = match begun {
-        Ok(begun) => begun,
+    let fetch_context = match fetch_context {
+        Ok(fetch_context) => fetch_context,
         Err(error) => {
             let response = FetchResponse { error_code: error.0, ..Default::default() };
             return ready::<FetchRequest>(header, &response);
         }
     };
-    let ids = topic_ids(context, uses_ids, &begun.partitions).await?;
+    let ids = topic_ids(context, uses_ids, &fetch_context.partitions).await?;
     let partitions: Vec<(Key, CachedPartition, Uuid)> =
-        begun.partitions.into_iter().zip(ids).map(|((key, wanted), id)| (key, wanted, id)).collect();
+        fetch_context.partitions.into_iter().zip(ids).map(|((key, wanted), id)| (key, wanted, id)).collect();
     let known = partitions.iter().filter(|(_, _, id)| *id != Uuid::ZERO);
-    let asked: Vec<FetchPartition> = known.map(|(key, wanted, id)| fetch_partition(key, wanted, *id)).collect();
+    let requested: Vec<FetchPartition> = known.map(|(key, wanted, id)| fetch_partition(key, wanted, *id)).collect();
     // Respond at once if the request names an unknown topic.
-    let waits = asked.len() == partitions.len();
+    let waits = requested.len() == partitions.len();
     let bytes_max = i32::try_from(context.config.topics.fetch_bytes_max).unwrap_or(i32::MAX);
     let fetch = Fetch {
         reader,
         max_wait_ms: if waits { request.max_wait_ms.max(0).unsigned_abs() } else { 0 },
         min_bytes: request.min_bytes.clamp(0, bytes_max).unsigned_abs(),
         max_bytes: request.max_bytes.clamp(0, bytes_max).unsigned_abs(),
-        partitions: asked,
+        partitions: requested,
     };
     let pending = context.node.submit_fetch(fetch, files.is_some()).await?;
     let (context, listener) = (context.clone(), client.listener.clone());
     let read_committed = request.isolation_level == READ_COMMITTED;
     let open =
-        Open { context, read_committed, header: header.clone(), listener, scope: begun.scope, partitions };
+        Open { context, read_committed, header: header.clone(), listener, scope: fetch_context.scope, partitions };
     let later: Later = Box::pin(open.answer(pending, files));
     Ok(ResponseAction::Later(later))
 }

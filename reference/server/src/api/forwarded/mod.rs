@@ -135,8 +135,8 @@ async fn send<R: Forwarded>(
         return Ok(Ok(request.refused(&rejection(ErrorCode::INVALID_REQUEST, message))));
     }
     let left = deadline.saturating_duration_since(Instant::now());
-    let patience = left.min(context.config.limits.request_timeout).max(ATTEMPT_TIMEOUT_MIN);
-    let answer = forward::ask_with::<R>(to, context.node.controllers.address(to), frame, version, patience);
+    let timeout = left.min(context.config.limits.request_timeout).max(ATTEMPT_TIMEOUT_MIN);
+    let answer = forward::ask_with::<R>(to, context.node.controllers.address(to), frame, version, timeout);
     let replaced = async {
         loop {
             sleep(RETRY).await;

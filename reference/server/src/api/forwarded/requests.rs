@@ -94,8 +94,8 @@ impl Forwarded for DeleteTopicsRequest {
 
     fn refused(&self, error: &ControllerError) -> DeleteTopicsResponse {
         let named = self.topic_names.iter().map(|name| (Some(&**name), Uuid::ZERO));
-        let asked = self.topics.iter().map(|topic| (topic.name.as_deref(), topic.topic_id)).chain(named);
-        let responses = asked.map(|(name, id)| topics::deleted(name, id, Err(error.clone())));
+        let requested = self.topics.iter().map(|topic| (topic.name.as_deref(), topic.topic_id)).chain(named);
+        let responses = requested.map(|(name, id)| topics::deleted(name, id, Err(error.clone())));
         DeleteTopicsResponse { responses: responses.collect(), ..Default::default() }
     }
 
@@ -134,10 +134,10 @@ impl Forwarded for IncrementalAlterConfigsRequest {
     }
 
     fn is_applied(&self, response: &IncrementalAlterConfigsResponse, node: &Node<RealDisk>) -> bool {
-        let asked: HashMap<_, _> =
+        let requested: HashMap<_, _> =
             self.resources.iter().map(|each| ((each.resource_type, &each.resource_name), each)).collect();
         let altered = response.responses.iter().filter(|each| each.error_code == 0);
-        let altered = altered.filter_map(|each| asked.get(&(each.resource_type, &each.resource_name)));
+        let altered = altered.filter_map(|each| requested.get(&(each.resource_type, &each.resource_name)));
         self.validate_only
             || altered.filter_map(|each| configs::changes(each).ok()).all(|(resource, changes)| {
                 changes.iter().all(|change| shows(node.image(), &ConfigKey::from(&resource), change))
@@ -188,10 +188,10 @@ impl Forwarded for AlterConfigsRequest {
     }
 
     fn is_applied(&self, response: &AlterConfigsResponse, node: &Node<RealDisk>) -> bool {
-        let asked: HashMap<_, _> =
+        let requested: HashMap<_, _> =
             self.resources.iter().map(|each| ((each.resource_type, &each.resource_name), each)).collect();
         let altered = response.responses.iter().filter(|each| each.error_code == 0);
-        let mut altered = altered.filter_map(|each| asked.get(&(each.resource_type, &each.resource_name)));
+        let mut altered = altered.filter_map(|each| requested.get(&(each.resource_type, &each.resource_name)));
         self.validate_only
             || altered.all(|each| {
                 let Ok(resource) = configs::resource(each.resource_type, &each.resource_name) else {

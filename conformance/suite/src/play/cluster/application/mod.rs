@@ -58,9 +58,9 @@ impl Player {
             self.await_first_coordinator(group)?;
         }
         match &usage.action {
-            Action::Send { to, values, fate } => {
+            Action::Send { to, values, fate: expected } => {
                 let to = to.map(|who| self.resolve(who)).transpose()?;
-                values.iter().try_for_each(|value| self.send_idempotent(topic, to, value, fate))
+                values.iter().try_for_each(|value| self.send_idempotent(topic, to, value, expected))
             }
             Action::Retry(values) => values.iter().try_for_each(|value| self.retry(topic, value)),
             Action::Join(group) => self.wait(|player| player.join(group, topic)),

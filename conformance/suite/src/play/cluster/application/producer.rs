@@ -38,7 +38,7 @@ impl Player {
         topic: &str,
         to: Option<Member>,
         value: &Value,
-        fate: &ExpectedOutcome,
+        expected: &ExpectedOutcome,
     ) -> Result<(), End> {
         if !self.memory.producers.contains_key(topic) {
             let first = self.wait(|player| {
@@ -56,7 +56,7 @@ impl Player {
         let after = self.history.acknowledged_end(topic);
         let batch = Batch { value: value.clone(), is_acknowledged: false, offset: None, after };
         self.producer(topic)?.batches.push(batch);
-        match fate {
+        match expected {
             ExpectedOutcome::Acknowledged => self.wait(|player| player.attempt(topic, to, value, REQUEST)),
             ExpectedOutcome::Anyhow => polled(self.attempt(topic, to, value, ONE_TRY)).map(drop),
             ExpectedOutcome::Fails | ExpectedOutcome::Refused(_) => {
@@ -107,7 +107,7 @@ impl Player {
             index.ok_or_else(|| wrong(format!("{value}, which was never sent"), "a send before it"))?;
         let sequence = Sequence { number: i32::try_from(index).unwrap_or(i32::MAX), ..producer.first };
         let answer = self.applications()?.send(node, topic, value, sequence, within);
-        let (outcome, told) = match &answer {
+        let (outcome, message) = match &answer {
             Ok(Some(offset)) => (Outcome::Acknowledged { offset: *offset }, String::new()),
             Ok(None) => (Outcome::Sent, "DUPLICATE_SEQUENCE_NUMBER".to_owned()),
             Err(Fault::Refused(why)) => (Outcome::Refused, why.clone()),
@@ -115,7 +115,7 @@ impl Player {
             Err(fault) => return Err(fault.clone().into()),
         };
         let (to, acks) = (Some(node), Acks::All);
-        let produced = Produced { topic: topic.to_owned(), to, acks, value: value.clone(), outcome, told };
+        let produced = Produced { topic: topic.to_owned(), to, acks, value: value.clone(), outcome, told: message };
         self.environment.note_once(Act::Produced(produced.clone()));
         if let Some(error) = error_name(&answer) {
             ProduceError { node, value, sequence: index, error }.check()?;

@@ -21,36 +21,36 @@ fn at(offset: i64, time: i64, epoch: i32) -> Position {
 
 #[test]
 fn only_retriable_errors_and_lost_connections_are_tried_again() {
-    let told = |why: &str| clause(tried::<()>(N1, "Produce", Err(Fault::InDoubt(why.to_owned()))));
-    assert_eq!(told("NOT_LEADER_OR_FOLLOWER: ask n2"), None);
-    assert_eq!(told("127.0.0.1:9092: the other side closed the connection"), None);
-    assert_eq!(told("UNKNOWN_SERVER_ERROR"), Some("clients/errors/1"));
-    assert_eq!(told("error 200"), Some("clients/errors/1"));
+    let describe = |why: &str| clause(tried::<()>(N1, "Produce", Err(Fault::InDoubt(why.to_owned()))));
+    assert_eq!(describe("NOT_LEADER_OR_FOLLOWER: ask n2"), None);
+    assert_eq!(describe("127.0.0.1:9092: the other side closed the connection"), None);
+    assert_eq!(describe("UNKNOWN_SERVER_ERROR"), Some("clients/errors/1"));
+    assert_eq!(describe("error 200"), Some("clients/errors/1"));
 }
 
 #[test]
 fn end_offset_is_never_below_what_was_told_or_acknowledged() {
-    let mut told = Reported::default();
-    assert_eq!(clause(told.end(N1, 1, 2)), Some("clients/offsets/1"));
-    assert_eq!(clause(told.end(N1, 3, 2)), None);
-    assert_eq!(clause(told.end(N1, 2, 2)), Some("clients/offsets/1"));
+    let mut reported = Reported::default();
+    assert_eq!(clause(reported.end(N1, 1, 2)), Some("clients/offsets/1"));
+    assert_eq!(clause(reported.end(N1, 3, 2)), None);
+    assert_eq!(clause(reported.end(N1, 2, 2)), Some("clients/offsets/1"));
 }
 
 #[test]
 fn records_keep_their_times_and_epochs() {
-    let mut told = Reported::default();
-    assert_eq!(clause(told.records(&[at(0, 10, 1), at(1, 10, 2)])), None);
-    assert_eq!(clause(told.records(&[at(0, 11, 1)])), Some("clients/offsets/2"));
-    assert_eq!(clause(told.records(&[at(0, 10, 2)])), Some("clients/offsets/3"));
-    assert_eq!(clause(told.records(&[at(1, 10, 2), at(2, 12, 1)])), Some("clients/offsets/3"));
+    let mut reported = Reported::default();
+    assert_eq!(clause(reported.records(&[at(0, 10, 1), at(1, 10, 2)])), None);
+    assert_eq!(clause(reported.records(&[at(0, 11, 1)])), Some("clients/offsets/2"));
+    assert_eq!(clause(reported.records(&[at(0, 10, 2)])), Some("clients/offsets/3"));
+    assert_eq!(clause(reported.records(&[at(1, 10, 2), at(2, 12, 1)])), Some("clients/offsets/3"));
 }
 
 #[test]
 fn lookup_gives_the_first_record_of_its_time() {
-    let (mut told, log) = (Reported::default(), [at(0, 10, 1), at(1, 20, 2), at(2, 20, 2)]);
-    assert_eq!(clause(told.lookup(N1, &log, 20, log[1])), None);
-    assert_eq!(clause(told.lookup(N1, &log, 20, log[2])), Some("clients/offsets/2"));
-    assert_eq!(clause(told.lookup(N1, &log, 20, at(1, 20, 1))), Some("clients/offsets/3"));
+    let (mut reported, log) = (Reported::default(), [at(0, 10, 1), at(1, 20, 2), at(2, 20, 2)]);
+    assert_eq!(clause(reported.lookup(N1, &log, 20, log[1])), None);
+    assert_eq!(clause(reported.lookup(N1, &log, 20, log[2])), Some("clients/offsets/2"));
+    assert_eq!(clause(reported.lookup(N1, &log, 20, at(1, 20, 1))), Some("clients/offsets/3"));
 }
 
 const HEAD: &str = "title: t\ncluster: n1\ntopic: t on n1\n";

@@ -80,11 +80,11 @@ impl Decision<'_> {
     fn begin_anew(&mut self, broker: NodeId, was_clean: bool) {
         let hosted: Vec<_> = self.image.hosted_by(broker).collect();
         let loses = self.has_elr() && !was_clean;
-        let fate = match self.rules.unclean_registration() {
+        let change = match self.rules.unclean_registration() {
             UncleanRegistration::LeavesElr if loses => BrokerChange::LostRecords(broker),
             _ => BrokerChange::Goes(broker),
         };
-        self.update_partitions(hosted, Some(fate));
+        self.update_partitions(hosted, Some(change));
     }
 
     /// The offset that this decision's next record will get. It follows the earlier records, and the record
@@ -169,7 +169,7 @@ impl Decision<'_> {
     pub(in crate::controller) fn heartbeat(
         &mut self,
         request: Heartbeat,
-        standing: BrokerHeartbeatState,
+        status: BrokerHeartbeatState,
     ) -> Result<BrokerStatus, ControllerError> {
         self.check_broker_epoch(request.id, request.broker_epoch)?;
         let Some(broker) = self.image.broker(request.id) else {
@@ -184,7 +184,7 @@ impl Decision<'_> {
             }
             request.want_shut_down
         } else if in_controlled_shutdown {
-            standing.moved_by <= standing.lowest_applied && !self.leads_anything(request.id)
+            status.moved_by <= status.lowest_applied && !self.leads_anything(request.id)
         } else if request.want_shut_down && !request.want_fence && self.leads_anything(request.id) {
             self.enter_controlled_shutdown(request.id);
             false

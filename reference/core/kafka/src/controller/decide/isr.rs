@@ -22,9 +22,9 @@ pub(super) enum BrokerChange {
 }
 
 impl Decision<'_> {
-    /// Updates these partitions for a broker's `fate`, if given, and elects leaders where needed. Each
+    /// Updates these partitions for a broker's `broker_change`, if given, and elects leaders where needed. Each
     /// partition is decided independently, in a single pass.
-    pub(super) fn update_partitions(&mut self, partitions: Vec<(Uuid, i32)>, fate: Option<BrokerChange>) {
+    pub(super) fn update_partitions(&mut self, partitions: Vec<(Uuid, i32)>, broker_change: Option<BrokerChange>) {
         let mut last: Option<(Uuid, TopicRules)> = None;
         for (topic, index) in partitions {
             let rules = match last {
@@ -33,10 +33,10 @@ impl Decision<'_> {
             };
             last = Some((topic, rules));
             let Some(old) = self.image.registration(topic, index) else { continue };
-            let gone = fate.map(|(BrokerChange::Goes(broker) | BrokerChange::LostRecords(broker))| broker);
+            let gone = broker_change.map(|(BrokerChange::Goes(broker) | BrokerChange::LostRecords(broker))| broker);
             let mut change = self.change(old, rules, self.election_rule(rules));
             change.isr.retain(|&member| Some(member) != gone);
-            if let Some(BrokerChange::LostRecords(broker)) = fate {
+            if let Some(BrokerChange::LostRecords(broker)) = broker_change {
                 change.unclean_shutdown = Some(broker);
             }
             let may_lead = |id| Some(id) != gone && self.may_lead(old, id);
@@ -90,22 +90,22 @@ impl Decision<'_> {
     /// Handles each leader's ISR change request independently.
     pub(in crate::controller) fn alter_partitions(
         &mut self,
-        wishes: &[(Uuid, i32, AlterPartition)],
+        requests: &[(Uuid, i32, AlterPartition)],
     ) -> Vec<(Uuid, i32, AlterPartitionResult)> {
         let decided =
-            wishes.iter().map(|(topic, index, wish)| (*topic, *index, self.alter(*topic, *index, wish)));
+            requests.iter().map(|(topic, index, request)| (*topic, *index, self.alter(*topic, *index, request)));
         decided.collect()
     }
 
-    fn alter(&mut self, topic: Uuid, index: i32, wish: &AlterPartition) -> AlterPartitionResult {
-        if self.check_broker_epoch(wish.leader, wish.broker_epoch).is_err() {
+    fn alter(&mut self, topic: Uuid, index: i32, request: &AlterPartition) -> AlterPartitionResult {
+        if self.check_broker_epoch(request.leader, request.broker_epoch).is_err() {
             return Err(PartitionError::StaleBrokerEpoch);
         }
         if self.image.topic(topic).is_none() {
             return Err(PartitionError::UnknownTopicId);
         }
         let old = self.image.registration(topic, index).ok_or(PartitionError::UnknownTopicOrPartition)?;
-        if let Err(error) = self.validate_request(&old.state, wish) {
+        if let Err(error) = self.validate_request(&old.state, request) {
             if error == PartitionError::IneligibleReplica {
                 self.use_up_epoch(topic, index, old.state.partition_epoch);
             }
@@ -113,15 +113,15 @@ impl Decision<'_> {
         }
         let rules = self.topic_rules(topic);
         let mut change = self.change(old, rules, self.election_rule(rules));
-        change.isr = wish.isr.iter().map(|&(member, _)| member).collect();
-        change.recovery = wish.recovery;
+        change.isr = request.isr.iter().map(|&(member, _)| member).collect();
+        change.recovery = request.recovery;
         change.directories = self.directories_of_members(old, &change.isr);
         let record = change.build(topic, index, |id| self.may_lead(old, id));
         if let Some(record) = record {
             self.record(record);
         }
         let new = self.image.partition(topic, index).ok_or(PartitionError::UnknownTopicOrPartition)?;
-        if new.leader == Some(wish.leader) { Ok(new.clone()) } else { Err(PartitionError::NewLeaderElected) }
+        if new.leader == Some(request.leader) { Ok(new.clone()) } else { Err(PartitionError::NewLeaderElected) }
     }
 
     /// Bumps the partition epoch after rejecting an ineligible member (isr/isr/7). The leader treats the
@@ -137,35 +137,35 @@ impl Decision<'_> {
     }
 
     /// Validates a request, with the checks in Kafka's order.
-    fn validate_request(&self, state: &PartitionState, wish: &AlterPartition) -> Result<(), PartitionError> {
-        let is_ahead = wish.leader_epoch > state.leader_epoch || wish.partition_epoch > state.partition_epoch;
+    fn validate_request(&self, state: &PartitionState, request: &AlterPartition) -> Result<(), PartitionError> {
+        let is_ahead = request.leader_epoch > state.leader_epoch || request.partition_epoch > state.partition_epoch;
         if is_ahead {
             // The leader has seen decisions that this controller has not, so another controller is active.
             return Err(PartitionError::NotController);
         }
-        if wish.leader_epoch < state.leader_epoch {
+        if request.leader_epoch < state.leader_epoch {
             return Err(PartitionError::FencedLeaderEpoch);
         }
-        if state.leader != Some(wish.leader) {
+        if state.leader != Some(request.leader) {
             return Err(PartitionError::InvalidRequest);
         }
-        if wish.partition_epoch < state.partition_epoch && self.rules.partition_epoch() == Fence::Checked {
+        if request.partition_epoch < state.partition_epoch && self.rules.partition_epoch() == Fence::Checked {
             return Err(PartitionError::InvalidUpdateVersion);
         }
-        let is_member = |id: NodeId| wish.isr.iter().any(|&(member, _)| member == id);
+        let is_member = |id: NodeId| request.isr.iter().any(|&(member, _)| member == id);
         let is_replica = |&(member, _): &(NodeId, i64)| state.replicas.contains(&member);
         let is_twice =
-            (1..wish.isr.len()).any(|at| wish.isr[..at].iter().any(|&(id, _)| id == wish.isr[at].0));
-        if is_twice || !wish.isr.iter().all(is_replica) || !is_member(wish.leader) {
+            (1..request.isr.len()).any(|at| request.isr[..at].iter().any(|&(id, _)| id == request.isr[at].0));
+        if is_twice || !request.isr.iter().all(is_replica) || !is_member(request.leader) {
             return Err(PartitionError::InvalidRequest);
         }
-        let is_recovering = wish.recovery == LeaderRecovery::Recovering;
-        let has_company = wish.isr.len() > 1 && self.rules.recovering_isr() == Fence::Checked;
-        if is_recovering && (has_company || state.recovery == LeaderRecovery::Recovered) {
+        let is_recovering = request.recovery == LeaderRecovery::Recovering;
+        let has_followers = request.isr.len() > 1 && self.rules.recovering_isr() == Fence::Checked;
+        if is_recovering && (has_followers || state.recovery == LeaderRecovery::Recovered) {
             return Err(PartitionError::InvalidRequest);
         }
         let is_eligible = |&(member, epoch): &(NodeId, i64)| self.is_eligible(member, epoch);
-        if !wish.isr.iter().all(is_eligible) {
+        if !request.isr.iter().all(is_eligible) {
             return Err(PartitionError::IneligibleReplica);
         }
         Ok(())

@@ -9,15 +9,15 @@ fn topic(partitions: std::ops::Range<i32>) -> Vec<FetchTopic> {
 
 /// Opens a session as a full fetch does.
 fn open(sessions: &Sessions, partitions: std::ops::Range<i32>, now: Instant) -> i32 {
-    let begun = sessions.begin((0, 0), true, topic(partitions), Vec::new(), now).expect("in full");
-    assert!(matches!(begun.scope, Scope::Full { wants_session: true }));
-    sessions.open(true, begun.partitions.into_iter(), now)
+    let fetch_context = sessions.begin((0, 0), true, topic(partitions), Vec::new(), now).expect("in full");
+    assert!(matches!(fetch_context.scope, Scope::Full { wants_session: true }));
+    sessions.open(true, fetch_context.partitions.into_iter(), now)
 }
 
 /// The partitions of the next request of a session, in order.
 fn next(sessions: &Sessions, id: i32, epoch: i32, now: Instant) -> Result<Vec<i32>, ErrorCode> {
-    let begun = sessions.begin((id, epoch), true, Vec::new(), Vec::new(), now)?;
-    Ok(begun.partitions.iter().map(|(key, _)| key.partition).collect())
+    let fetch_context = sessions.begin((id, epoch), true, Vec::new(), Vec::new(), now)?;
+    Ok(fetch_context.partitions.iter().map(|(key, _)| key.partition).collect())
 }
 
 fn key(partition: i32) -> Key {
@@ -57,8 +57,8 @@ fn slow_partitions_of_all_sessions_are_bounded() {
 fn new_session_takes_the_place_of_the_one_it_names() {
     let (sessions, now) = (Sessions::new(10), Instant::now());
     let id = open(&sessions, 0..5, now);
-    let begun = sessions.begin((id, INITIAL_EPOCH), true, topic(0..1), Vec::new(), now);
-    assert!(begun.is_ok_and(|begun| begun.partitions.len() == 1));
+    let fetch_context = sessions.begin((id, INITIAL_EPOCH), true, topic(0..1), Vec::new(), now);
+    assert!(fetch_context.is_ok_and(|fetch_context| fetch_context.partitions.len() == 1));
     assert_eq!(sessions.count(), (0, 0));
 }
 
@@ -89,28 +89,28 @@ fn partition_that_had_records_goes_to_the_end() {
 fn answer_that_says_nothing_new_is_left_out() {
     let (sessions, now) = (Sessions::new(10), Instant::now());
     let id = open(&sessions, 0..1, now);
-    let told = |high_watermark, records| {
+    let describe = |high_watermark, records| {
         let mut answers = vec![data(0, high_watermark, records)];
         sessions.filter(id, &mut answers);
         !answers.is_empty()
     };
-    assert!(told(5, b""), "a high watermark that was not told yet");
-    assert!(!told(5, b""));
-    assert!(told(5, b"records"));
-    assert!(told(6, b""));
+    assert!(describe(5, b""), "a high watermark that was not told yet");
+    assert!(!describe(5, b""));
+    assert!(describe(5, b"records"));
+    assert!(describe(6, b""));
     let mut failed = vec![data(0, 6, b"")];
     failed[0].1.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER.0;
     for _ in 0..2 {
         sessions.filter(id, &mut failed);
         assert_eq!(failed.len(), 1, "errors are told each time");
     }
-    assert!(told(6, b""), "that the error is over is news");
+    assert!(describe(6, b""), "that the error is over is news");
 }
 
 #[test]
 fn partition_that_is_named_twice_counts_once() {
     let (sessions, now) = (Sessions::new(10), Instant::now());
     let twice = [topic(0..2), topic(0..2)].concat();
-    let begun = sessions.begin((0, FINAL_EPOCH), true, twice, Vec::new(), now).expect("in full");
-    assert_eq!(begun.partitions.len(), 2);
+    let fetch_context = sessions.begin((0, FINAL_EPOCH), true, twice, Vec::new(), now).expect("in full");
+    assert_eq!(fetch_context.partitions.len(), 2);
 }
