@@ -26,7 +26,7 @@ impl Story {
     pub(crate) fn tell<T: Future<Output = ()>>(bound: Duration, story: impl FnOnce(Self) -> T) {
         let seed = std::env::var("HIGHWATER_SEED")
             .map_or_else(|_| fastrand::u64(..), |seed| seed.parse().expect("HIGHWATER_SEED is a number"));
-        println!("dice: HIGHWATER_SEED={seed}");
+        println!("seed: HIGHWATER_SEED={seed}");
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
         let context = Self { rng: fastrand::Rng::with_seed(seed), began: Instant::now() };
         runtime.expect("a runtime").block_on(async {

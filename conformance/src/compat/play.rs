@@ -35,7 +35,7 @@ pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
     Capability::among(&suite::play::needs(&scenario.current()))
 }
 
-/// The result of an improvised run.
+/// The result of an online run, whose steps were chosen while it was played.
 #[derive(Debug, Clone)]
 pub struct OnlineRun {
     /// What happened, and how it ended.

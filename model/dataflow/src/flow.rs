@@ -33,11 +33,11 @@ const FINISHING_MAX: Duration = Duration::from_secs(60);
 /// The same timeout once another process has exited.
 const PEER_EXITED_MAX: Duration = Duration::from_millis(200);
 
-/// Connects a process to its peers through a dataflow. Created by [`meet`](crate::meet()).
+/// Connects a process to its peers through a dataflow. Created by [`connect_processes`](crate::meet()).
 pub struct Flow {
     index: usize,
     addresses: Vec<String>,
-    /// Its timestamp is the step that outgoing parcels belong to. `None` once the search is over.
+    /// Its timestamp is the step that outgoing payloads belong to. `None` once the search is over.
     input: Option<Handle<u64, CapacityContainerBuilder<Packet>>>,
     worker: Option<Worker>,
     inbox: Rc<RefCell<Inbox>>,
@@ -47,16 +47,16 @@ pub struct Flow {
     connections: Option<CommsGuard>,
 }
 
-/// Parcels that have arrived but have not been consumed yet.
+/// Payloads that have arrived but have not been consumed yet.
 #[derive(Default)]
 struct Inbox {
     /// The step currently being received.
     step: u64,
     payloads: VecDeque<(usize, Payload)>,
-    /// Parcels for the next step, from senders that finished this one before we did.
+    /// Payloads for the next step, from senders that finished this one before we did.
     early: Vec<(u64, usize, Payload)>,
     notices: VecDeque<(usize, Payload)>,
-    /// The earliest step for which parcels may still arrive. `None` after the last step.
+    /// The earliest step for which payloads may still arrive. `None` after the last step.
     open: Option<u64>,
 }
 
@@ -116,7 +116,7 @@ impl Flow {
         let mut input = Handle::new();
         worker.dataflow::<u64, _, _>(|scope| {
             let payloads = scope.input_from(&mut input);
-            payloads.sink(DistributorPact(|_| Router), "parcels", move |(input, frontier)| {
+            payloads.sink(DistributorPact(|_| Router), "payloads", move |(input, frontier)| {
                 let mut inbox = taken.borrow_mut();
                 input.for_each(|capability, packet| {
                     if let Some(step) = capability.least() {

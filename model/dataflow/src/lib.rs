@@ -1,13 +1,13 @@
 //! One search by several processes, on one machine or many, over [timely dataflow](https://github.com/TimelyDataflow/timely-dataflow).
 //!
-//! The search itself is in `highwater-model`, which knows only the trait [`Peers`]: parcels of states go to
-//! other processes, and a *step* ends when every process has closed it and no parcel is in flight. [`connect_processes`]
+//! The search itself is in `highwater-model`, which knows only the trait [`Peers`]: payloads of states go to
+//! other processes, and a *step* ends when every process has closed it and no payload is in flight. [`connect_processes`]
 //! connects the processes and gives each a [`Flow`], which implements that trait on a dataflow.
 //!
 //! # Why a dataflow
 //!
 //! The search goes level by level, and may expand a level only once all its states are known, in every
-//! process. Timely's progress tracking detects that. Parcels carry the step number as their timestamp; once
+//! process. Timely's progress tracking detects that. Payloads carry the step number as their timestamp; once
 //! the frontier at the receiving operator has passed it, no more can be sent and none is in flight.
 //!
 //! The dataflow is one exchange and one operator. The search closes the loop: it takes states out, and puts
@@ -22,7 +22,7 @@
 //! then ends as incomplete in all remaining processes.
 //!
 //! The dataflow itself would buffer any amount. Memory is bounded because the search goes by levels, takes in
-//! parcels before it expands anything, and pauses while too much is waiting to be sent.
+//! payloads before it expands anything, and pauses while too much is waiting to be sent.
 //!
 //! # Limitations
 //!

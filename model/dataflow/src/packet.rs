@@ -1,4 +1,4 @@
-//! The dataflow's payload: parcels of bytes, each delivered whole to one process.
+//! The dataflow's payload: payloads of bytes, each delivered whole to one process.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use timely::dataflow::channels::pushers::exchange::Distributor;
 use timely::dataflow::channels::{ContainerBytes, Message};
 use timely::progress::Stamp;
 
-/// A parcel in flight. Timely sees it as a container of zero or one records.
+/// A payload in flight. Timely sees it as a container of zero or one records.
 #[derive(Clone, Default)]
 pub(crate) struct Packet {
     pub(crate) from: usize,
@@ -37,7 +37,7 @@ impl Accountable for Packet {
 }
 
 impl ContainerBytes for Packet {
-    /// Leaves the parcel in the receive buffer, without copying.
+    /// Leaves the payload in the receive buffer, without copying.
     fn from_bytes(mut bytes: Bytes) -> Self {
         let head = bytes.extract_to(HEAD_BYTES);
         let word = |index: usize| {

@@ -20,7 +20,7 @@ fn listen(count: usize) -> (Vec<TcpListener>, Vec<String>) {
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Connects one process per charter and runs `work` in each.
+/// Connects one process per set of parameters and runs `work` in each.
 fn processes<T: Send>(
     all_parameters: &[SearchParameters],
     work: impl Fn(Result<Flow, String>) -> T + Sync,

@@ -13,7 +13,7 @@ use super::options::Progress;
 use super::outcome::Cut;
 use super::peers::{Payload, Peers, Share};
 
-/// States in a full parcel.
+/// States in a full payload.
 pub(crate) const PAYLOAD_STATES: usize = 1024;
 
 /// Expansion pauses while this many bytes are waiting to be sent.
@@ -105,7 +105,7 @@ impl<S> Mailbox<S> {
         self.departing.store(departures.len(), Relaxed);
     }
 
-    /// The number of parcels that have arrived and not been taken yet.
+    /// The number of payloads that have arrived and not been taken yet.
     pub(crate) fn arrived(&self) -> usize {
         self.arrived.load(Relaxed)
     }
@@ -263,14 +263,14 @@ impl<'a> Exchange<'a> {
         overdue || self.with.as_ref().is_some_and(|peers| peers.is_broken())
     }
 
-    /// Sends a parcel that does not hold successors.
+    /// Sends a payload that does not hold successors.
     pub(crate) fn send(&mut self, to: usize, payload: Payload) {
         if let Some(peers) = &mut self.with {
             peers.send(to, payload);
         }
     }
 
-    /// Receives parcels sent with [`Exchange::send`], waiting up to `timeout` for one.
+    /// Receives payloads sent with [`Exchange::send`], waiting up to `timeout` for one.
     pub(crate) fn receive(&mut self, timeout: Duration) -> Vec<Payload> {
         let Some(peers) = &mut self.with else { return Vec::new() };
         peers.turn(timeout);

@@ -17,7 +17,7 @@ impl SearchParameters {
         self.0.push((name.to_owned(), value.to_string()));
     }
 
-    /// The first difference from another charter: its name, the value here, and the value there.
+    /// The first difference from other parameters: its name, the value here, and the value there.
     pub fn difference(&self, other: &Self) -> Option<(String, String, String)> {
         let value = |parameters: &Self, name: &str| {
             let found = parameters.0.iter().find(|(known, _)| known == name);

@@ -1,6 +1,6 @@
 //! One process's view of the other processes of a search.
 //!
-//! The search knows nothing about networks. It hands parcels to [`Peers`], and learns when a *step* is over:
+//! The search knows nothing about networks. It hands payloads to [`Peers`], and learns when a *step* is over:
 //! when every process has closed it, and everything sent in it has arrived. Each level of the search is a
 //! step, and so is each exchange between levels. `highwater-dataflow` implements this on timely dataflow.
 
@@ -25,9 +25,9 @@ pub trait Peers {
     fn index(&self) -> usize;
     /// The number of processes, including this one.
     fn count(&self) -> usize;
-    /// Sends a parcel to another process. Never blocks.
+    /// Sends a payload to another process. Never blocks.
     fn send(&mut self, to: usize, payload: Payload);
-    /// The next parcel of this step, and its sender.
+    /// The next payload of this step, and its sender.
     fn receive(&mut self) -> Option<(usize, Payload)>;
     /// Declares that this process sends nothing more in this step.
     fn close(&mut self);

@@ -72,7 +72,7 @@ pub(crate) struct Totals {
 
 /// The results of a level.
 pub(crate) struct Found {
-    /// In the order of the quest, with [`NONE`] where nothing was found.
+    /// In the order of the goal, with [`NONE`] where nothing was found.
     pub(crate) fingerprints: Vec<u64>,
     /// Why the level was cut short, if it was.
     pub(crate) cut: Option<Cut>,
@@ -375,7 +375,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
         exchange: &mut Exchange<'_>,
         expands: bool,
     ) -> Option<Cut> {
-        // A thread is only worth starting for at least one chunk or parcel.
+        // A thread is only worth starting for at least one chunk or payload.
         let waiting = self.frontier.waiting() + self.mailbox.arrived();
         let helpers = self.workers.len().min(waiting).saturating_sub(1);
         let busy_helpers = self.workers.iter().rposition(Worker::is_busy).unwrap_or(0);

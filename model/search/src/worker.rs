@@ -161,7 +161,7 @@ pub(crate) struct Worker<M: Spec> {
     fingerprints: Vec<u64>,
     peeked: Vec<u64>,
     parents: Vec<u64>,
-    /// A parcel from another process, and how many of its states were consumed.
+    /// A payload from another process, and how many of its states were consumed.
     payload: Option<(Payload, usize)>,
     /// Outgoing states, by process.
     departures: Vec<OutgoingStates<M::State>>,
@@ -170,7 +170,7 @@ pub(crate) struct Worker<M: Spec> {
     remembered: Vec<u64>,
     /// New fingerprints in this round, by segment.
     pub(crate) taken: Vec<u32>,
-    /// What the quest found in this level.
+    /// What the goal found in this level.
     pub(crate) found: Vec<u64>,
     pub(crate) fired: Vec<u64>,
     pub(crate) terminal: u64,

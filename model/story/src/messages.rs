@@ -120,7 +120,7 @@ impl<'a> MessageIndex<'a> {
         self.by_moment.get(&moment).copied()
     }
 
-    /// The fate of the message sent at `moment`, if the very next event ends it.
+    /// The outcome of the message sent at `moment`, if the very next event ends it.
     pub fn ends_at_once(&self, moment: Moment) -> Option<MessageOutcome> {
         let (message, None) = self.at(moment)? else { return None };
         let next = Moment { event: moment.event + 1, ..moment };

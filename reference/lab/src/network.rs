@@ -8,7 +8,7 @@ use highwater_core::Rng;
 use crate::Lab;
 use crate::random::{Draw, keyed};
 
-/// The stream of [`keyed`] from which the fates of messages are drawn.
+/// The stream of [`keyed`] from which the outcomes of messages are drawn.
 const STREAM: u64 = 4;
 
 /// A message's sender and receiver, and how many messages that link carried before it.
@@ -111,7 +111,7 @@ impl Network {
         rng.between(*self.delay_us.start(), *self.delay_us.end())
     }
 
-    /// Decides the fate of the next message on a link. If faults are drawn, `draw` draws this one; see [`Rates::draw`].
+    /// Decides the outcome of the next message on a link. If faults are drawn, `draw` draws this one; see [`Rates::draw`].
     pub fn transmission(
         &mut self,
         from: usize,
@@ -144,7 +144,7 @@ impl Network {
 }
 
 impl<Id: Copy + Ord, E, V> Lab<Id, E, V> {
-    /// Schedules what a message's fate leads to: its arrivals, or the event `broken` if its connection breaks.
+    /// Schedules what a message's outcome leads to: its arrivals, or the event `broken` if its connection breaks.
     pub fn transmit<M: Clone + Into<E>>(
         &mut self,
         message: M,

@@ -91,7 +91,7 @@ pub enum EncodeError {
     },
     /// The message has no such version.
     Version {
-        /// The version.
+        /// The requested version.
         asked: i16,
     },
 }

@@ -39,7 +39,7 @@
 //!   `acks=all` that is rejected because the ISR is too small is followed by one with `acks=1`.
 //! - **Flushes** complete immediately, since nothing depends on them.
 //!
-//! # Thrift
+//! # Reductions
 //! [`Bounds::thrift`] skips behaviours that are covered by others. As with the model's own reductions, this
 //! rests on argument and is tested only at bounds small enough to search without it.
 //! - A fetch is sent only if the request or its response would change something right now.

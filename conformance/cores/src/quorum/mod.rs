@@ -24,7 +24,7 @@
 //! - **Timers** of every kind fire. Those that make a leader resign count against the bound on resignations.
 //! - **Fetch responses** carry one record each.
 //!
-//! # Thrift
+//! # Reductions
 //! [`Bounds::thrift`] skips behaviours that are covered by others. As with the model's own reductions, this
 //! rests on argument and is tested only at bounds small enough to search without it.
 //! - Responses that add nothing to the persistent requests (they only name the leader, deny a vote or

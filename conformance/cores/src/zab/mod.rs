@@ -7,7 +7,7 @@
 //!
 //! # Possible events
 //! - **Elections.** Any set of looking servers can hold an election in one step, and a single looking server
-//!   may learn of an existing leader (`meeting.rs`). The core decides who is elected and whom the others
+//!   may learn of an existing leader (`election.rs`). The core decides who is elected and whom the others
 //!   follow.
 //! - **Links.** Packets arrive one at a time, in order. A link may break at any time, dropping the packets in
 //!   flight. Both ends notice immediately, for the reason given in the model.

@@ -3,7 +3,7 @@
 //! | part | contents |
 //! |---|---|
 //! | [`protocol`] | the message types. `specs/adapter.md` gives their meaning, `specs/adapter.schema.json` their format |
-//! | `ground`, `live`, `voters`, `cluster`, `ensemble` | the acts for live libraries, voter changes, clusters and coordination services, each with its type, client side and server side |
+//! | `environment`, `live`, `voters`, `cluster`, `ensemble` | the acts for live libraries, voter changes, clusters and coordination services, each with its type, client side and server side |
 //! | `process` | the adapter process: requests with timeouts, and killing it with all its descendants |
 //! | [`check`](check()) | helps an adapter's author by trying each declared capability, step by step |
 //! | [`serve`](serve()) | the other side: serves one of the suite's targets over the protocol |

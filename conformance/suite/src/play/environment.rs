@@ -197,7 +197,7 @@ impl Environment {
     }
 }
 
-/// A player that runs on a [`Environment`].
+/// A player that runs on an [`Environment`].
 pub(super) trait HasEnvironment: Sized {
     /// The player's environment.
     fn environment(&mut self) -> &mut Environment;

@@ -43,7 +43,7 @@ impl Situation {
     }
 }
 
-/// The result of an improvised run.
+/// The result of an online run, whose steps were chosen while it was played.
 #[derive(Debug, Clone)]
 pub struct OnlineRun {
     /// What happened, and how it ended.

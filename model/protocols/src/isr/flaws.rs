@@ -169,7 +169,7 @@ pub(super) const FLAWS: &[Flaw<Bounds, Rules>] = &[
         .breaks(&[after(14, "strong-isr")]),
     flaw("E28", "high-watermark-over-unverified-tail", "follower-high-watermark")
         .summary("a follower adopts the leader's high watermark from a diverging response")
-        .source("the ISR twin of A17 (copycat#265, scylladb#9965)")
+        .source("the ISR counterpart of A17 (copycat#265, scylladb#9965)")
         .bounds(|bounds| *bounds = Bounds { records: 2, min_isr: 1, ..*bounds })
         .breaks(&[after(8, "read-stability"), after(8, "no-truncation-below-high-watermark")])
         .keeps(&["strong-isr", "log-matching"]),

@@ -188,7 +188,7 @@ pub struct Broker {
     pub alive: u8,
     /// As controller: the requests that it has yet to send, a bit for each partition and broker.
     pub owed: u8,
-    /// The largest controller epoch that it has accepted (low half). Ghost: the largest reign (high half).
+    /// The largest controller epoch that it has accepted (low half). Ghost: the latest controller win (high half).
     pub fence: u8,
     /// As controller: the partitions as it last read or wrote them.
     pub cache: [Partition; PARTITIONS_MAX],

@@ -13,7 +13,7 @@
 //! |---|---|
 //! | `level-L.process-P.visited` | fingerprints, 8 bytes each, that process P added between the previous checkpoint and that of level L |
 //! | `level-L.process-P.waiting` | the states of level L that process P owned, in their in-memory layout |
-//! | `level-L.manifest` | JSON: format, charter, numbers, what was found, and all files of all processes with size and CRC-32C; then a line with the CRC-32C of the JSON |
+//! | `level-L.manifest` | JSON: format, search parameters (`charter`), numbers, what was found, and all files of all processes with size and CRC-32C; then a line with the CRC-32C of the JSON |
 //! | `*.partial-P` | being written |
 //!
 //! # What makes them safe

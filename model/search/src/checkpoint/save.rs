@@ -53,7 +53,7 @@ impl<'a> Saver<'a> {
         }
     }
 
-    /// The checkpoint settings and the charter.
+    /// The checkpoint settings and the search's parameters.
     pub(super) fn terms(&self) -> (Checkpoints<'a>, &'a SearchParameters) {
         (self.checkpoints, self.parameters)
     }

@@ -1,6 +1,6 @@
 //! A search split over processes, or resumed from a checkpoint, gets the same result as a plain one.
 //!
-//! The processes are threads here, and exchange parcels through in-memory queues.
+//! The processes are threads here, and exchange payloads through in-memory queues.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -22,7 +22,7 @@ use crate::{
 /// State shared by all processes.
 #[derive(Default)]
 struct SharedQueues {
-    /// Each process's queue of (step, sender, parcel).
+    /// Each process's queue of (step, sender, payload).
     mail: Vec<Mutex<VecDeque<(u64, usize, Payload)>>>,
     notices: Vec<Mutex<VecDeque<(usize, Payload)>>>,
     /// Steps that each process has closed.

@@ -75,7 +75,7 @@ impl World {
         Ok(self.external_client.replies.remove(&number))
     }
 
-    /// Checks a response to the guest when it is sent, even if the guest no longer waits.
+    /// Checks a response to the external client when it is sent, even if the external client no longer waits.
     pub(super) fn check_external_response(&mut self, node: usize, number: u64, response: &ClientResponse) -> Check {
         match (self.external_client.checked.remove(&number), response) {
             (Some(log), ClientResponse::Produce(answers)) => {
