@@ -27,8 +27,8 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
     if arguments.kill_table {
         return kill_table(arguments);
     }
-    if arguments.pace {
-        return pace(arguments);
+    if arguments.recovery_times {
+        return measure_recovery(arguments);
     }
     let options = scenario_options(arguments);
     if let Some(seed) = arguments.seed {
@@ -57,7 +57,7 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
 }
 
 /// Measures what clients notice under each fault. A table that differs from the expected file is a violation.
-fn pace(arguments: &SimulateArguments) -> Result<Exit, Failure> {
+fn measure_recovery(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     let expected = expected(arguments)?;
     let threads = arguments.threads.map_or_else(searching::cores, usize::from);
     match recovery_times::measure(threads) {

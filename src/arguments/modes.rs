@@ -71,8 +71,11 @@ const MODES: [Mode; 7] = [
         options: &["threads", "check"],
         required: &[],
     },
-    Mode { parent: "simulate", name: "pace", value: None, options: &["threads", "check"], required: &[] },
+    Mode { parent: "simulate", name: "recovery-times", value: None, options: &["threads", "check"], required: &[] },
 ];
+
+/// Hidden aliases of subcommands, as (name, former name).
+const FORMER_NAMES: [(&str, &str); 1] = [("recovery-times", "pace")];
 
 /// Options that apply only in a mode.
 const OF_MODES: [&str; 2] = ["of", "check"];
@@ -146,7 +149,8 @@ impl Mode {
         Command::new(self.name)
             .about(flag.get_help().cloned().unwrap_or_default())
             .visible_aliases(flag.get_visible_aliases().unwrap_or_default().into_iter().filter_map(mode_name))
-            .args(value)
+            .aliases(FORMER_NAMES.iter().filter(|(name, _)| *name == self.name).map(|(_, former)| *former))
+.args(value)
             .args(options.map(|one| alone(one).required(self.required.contains(&one.get_id().as_str()))))
     }
 }
@@ -185,7 +189,8 @@ mod tests {
             ),
             ("simulate replay - --trace", "simulate --replay - --trace"),
             ("simulate kill-matrix", "simulate --kill-table"),
-            ("simulate pace --expect-table a --threads 1", "simulate --pace --check a --threads 1"),
+            ("simulate recovery-times --threads 1", "simulate --recovery-times --threads 1"),
+("simulate pace --expect-table a --threads 1", "simulate --pace --check a --threads 1"),
         ] {
             assert_eq!(parsed(new).unwrap(), parsed(old).unwrap());
         }
@@ -198,7 +203,7 @@ mod tests {
             ("conformance random 20", "--target <TARGET>"),
             ("conformance random 0 --target model", "invalid value '0'"),
             ("simulate replay a --trace --json", "cannot be used with"),
-            ("simulate pace --seeds 3", "highwater simulate pace"),
+            ("simulate recovery-times --seeds 3", "highwater simulate recovery-times"),
         ] {
             let refusal = parsed(line).unwrap_err();
             assert!(refusal.contains(says), "{refusal}");

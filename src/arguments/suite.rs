@@ -68,8 +68,8 @@ pub(crate) struct SimulateArguments {
     #[arg(long, visible_alias = "kill-matrix", conflicts_with_all = ["seed", "seeds", "from", "scenario", "steps", "time", "nodes", "profile", "flaw", "trace", "json"], group = "table")]
     pub(crate) kill_table: bool,
     /// Inject one fault at a time in a cluster with Kafka's timeouts, and print a table of what clients notice
-    #[arg(long, conflicts_with_all = ["seed", "seeds", "from", "scenario", "steps", "time", "nodes", "profile", "flaw", "trace", "json"], group = "table")]
-    pub(crate) pace: bool,
+    #[arg(long, alias = "pace", conflicts_with_all = ["seed", "seeds", "from", "scenario", "steps", "time", "nodes", "profile", "flaw", "trace", "json"], group = "table")]
+    pub(crate) recovery_times: bool,
     /// Fail unless this file contains the table (specs/simulation.md)
     #[arg(long = "expect-table", alias = "check", value_name = "FILE", requires = "table")]
     pub(crate) check: Option<PathBuf>,

@@ -31,7 +31,7 @@ pub(crate) struct Example {
 const OF_WHAT_SHIPS: [&str; 5] = [
     "highwater conformance --target reference --coverage",
     "highwater simulate --flaw",
-    "highwater simulate pace",
+    "highwater simulate recovery-times",
     "highwater flaws --check",
     "highwater check raft --from",
 ];

@@ -7,7 +7,7 @@
 //! - [`run`] runs one [`Scenario`]; [`Scenario::from_seed`] draws one.
 //! - [`sweep`] runs many seeds on several threads. Its result does not depend on the number of threads.
 //! - [`shrink`] minimises a failing scenario while the same invariant stays violated.
-//! - [`pace`] injects one fault at a time, and measures what clients notice.
+//! - [`recovery_times`] injects one fault at a time, and measures what clients notice.
 //! - [`stage::Stage`] is a cluster without random faults, driven step by step.
 //! - [`Invariant`] lists what is checked; the checks are in `invariant/`.
 //!
