@@ -18,7 +18,7 @@ use highwater_model::kraft::Kraft;
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::{Story, html, svg};
 
-use self::terminal::{summary, format_run};
+use self::terminal::{format_run, summary};
 use crate::arguments::{CheckArguments, Saving, SearchChoice};
 use crate::features::Feature;
 use crate::output::{self, Exit, Failure, Sink};

@@ -11,7 +11,7 @@ use comfy_table::{ContentArrangement, Table, presets};
 use highwater_conformance_reference::kill;
 use highwater_conformance_suite::explore::{Explored, Part, unfinished};
 use highwater_conformance_suite::play;
-use highwater_conformance_suite::random::{self, ScheduleKind, Plan};
+use highwater_conformance_suite::random::{self, Plan, ScheduleKind};
 use highwater_conformance_suite::report::{html, junit, terminal};
 use highwater_conformance_suite::results::{CaseReport, Outcome, Report};
 use highwater_conformance_suite::scenario::RequirementLevel;

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use highwater_simulation::report::{Counts, Outcome};
-use highwater_simulation::{Scenario, ScenarioOptions, Shrunk, Sweep, kill, recovery_times, run, shrink, sweep};
+use highwater_simulation::{
+    Scenario, ScenarioOptions, Shrunk, Sweep, kill, recovery_times, run, shrink, sweep,
+};
 use serde_json::json;
 
 use crate::arguments::SimulateArguments;

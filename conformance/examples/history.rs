@@ -10,7 +10,8 @@ use highwater_conformance::play::invariant::Broken;
 use highwater_conformance::targets::cluster::Acks;
 
 fn main() -> Result<(), String> {
-    let requested = std::env::args().skip(1).map(|word| word.parse().map_err(|error| format!("{word}: {error}")));
+    let requested =
+        std::env::args().skip(1).map(|word| word.parse().map_err(|error| format!("{word}: {error}")));
     let requested = requested.collect::<Result<Vec<u64>, String>>()?;
     let requested = if requested.is_empty() { vec![1_000, 10_000, 100_000, 1_000_000] } else { requested };
     for records in requested {

@@ -87,10 +87,10 @@ pub mod explore {
 pub mod play {
     pub use highwater_conformance_suite::play::*;
 
-    pub use crate::compat::play::{OnlineRun, play_online, needs, play};
-// The former names.
-#[doc(hidden)]
-pub use crate::compat::play::{OnlineRun as Improvised, play_online as improvise};
+    pub use crate::compat::play::{OnlineRun, needs, play, play_online};
+    // The former names.
+    #[doc(hidden)]
+    pub use crate::compat::play::{OnlineRun as Improvised, play_online as improvise};
 }
 
 /// Unguided random schedules.
@@ -202,9 +202,9 @@ pub mod witness {
     pub use highwater_conformance_suite::witness::*;
 
     pub use crate::compat::play::{Witness, needs_witness, witness as of};
-// The former name.
-#[doc(hidden)]
-pub use crate::compat::play::needs_witness as is_told_of;
+    // The former name.
+    #[doc(hidden)]
+    pub use crate::compat::play::needs_witness as is_told_of;
 }
 
 /// The former name of [`targets`].

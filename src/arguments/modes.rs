@@ -71,7 +71,13 @@ const MODES: [Mode; 7] = [
         options: &["threads", "check"],
         required: &[],
     },
-    Mode { parent: "simulate", name: "recovery-times", value: None, options: &["threads", "check"], required: &[] },
+    Mode {
+        parent: "simulate",
+        name: "recovery-times",
+        value: None,
+        options: &["threads", "check"],
+        required: &[],
+    },
 ];
 
 /// Hidden aliases of subcommands, as (name, former name).
@@ -150,7 +156,7 @@ impl Mode {
             .about(flag.get_help().cloned().unwrap_or_default())
             .visible_aliases(flag.get_visible_aliases().unwrap_or_default().into_iter().filter_map(mode_name))
             .aliases(FORMER_NAMES.iter().filter(|(name, _)| *name == self.name).map(|(_, former)| *former))
-.args(value)
+            .args(value)
             .args(options.map(|one| alone(one).required(self.required.contains(&one.get_id().as_str()))))
     }
 }
@@ -190,7 +196,7 @@ mod tests {
             ("simulate replay - --trace", "simulate --replay - --trace"),
             ("simulate kill-matrix", "simulate --kill-table"),
             ("simulate recovery-times --threads 1", "simulate --recovery-times --threads 1"),
-("simulate pace --expect-table a --threads 1", "simulate --pace --check a --threads 1"),
+            ("simulate pace --expect-table a --threads 1", "simulate --pace --check a --threads 1"),
         ] {
             assert_eq!(parsed(new).unwrap(), parsed(old).unwrap());
         }

@@ -4,7 +4,7 @@ use bytesize::ByteSize;
 use highwater_model::check::{Options, Peers};
 use highwater_model::family::{Planned, Report};
 
-use super::terminal::{summary, format_run};
+use super::terminal::{format_run, summary};
 use super::{SAFETY, Sinks, checkpoints, run_in, spill};
 use crate::arguments::CheckArguments;
 use crate::output::{self, Exit, Failure};

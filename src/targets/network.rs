@@ -31,10 +31,14 @@ pub(super) fn add_to(registry: &mut Registry) {
             started(request, Product::Kafka { java: PathBuf::from("java"), lib: PathBuf::from(lib) })
         },
     ));
-    registry.add(Kind::new("kafka:HOST:PORT,…", "a running cluster that speaks Kafka's protocol", |request| {
-        let bootstrap = argument(request, "the broker addresses, such as kafka:127.0.0.1:9092")?;
-        alone(request, move || boxed(Reached::new(&bootstrap)))
-    }));
+    registry.add(Kind::new(
+        "kafka:HOST:PORT,…",
+        "a running cluster that speaks Kafka's protocol",
+        |request| {
+            let bootstrap = argument(request, "the broker addresses, such as kafka:127.0.0.1:9092")?;
+            alone(request, move || boxed(Reached::new(&bootstrap)))
+        },
+    ));
     registry.add(Kind::new(
         "coordination-tcp",
         "three processes of `highwater coordination` on this machine",

@@ -396,7 +396,10 @@ fn cluster_with_a_zookeeper_of_its_own_outlives_controller_and_ensemble_leader()
         output.contains(&format!("zookeeper  controller {controller}, ensemble led by {leader} in epoch")),
         "{output}"
     );
-    assert!(output.contains("broker,zookeeper") && output.contains("bytes between nodes  brokers "), "{output}");
+    assert!(
+        output.contains("broker,zookeeper") && output.contains("bytes between nodes  brokers "),
+        "{output}"
+    );
     cluster.order(&["kill", &controller.to_string()]);
     until("there are another controller and a leader that lives", || {
         elected(&cluster).filter(|now| now.0 != controller && now.1 != controller)

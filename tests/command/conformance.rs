@@ -34,7 +34,8 @@ fn flawed_model_is_violated_and_the_failure_names_the_command_that_repeats_it() 
             "1 case: 1 fail: violated",
         ],
     );
-    let repeat = output.lines().find_map(|line| line.trim().strip_prefix("repeat")).expect("a command").trim();
+    let repeat =
+        output.lines().find_map(|line| line.trim().strip_prefix("repeat")).expect("a command").trim();
     assert_eq!(repeat, "highwater conformance --target model --flaw A01 --seed 5 KH-01");
     let words: Vec<&str> = repeat.split(' ').skip(1).collect();
     assert_eq!(ends(1, &words), output);

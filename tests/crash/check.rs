@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use highwater_core::batch::batches;
 
-use crate::load::{DeliveryMode, WriterHistory, RecordOutcome, parse};
+use crate::load::{DeliveryMode, RecordOutcome, WriterHistory, parse};
 
 /// The offset and value of each record of a partition, in log order.
 pub(crate) type Found = Vec<(i64, Vec<u8>)>;
@@ -147,7 +147,8 @@ mod tests {
         let (unknown, refused) =
             (RecordOutcome::Unknown("silence".to_owned()), RecordOutcome::Refused("no leader".to_owned()));
         let outcomes = vec![RecordOutcome::Acknowledged(0), RecordOutcome::Acknowledged(1), unknown, refused];
-        let notes = WriterHistory { writer: "w".to_owned(), partition: 0, mode: DeliveryMode::Hasty, outcomes };
+        let notes =
+            WriterHistory { writer: "w".to_owned(), partition: 0, mode: DeliveryMode::Hasty, outcomes };
         let log = log.iter().map(|(offset, value)| (*offset, value.as_bytes().to_vec())).collect();
         check(&[notes], &BTreeMap::from([(0, log)])).map_err(|wrong| wrong.join("; "))
     }

@@ -193,7 +193,9 @@ fn one_way_cut_between_leader_and_follower_takes_the_follower_out_and_loses_noth
             Load::begin(&mut nodes, &[DeliveryMode::Patient, DeliveryMode::Hasty, DeliveryMode::Careless])
                 .await;
         load.goes_on(&mut nodes, 50).await;
-        for half in [CutDirection::Deaf, CutDirection::Mute].repeat(usize::try_from(ROUNDS * effort()).expect("few")) {
+        for half in
+            [CutDirection::Deaf, CutDirection::Mute].repeat(usize::try_from(ROUNDS * effort()).expect("few"))
+        {
             // Neither leads the quorum, so the link only carries leader-follower traffic.
             let (quorum, _) = quorum_leader(&mut nodes).await;
             let pair = others(quorum);
@@ -235,7 +237,9 @@ fn half_deaf_or_mute_leader_of_the_quorum_is_replaced_and_nothing_is_lost() {
             Load::begin(&mut nodes, &[DeliveryMode::Patient, DeliveryMode::Hasty, DeliveryMode::Careless])
                 .await;
         load.goes_on(&mut nodes, 50).await;
-        for half in [CutDirection::Deaf, CutDirection::Mute].repeat(usize::try_from(ROUNDS * effort()).expect("few")) {
+        for half in
+            [CutDirection::Deaf, CutDirection::Mute].repeat(usize::try_from(ROUNDS * effort()).expect("few"))
+        {
             let (leader, epoch) = quorum_leader(&mut nodes).await;
             story.say(&format!("{leader}, leader of the quorum in epoch {epoch}, is {half:?}"));
             for other in others(leader) {

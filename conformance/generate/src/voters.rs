@@ -7,7 +7,7 @@ use highwater_conformance_suite::explore::domain::scenario;
 use highwater_conformance_suite::explore::set::Set;
 use highwater_conformance_suite::explore::voters::{VoterStatus, classes, head};
 use highwater_conformance_suite::scenario::{
-    ExpectedOutcome, Kind, Member, MessageSelector, Step, VoterRequest, VoterStep, NodeRef,
+    ExpectedOutcome, Kind, Member, MessageSelector, NodeRef, Step, VoterRequest, VoterStep,
 };
 use highwater_conformance_suite::targets::voters::Voter;
 use highwater_model::check::Spec;

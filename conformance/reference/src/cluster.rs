@@ -29,7 +29,7 @@ use highwater_node::message::{ClientRequest, ClientResponse, TopicPartition};
 use highwater_node::{Node, Role};
 use highwater_simulation::Violation;
 use highwater_simulation::scenario::Tail;
-use highwater_simulation::stage::{StageSetup, NoStage, Reply, Stage};
+use highwater_simulation::stage::{NoStage, Reply, Stage, StageSetup};
 
 use super::errors;
 use super::oracle::new_topic;

@@ -34,7 +34,9 @@ use super::probes::{forged_answer, quorum_answer, quorum_request};
 use super::trial::Trials;
 use crate::checks::kraft::commit::AppliedState;
 use highwater_conformance_suite::scenario::{Kind, Member, Role, Value};
-use highwater_conformance_suite::targets::probe::{Forgeries, ProbeParameter, ProbeRequest, ProbeResponse, Probes};
+use highwater_conformance_suite::targets::probe::{
+    Forgeries, ProbeParameter, ProbeRequest, ProbeResponse, Probes,
+};
 use highwater_conformance_suite::targets::voters::Voters;
 use highwater_conformance_suite::targets::{
     Builder, Capability, Entry, Envelope, Fault, Lifecycle, Messages, NodeView, Progress, Quorum, Setup,

@@ -245,7 +245,9 @@ impl Builder for Reached {
             return Err(Fault::Unsupported(format!("{requested} nodes: the cluster has {found}")));
         }
         let clients = ClientSettings::of_external_system(setup, "cluster")?;
-        Ok(Box::new(Cluster::new(Wire::new(&self.places), None, ReusableNodes::default())?.with_clients(clients)))
+        Ok(Box::new(
+            Cluster::new(Wire::new(&self.places), None, ReusableNodes::default())?.with_clients(clients),
+        ))
     }
 }
 

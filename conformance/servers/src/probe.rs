@@ -375,7 +375,11 @@ impl Wire {
         Ok(found.filter(|found| found.error_code == 0).map(|found| found.offset))
     }
 
-    async fn landmark_of_quorum(&mut self, node: Member, parameter: &ProbeParameter) -> Result<Option<i64>, Fault> {
+    async fn landmark_of_quorum(
+        &mut self,
+        node: Member,
+        parameter: &ProbeParameter,
+    ) -> Result<Option<i64>, Fault> {
         let Some((leader, epoch)) = self.controller(node).await? else { return Ok(None) };
         match parameter {
             ProbeParameter::Epoch => Ok(Some(epoch.into())),

@@ -195,7 +195,8 @@ impl Wire {
     pub(crate) fn forget(&mut self, node: Member) {
         self.is_disturbed = true;
         if let Some(connections) = self.nodes.get_mut(&node) {
-            (connections.broker, connections.controller, connections.timeout) = (None, None, FIRST_RESPONSE_TIMEOUT);
+            (connections.broker, connections.controller, connections.timeout) =
+                (None, None, FIRST_RESPONSE_TIMEOUT);
         }
     }
 
@@ -252,7 +253,11 @@ impl Wire {
     }
 
     /// Returns the connection to a node, opening one if needed. A connection that timed out is closed.
-    pub(crate) async fn connect(&mut self, node: Member, listener: Listener) -> Result<Connection, NoResponse> {
+    pub(crate) async fn connect(
+        &mut self,
+        node: Member,
+        listener: Listener,
+    ) -> Result<Connection, NoResponse> {
         let connections = self.connections(node)?;
         let (held, place) = match listener {
             Listener::Broker => (&mut connections.broker, Some(connections.place.broker_address())),
@@ -495,7 +500,8 @@ impl Wire {
 
     /// The broker with the controller's id.
     fn controlling(&mut self, id: i32) -> Result<Option<Member>, Fault> {
-        let found = self.nodes.iter().find(|(_, connections)| connections.broker_id == id).map(|(member, _)| *member);
+        let found =
+            self.nodes.iter().find(|(_, connections)| connections.broker_id == id).map(|(member, _)| *member);
         self.dialect.has_controller |= found.is_some();
         if !self.dialect.has_controller {
             return Err(Fault::Unsupported(

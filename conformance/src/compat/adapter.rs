@@ -7,11 +7,11 @@ use std::sync::{Mutex, PoisonError};
 
 use highwater_conformance_suite::adapter::protocol::{self, Response};
 use highwater_conformance_suite::adapter::{
-    self as current, ClusterAct, EnsembleAct, Finding, EnvironmentAct, Limits, ReportedLeadership, Validity,
+    self as current, ClusterAct, EnsembleAct, EnvironmentAct, Finding, Limits, ReportedLeadership, Validity,
 };
 use highwater_conformance_suite::scenario::{Member, Value};
 use highwater_conformance_suite::targets::cluster::{PartitionView, ReplicaView};
-use highwater_conformance_suite::targets::ensemble::{ServerView, CandidateStatus, ZabView, Znode};
+use highwater_conformance_suite::targets::ensemble::{CandidateStatus, ServerView, ZabView, Znode};
 use highwater_conformance_suite::targets::events::Event;
 use highwater_conformance_suite::targets::{Envelope, NodeView, Setup, probe};
 use schemars::JsonSchema;

@@ -9,7 +9,7 @@ use highwater_conformance_suite::explore::domain::{self as current, Extend};
 use highwater_conformance_suite::explore::ensemble::clients;
 use highwater_conformance_suite::explore::{self, archive};
 use highwater_conformance_suite::play::Verdict;
-use highwater_conformance_suite::scenario::{ScenarioKind, Acks, Client, Election, Member};
+use highwater_conformance_suite::scenario::{Acks, Client, Election, Member, ScenarioKind};
 use highwater_conformance_suite::targets::ensemble::CandidateStatus;
 
 use super::capability::{self, Capability};

@@ -10,7 +10,7 @@ use highwater_model::kraft::Rules;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use suite::scenario::{
-    ScenarioKind, Judge, Member, ParseError, RequirementLevel, Scenario as Current, Topic, stored,
+    Judge, Member, ParseError, RequirementLevel, Scenario as Current, ScenarioKind, Topic, stored,
 };
 
 use super::capability::{Capability, Extension};

@@ -4,7 +4,7 @@ use std::fmt;
 
 use highwater_conformance_suite::scenario::{
     ClientAction, Election, Expectation, Forged, ForgedNotification, LiveStep, Member, MessageSelector,
-    ProbeStep, Produce, Step as Current, Topic, Usage, Value, VoterStep, NodeRef, stored,
+    NodeRef, ProbeStep, Produce, Step as Current, Topic, Usage, Value, VoterStep, stored,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

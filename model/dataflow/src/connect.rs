@@ -61,7 +61,7 @@ pub struct ConnectOptions<'a> {
 struct Handshake {
     index: usize,
     #[serde(rename = "charter")]
-parameters: SearchParameters,
+    parameters: SearchParameters,
 }
 
 /// Connects this process to all others.
@@ -85,10 +85,7 @@ pub fn connect_processes(options: ConnectOptions<'_>) -> Result<Flow, String> {
         .map_err(|error| format!("cannot set up communication with the other processes: {error}"))
 }
 
-fn connect(
-    options: &ConnectOptions<'_>,
-    introduction: &Handshake,
-) -> Result<Vec<Option<TcpStream>>, String> {
+fn connect(options: &ConnectOptions<'_>, introduction: &Handshake) -> Result<Vec<Option<TcpStream>>, String> {
     let ConnectOptions { index, addresses, .. } = *options;
     let own = &addresses[index];
     let listen = || match &options.listener {

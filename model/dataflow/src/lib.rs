@@ -31,14 +31,14 @@
 //! - A lost process is not replaced. Resume the search from its last checkpoint, with any number of
 //!   processes.
 
+mod connect;
 mod flow;
 mod link;
-mod connect;
 mod packet;
 
+pub use connect::{ConnectOptions, connect_processes};
 pub use flow::{Flow, Lost};
 pub use highwater_search::Peers;
-pub use connect::{ConnectOptions, connect_processes};
 
 // The former names.
 #[doc(hidden)]

@@ -43,8 +43,8 @@ pub(crate) fn run<'m>(
 ) -> Result<Searched, String> {
     let mut sweep = start(Pass::Verdicts, &mut exchange);
     let process = exchange.share().index;
-    let mut saver =
-        checkpoints.map(|(checkpoints, parameters)| Saver::new(checkpoints, parameters, options.observer, process));
+    let mut saver = checkpoints
+        .map(|(checkpoints, parameters)| Saver::new(checkpoints, parameters, options.observer, process));
     let mut cut = None;
     if let Some(saver) = &mut saver {
         match checkpoint::load(saver, &mut *sweep, &mut exchange) {

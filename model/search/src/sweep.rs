@@ -130,11 +130,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
     }
 
     /// Computes the successors of the last level. Returns `None` if that level was empty.
-    pub(crate) fn advance(
-        &mut self,
-        goal: &SearchGoal<'_, M>,
-        exchange: &mut Exchange<'_>,
-    ) -> Option<Found> {
+    pub(crate) fn advance(&mut self, goal: &SearchGoal<'_, M>, exchange: &mut Exchange<'_>) -> Option<Found> {
         (self.totals.unique > self.all_before).then(|| self.finish_level(goal, exchange))
     }
 
@@ -369,12 +365,7 @@ impl<'a, M: Spec> Sweep<'a, M> {
     }
 
     /// Runs the workers until there is nothing left to do, the table is full, or a limit is reached.
-    fn round(
-        &mut self,
-        goal: &SearchGoal<'_, M>,
-        exchange: &mut Exchange<'_>,
-        expands: bool,
-    ) -> Option<Cut> {
+    fn round(&mut self, goal: &SearchGoal<'_, M>, exchange: &mut Exchange<'_>, expands: bool) -> Option<Cut> {
         // A thread is only worth starting for at least one chunk or payload.
         let waiting = self.frontier.waiting() + self.mailbox.arrived();
         let helpers = self.workers.len().min(waiting).saturating_sub(1);

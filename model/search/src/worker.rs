@@ -275,7 +275,8 @@ impl<M: Spec> Worker<M> {
         let record = size_of::<M::State>() + if self.links { size_of::<u64>() } else { 0 };
         let mut arrived = false;
         while self.states.len() < BATCH {
-            let Some((payload, taken)) = self.payload.take().or_else(|| Some((round.mailbox.take()?, 0))) else {
+            let Some((payload, taken)) = self.payload.take().or_else(|| Some((round.mailbox.take()?, 0)))
+            else {
                 break;
             };
             arrived = true;

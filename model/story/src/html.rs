@@ -156,8 +156,9 @@ fn section(story: &Story, message_index: &MessageIndex<'_>, index: usize) -> Mar
     let step = index.checked_sub(1).map(|step| &story.steps[step]);
     let before = index.checked_sub(1).map_or(&[][..], |before| &words::scene(story, before).lanes);
     let events = step.iter().flat_map(|step| step.events.iter().enumerate());
-    let events: Vec<Markup> =
-        events.filter_map(|(at, one)| event(story, message_index, Moment { step: index, event: at }, one)).collect();
+    let events: Vec<Markup> = events
+        .filter_map(|(at, one)| event(story, message_index, Moment { step: index, event: at }, one))
+        .collect();
     html! {
         "\n"
         section id={ "step-" (index) } class={ "state " (classes(story, index)) } data-name=(name(index)) {

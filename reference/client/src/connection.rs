@@ -324,7 +324,11 @@ impl Connection {
     ///
     /// # Errors
     /// [`ClientError::Unsent`] or [`ClientError::InDoubt`].
-    pub async fn send_without_response<R: ApiRequest>(&self, request: &R, version: i16) -> Result<(), ClientError> {
+    pub async fn send_without_response<R: ApiRequest>(
+        &self,
+        request: &R,
+        version: i16,
+    ) -> Result<(), ClientError> {
         let (written, done) = oneshot::channel();
         let state = Arc::new(AtomicU8::new(state::QUEUED));
         self.line.enqueue(request, version, &state, None, Some(written)).await?;

@@ -229,7 +229,8 @@ impl Layout {
         let mut nodes = Vec::new();
         // Reserve the requested ports first, so that none of them is picked as a free port.
         let requested = shape.port.map_or(0..0, |first| first..first + shape.nodes);
-        let mut requested = requested.map(|port| ports.take(port)).collect::<Result<Vec<u16>, _>>()?.into_iter();
+        let mut requested =
+            requested.map(|port| ports.take(port)).collect::<Result<Vec<u16>, _>>()?.into_iter();
         for id in 1..=i32::from(shape.nodes + others) {
             let is_broker = id <= i32::from(shape.nodes);
             let broker = match is_broker {

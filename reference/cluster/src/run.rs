@@ -177,7 +177,8 @@ fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Res
         ports.retake(&layout)?;
         return Ok(layout);
     }
-    let (nodes, electorate) = (arguments.nodes.unwrap_or(NODES), requested.unwrap_or(ControllerElection::Quorum(0)));
+    let (nodes, electorate) =
+        (arguments.nodes.unwrap_or(NODES), requested.unwrap_or(ControllerElection::Quorum(0)));
     let shape = Shape { nodes, electorate, direct: arguments.direct, port: arguments.port };
     let layout = Layout::reserving(shape, ports)?;
     layout.save(directory)?;

@@ -40,7 +40,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::layout::{Layout, loopback};
 use crate::state::{
-    Observation, PartitionState, QuorumView, QuorumState, ReplicaState, ServerMode, ServerState,
+    Observation, PartitionState, QuorumState, QuorumView, ReplicaState, ServerMode, ServerState,
 };
 
 /// The polling interval.

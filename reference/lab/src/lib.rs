@@ -1,6 +1,5 @@
 #![doc = include_str!("../README.md")]
 
-pub mod random;
 mod clock;
 mod cluster;
 mod driver;
@@ -11,6 +10,7 @@ mod lab;
 mod log;
 pub mod network;
 mod queue;
+pub mod random;
 #[cfg(feature = "transcripts")]
 pub mod transcript;
 

@@ -26,7 +26,8 @@ use cluster::requests::{batch_request, fetch_request, fetched, produced};
 use cluster::{Cluster, files, memory};
 
 fn main() {
-    let requested: Vec<String> = std::env::args().skip(1).filter(|argument| !argument.starts_with('-')).collect();
+    let requested: Vec<String> =
+        std::env::args().skip(1).filter(|argument| !argument.starts_with('-')).collect();
     let wanted = |what: &str| requested.is_empty() || requested.iter().any(|requested| requested == what);
     if wanted("produce") || wanted("fetch") {
         produce_and_fetch();

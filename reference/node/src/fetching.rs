@@ -27,7 +27,7 @@ use crate::ports::{Fatal, Ports};
 use crate::ranges::FetchRanges;
 use crate::reads::Parked;
 use crate::replica::Replica;
-use crate::room::{FetchReads, ByteBudget};
+use crate::room::{ByteBudget, FetchReads};
 use crate::waiting::{DelayedFetch, Requester};
 
 /// A leader's response to a follower for one partition, with its record bytes.

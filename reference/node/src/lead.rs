@@ -16,7 +16,7 @@ use crate::message::{
     TopicPartition,
 };
 use crate::ports::{Fatal, Ports};
-use crate::room::{FetchReads, ByteBudget};
+use crate::room::{ByteBudget, FetchReads};
 
 /// The current responses for a session's queued partitions.
 struct SessionResponses {
@@ -142,7 +142,12 @@ impl<D: Disk> Broker<D> {
     }
 
     /// Evaluates each queued partition once.
-    fn look_at_line(&mut self, ports: &mut Ports, image: &Image, follower: NodeId) -> Result<SessionResponses, Fatal> {
+    fn look_at_line(
+        &mut self,
+        ports: &mut Ports,
+        image: &Image,
+        follower: NodeId,
+    ) -> Result<SessionResponses, Fatal> {
         let mut looked = SessionResponses { parts: Vec::new(), bytes: 0, says: false };
         let Some((broker_epoch, limits)) = self.sessions.terms(follower) else { return Ok(looked) };
         let reader = Reader::Replica { id: follower, broker_epoch };

@@ -9,7 +9,7 @@ use highwater_log::disk::{Backlog, Disk};
 use highwater_log::{Flushed, Flusher, Log, LogProducers, Truncation};
 
 use crate::deletes::FollowerStarts;
-use crate::fetcher::{Fetchers, SentFetch, FetchOrder};
+use crate::fetcher::{FetchOrder, Fetchers, SentFetch};
 use crate::follow::Diverged;
 use crate::message::{LogId, TopicPartition};
 use crate::ports::{Fatal, Ports};

@@ -315,7 +315,12 @@ impl Sessions {
         let from = behind.map_or(0, |place| place + 1);
         let (place, partition) = session.line.range(from..).next()?;
         let held = session.held.get(partition)?;
-        Some(QueuedFetch { place: *place, partition: *partition, fetch: held.fetch, max_bytes: held.max_bytes })
+        Some(QueuedFetch {
+            place: *place,
+            partition: *partition,
+            fetch: held.fetch,
+            max_bytes: held.max_bytes,
+        })
     }
 
     /// The follower's fetch position for a partition.

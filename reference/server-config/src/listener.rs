@@ -197,7 +197,12 @@ impl Listeners {
                     "Remove it from {LISTENERS}, add it to {CONTROLLERS}, or add broker to process.roles."
                 );
                 let found = format!("the listener {listener}");
-                values.refuse(LISTENERS, found, "only controller listeners on a controller-only node", advice);
+                values.refuse(
+                    LISTENERS,
+                    found,
+                    "only controller listeners on a controller-only node",
+                    advice,
+                );
             }
         }
     }

@@ -334,7 +334,8 @@ fn mistakes_are_reported_all_at_once_by_line() {
     let text =
         "num.partitions=x\nprocess.roles=broker\nlog.dirs=/a,/a/\nauthorizer.class.name=A\nlisteners=\n";
     let message = errors(text);
-    let begins: Vec<&str> = message.lines().map(|line| line.split(": found").next().unwrap_or(line)).collect();
+    let begins: Vec<&str> =
+        message.lines().map(|line| line.split(": found").next().unwrap_or(line)).collect();
     assert_eq!(
         begins,
         [
@@ -504,7 +505,10 @@ fn bootstrap_snapshot_is_read_as_it_was_written() {
     assert_eq!(Bootstrap::load(directory.path()), Ok(written));
     std::fs::write(directory.path().join(Bootstrap::FILE), b"no batch").expect("a file");
     let reported = Bootstrap::load(directory.path()).expect_err("damaged");
-    assert!(reported.contains("bootstrap.checkpoint, byte 0: found ") && reported.contains("Restore"), "{reported}");
+    assert!(
+        reported.contains("bootstrap.checkpoint, byte 0: found ") && reported.contains("Restore"),
+        "{reported}"
+    );
 }
 
 #[test]

@@ -25,13 +25,13 @@
 //! Transactions, consumer groups, voter changes and replica reassignment.
 //! A disk that loses only part of its flushed data; a network that corrupts messages.
 
-mod random;
 mod history;
 mod invariant;
 pub mod kill;
 mod ledger;
 mod named;
 mod numbered;
+mod random;
 pub mod recovery_times;
 pub mod report;
 mod rules;
@@ -50,4 +50,4 @@ pub use violation::{Invariant, Violation};
 
 // The former names.
 #[doc(hidden)]
-pub use {ScenarioOptions as Wishes, self::recovery_times as pace};
+pub use {self::recovery_times as pace, ScenarioOptions as Wishes};

@@ -14,9 +14,9 @@ use crate::Violation;
 use crate::numbered::numbered;
 use crate::scenario::{
     Fault, Limits, MessageFault, MessageFaultKind, Operation, Rates, SCENARIO_VERSION, Scenario, Script,
-    ScriptEntry, Shape, Tail, Timing, Topics, ScriptAction,
+    ScriptAction, ScriptEntry, Shape, Tail, Timing, Topics,
 };
-use crate::world::{Seen, ClusterRoles, World};
+use crate::world::{ClusterRoles, Seen, World};
 
 /// The number of worlds per trouble.
 const WORLDS: usize = 20;
@@ -122,8 +122,7 @@ fn stopped(node: i32, seconds: u64) -> Fault {
 /// The controller comes back with a log that is too short for it to be elected.
 fn cut_off(roles: &ClusterRoles) -> Vec<Fault> {
     let others = roles.voters.iter().skip(1).chain([&roles.controller]).copied().collect();
-    let cut =
-        Fault::Cut { from: vec![roles.voters[0]], to: others, both_ways: true, for_us: 15 * SECOND_US };
+    let cut = Fault::Cut { from: vec![roles.voters[0]], to: others, both_ways: true, for_us: 15 * SECOND_US };
     vec![cut, killed(roles.followers[0], 20)]
 }
 
@@ -149,7 +148,8 @@ pub fn measure(threads: usize) -> Result<Vec<Row>, (&'static str, Violation)> {
         let fault_scenario = FAULT_SCENARIOS.get(number as usize / WORLDS)?;
         Some(play(fault_scenario, number % WORLDS as u64))
     });
-    let mut rows: Vec<Row> = FAULT_SCENARIOS.iter().map(|it| Row { name: it.name, seen: Vec::new() }).collect();
+    let mut rows: Vec<Row> =
+        FAULT_SCENARIOS.iter().map(|it| Row { name: it.name, seen: Vec::new() }).collect();
     for (number, seen) in played {
         let row = &mut rows[number as usize / WORLDS];
         row.seen.push(seen.map_err(|violation| (row.name, violation))?);
@@ -160,7 +160,8 @@ pub fn measure(threads: usize) -> Result<Vec<Row>, (&'static str, Violation)> {
 fn play(fault_scenario: &FaultScenario, seed: u64) -> Result<Seen, Violation> {
     let mut shape = shape(fault_scenario.controllers);
     (fault_scenario.timing)(&mut shape.timing);
-    let script = Some(Script { happenings: Vec::new(), mischief: message_faults(fault_scenario, &shape, seed) });
+    let script =
+        Some(Script { happenings: Vec::new(), mischief: message_faults(fault_scenario, &shape, seed) });
     let scenario = Scenario { version: SCENARIO_VERSION, seed, flaw: None, shape, script };
     let mut world = World::new(scenario, Rules::default(), false);
     world.watch(WRONG_MS * 1_000, |roles| {
@@ -240,7 +241,7 @@ fn spread(mut times_us: Vec<u64>) -> String {
 
 // The former names.
 #[doc(hidden)]
-pub use {FaultScenario as Trouble, FAULT_SCENARIOS as TROUBLES};
+pub use {FAULT_SCENARIOS as TROUBLES, FaultScenario as Trouble};
 
 #[cfg(test)]
 mod tests {
@@ -248,7 +249,8 @@ mod tests {
 
     /// Runs the first world of a trouble.
     fn seen(name: &str) -> Seen {
-        let fault_scenario = FAULT_SCENARIOS.iter().find(|fault_scenario| fault_scenario.name == name).expect("a trouble");
+        let fault_scenario =
+            FAULT_SCENARIOS.iter().find(|fault_scenario| fault_scenario.name == name).expect("a trouble");
         play(fault_scenario, 0).unwrap_or_else(|violation| panic!("{name}: {violation}"))
     }
 

@@ -314,7 +314,8 @@ mod tests {
     /// Three brokers, of which these are controllers too.
     pub(super) fn stage(controllers: &[i32]) -> Stage {
         let (nodes, controllers) = (vec![1, 2, 3], controllers.to_vec());
-        let setup = StageSetup { nodes, controllers, seed: 1, flaw: None, min_insync_replicas: 1, unclean: false };
+        let setup =
+            StageSetup { nodes, controllers, seed: 1, flaw: None, min_insync_replicas: 1, unclean: false };
         Stage::new(&setup).expect("a cluster")
     }
 

@@ -10,7 +10,8 @@ fn scenario_options() -> ScenarioOptions {
 
 /// Runs `count` seeds, which must all pass.
 fn counts(profile: Option<Profile>, from: u64, count: u64) -> Counts {
-    let sweep = sweep(from, count, 2, &ScenarioOptions { profile, ..scenario_options() }, &|| true).expect("no flaw");
+    let sweep =
+        sweep(from, count, 2, &ScenarioOptions { profile, ..scenario_options() }, &|| true).expect("no flaw");
     let failed = sweep.failed.map(|(seed, outcome)| (seed, outcome.place, outcome.violation));
     assert_eq!((failed, sweep.seeds), (None, count), "{profile:?}");
     sweep.counts

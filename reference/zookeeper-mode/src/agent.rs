@@ -12,11 +12,11 @@ use highwater_node::NodeConfig;
 use highwater_node::message::MetadataUpdate;
 use highwater_wire::{ErrorCode, Str};
 
+use crate::broker::Subject;
 use crate::elected::{Elected, not_controller};
 use crate::member::{self, ControllerLookup, ControllerOwner};
 use crate::message::{Effect, Input, Node, Order, RemainingPartitions, Watched, ZkRequest, ZkResponse};
 use crate::rules::Rules;
-use crate::broker::Subject;
 use crate::tree;
 
 /// The delay before a retry.

@@ -68,13 +68,13 @@
 //! - Access control, quotas, SCRAM, delegation tokens, features (`/feature`), migration to KRaft (KIP-866).
 
 mod agent;
+mod broker;
 mod elected;
 #[cfg(feature = "flaws")]
 mod flaws;
 mod member;
 mod message;
 mod rules;
-mod broker;
 pub mod tree;
 
 pub use agent::{Agent, Config};

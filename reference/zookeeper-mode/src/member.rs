@@ -97,7 +97,9 @@ pub(crate) fn looked(
     answer: &ZkResponse,
 ) -> Result<ControllerLookup, String> {
     let ZkResponse::Nodes(nodes) = answer else { return Err(format!("an unexpected response: {answer:?}")) };
-    let [controller_owner, epoch] = &nodes[..] else { return Err(format!("an unexpected response: {answer:?}")) };
+    let [controller_owner, epoch] = &nodes[..] else {
+        return Err(format!("an unexpected response: {answer:?}"));
+    };
     let found = match epoch {
         Some(node) => {
             let epoch =

@@ -93,7 +93,7 @@ pub enum ZkResponse {
 
 // The former names.
 #[doc(hidden)]
-pub use {ZkRequest as Ask, ZkResponse as Answer, RemainingPartitions as StillLed};
+pub use {RemainingPartitions as StillLed, ZkRequest as Ask, ZkResponse as Answer};
 
 /// The paths that the driver watches while it has a session. It sends [`Input::Changed`] at the start of the
 /// session and after each change, in both cases after setting the watch for the next change.

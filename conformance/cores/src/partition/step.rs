@@ -7,7 +7,7 @@ use highwater_model::isr::state::{
 };
 
 use super::PartitionCores;
-use super::controller::{Register, Request, RegistrationState};
+use super::controller::{Register, RegistrationState, Request};
 use super::message::{Body, CONTROLLER, Message};
 use super::properties::{self, StepViolations};
 use super::replica::{Event, Outcome, Replica, len, values_below};
@@ -254,8 +254,9 @@ impl PartitionCores {
             self.replica(state, to).host.core.is_some() && {
                 let leader = state.replicas[usize::from(to)];
                 let served = self.arrive(leader, fetch);
-                let is_news =
-                    |response: &u64| self.answers(state, *response) && self.changes_receiver(state, *response);
+                let is_news = |response: &u64| {
+                    self.answers(state, *response) && self.changes_receiver(state, *response)
+                };
                 served.replica != leader || served.sent.iter().any(is_news)
             }
         }

@@ -128,9 +128,11 @@ fn picture_of_message(message: &Message) -> Option<ModelMessage> {
             }
             Fields { kind: kind::VOTE_GRANTED, epoch: small_epoch(requested.epoch), ..ends }
         }
-        Body::Response { request: Request::Fetch(requested), response: Response::Fetch(fetched), records } => {
-            fetched_fields(ends, requested, fetched, *records)?
-        }
+        Body::Response {
+            request: Request::Fetch(requested),
+            response: Response::Fetch(fetched),
+            records,
+        } => fetched_fields(ends, requested, fetched, *records)?,
         _ => return None,
     };
     Some(ModelMessage::new(fields))

@@ -148,7 +148,8 @@ fn fetched_text(
     fetched: &FetchResponse,
     records: Log,
 ) -> fmt::Result {
-    let position = format!("epoch={} to-epoch={} offset={}", fetched.epoch, requested.epoch, requested.offset);
+    let position =
+        format!("epoch={} to-epoch={} offset={}", fetched.epoch, requested.epoch, requested.offset);
     if let Some(error) = fetched.error {
         return write!(f, "FetchRefused {position}{} error={error:?}", Led(fetched.leader));
     }

@@ -488,7 +488,9 @@ impl QuorumCores {
         for (index, &message) in reaction.passing.iter().enumerate() {
             let is_fetch = self.bounds.is_reduced() && self.messages.value(message).fetch().is_some();
             if kept >> index & 1 == 1
-                && !(is_fetch && self.messages.value(message).is_response() && !self.changes_receiver(state, message))
+                && !(is_fetch
+                    && self.messages.value(message).is_response()
+                    && !self.changes_receiver(state, message))
             {
                 state.send(message);
             }

@@ -60,7 +60,8 @@ fn take(stepped: &mut Stepped, outputs: Vec<Output>, in_flight: &mut VecDeque<(u
 pub(super) fn answer(ensemble: &Ensemble, server: &Server) -> Option<Notification> {
     // Ask with a vote for the server's current leader, so the request does not make it doubt that leader.
     let vote = Vote { epoch: 0, zxid: Zxid::ZERO, leader: server.core().leader()? };
-    let request = Notification { state: ServerState::Looking, vote: Some(vote), round: server.core().round() };
+    let request =
+        Notification { state: ServerState::Looking, vote: Some(vote), round: server.core().round() };
     let from = (server.index + 1) % ensemble.servers;
     let outputs = ensemble.notified(&mut server.clone(), from, request);
     outputs.into_iter().find_map(|output| match output {

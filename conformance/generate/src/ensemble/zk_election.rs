@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use highwater_conformance_suite::explore::ensemble::clients::Candidates;
-use highwater_conformance_suite::scenario::{Call, Client, ClientAction, ClientMessage, Step, NodeRef};
+use highwater_conformance_suite::scenario::{Call, Client, ClientAction, ClientMessage, NodeRef, Step};
 use highwater_conformance_suite::targets::ensemble::CandidateStatus;
 use highwater_model::family::Family;
 use highwater_model::zk_election::{
@@ -130,8 +130,7 @@ impl Graph for Election {
             ..CandidateStatus::default()
         };
         let offering = clients.clone().filter(|client| from.offers[usize::from(*client)]);
-        let standings: BTreeMap<_, _> =
-            offering.map(|client| (Client(client + 1), status(client))).collect();
+        let standings: BTreeMap<_, _> = offering.map(|client| (Client(client + 1), status(client))).collect();
         let mut edges = Vec::new();
         for client in clients {
             for (step, actions) in self.choices(from, client) {

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use highwater_conformance_suite::explore::cluster::class::{
-    Class, Content, Defect, Position, Role, ReplicaStatus,
+    Class, Content, Defect, Position, ReplicaStatus, Role,
 };
 use highwater_model::isr::state::{DIVERGING, NOBODY, end_of_epoch, members};
 use highwater_model::isr::{Action, Bounds, Message, State};
@@ -89,9 +89,10 @@ pub(super) fn classes(bounds: &Bounds, Transition { before, action, after }: &Tr
             clean: matches!(action, Action::ShutDown { .. }),
             uncommitted: own(node).high_watermark < own(node).leo(),
         }),
-        Action::Restart { node } => {
-            Some(Class::Start { standing: replica_status(before, node), led: before.controller.leader != NOBODY })
-        }
+        Action::Restart { node } => Some(Class::Start {
+            standing: replica_status(before, node),
+            led: before.controller.leader != NOBODY,
+        }),
         _ => None,
     });
     for (node, now) in (0..bounds.nodes).zip(&after.nodes) {

@@ -18,7 +18,7 @@ use highwater_conformance_suite::explore::domain::{Domain, Job, scenario};
 use highwater_conformance_suite::explore::quorum::{Quorums, head};
 use highwater_conformance_suite::explore::set::Set;
 use highwater_conformance_suite::play::Verdict;
-use highwater_conformance_suite::scenario::{Line, Member, Scenario, Step, NodeRef};
+use highwater_conformance_suite::scenario::{Line, Member, NodeRef, Scenario, Step};
 use highwater_conformance_suite::targets::Builder;
 
 /// Exploration stops after this many schedules without a new class.

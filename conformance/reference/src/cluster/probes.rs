@@ -18,7 +18,9 @@ use crate::probes::{epoch, quorum_answer, quorum_request, records};
 use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::Fault;
 use highwater_conformance_suite::targets::cluster::application::Position;
-use highwater_conformance_suite::targets::probe::{Edge, ProbeParameter, ProbeRequest, ProbeResponse, Probes};
+use highwater_conformance_suite::targets::probe::{
+    Edge, ProbeParameter, ProbeRequest, ProbeResponse, Probes,
+};
 
 /// The timeout for a node's response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -253,7 +255,8 @@ impl Cluster {
 
     /// Sends a peer request to a node and returns its response.
     fn peer(&mut self, from: Member, node: Member, request: PeerRequest) -> Result<PeerResponse, Fault> {
-        let answer = self.stage.ask_as(from.0.into(), node.0.into(), request, RESPONSE_TIMEOUT).map_err(violated)?;
+        let answer =
+            self.stage.ask_as(from.0.into(), node.0.into(), request, RESPONSE_TIMEOUT).map_err(violated)?;
         answer.ok_or_else(|| Fault::InDoubt(format!("{node} does not respond")))
     }
 

@@ -419,7 +419,9 @@ impl Client {
             return Ok(());
         }
         self.last_seen = self.last_seen.max(header.zxid);
-        let Some((_, op)) = self.last_request.filter(|(request, _)| *request == header.xid) else { return Ok(()) };
+        let Some((_, op)) = self.last_request.filter(|(request, _)| *request == header.xid) else {
+            return Ok(());
+        };
         self.last_request = None;
         let mut error = ErrorCode::from_number(header.err);
         if error.is_none() && op == OpCode::Multi {

@@ -84,7 +84,8 @@ impl Network {
     /// Connects two servers, each given with its incarnation. The first is the one that dialled.
     pub(super) fn connect(&mut self, ends: [(Member, u32); 2]) -> [LinkId; 2] {
         let links = [LinkId(self.number()), LinkId(self.number())];
-        let end = |(node, life), link| End { node, life, link, is_open: true, cutter: PacketSplitter::default() };
+        let end =
+            |(node, life), link| End { node, life, link, is_open: true, cutter: PacketSplitter::default() };
         let connection = self.number();
         self.connections.insert(connection, [end(ends[0], links[0]), end(ends[1], links[1])]);
         links
@@ -110,7 +111,11 @@ impl Network {
             // The connection was severed while the server was paused. Its output is still checked, on a
             // channel that leads nowhere.
             let nowhere = Channel::Link { connection: 0, to: 0 };
-            return Ok(PacketSplitter::default().cut(bytes)?.into_iter().map(|piece| (nowhere, piece)).collect());
+            return Ok(PacketSplitter::default()
+                .cut(bytes)?
+                .into_iter()
+                .map(|piece| (nowhere, piece))
+                .collect());
         };
         let Some(ends) = self.connections.get_mut(&connection) else { return Ok(Vec::new()) };
         let pieces = ends[from].cutter.cut(bytes)?;

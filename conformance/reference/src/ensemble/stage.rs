@@ -9,7 +9,7 @@ use highwater_log::disk::{Loss, SimulatedDisk};
 
 use super::clients::Clients;
 use super::monitor::{Monitor, Sent, view};
-use super::network::{Load, Network, Piece, Channel};
+use super::network::{Channel, Load, Network, Piece};
 use crate::checks::zab::liveness::Connect;
 use highwater_conformance_suite::checks::Observation;
 use highwater_conformance_suite::scenario::{Kind, Member, MessageSelector, State};

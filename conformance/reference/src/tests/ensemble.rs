@@ -30,7 +30,11 @@ fn message_that_is_not_held_is_waited_for_and_missed() {
                     sent, within 5 s";
     assert_eq!(missed.as_deref(), Some(expected));
     let sent = failure("hold ping n3 -> n1\nexpect not held ping n3 -> n1 for 2s\n");
-    assert!(sent.is_some_and(|reported| reported.contains("found ping n3 -> n1 held back, expected none, for 2 s")));
+    assert!(
+        sent.is_some_and(
+            |reported| reported.contains("found ping n3 -> n1 held back, expected none, for 2 s")
+        )
+    );
 }
 
 #[test]
@@ -80,7 +84,9 @@ fn same_seed_is_the_same_play() {
 fn schedule_passes_over_faults_that_zab_does_not_tolerate() {
     let steps = "judge: invariants\ncreate c1 /a x\nwipe n1; wipe n2; wipe n3; start n1\n";
     passes(steps);
-    assert!(failure(&format!("{steps}expect /a missing")).is_some_and(|reported| reported.starts_with("line 7")));
+    assert!(
+        failure(&format!("{steps}expect /a missing")).is_some_and(|reported| reported.starts_with("line 7"))
+    );
 }
 
 #[test]

@@ -73,5 +73,8 @@ fn copy_of_what_arrives_is_held() {
     let copied = "copy heartbeat n1 -> n3\nexpect held heartbeat n1 -> n3\n";
     let twice = "deliver heartbeat n1 -> n3\nexpect held heartbeat n1 -> n3\n";
     assert_eq!(failure(copied), None);
-    assert!(failure(&format!("{copied}{twice}")).is_some_and(|reported| reported.starts_with("line 9: expect held")));
+    assert!(
+        failure(&format!("{copied}{twice}"))
+            .is_some_and(|reported| reported.starts_with("line 9: expect held"))
+    );
 }

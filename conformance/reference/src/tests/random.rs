@@ -67,14 +67,16 @@ fn flaws_of_the_reference_are_found_within_so_many_schedules() {
         ("E41", 50),
     ];
     for (flaw, schedules) in table {
-        let outcome = on("reference", Some(flaw), &Plan { shrink_max: 0, ..plan(ScheduleKind::Quorums, schedules) });
+        let outcome =
+            on("reference", Some(flaw), &Plan { shrink_max: 0, ..plan(ScheduleKind::Quorums, schedules) });
         assert!(outcome.found.is_some(), "{flaw} survives {schedules} schedules: {}", outcome.counts);
     }
 }
 
 #[test]
 fn same_seed_finds_the_same_whatever_the_number_of_threads() {
-    let with = |threads| on("model", Some("A06"), &Plan { threads, ..plan(ScheduleKind::Quorums, 100) }).found;
+    let with =
+        |threads| on("model", Some("A06"), &Plan { threads, ..plan(ScheduleKind::Quorums, 100) }).found;
     let (one, four) = (with(1).expect("a failure"), with(4).expect("a failure"));
     assert_eq!((one.number, one.scenario), (four.number, four.scenario));
     let other = on("model", Some("A06"), &Plan { seed: 2, ..plan(ScheduleKind::Quorums, 100) }).found;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use highwater_conformance_suite::scenario::{Change, Client as Name};
 use highwater_conformance_suite::targets::Fault;
-use highwater_conformance_suite::targets::ensemble::{LeadershipInterval, CandidateStatus};
+use highwater_conformance_suite::targets::ensemble::{CandidateStatus, LeadershipInterval};
 use highwater_election::zookeeper_client::{
     Acls, Client as Session, CreateMode, EnsembleUpdate, Error as Cause, SessionState,
 };
@@ -14,8 +14,8 @@ use highwater_election::{Election, Offer, Rules};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use super::version::ProtocolVersion;
 use super::line::Line;
+use super::version::ProtocolVersion;
 use crate::settings::ClientSettings;
 
 /// The session timeout.
@@ -40,7 +40,13 @@ pub(crate) struct Shared {
 impl Shared {
     pub(crate) fn new(rules: Rules) -> Self {
         let root = format!("/highwater-{:016x}", fastrand::u64(..));
-        Self { root, edition: ProtocolVersion::Current, rules, beliefs: Arc::default(), began: Instant::now() }
+        Self {
+            root,
+            edition: ProtocolVersion::Current,
+            rules,
+            beliefs: Arc::default(),
+            began: Instant::now(),
+        }
     }
 
     /// The intervals during which clients believed that they led.
@@ -100,7 +106,8 @@ impl Client {
 
     pub(crate) fn standing(&self) -> CandidateStatus {
         let beliefs = self.actor.shared.beliefs();
-        let own = beliefs.iter().find(|interval| interval.client == self.actor.name && interval.until.is_none());
+        let own =
+            beliefs.iter().find(|interval| interval.client == self.actor.name && interval.until.is_none());
         let line = self.line.state.borrow();
         CandidateStatus {
             watches: line.watches,

@@ -11,10 +11,10 @@
 
 mod burst;
 mod client;
-mod version;
 mod line;
 mod server;
 mod system;
+mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -199,7 +199,14 @@ impl Builder for ReachedEnsemble {
         let mut names = setup.ensemble.clone();
         names.sort_unstable();
         let addresses = names.into_iter().zip(self.addresses.iter().cloned()).collect();
-        Ok(Box::new(Ensemble::new(runtime()?, addresses, None, ReusableNodes::default(), Rules::default(), clients)?))
+        Ok(Box::new(Ensemble::new(
+            runtime()?,
+            addresses,
+            None,
+            ReusableNodes::default(),
+            Rules::default(),
+            clients,
+        )?))
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use highwater_conformance_suite::scenario::{Change, Client as Name, ClientMessage, Member};
 use highwater_conformance_suite::targets::cluster::{Clock, Links, Pauses};
 use highwater_conformance_suite::targets::ensemble::{
-    Candidates, LeadershipInterval, Lines, ServerView, Servers, Sessions, CandidateStatus, Znode,
+    CandidateStatus, Candidates, LeadershipInterval, Lines, ServerView, Servers, Sessions, Znode,
 };
 use highwater_conformance_suite::targets::{Fault, Lifecycle, System};
 use highwater_election::Rules;
@@ -16,8 +16,8 @@ use highwater_election::zookeeper_client::{Acls, Client as Session, CreateMode, 
 use tokio::runtime::Runtime;
 
 use super::client::{Client, Shared};
-use super::version::ProtocolVersion;
 use super::server::{Server, expire};
+use super::version::ProtocolVersion;
 use crate::faults::{Injection, impl_faults};
 use crate::nodes::Nodes;
 use crate::settings::ClientSettings;

@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path};
 
 use super::file::{Feature, Injected, Program, Ready, Script, TextOr};
-use super::scope::{Layout, Scope, Site, ProcessRef};
+use super::scope::{Layout, ProcessRef, Scope, Site};
 use super::template::PlaceholderError;
 use super::{CLIENT, Launch, NODES_MAX};
 
 /// Checks all keys and templates of `launch`, which was read from `text`. Returns the placeholders that the nodes use.
 pub(super) fn check(launch: &Launch, text: &str) -> Result<BTreeSet<String>, String> {
     cluster(launch)?;
-    let everyone: Vec<ProcessRef> = [ProcessRef::Node(1), ProcessRef::Node(2)].into_iter().chain(launch.services()).collect();
+    let everyone: Vec<ProcessRef> =
+        [ProcessRef::Node(1), ProcessRef::Node(2)].into_iter().chain(launch.services()).collect();
     let site = |who: &ProcessRef| {
         let ports = launch.program(*who).ports.iter().map(|name| (name.clone(), 0)).collect();
         (*who, Site { ports, ..Site::default() })

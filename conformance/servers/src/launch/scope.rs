@@ -10,7 +10,7 @@ use highwater_log::files::uuid;
 
 use super::Launch;
 use super::file::{Program, Script, TextOr};
-use super::template::{PlaceholderError, Output, Purpose};
+use super::template::{Output, PlaceholderError, Purpose};
 
 /// The built-in placeholders, whose names no variable may use.
 pub(super) const BUILT_IN: [&str; 16] = [

@@ -68,7 +68,8 @@ fn list_has_an_entry_for_each_node_and_another_for_its_own() {
                  [lists.others]\neach = '{{index}}'\nown = ''\nseparator = ' '";
     let (launch, layout) =
         (parse(&format!("[node]\ncommand = 'x'\n{lists}")).unwrap(), layout(settings(&[])));
-    let text = Scope::new(&launch, &layout, ProcessRef::Node(2)).word("{{list.all}} / {{list.others}} / {{nodes}}");
+    let text =
+        Scope::new(&launch, &layout, ProcessRef::Node(2)).word("{{list.all}} / {{list.others}} / {{nodes}}");
     assert_eq!(text.unwrap(), "1@8001,2@9002,3@8003 / 0 2 / 3");
 }
 

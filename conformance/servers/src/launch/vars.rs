@@ -6,7 +6,7 @@ use std::path::{Path, absolute};
 
 use super::file::{File, TextOr, Variable};
 use super::scope::BUILT_IN;
-use super::template::{PlaceholderError, Output, Purpose};
+use super::template::{Output, PlaceholderError, Purpose};
 
 /// Resolves all variables, including `here` and `highwater`. `given` takes precedence over the environment.
 pub(super) fn resolve(

@@ -16,7 +16,7 @@ use super::layout::label;
 use crate::Launch;
 use crate::launch::CLIENT;
 use crate::launch::file::{Ready, Script};
-use crate::launch::scope::{Layout, Scope, ProcessRef};
+use crate::launch::scope::{Layout, ProcessRef, Scope};
 use crate::launch::template::PlaceholderError;
 
 const CONNECTING: Duration = Duration::from_secs(1);
@@ -250,7 +250,9 @@ impl Instance<'_> {
     pub(super) fn broken(&self, what: impl Display) -> Fault {
         Fault::Broken(match (self.who, &self.launch.program(self.who).name) {
             (ProcessRef::Node(id), _) => format!("n{id} {what}"),
-            (ProcessRef::Service(_), name) => format!("the service {} {what}", name.as_deref().unwrap_or_default()),
+            (ProcessRef::Service(_), name) => {
+                format!("the service {} {what}", name.as_deref().unwrap_or_default())
+            }
         })
     }
 }

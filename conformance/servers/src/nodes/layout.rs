@@ -10,7 +10,7 @@ use highwater_supervisor::network::{OUTSIDE, address};
 use super::Plan;
 use crate::Launch;
 use crate::launch::file::Method;
-use crate::launch::scope::{Site, ProcessRef};
+use crate::launch::scope::{ProcessRef, Site};
 
 const LOOPBACK: &str = "127.0.0.1";
 
@@ -54,11 +54,19 @@ pub(super) fn sites(
 pub(super) fn label(launch: &Launch, who: ProcessRef) -> String {
     match who {
         ProcessRef::Node(id) => format!("n{id}"),
-        ProcessRef::Service(_) => format!("service-{}", launch.program(who).name.as_deref().unwrap_or_default()),
+        ProcessRef::Service(_) => {
+            format!("service-{}", launch.program(who).name.as_deref().unwrap_or_default())
+        }
     }
 }
 
-fn fixed(launch: &Launch, who: ProcessRef, name: &str, first: u16, reserved: &mut Reservations) -> io::Result<u16> {
+fn fixed(
+    launch: &Launch,
+    who: ProcessRef,
+    name: &str,
+    first: u16,
+    reserved: &mut Reservations,
+) -> io::Result<u16> {
     let port = match who {
         ProcessRef::Node(id) => first + u16::try_from(id - 1).map_err(io::Error::other)?,
         ProcessRef::Service(_) => first,

@@ -81,7 +81,10 @@ impl Nodes {
             nodes.instance(service).prepare()?;
             nodes.boot(&[service])?;
         }
-        nodes.with_processes().into_iter().try_for_each(|id| nodes.instance(ProcessRef::Node(id)).prepare())?;
+        nodes
+            .with_processes()
+            .into_iter()
+            .try_for_each(|id| nodes.instance(ProcessRef::Node(id)).prepare())?;
         Ok(nodes)
     }
 

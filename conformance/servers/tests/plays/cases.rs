@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use highwater_conformance_suite::case::cases;
 use highwater_conformance_suite::play::{Verdict, play};
-use highwater_conformance_suite::scenario::{ScenarioKind, RequirementLevel};
+use highwater_conformance_suite::scenario::{RequirementLevel, ScenarioKind};
 use highwater_conformance_suite::selection;
 use highwater_conformance_suite::suite;
 use highwater_conformance_suite::targets::Builder;
@@ -19,7 +19,12 @@ fn sample() -> (usize, usize) {
 
 /// Plays the cases about clusters or about ensembles: all, a [`sample`], or those that `HIGHWATER_CASES` names. Fails if a MUST case fails or passes
 /// unexpectedly, a case is inconclusive, or the run takes longer than `within`.
-pub(crate) fn hold(builder: &mut dyn Builder, about: ScenarioKind, expected_failures: &str, within: Duration) {
+pub(crate) fn hold(
+    builder: &mut dyn Builder,
+    about: ScenarioKind,
+    expected_failures: &str,
+    within: Duration,
+) {
     let only = std::env::var("HIGHWATER_CASES").unwrap_or_default();
     let only: Vec<&str> = only.split(',').filter(|id| !id.is_empty()).collect();
     let items = suite::all().unwrap_or_else(|error| panic!("{error}"));

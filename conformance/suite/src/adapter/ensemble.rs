@@ -11,7 +11,8 @@ use super::protocol::{Act, json, missing};
 use super::{Remote, millis};
 use crate::scenario::{Change, Client, ClientMessage, Member};
 use crate::targets::ensemble::{
-    Candidates, LeadershipInterval, Lines, Notice, ServerView, Servers, Sessions, CandidateStatus, ZabView, Znode,
+    CandidateStatus, Candidates, LeadershipInterval, Lines, Notice, ServerView, Servers, Sessions, ZabView,
+    Znode,
 };
 use crate::targets::{Capability, Fault, System};
 

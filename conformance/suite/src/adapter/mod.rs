@@ -406,4 +406,4 @@ impl Events for Remote {
 
 // The former names.
 #[doc(hidden)]
-pub use {ReportedLeadership as Reign, Validity as Judgement, EnvironmentAct as GroundAct};
+pub use {EnvironmentAct as GroundAct, ReportedLeadership as Reign, Validity as Judgement};

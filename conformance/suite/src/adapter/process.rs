@@ -264,7 +264,8 @@ impl Process {
                 Ok(answer) => Ok(Exchange { sent, line, answer }),
                 Err(expected) => {
                     let is_answer = line.parse::<Json>().is_ok_and(|json| json["id"] == id);
-                    let misbehaviour_kind = if is_answer { MisbehaviourKind::Form } else { MisbehaviourKind::Noise };
+                    let misbehaviour_kind =
+                        if is_answer { MisbehaviourKind::Form } else { MisbehaviourKind::Noise };
                     Err(self.record_misbehaviour(misbehaviour_kind, &sent, shown(&line), &expected))
                 }
             },
@@ -275,7 +276,12 @@ impl Process {
             }
             Err(RecvTimeoutError::Timeout) => {
                 let expected = format!("a response within {within:?}");
-                Err(self.record_misbehaviour(MisbehaviourKind::Silence, &sent, "nothing".to_owned(), &expected))
+                Err(self.record_misbehaviour(
+                    MisbehaviourKind::Silence,
+                    &sent,
+                    "nothing".to_owned(),
+                    &expected,
+                ))
             }
         }
     }

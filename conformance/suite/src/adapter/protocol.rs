@@ -12,7 +12,7 @@ use super::{ClusterAct, EnsembleAct, EnvironmentAct, LiveAct, ReportedLeadership
 use crate::scenario::{Member, Value};
 use crate::targets::cluster::{PartitionView, ReplicaView};
 use crate::targets::design::Quirk;
-use crate::targets::ensemble::{ServerView, CandidateStatus, ZabView, Znode};
+use crate::targets::ensemble::{CandidateStatus, ServerView, ZabView, Znode};
 use crate::targets::events::Event;
 use crate::targets::live::{Status, Timing};
 use crate::targets::voters::VoterView;

@@ -282,7 +282,9 @@ impl Follower {
         match seen {
             Seen::Down => true,
             Seen::Wiped => at.log.is_empty(),
-            Seen::Started(partial_state) | Seen::Up(partial_state) => partial_state.fits(&self.partial_state(at)),
+            Seen::Started(partial_state) | Seen::Up(partial_state) => {
+                partial_state.fits(&self.partial_state(at))
+            }
         }
     }
 
@@ -313,7 +315,8 @@ impl Follower {
         let here = reachable.iter().map(|state| state.nodes[node]);
         let next = self.steps_of(&reachable, node);
         let next = next.iter().map(|state| state.nodes[node]);
-        let alternatives: BTreeSet<String> = here.chain(next).map(|at| self.partial_state(&at).to_string()).collect();
+        let alternatives: BTreeSet<String> =
+            here.chain(next).map(|at| self.partial_state(&at).to_string()).collect();
         let more = alternatives.len().saturating_sub(ALTERNATIVES_MAX);
         let mut alternatives: Vec<String> = alternatives.into_iter().take(ALTERNATIVES_MAX).collect();
         if more > 0 {

@@ -15,7 +15,7 @@ use super::shrink::shrink;
 use super::{Coverage, Explored, PARTS, Part, Plan};
 use crate::play::needs;
 use crate::results::Verdict;
-use crate::scenario::{ScenarioKind, Scenario};
+use crate::scenario::{Scenario, ScenarioKind};
 use crate::suite::{Observer, Options, Target};
 use crate::targets::Capability;
 

@@ -23,7 +23,7 @@ use stateright::Model;
 
 use crate::scenario::{Client, Member};
 use crate::targets::cluster::Clock;
-use crate::targets::ensemble::{Candidates, LeadershipInterval, Sessions, CandidateStatus};
+use crate::targets::ensemble::{CandidateStatus, Candidates, LeadershipInterval, Sessions};
 use crate::targets::{Builder, Capability, Fault, Setup, System};
 
 /// The maximum number of actions before the model must settle.

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use super::online::at_the_end;
 use super::steps::is_same;
 use super::{Act, End, Player, Verdict, Views, caught};
-use crate::scenario::{Expectation, Kind, Member, Role, Step, NodeRef};
+use crate::scenario::{Expectation, Kind, Member, NodeRef, Role, Step};
 use crate::targets::design::Quirk;
 use crate::targets::{Capability, Envelope, Fault};
 
@@ -26,12 +26,17 @@ pub(super) struct IdleDetector {
 impl Player {
     /// Whether each of these messages has had several turns without any effect. Always false for a textbook
     /// design, which must go quiet.
-    pub(super) fn is_idle(&mut self, idle_detector: &mut IdleDetector, messages: &[Envelope]) -> Result<bool, End> {
+    pub(super) fn is_idle(
+        &mut self,
+        idle_detector: &mut IdleDetector,
+        messages: &[Envelope],
+    ) -> Result<bool, End> {
         if self.design.is_textbook() {
             return Ok(false);
         }
         let views = self.views()?;
-        idle_detector.idle = if idle_detector.views.as_ref() == Some(&views) { idle_detector.idle + 1 } else { 0 };
+        idle_detector.idle =
+            if idle_detector.views.as_ref() == Some(&views) { idle_detector.idle + 1 } else { 0 };
         // A leader may search a follower's log entry by entry, which changes no view.
         let search = |envelope: &Envelope| match (&views[&envelope.from], &views[&envelope.to]) {
             (Some(from), Some(to)) if !is_same(from, to) => 2 * from.log.len().max(to.log.len()),
@@ -277,8 +282,9 @@ impl Player {
             Err(end) => return Err(end),
             Ok(()) => {
                 let Step::Start { node } = step else { return Ok(()) };
-                return self
-                    .lose_where(|envelope| envelope.kind == Kind::Vote && NodeRef::Node(envelope.from) == *node);
+                return self.lose_where(|envelope| {
+                    envelope.kind == Kind::Vote && NodeRef::Node(envelope.from) == *node
+                });
             }
         };
         self.off_course = Some(format!("at `{step}`, {because}"));

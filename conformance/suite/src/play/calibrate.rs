@@ -5,7 +5,7 @@
 
 use super::{End, Player, caught, uses_pre_vote};
 use crate::checks::kraft::{DURABILITY, ELECTION_SAFETY};
-use crate::scenario::{Kind, Member, Role, Scenario, Step, NodeRef};
+use crate::scenario::{Kind, Member, NodeRef, Role, Scenario, Step};
 use crate::targets::design::{Design, Quirk};
 use crate::targets::{Builder, Capability, Envelope, Fault, Setup};
 

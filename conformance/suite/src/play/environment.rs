@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::steps::{down, wrong};
 use super::{Act, End, Played, Scene, Verdict, caught, unsupported, verdict};
-use crate::scenario::{Line, Member, Scenario, Step, NodeRef};
+use crate::scenario::{Line, Member, NodeRef, Scenario, Step};
 use crate::targets::cluster::{Clock, Links, Pauses};
 use crate::targets::{Capability, Fault, Lifecycle, System};
 

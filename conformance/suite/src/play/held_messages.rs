@@ -32,7 +32,9 @@ pub(super) trait HoldsMessages: HasEnvironment {
     /// Waits until a matching message is held.
     fn expect_held(&mut self, selector: &MessageSelector) -> Result<(), End> {
         let expected = format!("{selector}; add a `hold` or `copy` step before it is sent");
-        self.wait(|player| met(player.letters()?.held(selector)? > 0, "nothing of the kind held back", &expected))
+        self.wait(|player| {
+            met(player.letters()?.held(selector)? > 0, "nothing of the kind held back", &expected)
+        })
     }
 
     /// Checks that no matching message is held, now or for the given time.

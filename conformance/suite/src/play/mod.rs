@@ -19,14 +19,14 @@ mod audit;
 mod calibrate;
 pub mod cluster;
 pub mod ensemble;
-mod expect;
 mod environment;
-mod online;
+mod expect;
+mod held_messages;
 pub mod invariant;
 pub(crate) mod judge;
 pub(crate) mod live;
 mod needs;
-mod held_messages;
+mod online;
 mod probe;
 mod recovery;
 pub(crate) mod scenes;
@@ -47,15 +47,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::admission::{Cause, Event, Recorder};
 pub(crate) use crate::checks::kraft::RECOVERY;
-use crate::scenario::{ScenarioKind, Judge, Line, Member, MessageSelector, Scenario, Step};
+use crate::scenario::{Judge, Line, Member, MessageSelector, Scenario, ScenarioKind, Step};
 use crate::targets::design::Design;
 use crate::targets::probe::{ProbeRequest, ProbeResponse};
 use crate::targets::{Builder, Capability, Envelope, Fault, NodeView, Setup, System};
 pub(crate) use calibrate::calibrate;
-pub use online::{OnlineRun, Situation, play_online};
 use invariant::{Broken, History};
 use judge::{Input, Ledger, StepJudge};
 pub use needs::needs;
+pub use online::{OnlineRun, Situation, play_online};
 pub(crate) use session::Session;
 
 /// The result of a scenario.
@@ -196,7 +196,7 @@ pub struct ProbeExchange {
 
 // The former names.
 #[doc(hidden)]
-pub use {ProbeExchange as Asked, OnlineRun as Improvised, play_online as improvise};
+pub use {OnlineRun as Improvised, ProbeExchange as Asked, play_online as improvise};
 
 /// The reason a step ended the run.
 enum End {

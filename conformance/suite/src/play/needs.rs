@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::scenario::{
-    ScenarioKind, ClientAction, EnsembleExpectation, Expectation, Kind, MessageSelector, OfTopic,
-    PartitionExpectation, Scenario, Step, NodeRef,
+    ClientAction, EnsembleExpectation, Expectation, Kind, MessageSelector, NodeRef, OfTopic,
+    PartitionExpectation, Scenario, ScenarioKind, Step,
 };
 use crate::targets::{Capability, Capability as C};
 
@@ -98,7 +98,9 @@ fn of_ensemble(scenario: &Scenario, mut needs: BTreeSet<Capability>) -> BTreeSet
     for line in &scenario.steps {
         let need = match &line.step {
             Step::Kill { node: NodeRef::Client(_) } | Step::Stop { node: NodeRef::Client(_) } => of_clients,
-            Step::Isolate { node: NodeRef::Client(_) } | Step::Heal { node: Some(NodeRef::Client(_)) } => C::Lines,
+            Step::Isolate { node: NodeRef::Client(_) } | Step::Heal { node: Some(NodeRef::Client(_)) } => {
+                C::Lines
+            }
             Step::Cut { .. } | Step::Isolate { .. } => C::Links,
             Step::Client(ClientAction::Hold(_) | ClientAction::Deliver(_) | ClientAction::Drop(_)) => {
                 C::Lines

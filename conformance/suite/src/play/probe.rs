@@ -4,7 +4,7 @@ use super::environment::not_yet;
 use super::steps::{down, wrong};
 use super::{Act, End, Player, ProbeExchange, unsupported};
 use crate::checks::isr::Exchange;
-use crate::scenario::{Base, Forged, Kind, Member, MessageSelector, ProbeStep, NumberKind, Term};
+use crate::scenario::{Base, Forged, Kind, Member, MessageSelector, NumberKind, ProbeStep, Term};
 use crate::targets::probe::{ProbeRequest, ProbeResponse, Probes};
 use crate::targets::{Capability, Fault, System};
 
@@ -46,7 +46,11 @@ impl ProbeExchange {
 }
 
 /// Describes what was found and what was expected.
-pub(super) fn mismatch(exchange: &ProbeExchange, expected: &ProbeResponse, ask: &ProbeStep) -> (String, String) {
+pub(super) fn mismatch(
+    exchange: &ProbeExchange,
+    expected: &ProbeResponse,
+    ask: &ProbeStep,
+) -> (String, String) {
     let (expected, written) = (expected.to_string(), ask.answer.to_string());
     let meaning = if expected == written { String::new() } else { format!(", which is {written}") };
     (exchange.finding(), format!("{expected}{meaning}"))

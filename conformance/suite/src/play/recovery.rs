@@ -6,7 +6,7 @@ use super::judge::{Membership, NodeState};
 use super::{End, Player};
 use crate::checks::Observation;
 use crate::checks::kraft::liveness::Recovery;
-use crate::scenario::{Kind, Member, Role, Step, NodeRef};
+use crate::scenario::{Kind, Member, NodeRef, Role, Step};
 use crate::targets::design::Quirk;
 use crate::targets::{Capability, Fault};
 

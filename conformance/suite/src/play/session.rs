@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use super::online::at_the_end;
 use super::judge::{StepJudge, Transition};
+use super::online::at_the_end;
 use super::steps::selector_of;
 use super::{Player, Verdict, caught, open, verdict_in};
 use crate::scenario::{Member, MessageSelector, Role, Scenario, Step};

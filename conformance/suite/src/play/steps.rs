@@ -6,7 +6,7 @@ use super::adapt::IdleDetector;
 use super::judge::Input;
 use super::{Act, End, Player, unsupported};
 use crate::checks::kraft::state::{entry_at, log_text};
-use crate::scenario::{Kind, Member, MessageSelector, Role, Step, Value, NodeRef};
+use crate::scenario::{Kind, Member, MessageSelector, NodeRef, Role, Step, Value};
 use crate::targets::design::Quirk;
 use crate::targets::{Capability, Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, Timers};
 
@@ -80,11 +80,13 @@ impl Player {
             Step::Deliver(selector) => {
                 // Searching for a message completes any flushes that are not held.
                 let pending = self.pending()?;
-                let flush = pending.iter().find(|one| one.kind == Kind::Flush && selector_of(one) == *selector);
-                let envelope = match flush.filter(|_| !self.holding.contains(selector) && self.held.is_empty()) {
-                    Some(flush) => flush.clone(),
-                    None => self.find(*selector)?,
-                };
+                let flush =
+                    pending.iter().find(|one| one.kind == Kind::Flush && selector_of(one) == *selector);
+                let envelope =
+                    match flush.filter(|_| !self.holding.contains(selector) && self.held.is_empty()) {
+                        Some(flush) => flush.clone(),
+                        None => self.find(*selector)?,
+                    };
                 self.deliver(envelope)
             }
             Step::Bring(selector) => self.bring(*selector),
@@ -265,7 +267,8 @@ impl Player {
         under_way.sort_by_key(|envelope| !self.held.contains(&envelope.id));
         let found = under_way.iter().find(|envelope| selector_of(envelope) == selector);
         found.cloned().ok_or_else(|| {
-            let text: Vec<String> = under_way.iter().map(|envelope| selector_of(envelope).to_string()).collect();
+            let text: Vec<String> =
+                under_way.iter().map(|envelope| selector_of(envelope).to_string()).collect();
             let text = if text.is_empty() { "nothing".to_owned() } else { text.join("; ") };
             wrong(format!("{text} under way"), format!("{selector}"))
         })
@@ -444,8 +447,9 @@ impl Player {
             self.deliver_all(&mut left, |_| true, too_many)?;
             let after = self.views()?;
             idle = if after == before { idle + 1 } else { 0 };
-            let waits =
-                self.design.has(Quirk::SlowCatchUp) && idle < BACKOFF_IDLE_BEATS_MAX && self.somebody_lags()?;
+            let waits = self.design.has(Quirk::SlowCatchUp)
+                && idle < BACKOFF_IDLE_BEATS_MAX
+                && self.somebody_lags()?;
             if idle > 0 && !waits {
                 return Ok(());
             }

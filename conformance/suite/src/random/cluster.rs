@@ -17,7 +17,7 @@ use crate::explore::cluster::steps::{TOPIC, cut, elect};
 use crate::play::Situation;
 use crate::scenario::shorthand::{isolate, resume, start};
 use crate::scenario::{
-    Expectation, ExpectedOutcome, Member, OfTopic, PartitionExpectation, Produce, Scenario, Step, NodeRef,
+    Expectation, ExpectedOutcome, Member, NodeRef, OfTopic, PartitionExpectation, Produce, Scenario, Step,
 };
 use crate::targets::Capability;
 use crate::targets::cluster::{Acks, Election, Topic};

@@ -12,7 +12,7 @@ use proptest::prelude::{Just, Strategy, any, prop_oneof};
 use crate::explore::cluster::steps::cut;
 use crate::play::Situation;
 use crate::scenario::shorthand::{fail, isolate, start};
-use crate::scenario::{Kind, Member, MessageSelector, Step, NodeRef};
+use crate::scenario::{Kind, Member, MessageSelector, NodeRef, Step};
 use crate::targets::Capability;
 
 /// Maximum number of draws in a schedule.

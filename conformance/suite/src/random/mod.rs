@@ -36,7 +36,7 @@ use std::sync::{Mutex, PoisonError};
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
-use crate::play::{Act, OnlineRun, Played, Situation, Verdict, caught_outside_steps, play_online, play};
+use crate::play::{Act, OnlineRun, Played, Situation, Verdict, caught_outside_steps, play, play_online};
 use crate::scenario::{self, Judge, Member, Role, Scenario, Step};
 use crate::suite::{Hits, Known, Target};
 use crate::targets::{Builder, Capability};
@@ -139,7 +139,10 @@ pub fn run_except(
         ScheduleKind::Quorums => &[Capability::Quorum, Capability::Timers, Capability::Messages],
         ScheduleKind::Clusters => &[Capability::Cluster, Capability::Processes, Capability::Links],
     };
-    if plan.of == ScheduleKind::Quorums && !can.contains(&Capability::Quorum) && can.contains(&Capability::Live) {
+    if plan.of == ScheduleKind::Quorums
+        && !can.contains(&Capability::Quorum)
+        && can.contains(&Capability::Live)
+    {
         return Err("random schedules of a live library are the part search-quorums; run `search-quorums --schedules N`".to_owned());
     }
     if let Some(missing) = needed.iter().find(|one| !can.contains(one)) {
@@ -296,7 +299,9 @@ impl Shared<'_> {
         let config = Config { failure_persistence: None, ..Config::default() };
         let mut runner = TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &seed));
         let drawn = match self.plan.of {
-            ScheduleKind::Quorums => draw::draws(&self.can, draw::Mix::of(number)).prop_map(Drawn::Quorum).boxed(),
+            ScheduleKind::Quorums => {
+                draw::draws(&self.can, draw::Mix::of(number)).prop_map(Drawn::Quorum).boxed()
+            }
             ScheduleKind::Clusters => cluster::draws(&self.can).prop_map(Drawn::Cluster).boxed(),
         };
         drawn.new_tree(&mut runner).expect("nothing is filtered out, so that there always is one")

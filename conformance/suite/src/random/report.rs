@@ -1,6 +1,6 @@
 //! Reports a run of random schedules in the same form as any other run of the suite.
 
-use super::{Found, ScheduleKind, Outcome, Plan};
+use super::{Found, Outcome, Plan, ScheduleKind};
 use crate::play;
 use crate::results::{CaseReport, Report, Verdict, story};
 use crate::scenario::Scenario;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::text::check::{StepError, each_step};
 use super::text::words::Words;
-use super::{ExpectedOutcome, Scenario, Step, Value, NodeRef};
+use super::{ExpectedOutcome, NodeRef, Scenario, Step, Value};
 use crate::wording::prefixed;
 
 /// The verbs that [`step`] parses, each with its syntax.

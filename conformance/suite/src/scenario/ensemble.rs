@@ -7,7 +7,7 @@ use std::str::FromStr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Base, Content, ExpectedOutcome, Member, Term, Value, NodeRef};
+use super::{Base, Content, ExpectedOutcome, Member, NodeRef, Term, Value};
 use crate::wording::keywords;
 
 /// The name of a client: `c1`, `c2`, …

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::text::check::{StepError, each_step};
 use super::text::words::Words;
-use super::{Acks, Capability, ExpectedOutcome, Member, Produce, Scenario, Step, NodeRef};
+use super::{Acks, Capability, ExpectedOutcome, Member, NodeRef, Produce, Scenario, Step};
 use crate::wording::prefixed;
 
 /// The verbs that [`step`] parses, each with its syntax.

@@ -67,9 +67,9 @@ mod ensemble;
 mod json;
 mod live;
 mod member;
-mod selector;
 mod probe;
 mod request;
+mod selector;
 pub(crate) mod shorthand;
 #[doc(hidden)]
 pub mod stored;
@@ -84,16 +84,16 @@ use serde::{Deserialize, Serialize};
 
 pub use application::{Action, Usage};
 pub use capability::Capability;
-pub use cluster::{ExpectedOutcome, OfTopic, PartitionExpectation, Produce, NodeRef};
+pub use cluster::{ExpectedOutcome, NodeRef, OfTopic, PartitionExpectation, Produce};
 pub use ensemble::{
     Call, Change, Changes, Client, ClientAction, ClientMessage, EnsembleExpectation, ForgedNotification,
     OfEnsemble, State,
 };
 pub use live::LiveStep;
 pub use member::Member;
-pub use selector::{Kind, MessageSelector};
-pub use probe::{Base, ProbeStep, TermResolver, NumberKind, Term};
+pub use probe::{Base, NumberKind, ProbeStep, Term, TermResolver};
 pub use request::{Edge, ProbeParameter, ProbeRequest, ProbeResponse};
+pub use selector::{Kind, MessageSelector};
 #[doc(hidden)]
 pub use text::BASIC_VERBS;
 pub use text::{HEAD, ParseError, parse, verbs};
@@ -103,9 +103,12 @@ pub use voters::{VoterRequest, VoterStep};
 
 // The former names.
 #[doc(hidden)]
-pub use {ClientAction as Deed, ClientMessage as Letter, EnsembleExpectation as Prospect, ExpectedOutcome as Fate,
-    ForgedNotification as Rumour, MessageSelector as Post, PartitionExpectation as Sight, ProbeStep as Ask,
-    RequirementLevel as Demand, ScenarioKind as About, TermResolver as Reckon, NumberKind as Sort, NodeRef as Who};
+pub use {
+    ClientAction as Deed, ClientMessage as Letter, EnsembleExpectation as Prospect, ExpectedOutcome as Fate,
+    ForgedNotification as Rumour, MessageSelector as Post, NodeRef as Who, NumberKind as Sort,
+    PartitionExpectation as Sight, ProbeStep as Ask, RequirementLevel as Demand, ScenarioKind as About,
+    TermResolver as Reckon,
+};
 
 use crate::wording::keywords;
 

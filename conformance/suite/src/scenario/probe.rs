@@ -10,7 +10,7 @@ use std::str::FromStr;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Value, NodeRef};
+use super::{NodeRef, Value};
 use crate::scenario::{ProbeParameter, ProbeRequest, ProbeResponse};
 
 /// A request to a node, and the expected response.
@@ -72,7 +72,11 @@ impl Term {
     /// # Errors
     /// If the term is not valid for this sort of number. The message says what was found and what was
     /// expected.
-    pub fn landmark(&self, sort: NumberKind, of: Option<super::Member>) -> Result<Option<ProbeParameter>, String> {
+    pub fn landmark(
+        &self,
+        sort: NumberKind,
+        of: Option<super::Member>,
+    ) -> Result<Option<ProbeParameter>, String> {
         let expected = match (sort, &self.base) {
             (_, Base::Zero) => return Ok(None),
             (NumberKind::Epoch, Base::Current) => return Ok(Some(ProbeParameter::Epoch)),
@@ -81,7 +85,9 @@ impl Term {
             (NumberKind::BrokerEpoch, Base::Current) if of.is_some() => {
                 return Ok(of.map(ProbeParameter::BrokerEpoch));
             }
-            (NumberKind::Offset, Base::Of(value)) => return Ok(Some(ProbeParameter::OffsetOf(value.clone()))),
+            (NumberKind::Offset, Base::Of(value)) => {
+                return Ok(Some(ProbeParameter::OffsetOf(value.clone())));
+            }
             (NumberKind::Offset, Base::Start) => return Ok(Some(ProbeParameter::Start)),
             (NumberKind::Offset, Base::End) => return Ok(Some(ProbeParameter::End)),
             (NumberKind::Epoch, _) => "an epoch: current, of:VALUE or a number",

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ScenarioKind, Member};
+use super::{Member, ScenarioKind};
 use crate::wording::keywords;
 
 /// Identifies a message.

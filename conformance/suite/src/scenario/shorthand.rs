@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Member, Step, NodeRef};
+use super::{Member, NodeRef, Step};
 
 pub(crate) fn start(node: Member) -> Step {
     Step::Start { node: node.into() }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::text::check::{StepError, each_step, known};
 use super::text::words::Words;
-use super::{ScenarioKind, Capability, ExpectedOutcome, Member, Scenario, Step, NodeRef};
+use super::{Capability, ExpectedOutcome, Member, NodeRef, Scenario, ScenarioKind, Step};
 use crate::wording::prefixed;
 
 /// The verbs that [`step`] parses, each with its syntax.
@@ -90,8 +90,12 @@ impl fmt::Display for VoterStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let at = prefixed(" at ", self.at());
         match self {
-            Self::Add(VoterRequest { voter, fate: expected, .. }) => write!(f, "add-voter {voter}{at}{expected}"),
-            Self::Remove(VoterRequest { voter, fate: expected, .. }) => write!(f, "remove-voter {voter}{at}{expected}"),
+            Self::Add(VoterRequest { voter, fate: expected, .. }) => {
+                write!(f, "add-voter {voter}{at}{expected}")
+            }
+            Self::Remove(VoterRequest { voter, fate: expected, .. }) => {
+                write!(f, "remove-voter {voter}{at}{expected}")
+            }
             Self::Snapshot(node) => write!(f, "snapshot {node}"),
             Self::Expect { at, voters } => {
                 write!(f, "expect{} voters{}", prefixed(" ", at), prefixed(" ", voters))
@@ -126,7 +130,10 @@ pub(super) fn expectation(all: &mut Words<'_>) -> Option<Step> {
 pub(super) fn check(scenario: &Scenario) -> Result<(), StepError> {
     let is_quorum = scenario.about() == ScenarioKind::Quorum;
     if scenario.is_dynamic() {
-        if scenario.about() == ScenarioKind::Ensemble || scenario.is_live() || !scenario.controllers.is_empty() {
+        if scenario.about() == ScenarioKind::Ensemble
+            || scenario.is_live()
+            || !scenario.controllers.is_empty()
+        {
             let because = "found needs: voter-changes, expected it only with quorum: or cluster:, and without needs: live or controllers:";
             return Err(because.into());
         }

@@ -2,7 +2,7 @@
 
 use crate::explore::Part;
 use crate::play::needs;
-use crate::scenario::{ScenarioKind, Scenario};
+use crate::scenario::{Scenario, ScenarioKind};
 use crate::targets::Capability;
 
 /// The capabilities that KRaft has and Raft libraries lack.

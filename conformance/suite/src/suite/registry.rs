@@ -6,7 +6,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::prepared::{TargetInfo, Prepared};
+use super::prepared::{Prepared, TargetInfo};
 use crate::results::quoted;
 use crate::results::story::Subject;
 use crate::scenario::Scenario;

@@ -208,4 +208,4 @@ pub trait Lines {
 
 // The former names.
 #[doc(hidden)]
-pub use {LeadershipInterval as Belief, CandidateStatus as Standing};
+pub use {CandidateStatus as Standing, LeadershipInterval as Belief};

@@ -62,7 +62,9 @@ impl Seen {
             (Self::Down, view) => view.is_none(),
             (Self::Wiped, view) => view.is_some_and(|view| view.log.is_empty()),
             (_, None) => false,
-            (Self::Started(partial_state) | Self::Up(partial_state), Some(view)) => partial_state.fits(&view.into()),
+            (Self::Started(partial_state) | Self::Up(partial_state), Some(view)) => {
+                partial_state.fits(&view.into())
+            }
         }
     }
 }

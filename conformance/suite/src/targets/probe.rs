@@ -17,7 +17,7 @@ use crate::scenario::{Member, Value};
 
 // The former names.
 #[doc(hidden)]
-pub use {ProbeRequest as Question, ProbeResponse as Answer, ProbeParameter as Landmark};
+pub use {ProbeParameter as Landmark, ProbeRequest as Question, ProbeResponse as Answer};
 
 /// Crafted requests.
 pub trait Probes {

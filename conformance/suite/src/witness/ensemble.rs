@@ -13,7 +13,7 @@ use highwater_model::zab::{Action, Bounds, Zab};
 use super::search::{Goal, Stages};
 use crate::scenario::{
     Change, Changes, Client, ClientAction, EnsembleExpectation, Expectation, ExpectedOutcome, Kind,
-    MessageSelector, OfEnsemble, Role, Scenario, Step, Value, NodeRef,
+    MessageSelector, NodeRef, OfEnsemble, Role, Scenario, Step, Value,
 };
 
 /// The maximum number of transactions in the model.

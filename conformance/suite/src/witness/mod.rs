@@ -49,7 +49,7 @@ use highwater_model::trace::{Heading, Story, Storyboard, tell};
 use highwater_model::zab::Zab;
 use stateright::Model;
 
-use crate::scenario::{ScenarioKind, ClientAction, Scenario, Step};
+use crate::scenario::{ClientAction, Scenario, ScenarioKind, Step};
 
 /// The cases that [should have](needs_witness) a witness but do not, with one `CASE-ID reason` per line.
 pub const UNWITNESSED: &str = include_str!("../../unwitnessed.txt");
@@ -135,7 +135,10 @@ pub fn of(scenario: &Scenario) -> Result<Witness, String> {
     found(ensemble::plan(scenario)?, ModelPath::Ensemble)
 }
 
-fn found<M, S>((model, stages): (M, search::Stages<S>), way: fn(M, Walk<M>) -> ModelPath) -> Result<Witness, String>
+fn found<M, S>(
+    (model, stages): (M, search::Stages<S>),
+    way: fn(M, Walk<M>) -> ModelPath,
+) -> Result<Witness, String>
 where
     M: Model<State: Copy + Eq + Hash, Action: Copy>,
     S: search::Goal<M>,

@@ -7,8 +7,8 @@ use highwater_model::isr::state::{ALTER, FETCH, NOBODY, NODES_MAX, RECORDS_MAX};
 use highwater_model::isr::{Action, Bounds, Election, Isr, Rules, State};
 
 use crate::scenario::{
-    Content, Expectation, ExpectedOutcome, Kind, Member, OfTopic, PartitionExpectation, Produce, Scenario,
-    Step, Value, NodeRef,
+    Content, Expectation, ExpectedOutcome, Kind, Member, NodeRef, OfTopic, PartitionExpectation, Produce,
+    Scenario, Step, Value,
 };
 use crate::targets::cluster::{self, Acks};
 
@@ -270,7 +270,10 @@ impl Planner<'_> {
             Step::Start { node } => {
                 if let Some(node) = self.who(*node) {
                     self.leaderless = false;
-                    self.push(AllowedActions { starts: Some(node), ..AllowedActions::default() }, Condition::Up(node, true));
+                    self.push(
+                        AllowedActions { starts: Some(node), ..AllowedActions::default() },
+                        Condition::Up(node, true),
+                    );
                 }
             }
             Step::Wipe { node } if self.who(*node).is_none() => {}
@@ -311,7 +314,9 @@ impl Planner<'_> {
             Step::Delete { topic } if *topic == self.topic.name => {
                 return Err("the model's topic stays".into());
             }
-            Step::Hold(selector) | Step::Copy(selector) if matches!(selector.kind, Kind::Fetch | Kind::FetchAnswer) => {
+            Step::Hold(selector) | Step::Copy(selector)
+                if matches!(selector.kind, Kind::Fetch | Kind::FetchAnswer) =>
+            {
                 self.messages = true;
             }
             Step::Expect(Expectation::Topic(expectation)) if expectation.topic == self.topic.name => {
@@ -370,7 +375,8 @@ impl Planner<'_> {
             }
             let awaits_ack = produce.acks == Acks::All
                 && matches!(produce.fate, ExpectedOutcome::Acknowledged | ExpectedOutcome::Fails);
-            let leave = AllowedActions { produces: Some(to), troubled: self.troubled, ..AllowedActions::default() };
+            let leave =
+                AllowedActions { produces: Some(to), troubled: self.troubled, ..AllowedActions::default() };
             self.stages.push(Stage { leave, moment: Condition::Produced(number + 1) }, !awaits_ack);
             if awaits_ack {
                 self.push(

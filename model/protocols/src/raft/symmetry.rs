@@ -73,7 +73,8 @@ impl Raft {
                 Role::Follower => 0,
                 Role::Candidate => {
                     let progress = state.progress[other];
-                    u64::from(progress.votes() >> server & 1) | u64::from(progress.has_requested_vote(server)) << 1
+                    u64::from(progress.votes() >> server & 1)
+                        | u64::from(progress.has_requested_vote(server)) << 1
                 }
                 Role::Leader => u64::from(state.progress[other].0 >> (6 * server) & 63),
             };

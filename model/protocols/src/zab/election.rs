@@ -12,7 +12,7 @@
 use super::Zab;
 use super::action::Action;
 use super::rules::{Bounds, VoteOrder};
-use super::state::{Ballot, LastNotification, History, SERVERS_MAX, Server, State, ghost, phase, zxid};
+use super::state::{Ballot, History, LastNotification, SERVERS_MAX, Server, State, ghost, phase, zxid};
 
 /// The initial states: every combination of current epochs and histories.
 pub(super) fn beginnings(bounds: &Bounds) -> Vec<State> {
@@ -60,21 +60,28 @@ impl Zab {
         let vote = says.vote();
         if state.servers[from].phase != phase::LOOKING {
             let here = says.round() == hears.round();
-            return hears.hearing(from, if here { LastNotification::SettledHere(vote) } else { LastNotification::Settled(vote) });
+            return hears.hearing(
+                from,
+                if here { LastNotification::SettledHere(vote) } else { LastNotification::Settled(vote) },
+            );
         }
         if says.round() < hears.round() {
             return hears;
         }
         if says.round() == hears.round() {
             let greater = self.is_greater(state, vote, hears.vote());
-            return hears.voting(if greater { vote } else { hears.vote() }).hearing(from, LastNotification::Vote(vote));
+            return hears
+                .voting(if greater { vote } else { hears.vote() })
+                .hearing(from, LastNotification::Vote(vote));
         }
         let own = to as u8 + 1;
         let mut ballot =
             Ballot::new(says.round(), if self.is_greater(state, vote, own) { vote } else { own });
         for other in 0..SERVERS_MAX {
             // Votes belong to a round, but a server that has a leader still has it.
-            if let LastNotification::Settled(leader) | LastNotification::SettledHere(leader) = hears.heard(other) {
+            if let LastNotification::Settled(leader) | LastNotification::SettledHere(leader) =
+                hears.heard(other)
+            {
                 ballot = ballot.hearing(other, LastNotification::Settled(leader));
             }
         }
@@ -143,7 +150,8 @@ impl Zab {
     pub(super) fn decide(&self, state: &mut State, server: usize, leader: u8) {
         let at = state.servers[server];
         let chosen = state.servers[usize::from(leader - 1)];
-        let voted = |index: &usize| *index == server || at.ballot.heard(*index) == LastNotification::Vote(leader);
+        let voted =
+            |index: &usize| *index == server || at.ballot.heard(*index) == LastNotification::Vote(leader);
         let stale = |index: usize| {
             let voter = &state.servers[index];
             (voter.current, voter.last()) > (chosen.current, chosen.last())

@@ -4,7 +4,7 @@ use super::Zab;
 use super::election::has_quorum;
 use super::rules::Bounds;
 use super::state::{
-    LastNotification, History, Mode, Plan, SERVERS_MAX, Server, State, counter_of, epoch_of, ghost, phase,
+    History, LastNotification, Mode, Plan, SERVERS_MAX, Server, State, counter_of, epoch_of, ghost, phase,
 };
 use crate::check::SpecProperty;
 use crate::family::tables::{applicable, property};
@@ -162,7 +162,9 @@ fn of_votes(bounds: &Bounds) -> Vec<SpecProperty<Zab>> {
             }),
         property("told-of-a-leader", "zab/vote/8")
             .summary("a looking server has heard from a leader or follower")
-            .sometimes(|model, state| looking_servers(model, state).any(|(_, at)| settled(at).next().is_some())),
+            .sometimes(|model, state| {
+                looking_servers(model, state).any(|(_, at)| settled(at).next().is_some())
+            }),
         property("second-round", "zab/vote/3")
             .summary("a server looks for a leader again, in its next round")
             .only_if(bounds.epochs > 1)
@@ -181,7 +183,8 @@ fn of_votes(bounds: &Bounds) -> Vec<SpecProperty<Zab>> {
                 looking_servers(model, state).any(|(_, at)| {
                     at.ballot.round() > 1
                         && settled(at).next().is_some()
-                        && (0..SERVERS_MAX).any(|other| matches!(at.ballot.heard(other), LastNotification::Vote(_)))
+                        && (0..SERVERS_MAX)
+                            .any(|other| matches!(at.ballot.heard(other), LastNotification::Vote(_)))
                 })
             }),
         property("ensemble-found", "zab/vote/9")

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Zab;
 use super::state::{
-    Ballot, HISTORY_MAX, LastNotification, History, Mode, Plan, ROUNDS_MAX, SERVERS_MAX, Server, State, Zxid, ghost,
-    phase, zxid,
+    Ballot, HISTORY_MAX, History, LastNotification, Mode, Plan, ROUNDS_MAX, SERVERS_MAX, Server, State, Zxid,
+    ghost, phase, zxid,
 };
 use super::story::zxid_name;
 use crate::family::ghost_flags::{self, GhostFlag};

@@ -91,11 +91,11 @@ mod tests;
 
 pub use action::Action;
 pub use readable::{
-    ReadableBroker, ReadableNode, ReadableControllerState, ReadablePartition, ReadableRequest, ReadableState,
+    ReadableBroker, ReadableControllerState, ReadableNode, ReadablePartition, ReadableRequest, ReadableState,
 };
 pub use rules::{
-    Bounce, Bounds, ElectableBrokers, EpochSource, Expiry, LeaderEpoch, NodeOwner, OnNewSession, PartitionWrite,
-    Reelection, RequestFence, Rules, TreeFence, Win,
+    Bounce, Bounds, ElectableBrokers, EpochSource, Expiry, LeaderEpoch, NodeOwner, OnNewSession,
+    PartitionWrite, Reelection, RequestFence, Rules, TreeFence, Win,
 };
 pub use state::{
     BROKERS_CHANGED, Broker, Partition, PartitionState, Phase, REGISTERED, Request, RequestState, State,

@@ -314,7 +314,8 @@ fn write_partition(model: &ZkController, readable: &ReadablePartition) -> Result
 #[inline]
 fn write_node(model: &ZkController, readable: Option<&ReadableNode>) -> Result<Ephemeral, String> {
     let Some(node) = readable else { return Ok(Ephemeral::ABSENT) };
-    let tie = SessionOwner::named(&node.session).ok_or_else(|| unknown("session", &node.session, &SessionOwner::NAMES))?;
+    let tie = SessionOwner::named(&node.session)
+        .ok_or_else(|| unknown("session", &node.session, &SessionOwner::NAMES))?;
     Ok(Ephemeral::of(broker_index(model, node.broker)?, tie))
 }
 

@@ -123,7 +123,8 @@ pub(super) fn write(model: &ZkElection, readable: &ReadableState) -> Result<Stat
         state.offers[index] = match (offer.owner, &offer.session) {
             (None, None) => Ephemeral::ABSENT,
             (Some(owner), Some(session)) if owner >= 1 && usize::from(owner) <= candidates => {
-                let tie = SessionOwner::named(session).ok_or_else(|| unknown("session", session, &SessionOwner::NAMES))?;
+                let tie = SessionOwner::named(session)
+                    .ok_or_else(|| unknown("session", session, &SessionOwner::NAMES))?;
                 Ephemeral::of(owner - 1, tie)
             }
             _ => {

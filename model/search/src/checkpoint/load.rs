@@ -10,7 +10,7 @@ use super::super::exchange::Exchange;
 use super::super::levels::Levels;
 use super::super::outcome::Cut;
 use super::super::peers::Share;
-use super::manifest::{self, SavedDiscovery, Holds, Manifest};
+use super::manifest::{self, Holds, Manifest, SavedDiscovery};
 use super::save::{Saver, first_complaint};
 
 /// Records per read.

@@ -17,7 +17,7 @@ const SUM: &str = "crc32c ";
 pub(super) struct Manifest {
     pub(super) format: u32,
     #[serde(rename = "charter")]
-pub(super) parameters: SearchParameters,
+    pub(super) parameters: SearchParameters,
     /// The last completed level.
     pub(super) level: u32,
     pub(super) totals: Totals,

@@ -9,7 +9,7 @@ use super::super::exchange::Exchange;
 use super::super::levels::Levels;
 use super::super::options::Observer;
 use super::super::parameters::SearchParameters;
-use super::manifest::{self, SavedDiscovery, Holds, Manifest};
+use super::manifest::{self, Holds, Manifest, SavedDiscovery};
 use super::{Checkpoints, Saved};
 use crate::Payload;
 

@@ -31,7 +31,7 @@ const FORMAT: u32 = 1;
 struct Head {
     format: u32,
     #[serde(rename = "charter")]
-parameters: SearchParameters,
+    parameters: SearchParameters,
     starts: u32,
     tally: Tally,
 }

@@ -34,7 +34,8 @@ impl Builder<'_> {
     }
 
     pub(super) fn arrows(&mut self) {
-        for ((message, origin), tips) in self.message_index.messages.iter().zip(&self.origins).zip(&self.tips) {
+        for ((message, origin), tips) in self.message_index.messages.iter().zip(&self.origins).zip(&self.tips)
+        {
             let Some(from) = *origin else { continue };
             let name = |lane| words::lane_name(self.story, lane);
             let title = format!("{} → {}: {}", name(message.from), name(message.to), message.text);

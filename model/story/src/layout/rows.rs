@@ -64,8 +64,11 @@ impl<'a> Builder<'a> {
             ..Layout::default()
         };
         let origins = vec![None; message_index.messages.len()];
-        let tips =
-            message_index.messages.iter().map(|message| vec![Point { x: 0, y: 0 }; message.ends.len()]).collect();
+        let tips = message_index
+            .messages
+            .iter()
+            .map(|message| vec![Point { x: 0, y: 0 }; message.ends.len()])
+            .collect();
         Self {
             story,
             message_index,
@@ -178,7 +181,8 @@ impl<'a> Builder<'a> {
         self.gutter(top + 6, "start", "");
         self.y = self.snapshot(top + 6, &story.start);
         // Messages in flight at the start originate here.
-        let flying = self.message_index.messages.iter().enumerate().filter(|(_, message)| message.sent.is_none());
+        let flying =
+            self.message_index.messages.iter().enumerate().filter(|(_, message)| message.sent.is_none());
         let flying: Vec<_> = flying
             .filter(|(_, message)| self.connects(message.from, message.to))
             .map(|(index, message)| (message.from, message.to, message.text, index))

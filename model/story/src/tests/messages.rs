@@ -33,7 +33,10 @@ fn message_delivered_once_is_received() {
 
 #[test]
 fn message_delivered_twice_is_a_duplicate() {
-    assert_eq!(outcomes(&["send", "receive", "receive"]), [[MessageOutcome::Received, MessageOutcome::Again]]);
+    assert_eq!(
+        outcomes(&["send", "receive", "receive"]),
+        [[MessageOutcome::Received, MessageOutcome::Again]]
+    );
 }
 
 #[test]

@@ -413,7 +413,8 @@ impl Group {
         let millis = |time: Duration| i32::try_from(time.as_millis()).unwrap_or(i32::MAX);
         let protocol = |assignor: &Assignor| {
             let is_sticky = *assignor == Assignor::Sticky && !previous.0.is_empty();
-            let user_data = is_sticky.then(|| encode_sticky(&assign::member_partitions(&previous.0), previous.1).into());
+            let user_data =
+                is_sticky.then(|| encode_sticky(&assign::member_partitions(&previous.0), previous.1).into());
             let mut topics: Vec<String> = topics.iter().map(|topic| topic.to_string()).collect();
             topics.sort();
             // With eager rebalancing, a member owns no partitions when it joins.

@@ -56,7 +56,8 @@ impl Consumer {
         let mut positions = BTreeMap::new();
         for spec in specs {
             let requested = partitions.iter().map(|partition| (partition.clone(), *spec)).collect();
-            for (partition, found) in list_offsets(&self.cluster, self.fetcher.read_committed, &requested).await?
+            for (partition, found) in
+                list_offsets(&self.cluster, self.fetcher.read_committed, &requested).await?
             {
                 let offset = found?.offset;
                 // A lookup by time finds nothing if no record is that recent.

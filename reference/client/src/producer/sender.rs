@@ -151,7 +151,9 @@ async fn dispatch(
     under_way: &mut HashMap<i32, usize>,
 ) {
     match submit(shared, broker, &batches).await {
-        Ok(None) => hear(shared, CompletedRequest { broker, batches, answer: Ok(ProduceOutcome::Sent) }, under_way),
+        Ok(None) => {
+            hear(shared, CompletedRequest { broker, batches, answer: Ok(ProduceOutcome::Sent) }, under_way)
+        }
         Ok(Some((answer, names))) => {
             requests.spawn(async move {
                 let answer = answer.wait().await.map(|answer| ProduceOutcome::Answer(answer, names));

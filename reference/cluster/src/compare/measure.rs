@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::arguments::CompareArguments;
-use super::journal::{self, Entry, DecisionKind};
+use super::journal::{self, DecisionKind, Entry};
 use super::report::{Case, ControllerFailover, Mode, Pause, PauseCase, Report};
 use super::stage::{Stage, failed};
 use crate::ClusterError;

@@ -10,7 +10,7 @@ use super::{Action, Choice, CutChoice, draw, press};
 use crate::control::Command;
 use crate::links::Traffic;
 use crate::state::{
-    ClusterState, Event, NodeState, PartitionState, ProcessState, QuorumView, QuorumState, ReplicaState,
+    ClusterState, Event, NodeState, PartitionState, ProcessState, QuorumState, QuorumView, ReplicaState,
     ServerMode, ServerState, ZooKeeperState,
 };
 

@@ -239,7 +239,8 @@ impl Reader {
         let mut members = Vec::new();
         for (key, (value, place)) in &self.set {
             let Some(number) = key.strip_prefix("server.") else { continue };
-            let mut fault = |found, expected, advice| self.findings.fault(*place, key, found, expected, advice);
+            let mut fault =
+                |found, expected, advice| self.findings.fault(*place, key, found, expected, advice);
             let Ok(id) = number.parse() else {
                 fault(format!("the number {number:?}"), "0 to 255", "Correct it.");
                 continue;

@@ -154,8 +154,8 @@ impl Client {
         let bytes = frame.len();
         poll_fn(|context| {
             let mut state = self.state();
-            let is_full =
-                state.pending.len() >= PIPELINE_MAX || state.pending_bytes + self.outbox.waiting() > BYTES_MAX;
+            let is_full = state.pending.len() >= PIPELINE_MAX
+                || state.pending_bytes + self.outbox.waiting() > BYTES_MAX;
             if is_full {
                 state.reader = Some(context.waker().clone());
                 return Poll::Pending;

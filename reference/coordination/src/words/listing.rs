@@ -23,7 +23,9 @@ pub(super) fn connections(text: &mut String, context: &Context, is_brief: bool) 
         write!(text, " {}[{interest}](queued={queued},recved={received},sent={sent}", client.remote())?;
         if !is_brief && session != 0 {
             let (op, cxid, zxid, at) = last
-                .map_or((None, -1, -1, 0), |LastResponse { op, cxid, zxid, at }| (op, cxid, zxid, wall_ms_at(at)));
+                .map_or((None, -1, -1, 0), |LastResponse { op, cxid, zxid, at }| {
+                    (op, cxid, zxid, wall_ms_at(at))
+                });
             let (op, since) = (op.map_or("NA", abbreviation), millis(client.since));
             write!(text, ",sid={session:#x},lop={op},est={since},to={timeout_ms}")?;
             if cxid >= 0 {

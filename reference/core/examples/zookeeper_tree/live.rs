@@ -95,7 +95,9 @@ pub(crate) fn run(address: &str, seed: u64, count: usize) -> Result<(), Box<dyn 
         }
     }
     let nodes = world.database.counts().nodes;
-    println!("{requested} requests, {refused} refused, {events} events, {nodes} nodes at the end: all the same");
+    println!(
+        "{requested} requests, {refused} refused, {events} events, {nodes} nodes at the end: all the same"
+    );
     Ok(())
 }
 

@@ -306,7 +306,9 @@ impl Run {
                         self.handle_error(index, response.error);
                     }
                 }
-                (GroupRequest::Heartbeat(_), GroupResponse::Heartbeat(error)) => self.handle_error(index, error),
+                (GroupRequest::Heartbeat(_), GroupResponse::Heartbeat(error)) => {
+                    self.handle_error(index, error)
+                }
                 (GroupRequest::OffsetCommit(request), GroupResponse::OffsetCommit(topics)) => {
                     let (partition, error) = topics[0].partitions[0];
                     let offset = request.topics[0].partitions[0].committed_offset;

@@ -103,7 +103,10 @@ fn open_negative_epoch_refused() {
 #[test]
 fn open_unknown_leader_refused() {
     let message = refusal(open_saved(ElectionState { epoch: 1, leader: Some(NodeId(9)), voted: None }));
-    assert!(message.starts_with("found leader 9 in quorum-state, expected one of the voters 1, 2, 3"), "{message}");
+    assert!(
+        message.starts_with("found leader 9 in quorum-state, expected one of the voters 1, 2, 3"),
+        "{message}"
+    );
 }
 
 #[test]
@@ -116,7 +119,10 @@ fn open_unknown_candidate_refused() {
 fn open_vote_for_voter_with_other_directory_refused() {
     let other = ReplicaKey { directory: Uuid(77), ..key(2) };
     let message = refusal(open_saved(ElectionState { epoch: 1, leader: None, voted: Some(other) }));
-    assert!(message.starts_with("found a vote for 2 with directory 0000000000000000000000000000004d"), "{message}");
+    assert!(
+        message.starts_with("found a vote for 2 with directory 0000000000000000000000000000004d"),
+        "{message}"
+    );
 }
 
 #[test]

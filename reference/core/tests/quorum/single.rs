@@ -330,7 +330,9 @@ fn vote_request_for_other_directory_refused() {
         VoteRequest { epoch: 5, candidate, voter, last_epoch: NO_EPOCH, last_offset: 0, pre_vote: false };
     quorum.handle(NOW, Input::Request { token: 7, request: Request::Vote(request) });
     let reported = effects(&mut quorum);
-    let [Effect::Reply { response: Response::Vote(vote), .. }] = &reported[..] else { panic!("{reported:?}") };
+    let [Effect::Reply { response: Response::Vote(vote), .. }] = &reported[..] else {
+        panic!("{reported:?}")
+    };
     assert_eq!((vote.error, vote.granted, vote.epoch), (Some(QuorumError::InvalidVoterKey), false, 0));
 }
 

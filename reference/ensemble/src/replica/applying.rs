@@ -28,7 +28,13 @@ impl<D: Disk> Replica<D> {
             if read.is_empty() {
                 let expected = format!("the committed transactions up to {to}");
                 let advice = "Start this server with an empty directory, so that it copies everything from the others.";
-                return Err(damaged("the log", None, format!("no transaction after {from}"), expected, advice));
+                return Err(damaged(
+                    "the log",
+                    None,
+                    format!("no transaction after {from}"),
+                    expected,
+                    advice,
+                ));
             }
             for (zxid, bytes) in read {
                 let transaction = Transaction::read(&bytes).map_err(|error| {

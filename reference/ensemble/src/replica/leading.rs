@@ -101,7 +101,8 @@ impl<D: Disk> Replica<D> {
         let time_ms = self.time_ms();
         let Role::Leading(leading) = &mut self.role else { return };
         let requested = IncomingRequest { session, cxid, via, identities, request };
-        let transaction = leading.proposer.prepare(&self.database, requested, leading.next, time_ms, self.now);
+        let transaction =
+            leading.proposer.prepare(&self.database, requested, leading.next, time_ms, self.now);
         leading.push(transaction);
     }
 

@@ -142,7 +142,8 @@ impl<D: Disk> Replica<D> {
             Role::Leading(leading) => leading.deadline(&self.database),
             _ => None,
         };
-        let deadlines = [self.zab.deadline(), leading, self.taking.as_ref().map(SnapshotInProgress::deadline)];
+        let deadlines =
+            [self.zab.deadline(), leading, self.taking.as_ref().map(SnapshotInProgress::deadline)];
         deadlines.into_iter().flatten().min().filter(|_| !self.stopped)
     }
 

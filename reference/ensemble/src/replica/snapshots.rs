@@ -7,7 +7,7 @@ use highwater_core::{Instant, Zxid};
 use highwater_log::LogError;
 use highwater_log::disk::Disk;
 
-use super::flushes::{SnapshotPurpose, Published, SnapshotWork};
+use super::flushes::{Published, SnapshotPurpose, SnapshotWork};
 use super::{Replica, SLICE_PAUSE};
 use crate::files::snapshot::{Finished, Writer};
 

@@ -22,7 +22,8 @@ const BATCH_SIZE: usize = 1 << 16;
 /// The snapshot that `storage format` writes. It holds the initial voters and covers no log records.
 pub const INITIAL: SnapshotId = SnapshotId { end: 0, epoch: 0 };
 
-const ADVICE: &str = "Remove it: the state is rebuilt from an older snapshot and the log, or from the leader.";
+const ADVICE: &str =
+    "Remove it: the state is rebuilt from an older snapshot and the log, or from the leader.";
 
 /// The name of a snapshot's file.
 pub fn name(id: SnapshotId) -> String {

@@ -33,7 +33,8 @@ use crate::files::{epochs, restart};
 use crate::index::{Entry, Index, OffsetEntry, TimeEntry};
 use crate::scan::{Scan, ScanError};
 use crate::segment::{
-    LOG, SegmentSummary, OFFSET_INDEX, SCAN_CHUNK, SIZE_MAX, Segment, SegmentFile, TIME_INDEX, parse_name, stem,
+    LOG, OFFSET_INDEX, SCAN_CHUNK, SIZE_MAX, Segment, SegmentFile, SegmentSummary, TIME_INDEX, parse_name,
+    stem,
 };
 use crate::{Damage, LogError, METADATA};
 
@@ -640,7 +641,12 @@ fn sound_behind<D: Disk>(
 }
 
 /// Removes leftover files, and creates the directory if it does not exist.
-fn clean_directory<D: Disk>(disk: &D, directory: &str, names: &Names, recovery: &mut Recovery) -> Result<(), LogError> {
+fn clean_directory<D: Disk>(
+    disk: &D,
+    directory: &str,
+    names: &Names,
+    recovery: &mut Recovery,
+) -> Result<(), LogError> {
     disk.create_directory(directory).map_err(LogError::io(directory, "create the directory"))?;
     for path in &names.leftovers {
         disk.remove(path).map_err(LogError::io(path, "remove it"))?;

@@ -198,7 +198,11 @@ fn deletion_is_answered_once_all_replicas_start_there() {
         assert_eq!(start(&cluster, id, partition), 3, "node {id}");
     }
     // Followers are told at once, although their fetches could wait longer.
-    assert!(cluster.lab.now.since(sent_at) < Duration::from_millis(100), "{:?}", cluster.lab.now.since(sent_at));
+    assert!(
+        cluster.lab.now.since(sent_at) < Duration::from_millis(100),
+        "{:?}",
+        cluster.lab.now.since(sent_at)
+    );
     let earliest = listed(cluster.ask(1, offset_request(partition, OffsetAt::Earliest)));
     assert_eq!(earliest, Ok(Some(ListedOffset { timestamp: -1, offset: 3, leader_epoch: 0 })));
 }

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_core::controller::{
-    BrokerStatus, ConfigKey, ControllerRequest, ControllerResponse, Endpoint,
-};
+use highwater_core::controller::{BrokerStatus, ConfigKey, ControllerRequest, ControllerResponse, Endpoint};
 use highwater_core::partition::{Acks, LeaderRecovery, PartitionError, PartitionState};
 use highwater_core::quorum::ReplicaKey;
 use highwater_core::{Instant, NodeId, Uuid};

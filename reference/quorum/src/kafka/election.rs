@@ -226,7 +226,10 @@ epoch_answers!(
 // ---- EndQuorumEpoch ----
 
 /// Builds the wire request.
-pub fn end(request: &EndQuorumEpochRequest, sender_info: &SenderInfo) -> end_quorum_epoch::EndQuorumEpochRequest {
+pub fn end(
+    request: &EndQuorumEpochRequest,
+    sender_info: &SenderInfo,
+) -> end_quorum_epoch::EndQuorumEpochRequest {
     use end_quorum_epoch::request::{EndQuorumEpochRequest, PartitionData, ReplicaInfo, TopicData};
     // The order of successors is only a hint, so the node id is enough.
     let candidate = |id: &NodeId| ReplicaInfo { candidate_id: id.0, candidate_directory_id: Uuid::ZERO };
@@ -262,4 +265,4 @@ epoch_answers!(end_quorum_epoch::EndQuorumEpochResponse, "EndQuorumEpoch", end_a
 
 // The former names.
 #[doc(hidden)]
-pub use {parse_vote as vote_asked, parse_begin as begin_asked, parse_end as end_asked};
+pub use {parse_begin as begin_asked, parse_end as end_asked, parse_vote as vote_asked};

@@ -156,7 +156,10 @@ pub fn quorum_answered(response: fetch::FetchResponse) -> Result<(FetchResponse,
 // ---- snapshots ----
 
 /// Builds the wire request.
-pub fn snapshot(request: &FetchSnapshotRequest, sender_info: &SenderInfo) -> fetch_snapshot::FetchSnapshotRequest {
+pub fn snapshot(
+    request: &FetchSnapshotRequest,
+    sender_info: &SenderInfo,
+) -> fetch_snapshot::FetchSnapshotRequest {
     use fetch_snapshot::request::{FetchSnapshotRequest, PartitionSnapshot, SnapshotId, TopicSnapshot};
     let partition = PartitionSnapshot {
         partition: 0,

@@ -60,7 +60,11 @@ pub(crate) fn untranslatable<T>(what: impl Into<String>) -> Result<T, Untranslat
 ///
 /// # Errors
 /// If it is too long for the protocol.
-pub fn encode(request: &Request, sender_info: &SenderInfo, correlation: i32) -> Result<Frame, Untranslatable> {
+pub fn encode(
+    request: &Request,
+    sender_info: &SenderInfo,
+    correlation: i32,
+) -> Result<Frame, Untranslatable> {
     encode_located(request, sender_info, correlation, &[])
 }
 
@@ -90,10 +94,16 @@ pub fn encode_located(
     }
     match request {
         Request::Vote(requested) => ask(&election::vote(requested, sender_info), sender_info, correlation),
-        Request::BeginQuorumEpoch(requested) => announce!(election::begin(requested, sender_info), begin_quorum_epoch),
-        Request::EndQuorumEpoch(requested) => announce!(election::end(requested, sender_info), end_quorum_epoch),
+        Request::BeginQuorumEpoch(requested) => {
+            announce!(election::begin(requested, sender_info), begin_quorum_epoch)
+        }
+        Request::EndQuorumEpoch(requested) => {
+            announce!(election::end(requested, sender_info), end_quorum_epoch)
+        }
         Request::Fetch(requested) => ask(&fetch::quorum(requested, sender_info), sender_info, correlation),
-        Request::FetchSnapshot(requested) => ask(&fetch::snapshot(requested, sender_info), sender_info, correlation),
+        Request::FetchSnapshot(requested) => {
+            ask(&fetch::snapshot(requested, sender_info), sender_info, correlation)
+        }
     }
 }
 
@@ -168,7 +178,10 @@ pub enum DecodedRequest {
 
 // The former names.
 #[doc(hidden)]
-pub use {DecodedRequest as Asked, SenderInfo as Speaker, decode_request as asked, decode_request_with_endpoints as asked_located};
+pub use {
+    DecodedRequest as Asked, SenderInfo as Speaker, decode_request as asked,
+    decode_request_with_endpoints as asked_located,
+};
 
 /// Decodes a request to a member of `cluster`.
 ///

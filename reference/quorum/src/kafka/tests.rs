@@ -90,7 +90,8 @@ fn request_of_another_cluster_is_refused() {
     for (request, ..) in conversations() {
         let frame = encode(&request, &sender_info(), 9).expect("it can be said");
         let (header, body) = ApiHeader::decode(content(&frame)).expect("a header");
-        let DecodedRequest::Refused(refusal) = decode_request(&header, body, "theirs").expect("a request") else {
+        let DecodedRequest::Refused(refusal) = decode_request(&header, body, "theirs").expect("a request")
+        else {
             panic!("taken, though it is of another cluster: {request:?}")
         };
         let Untranslatable(why) = decode(&request, content(&refusal)).expect_err("no response");

@@ -53,7 +53,11 @@ pub(super) async fn respond_older(
     let names: Vec<(i8, Str)> =
         resources.map(|wanted| (wanted.resource_type, wanted.resource_name.clone())).collect();
     let wanted = call.context.node.look(move |node| {
-        request.resources.iter().map(|wanted| replacement(node.image(), wanted)).collect::<Vec<RequestedConfigs>>()
+        request
+            .resources
+            .iter()
+            .map(|wanted| replacement(node.image(), wanted))
+            .collect::<Vec<RequestedConfigs>>()
     });
     let results = alter(call, &names, wanted.await?, request.validate_only).await?;
     let altered = names.iter().zip(results);

@@ -45,8 +45,9 @@ pub(super) async fn respond(call: Call<'_>, request: DeleteTopicsRequest) -> Han
         _ => Ok(Vec::new()),
     });
     let decided = requested.into_iter().zip(results.await?);
-    let responses =
-        decided.map(|(requested, result)| topics::deleted(requested.name.as_deref(), requested.id, result)).collect();
+    let responses = decided
+        .map(|(requested, result)| topics::deleted(requested.name.as_deref(), requested.id, result))
+        .collect();
     Ok(DeleteTopicsResponse { responses, ..Default::default() })
 }
 

@@ -17,11 +17,12 @@ pub(super) async fn respond(call: Call<'_>, request: ElectLeadersRequest) -> Han
         Err(error) => return Ok(refused(&request, &error)),
     };
     let requested = ControllerRequest::ElectLeaders { kind, partitions: elections::partitions(&request) };
-    let mut response = match controller::ask(call, requested, controller::deadline(request.timeout_ms)).await? {
-        ControllerResponse::ElectLeaders(Ok(results)) => elections::elected(Ok(results)),
-        ControllerResponse::ElectLeaders(Err(error)) => return Ok(refused(&request, &error)),
-        _ => return Ok(refused(&request, &unanswered())),
-    };
+    let mut response =
+        match controller::ask(call, requested, controller::deadline(request.timeout_ms)).await? {
+            ControllerResponse::ElectLeaders(Ok(results)) => elections::elected(Ok(results)),
+            ControllerResponse::ElectLeaders(Err(error)) => return Ok(refused(&request, &error)),
+            _ => return Ok(refused(&request, &unanswered())),
+        };
     if call.client.kind != ListenerKind::OnZooKeeper {
         // A KRaft controller lists every topic that it looked at, even one without results.
         let names: Vec<Str> = match request.topic_partitions {

@@ -77,7 +77,9 @@ fn wanted(request: &MetadataRequest, version: i16) -> Option<RequestedTopics> {
     let ids: BTreeSet<_> =
         topics.iter().map(|topic| topic.topic_id).filter(|id| *id != Uuid::ZERO).collect_tree();
     if ids.is_empty() {
-        return Some(RequestedTopics::Names(topics.iter().filter_map(|topic| topic.name.clone()).collect_tree()));
+        return Some(RequestedTopics::Names(
+            topics.iter().filter_map(|topic| topic.name.clone()).collect_tree(),
+        ));
     }
     Some(RequestedTopics::Ids(ids))
 }

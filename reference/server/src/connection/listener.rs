@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use super::Stage;
-use super::exchange::{self, End, ConnectionLimits};
+use super::exchange::{self, ConnectionLimits, End};
 use super::memory::MemoryPool;
 use crate::api::{Client, Context, ListenerKind};
 use crate::config::{Limits, ServerConfig};

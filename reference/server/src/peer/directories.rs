@@ -38,7 +38,8 @@ pub(crate) async fn keep_assigned(context: Arc<Context>) {
             continue;
         };
         // The metadata shows whether it took effect.
-        let why = match forward::ask_within(&context, controller, &request, 0, forward::FORWARD_TIMEOUT).await {
+        let why = match forward::ask_within(&context, controller, &request, 0, forward::FORWARD_TIMEOUT).await
+        {
             Ok(response) if response.error_code == 0 => continue,
             Ok(response) => ErrorCode(response.error_code).to_string(),
             Err(unreachable) => unreachable.to_string(),

@@ -219,7 +219,12 @@ impl Connection {
         self.next = self.next.wrapping_add(1);
         let frame = match &request {
             PeerRequest::Quorum(requested @ (Request::BeginQuorumEpoch(_) | Request::EndQuorumEpoch(_))) => {
-                kafka::encode_located(requested, &shared.sender_info.quorum, number, &shared.node.controllers.own)
+                kafka::encode_located(
+                    requested,
+                    &shared.sender_info.quorum,
+                    number,
+                    &shared.node.controllers.own,
+                )
             }
             _ => translate::encode(&request, &shared.sender_info, number),
         };
@@ -268,7 +273,8 @@ impl Connection {
     /// Uses a connection of its own. The lane is idle meanwhile, since it has one fetch at a time.
     async fn ask_for_bounds(&self, shared: &Shared, fetched: &mut ReplicaFetched) -> Result<(), String> {
         let mut stream = connect(shared, self.to, Lane::ReplicaFetch).await?;
-        let request = timeout(shared.timeouts.replica, bounds::complete(shared, self.to, &mut stream, fetched));
+        let request =
+            timeout(shared.timeouts.replica, bounds::complete(shared, self.to, &mut stream, fetched));
         request.await.map_err(|_| "no response in time".to_owned())?
     }
 }

@@ -158,7 +158,8 @@ impl TcpPeers {
             controller: config.controller_request_timeout,
         };
         let has_quorum = !config.zookeeper;
-        let shared = Shared { node, sender_info, has_quorum, inter_broker, connection_setup_timeout, timeouts };
+        let shared =
+            Shared { node, sender_info, has_quorum, inter_broker, connection_setup_timeout, timeouts };
         Self { shared: Arc::new(shared), runtime: Handle::current(), running, lanes: HashMap::new() }
     }
 }

@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 use highwater_core::controller::{
-    BrokerStatus, ControllerError, ControllerRequest, ControllerResponse, Endpoint, Heartbeat,
-    RegisterBroker,
+    BrokerStatus, ControllerError, ControllerRequest, ControllerResponse, Endpoint, Heartbeat, RegisterBroker,
 };
 use highwater_core::partition::{
     AlterPartition, LeaderRecovery, PartitionError, PartitionFetch, PartitionFetched, PartitionState,

@@ -111,8 +111,7 @@ async fn ask(
     chore: DueRequest,
     incarnation: Uuid,
 ) -> Result<(), ControllerError> {
-    let (cluster_id, timeout) =
-        (Some(context.cluster_id.clone()), context.config.limits.request_timeout / 4);
+    let (cluster_id, timeout) = (Some(context.cluster_id.clone()), context.config.limits.request_timeout / 4);
     let own = context.node.controllers.own.iter();
     let own = own.map(|each| (Str::from(each.name.as_str()), Str::from(each.host.as_str()), each.port));
     match chore {

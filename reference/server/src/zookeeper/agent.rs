@@ -8,7 +8,7 @@ use highwater_node::message::{Input as ToNode, PeerRequest, PeerResponse};
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::ControlledShutdownRequest;
 use highwater_zookeeper_mode::{
-    Agent, Config, Effect, Input, Op, Rules, RemainingPartitions, Watched, ZkRequest, ZkResponse, tree,
+    Agent, Config, Effect, Input, Op, RemainingPartitions, Rules, Watched, ZkRequest, ZkResponse, tree,
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;

@@ -16,8 +16,8 @@
 //! - A broker that shuts down cleanly leaves no znode behind, so nobody waits for its session to expire.
 
 mod agent;
-mod client;
 mod channel;
+mod client;
 
 use std::sync::OnceLock;
 use std::time::Duration;

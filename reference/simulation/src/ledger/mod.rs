@@ -245,7 +245,8 @@ impl Ledger {
     pub(crate) fn awaits_operator(&self, log: LogIndex, state: &PartitionState) -> bool {
         let last_is_gone =
             members(self.set(&state.last_known_elr)).all(|node| self.is_on_lost_disk(node, log));
-        let nobody_is_eligible = state.isr.is_empty() && state.elr.is_empty() && self.may_lack_eligible_replica(log, state);
+        let nobody_is_eligible =
+            state.isr.is_empty() && state.elr.is_empty() && self.may_lack_eligible_replica(log, state);
         self.logs[log].tainted.is_some() || nobody_is_eligible && last_is_gone
     }
 

@@ -7,11 +7,11 @@ use highwater_core::Rng;
 use serde::{Deserialize, Serialize};
 
 use super::ScenarioOptions;
-use super::script::{Fault, Operation, ScriptEntry, Tail, ScriptAction};
 use super::rates::rates;
+use super::script::{Fault, Operation, ScriptAction, ScriptEntry, Tail};
 use super::shape::{Disk, Limits, Network, NodeSetup, Rates, Shape, Timing, Topics, bound_us, plenty};
-use crate::random::{Draw, Purpose, keyed};
 use crate::named::named;
+use crate::random::{Draw, Purpose, keyed};
 
 named! {
     /// The kind of a world.
@@ -375,7 +375,9 @@ impl Drawing {
             Kind::Pause => {
                 ScriptAction::Fault(Fault::Pause { node, for_us: rng.below(bound_us(rates.pause_ms_max)) })
             }
-            Kind::Jump => ScriptAction::Fault(Fault::Jump { node, by_us: rng.below(bound_us(rates.jump_ms_max)) }),
+            Kind::Jump => {
+                ScriptAction::Fault(Fault::Jump { node, by_us: rng.below(bound_us(rates.jump_ms_max)) })
+            }
             Kind::DiskFull => ScriptAction::Fault(Fault::DiskFull { node: broker, for_us: down_us }),
             Kind::FlushFails => ScriptAction::Fault(Fault::FlushFails { node, down_us }),
             Kind::ReadFails => ScriptAction::Fault(Fault::ReadFails { node, down_us }),

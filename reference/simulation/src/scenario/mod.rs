@@ -5,13 +5,15 @@
 //! fault ([`Script`]), so that the list can be shrunk and still run.
 
 mod draw;
-mod script;
 mod rates;
+mod script;
 mod shape;
 
 pub(crate) use draw::Drawing;
 pub use draw::Profile;
-pub use script::{Fault, FaultKind, MessageFault, MessageFaultKind, Operation, ScriptEntry, Tail, ScriptAction};
+pub use script::{
+    Fault, FaultKind, MessageFault, MessageFaultKind, Operation, ScriptAction, ScriptEntry, Tail,
+};
 pub(crate) use shape::bound_us;
 pub use shape::{Disk, Limits, Network, NodeSetup, Rates, Shape, Timing, Topics};
 
@@ -103,5 +105,7 @@ impl Scenario {
 
 // The former names.
 #[doc(hidden)]
-pub use {MessageFault as Mischief, MessageFaultKind as MischiefKind, ScenarioOptions as Wishes,
-    ScriptEntry as Happening, ScriptAction as What};
+pub use {
+    MessageFault as Mischief, MessageFaultKind as MischiefKind, ScenarioOptions as Wishes,
+    ScriptAction as What, ScriptEntry as Happening,
+};

@@ -21,8 +21,8 @@ use super::event::Event;
 use super::external_client::EXTERNAL_CLIENT;
 use super::idempotent::Producer;
 use super::{Part, World};
-use crate::random::{Draw, Purpose, keyed};
 use crate::ledger::{Batch, LogIndex};
+use crate::random::{Draw, Purpose, keyed};
 use crate::scenario::Operation;
 use crate::violation::Check;
 use crate::{Invariant, Violation, invariant};
@@ -165,7 +165,11 @@ impl World {
         let (id, number) = (client.id, client.number);
         let waits = !matches!(wants, ClientGoal::Append { acks: 0, .. });
         client.asking = waits.then_some(InFlightRequest { number, since_us: self.lab.now.0, wants });
-        self.send_client(id, number, Event::Requested { to: node, client: id, number, request: request.into() });
+        self.send_client(
+            id,
+            number,
+            Event::Requested { to: node, client: id, number, request: request.into() },
+        );
         if waits {
             let timeout = self.scenario.shape.timing.client_timeout * 1_000;
             self.lab.schedule_in(timeout, Event::GivesUp { client: id, number });
@@ -244,7 +248,8 @@ impl World {
         let reader = FetchReader::Consumer;
         // When latency is being measured, a consumer waits for new records.
         let is_fault_free = self.scenario.shape.limits.answer_us.is_some() || self.watch.is_some();
-        let max_wait_ms = if is_fault_free { self.scenario.shape.timing.client_timeout as u32 / 2 } else { 20 };
+        let max_wait_ms =
+            if is_fault_free { self.scenario.shape.timing.client_timeout as u32 / 2 } else { 20 };
         let fetch = Fetch { reader, max_wait_ms, min_bytes: 1, max_bytes: FETCH_BYTES, partitions };
         let request = ClientRequest::Fetch(fetch);
         self.ask(index, leader, request, ClientGoal::Records { log, from });

@@ -46,7 +46,9 @@ impl World {
         self.external_client.number += 1;
         let (number, life, until) =
             (self.external_client.number, self.lab.incarnation(node), self.lab.after(within_us));
-        self.external_client.checked.extend(partition.map(|partition| (number, self.ledger.partition(partition))));
+        self.external_client
+            .checked
+            .extend(partition.map(|partition| (number, self.ledger.partition(partition))));
         self.send_client(
             EXTERNAL_CLIENT,
             number,
@@ -68,7 +70,11 @@ impl World {
     ) -> Result<Option<PeerResponse>, Violation> {
         self.external_client.number += 1;
         let (number, life) = (self.external_client.number, self.lab.incarnation(node));
-        self.send_client(EXTERNAL_CLIENT, number, Event::Probed { to: node, from, number, request: request.into() });
+        self.send_client(
+            EXTERNAL_CLIENT,
+            number,
+            Event::Probed { to: node, from, number, request: request.into() },
+        );
         self.wait(within_us, |world| {
             world.external_client.replies.contains_key(&number) || !world.lab.lives(node, life)
         })?;
@@ -76,7 +82,12 @@ impl World {
     }
 
     /// Checks a response to the external client when it is sent, even if the external client no longer waits.
-    pub(super) fn check_external_response(&mut self, node: usize, number: u64, response: &ClientResponse) -> Check {
+    pub(super) fn check_external_response(
+        &mut self,
+        node: usize,
+        number: u64,
+        response: &ClientResponse,
+    ) -> Check {
         match (self.external_client.checked.remove(&number), response) {
             (Some(log), ClientResponse::Produce(answers)) => {
                 let mut produced = answers.iter().filter_map(|(_, result)| result.as_ref().ok());

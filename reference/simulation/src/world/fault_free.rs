@@ -67,7 +67,8 @@ impl World {
     /// A client's request timed out.
     pub(super) fn check_request_timeout(&self, client: u32) -> Check {
         let waited_us = self.scenario.shape.timing.client_timeout * 1_000;
-        self.response_timeout_us().map_or(Ok(()), |response_timeout_us| late(client, waited_us, response_timeout_us))
+        self.response_timeout_us()
+            .map_or(Ok(()), |response_timeout_us| late(client, waited_us, response_timeout_us))
     }
 
     /// The current epochs of all logs.

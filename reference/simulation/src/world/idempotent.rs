@@ -15,8 +15,8 @@ use rustc_hash::FxHashMap;
 use super::client::{Client, ClientGoal, encode};
 use super::event::Event;
 use super::{Part, World};
-use crate::random::Draw;
 use crate::ledger::LogIndex;
+use crate::random::Draw;
 use crate::scenario::bound_us;
 use crate::{Invariant, Violation};
 

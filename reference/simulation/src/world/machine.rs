@@ -13,8 +13,8 @@ use highwater_node::message::ClientResponse;
 use super::event::Event;
 use super::{Part, World};
 use crate::Invariant;
-use crate::random::{Draw, Purpose, keyed};
 use crate::ledger::METADATA;
+use crate::random::{Draw, Purpose, keyed};
 use crate::violation::Check;
 
 /// The wall clock at virtual time zero, far enough from 1970 for any jump back.

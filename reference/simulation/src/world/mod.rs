@@ -6,11 +6,11 @@
 //! 2. **Faults**: the scenario runs for its number of steps. After each step the invariants are checked on what changed.
 //! 3. **Settling**: all faults are healed, and the cluster must converge and serve within a time limit.
 
-mod fault_free;
 mod client;
 mod event;
-mod faults;
 mod external_client;
+mod fault_free;
+mod faults;
 mod idempotent;
 mod machine;
 mod monitor;
@@ -42,7 +42,7 @@ pub use monitor::{Moment, Monitor, Snapshot};
 pub(crate) use network::Channel;
 pub use network::{Delivery, MessageKind};
 use node::Running;
-pub(crate) use recovery_times::{Seen, ClusterRoles};
+pub(crate) use recovery_times::{ClusterRoles, Seen};
 
 /// How long a cluster may take to form, in microseconds.
 const FORMING_US: u64 = 60_000_000;

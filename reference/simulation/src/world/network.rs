@@ -84,7 +84,8 @@ impl World {
     /// Sends a message on the network.
     pub(super) fn send(&mut self, message: Message) {
         let rates = &self.scenario.shape.rates;
-        let transmission = self.network.transmission(message.from, message.to, |rng| draw_fault(rng, rates, message.kind()));
+        let transmission =
+            self.network.transmission(message.from, message.to, |rng| draw_fault(rng, rates, message.kind()));
         if let Some(fault) = transmission.fault {
             self.counts.fault(MessageFaultKind::of(fault).fault().1);
         }

@@ -11,8 +11,8 @@ use rustc_hash::FxHashMap;
 
 use super::event::{Body, Event, Message};
 use super::{Part, World};
-use crate::random::{Draw, Purpose, keyed};
 use crate::ledger;
+use crate::random::{Draw, Purpose, keyed};
 use crate::scenario::{Scenario, ScriptAction};
 use crate::violation::Check;
 use crate::{Invariant, Violation};
@@ -330,7 +330,9 @@ impl World {
                     let body = Body::Response(response.into());
                     self.send(Message { from: index, to, life, correlation, body });
                 }
-                Some(Requester::Probe { number }) => drop(self.external_client.replies.insert(number, response)),
+                Some(Requester::Probe { number }) => {
+                    drop(self.external_client.replies.insert(number, response))
+                }
                 Some(Requester::Client { .. }) | None => {}
             },
             Output::Answer { token, response } => {

@@ -179,7 +179,10 @@ fn files_that_are_none_of_metadata_are_refused() {
     assert!(refusal("x.log", &[7; 100]).contains("expected a snapshot or a segment of the metadata log"));
     let middle: Vec<MetadataRecord> = metadata_records()[4..].to_vec();
     let message = refusal("00000000000000000004.log", &metadata_batch(4, &middle));
-    assert!(message.contains("offset 4: no topic has the id") && message.contains("use --directory"), "{message}");
+    assert!(
+        message.contains("offset 4: no topic has the id") && message.contains("use --directory"),
+        "{message}"
+    );
     let mut damaged = metadata_batch(0, &metadata_records());
     damaged[70] ^= 1;
     assert!(refusal(LOG, &damaged).contains("wrong checksum"));

@@ -14,9 +14,9 @@
 //! behind it, and matches the tree once the write in flight succeeds. All decisions made in the meantime form
 //! the next write.
 
+mod notify;
 pub(crate) mod restore;
 mod size;
-mod notify;
 mod write;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -34,8 +34,8 @@ use crate::member::Win;
 use crate::message::{Effect, Op, RemainingPartitions, Watched, ZkRequest, ZkResponse};
 use crate::rules::{EpochSource, Rules, StaleVersion, TreeFence};
 use crate::tree;
-use restore::{Restore, Restored};
 use notify::{Changes, RequestBuilder};
+use restore::{Restore, Restored};
 use write::{UntrackedZnodes, Writer, transactions};
 
 /// The delay before the tree is reloaded after a failure.

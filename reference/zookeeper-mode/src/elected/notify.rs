@@ -20,8 +20,8 @@ use highwater_wire::messages::{
 };
 
 use super::Live;
-use crate::message::Order;
 use crate::broker::{FULL, LEADER_DURING_DELETE};
+use crate::message::Order;
 use crate::tree::ids;
 
 /// A deleted topic: its name, its id, and each partition's index, replicas and leader epoch.

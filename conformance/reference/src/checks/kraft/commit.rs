@@ -128,7 +128,9 @@ pub(crate) struct Append<'a> {
     pub(crate) appended: Option<Extent>,
 }
 
-fn only_the_epochs_leader_appends(&Append { node, led_epoch, asked: requested, appended }: &Append<'_>) -> Outcome {
+fn only_the_epochs_leader_appends(
+    &Append { node, led_epoch, asked: requested, appended }: &Append<'_>,
+) -> Outcome {
     let expected = (led_epoch == Some(requested.epoch)).then_some(requested);
     ensure!(
         appended == expected,

@@ -123,7 +123,8 @@ impl RoleChange<'_> {
     pub(crate) fn abandoned_role(&self) -> Option<RoleName> {
         let (was, is) = (self.model.role, self.after.role());
         let stays = is == was && self.after.epoch() == self.model.election.epoch;
-        let is_forced = matches!(self.trigger, Trigger::Start) || self.has_updates || self.is_told_to_resign();
+        let is_forced =
+            matches!(self.trigger, Trigger::Start) || self.has_updates || self.is_told_to_resign();
         (!stays && !is_forced && is != RoleName::Leader).then_some(was)
     }
 

@@ -149,7 +149,11 @@ pub(crate) struct LeaderSearch<'a> {
 
 fn every_known_node_is_asked(&LeaderSearch { node, known, asked: requested }: &LeaderSearch<'_>) -> Outcome {
     for id in known {
-        ensure!(requested.contains(id), "it to ask every voter in turn", "{node} never asking {id} who leads");
+        ensure!(
+            requested.contains(id),
+            "it to ask every voter in turn",
+            "{node} never asking {id} who leads"
+        );
     }
     Ok(())
 }

@@ -114,7 +114,11 @@ impl Watch {
                 });
             }
         }
-        self.pending.push((node, token, PendingRequest::Follower { from, incarnation, since: at.now, parts }));
+        self.pending.push((
+            node,
+            token,
+            PendingRequest::Follower { from, incarnation, since: at.now, parts },
+        ));
     }
 
     pub(super) fn follower_is_answered(
@@ -231,7 +235,9 @@ impl Watch {
         token: Token,
         response: &ClientResponse,
     ) -> Check {
-        let Some(PendingRequest::Client(id, query)) = answered(&mut self.pending, token) else { return Ok(()) };
+        let Some(PendingRequest::Client(id, query)) = answered(&mut self.pending, token) else {
+            return Ok(());
+        };
         let Some(replica) = self.replica(at, id) else { return Ok(()) };
         let (node, own) = (replica.node, replica.current());
         match (query, response) {

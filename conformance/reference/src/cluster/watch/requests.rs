@@ -38,7 +38,12 @@ fn defect(image: &Image, proposal: &AlterPartition, error: PartitionError) -> De
 }
 
 impl Watch {
-    pub(super) fn on_controller_request(&mut self, at: &Moment<'_>, token: Token, request: &ControllerRequest) {
+    pub(super) fn on_controller_request(
+        &mut self,
+        at: &Moment<'_>,
+        token: Token,
+        request: &ControllerRequest,
+    ) {
         let Some(controller) = at.node.controller() else { return };
         let image = controller.image();
         let request = match request {
@@ -89,8 +94,7 @@ impl Watch {
                 }
             }
             (Some(Request::Heartbeat(heartbeat, since)), ControllerResponse::Heartbeat(Ok(status))) => {
-                HeartbeatResult { heartbeat, response: Some(*status), is_fenced: status.fenced }
-                    .check()?;
+                HeartbeatResult { heartbeat, response: Some(*status), is_fenced: status.fenced }.check()?;
                 // With several controllers, the one that responds may have been deposed.
                 let (config, id) = (at.node.config(), heartbeat.request.id);
                 if config.voters.len() == 1 && !status.fenced && is_active(at.committed, id) {

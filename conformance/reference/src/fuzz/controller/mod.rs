@@ -13,7 +13,7 @@ use highwater_core::controller::{
 };
 use highwater_core::{Epoch, Extent, Instant, Offset, Rng, Token};
 
-use super::{FuzzRng, CheckResult, ms};
+use super::{CheckResult, FuzzRng, ms};
 use crate::checks::controller::decision::{Decision, Input};
 use crate::checks::controller::log::{Batch, Reply, ReportedChanges, Standby, WaitingRequest, Written};
 use crate::checks::controller::model::{Context, ELR, Expected, Model};

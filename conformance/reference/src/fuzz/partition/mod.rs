@@ -12,7 +12,7 @@ use highwater_core::partition::{
 };
 use highwater_core::{Instant, LogView, NodeId, Offset, Token};
 
-use super::{FuzzRng, CheckResult, ms};
+use super::{CheckResult, FuzzRng, ms};
 use crate::checks::isr::broker::Expiry;
 use crate::checks::isr::model::Model;
 use crate::checks::isr::proposal::KeptFollower;

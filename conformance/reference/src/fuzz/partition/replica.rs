@@ -141,7 +141,9 @@ impl Run<'_> {
                 core.followed_until(id, at);
                 model.leader.followers.get_mut(&id).into_iter().for_each(|it| it.repeats_its_fetch(at));
             }
-            Step::Fetched(leader, requested, ref response) => self.take(leader, requested, response, required)?,
+            Step::Fetched(leader, requested, ref response) => {
+                self.take(leader, requested, response, required)?
+            }
             Step::Altered(ref requested, ref result) => {
                 core.altered(now, requested, result.clone());
                 model.altered(requested, result.as_ref(), required);

@@ -10,7 +10,7 @@ use highwater_core::quorum::{
 };
 use highwater_core::{Epoch, Extent, Instant, LogView, NodeId, Offset, Rng, Uuid};
 
-use super::{FuzzRng, CheckResult, Wait, ms};
+use super::{CheckResult, FuzzRng, Wait, ms};
 use crate::checks::kraft::commit::{Append, LogAppend};
 use crate::checks::kraft::epoch::Start;
 use crate::checks::kraft::model::{EpochHistory, Model, RoleHistory};
@@ -214,8 +214,13 @@ impl Run<'_> {
                 let base = self.model.log.end();
                 let requested = Extent { epoch: decided_in, base, end: base + Offset::from(count) };
                 let appended = self.core.append(now, decided_in, count).ok();
-                Append { node: NODE, led_epoch: self.model.leads().then_some(epoch), in_flight: requested, appended }
-                    .check()?;
+                Append {
+                    node: NODE,
+                    led_epoch: self.model.leads().then_some(epoch),
+                    in_flight: requested,
+                    appended,
+                }
+                .check()?;
                 appended.map_or(Ok(()), |extent| append(&mut self.model.log, extent))?;
             }
             Step::ForgetBefore(requested) => {

@@ -123,7 +123,8 @@ impl Run<'_> {
         if !fits || self.model.followed() != Some(*from) || self.model.in_epoch.resigned {
             return instruction;
         }
-        instruction.is_binding = self.model.in_role.in_flight.take_if(|requested| *requested == ask).is_some();
+        instruction.is_binding =
+            self.model.in_role.in_flight.take_if(|requested| *requested == ask).is_some();
         let (error, is_answer) = match (request, response) {
             (_, Some(Response::Fetch(answer))) => {
                 let is_answer = answer.error.is_none() && answer.epoch == epoch;

@@ -15,7 +15,7 @@ use highwater_core::quorum::{
 use highwater_core::{Instant, LogView, NodeId, Offset, Rng, Uuid};
 
 use super::quorum::{NODE, key, started};
-use super::{FuzzRng, CheckResult, Cores, Wait, ms};
+use super::{CheckResult, Cores, FuzzRng, Wait, ms};
 use crate::checks::kraft::names;
 use crate::checks::kraft::vote::ElectionSaved;
 use crate::checks::kraft::voters::{OpeningRecords, ReceivedVoters, set_below};

@@ -5,7 +5,7 @@ use highwater_core::{ServerId, Zxid};
 
 use super::{CheckResult, Run};
 use crate::checks::zab::model::{
-    Learning, OBSERVER, Phase, Progress, Role, NON_MEMBER, Stage, Step, end_of, single,
+    Learning, NON_MEMBER, OBSERVER, Phase, Progress, Role, Stage, Step, end_of, single,
 };
 
 impl Run<'_> {

@@ -6,11 +6,11 @@ use highwater_conformance_suite::checks::Observation;
 use highwater_core::zab::{self, Config, Epochs, History, OpenError, Rules, Saved, Zab};
 use highwater_core::{Instant, ServerId, Zxid};
 
-use super::{FuzzRng, CheckResult, ms};
+use super::{CheckResult, FuzzRng, ms};
 use crate::checks::zab::liveness::TimerExpiry;
 use crate::checks::zab::log::{Replay, Start};
 use crate::checks::zab::model::{
-    HistoryQueries, Log, Model, NewRun, OBSERVER, Returned, NON_MEMBER, Step, TICK,
+    HistoryQueries, Log, Model, NON_MEMBER, NewRun, OBSERVER, Returned, Step, TICK,
 };
 
 struct Run<'a> {

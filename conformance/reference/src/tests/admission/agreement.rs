@@ -51,7 +51,9 @@ fn assert_sound(trace: &Trace) {
     let variants = [
         trace.clone(),
         unwatched,
-        without(|number, partial_state| partial_state.log = partial_state.log.take().filter(|_| number % 3 != 0)),
+        without(|number, partial_state| {
+            partial_state.log = partial_state.log.take().filter(|_| number % 3 != 0)
+        }),
         without(|number, partial_state| {
             partial_state.high_watermark = partial_state.high_watermark.filter(|_| number % 3 != 0)
         }),

@@ -151,7 +151,8 @@ pub(super) fn serves_snapshots(mut copy: CoreCopy, replica: ReplicaKey) -> Check
             .check()?;
     }
     for (request_epoch, requested) in [(epoch - 1, snapshot), (epoch + 1, snapshot), (epoch, uncommitted)] {
-        let request = &FetchSnapshotRequest { replica, epoch: request_epoch, snapshot: requested, position: 0 };
+        let request =
+            &FetchSnapshotRequest { replica, epoch: request_epoch, snapshot: requested, position: 0 };
         if let Some(Response::FetchSnapshot(response)) = &copy.ask(Request::FetchSnapshot(request.clone())) {
             SnapshotExchange { node: &copy, server: copy.server(snapshot), request, response }.check()?;
         }

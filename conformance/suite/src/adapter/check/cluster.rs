@@ -1,6 +1,6 @@
 //! The adapter checks for a cluster of brokers, in order.
 
-use super::{ALL, Inspector, ONE, CheckResult, WITHIN_MS};
+use super::{ALL, CheckResult, Inspector, ONE, WITHIN_MS};
 use crate::scenario::{Kind, Member, MessageSelector};
 use crate::targets::cluster::{Acks, PartitionView, ReplicaView, Topic};
 use crate::targets::probe::{ProbeParameter, ProbeRequest, ProbeResponse};
@@ -34,7 +34,10 @@ impl Inspector {
         let (node, from, to) = (ONE, ONE, ALL[1]);
         let faults: [(C, Vec<Act>); 6] = [
             (C::Pauses, vec![EnvironmentAct::Pause { node }.into(), EnvironmentAct::Resume { node }.into()]),
-            (C::Links, vec![EnvironmentAct::Cut { from, to }.into(), EnvironmentAct::Heal { from, to }.into()]),
+            (
+                C::Links,
+                vec![EnvironmentAct::Cut { from, to }.into(), EnvironmentAct::Heal { from, to }.into()],
+            ),
             (C::GracefulStop, vec![Act::Stop { node }, Act::Start { node }]),
             (C::Processes, vec![Act::Kill { node }, Act::Start { node }]),
             (C::LostTails, vec![Act::Crash { node }, Act::Start { node }]),
@@ -88,7 +91,8 @@ impl Inspector {
                 *answer == leads
             })?;
             let parameter = ProbeParameter::End;
-            let request = ClusterAct::Landmark { node: leader, topic: Some("t".to_owned()), landmark: parameter };
+            let request =
+                ClusterAct::Landmark { node: leader, topic: Some("t".to_owned()), landmark: parameter };
             self.wait(request, "2, where the log ends", |end: &Option<i64>| *end == Some(2))?;
         }
         if self.has(C::LateMessages) {

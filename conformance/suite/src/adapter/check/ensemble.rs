@@ -2,9 +2,9 @@
 
 use super::super::protocol::Act;
 use super::super::{EnsembleAct, ReportedLeadership};
-use super::{ALL, Inspector, LOOKS_MAX, ONE, CheckResult, WITHIN_MS, others};
+use super::{ALL, CheckResult, Inspector, LOOKS_MAX, ONE, WITHIN_MS, others};
 use crate::scenario::{Change, Client, Member, Role};
-use crate::targets::ensemble::{ServerView, CandidateStatus, ZabView, Znode};
+use crate::targets::ensemble::{CandidateStatus, ServerView, ZabView, Znode};
 use crate::targets::{Capability as C, Setup};
 
 const FIRST: Client = Client(1);
@@ -126,7 +126,8 @@ impl Inspector {
         self.wait(EnsembleAct::Standing { client: SECOND }, "it to lead: the former leader resigned", leads)?;
         let in_turn = |leaderships: &Vec<ReportedLeadership>| {
             leaderships.iter().map(|leadership| leadership.client).eq([FIRST, SECOND])
-                && leaderships.is_sorted_by(|one, next| one.until_us.is_some_and(|until| until <= next.from_us))
+                && leaderships
+                    .is_sorted_by(|one, next| one.until_us.is_some_and(|until| until <= next.from_us))
         };
         self.wait(
             EnsembleAct::Beliefs,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::super::protocol::{Act, ErrorKind};
 use super::super::{EnvironmentAct, LiveAct, live, typed};
-use super::{ALL, Inspector, CheckResult, others};
+use super::{ALL, CheckResult, Inspector, others};
 use crate::scenario::{Member, Value};
 use crate::targets::live::{Status, Timing};
 use crate::targets::{Capability as C, Setup};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::super::kinds;
 use super::super::protocol::{Act, ErrorKind};
-use super::{ALL, Inspector, ONE, THREE, TWO, CheckResult};
+use super::{ALL, CheckResult, Inspector, ONE, THREE, TWO};
 use crate::scenario::{Kind, Member, Role};
 use crate::targets::events::{Event, Recorder};
 use crate::targets::{Capability as C, Envelope, NodeView};
@@ -130,7 +130,10 @@ impl Inspector {
             .filter(|envelope| envelope.kind == Kind::Vote && envelope.from == ONE)
             .map(|envelope| envelope.to)
             .collect();
-        self.judge(requested == [TWO, THREE].into(), "a message of the kind vote from n1 to n2 and one to n3");
+        self.judge(
+            requested == [TWO, THREE].into(),
+            "a message of the kind vote from n1 to n2 and one to n3",
+        );
         if let (Some(before), Some(after)) = (before, self.up(ONE)?) {
             self.judge(after.role == Role::Candidate, "n1 to be a candidate");
             let grown = after.epoch > before.epoch;

@@ -2,7 +2,7 @@
 
 use super::super::protocol::{Act, ErrorKind};
 use super::super::voters::VoterAct;
-use super::{ALL, Inspector, CheckResult};
+use super::{ALL, CheckResult, Inspector};
 use crate::scenario::Role;
 use crate::targets::voters::VoterView;
 use crate::targets::{Capability as C, Envelope, NodeView, Setup};

@@ -62,7 +62,9 @@ pub(crate) struct EpochEnd<'a> {
     pub(crate) log_end: i64,
 }
 
-fn epoch_end_is_accurate(&EpochEnd { exchange, asked: requested, leader_epoch, log_end }: &EpochEnd<'_>) -> Outcome {
+fn epoch_end_is_accurate(
+    &EpochEnd { exchange, asked: requested, leader_epoch, log_end }: &EpochEnd<'_>,
+) -> Outcome {
     ensure!(
         matches!(*exchange.response, ProbeResponse::EpochEnd { epoch, end }
             if epoch <= requested.min(leader_epoch) && (requested != leader_epoch || end >= log_end)),

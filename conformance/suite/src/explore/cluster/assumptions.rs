@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use crate::scenario::MIN_ISR;
 
 use super::topic::TopicState;
-use crate::scenario::{Kind, Member, Step, NodeRef};
+use crate::scenario::{Kind, Member, NodeRef, Step};
 use crate::targets::cluster::Election;
 
 /// What a replica lost in an unclean shutdown.
@@ -69,7 +69,9 @@ impl Assumptions {
         }
         match step {
             Step::Stop { .. } if self.real_time && !at.reaches_quorum() => false,
-            Step::Stop { node: NodeRef::Node(node) } | Step::Pause { node: NodeRef::Node(node) } => at.runs(*node),
+            Step::Stop { node: NodeRef::Node(node) } | Step::Pause { node: NodeRef::Node(node) } => {
+                at.runs(*node)
+            }
             Step::Start { node: NodeRef::Node(node) } => view.down.contains(node),
             Step::Resume { node: NodeRef::Node(node) } => view.paused.contains(node),
             Step::Cut { from: NodeRef::Node(from), to: NodeRef::Node(to) } => {
@@ -79,7 +81,8 @@ impl Assumptions {
             Step::Hold(selector) | Step::Copy(selector) => selector.from != selector.to,
             // To the controller, a dead process's registration looks like another unclean restart.
             Step::Deliver(selector)
-                if selector.kind == Kind::Registration && self.registering.get(&selector.from) == Some(&true) =>
+                if selector.kind == Kind::Registration
+                    && self.registering.get(&selector.from) == Some(&true) =>
             {
                 false
             }

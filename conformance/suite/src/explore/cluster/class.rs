@@ -184,7 +184,9 @@ impl fmt::Display for Class {
                 let verb = if clean { "shuts down" } else { "fails" };
                 write!(f, "{status} {verb}{}", when(uncommitted, ", log beyond HW"))
             }
-            Self::Start { standing: status, led } => write!(f, "{status} starts{}", when(!led, ", no leader")),
+            Self::Start { standing: status, led } => {
+                write!(f, "{status} starts{}", when(!led, ", no leader"))
+            }
         }
     }
 }

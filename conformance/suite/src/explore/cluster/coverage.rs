@@ -3,7 +3,7 @@
 use super::class::{Class, ReplicaStatus};
 use super::topic::TopicState;
 use crate::explore::domain::{Run, hash};
-use crate::scenario::{Step, NodeRef};
+use crate::scenario::{NodeRef, Step};
 
 #[derive(Default)]
 pub(super) struct Coverage {
@@ -45,9 +45,10 @@ pub(super) fn class_of(at: &TopicState<'_>, step: &Step) -> Option<Class> {
             let (committed, end) = at.offsets(node)?;
             Some(Class::End { standing: at.replica_status(node), clean, uncommitted: committed < end })
         }
-        Step::Start { node } => {
-            Some(Class::Start { standing: at.replica_status(replica(node)?), led: at.newest.leader.is_some() })
-        }
+        Step::Start { node } => Some(Class::Start {
+            standing: at.replica_status(replica(node)?),
+            led: at.newest.leader.is_some(),
+        }),
         _ => None,
     }
 }

@@ -7,7 +7,7 @@ use super::class::Role;
 use super::steps::{cut, elect, produce};
 use super::topic::TopicState;
 use crate::scenario::shorthand::{isolate, revive};
-use crate::scenario::{Base, Kind, Member, MessageSelector, ProbeStep, Step, Term, NodeRef};
+use crate::scenario::{Base, Kind, Member, MessageSelector, NodeRef, ProbeStep, Step, Term};
 use crate::targets::cluster::{Acks, Election, Topic};
 use crate::targets::probe::{ProbeRequest, ProbeResponse};
 

@@ -1,6 +1,6 @@
 //! Scenario heads and steps used by the search and the generated tests.
 
-use crate::scenario::{ExpectedOutcome, Judge, Member, Produce, Scenario, Step, NodeRef};
+use crate::scenario::{ExpectedOutcome, Judge, Member, NodeRef, Produce, Scenario, Step};
 use crate::targets::cluster::{Acks, Election, Topic};
 
 /// The topic under test.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::class::{Role, ReplicaStatus};
+use super::class::{ReplicaStatus, Role};
 use crate::play::cluster::{Observed, PartitionReport, View};
 use crate::scenario::{Member, MessageSelector, Scenario};
 use crate::targets::cluster::{PartitionView, Topic};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::scenario::{Change, Changes, Client, ClientAction, Step, NodeRef};
+use crate::scenario::{Change, Changes, Client, ClientAction, NodeRef, Step};
 use crate::targets::ensemble::CandidateStatus;
 
 /// Classifies what happens to candidates.
@@ -36,9 +36,8 @@ impl Candidates {
                 return None;
             }
         };
-        let role = statuses
-            .get(client)
-            .map_or("new", |own| if own.leads.is_some() { "leading" } else { "waiting" });
+        let role =
+            statuses.get(client).map_or("new", |own| if own.leads.is_some() { "leading" } else { "waiting" });
         Some(match hindered {
             Some((whose, what)) => format!(
                 "{role} candidate {verb}, {} {what} stalled",

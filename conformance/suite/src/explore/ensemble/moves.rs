@@ -11,7 +11,7 @@ use crate::play::needs;
 use crate::scenario::shorthand::{fail, revive, start};
 use crate::scenario::{
     Base, Change, Changes, Client, ClientAction, Expectation, ExpectedOutcome, ForgedNotification, Kind,
-    Member, MessageSelector, Role, Scenario, State, Step, Term, NodeRef,
+    Member, MessageSelector, NodeRef, Role, Scenario, State, Step, Term,
 };
 use crate::targets::Capability;
 use crate::targets::ensemble::tree::Tree;

@@ -14,7 +14,8 @@ pub(super) fn abstracted(head: &Scenario, schedule: &Schedule, held: &[MessageSe
         };
         let zab = peer.zab;
         // The packet held for a server reveals its phase.
-        let waits = held.iter().find(|selector| selector.to == *node).map_or(0, |selector| selector.kind as u8);
+        let waits =
+            held.iter().find(|selector| selector.to == *node).map_or(0, |selector| selector.kind as u8);
         let (promised, behind) = (zab.accepted > zab.current, zab.current < current);
         let (observes, log) = (peer.observes.into(), zab.logged.cmp(&logged) as u8);
         u64::from_le_bytes([peer.role(), observes, promised.into(), behind.into(), log, waits, 0, 0])

@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 
-use crate::scenario::{Change, ClientAction, Step, NodeRef};
+use crate::scenario::{Change, ClientAction, NodeRef, Step};
 use crate::targets::ensemble::tree::Tree;
 
 const PATHS: [&str; 6] = ["/a", "/a", "/a", "/a/b", "/a/b", "/e"];

@@ -158,11 +158,13 @@ impl Coverage {
         self.states.push((mix(&parts), steps));
         for flying in session.in_flight() {
             if flying.held
-                && let (Some(stamp), Some(receiver)) = (judge.stamp(flying.id), judge.state(flying.selector.to))
+                && let (Some(stamp), Some(receiver)) =
+                    (judge.stamp(flying.id), judge.state(flying.selector.to))
             {
                 let epochs = stamp.sender.epoch.cmp(&receiver.epoch) as u64;
                 let log = logs(&stamp.sender, receiver) as u64;
-                let state = mix(&[5, flying.selector.kind as u64, shape(flying.selector.to, receiver), epochs, log]);
+                let state =
+                    mix(&[5, flying.selector.kind as u64, shape(flying.selector.to, receiver), epochs, log]);
                 self.states.push((state, steps));
             }
         }

@@ -11,7 +11,7 @@ use crate::explore::domain::{Extend, Job, Run, hash};
 use crate::play::Verdict;
 use crate::play::live::Player;
 use crate::scenario::shorthand::{fail, revive};
-use crate::scenario::{ExpectedOutcome, Line, Member, Produce, Scenario, Step, NodeRef};
+use crate::scenario::{ExpectedOutcome, Line, Member, NodeRef, Produce, Scenario, Step};
 use crate::targets::{Builder, Capability};
 
 /// Enough consecutive records to make a library with a short log compact it.
@@ -55,8 +55,11 @@ pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
     let mut play = || {
         take(&mut player, &mut run, job.before.clone())?;
         if is_challenge {
-            let mut race_generator =
-                RaceGenerator { rng: &mut generator.rng, can: &generator.can, nodes: generator.nodes.clone() };
+            let mut race_generator = RaceGenerator {
+                rng: &mut generator.rng,
+                can: &generator.can,
+                nodes: generator.nodes.clone(),
+            };
             for moves in
                 [RaceGenerator::repair, RaceGenerator::challenge].into_iter().cycle().take(moves / 2 * 2)
             {
@@ -65,8 +68,11 @@ pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
             }
         } else {
             for _ in 0..if is_gentle { moves / 3 } else { moves } {
-                let steps =
-                    if is_gentle { generator.outage() } else { [generator.fault(&player), generator.load()].concat() };
+                let steps = if is_gentle {
+                    generator.outage()
+                } else {
+                    [generator.fault(&player), generator.load()].concat()
+                };
                 take(&mut player, &mut run, steps)?;
             }
         }
@@ -175,7 +181,8 @@ impl StepGenerator {
         {
             return self.backlog(leader);
         }
-        let (victim, again) = if self.rng.bool() { (NodeRef::Leader, NodeRef::Former) } else { (nodes[0], nodes[0]) };
+        let (victim, again) =
+            if self.rng.bool() { (NodeRef::Leader, NodeRef::Former) } else { (nodes[0], nodes[0]) };
         let stranded = propose(self.rng.usize(1..=3), Some(NodeRef::Former), ExpectedOutcome::Anyhow);
         for _ in 0..20 {
             return match self.rng.u8(..12) {

@@ -199,7 +199,8 @@ impl Play {
             // Forging a response from a node that is not the leader would be invalid.
             Step::Forge { leader, follower, .. } => {
                 let fetch = MessageSelector { kind: Kind::Position, from: *follower, to: *leader };
-                let mut fetches = session.in_flight().into_iter().filter(|one| one.selector == fetch).peekable();
+                let mut fetches =
+                    session.in_flight().into_iter().filter(|one| one.selector == fetch).peekable();
                 fetches.peek().is_some() && fetches.all(|one| judge.is_to_leader(one.id))
             }
             Step::Heal { .. } => session.has_cuts(),

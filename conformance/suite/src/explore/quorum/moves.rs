@@ -10,7 +10,7 @@ use fastrand::Rng;
 use crate::explore::domain::Extend;
 use crate::play::Session;
 use crate::scenario::shorthand::{append, fail, isolate, start};
-use crate::scenario::{Base, Forged, Kind, Member, MessageSelector, Role, Step, Term, NodeRef};
+use crate::scenario::{Base, Forged, Kind, Member, MessageSelector, NodeRef, Role, Step, Term};
 use crate::targets::Capability;
 
 #[derive(Clone, Copy)]
@@ -255,7 +255,8 @@ impl StepGenerator {
         let mut flying = at.in_flight();
         self.rng.shuffle(&mut flying);
         let held = flying.iter().find(|one| one.held).map(|one| one.selector);
-        let free = flying.iter().find(|one| !one.held && one.selector.kind != Kind::Flush).map(|one| one.selector);
+        let free =
+            flying.iter().find(|one| !one.held && one.selector.kind != Kind::Flush).map(|one| one.selector);
         match (chosen, leader) {
             (Move::Deliver, _) => self.steps([Step::Deliver(free?)]),
             (Move::Release, _) => self.steps([Step::Deliver(held.or(free)?)]),
@@ -295,8 +296,10 @@ impl StepGenerator {
                 self.steps([Step::Hold(MessageSelector { kind: Kind::Flush, from: node, to: node })])
             }
             (Move::Restart, _) => {
-                let node =
-                    flying.iter().find(|one| one.selector.kind == Kind::Flush).map_or(node, |one| one.selector.to);
+                let node = flying
+                    .iter()
+                    .find(|one| one.selector.kind == Kind::Flush)
+                    .map_or(node, |one| one.selector.to);
                 let hard = self.rng.u8(..4) > 0;
                 self.steps([stop(at, node, hard), start(node)]);
             }
@@ -321,7 +324,8 @@ impl StepGenerator {
             }
             (Move::LaterBatch, _) => {
                 let mut selectors = flying.iter().map(|one| one.selector);
-                let fetch = selectors.find(|selector| selector.kind == Kind::Position && Some(selector.to) == leader)?;
+                let fetch = selectors
+                    .find(|selector| selector.kind == Kind::Position && Some(selector.to) == leader)?;
                 let records =
                     vec![Forged { value: "later".to_owned(), epoch: Term { base: Base::Current, plus: 1 } }];
                 self.steps([Step::Forge { leader: fetch.to, follower: fetch.from, records }]);
@@ -346,7 +350,8 @@ impl StepGenerator {
         let records = [0, 0, 1, 2][self.rng.usize(..4)];
         self.steps((0..records).map(|_| append(one)));
         if self.rng.bool() {
-            let late = at.in_flight().into_iter().filter(|message| message.held && message.selector.to == one);
+            let late =
+                at.in_flight().into_iter().filter(|message| message.held && message.selector.to == one);
             self.steps(late.map(|message| Step::Deliver(message.selector)));
         }
         if self.rng.bool() {

@@ -8,7 +8,7 @@ use fastrand::Rng;
 use crate::explore::cluster::steps::cut;
 use crate::play::live::Player;
 use crate::scenario::shorthand::{isolate, restart, revive};
-use crate::scenario::{ExpectedOutcome, LiveStep, Member, Produce, Step, NodeRef};
+use crate::scenario::{ExpectedOutcome, LiveStep, Member, NodeRef, Produce, Step};
 use crate::targets::Capability;
 
 /// Longer than any election timeout that `specs/adapter.md` recommends.

@@ -112,5 +112,6 @@ pub(in crate::explore) fn classes_of(step: &Transition) -> Vec<String> {
 
 /// Returns a node's part of an abstract state, or 0 with fixed voters.
 pub(in crate::explore) fn shape(state: &NodeState) -> u64 {
-    VoterStatus::of(state).map_or(0, |own| hash(&(own.name(), own.pending(), own.voters.len(), own.log.0 > 0)))
+    VoterStatus::of(state)
+        .map_or(0, |own| hash(&(own.name(), own.pending(), own.voters.len(), own.log.0 > 0)))
 }

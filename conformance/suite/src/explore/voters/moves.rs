@@ -7,7 +7,7 @@ use crate::play::Session;
 use crate::play::judge::{Membership, NodeState};
 use crate::scenario::shorthand::{append, isolate, restart, start};
 use crate::scenario::{
-    ExpectedOutcome, Kind, Member, MessageSelector, Role, Step, VoterRequest, VoterStep, NodeRef,
+    ExpectedOutcome, Kind, Member, MessageSelector, NodeRef, Role, Step, VoterRequest, VoterStep,
 };
 
 /// Returns the steps of one move. The move does nothing if it has no node to act on.

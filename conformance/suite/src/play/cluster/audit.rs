@@ -172,7 +172,8 @@ impl Player {
     fn latest_offset(&mut self, leader: &Subject<'_>) -> Result<bool, End> {
         let Subject { topic, node, epoch, .. } = *leader;
         let since = if self.history.may_lose(topic) { epoch } else { 0 };
-        let reported = self.audit.latest.get(topic).into_iter().flat_map(|reported| reported.range(since..=epoch));
+        let reported =
+            self.audit.latest.get(topic).into_iter().flat_map(|reported| reported.range(since..=epoch));
         let least = reported.map(|(_, offset)| *offset).max().unwrap_or(0);
         let answer = self.probe(node, leader.list(Edge::Latest, epoch), |player, exchange| {
             let may_have_lost_records = player.partitions()?.lost_by_right(topic).is_some();
@@ -230,7 +231,8 @@ impl Player {
     fn probe_epoch_end(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
         let (requested, current) = (rng.i64(0..=leader.epoch + 1), leader.epoch);
         let answer = self.probe(leader.node, leader.end_of(requested, current), |_, exchange| {
-            Ok(EpochEnd { exchange, last_reports: requested, leader_epoch: current, log_end: leader.end }.check()?)
+            Ok(EpochEnd { exchange, last_reports: requested, leader_epoch: current, log_end: leader.end }
+                .check()?)
         })?;
         let Some(ProbeResponse::EpochEnd { epoch, end }) = answer else { return Ok(()) };
         if requested >= current || end < 0 {
@@ -258,20 +260,29 @@ impl Player {
         self.probe(leader.node, question, |_, exchange| Ok(FetchFromEmptyLog(exchange).check()?)).map(drop)
     }
 
-    fn landmark(&mut self, node: Member, topic: &str, parameter: &ProbeParameter) -> Result<Option<i64>, End> {
-        Ok(if_answered(probes(self.environment.system.as_mut())?.landmark(node, Some(topic), parameter))?.flatten())
+    fn landmark(
+        &mut self,
+        node: Member,
+        topic: &str,
+        parameter: &ProbeParameter,
+    ) -> Result<Option<i64>, End> {
+        Ok(if_answered(probes(self.environment.system.as_mut())?.landmark(node, Some(topic), parameter))?
+            .flatten())
     }
 
     /// Sends an AlterPartition with one defect.
     fn probe_controller(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
         // A controller without a majority would keep the probe waiting.
         let runs = |node| self.seen.controller.contains_key(node);
-        if !self.controllers.iter().all(runs) || self.controllers.len() > 1 && !self.environment.cut.is_empty() {
+        if !self.controllers.iter().all(runs)
+            || self.controllers.len() > 1 && !self.environment.cut.is_empty()
+        {
             return Ok(());
         }
         let Some(&Some(controller)) = self.seen.controller.get(&leader.node) else { return Ok(()) };
         let version = self.landmark(controller, leader.topic, &ProbeParameter::PartitionEpoch)?;
-        let registered = self.landmark(controller, leader.topic, &ProbeParameter::BrokerEpoch(leader.node))?;
+        let registered =
+            self.landmark(controller, leader.topic, &ProbeParameter::BrokerEpoch(leader.node))?;
         let (Some(mut partition_epoch), Some(mut stated)) = (version, registered) else { return Ok(()) };
         let (mut from, mut leader_epoch, mut isr) = (leader.node, leader.epoch, leader.view.isr.clone());
         let replicas = self.topics.iter().find(|it| it.name == leader.topic).map(|it| &it.replicas);

@@ -4,7 +4,7 @@ use super::{Player, REQUEST};
 use crate::play::environment::{HasEnvironment, met, not_yet, retried};
 use crate::play::held_messages::HoldsMessages;
 use crate::play::{Act, End};
-use crate::scenario::{Content, Expectation, Member, PartitionExpectation, NodeRef};
+use crate::scenario::{Content, Expectation, Member, NodeRef, PartitionExpectation};
 use crate::targets::cluster::PartitionView;
 use crate::wording::{names, names_or, prefixed, when};
 
@@ -36,7 +36,9 @@ impl Player {
                 })
             }
             Expectation::Held(selector) => self.expect_held(selector),
-            Expectation::NotHeld { post: selector, for_seconds } => self.expect_not_held(selector, *for_seconds),
+            Expectation::NotHeld { post: selector, for_seconds } => {
+                self.expect_not_held(selector, *for_seconds)
+            }
             _ => Err(super::super::steps::wrong("an expectation of quorums", "one of clusters")),
         }
     }

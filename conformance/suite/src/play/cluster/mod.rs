@@ -16,8 +16,8 @@ mod application;
 mod audit;
 mod expect;
 pub mod history;
-mod online;
 mod judge;
+mod online;
 mod probe;
 mod settle;
 mod steps;
@@ -34,7 +34,7 @@ use super::environment::{Environment, HasEnvironment, polled};
 use super::steps::wrong;
 use super::{End, Played, Verdict, unsupported, verdict};
 use crate::checks::isr::safety::FinalRead;
-use crate::scenario::{Line, Member, MessageSelector, PartitionExpectation, Scenario, Step, NodeRef};
+use crate::scenario::{Line, Member, MessageSelector, NodeRef, PartitionExpectation, Scenario, Step};
 use crate::targets::cluster::{Clients, PartitionView, Partitions, ReplicaView, Topic};
 use crate::targets::{Capability, Fault, System};
 use history::History;
@@ -186,7 +186,8 @@ impl Player {
 
     /// Checks and stores the view after a step.
     fn judge(&mut self, step: &Step, view: &View) -> Result<(), super::invariant::Broken> {
-        let wiped = if let Step::Wipe { node } = step { node.member().or(self.environment.former) } else { None };
+        let wiped =
+            if let Step::Wipe { node } = step { node.member().or(self.environment.former) } else { None };
         self.restarted.extend(view.down.iter().copied().chain(wiped));
         let before = std::mem::replace(&mut self.seen, view.clone());
         if before.topics == view.topics {

@@ -164,7 +164,9 @@ impl Player {
         if matches!(audited, Ok(false)) {
             return None;
         }
-        self.environment.acts.splice(..0, self.environment.scenes.pop().into_iter().flat_map(|scene| scene.acts));
+        self.environment
+            .acts
+            .splice(..0, self.environment.scenes.pop().into_iter().flat_map(|scene| scene.acts));
         self.close(line, audited.map(drop))
     }
 

@@ -17,11 +17,11 @@ impl Player {
     }
 
     pub(super) fn ask_once(&mut self, node: Member, ask: &ProbeStep) -> Result<(), End> {
-        let (question, expected) = match resolve(self.environment.system.as_mut(), &self.environment.members, node, ask)
-        {
-            Err(End::Fault(fault)) => retried(Err(fault), "", A_NUMBER)?,
-            resolved => resolved?,
-        };
+        let (question, expected) =
+            match resolve(self.environment.system.as_mut(), &self.environment.members, node, ask) {
+                Err(End::Fault(fault)) => retried(Err(fault), "", A_NUMBER)?,
+                resolved => resolved?,
+            };
         let answer = probes(self.environment.system.as_mut())?.ask(node, &question);
         let exchange = ProbeExchange {
             node,

@@ -9,7 +9,7 @@ use crate::checks::zab::safety::{Copies, Leadership};
 use crate::checks::zab::sync::Serving;
 use crate::checks::zab::vote::Elected;
 use crate::checks::{Observation, Violation};
-use crate::scenario::{Member, Role, Scenario, Step, NodeRef};
+use crate::scenario::{Member, NodeRef, Role, Scenario, Step};
 use crate::targets::ensemble::ZabView;
 
 #[derive(Debug, Default)]

@@ -10,7 +10,7 @@ use crate::play::End;
 use crate::play::environment::{HasEnvironment, met, not_yet, retried};
 use crate::play::held_messages::HoldsMessages;
 use crate::play::steps::wrong;
-use crate::scenario::{Client, EnsembleExpectation, Expectation, Member, OfEnsemble, Role, NodeRef};
+use crate::scenario::{Client, EnsembleExpectation, Expectation, Member, NodeRef, OfEnsemble, Role};
 use crate::targets::ensemble::{ZabView, Znode};
 use crate::wording::{names, names_or, when};
 
@@ -69,7 +69,9 @@ impl Player {
                 })
             }),
             Expectation::Held(selector) => self.expect_held(selector),
-            Expectation::NotHeld { post: selector, for_seconds } => self.expect_not_held(selector, *for_seconds),
+            Expectation::NotHeld { post: selector, for_seconds } => {
+                self.expect_not_held(selector, *for_seconds)
+            }
             _ => Err(wrong("an expectation of others", "one of ensembles")),
         }
     }
@@ -93,11 +95,9 @@ impl Player {
             EnsembleExpectation::Leads(client) => self.stands(*client, true),
             EnsembleExpectation::Waits(client) => self.stands(*client, false),
             EnsembleExpectation::OneLeads => as_expectation(self.one_leads()),
-            EnsembleExpectation::NobodyLeads => {
-                self.statuses()?.iter().try_for_each(|(client, status)| {
-                    met(status.leads.is_none(), format!("{client}, which leads"), "nobody to lead")
-                })
-            }
+            EnsembleExpectation::NobodyLeads => self.statuses()?.iter().try_for_each(|(client, status)| {
+                met(status.leads.is_none(), format!("{client}, which leads"), "nobody to lead")
+            }),
             EnsembleExpectation::Held(message) => self.is_held(*message),
             EnsembleExpectation::Woken(clients) => self.woken(clients),
             EnsembleExpectation::TreesAgree => self.agreed_tree().map(drop),
@@ -107,7 +107,8 @@ impl Player {
             | EnsembleExpectation::Looking => {
                 self.environment.one_or_in_touch(at).into_iter().try_for_each(|node| {
                     self.environment.is_up(node)?;
-                    let silent = || not_yet(format!("{node}, which does not respond"), expectation.to_string());
+                    let silent =
+                        || not_yet(format!("{node}, which does not respond"), expectation.to_string());
                     is_in(node, self.servers()?.zab(node)?.ok_or_else(silent)?, expectation)
                 })
             }

@@ -173,7 +173,8 @@ impl History {
     /// # Errors
     /// The first violated invariant.
     pub fn believed(&self, beliefs: &[LeadershipInterval]) -> Result<(), Broken> {
-        let is_expired = |interval: &LeadershipInterval| self.expired.contains(&(interval.client, interval.token));
+        let is_expired =
+            |interval: &LeadershipInterval| self.expired.contains(&(interval.client, interval.token));
         for (place, later) in beliefs.iter().enumerate() {
             for earlier in &beliefs[..place] {
                 let (is_earlier_expired, is_later_expired) = (is_expired(earlier), is_expired(later));

@@ -8,8 +8,8 @@ use crate::checks::Observation;
 use crate::checks::zab::liveness::NewWrite;
 use crate::checks::zab::safety::TreeRead;
 use crate::play::environment::{HasEnvironment, LOOK};
-use crate::play::invariant::Broken;
 use crate::play::held_messages::HoldsMessages;
+use crate::play::invariant::Broken;
 use crate::play::{Act, End};
 use crate::scenario::{Change, Changes, Client, ClientAction, ExpectedOutcome, Step};
 
@@ -43,7 +43,8 @@ impl Schedule {
 
     /// Keeps delivering held messages until `look` succeeds or times out.
     fn eventually(&mut self, mut look: impl FnMut(&mut Self) -> Polled) -> Result<(), End> {
-        let within = self.player.environment.within * if self.player.is_simulated { SIMULATED_FACTOR } else { 1 };
+        let within =
+            self.player.environment.within * if self.player.is_simulated { SIMULATED_FACTOR } else { 1 };
         let (until, mut pause) = (self.player.environment.now()? + within, self.pace().1);
         loop {
             for selector in self.try_held()? {
@@ -77,7 +78,8 @@ impl Schedule {
         let changes = vec![Change::Create { path, value, ephemeral: false, sequential: false }];
         let write = Changes { client: LAST, changes, fate: ExpectedOutcome::Anyhow };
         self.player.perform(&Step::Client(ClientAction::Change(write)))?;
-        self.player.write_timeout = self.player.write_timeout.map(|write_timeout| REQUEST.min(write_timeout * 2));
+        self.player.write_timeout =
+            self.player.write_timeout.map(|write_timeout| REQUEST.min(write_timeout * 2));
         let Some(Act::Changed(changed)) = self.player.environment.acts.last() else { return Ok(Ok(())) };
         let zxid = if let Outcome::Acknowledged { zxid } = changed.outcome { Some(zxid) } else { None };
         Ok(NewWrite { zxid, outcome: &changed.outcome, message: &changed.told }.check())

@@ -11,8 +11,8 @@ use crate::play::environment::HasEnvironment;
 use crate::play::held_messages::HoldsMessages;
 use crate::play::{Act, BEGINNING, End, OnlineRun, Played, Verdict, caught, open, verdict};
 use crate::scenario::{
-    Client, ClientAction, ClientMessage, Expectation, Kind, Line, Member, MessageSelector, Role, Scenario,
-    Step, NodeRef,
+    Client, ClientAction, ClientMessage, Expectation, Kind, Line, Member, MessageSelector, NodeRef, Role,
+    Scenario, Step,
 };
 use crate::targets::ensemble::{Peer, Transition};
 use crate::targets::{Builder, Fault, System};
@@ -166,7 +166,9 @@ impl Schedule {
             {
                 "the server is down"
             }
-            Step::Start { node: NodeRef::Node(node) } if !environment.down.contains(node) => "the server is up",
+            Step::Start { node: NodeRef::Node(node) } if !environment.down.contains(node) => {
+                "the server is up"
+            }
             Step::Resume { node: NodeRef::Node(node) } if !environment.paused.contains(node) => {
                 "the server is not paused"
             }

@@ -7,7 +7,8 @@ use crate::play::held_messages::HoldsMessages;
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
 use crate::scenario::{
-    Base, Changes, Client, ClientAction, ClientMessage, ExpectedOutcome, ForgedNotification, Step, Term, NodeRef,
+    Base, Changes, Client, ClientAction, ClientMessage, ExpectedOutcome, ForgedNotification, NodeRef, Step,
+    Term,
 };
 use crate::targets::Fault;
 use crate::targets::ensemble::{Notice, ZabView};

@@ -86,7 +86,8 @@ fn two_candidates_lead_at_once_only_after_the_first_was_expired() {
 fn oracle(is_fault_free: bool, steps: &str, end: &[&str]) -> Option<&'static str> {
     let mut oracle = Oracle::new(is_fault_free);
     for line in parse(&format!("title: t\nensemble: n1\n{steps}")).expect("it parses").steps {
-        let Step::Client(ClientAction::Change(Changes { client, changes, fate: expected })) = line.step else {
+        let Step::Client(ClientAction::Change(Changes { client, changes, fate: expected })) = line.step
+        else {
             oracle.leaves(Client(1), false);
             continue;
         };

@@ -339,7 +339,9 @@ impl StepJudge {
         let Some(sender) = node.states.last().cloned() else { return };
         let selector = selector_of(envelope);
         // An adapter may give the copy of a duplicated message a new id.
-        if let Some(original) = arrived.filter(|arrived| arrived.selector == selector && selector.kind != Kind::Flush) {
+        if let Some(original) =
+            arrived.filter(|arrived| arrived.selector == selector && selector.kind != Kind::Flush)
+        {
             self.stamps.insert(envelope.id, Stamp { duplicate: true, ..original.clone() });
             return;
         }
@@ -351,7 +353,9 @@ impl StepJudge {
         let acknowledges = node.wiped.is_none() && !joined;
         match selector.kind {
             Kind::Flush => node.flushing = true,
-            Kind::VoteAnswer if sender.voted == Some(selector.to) => node.vote = Some((sender.epoch, selector.to)),
+            Kind::VoteAnswer if sender.voted == Some(selector.to) => {
+                node.vote = Some((sender.epoch, selector.to))
+            }
             Kind::Position if acknowledges && follows => {
                 node.acknowledged = Some(Rc::clone(&sender));
             }

@@ -23,7 +23,7 @@ use crate::checks::Observation;
 use crate::checks::live::apply::shown;
 use crate::checks::live::progress::{Awaited, Wait};
 use crate::scenario::{
-    ExpectedOutcome, Judge, Line, LiveStep, Member, Produce, Role, Scenario, Step, Value, NodeRef,
+    ExpectedOutcome, Judge, Line, LiveStep, Member, NodeRef, Produce, Role, Scenario, Step, Value,
 };
 use crate::targets::live::{Live, Status};
 use crate::targets::{Builder, Capability, Entry, Fault, NodeView};
@@ -112,7 +112,8 @@ impl Player {
 
     /// Repairs all faults, after which every node must catch up.
     pub(crate) fn finish(&mut self) -> Result<(), Verdict> {
-        let checks = [Self::repair, Self::restore_voters, Self::settle, Self::demand_reads, Self::check_steady];
+        let checks =
+            [Self::repair, Self::restore_voters, Self::settle, Self::demand_reads, Self::check_steady];
         caught(|| checks.iter().try_for_each(|check| check(self))).flatten().map_err(at_the_end)
     }
 
@@ -271,7 +272,8 @@ impl Player {
 
     /// Observes that something has not happened yet. That fails once the time limit has passed.
     fn still_awaits(&self, awaited: Awaited<'_>, since: Duration) -> Result<(), End> {
-        let (waited, within, last_error) = (self.now - since, self.environment.within, self.last_error.as_deref());
+        let (waited, within, last_error) =
+            (self.now - since, self.environment.within, self.last_error.as_deref());
         Ok(Wait { awaited, waited, within, nodes: &|| self.states(), last_error }.check()?)
     }
 

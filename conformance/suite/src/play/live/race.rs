@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::{BRIEF_CALL, MINORITY_CALL_TIMEOUT, LOOK, Player, answered};
+use super::{BRIEF_CALL, LOOK, MINORITY_CALL_TIMEOUT, Player, answered};
 use crate::play::End;
 use crate::scenario::Member;
 

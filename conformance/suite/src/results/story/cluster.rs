@@ -25,7 +25,8 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Draft> {
         // If the cluster could no longer be observed, reuse the previous view.
         let after = scene.cluster.clone().unwrap_or_else(|| before.clone());
         let states = |view: &View| (view.down.clone(), view.paused.clone(), view.cut.clone());
-        let mut events = fault_events(members, step.map(|line| &line.step), &states(&before), &states(&after));
+        let mut events =
+            fault_events(members, step.map(|line| &line.step), &states(&before), &states(&after));
         events.extend(step.and_then(|line| late(members, &line.step)));
         events.extend(scene.acts.iter().filter_map(|act| client(members, act)));
         for member in members {
@@ -49,7 +50,12 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Draft> {
 type States = (BTreeSet<Member>, BTreeSet<Member>, BTreeSet<(Member, Member)>);
 
 /// Returns events for nodes that fail or come back, and links that are cut or healed.
-pub(super) fn fault_events(members: &[Member], step: Option<&Does>, before: &States, after: &States) -> Vec<Event> {
+pub(super) fn fault_events(
+    members: &[Member],
+    step: Option<&Does>,
+    before: &States,
+    after: &States,
+) -> Vec<Event> {
     let mut events = Vec::new();
     for (lane, member) in members.iter().enumerate() {
         let mut note = |mark: Mark, text: &str| events.push(super::note(lane, mark, text));
@@ -102,7 +108,10 @@ fn client(members: &[Member], act: &Act) -> Option<Event> {
                 Outcome::Refused | Outcome::InDoubt => Mark::Plain,
             };
             let (to, reported) = (prefixed(" to ", produced.to), bracketed(&produced.told));
-            note(mark, format!("{} in {}{to}: {}{reported}", produced.value, produced.topic, produced.outcome))
+            note(
+                mark,
+                format!("{} in {}{to}: {}{reported}", produced.value, produced.topic, produced.outcome),
+            )
         }
         Act::Consumed(consumed) => {
             let values = names_or(consumed.records.iter().map(|(_, value)| value), "nothing");

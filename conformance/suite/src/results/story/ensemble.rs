@@ -12,7 +12,7 @@ use super::{Draft, bracketed, lane_of, lane_view, note};
 use crate::play::ensemble::{Outcome, View};
 use crate::play::{Act, Played};
 use crate::scenario::{
-    Client, EnsembleExpectation, Expectation, Member, OfEnsemble, Role, Scenario, Step as Does, NodeRef,
+    Client, EnsembleExpectation, Expectation, Member, NodeRef, OfEnsemble, Role, Scenario, Step as Does,
 };
 
 /// Returns the clients that a scenario names, sorted by name.

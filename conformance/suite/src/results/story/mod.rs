@@ -11,7 +11,7 @@ mod quorum;
 use highwater_model::trace::{Event, Lane, LaneKind, LaneView, Mark, Scene, Step, Story};
 
 use crate::play::{self, Played};
-use crate::scenario::{ScenarioKind, Member, Scenario};
+use crate::scenario::{Member, Scenario, ScenarioKind};
 use crate::wording::when;
 
 /// What a story is about.

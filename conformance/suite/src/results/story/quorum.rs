@@ -9,7 +9,7 @@ use highwater_model::trace::{Event, LaneView, LogView, Mark, RecordView};
 
 use super::{Draft, lane_of, lane_view, note};
 use crate::play::{Act, Played};
-use crate::scenario::{Line, LiveStep, Member, Role, Scenario, Step as Does, VoterStep, NodeRef};
+use crate::scenario::{Line, LiveStep, Member, NodeRef, Role, Scenario, Step as Does, VoterStep};
 use crate::targets::{Entry, Envelope, NodeView};
 use crate::wording::names;
 
@@ -49,8 +49,8 @@ fn step_events(members: &[Member], step: &Does) -> Vec<Event> {
     if let Does::Heal { node: None } = step {
         return (0..members.len()).map(|lane| note(lane, Mark::Plain, "is reached again")).collect();
     }
-    let event =
-        node_change(step).and_then(|(who, mark, text)| Some(note(lane_of(members, who.member()?), mark, text)));
+    let event = node_change(step)
+        .and_then(|(who, mark, text)| Some(note(lane_of(members, who.member()?), mark, text)));
     event.into_iter().collect()
 }
 

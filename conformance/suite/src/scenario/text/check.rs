@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::super::{
-    ScenarioKind, Action, Base, ClientAction, EnsembleExpectation, Expectation, Forged, Line, Member,
-    MessageSelector, OfEnsemble, PartitionExpectation, ProbeStep, Scenario, Step, Usage, NodeRef,
+    Action, Base, ClientAction, EnsembleExpectation, Expectation, Forged, Line, Member, MessageSelector,
+    NodeRef, OfEnsemble, PartitionExpectation, ProbeStep, Scenario, ScenarioKind, Step, Usage,
 };
 use super::ParseError;
 use crate::scenario::{Topic, application, live, voters};
@@ -53,7 +53,8 @@ pub(in crate::scenario) fn check(scenario: &Scenario) -> Result<(), StepError> {
     if let (Some(one), Some(other)) = (named.next(), named.next()) {
         return Err(format!("found both {one}: and {other}:, expected only one").into());
     }
-    if scenario.about() != ScenarioKind::Ensemble && !scenario.is_dynamic() && !scenario.observers.is_empty() {
+    if scenario.about() != ScenarioKind::Ensemble && !scenario.is_dynamic() && !scenario.observers.is_empty()
+    {
         return Err("found observers:, which needs ensemble: or needs: voter-changes".into());
     }
     voters::check(scenario)?;
@@ -313,7 +314,9 @@ impl Step {
             | Self::Drop(selector)
             | Self::Hold(selector)
             | Self::Copy(selector)
-            | Self::Expect(Expectation::Held(selector) | Expectation::NotHeld { post: selector, .. }) => Some(selector),
+            | Self::Expect(Expectation::Held(selector) | Expectation::NotHeld { post: selector, .. }) => {
+                Some(selector)
+            }
             _ => None,
         }
     }

@@ -1,6 +1,6 @@
 //! Parsing of cluster steps.
 
-use super::super::{ScenarioKind, Expectation, OfTopic, PartitionExpectation, Produce, Step, NodeRef};
+use super::super::{Expectation, NodeRef, OfTopic, PartitionExpectation, Produce, ScenarioKind, Step};
 use super::words::{OUTCOME_KEYWORDS, Words};
 use crate::scenario::{Acks, Election, Topic};
 

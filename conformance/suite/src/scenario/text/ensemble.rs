@@ -3,8 +3,8 @@
 use std::fmt;
 
 use super::super::{
-    ScenarioKind, Call, Change, Changes, ClientAction, ClientMessage, EnsembleExpectation, Expectation,
-    ForgedNotification, Kind, OfEnsemble, State, Step,
+    Call, Change, Changes, ClientAction, ClientMessage, EnsembleExpectation, Expectation, ForgedNotification,
+    Kind, OfEnsemble, ScenarioKind, State, Step,
 };
 use super::cluster;
 use super::words::{OUTCOME_KEYWORDS, Words};
@@ -127,9 +127,13 @@ fn letter(words: &mut Words<'_>) -> Result<ClientMessage, String> {
     let word = words.word("a message kind")?;
     let kind = Call::ALL.into_iter().find(|kind| kind.word() == word).ok_or_else(|| {
         let calls = join(Call::ALL.map(Call::word), ", ");
-        let selectors =
-            join(Kind::ALL.into_iter().filter(|kind| kind.is_of(ScenarioKind::Ensemble)).map(Kind::word), ", ");
-        format!("found {word:?}, expected a client message kind: {calls}, or a server message kind: {selectors}")
+        let selectors = join(
+            Kind::ALL.into_iter().filter(|kind| kind.is_of(ScenarioKind::Ensemble)).map(Kind::word),
+            ", ",
+        );
+        format!(
+            "found {word:?}, expected a client message kind: {calls}, or a server message kind: {selectors}"
+        )
     })?;
     Ok(ClientMessage { kind, client: words.client()? })
 }
@@ -152,7 +156,9 @@ fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {
         "one" => words.exactly("leads").map(|()| EnsembleExpectation::OneLeads)?,
         "nobody" => words.exactly("leads").map(|()| EnsembleExpectation::NobodyLeads)?,
         "not" => return cluster::not_held(words, ScenarioKind::Ensemble),
-        "held" if is_server_message(words) => return super::steps::selector(words, ScenarioKind::Ensemble).map(Expectation::Held),
+        "held" if is_server_message(words) => {
+            return super::steps::selector(words, ScenarioKind::Ensemble).map(Expectation::Held);
+        }
         "held" => EnsembleExpectation::Held(letter(words)?),
         "accepted-epoch" => EnsembleExpectation::Accepted(words.number("an epoch number")?),
         "current-epoch" => EnsembleExpectation::Current(words.number("an epoch number")?),
@@ -173,7 +179,11 @@ fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {
         }
     };
     let at = words.flag("at").then(|| words.who()).transpose()?;
-    Ok(Expectation::Ensemble(OfEnsemble { prospect: expectation, at, for_seconds: cluster::how_long(words)? }))
+    Ok(Expectation::Ensemble(OfEnsemble {
+        prospect: expectation,
+        at,
+        for_seconds: cluster::how_long(words)?,
+    }))
 }
 
 impl fmt::Display for ClientAction {

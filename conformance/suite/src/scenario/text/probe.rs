@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use super::super::{Member, ProbeStep, NumberKind, Term};
+use super::super::{Member, NumberKind, ProbeStep, Term};
 use super::words::Words;
 use crate::scenario::{Edge, ProbeRequest, ProbeResponse};
 
@@ -140,12 +140,14 @@ fn question(request: &str, words: &mut Words<'_>) -> Result<ProbeRequest<Term>, 
             offset: fields.term("offset", NumberKind::Offset)?,
             last_epoch: fields.term("last-epoch", NumberKind::Epoch)?,
         },
-        "begin-epoch" => {
-            ProbeRequest::BeginEpoch { from: fields.must("from")?, epoch: fields.term("epoch", NumberKind::Epoch)? }
-        }
-        "end-epoch" => {
-            ProbeRequest::EndEpoch { from: fields.must("from")?, epoch: fields.term("epoch", NumberKind::Epoch)? }
-        }
+        "begin-epoch" => ProbeRequest::BeginEpoch {
+            from: fields.must("from")?,
+            epoch: fields.term("epoch", NumberKind::Epoch)?,
+        },
+        "end-epoch" => ProbeRequest::EndEpoch {
+            from: fields.must("from")?,
+            epoch: fields.term("epoch", NumberKind::Epoch)?,
+        },
         vote => ProbeRequest::Vote {
             from: fields.maybe("from")?,
             epoch: fields.term("epoch", NumberKind::Epoch)?,

@@ -1,6 +1,6 @@
 //! Parsing of steps.
 
-use super::super::{ScenarioKind, Expectation, Forged, Kind, MessageSelector, Role, Step, NodeRef};
+use super::super::{Expectation, Forged, Kind, MessageSelector, NodeRef, Role, ScenarioKind, Step};
 use super::words::Words;
 use super::{cluster, ensemble, misread, probe};
 use crate::scenario::{application, live, voters};
@@ -108,7 +108,8 @@ fn steps_of(verb: &str, words: &mut Words<'_>, about: ScenarioKind) -> Result<Ve
         "start" => Step::Start { node: words.who()? },
         "restart" => {
             let node = words.who()?;
-            let back = if matches!(node, NodeRef::Controller | NodeRef::Leader) { NodeRef::Former } else { node };
+            let back =
+                if matches!(node, NodeRef::Controller | NodeRef::Leader) { NodeRef::Former } else { node };
             return Ok(vec![Step::Kill { node }, Step::Start { node: back }]);
         }
         "wipe" => Step::Wipe { node: words.who()? },

@@ -3,8 +3,8 @@
 use std::fmt;
 
 use super::super::{
-    ScenarioKind, Content, Expectation, ExpectedOutcome, MessageSelector, OfTopic, PartitionExpectation, Produce,
-    RequirementLevel, Scenario, Step,
+    Content, Expectation, ExpectedOutcome, MessageSelector, OfTopic, PartitionExpectation, Produce,
+    RequirementLevel, Scenario, ScenarioKind, Step,
 };
 use crate::scenario::{Acks, Election, Topic};
 use crate::wording::{names, prefixed, when};
@@ -122,7 +122,9 @@ impl fmt::Display for Expectation {
             Self::Topic(of) => write!(f, "{of}"),
             Self::Ensemble(of) => write!(f, "{of}"),
             Self::Held(selector) => write!(f, "held {selector}"),
-            Self::NotHeld { post: selector, for_seconds } => write!(f, "not held {selector}{}", duration(*for_seconds)),
+            Self::NotHeld { post: selector, for_seconds } => {
+                write!(f, "not held {selector}{}", duration(*for_seconds))
+            }
             Self::Controller { node, not } => {
                 write!(f, "controller{}{}", when(*not, " not"), prefixed(" ", node))
             }

@@ -98,7 +98,7 @@ pub type ElectionResult = (String, i32, Result<(), ControllerError>);
 
 // The former names.
 #[doc(hidden)]
-pub use {ElectionResult as ElectionAnswer, BrokerStatus as BrokerStanding};
+pub use {BrokerStatus as BrokerStanding, ElectionResult as ElectionAnswer};
 
 /// `BrokerRegistration`, version 4.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -85,8 +85,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use active::{Active, DeferredResponse, Claim, Decided, Role, Session};
-use decide::{Decision, BrokerHeartbeatState};
+use active::{Active, Claim, Decided, DeferredResponse, Role, Session};
+use decide::{BrokerHeartbeatState, Decision};
 pub use features::TOLERATED_FEATURES;
 #[cfg(feature = "flaws")]
 pub use flaws::FLAWS;

@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::context::{CoordinatorContext, AfterWrite, Write};
+use super::context::{AfterWrite, CoordinatorContext, Write};
 use super::message::{
     Blob, DescribedGroup, DescribedMember, GroupError, GroupResponse, ListGroups, ListGroupsResponse,
     ListedGroup,

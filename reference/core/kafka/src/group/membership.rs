@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec;
 use core::time::Duration;
 
-use super::context::{CoordinatorContext, Replaced, AfterWrite, Write};
+use super::context::{AfterWrite, CoordinatorContext, Replaced, Write};
 use super::message::{
     Blob, GroupError, GroupResponse, Heartbeat, JoinGroup, JoinGroupResponse, LeaveGroup, LeaveGroupResponse,
     LeavingMember, LeftMember, SyncGroup, SyncGroupResponse,

@@ -116,7 +116,7 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
-use context::{CoordinatorContext, AfterWrite};
+use context::{AfterWrite, CoordinatorContext};
 pub use message::*;
 pub use partition::partition_of;
 pub use record::{

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::context::{CoordinatorContext, AfterWrite, Write};
+use super::context::{AfterWrite, CoordinatorContext, Write};
 use super::message::{
     GroupError, GroupResponse, OffsetCommit, OffsetCommitResponseTopic, OffsetDelete, OffsetDeleteResponse,
     OffsetFetch, OffsetFetchResponse, OffsetFetchResponsePartition, OffsetFetchResponseTopic,

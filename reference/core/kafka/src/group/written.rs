@@ -3,7 +3,7 @@
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 
-use super::context::{InDoubtWrite, AfterWrite};
+use super::context::{AfterWrite, InDoubtWrite};
 use super::message::GroupError;
 use super::state::State;
 use super::{Groups, offsets};

@@ -6,9 +6,9 @@ use super::produces::{Produces, WaitingProduce};
 use super::proposal::{Proposal, ProposalStatus};
 use super::replica::{Position, Replica};
 use super::{
-    Acks, AlterPartition, AlterPartitionResult, DivergingFetch, Effect, Expansion, Fence, FollowerState,
-    HighWatermarkGate, HighWatermarkOver, LeaderRecovery, MemberEpoch, FollowerLag, PartitionError, PartitionFetch,
-    PartitionFetched, PartitionState, ReadLimit, Recovery, Refusal, Timer,
+    Acks, AlterPartition, AlterPartitionResult, DivergingFetch, Effect, Expansion, Fence, FollowerLag,
+    FollowerState, HighWatermarkGate, HighWatermarkOver, LeaderRecovery, MemberEpoch, PartitionError,
+    PartitionFetch, PartitionFetched, PartitionState, ReadLimit, Recovery, Refusal, Timer,
 };
 use crate::{EpochEnd, Extent, Instant, NodeId, Offset, Token, invariant};
 

@@ -91,9 +91,9 @@
 mod flaws;
 mod follower;
 mod invariants;
+mod lag;
 mod leader;
 mod message;
-mod lag;
 mod produces;
 mod proposal;
 mod replica;
@@ -111,8 +111,8 @@ pub use rules::*;
 use crate::{Epoch, Extent, Instant, InvalidMessage, LastInvalid, LogView, NodeId, Offset, Token};
 
 use follower::Follower;
-use leader::Leader;
 use lag::FollowerLag;
+use leader::Leader;
 use produces::{Produces, WaitingProduce};
 use replica::{Broker, Replica, WaitingFetch};
 

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::role::{Ballots, Electable, ElectionTimer, PreviousRole, Leader, Role, Search};
+use super::role::{Ballots, Electable, ElectionTimer, Leader, PreviousRole, Role, Search};
 use super::voters::{VoterSet, is_same};
 use super::{
     BeginQuorum, BeginQuorumEpochRequest, Candidates, CheckQuorum, Effect, EndQuorumEpochRequest,

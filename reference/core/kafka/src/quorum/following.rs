@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use super::role::{ElectionTimer, Follower, InFlightRequest, Observer, FetchState, Role};
+use super::role::{ElectionTimer, FetchState, Follower, InFlightRequest, Observer, Role};
 use super::{
     Effect, FetchCorrelation, FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse,
     FollowerHighWatermark, Quorum, QuorumError, Request, Response, SnapshotId,
@@ -381,7 +381,10 @@ impl Quorum {
         let Some((leader, _)) = self.pull_of() else { return };
         let request = FetchSnapshotRequest { replica: self.me(), epoch: self.epoch, snapshot, position };
         if let Some(pull) = self.pull_mut() {
-            *pull = FetchState { in_flight: InFlightRequest::Snapshot { snapshot, position }, retry: Some(retry) };
+            *pull = FetchState {
+                in_flight: InFlightRequest::Snapshot { snapshot, position },
+                retry: Some(retry),
+            };
         }
         self.send(leader, Request::FetchSnapshot(request));
     }

@@ -327,7 +327,9 @@ impl Prospective {
                 }
                 PreviousRole::Follower(follower)
             }
-            (None, Some(candidate)) => PreviousRole::Voted(Voted { candidate, election_timer, search, seal: Seal }),
+            (None, Some(candidate)) => {
+                PreviousRole::Voted(Voted { candidate, election_timer, search, seal: Seal })
+            }
             (None, None) => PreviousRole::Unattached(Unattached { election_timer, search, seal: Seal }),
         }
     }
@@ -410,7 +412,13 @@ impl Follower {
 impl Resigned {
     /// The role of a former leader at startup.
     pub(super) fn restarted(election_timer: ElectionTimer, now: Instant) -> Self {
-        Self { election_timer, successors: Vec::new(), acknowledged: VoterSet::default(), retry: now, seal: Seal }
+        Self {
+            election_timer,
+            successors: Vec::new(),
+            acknowledged: VoterSet::default(),
+            retry: now,
+            seal: Seal,
+        }
     }
 }
 

@@ -48,7 +48,8 @@ impl Quorum {
             (Timer::Retry, Role::Prospective(prospective)) => self.has_others().then_some(prospective.retry),
             (Timer::Retry, Role::Candidate(candidate)) => self.has_others().then_some(candidate.retry),
             (Timer::Retry, Role::Resigned(resigned)) => {
-                let acknowledged = resigned.acknowledged.count() + usize::from(self.is_voter()) >= self.voters().count();
+                let acknowledged =
+                    resigned.acknowledged.count() + usize::from(self.is_voter()) >= self.voters().count();
                 (!acknowledged).then_some(resigned.retry)
             }
             (

@@ -413,7 +413,11 @@ impl Proposer {
         if is_valid_path(path) { self.find(database, path) } else { Err(ErrorCode::BadArguments) }
     }
 
-    fn create_node(&mut self, turn: &RequestContext<'_, '_>, create: CreateRequest) -> Result<CreateTxn, ErrorCode> {
+    fn create_node(
+        &mut self,
+        turn: &RequestContext<'_, '_>,
+        create: CreateRequest,
+    ) -> Result<CreateTxn, ErrorCode> {
         let CreateRequest { path, data, acl, flags } = create;
         let child = Child { path, acl, flags, ttl: None, is_container: false };
         let Created { path, acl, parent_cversion, ephemeral } = self.create(turn, child)?;

@@ -232,7 +232,8 @@ impl Watches {
         let mut clients = Vec::new();
         if let Some(&number) = self.numbers.get(path) {
             let watching = self.by_path.range((number, 0)..=(number, Token::MAX));
-            clients.extend(watching.filter(|(_, modes)| *modes & notified != 0).map(|((_, client), _)| *client));
+            clients
+                .extend(watching.filter(|(_, modes)| *modes & notified != 0).map(|((_, client), _)| *client));
             for client in &clients {
                 self.clear(number, *client, spent);
             }

@@ -25,7 +25,7 @@ use highwater_wire::messages::fetch::response::{
 };
 use highwater_wire::messages::{FetchRequest, FetchResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
-use session::{Key, NO_SESSION, Scope, CachedPartition};
+use session::{CachedPartition, Key, NO_SESSION, Scope};
 
 pub(crate) use session::Sessions;
 
@@ -90,7 +90,8 @@ pub(super) async fn begin(
     let partitions: Vec<(Key, CachedPartition, Uuid)> =
         fetch_context.partitions.into_iter().zip(ids).map(|((key, wanted), id)| (key, wanted, id)).collect();
     let known = partitions.iter().filter(|(_, _, id)| *id != Uuid::ZERO);
-    let requested: Vec<FetchPartition> = known.map(|(key, wanted, id)| fetch_partition(key, wanted, *id)).collect();
+    let requested: Vec<FetchPartition> =
+        known.map(|(key, wanted, id)| fetch_partition(key, wanted, *id)).collect();
     // Respond at once if the request names an unknown topic.
     let waits = requested.len() == partitions.len();
     let bytes_max = i32::try_from(context.config.topics.fetch_bytes_max).unwrap_or(i32::MAX);
@@ -104,8 +105,14 @@ pub(super) async fn begin(
     let pending = context.node.submit_fetch(fetch, files.is_some()).await?;
     let (context, listener) = (context.clone(), client.listener.clone());
     let read_committed = request.isolation_level == READ_COMMITTED;
-    let open =
-        Open { context, read_committed, header: header.clone(), listener, scope: fetch_context.scope, partitions };
+    let open = Open {
+        context,
+        read_committed,
+        header: header.clone(),
+        listener,
+        scope: fetch_context.scope,
+        partitions,
+    };
     let later: Later = Box::pin(open.answer(pending, files));
     Ok(ResponseAction::Later(later))
 }

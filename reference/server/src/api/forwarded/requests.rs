@@ -191,7 +191,8 @@ impl Forwarded for AlterConfigsRequest {
         let requested: HashMap<_, _> =
             self.resources.iter().map(|each| ((each.resource_type, &each.resource_name), each)).collect();
         let altered = response.responses.iter().filter(|each| each.error_code == 0);
-        let mut altered = altered.filter_map(|each| requested.get(&(each.resource_type, &each.resource_name)));
+        let mut altered =
+            altered.filter_map(|each| requested.get(&(each.resource_type, &each.resource_name)));
         self.validate_only
             || altered.all(|each| {
                 let Ok(resource) = configs::resource(each.resource_type, &each.resource_name) else {

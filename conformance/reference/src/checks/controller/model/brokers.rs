@@ -190,11 +190,7 @@ impl Model {
             self.fence(id, image);
             self.sessions.remove(&id);
         }
-        Ok(Content::Standing(BrokerStatus {
-            caught_up,
-            fenced: self.brokers[&id].fenced,
-            should_shut_down,
-        }))
+        Ok(Content::Standing(BrokerStatus { caught_up, fenced: self.brokers[&id].fenced, should_shut_down }))
     }
 
     pub(super) fn unregister(&mut self, id: NodeId, image: &Image) -> Expected {

@@ -46,8 +46,12 @@ impl Model {
         let mut results = Vec::new();
         for (at, topic) in topics.iter().enumerate() {
             let (count, factor) = size(topic);
-            let wanted =
-                NewPartitions { first: 0, count, factor: factor.max(0) as usize, assignments: &topic.assignments };
+            let wanted = NewPartitions {
+                first: 0,
+                count,
+                factor: factor.max(0) as usize,
+                assignments: &topic.assignments,
+            };
             let is_repeated = topics.iter().filter(|other| other.name == topic.name).count() > 1;
             if let Err(codes) = self.check_topic(topic, &wanted, is_repeated) {
                 results.push(Err(codes));
@@ -64,7 +68,12 @@ impl Model {
         Ok(results)
     }
 
-    fn check_topic(&self, topic: &NewTopic, wanted: &NewPartitions<'_>, is_repeated: bool) -> Result<(), Vec<i16>> {
+    fn check_topic(
+        &self,
+        topic: &NewTopic,
+        wanted: &NewPartitions<'_>,
+        is_repeated: bool,
+    ) -> Result<(), Vec<i16>> {
         let name = topic.name.as_str();
         let is_word = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "._-".contains(letter));
         let is_like =
@@ -119,7 +128,8 @@ impl Model {
             let partitions = &self.topics[&id].partitions;
             let factor = partitions.get(&0).map_or(1, |first| first.state.replicas.len());
             let first = partitions.len() as i32;
-            let wanted = NewPartitions { first, count: more.count - first, factor, assignments: &more.assignments };
+            let wanted =
+                NewPartitions { first, count: more.count - first, factor, assignments: &more.assignments };
             let result = unless(&[
                 (wanted.count <= 0, Error::INVALID_PARTITIONS),
                 (INTERNAL_TOPICS.contains(&more.name.as_str()), Error::INVALID_TOPIC),

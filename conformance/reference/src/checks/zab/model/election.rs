@@ -7,7 +7,7 @@ use highwater_core::zab::{Effect, Notification, ServerState, Vote};
 use highwater_core::{Instant, ServerId};
 
 use super::leader::Introduction;
-use super::{Cause, CheckResult, Model, OBSERVER, Role, NON_MEMBER, Stage};
+use super::{Cause, CheckResult, Model, NON_MEMBER, OBSERVER, Role, Stage};
 use crate::checks::zab::vote::ElectionTimers;
 
 #[derive(Default)]

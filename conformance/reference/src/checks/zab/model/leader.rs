@@ -9,7 +9,7 @@ use highwater_core::zab::{self, Effect, Link, Packet, Reason, RoleName};
 use highwater_core::{Instant, ServerId, Token, Zxid};
 
 use super::log::{end_of, single, zxids};
-use super::{Cause, CheckResult, INIT_LIMIT, Model, OBSERVER, Role, NON_MEMBER, SYNC_LIMIT, TICK};
+use super::{Cause, CheckResult, INIT_LIMIT, Model, NON_MEMBER, OBSERVER, Role, SYNC_LIMIT, TICK};
 use crate::checks::zab::broadcast::{AckWait, PingWait, QuorumWait, Silence, Wait};
 use crate::checks::zab::discovery::Waiting;
 
@@ -153,8 +153,10 @@ impl Model {
             Some(Packet::LearnerInfo { from, observer, accepted })
                 if from != self.config.me && from != NON_MEMBER =>
             {
-                return self
-                    .add_learner(from, Introduction { link, counts: !observer && from != OBSERVER, accepted });
+                return self.add_learner(
+                    from,
+                    Introduction { link, counts: !observer && from != OBSERVER, accepted },
+                );
             }
             Some(_) => return self.close(link),
             None => return,

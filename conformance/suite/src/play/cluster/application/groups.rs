@@ -30,7 +30,8 @@ impl Player {
         if self.memory.has_coordinator {
             return Ok(());
         }
-        let is_whole = self.environment.cut.is_empty() && self.environment.running() == self.environment.members;
+        let is_whole =
+            self.environment.cut.is_empty() && self.environment.running() == self.environment.members;
         match self.wait(|player| player.coordinator(group)) {
             Err(End::Wrong { found, .. }) if is_whole && found.contains("COORDINATOR_NOT_AVAILABLE") => {
                 let why = "the cluster has no group coordinator; is offsets.topic.replication.factor above its number of nodes?";

@@ -115,7 +115,8 @@ impl Player {
             Err(fault) => return Err(fault.clone().into()),
         };
         let (to, acks) = (Some(node), Acks::All);
-        let produced = Produced { topic: topic.to_owned(), to, acks, value: value.clone(), outcome, told: message };
+        let produced =
+            Produced { topic: topic.to_owned(), to, acks, value: value.clone(), outcome, told: message };
         self.environment.note_once(Act::Produced(produced.clone()));
         if let Some(error) = error_name(&answer) {
             ProduceError { node, value, sequence: index, error }.check()?;

@@ -24,7 +24,11 @@ pub(super) enum BrokerChange {
 impl Decision<'_> {
     /// Updates these partitions for a broker's `broker_change`, if given, and elects leaders where needed. Each
     /// partition is decided independently, in a single pass.
-    pub(super) fn update_partitions(&mut self, partitions: Vec<(Uuid, i32)>, broker_change: Option<BrokerChange>) {
+    pub(super) fn update_partitions(
+        &mut self,
+        partitions: Vec<(Uuid, i32)>,
+        broker_change: Option<BrokerChange>,
+    ) {
         let mut last: Option<(Uuid, TopicRules)> = None;
         for (topic, index) in partitions {
             let rules = match last {
@@ -33,7 +37,8 @@ impl Decision<'_> {
             };
             last = Some((topic, rules));
             let Some(old) = self.image.registration(topic, index) else { continue };
-            let gone = broker_change.map(|(BrokerChange::Goes(broker) | BrokerChange::LostRecords(broker))| broker);
+            let gone =
+                broker_change.map(|(BrokerChange::Goes(broker) | BrokerChange::LostRecords(broker))| broker);
             let mut change = self.change(old, rules, self.election_rule(rules));
             change.isr.retain(|&member| Some(member) != gone);
             if let Some(BrokerChange::LostRecords(broker)) = broker_change {
@@ -92,8 +97,9 @@ impl Decision<'_> {
         &mut self,
         requests: &[(Uuid, i32, AlterPartition)],
     ) -> Vec<(Uuid, i32, AlterPartitionResult)> {
-        let decided =
-            requests.iter().map(|(topic, index, request)| (*topic, *index, self.alter(*topic, *index, request)));
+        let decided = requests
+            .iter()
+            .map(|(topic, index, request)| (*topic, *index, self.alter(*topic, *index, request)));
         decided.collect()
     }
 
@@ -121,7 +127,11 @@ impl Decision<'_> {
             self.record(record);
         }
         let new = self.image.partition(topic, index).ok_or(PartitionError::UnknownTopicOrPartition)?;
-        if new.leader == Some(request.leader) { Ok(new.clone()) } else { Err(PartitionError::NewLeaderElected) }
+        if new.leader == Some(request.leader) {
+            Ok(new.clone())
+        } else {
+            Err(PartitionError::NewLeaderElected)
+        }
     }
 
     /// Bumps the partition epoch after rejecting an ineligible member (isr/isr/7). The leader treats the
@@ -137,8 +147,13 @@ impl Decision<'_> {
     }
 
     /// Validates a request, with the checks in Kafka's order.
-    fn validate_request(&self, state: &PartitionState, request: &AlterPartition) -> Result<(), PartitionError> {
-        let is_ahead = request.leader_epoch > state.leader_epoch || request.partition_epoch > state.partition_epoch;
+    fn validate_request(
+        &self,
+        state: &PartitionState,
+        request: &AlterPartition,
+    ) -> Result<(), PartitionError> {
+        let is_ahead =
+            request.leader_epoch > state.leader_epoch || request.partition_epoch > state.partition_epoch;
         if is_ahead {
             // The leader has seen decisions that this controller has not, so another controller is active.
             return Err(PartitionError::NotController);
