@@ -124,13 +124,11 @@ pub(crate) struct Append<'a> {
     /// The epoch that the node leads.
     pub(crate) led_epoch: Option<Epoch>,
     /// The records, at the end of its log.
-    pub(crate) asked: Extent,
+    pub(crate) requested: Extent,
     pub(crate) appended: Option<Extent>,
 }
 
-fn only_the_epochs_leader_appends(
-    &Append { node, led_epoch, asked: requested, appended }: &Append<'_>,
-) -> Outcome {
+fn only_the_epochs_leader_appends(&Append { node, led_epoch, requested, appended }: &Append<'_>) -> Outcome {
     let expected = (led_epoch == Some(requested.epoch)).then_some(requested);
     ensure!(
         appended == expected,

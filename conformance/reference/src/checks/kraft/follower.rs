@@ -120,7 +120,7 @@ fn follower_fetches_again(&NextRequest { model, instruction }: &NextRequest<'_>)
     let must_fetch =
         instruction.is_binding && instruction.fetches_again && (model.is_flushed() || !model.is_voter);
     ensure!(
-        !must_fetch || model.in_role.asked.is_some(),
+        !must_fetch || model.in_role.in_flight.is_some(),
         "another fetch",
         "no next request after a response"
     );

@@ -144,10 +144,10 @@ pub(crate) struct LeaderSearch<'a> {
     pub(crate) node: &'a dyn Display,
     /// The other voters, and its bootstrap servers.
     pub(crate) known: &'a [NodeId],
-    pub(crate) asked: &'a [NodeId],
+    pub(crate) requested: &'a [NodeId],
 }
 
-fn every_known_node_is_asked(&LeaderSearch { node, known, asked: requested }: &LeaderSearch<'_>) -> Outcome {
+fn every_known_node_is_asked(&LeaderSearch { node, known, requested }: &LeaderSearch<'_>) -> Outcome {
     for id in known {
         ensure!(
             requested.contains(id),

@@ -38,7 +38,7 @@ pub(crate) struct RoleHistory {
     pub(crate) reached: BTreeMap<NodeId, (Offset, Offset)>,
     pub(crate) fetched: BTreeMap<NodeId, Instant>,
     /// For a follower: a request that is known to be outstanding.
-    pub(crate) asked: Option<PendingFetch>,
+    pub(crate) in_flight: Option<PendingFetch>,
     /// Whether its leader has responded. `None` if it was free to accept or drop the response.
     pub(crate) heard: Option<bool>,
     pub(crate) answered_at: Instant,

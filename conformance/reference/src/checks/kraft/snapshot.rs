@@ -124,14 +124,14 @@ fn leader_installs_no_snapshot(&Installation { leads, snapshot }: &Installation)
 pub(crate) struct LogStart<'a> {
     pub(crate) node: &'a dyn Display,
     pub(crate) before: Offset,
-    pub(crate) asked: Offset,
+    pub(crate) requested: Offset,
     /// Its latest snapshot of committed records.
     pub(crate) snapshot: Option<SnapshotId>,
     pub(crate) after: Offset,
 }
 
 fn log_starts_within_the_snapshot(
-    &LogStart { node, before, asked: requested, snapshot, after }: &LogStart<'_>,
+    &LogStart { node, before, requested, snapshot, after }: &LogStart<'_>,
 ) -> Outcome {
     let expected = requested.min(snapshot.map_or(0, |snapshot| snapshot.end)).max(before);
     ensure!(

@@ -214,13 +214,8 @@ impl Run<'_> {
                 let base = self.model.log.end();
                 let requested = Extent { epoch: decided_in, base, end: base + Offset::from(count) };
                 let appended = self.core.append(now, decided_in, count).ok();
-                Append {
-                    node: NODE,
-                    led_epoch: self.model.leads().then_some(epoch),
-                    in_flight: requested,
-                    appended,
-                }
-                .check()?;
+                Append { node: NODE, led_epoch: self.model.leads().then_some(epoch), requested, appended }
+                    .check()?;
                 appended.map_or(Ok(()), |extent| append(&mut self.model.log, extent))?;
             }
             Step::ForgetBefore(requested) => {
@@ -228,7 +223,7 @@ impl Run<'_> {
                 LogStart {
                     node: NODE,
                     before: self.model.log.start(),
-                    in_flight: requested,
+                    requested,
                     snapshot: self.model.snapshot,
                     after,
                 }

@@ -124,7 +124,7 @@ impl Run<'_> {
         let contacts = self.membership.contacts.iter().copied().filter(|_| self.is_dynamic());
         let mut known: Vec<_> = self.voters().into_iter().map(|voter| voter.id).chain(contacts).collect();
         known.retain(|id| *id != self.config.me.id);
-        Ok(LeaderSearch { node: NODE, known: &known, asked: &requested }.check()?)
+        Ok(LeaderSearch { node: NODE, known: &known, requested: &requested }.check()?)
     }
 
     /// Its voters, unless they can change.

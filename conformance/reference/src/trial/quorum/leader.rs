@@ -40,7 +40,7 @@ impl CoreCopy {
     fn observe_append(&mut self, epoch: Epoch, led_epoch: Option<Epoch>) -> Check {
         let base = self.core.log().end();
         let appended = self.core.append(self.now, epoch, 1).ok();
-        Ok(Append { node: self, led_epoch, asked: Extent { epoch, base, end: base + 1 }, appended }
+        Ok(Append { node: self, led_epoch, requested: Extent { epoch, base, end: base + 1 }, appended }
             .check()?)
     }
 
@@ -140,7 +140,7 @@ pub(super) fn serves_snapshots(mut copy: CoreCopy, replica: ReplicaKey) -> Check
     copy.give(Input::Snapshot(snapshot));
     copy.give(Input::Snapshot(uncommitted));
     let (before, start) = (copy.core.log().start(), copy.core.forget_before(batch.end));
-    LogStart { node: &copy, before, asked: batch.end, snapshot: Some(snapshot), after: start }.check()?;
+    LogStart { node: &copy, before, requested: batch.end, snapshot: Some(snapshot), after: start }.check()?;
     let behind = &FetchRequest { offset: start - 1, ..copy.fetch_by(replica) };
     let request = Request::Fetch(behind.clone());
     let response = copy.ask(request.clone());

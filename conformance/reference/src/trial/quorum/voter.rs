@@ -211,7 +211,7 @@ pub(super) fn searches(mut copy: CoreCopy, _: ReplicaKey) -> Check {
             _ => None,
         }));
     }
-    Ok(LeaderSearch { node: &copy, known: &copy.other_ids(), asked: &requested }.check()?)
+    Ok(LeaderSearch { node: &copy, known: &copy.other_ids(), requested: &requested }.check()?)
 }
 
 /// Restarts it from its current state, and also as if it had crashed between storing a fetched snapshot and

@@ -56,15 +56,13 @@ fn rejects_invalid_proposals(request: &BadRequest<'_>) -> Outcome {
 pub(crate) struct EpochEnd<'a> {
     pub(crate) exchange: Exchange<'a>,
     /// The epoch in the request.
-    pub(crate) asked: i64,
+    pub(crate) requested: i64,
     pub(crate) leader_epoch: i64,
     /// The leader's log end before the request.
     pub(crate) log_end: i64,
 }
 
-fn epoch_end_is_accurate(
-    &EpochEnd { exchange, asked: requested, leader_epoch, log_end }: &EpochEnd<'_>,
-) -> Outcome {
+fn epoch_end_is_accurate(&EpochEnd { exchange, requested, leader_epoch, log_end }: &EpochEnd<'_>) -> Outcome {
     ensure!(
         matches!(*exchange.response, ProbeResponse::EpochEnd { epoch, end }
             if epoch <= requested.min(leader_epoch) && (requested != leader_epoch || end >= log_end)),

@@ -231,8 +231,7 @@ impl Player {
     fn probe_epoch_end(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
         let (requested, current) = (rng.i64(0..=leader.epoch + 1), leader.epoch);
         let answer = self.probe(leader.node, leader.end_of(requested, current), |_, exchange| {
-            Ok(EpochEnd { exchange, last_reports: requested, leader_epoch: current, log_end: leader.end }
-                .check()?)
+            Ok(EpochEnd { exchange, requested, leader_epoch: current, log_end: leader.end }.check()?)
         })?;
         let Some(ProbeResponse::EpochEnd { epoch, end }) = answer else { return Ok(()) };
         if requested >= current || end < 0 {
