@@ -11,7 +11,7 @@ use comfy_table::{ContentArrangement, Table, presets};
 use highwater_conformance_reference::kill;
 use highwater_conformance_suite::explore::{Explored, Part, unfinished};
 use highwater_conformance_suite::play;
-use highwater_conformance_suite::random::{self, Of, Plan};
+use highwater_conformance_suite::random::{self, Plan, ScheduleKind};
 use highwater_conformance_suite::report::{html, junit, terminal};
 use highwater_conformance_suite::results::{CaseReport, Outcome, Report};
 use highwater_conformance_suite::scenario::RequirementLevel;
@@ -103,8 +103,8 @@ fn random(arguments: &ConformanceArguments, schedules: u32) -> Result<Exit, Fail
     prepare()?;
     let plan = Plan {
         of: match arguments.of {
-            RandomOf::Quorums => Of::Quorums,
-            RandomOf::Clusters => Of::Clusters,
+            RandomOf::Quorums => ScheduleKind::Quorums,
+            RandomOf::Clusters => ScheduleKind::Clusters,
         },
         schedules,
         seed: arguments.on.seed,
@@ -136,11 +136,11 @@ fn write_random(
         outcome.counts.schedules as f64 / seconds.max(1e-9)
     ));
     if !sinks.take_stdout() {
-        let mut told = terminal::render(&report);
+        let mut output = terminal::render(&report);
         if let (Some(found), None) = (&outcome.found, &sinks.files.scenario) {
-            told = format!("{}\n{told}", found.scenario);
+            output = format!("{}\n{output}", found.scenario);
         }
-        output::print_styled(&told)?;
+        output::print_styled(&output)?;
     }
     // A schedule that failed is written even if it did not fail again.
     sinks.files.write(outcome.found.as_ref().and(report.cases.first()), Explored::default())?;

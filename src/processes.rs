@@ -12,7 +12,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use highwater_dataflow::{ConnectOptions, Flow, meet};
+use highwater_dataflow::{ConnectOptions, Flow, connect_processes};
 use highwater_model::check::SearchParameters;
 
 use crate::arguments::Sharing;
@@ -84,20 +84,20 @@ impl ProcessGroup {
     }
 
     /// Starts any child processes, and connects to all peers.
-    pub(crate) fn meet(
+    pub(crate) fn connect_processes(
         mut self,
         sharing: &Sharing,
-        charter: &SearchParameters,
+        parameters: &SearchParameters,
     ) -> Result<(Started, Flow), Failure> {
         let started = self.start_others()?;
         let given_up = || {
             if searching::interrupted() { Some("interrupted".to_owned()) } else { started.first_ended() }
         };
-        let flow = meet(ConnectOptions {
+        let flow = connect_processes(ConnectOptions {
             index: self.index,
             addresses: &self.addresses,
             listener: self.listener,
-            charter,
+            charter: parameters,
             patience: sharing.wait,
             tell: &output::say,
             given_up: &given_up,

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use highwater_simulation::report::{Counts, Outcome};
-use highwater_simulation::{Scenario, ScenarioOptions, Shrunk, Sweep, kill, pace, run, shrink, sweep};
+use highwater_simulation::{
+    Scenario, ScenarioOptions, Shrunk, Sweep, kill, recovery_times, run, shrink, sweep,
+};
 use serde_json::json;
 
 use crate::arguments::SimulateArguments;
@@ -27,12 +29,12 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
     if arguments.kill_table {
         return kill_table(arguments);
     }
-    if arguments.pace {
-        return pace(arguments);
+    if arguments.recovery_times {
+        return measure_recovery(arguments);
     }
-    let wishes = wishes(arguments);
+    let options = scenario_options(arguments);
     if let Some(seed) = arguments.seed {
-        let scenario = Scenario::from_seed(seed, &wishes);
+        let scenario = Scenario::from_seed(seed, &options);
         let outcome = run(&scenario, arguments.trace).map_err(|error| Failure::usage(error.to_string()))?;
         if let Some(trace) = &outcome.trace {
             output::print(trace)?;
@@ -44,7 +46,7 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
     let (from, count) = (arguments.from, arguments.seeds.unwrap_or(SEEDS));
     let began = Instant::now();
     let threads = arguments.threads.map_or_else(searching::cores, usize::from);
-    let sweep = sweep(from, count, threads, &wishes, &|| !searching::interrupted())
+    let sweep = sweep(from, count, threads, &options, &|| !searching::interrupted())
         .map_err(|error| Failure::usage(error.to_string()))?;
     // Machine-dependent figures go to standard error, so that the same seeds print the same output.
     let seconds = began.elapsed().as_secs_f64();
@@ -57,13 +59,13 @@ pub(crate) fn run_command(arguments: &SimulateArguments) -> Result<Exit, Failure
 }
 
 /// Measures what clients notice under each fault. A table that differs from the expected file is a violation.
-fn pace(arguments: &SimulateArguments) -> Result<Exit, Failure> {
+fn measure_recovery(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     let expected = expected(arguments)?;
     let threads = arguments.threads.map_or_else(searching::cores, usize::from);
-    match pace::measure(threads) {
-        Ok(rows) => compared(arguments, expected.as_deref(), &pace::table(&rows)),
-        Err((trouble, violation)) => {
-            output::complain(&format!("violation under this fault: {trouble}: {violation}"));
+    match recovery_times::measure(threads) {
+        Ok(rows) => compared(arguments, expected.as_deref(), &recovery_times::table(&rows)),
+        Err((fault_scenario, violation)) => {
+            output::complain(&format!("violation under this fault: {fault_scenario}: {violation}"));
             Ok(Exit::Violated)
         }
     }
@@ -119,7 +121,7 @@ fn kill_table(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     }
 }
 
-fn wishes(arguments: &SimulateArguments) -> ScenarioOptions {
+fn scenario_options(arguments: &SimulateArguments) -> ScenarioOptions {
     ScenarioOptions {
         nodes: arguments.nodes,
         steps: arguments.steps,
@@ -258,10 +260,10 @@ fn script(shrunk: &Shrunk) -> (usize, usize) {
 }
 
 fn shrinking(shrunk: &Shrunk, path: &Path) -> String {
-    let (happenings, messages) = script(shrunk);
+    let (entries, messages) = script(shrunk);
     let found = shrunk.outcome.violation.as_ref().map_or("", |violation| &violation.found);
     format!(
-        "  shrunk    to {happenings} faults and operations and {messages} message faults, {} steps, in {} runs: \
+        "  shrunk    to {entries} faults and operations and {messages} message faults, {} steps, in {} runs: \
          {found}\n  replay    highwater simulate replay {}\n",
         shrunk.outcome.place.step,
         shrunk.tries,

@@ -95,7 +95,12 @@ const WITHIN: std::time::Duration = std::time::Duration::from_secs(15 * 60);
 fn reference_does_as_the_cases_say() {
     let mut reference = reference();
     assert_eq!(reference.unlinked(), None, "links cannot be cut; `.ci/wire-cases` sees to it");
-    plays::cases::hold(&mut reference, highwater_conformance_suite::scenario::About::Cluster, "", WITHIN);
+    plays::cases::hold(
+        &mut reference,
+        highwater_conformance_suite::scenario::ScenarioKind::Cluster,
+        "",
+        WITHIN,
+    );
 }
 
 #[test]
@@ -104,6 +109,6 @@ fn coordination_service_passes_the_cases_of_requests() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_highwater"));
     let output =
         command.args(["conformance", "--target", "coordination-tcp", "ZR"]).output().expect("it runs");
-    let told = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success() && !told.contains("skip"), "{told}");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && !printed.contains("skip"), "{printed}");
 }

@@ -79,7 +79,7 @@ impl Session {
         let mut worker = Worker {
             hosts: hosts.split(',').map(str::trim).map(with_port).collect(),
             root: root.clone(),
-            patience: options.timeout,
+            timeout: options.timeout,
             hello: ConnectRequest {
                 timeout: i32::try_from(options.timeout.as_millis()).unwrap_or(i32::MAX),
                 password: vec![0; 16],
@@ -169,7 +169,7 @@ struct Worker {
     hosts: Vec<String>,
     root: String,
     /// How long to try to connect.
-    patience: Duration,
+    timeout: Duration,
     /// The next ConnectRequest: the session, its timeout and the last zxid seen.
     hello: ConnectRequest,
     jobs: Sender<Job>,
@@ -217,7 +217,7 @@ impl Worker {
     }
 
     fn ask(&mut self, request: Request, reply: Sender<Answer>) {
-        let deadline = Instant::now() + self.patience;
+        let deadline = Instant::now() + self.timeout;
         while self.stream.is_none()
             && self.end.is_none()
             && self.connect().is_err()
@@ -241,7 +241,7 @@ impl Worker {
     /// Tries each server once. The error is the last one's.
     fn connect(&mut self) -> Result<(), String> {
         let mut why = String::new();
-        let share = self.patience / u32::try_from(self.hosts.len()).unwrap_or(u32::MAX);
+        let share = self.timeout / u32::try_from(self.hosts.len()).unwrap_or(u32::MAX);
         for _ in 0..self.hosts.len() {
             let dialled = dial(&self.hosts[0], &self.hello, share.max(Duration::from_millis(1)));
             // After a failure, now or later, the next one is tried first.
@@ -399,14 +399,14 @@ impl Worker {
 }
 
 /// Connects to a server and asks for the session.
-fn dial(host: &str, hello: &ConnectRequest, patience: Duration) -> io::Result<(TcpStream, ConnectResponse)> {
+fn dial(host: &str, hello: &ConnectRequest, timeout: Duration) -> io::Result<(TcpStream, ConnectResponse)> {
     let mut stream = Err(io::Error::other("the name has no address"));
     for address in host.to_socket_addrs()? {
-        stream = stream.or_else(|_| TcpStream::connect_timeout(&address, patience));
+        stream = stream.or_else(|_| TcpStream::connect_timeout(&address, timeout));
     }
     let mut stream = stream?;
     stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(patience))?;
+    stream.set_read_timeout(Some(timeout))?;
     stream.write_all(&encode(&encode(hello)))?;
     let granted = ConnectResponse::read(&mut &read_frame(&mut stream)?[..]).map_err(io::Error::other)?;
     Ok((stream, granted))

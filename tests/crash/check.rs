@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use highwater_core::batch::batches;
 
-use crate::load::{DeliveryMode, Notes, RecordOutcome, parse};
+use crate::load::{DeliveryMode, RecordOutcome, WriterHistory, parse};
 
 /// The offset and value of each record of a partition, in log order.
 pub(crate) type Found = Vec<(i64, Vec<u8>)>;
@@ -28,7 +28,7 @@ pub(crate) struct Summary {
 }
 
 /// Returns a summary, or a description of each problem.
-pub(crate) fn check(notes: &[Notes], logs: &BTreeMap<i32, Found>) -> Result<Summary, Vec<String>> {
+pub(crate) fn check(notes: &[WriterHistory], logs: &BTreeMap<i32, Found>) -> Result<Summary, Vec<String>> {
     let mut wrong = Vec::new();
     let mut summary = Summary::default();
     // Where each record is, by partition and writer.
@@ -44,7 +44,7 @@ pub(crate) fn check(notes: &[Notes], logs: &BTreeMap<i32, Found>) -> Result<Summ
         }
     }
     for note in notes {
-        let Notes { writer, partition, manner, fates } = note;
+        let WriterHistory { writer, partition, mode, outcomes } = note;
         let found = places.remove(&(*partition, writer)).unwrap_or_default();
         for pair in found.windows(2) {
             let [(before, at), (number, offset)] = pair else { continue };
@@ -55,14 +55,14 @@ pub(crate) fn check(notes: &[Notes], logs: &BTreeMap<i32, Found>) -> Result<Summ
             }
         }
         let by_number: BTreeMap<usize, i64> = found.into_iter().collect();
-        if let Some((number, offset)) = by_number.range(fates.len()..).next() {
+        if let Some((number, offset)) = by_number.range(outcomes.len()..).next() {
             wrong.push(format!("{writer}: record {number} at offset {offset} was never written"));
         }
-        for (number, fate) in fates.iter().enumerate() {
+        for (number, outcome) in outcomes.iter().enumerate() {
             let there = by_number.get(&number);
-            match fate {
+            match outcome {
                 // With acks=1, the leader may have lost it.
-                RecordOutcome::Acknowledged(_) if *manner == DeliveryMode::Careless => {}
+                RecordOutcome::Acknowledged(_) if *mode == DeliveryMode::Careless => {}
                 RecordOutcome::Acknowledged(offset) => {
                     summary.acknowledged += 1;
                     match there {
@@ -75,7 +75,7 @@ pub(crate) fn check(notes: &[Notes], logs: &BTreeMap<i32, Found>) -> Result<Summ
                     }
                 }
                 RecordOutcome::Unknown(why) => {
-                    if *manner == DeliveryMode::Patient {
+                    if *mode == DeliveryMode::Patient {
                         wrong.push(format!(
                             "{writer}: record {number} was given up by who never gives up: {why}"
                         ));
@@ -84,7 +84,7 @@ pub(crate) fn check(notes: &[Notes], logs: &BTreeMap<i32, Found>) -> Result<Summ
                     summary.unknown_there += usize::from(there.is_some());
                 }
                 RecordOutcome::Refused(why) => {
-                    if *manner == DeliveryMode::Patient {
+                    if *mode == DeliveryMode::Patient {
                         wrong.push(format!("{writer}: record {number} was refused: {why}"));
                     }
                     if let Some(there) = there {
@@ -146,8 +146,9 @@ mod tests {
     fn verdict(log: &[(i64, &str)]) -> Result<Summary, String> {
         let (unknown, refused) =
             (RecordOutcome::Unknown("silence".to_owned()), RecordOutcome::Refused("no leader".to_owned()));
-        let fates = vec![RecordOutcome::Acknowledged(0), RecordOutcome::Acknowledged(1), unknown, refused];
-        let notes = Notes { writer: "w".to_owned(), partition: 0, manner: DeliveryMode::Hasty, fates };
+        let outcomes = vec![RecordOutcome::Acknowledged(0), RecordOutcome::Acknowledged(1), unknown, refused];
+        let notes =
+            WriterHistory { writer: "w".to_owned(), partition: 0, mode: DeliveryMode::Hasty, outcomes };
         let log = log.iter().map(|(offset, value)| (*offset, value.as_bytes().to_vec())).collect();
         check(&[notes], &BTreeMap::from([(0, log)])).map_err(|wrong| wrong.join("; "))
     }
@@ -158,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn history_with_or_without_what_is_of_unknown_fate_is_right() {
+    fn history_with_or_without_what_is_of_unknown_outcome_is_right() {
         let summary = Summary { acknowledged: 2, unknown: 1, unknown_there: 0, refused: 1 };
         assert_eq!(verdict(&[(0, "w:0:"), (1, "w:1:")]), Ok(summary));
         let there = verdict(&[(0, "w:0:"), (1, "w:1:"), (2, "w:2:")]);

@@ -108,7 +108,7 @@ impl Drop for Nodes {
     fn drop(&mut self) {
         if std::thread::panicking() {
             for node in &self.nodes {
-                println!("node {}:\n{}", node.id, tail(&self.told(node.id)));
+                println!("node {}:\n{}", node.id, tail(&self.stderr_of(node.id)));
             }
         }
     }
@@ -231,7 +231,7 @@ impl Nodes {
     }
 
     /// What a node wrote to its standard error.
-    pub(crate) fn told(&self, id: i32) -> String {
+    pub(crate) fn stderr_of(&self, id: i32) -> String {
         fs::read_to_string(self.log(id)).unwrap_or_default()
     }
 
@@ -350,7 +350,7 @@ impl Nodes {
     }
 
     async fn connection(&self, id: i32) -> Option<Connection> {
-        Connection::open(&self.node(id).place.address(), &impatient()).await.ok()
+        Connection::open(&self.node(id).place.address(), &short_timeouts()).await.ok()
     }
 
     /// This node's view, or `None` if it does not respond or a partition has no leader.
@@ -407,15 +407,15 @@ impl Nodes {
     }
 
     /// The quorum's leader and epoch according to these nodes, if the leader is one of them.
-    pub(crate) async fn quorum_of(&self, asked: &[i32]) -> Option<(i32, i32)> {
-        for &id in asked {
+    pub(crate) async fn quorum_of(&self, requested: &[i32]) -> Option<(i32, i32)> {
+        for &id in requested {
             let mut config = client_config(&self.node(id).place.address());
             config.api_timeout = Duration::from_secs(2);
             let Ok(cluster) = Cluster::connect(config).await else { continue };
             let Ok(QuorumDescription { quorum, .. }) = Admin::new(cluster).describe_quorum().await else {
                 continue;
             };
-            if asked.contains(&quorum.leader_id) {
+            if requested.contains(&quorum.leader_id) {
                 return Some((quorum.leader_id, quorum.leader_epoch));
             }
         }
@@ -453,7 +453,7 @@ pub(crate) fn longest_file(directory: &Path) -> u64 {
     lengths.max().unwrap_or(0)
 }
 
-fn impatient() -> ConnectionConfig {
+fn short_timeouts() -> ConnectionConfig {
     ConnectionConfig {
         connect_timeout: Duration::from_secs(2),
         request_timeout: Duration::from_secs(2),
@@ -463,5 +463,5 @@ fn impatient() -> ConnectionConfig {
 
 fn client_config(bootstrap: &str) -> ClusterConfig {
     let config = ClusterConfig::new(bootstrap).expect("places");
-    ClusterConfig { connection: impatient(), ..config }
+    ClusterConfig { connection: short_timeouts(), ..config }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crate::cluster::{Nodes, PartitionViews};
 
 /// The timeout for every wait. It is enough even on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The factor on run time. `HIGHWATER_EFFORT=10` runs ten times as long.
 pub(crate) fn effort() -> u32 {
@@ -26,11 +26,11 @@ impl Story {
     pub(crate) fn tell<T: Future<Output = ()>>(bound: Duration, story: impl FnOnce(Self) -> T) {
         let seed = std::env::var("HIGHWATER_SEED")
             .map_or_else(|_| fastrand::u64(..), |seed| seed.parse().expect("HIGHWATER_SEED is a number"));
-        println!("dice: HIGHWATER_SEED={seed}");
+        println!("seed: HIGHWATER_SEED={seed}");
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-        let told = Self { rng: fastrand::Rng::with_seed(seed), began: Instant::now() };
+        let context = Self { rng: fastrand::Rng::with_seed(seed), began: Instant::now() };
         runtime.expect("a runtime").block_on(async {
-            let ended = tokio::time::timeout(bound, story(told)).await;
+            let ended = tokio::time::timeout(bound, story(context)).await;
             assert!(ended.is_ok(), "the story did not end within {} s", bound.as_secs());
         });
     }
@@ -62,13 +62,13 @@ pub(crate) async fn until<T>(
     what: &str,
     mut found: impl AsyncFnMut(&mut Nodes) -> Option<T>,
 ) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         nodes.assert_alive();
         if let Some(found) = found(nodes).await {
             return found;
         }
-        assert!(Instant::now() < deadline, "in vain waited {} s until {what}", PATIENCE.as_secs());
+        assert!(Instant::now() < deadline, "in vain waited {} s until {what}", WAIT_TIMEOUT.as_secs());
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

@@ -34,7 +34,9 @@ use super::probes::{forged_answer, quorum_answer, quorum_request};
 use super::trial::Trials;
 use crate::checks::kraft::commit::AppliedState;
 use highwater_conformance_suite::scenario::{Kind, Member, Role, Value};
-use highwater_conformance_suite::targets::probe::{Forgeries, Landmark, ProbeRequest, ProbeResponse, Probes};
+use highwater_conformance_suite::targets::probe::{
+    Forgeries, ProbeParameter, ProbeRequest, ProbeResponse, Probes,
+};
 use highwater_conformance_suite::targets::voters::Voters;
 use highwater_conformance_suite::targets::{
     Builder, Capability, Entry, Envelope, Fault, Lifecycle, Messages, NodeView, Progress, Quorum, Setup,
@@ -42,7 +44,7 @@ use highwater_conformance_suite::targets::{
 };
 
 /// How long a leader may be silent. Far longer than all the beats of a scenario combined.
-const PATIENCE: Duration = Duration::from_secs(10 * 3_600);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(10 * 3_600);
 
 /// The setting for how many bytes of log trigger a snapshot, after which the earlier log is discarded.
 const SNAPSHOTS: &str = "metadata.log.max.record.bytes.between.snapshots";
@@ -120,7 +122,7 @@ impl World {
     fn new(rules: Rules, setup: &Setup, is_dynamic: bool) -> Result<Self, Fault> {
         let mut config = Config::new("conformance", 1, []);
         config.pre_vote = setup.pre_vote;
-        (config.fetch_timeout, config.request_timeout) = (PATIENCE, PATIENCE / 600);
+        (config.fetch_timeout, config.request_timeout) = (LEADER_TIMEOUT, LEADER_TIMEOUT / 600);
         config.first_election_timeout_max = None;
         // Smaller than one batch, and only part of a snapshot.
         config.fetch_bytes_max = 60;
@@ -521,16 +523,16 @@ impl Probes for World {
         &mut self,
         node: Member,
         _topic: Option<&str>,
-        landmark: &Landmark,
+        parameter: &ProbeParameter,
     ) -> Result<Option<i64>, Fault> {
         let replica = self.node(node)?.replica.as_ref();
         let Some(status) = replica.map(Replica::status) else { return Ok(None) };
-        Ok(match landmark {
-            Landmark::Epoch => Some(status.epoch.into()),
-            Landmark::Start => Some(status.log_start),
-            Landmark::End => Some(status.log_end),
-            Landmark::EpochOf(value) | Landmark::OffsetOf(value) => {
-                let is_offset = matches!(landmark, Landmark::OffsetOf(_));
+        Ok(match parameter {
+            ProbeParameter::Epoch => Some(status.epoch.into()),
+            ProbeParameter::Start => Some(status.log_start),
+            ProbeParameter::End => Some(status.log_end),
+            ProbeParameter::EpochOf(value) | ProbeParameter::OffsetOf(value) => {
+                let is_offset = matches!(parameter, ProbeParameter::OffsetOf(_));
                 let view = self.view(node)?;
                 view.and_then(|view| {
                     let at = view.log.iter().position(|entry| entry.value.as_ref() == Some(value))?;
@@ -538,7 +540,7 @@ impl Probes for World {
                     i64::try_from(number).ok()
                 })
             }
-            Landmark::PartitionEpoch | Landmark::BrokerEpoch(_) => None,
+            ProbeParameter::PartitionEpoch | ProbeParameter::BrokerEpoch(_) => None,
         })
     }
 }
@@ -546,10 +548,10 @@ impl Probes for World {
 impl Forgeries for World {
     fn forge(&mut self, fetch: u64, records: &[(Value, u64)]) -> Result<(), Fault> {
         let (follower, leader, body) = self.lab.queue.remove(self.position(fetch)?);
-        let Body::Request { correlation, request: Request::Fetch(asked) } = body else {
+        let Body::Request { correlation, request: Request::Fetch(requested) } = body else {
             return Err(broken(format!("message {fetch} is not a fetch")));
         };
-        let (response, bytes) = forged_answer(&asked, id_of(leader), records)?;
+        let (response, bytes) = forged_answer(&requested, id_of(leader), records)?;
         self.handle(follower, Input::Response { correlation, response, bytes })
     }
 }

@@ -28,7 +28,7 @@ use highwater_wire::messages::{
 use highwater_wire::{ApiRequest, ErrorCode, Str};
 
 use crate::client::{GRACE, LOOK, milliseconds, name};
-use crate::wire::{Silence, Wire, if_any, metadata_request};
+use crate::wire::{NoResponse, Wire, if_any, metadata_request};
 
 /// How long the controller may take for a change. After that the outcome is unknown.
 const CHANGE: Duration = Duration::from_secs(20);
@@ -194,11 +194,11 @@ impl Wire {
             for node in self.awake.clone() {
                 let Some(found) = self.partition_metadata(node, real).await? else { continue };
                 let Some(leader) = self.member(found.leader_id)? else { continue };
-                let mut asked = topic.replicas.clone();
-                asked.sort();
+                let mut requested = topic.replicas.clone();
+                requested.sort();
                 self.dialect.other_leader |= topic.replicas.first() != Some(&leader);
                 self.dialect.other_replicas |=
-                    self.members_of(&found.replica_nodes)? != asked || found.isr_nodes.is_empty();
+                    self.members_of(&found.replica_nodes)? != requested || found.isr_nodes.is_empty();
                 return Ok(());
             }
             tokio::time::sleep(LOOK).await;
@@ -309,14 +309,14 @@ impl Wire {
                         let why = format!("the broker's response to {} is empty", R::API_KEY.name());
                         return Err(Fault::Unsupported(why));
                     }
-                    Err(silence @ Silence::Asking(ClientError::Unsupported { .. })) => {
+                    Err(silence @ NoResponse::Asking(ClientError::Unsupported { .. })) => {
                         return Err(silence.into());
                     }
-                    Err(Silence::Asking(error)) if error.is_in_doubt() => {
+                    Err(NoResponse::Asking(error)) if error.is_in_doubt() => {
                         return Err(Fault::InDoubt(error.to_string()));
                     }
-                    Err(Silence::Asking(error)) => last = error.to_string(),
-                    Err(Silence::Fault(fault)) => return Err(fault),
+                    Err(NoResponse::Asking(error)) => last = error.to_string(),
+                    Err(NoResponse::Fault(fault)) => return Err(fault),
                 }
             }
             if Instant::now() >= deadline {

@@ -15,7 +15,7 @@ use crate::launch::file::Feature;
 use crate::nodes::{Nodes, Plan};
 use crate::settings::ClientSettings;
 use crate::starter::Starter;
-use crate::system::{Cluster, Kept, runtime};
+use crate::system::{Cluster, ReusableNodes, runtime};
 use crate::wire::{Wire, connection_config, describe_quorum};
 use crate::{Launch, Place, Product};
 
@@ -23,12 +23,12 @@ use crate::{Launch, Place, Product};
 const WARMING: std::time::Duration = std::time::Duration::from_secs(20);
 
 /// The response timeout for an existing cluster.
-const PATIENCE: std::time::Duration = std::time::Duration::from_secs(5);
+const RESPONSE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// Starts clusters of a product on this machine: `launch:FILE`, `reference-tcp` and `kafka-real`.
 pub struct Started {
     starter: Starter,
-    kept: Kept,
+    kept: ReusableNodes,
     reuses: bool,
 }
 
@@ -50,7 +50,7 @@ impl Started {
         if launch.is_ensemble() {
             return Err(Fault::Unsupported(format!("{} as a cluster of brokers", launch.name())));
         }
-        Ok(Self { reuses: launch.file.reuse, starter: Starter::new(launch)?, kept: Kept::default() })
+        Ok(Self { reuses: launch.file.reuse, starter: Starter::new(launch)?, kept: ReusableNodes::default() })
     }
 
     /// Starts the cluster for the first scenario now, so that a product that does not start gives one error
@@ -82,7 +82,7 @@ impl Started {
             return None;
         }
         // A failure here is not the next scenario's fault, so it gets new nodes.
-        nodes.mend().ok()?;
+        nodes.repair().ok()?;
         let mut cluster = serving(nodes, self.kept.clone()).ok()?;
         if cluster.sweep(&left).is_err() {
             cluster.give_up();
@@ -93,7 +93,7 @@ impl Started {
 
     fn afresh(&self, ids: &[i32], config: &BTreeMap<String, String>) -> Result<Cluster, Fault> {
         self.starter.record_classes(|nodes| {
-            let mut cluster = serving(nodes, Kept::default())?;
+            let mut cluster = serving(nodes, ReusableNodes::default())?;
             // Do what every scenario does.
             let node = Member(1);
             let topic = Topic { name: "t".to_owned(), replicas: vec![node], min_isr: 1, unclean: None };
@@ -116,7 +116,7 @@ fn ids_of(setup: &Setup) -> Result<Vec<i32>, Fault> {
     Ok(ids)
 }
 
-fn serving(nodes: Nodes, kept: Kept) -> Result<Cluster, Fault> {
+fn serving(nodes: Nodes, kept: ReusableNodes) -> Result<Cluster, Fault> {
     let mut cluster = Cluster::new(Wire::new(&nodes.places()), Some(nodes), kept)?;
     cluster.serve()?;
     Ok(cluster)
@@ -142,7 +142,7 @@ impl Builder for Started {
         // Two clusters at once would need the same addresses.
         self.kept.borrow_mut().take();
         let plan = Plan { is_dynamic: true, ..self.starter.plan(&ids, &config) };
-        let mut cluster = self.starter.start_as(&plan, |nodes| serving(nodes, Kept::default()))?;
+        let mut cluster = self.starter.start_as(&plan, |nodes| serving(nodes, ReusableNodes::default()))?;
         let voters = setup.cluster.iter().filter(|node| !setup.observers.contains(node));
         cluster.establish(&voters.copied().collect::<Vec<_>>())?;
         Ok(Box::new(cluster.with_clients(clients)))
@@ -195,10 +195,10 @@ impl Reached {
 /// broker's controller port is known if the quorum's description (KIP-853) lists it as a voter on the same
 /// host.
 async fn look(place: &str) -> Result<(BTreeMap<i32, Place>, bool), ClientError> {
-    let connection = Connection::open(place, &connection_config(PATIENCE)).await?;
-    let asked =
+    let connection = Connection::open(place, &connection_config(RESPONSE_TIMEOUT)).await?;
+    let request =
         MetadataRequest { topics: Some(Vec::new()), allow_auto_topic_creation: false, ..Default::default() };
-    let brokers = connection.ask(&asked).await?.brokers.into_iter();
+    let brokers = connection.ask(&request).await?.brokers.into_iter();
     let controllers = controllers(&connection).await?;
     let brokers = brokers.map(|broker| {
         let port = u16::try_from(broker.port).unwrap_or(0);
@@ -208,11 +208,11 @@ async fn look(place: &str) -> Result<(BTreeMap<i32, Place>, bool), ClientError> 
             listeners.find(|listener| listener.host == broker.host).map(|listener| listener.port);
         (broker.node_id, Place { host: broker.host.to_string(), broker: port, controller, election: None })
     });
-    let asked = ApiVersionsRequest {
+    let request = ApiVersionsRequest {
         client_software_name: Str::from_static("highwater"),
         client_software_version: Str::from_static(env!("CARGO_PKG_VERSION")),
     };
-    let features = connection.ask(&asked).await?.finalized_features;
+    let features = connection.ask(&request).await?.finalized_features;
     let has_eligible_leaders = features
         .iter()
         .any(|feature| feature.name == "eligible.leader.replicas.version" && feature.max_version_level > 0);
@@ -240,12 +240,14 @@ impl Builder for Reached {
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         is_cluster(setup)?;
-        let (asked, found) = (setup.cluster.len(), self.places.len());
-        if asked != found {
-            return Err(Fault::Unsupported(format!("{asked} nodes: the cluster has {found}")));
+        let (requested, found) = (setup.cluster.len(), self.places.len());
+        if requested != found {
+            return Err(Fault::Unsupported(format!("{requested} nodes: the cluster has {found}")));
         }
-        let clients = ClientSettings::of_guest(setup, "cluster")?;
-        Ok(Box::new(Cluster::new(Wire::new(&self.places), None, Kept::default())?.with_clients(clients)))
+        let clients = ClientSettings::of_external_system(setup, "cluster")?;
+        Ok(Box::new(
+            Cluster::new(Wire::new(&self.places), None, ReusableNodes::default())?.with_clients(clients),
+        ))
     }
 }
 
@@ -261,7 +263,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cluster_that_cannot_be_reached_is_told_with_address_and_cause() {
+    fn cluster_that_cannot_be_reached_is_reported_with_address_and_cause() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("its address").to_string();
         drop(listener);

@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::Fault;
-use highwater_conformance_suite::targets::probe::{Edge, Landmark, ProbeRequest, ProbeResponse};
+use highwater_conformance_suite::targets::probe::{Edge, ProbeParameter, ProbeRequest, ProbeResponse};
 use highwater_core::batch::{BatchError, batches};
 use highwater_core::controller::{Image, MetadataRecord};
 use highwater_core::{NodeId, Uuid};
@@ -183,7 +183,7 @@ impl Wire {
                 let part = vote::PartitionData {
                     partition_index: 0,
                     replica_epoch: short(*epoch)?,
-                    replica_id: self.id_or_stranger(from.unwrap_or(node)),
+                    replica_id: self.id_or_unknown(from.unwrap_or(node)),
                     last_offset_epoch: short(*last_epoch)?,
                     last_offset: *end,
                     pre_vote: *pre,
@@ -203,7 +203,7 @@ impl Wire {
             }
             ProbeRequest::BeginEpoch { from, epoch } => {
                 let part = begin::PartitionData {
-                    leader_id: self.id_or_stranger(*from),
+                    leader_id: self.id_or_unknown(*from),
                     leader_epoch: short(*epoch)?,
                     ..Default::default()
                 };
@@ -216,7 +216,7 @@ impl Wire {
             }
             ProbeRequest::EndEpoch { from, epoch } => {
                 let part = end_epoch::PartitionData {
-                    leader_id: self.id_or_stranger(*from),
+                    leader_id: self.id_or_unknown(*from),
                     leader_epoch: short(*epoch)?,
                     ..Default::default()
                 };
@@ -238,7 +238,7 @@ impl Wire {
     }
 
     /// A node's id, or an arbitrary id if the cluster has no such node.
-    fn id_or_stranger(&mut self, member: Member) -> i32 {
+    fn id_or_unknown(&mut self, member: Member) -> i32 {
         self.broker_id(member).unwrap_or(i32::from(member.0))
     }
 
@@ -312,7 +312,7 @@ impl Wire {
         let registered = |id: i32| image.broker(NodeId(id)).map_or(-1, |broker| broker.epoch);
         let mut members = Vec::new();
         for member in isr {
-            let broker_id = self.id_or_stranger(*member);
+            let broker_id = self.id_or_unknown(*member);
             members.push(alter::BrokerState { broker_id, broker_epoch: registered(broker_id) });
         }
         let part = alter::PartitionData {
@@ -338,33 +338,33 @@ impl Wire {
         &mut self,
         node: Member,
         topic: Option<&str>,
-        landmark: &Landmark,
+        parameter: &ProbeParameter,
     ) -> Result<Option<i64>, Fault> {
-        if let Landmark::BrokerEpoch(member) = landmark {
+        if let ProbeParameter::BrokerEpoch(member) = parameter {
             let id = NodeId(self.broker_id(*member)?);
             return Ok(self.image(node).await?.broker(id).map(|broker| broker.epoch));
         }
-        let Some(topic) = topic else { return self.landmark_of_quorum(node, landmark).await };
-        let edge = match landmark {
-            Landmark::Epoch => {
+        let Some(topic) = topic else { return self.landmark_of_quorum(node, parameter).await };
+        let edge = match parameter {
+            ProbeParameter::Epoch => {
                 let view = self.partition(node, topic).await?;
                 if view.is_some() {
                     self.offers_epochs()?;
                 }
                 return Ok(view.and_then(|view| i64::try_from(view.leader_epoch).ok()));
             }
-            Landmark::PartitionEpoch => {
+            ProbeParameter::PartitionEpoch => {
                 let image = self.image(node).await?;
                 let state = image.topic_id(topic).and_then(|topic| image.partition(topic, 0));
                 return Ok(state.map(|state| state.partition_epoch.into()));
             }
-            Landmark::OffsetOf(value) | Landmark::EpochOf(value) => {
+            ProbeParameter::OffsetOf(value) | ProbeParameter::EpochOf(value) => {
                 let placed = self.find(node, topic, value).await?;
-                let is_epoch = matches!(landmark, Landmark::EpochOf(_));
+                let is_epoch = matches!(parameter, ProbeParameter::EpochOf(_));
                 return Ok(placed.map(|record| if is_epoch { record.epoch.into() } else { record.offset }));
             }
-            Landmark::Start => EARLIEST,
-            Landmark::End | Landmark::BrokerEpoch(_) => LATEST,
+            ProbeParameter::Start => EARLIEST,
+            ProbeParameter::End | ProbeParameter::BrokerEpoch(_) => LATEST,
         };
         self.offset(node, topic, edge).await
     }
@@ -375,14 +375,18 @@ impl Wire {
         Ok(found.filter(|found| found.error_code == 0).map(|found| found.offset))
     }
 
-    async fn landmark_of_quorum(&mut self, node: Member, landmark: &Landmark) -> Result<Option<i64>, Fault> {
+    async fn landmark_of_quorum(
+        &mut self,
+        node: Member,
+        parameter: &ProbeParameter,
+    ) -> Result<Option<i64>, Fault> {
         let Some((leader, epoch)) = self.controller(node).await? else { return Ok(None) };
-        match landmark {
-            Landmark::Epoch => Ok(Some(epoch.into())),
-            Landmark::Start | Landmark::End if leader != node => Ok(None),
-            Landmark::Start | Landmark::End => {
+        match parameter {
+            ProbeParameter::Epoch => Ok(Some(epoch.into())),
+            ProbeParameter::Start | ProbeParameter::End if leader != node => Ok(None),
+            ProbeParameter::Start | ProbeParameter::End => {
                 let (_, end, start) = self.metadata_log(node, epoch).await?;
-                Ok(Some(if *landmark == Landmark::End { end } else { start }))
+                Ok(Some(if *parameter == ProbeParameter::End { end } else { start }))
             }
             _ => Ok(None),
         }

@@ -35,25 +35,25 @@ pub fn needs(scenario: &Scenario) -> BTreeSet<Capability> {
     Capability::among(&suite::play::needs(&scenario.current()))
 }
 
-/// The result of an improvised run.
+/// The result of an online run, whose steps were chosen while it was played.
 #[derive(Debug, Clone)]
-pub struct Improvised {
+pub struct OnlineRun {
     /// What happened, and how it ended.
     pub played: Played,
     /// The steps as they were actually taken. They form a plain scenario in which no step needs skipping.
     pub taken: Vec<Step>,
 }
 
-/// See [`suite::play::improvise`].
-pub fn improvise(
+/// See [`suite::play::play_online`].
+pub fn play_online(
     head: &Scenario,
     builder: &mut dyn Builder,
     seed: u64,
     next: &mut dyn FnMut(&Situation) -> Option<Step>,
-) -> Improvised {
+) -> OnlineRun {
     let mut next = |at: &Situation| next(at).map(Into::into);
-    let run = suite::play::improvise(&head.current(), &mut AsCurrent(builder), seed, &mut next);
-    Improvised { taken: each(&run.taken), played: run.played }
+    let run = suite::play::play_online(&head.current(), &mut AsCurrent(builder), seed, &mut next);
+    OnlineRun { taken: each(&run.taken), played: run.played }
 }
 
 /// What a story is about.
@@ -96,9 +96,9 @@ impl Witness {
     }
 }
 
-/// See [`suite::witness::is_told_of`].
-pub fn is_told_of(scenario: &Scenario) -> bool {
-    suite::witness::is_told_of(&scenario.current())
+/// See [`suite::witness::needs_witness`].
+pub fn needs_witness(scenario: &Scenario) -> bool {
+    suite::witness::needs_witness(&scenario.current())
 }
 
 /// See [`suite::witness::of`].

@@ -50,7 +50,7 @@ pub const JUDGED: [&str; 6] = crate::checks::kraft::MODEL_PROPERTIES;
 
 /// The `kraft` granularity in which messages do not outlive their connection, as in scenarios. A
 /// counterexample that cannot be translated at the fine granularity may translate at this one.
-pub const GRAIN: &str = "connections";
+pub const GRANULARITY: &str = "connections";
 
 /// Converts a counterexample of `kraft` under `rules` into a scenario.
 ///
@@ -129,7 +129,7 @@ pub fn seek(request: &Request, options: &Options<'_>) -> Result<Scenario, String
     };
     let granularities: Vec<Option<String>> = match &request.grain {
         Some(granularity) => vec![Some(granularity.clone())],
-        None => vec![None, Some(GRAIN.to_owned())],
+        None => vec![None, Some(GRANULARITY.to_owned())],
     };
     let mut first = None;
     for granularity in &granularities {
@@ -156,7 +156,7 @@ fn translate(run: &RunReport, rules: Rules, patient: bool) -> Result<(Scenario, 
             run.model
         ));
     }
-    if run.grain != "fine" && run.grain != GRAIN {
+    if run.grain != "fine" && run.grain != GRANULARITY {
         return Err(format!(
             "the granularity {} makes several messages one step; omit --granularity",
             run.grain
@@ -196,7 +196,7 @@ fn model_of(run: &RunReport, rules: Rules) -> Result<Kraft, String> {
         let value = value.and_then(|value| u8::try_from(value).ok());
         (bound.set)(&mut bounds, value.ok_or_else(|| format!("the report does not say --{}", bound.name))?);
     }
-    if run.grain == GRAIN {
+    if run.grain == GRANULARITY {
         bounds.grain |= granularity::CONNECTIONS;
     }
     Ok(Kraft::new(bounds, rules))
@@ -249,7 +249,7 @@ fn member(index: impl Into<usize>) -> Member {
     Member(u8::try_from(index.into() + 1).unwrap_or(u8::MAX))
 }
 
-fn post_of(fields: &Fields) -> MessageSelector {
+fn selector_of(fields: &Fields) -> MessageSelector {
     let kind = match fields.kind {
         kind::VOTE_GRANTED => Kind::VoteAnswer,
         kind::FETCH => Kind::Position,
@@ -272,7 +272,7 @@ impl<'a> Translator<'a> {
     fn translate(&mut self, place: usize, taken: &Taken) {
         self.hold_flushes(place);
         let Taken { action, before, .. } = taken;
-        let post =
+        let selector =
             |kind: Kind, from: u8, to: u8| MessageSelector { kind, from: member(from), to: member(to) };
         match *action {
             Action::FetchTimeout { node }
@@ -281,32 +281,32 @@ impl<'a> Translator<'a> {
                 self.on(node, Step::Expire { node: member(node) });
             }
             Action::RequestVote { voter, candidate } => {
-                let asked = before.nodes[usize::from(candidate)].asked;
+                let requested = before.nodes[usize::from(candidate)].asked;
                 let again = self.walk[place + 1..].iter().any(|later| {
-                    later.action == *action && later.before.nodes[usize::from(candidate)].asked == asked
+                    later.action == *action && later.before.nodes[usize::from(candidate)].asked == requested
                 });
                 if again {
-                    self.on(voter, Step::Copy(post(Kind::Vote, candidate, voter)));
+                    self.on(voter, Step::Copy(selector(Kind::Vote, candidate, voter)));
                 }
-                self.on(voter, Step::Bring(post(Kind::Vote, candidate, voter)));
+                self.on(voter, Step::Bring(selector(Kind::Vote, candidate, voter)));
                 // In the model, the candidate learns of a later epoch immediately.
-                if asked < before.nodes[usize::from(voter)].ballot.epoch {
-                    self.on(candidate, Step::Deliver(post(Kind::VoteAnswer, voter, candidate)));
+                if requested < before.nodes[usize::from(voter)].ballot.epoch {
+                    self.on(candidate, Step::Deliver(selector(Kind::VoteAnswer, voter, candidate)));
                 }
             }
             Action::BeginQuorumEpoch { voter, epoch } => {
                 let leader = before.leaders.get(epoch).saturating_sub(1);
-                self.on(voter, Step::Bring(post(Kind::Announcement, leader, voter)));
+                self.on(voter, Step::Bring(selector(Kind::Announcement, leader, voter)));
             }
             // A fetch that arrives before its sender does anything else is translated at its arrival.
             Action::Fetch { node } if self.arrival(place, node).is_some() => {}
             Action::Fetch { node } => self.on(node, Step::Beat { node: member(node) }),
             Action::Deliver { message } => self.on(to(message), self.arrives(place, message)),
             Action::Duplicate { message } => {
-                self.on(to(message), Step::Copy(post_of(&message.fields())));
+                self.on(to(message), Step::Copy(selector_of(&message.fields())));
                 self.steps.push(self.arrives(place, message));
             }
-            Action::Lose { message } => self.steps.push(Step::Drop(post_of(&message.fields()))),
+            Action::Lose { message } => self.steps.push(Step::Drop(selector_of(&message.fields()))),
             Action::Append { node } => {
                 let value = format!("x{}", taken.after.produced);
                 self.on(node, Step::Append { node: member(node), value, refused: false });
@@ -324,8 +324,8 @@ impl<'a> Translator<'a> {
     /// Returns the step that delivers a message. It takes the latest one in flight, unless this is a copy or
     /// another is the latest.
     fn arrives(&self, place: usize, message: Message) -> Step {
-        let post = post_of(&message.fields());
-        let on_its_way = |other: &Message| post_of(&other.fields()) == post;
+        let selector = selector_of(&message.fields());
+        let on_its_way = |other: &Message| selector_of(&other.fields()) == selector;
         // A copy is held back so that nothing overtakes it.
         let copied = |message: &Message| {
             self.walk[..place].iter().any(|taken| taken.action == Action::Duplicate { message: *message })
@@ -344,9 +344,9 @@ impl<'a> Translator<'a> {
             _ => false,
         });
         if copied(&message) || comes_later || sent.last() != Some(&message) {
-            Step::Deliver(post)
+            Step::Deliver(selector)
         } else {
-            Step::Bring(post)
+            Step::Bring(selector)
         }
     }
 
@@ -405,3 +405,7 @@ impl<'a> Translator<'a> {
         }
     }
 }
+
+// The former name.
+#[doc(hidden)]
+pub use GRANULARITY as GRAIN;

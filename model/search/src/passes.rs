@@ -43,8 +43,8 @@ pub(crate) fn run<'m>(
 ) -> Result<Searched, String> {
     let mut sweep = start(Pass::Verdicts, &mut exchange);
     let process = exchange.share().index;
-    let mut saver =
-        checkpoints.map(|(checkpoints, charter)| Saver::new(checkpoints, charter, options.observer, process));
+    let mut saver = checkpoints
+        .map(|(checkpoints, parameters)| Saver::new(checkpoints, parameters, options.observer, process));
     let mut cut = None;
     if let Some(saver) = &mut saver {
         match checkpoint::load(saver, &mut *sweep, &mut exchange) {
@@ -93,11 +93,11 @@ pub(crate) fn run<'m>(
 /// The fingerprints on the path to each sighting.
 fn trace(
     sweep: &mut dyn Levels,
-    sightings: &[Discovery],
+    discoveries: &[Discovery],
     exchange: &mut Exchange<'_>,
 ) -> Vec<Option<Vec<u64>>> {
-    let last = sightings.iter().map(|sighting| sighting.level).max().unwrap_or(1);
-    let mut children: Vec<u64> = sightings
+    let last = discoveries.iter().map(|sighting| sighting.level).max().unwrap_or(1);
+    let mut children: Vec<u64> = discoveries
         .iter()
         .filter(|sighting| sighting.level == last)
         .map(|sighting| sighting.fingerprint)
@@ -134,7 +134,7 @@ fn trace(
         chain.reverse();
         Some(chain)
     };
-    sightings.iter().map(&mut chain_to).collect()
+    discoveries.iter().map(&mut chain_to).collect()
 }
 
 /// Gets a fingerprint's level and parent from the process that owns it.

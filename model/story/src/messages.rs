@@ -63,7 +63,7 @@ pub struct MessageIndex<'a> {
 impl<'a> MessageIndex<'a> {
     /// Matches the story's deliveries and losses to its sends.
     pub fn of(story: &'a Story) -> Self {
-        let mut post = Self { messages: Vec::new(), by_moment: HashMap::new() };
+        let mut message_index = Self { messages: Vec::new(), by_moment: HashMap::new() };
         let mut routes: HashMap<(usize, usize, &str), Route> = HashMap::new();
         for (index, step) in story.steps.iter().enumerate() {
             for (event, what) in step.events.iter().enumerate() {
@@ -75,15 +75,15 @@ impl<'a> MessageIndex<'a> {
                     Event::Note { .. } => continue,
                 };
                 let route = routes.entry((from, to, text)).or_default();
-                let next = post.messages.len();
+                let next = message_index.messages.len();
                 let lost = matches!(what, Event::Lose { .. });
                 if matches!(what, Event::Send { .. }) {
-                    post.messages.push(Message { from, to, text, sent: Some(at), ends: Vec::new() });
-                    post.by_moment.insert(at, (next, None));
+                    message_index.messages.push(Message { from, to, text, sent: Some(at), ends: Vec::new() });
+                    message_index.by_moment.insert(at, (next, None));
                     route.under_way.push_back(next);
                     continue;
                 }
-                let (message, fate) = match (route.under_way.pop_front(), route.arrived) {
+                let (message, outcome) = match (route.under_way.pop_front(), route.arrived) {
                     (Some(message), _) if lost => (message, MessageOutcome::Lost),
                     (Some(message), _) => (message, MessageOutcome::Received),
                     (None, Some(message)) if lost => {
@@ -92,19 +92,19 @@ impl<'a> MessageIndex<'a> {
                     }
                     (None, Some(message)) => (message, MessageOutcome::Again),
                     (None, None) => {
-                        post.messages.push(Message { from, to, text, sent: None, ends: Vec::new() });
+                        message_index.messages.push(Message { from, to, text, sent: None, ends: Vec::new() });
                         (next, if lost { MessageOutcome::Lost } else { MessageOutcome::Received })
                     }
                 };
                 if !lost {
                     route.arrived = Some(message);
                 }
-                let ends = &mut post.messages[message].ends;
-                post.by_moment.insert(at, (message, Some(ends.len())));
-                ends.push(End { at, fate });
+                let ends = &mut message_index.messages[message].ends;
+                message_index.by_moment.insert(at, (message, Some(ends.len())));
+                ends.push(End { at, fate: outcome });
             }
         }
-        post
+        message_index
     }
 
     /// Returns an event's message, and the delivery or loss that the event represents (`None` for the send).
@@ -120,7 +120,7 @@ impl<'a> MessageIndex<'a> {
         self.by_moment.get(&moment).copied()
     }
 
-    /// The fate of the message sent at `moment`, if the very next event ends it.
+    /// The outcome of the message sent at `moment`, if the very next event ends it.
     pub fn ends_at_once(&self, moment: Moment) -> Option<MessageOutcome> {
         let (message, None) = self.at(moment)? else { return None };
         let next = Moment { event: moment.event + 1, ..moment };

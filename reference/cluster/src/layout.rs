@@ -49,11 +49,11 @@ pub struct Layout {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zookeeper: Option<String>,
     /// The proxy from each node to each controller. Empty if nodes connect directly.
-    pub quorum_doors: Vec<QuorumDoor>,
+    pub quorum_doors: Vec<QuorumProxy>,
     /// The proxies from each node to each server of the built-in ensemble. Empty if there is no ensemble, or
     /// nodes connect directly.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub ensemble_doors: Vec<EnsembleDoor>,
+    pub ensemble_doors: Vec<EnsembleProxy>,
 }
 
 /// A node.
@@ -95,7 +95,7 @@ pub struct BrokerPorts {
 
 /// The proxy through which a node reaches a controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct QuorumDoor {
+pub struct QuorumProxy {
     /// The connecting node.
     pub from: i32,
     /// The controller.
@@ -106,7 +106,7 @@ pub struct QuorumDoor {
 
 /// The proxies through which a node reaches a coordination server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EnsembleDoor {
+pub struct EnsembleProxy {
     /// The connecting node.
     pub from: i32,
     /// The server.
@@ -117,7 +117,7 @@ pub struct EnsembleDoor {
 
 /// How the controller is elected.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Electorate {
+pub enum ControllerElection {
     /// By a quorum of this many dedicated controllers. With 0, every node is both broker and controller.
     Quorum(u16),
     /// By the ZooKeeper at this address.
@@ -132,7 +132,7 @@ pub struct Shape {
     /// The number of brokers.
     pub nodes: u16,
     /// How the controller is elected.
-    pub electorate: Electorate,
+    pub electorate: ControllerElection,
     /// Whether nodes connect directly, without proxies.
     pub direct: bool,
     /// The first broker's client port; the other brokers use the following ports. `None` picks free ports.
@@ -144,7 +144,7 @@ pub(crate) fn loopback(port: u16) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))
 }
 
-impl Electorate {
+impl ControllerElection {
     /// The number of nodes that are not brokers.
     fn others(&self) -> u16 {
         match self {
@@ -155,7 +155,7 @@ impl Electorate {
 }
 
 /// As spelled on the command line.
-impl fmt::Display for Electorate {
+impl fmt::Display for ControllerElection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Quorum(controllers) => write!(f, "--controllers {controllers}"),
@@ -201,10 +201,10 @@ impl Layout {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(ClusterError::file(&path, "could not be read", &error)),
         };
-        let cure = "Use another directory, or remove this one if you do not need its data.";
+        let advice = "Use another directory, or remove this one if you do not need its data.";
         let wrong = |found: String| {
             ClusterError::Refused(format!(
-                "{}: found {found}, expected a file written by `highwater cluster`. {cure}",
+                "{}: found {found}, expected a file written by `highwater cluster`. {advice}",
                 path.display()
             ))
         };
@@ -228,24 +228,25 @@ impl Layout {
         let others = shape.electorate.others();
         let mut nodes = Vec::new();
         // Reserve the requested ports first, so that none of them is picked as a free port.
-        let asked = shape.port.map_or(0..0, |first| first..first + shape.nodes);
-        let mut asked = asked.map(|port| ports.take(port)).collect::<Result<Vec<u16>, _>>()?.into_iter();
+        let requested = shape.port.map_or(0..0, |first| first..first + shape.nodes);
+        let mut requested =
+            requested.map(|port| ports.take(port)).collect::<Result<Vec<u16>, _>>()?.into_iter();
         for id in 1..=i32::from(shape.nodes + others) {
             let is_broker = id <= i32::from(shape.nodes);
             let broker = match is_broker {
                 true => {
-                    let client = asked.next().map_or_else(|| ports.free(), Ok)?;
+                    let client = requested.next().map_or_else(|| ports.free(), Ok)?;
                     let internal = ports.free()?;
-                    let told = if shape.direct { internal } else { ports.free()? };
-                    Some(BrokerPorts { client, internal, told })
+                    let advertised = if shape.direct { internal } else { ports.free()? };
+                    Some(BrokerPorts { client, internal, told: advertised })
                 }
                 false => None,
             };
             // The dedicated nodes vote. If there are none, all nodes do.
             let elects = others == 0 || !is_broker;
             let (controller, coordination) = match shape.electorate {
-                Electorate::Quorum(_) if elects => (Some(ports.free()?), None),
-                Electorate::Ensemble(_) if elects => (None, Some(ports.of_server()?)),
+                ControllerElection::Quorum(_) if elects => (Some(ports.free()?), None),
+                ControllerElection::Ensemble(_) if elects => (None, Some(ports.of_server()?)),
                 _ => (None, None),
             };
             nodes.push(NodePlan { id, broker, controller, coordination });
@@ -255,17 +256,17 @@ impl Layout {
         for (from, to) in pairs.filter(|(from, to)| !shape.direct && from.id != to.id) {
             let (from, to_id) = (from.id, to.id);
             if to.controller.is_some() {
-                quorum_doors.push(QuorumDoor { from, to: to_id, port: ports.free()? });
+                quorum_doors.push(QuorumProxy { from, to: to_id, port: ports.free()? });
             }
             if to.coordination.is_some() {
-                ensemble_doors.push(EnsembleDoor { from, to: to_id, ports: ports.of_server()? });
+                ensemble_doors.push(EnsembleProxy { from, to: to_id, ports: ports.of_server()? });
             }
         }
         let cluster_id = uuid::format(storage::random_uuid());
         // Each cluster gets its own path in ZooKeeper, unless one is given.
         let zookeeper = match shape.electorate {
-            Electorate::ZooKeeper(servers) if servers.contains('/') => Some(servers),
-            Electorate::ZooKeeper(servers) => Some(format!("{servers}/highwater-{cluster_id}")),
+            ControllerElection::ZooKeeper(servers) if servers.contains('/') => Some(servers),
+            ControllerElection::ZooKeeper(servers) => Some(format!("{servers}/highwater-{cluster_id}")),
             _ => None,
         };
         Ok(Self { version: VERSION, cluster_id, nodes, zookeeper, quorum_doors, ensemble_doors })
@@ -295,9 +296,9 @@ impl Layout {
         Shape {
             nodes: count(|node| node.broker.is_some()),
             electorate: match &self.zookeeper {
-                Some(servers) => Electorate::ZooKeeper(servers.clone()),
-                None if self.has_ensemble() => Electorate::Ensemble(others),
-                None => Electorate::Quorum(others),
+                Some(servers) => ControllerElection::ZooKeeper(servers.clone()),
+                None if self.has_ensemble() => ControllerElection::Ensemble(others),
+                None => ControllerElection::Quorum(others),
             },
             direct: brokers.clone().all(|ports| ports.told == ports.internal),
             port: brokers.next().map(|ports| ports.client),
@@ -321,14 +322,14 @@ impl Layout {
 
     /// The port through which `from` reaches the controller `to`.
     fn controller_port(&self, from: i32, to: &NodePlan) -> Option<u16> {
-        let door = self.quorum_doors.iter().find(|door| (door.from, door.to) == (from, to.id));
-        door.map(|door| door.port).or(to.controller)
+        let proxy = self.quorum_doors.iter().find(|proxy| (proxy.from, proxy.to) == (from, to.id));
+        proxy.map(|proxy| proxy.port).or(to.controller)
     }
 
     /// The ports through which `from` reaches the coordination server of `to`.
     fn server_ports(&self, from: i32, to: &NodePlan) -> Option<ServerPorts> {
-        let door = self.ensemble_doors.iter().find(|door| (door.from, door.to) == (from, to.id));
-        door.map(|door| door.ports).or(to.coordination)
+        let proxy = self.ensemble_doors.iter().find(|proxy| (proxy.from, proxy.to) == (from, to.id));
+        proxy.map(|proxy| proxy.ports).or(to.coordination)
     }
 
     /// A node's `zookeeper.connect`, or `None` if there is a quorum.
@@ -465,13 +466,13 @@ impl Layout {
         let mut pairs = Vec::new();
         let controller = node.controller.map(|port| format!("CONTROLLER://127.0.0.1:{port}"));
         if let Some(ports) = node.broker {
-            let (client, internal, told) = (ports.client, ports.internal, ports.told);
+            let (client, internal, advertised) = (ports.client, ports.internal, ports.told);
             let brokers =
                 |internal| format!("PLAINTEXT://127.0.0.1:{client},INTERNAL://127.0.0.1:{internal}");
             let listeners: Vec<String> = [brokers(internal)].into_iter().chain(controller).collect();
             pairs.extend([
                 ("listeners", listeners.join(",")),
-                ("advertised.listeners", brokers(told)),
+                ("advertised.listeners", brokers(advertised)),
                 (
                     "listener.security.protocol.map",
                     "PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT".to_owned(),
@@ -532,3 +533,7 @@ pub(crate) fn hold(directory: &Path) -> Result<File, ClusterError> {
         Err(fs::TryLockError::Error(error)) => Err(ClusterError::file(&path, "could not be locked", &error)),
     }
 }
+
+// The former names.
+#[doc(hidden)]
+pub use {ControllerElection as Electorate, EnsembleProxy as EnsembleDoor, QuorumProxy as QuorumDoor};

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::arguments::{ClusterArguments, OrderArguments, RunArguments};
 use crate::control::{self, Command, Order};
-use crate::layout::{self, Electorate, EnsembleDoor, Layout, QuorumDoor, Shape, loopback};
+use crate::layout::{self, ControllerElection, EnsembleProxy, Layout, QuorumProxy, Shape, loopback};
 use crate::links::{Links, TrafficKind};
 use crate::ports::Ports;
 use crate::process::ProcessEvent;
@@ -104,14 +104,14 @@ fn printed(written: io::Result<()>) -> Result<(), ClusterError> {
 }
 
 /// A cluster's directory.
-struct Home {
+struct ClusterDirectory {
     path: PathBuf,
     /// Removed on drop.
     _temporary: Option<tempfile::TempDir>,
     _held: File,
 }
 
-impl Home {
+impl ClusterDirectory {
     fn open(directory: Option<&Path>) -> Result<Self, ClusterError> {
         let (path, temporary) = match directory {
             Some(path) => {
@@ -130,11 +130,11 @@ impl Home {
 }
 
 /// How the controller should be elected, if the arguments specify it.
-fn electorate(arguments: &RunArguments) -> Result<Option<Electorate>, ClusterError> {
+fn electorate(arguments: &RunArguments) -> Result<Option<ControllerElection>, ClusterError> {
     match (arguments.zookeeper.as_deref(), arguments.ensemble) {
-        (None, _) => Ok(arguments.controllers.map(Electorate::Quorum)),
-        (Some(""), servers) => Ok(Some(Electorate::Ensemble(servers.unwrap_or(0)))),
-        (Some(servers), None) => Ok(Some(Electorate::ZooKeeper(servers.to_owned()))),
+        (None, _) => Ok(arguments.controllers.map(ControllerElection::Quorum)),
+        (Some(""), servers) => Ok(Some(ControllerElection::Ensemble(servers.unwrap_or(0)))),
+        (Some(servers), None) => Ok(Some(ControllerElection::ZooKeeper(servers.to_owned()))),
         (Some(servers), Some(_)) => Err(ClusterError::Refused(format!(
             "--ensemble conflicts with --zookeeper {servers}: remove the address to use the built-in ZooKeeper, or \
              remove --ensemble to use yours"
@@ -144,15 +144,15 @@ fn electorate(arguments: &RunArguments) -> Result<Option<Electorate>, ClusterErr
 
 /// Loads the directory's layout, which must match the arguments, or creates a new one.
 fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Result<Layout, ClusterError> {
-    let asked = electorate(arguments)?;
+    let requested = electorate(arguments)?;
     if let Some(layout) = Layout::load(directory)? {
         let shape = layout.shape();
-        let is_same = match (&asked, &shape.electorate) {
+        let is_same = match (&requested, &shape.electorate) {
             (None, _) => true,
-            (Some(Electorate::ZooKeeper(asked)), Electorate::ZooKeeper(found)) => {
-                found.starts_with(asked.as_str())
+            (Some(ControllerElection::ZooKeeper(requested)), ControllerElection::ZooKeeper(found)) => {
+                found.starts_with(requested.as_str())
             }
-            (Some(asked), found) => asked == found,
+            (Some(requested), found) => requested == found,
         };
         let refuse = |found: String, flags: &str| {
             let place = directory.display();
@@ -162,22 +162,23 @@ fn lay_out(arguments: &RunArguments, directory: &Path, ports: &mut Ports) -> Res
         };
         if !is_same || arguments.nodes.is_some_and(|nodes| nodes != shape.nodes) {
             let (nodes, expected) =
-                (arguments.nodes.unwrap_or(shape.nodes), asked.as_ref().unwrap_or(&shape.electorate));
+                (arguments.nodes.unwrap_or(shape.nodes), requested.as_ref().unwrap_or(&shape.electorate));
             let found = format!("--nodes {} {}", shape.nodes, shape.electorate);
             return refuse(format!("with {found}, expected --nodes {nodes} {expected}"), "these flags");
         }
         if arguments.direct && !shape.direct {
             return refuse("that was created without --direct".to_owned(), "the flag");
         }
-        if let (Some(asked), Some(port)) = (arguments.port, shape.port)
-            && asked != port
+        if let (Some(requested), Some(port)) = (arguments.port, shape.port)
+            && requested != port
         {
-            return refuse(format!("with --port {port}, expected --port {asked}"), "the flag");
+            return refuse(format!("with --port {port}, expected --port {requested}"), "the flag");
         }
         ports.retake(&layout)?;
         return Ok(layout);
     }
-    let (nodes, electorate) = (arguments.nodes.unwrap_or(NODES), asked.unwrap_or(Electorate::Quorum(0)));
+    let (nodes, electorate) =
+        (arguments.nodes.unwrap_or(NODES), requested.unwrap_or(ControllerElection::Quorum(0)));
     let shape = Shape { nodes, electorate, direct: arguments.direct, port: arguments.port };
     let layout = Layout::reserving(shape, ports)?;
     layout.save(directory)?;
@@ -193,11 +194,11 @@ pub(crate) async fn open_proxies(
     let mut ways = Vec::new();
     let mut route =
         |port, from, to, behind, talk| ways.push((port, Route { from, to, target: loopback(behind), talk }));
-    for QuorumDoor { from, to, port } in layout.quorum_doors.iter().copied() {
+    for QuorumProxy { from, to, port } in layout.quorum_doors.iter().copied() {
         let Some(behind) = layout.node(to).and_then(|node| node.controller) else { continue };
         route(port, Sender::Node(from), to, behind, TrafficKind::Quorum);
     }
-    for EnsembleDoor { from, to, ports } in layout.ensemble_doors.iter().copied() {
+    for EnsembleProxy { from, to, ports } in layout.ensemble_doors.iter().copied() {
         let Some(behind) = layout.node(to).and_then(|node| node.coordination) else { continue };
         route(ports.client, Sender::Node(from), to, behind.client, TrafficKind::Sessions);
         route(ports.learners, Sender::Node(from), to, behind.learners, TrafficKind::Ensemble);
@@ -247,7 +248,7 @@ impl Signals {
 
 /// The inputs of a running cluster.
 struct Inbox {
-    news: mpsc::UnboundedReceiver<ProcessEvent>,
+    events: mpsc::UnboundedReceiver<ProcessEvent>,
     orders: mpsc::Receiver<Order>,
     seen: mpsc::Receiver<Observation>,
     /// Publishes the nodes that can be polled.
@@ -262,7 +263,7 @@ async fn start(
     err: &mut dyn Write,
 ) -> Result<(), ClusterError> {
     let signals = Signals::listen()?;
-    let home = Home::open(arguments.dir.as_deref())?;
+    let home = ClusterDirectory::open(arguments.dir.as_deref())?;
     let mut ports = Ports::default();
     let layout = lay_out(arguments, &home.path, &mut ports)?;
     for node in &layout.nodes {
@@ -275,10 +276,10 @@ async fn start(
     let (tell, news) = mpsc::unbounded_channel();
     let mut supervisor =
         Supervisor::new(program.to_owned(), home.path.clone(), layout.clone(), links.clone(), tell);
-    let (answering, asked) = watch::channel(BTreeSet::new());
+    let (answering, requested) = watch::channel(BTreeSet::new());
     let (see, seen) = mpsc::channel(1);
-    tokio::spawn(crate::watch::watch(layout.clone(), asked, see));
-    let mut inbox = Inbox { news, orders, seen, answering, signals };
+    tokio::spawn(crate::watch::watch(layout.clone(), requested, see));
+    let mut inbox = Inbox { events: news, orders, seen, answering, signals };
     let mut face = UserInterface::new(arguments, &layout, out, err)?;
     supervisor.tell(format!("cluster {} in {}", layout.cluster_id, home.path.display()));
     for node in &layout.nodes {
@@ -325,7 +326,7 @@ async fn live(
                 }
             }
             Some(order) = inbox.orders.recv() => supervisor.order(order),
-            Some(news) = inbox.news.recv() => supervisor.hear(news),
+            Some(news) = inbox.events.recv() => supervisor.hear(news),
             Some(seen) = inbox.seen.recv() => supervisor.observe(seen),
         }
     }
@@ -350,7 +351,7 @@ async fn stop(supervisor: &mut Supervisor, inbox: &mut Inbox, face: &mut UserInt
                     supervisor.tell(format!("killing the nodes that did not stop within {} s", grace.as_secs()));
                     supervisor.kill_all();
                 }
-                Some(news) = inbox.news.recv() => supervisor.hear(news),
+                Some(news) = inbox.events.recv() => supervisor.hear(news),
             }
         }
     }

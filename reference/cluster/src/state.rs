@@ -52,7 +52,7 @@ pub struct NodeState {
     /// Its process id, if it has a process.
     pub pid: Option<u32>,
     /// Its view of the quorum; `None` if it does not respond.
-    pub quorum: Option<QuorumBelief>,
+    pub quorum: Option<QuorumView>,
     /// The state of its coordination server; `None` if it has none, or that does not respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coordination: Option<ServerState>,
@@ -101,7 +101,7 @@ impl fmt::Display for ProcessState {
 
 /// A node's view of who leads the quorum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct QuorumBelief {
+pub struct QuorumView {
     /// The leader, if it knows of one.
     pub leader: Option<i32>,
     /// Its epoch.
@@ -241,7 +241,7 @@ impl fmt::Display for Event {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Observation {
     /// Each node's view of the quorum.
-    pub beliefs: BTreeMap<i32, QuorumBelief>,
+    pub beliefs: BTreeMap<i32, QuorumView>,
     /// The quorum, as reported by the leader with the highest epoch.
     pub quorum: Option<QuorumState>,
     /// Coordination servers, by node.
@@ -291,7 +291,7 @@ impl ClusterState {
 
     /// Applies an observation, and records an event for each change.
     pub fn observe(&mut self, seen: Observation) -> Vec<String> {
-        let mut told = Vec::new();
+        let mut text = Vec::new();
         for node in &mut self.nodes {
             node.quorum = seen.beliefs.get(&node.id).copied();
             node.coordination = seen.servers.get(&node.id).copied();
@@ -306,25 +306,25 @@ impl ClusterState {
                 epoch: leader.map(|(_, server)| server.epoch()),
             };
             if now != before {
-                told.push(format!("zookeeper: {now}"));
+                text.push(format!("zookeeper: {now}"));
             }
             self.zookeeper = Some(now);
         }
         if let Some(quorum) = seen.quorum {
             let before = self.quorum.as_ref().map(|before| (before.leader, before.epoch));
             if before != Some((quorum.leader, quorum.epoch)) {
-                told.push(format!("quorum: node {} leads in epoch {}", quorum.leader, quorum.epoch));
+                text.push(format!("quorum: node {} leads in epoch {}", quorum.leader, quorum.epoch));
             }
             self.quorum = Some(quorum);
         } else if self.quorum.take().is_some() {
-            told.push("quorum: no node reports that it leads".to_owned());
+            text.push("quorum: no node reports that it leads".to_owned());
         }
         if let Some(partitions) = seen.partitions {
             for partition in &partitions {
                 let name = (partition.topic.as_str(), partition.partition);
                 let before =
                     self.partitions.iter().find(|before| (before.topic.as_str(), before.partition) == name);
-                told.extend(changes(before, partition));
+                text.extend(changes(before, partition));
             }
             self.partitions = partitions;
             self.more_partitions = seen.more_partitions;
@@ -334,7 +334,7 @@ impl ClusterState {
                 (replica.log_end, replica.high_watermark) = (None, None);
             }
         }
-        told
+        text
     }
 }
 
@@ -347,9 +347,9 @@ fn changes(before: Option<&PartitionState>, now: &PartitionState) -> Vec<String>
         None => format!("{name}: no leader in epoch {epoch}"),
     };
     let Some(before) = before else { return vec![leads()] };
-    let mut told = Vec::new();
+    let mut text = Vec::new();
     if (before.leader, before.leader_epoch) != (now.leader, now.leader_epoch) {
-        told.push(leads());
+        text.push(leads());
     }
     let set = |nodes: &[i32]| nodes.iter().copied().collect::<BTreeSet<i32>>();
     let (was, is) = (set(&before.isr), set(&now.isr));
@@ -359,9 +359,9 @@ fn changes(before: Option<&PartitionState>, now: &PartitionState) -> Vec<String>
             (_, true) => "grew",
             _ => "changed",
         };
-        told.push(format!("{name}: ISR {verb} to {}", listed(&now.isr)));
+        text.push(format!("{name}: ISR {verb} to {}", listed(&now.isr)));
     }
-    told
+    text
 }
 
 /// Formats a list like `[1,2,3]`.
@@ -369,6 +369,10 @@ pub(crate) fn listed(nodes: &[i32]) -> String {
     let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     format!("[{}]", nodes.join(","))
 }
+
+// The former name.
+#[doc(hidden)]
+pub use QuorumView as QuorumBelief;
 
 #[cfg(test)]
 mod tests {
@@ -391,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_that_moves_and_isr_that_changes_are_told_once() {
+    fn leader_that_moves_and_isr_that_changes_are_reported_once() {
         let mut state = ClusterState::default();
         assert_eq!(
             state.observe(seen(partition(Some(1), 0, &[1, 2, 3]))),
@@ -417,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn quorum_that_falls_silent_is_told() {
+    fn quorum_that_falls_silent_is_reported() {
         let mut state = ClusterState::default();
         let quorum = QuorumState { leader: 2, epoch: 7, high_watermark: 9, ends: BTreeMap::new() };
         let seen = Observation { quorum: Some(quorum), ..Observation::default() };
@@ -428,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn new_controller_and_new_ensemble_leader_are_told_and_who_is_deposed_is_not_believed() {
+    fn new_controller_and_new_ensemble_leader_are_reported_and_who_is_deposed_is_not_believed() {
         let mut state =
             ClusterState { zookeeper: Some(ZooKeeperState::default()), ..ClusterState::default() };
         let server = |mode, epoch: u64| ServerState { mode, zxid: epoch << 32 };

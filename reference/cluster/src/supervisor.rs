@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use crate::control::{Command, Done, Order};
 use crate::layout::{self, Layout, NodePlan};
 use crate::links::{Link, Links};
-use crate::process::{Process, ProcessEvent, What};
+use crate::process::{Process, ProcessEvent, ProcessEventKind};
 use crate::state::{ClusterState, Event, Observation, ProcessState};
 
 /// A node that has not shut down cleanly within this time is killed.
@@ -36,7 +36,7 @@ pub(crate) struct Supervisor {
     began: Instant,
     running: BTreeMap<i32, Running>,
     generations: u64,
-    news: mpsc::UnboundedSender<ProcessEvent>,
+    events: mpsc::UnboundedSender<ProcessEvent>,
     state: ClusterState,
     /// Events that have not been taken yet.
     fresh: Vec<Event>,
@@ -62,7 +62,7 @@ impl Supervisor {
             began: Instant::now(),
             running: BTreeMap::new(),
             generations: 0,
-            news,
+            events: news,
             fresh: Vec::new(),
             serving: Vec::new(),
             served: BTreeSet::new(),
@@ -193,8 +193,8 @@ impl Supervisor {
             }
             Command::Cut { node, other } => {
                 self.pair(node, other)?;
-                let told = format!("link between {node} and {other}: cut");
-                Ok(self.cut([(node, other), (other, node)], told))
+                let text = format!("link between {node} and {other}: cut");
+                Ok(self.cut([(node, other), (other, node)], text))
             }
             Command::CutFrom { node, from } => {
                 self.pair(node, from)?;
@@ -226,10 +226,10 @@ impl Supervisor {
         Done::saying(what)
     }
 
-    fn cut(&mut self, links: impl IntoIterator<Item = Link>, told: String) -> Done {
+    fn cut(&mut self, links: impl IntoIterator<Item = Link>, text: String) -> Done {
         self.links.cut(links);
         self.state.cuts = self.links.all_cut();
-        self.done(told)
+        self.done(text)
     }
 
     fn links_can_be_cut(&self) -> Result<(), String> {
@@ -276,7 +276,7 @@ impl Supervisor {
             &file,
             &log,
             (id, generation),
-            self.news.clone(),
+            self.events.clone(),
         );
         let process = started
             .map_err(|error| format!("node {id}: {} cannot be started: {error}", self.program.display()))?;
@@ -288,7 +288,7 @@ impl Supervisor {
     }
 
     fn stop(&mut self, id: i32) -> Result<(), String> {
-        let news = self.news.clone();
+        let news = self.events.clone();
         let running = self.running_mut(id)?;
         running.expected = Some(ProcessState::Stopped);
         running.process.signal(Signal::TERM);
@@ -296,7 +296,7 @@ impl Supervisor {
         let generation = running.generation;
         tokio::spawn(async move {
             sleep(GRACE).await;
-            let _ = news.send(ProcessEvent { node: id, generation, what: What::Overdue });
+            let _ = news.send(ProcessEvent { node: id, generation, what: ProcessEventKind::Overdue });
         });
         self.set(id, ProcessState::Stopping);
         self.tell(format!("node {id}: stopping"));
@@ -318,7 +318,7 @@ impl Supervisor {
             return;
         }
         match what {
-            What::Serves => {
+            ProcessEventKind::Serves => {
                 if self.state.node(id).is_some_and(|node| node.process == ProcessState::Starting) {
                     self.set(id, ProcessState::Running);
                 }
@@ -327,24 +327,24 @@ impl Supervisor {
                     self.serving.push(id);
                 }
             }
-            What::Overdue => {
+            ProcessEventKind::Overdue => {
                 if let Some(running) = self.running.get(&id) {
                     running.process.signal(Signal::KILL);
                 }
                 self.tell(format!("node {id}: did not stop within {} s; killing it", GRACE.as_secs()));
             }
-            What::Ended(status) => {
+            ProcessEventKind::Ended(status) => {
                 let Some(running) = self.running.remove(&id) else { return };
                 let status = status.map_or_else(|error| error.to_string(), |status| status.to_string());
-                let told = match running.expected {
+                let text = match running.expected {
                     Some(ProcessState::Stopped) => format!("node {id}: stopped ({status})"),
                     Some(_) => format!("node {id}: its process exited ({status})"),
                     None => self.obituary(id, &status),
                 };
                 self.set(id, running.expected.unwrap_or(ProcessState::Failed));
                 let is_killed = running.expected == Some(ProcessState::Killed);
-                let reply = if is_killed { format!("node {id}: killed") } else { told.clone() };
-                self.tell(told);
+                let reply = if is_killed { format!("node {id}: killed") } else { text.clone() };
+                self.tell(text);
                 for waiting in running.waiting {
                     // The caller may be gone.
                     let _ = waiting.send(Done::saying(reply.clone()));
@@ -368,8 +368,8 @@ impl Supervisor {
 
     /// Applies the result of polling the nodes.
     pub(crate) fn observe(&mut self, seen: Observation) {
-        for told in self.state.observe(seen) {
-            self.tell(told);
+        for text in self.state.observe(seen) {
+            self.tell(text);
         }
     }
 }

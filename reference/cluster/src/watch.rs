@@ -13,7 +13,7 @@
 //! wins.
 //!
 //! # Invariants
-//! - Polling never blocks on a node. Each request times out after [`PATIENCE`], and the node's state is then
+//! - Polling never blocks on a node. Each request times out after [`RESPONSE_TIMEOUT`], and the node's state is then
 //!   unknown.
 //! - A slow cluster is polled less often, so that polling takes at most a quarter of the time.
 
@@ -40,14 +40,14 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::layout::{Layout, loopback};
 use crate::state::{
-    Observation, PartitionState, QuorumBelief, QuorumState, ReplicaState, ServerMode, ServerState,
+    Observation, PartitionState, QuorumState, QuorumView, ReplicaState, ServerMode, ServerState,
 };
 
 /// The polling interval.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// The response timeout.
-const PATIENCE: Duration = Duration::from_millis(500);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The maximum number of partitions polled.
 pub(crate) const PARTITIONS_MAX: i32 = 200;
@@ -80,7 +80,7 @@ struct Line {
 /// What one node reported.
 #[derive(Default)]
 struct Report {
-    belief: Option<QuorumBelief>,
+    belief: Option<QuorumView>,
     quorum: Option<QuorumState>,
     server: Option<ServerState>,
     controller: Option<i32>,
@@ -116,10 +116,10 @@ pub(crate) async fn watch(
         .collect();
     loop {
         let began = Instant::now();
-        let asked = answering.borrow().clone();
+        let requested = answering.borrow().clone();
         let mut polls = JoinSet::new();
         for mut poller in pollers.drain(..) {
-            let is_asked = asked.contains(&poller.node);
+            let is_asked = requested.contains(&poller.node);
             polls.spawn(async move {
                 let report = if is_asked { poller.poll().await } else { poller.disconnect() };
                 (poller, report)
@@ -142,8 +142,8 @@ impl Line {
         if self.connection.as_ref().is_none_or(Connection::is_closed) {
             let config = ConnectionConfig {
                 client_id: Str::from_static("highwater-cluster"),
-                connect_timeout: PATIENCE,
-                request_timeout: PATIENCE,
+                connect_timeout: RESPONSE_TIMEOUT,
+                request_timeout: RESPONSE_TIMEOUT,
                 frame_bytes_max: 16 << 20,
             };
             self.connection = Connection::open(&self.place, &config).await.ok();
@@ -164,7 +164,7 @@ impl Poller {
     async fn poll(&mut self) -> Report {
         let (quorum, server, replicas) = tokio::join!(
             async { quorum(self.controller.as_mut()?).await },
-            async { timeout(PATIENCE, ask_server(self.server?)).await.ok()?.ok()? },
+            async { timeout(RESPONSE_TIMEOUT, ask_server(self.server?)).await.ok()?.ok()? },
             async { replicas(self.broker.as_mut()?, self.node, self.is_on_zookeeper).await },
         );
         let mut report = replicas.unwrap_or_default();
@@ -202,7 +202,7 @@ fn server_state(answer: &str) -> Option<ServerState> {
 }
 
 /// Queries a controller's view of the quorum, and the full quorum state if it is the leader.
-async fn quorum(line: &mut Line) -> Option<(QuorumBelief, Option<QuorumState>)> {
+async fn quorum(line: &mut Line) -> Option<(QuorumView, Option<QuorumState>)> {
     let connection = line.connection().await?;
     let topic = TopicData {
         topic_name: Str::from_static("__cluster_metadata"),
@@ -211,7 +211,7 @@ async fn quorum(line: &mut Line) -> Option<(QuorumBelief, Option<QuorumState>)> 
     let answer = connection.ask(&DescribeQuorumRequest { topics: vec![topic] }).await.ok()?;
     let report = answer.topics.into_iter().next()?.partitions.into_iter().next()?;
     let leader = (report.leader_id >= 0).then_some(report.leader_id);
-    let belief = QuorumBelief { leader, epoch: report.leader_epoch };
+    let belief = QuorumView { leader, epoch: report.leader_epoch };
     let leads = report.error_code == 0 && leader.is_some();
     let state = leads.then(|| QuorumState {
         leader: report.leader_id,

@@ -11,10 +11,10 @@ use tokio::time::timeout;
 use zookeeper_client::{Acls, Client, CreateMode, CreateOptions, EnsembleUpdate, Error, EventType};
 
 /// The timeout for every wait in these tests.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn within<T>(what: &str, act: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, act).await.unwrap_or_else(|_| panic!("{what}: not within {PATIENCE:?}"))
+    timeout(WAIT_TIMEOUT, act).await.unwrap_or_else(|_| panic!("{what}: not within {WAIT_TIMEOUT:?}"))
 }
 
 async fn start(directory: &TempDir, text: &str) -> Server {
@@ -152,8 +152,8 @@ async fn three_servers_go_on_without_their_leader() {
         }
     }
     let first = servers[leader.expect("one leads")].address();
-    let told = word(first, "srvr").await;
-    let zxid = told.lines().find_map(|line| line.strip_prefix("Zxid: 0x")).expect("a zxid");
+    let output = word(first, "srvr").await;
+    let zxid = output.lines().find_map(|line| line.strip_prefix("Zxid: 0x")).expect("a zxid");
     assert!(
         zxid.len() > 8 && zxid.ends_with("00000000"),
         "{zxid} is not the beginning of the leader's epoch"

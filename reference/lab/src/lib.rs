@@ -1,6 +1,5 @@
 #![doc = include_str!("../README.md")]
 
-pub mod chance;
 mod clock;
 mod cluster;
 mod driver;
@@ -11,6 +10,7 @@ mod lab;
 mod log;
 pub mod network;
 mod queue;
+pub mod random;
 #[cfg(feature = "transcripts")]
 pub mod transcript;
 
@@ -22,3 +22,7 @@ pub use holds::Holds;
 pub use lab::{Lab, Story};
 pub use log::{Log, log_view};
 pub use queue::Queue;
+
+// The former name.
+#[doc(hidden)]
+pub use self::random as chance;

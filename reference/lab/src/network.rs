@@ -6,9 +6,9 @@ use std::ops::RangeInclusive;
 use highwater_core::Rng;
 
 use crate::Lab;
-use crate::chance::{Draw, keyed};
+use crate::random::{Draw, keyed};
 
-/// The stream of [`keyed`] from which the fates of messages are drawn.
+/// The stream of [`keyed`] from which the outcomes of messages are drawn.
 const STREAM: u64 = 4;
 
 /// A message's sender and receiver, and how many messages that link carried before it.
@@ -111,8 +111,8 @@ impl Network {
         rng.between(*self.delay_us.start(), *self.delay_us.end())
     }
 
-    /// Decides the fate of the next message on a link. If faults are drawn, `draw` draws this one; see [`Rates::draw`].
-    pub fn fate(
+    /// Decides the outcome of the next message on a link. If faults are drawn, `draw` draws this one; see [`Rates::draw`].
+    pub fn transmission(
         &mut self,
         from: usize,
         to: usize,
@@ -130,25 +130,36 @@ impl Network {
         };
         Transmission { delay_us, fault }
     }
+
+    /// The former name of [`Self::transmission`].
+    #[doc(hidden)]
+    pub fn fate(
+        &mut self,
+        from: usize,
+        to: usize,
+        draw: impl FnOnce(&mut Rng) -> Option<Fault>,
+    ) -> Transmission {
+        self.transmission(from, to, draw)
+    }
 }
 
 impl<Id: Copy + Ord, E, V> Lab<Id, E, V> {
-    /// Schedules what a message's fate leads to: its arrivals, or the event `broken` if its connection breaks.
+    /// Schedules what a message's outcome leads to: its arrivals, or the event `broken` if its connection breaks.
     pub fn transmit<M: Clone + Into<E>>(
         &mut self,
         message: M,
-        fate: Transmission,
+        transmission: Transmission,
         broken: impl FnOnce(&M) -> E,
     ) {
-        match fate.fault {
-            None => self.schedule_in(fate.delay_us, message.into()),
+        match transmission.fault {
+            None => self.schedule_in(transmission.delay_us, message.into()),
             Some(Fault::Lost) => {}
-            Some(Fault::Broken) => self.schedule_in(fate.delay_us, broken(&message)),
+            Some(Fault::Broken) => self.schedule_in(transmission.delay_us, broken(&message)),
             Some(Fault::Twice(later_us)) => {
-                self.schedule_in(fate.delay_us, message.clone().into());
-                self.schedule_in(fate.delay_us + later_us, message.into());
+                self.schedule_in(transmission.delay_us, message.clone().into());
+                self.schedule_in(transmission.delay_us + later_us, message.into());
             }
-            Some(Fault::Late(by_us)) => self.schedule_in(fate.delay_us + by_us, message.into()),
+            Some(Fault::Late(by_us)) => self.schedule_in(transmission.delay_us + by_us, message.into()),
         }
     }
 }

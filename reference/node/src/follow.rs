@@ -9,7 +9,7 @@ use highwater_log::{LogRead, ReadState, Truncation, records};
 use crate::broker::Broker;
 use crate::config::NodeConfig;
 use crate::fetcher::SentFetch;
-use crate::fetching::Answer;
+use crate::fetching::PartitionResponse;
 use crate::message::{
     FetchSessionError, PeerRequest, ReplicaFetch, ReplicaFetchPartition, ReplicaFetched, TopicPartition,
 };
@@ -63,9 +63,9 @@ impl<D: Disk> Broker<D> {
             max_bytes: config.replica_fetch_response_max_bytes,
         };
         // The time that the leader may hold the fetch does not count towards the timeout.
-        let patience = config.replica_socket_timeout + wait;
-        let correlation = ports.send(leader, PeerRequest::Fetch(request), RequestContext::Fetch, patience);
-        self.fetchers.asked(leader, correlation);
+        let timeout = config.replica_socket_timeout + wait;
+        let correlation = ports.send(leader, PeerRequest::Fetch(request), RequestContext::Fetch, timeout);
+        self.fetchers.record_in_flight(leader, correlation);
     }
 
     /// Returns a partition's state to send to a leader, or `None` if it is paused or not followed from that
@@ -106,10 +106,10 @@ impl<D: Disk> Broker<D> {
         self.fetchers.answered(leader, session);
         for answer in answers {
             let id = answer.0;
-            match self.fetchers.told(leader, id) {
-                Some(told) => self.take(ports, config, leader, &told.fetch, answer)?,
+            match self.fetchers.last_sent(leader, id) {
+                Some(sent) => self.take(ports, config, leader, &sent.fetch, answer)?,
                 None => {
-                    let what = store::told(leader, id.topic, id.partition);
+                    let what = store::describe_response(leader, id.topic, id.partition);
                     ports.report_invalid(format_args!("{what}: it was not requested"));
                     self.fetchers.begin_anew(leader);
                     self.fetchers.pause(leader, ports.now + config.replica_fetch_backoff, ports);
@@ -125,7 +125,7 @@ impl<D: Disk> Broker<D> {
         config: &NodeConfig,
         leader: NodeId,
         fetch: &PartitionFetch,
-        (id, mut fetched, bytes): Answer,
+        (id, mut fetched, bytes): PartitionResponse,
     ) -> Result<(), Fatal> {
         let Some(replica) = self.replicas.get_mut(&id) else { return Ok(()) };
         if !bytes.is_empty() && replica.declines_records() {
@@ -147,7 +147,7 @@ impl<D: Disk> Broker<D> {
         match records::check_replicated_after(&bytes, after, fetched.leader_epoch, is_empty, gaps_to) {
             Ok(extents) => fetched.records = extents,
             Err(why) => {
-                let what = store::told(leader, id.topic, id.partition);
+                let what = store::describe_response(leader, id.topic, id.partition);
                 ports.report_invalid(format_args!("{what}: {why}"));
                 self.pause_partition(leader, id, retry);
                 return Ok(());
@@ -199,7 +199,7 @@ impl<D: Disk> Broker<D> {
         }
         self.apply_fetched(ports, leader, &fetch, (id, fetched, Bytes::new()))?;
         if let Some(turn) = self.replicas.get(&id).and_then(|replica| replica.turn) {
-            self.fetchers.hurry(turn.leader, id, ports);
+            self.fetchers.expedite(turn.leader, id, ports);
         }
         Ok(())
     }
@@ -209,7 +209,7 @@ impl<D: Disk> Broker<D> {
         ports: &mut Ports,
         leader: NodeId,
         fetch: &PartitionFetch,
-        (id, fetched, bytes): Answer,
+        (id, fetched, bytes): PartitionResponse,
     ) -> Result<(), Fatal> {
         let Some(replica) = self.replicas.get_mut(&id) else { return Ok(()) };
         replica.core.fetched(ports.now, leader, fetch, &fetched);

@@ -16,10 +16,10 @@ use crate::message::{
     TopicPartition,
 };
 use crate::ports::{Fatal, Ports};
-use crate::room::{FetchReads, Room};
+use crate::room::{ByteBudget, FetchReads};
 
 /// The current responses for a session's queued partitions.
-struct Looked {
+struct SessionResponses {
     parts: Vec<Part>,
     bytes: u64,
     /// Whether there is an error or a divergence, which must be reported immediately.
@@ -28,7 +28,7 @@ struct Looked {
 
 /// The current response for one partition.
 struct Part {
-    asked: FetchPartition,
+    request: FetchPartition,
     seen: FetchedPartition,
     /// See [`fetching::estimate`].
     estimate: u64,
@@ -67,10 +67,10 @@ impl<D: Disk> Broker<D> {
         self.note_starts(ports, image, follower, fetch);
         let looked = self.look_at_line(ports, image, follower)?;
         let reader = Reader::Replica { id: follower, broker_epoch: fetch.broker_epoch };
-        let asked = looked.parts.iter().map(|part| (&part.asked, part.estimate));
+        let requested = looked.parts.iter().map(|part| (&part.request, part.estimate));
         let enough = looked.says
             || looked.bytes >= u64::from(fetch.min_bytes)
-            || looked.bytes > 0 && self.holds_minimum(reader, asked, fetch.min_bytes)?;
+            || looked.bytes > 0 && self.holds_minimum(reader, requested, fetch.min_bytes)?;
         let waiting = self.waiting.len() + self.sessions.waiting();
         if begins || enough || fetch.max_wait_ms == 0 || waiting >= config.waiting_requests_max {
             self.answer_in_session(ports, image, token, follower, looked);
@@ -83,7 +83,7 @@ impl<D: Disk> Broker<D> {
                 available.insert(id, seen.records.len() as u64);
             }
             self.watch(follower, id);
-            if settled && !self.sessions.is_news(follower, id, &seen.answer) {
+            if settled && !self.sessions.differs_from_last(follower, id, &seen.answer) {
                 self.sessions.leave_line(follower, id);
             }
         }
@@ -94,7 +94,7 @@ impl<D: Disk> Broker<D> {
 
     /// Rechecks a follower's waiting fetch after a partition changed, and responds if there is enough to
     /// send.
-    pub(crate) fn stirred(
+    pub(crate) fn on_partition_changed(
         &mut self,
         ports: &mut Ports,
         image: &Image,
@@ -142,11 +142,16 @@ impl<D: Disk> Broker<D> {
     }
 
     /// Evaluates each queued partition once.
-    fn look_at_line(&mut self, ports: &mut Ports, image: &Image, follower: NodeId) -> Result<Looked, Fatal> {
-        let mut looked = Looked { parts: Vec::new(), bytes: 0, says: false };
+    fn look_at_line(
+        &mut self,
+        ports: &mut Ports,
+        image: &Image,
+        follower: NodeId,
+    ) -> Result<SessionResponses, Fatal> {
+        let mut looked = SessionResponses { parts: Vec::new(), bytes: 0, says: false };
         let Some((broker_epoch, limits)) = self.sessions.terms(follower) else { return Ok(looked) };
         let reader = Reader::Replica { id: follower, broker_epoch };
-        let mut room = Room::new(limits.max_bytes, self.reads.take_session(follower));
+        let mut room = ByteBudget::new(limits.max_bytes, self.reads.take_session(follower));
         let mut unsent = FetchReads::new();
         let mut behind = None;
         while let Some(next) = self.sessions.next_in_line(follower, behind) {
@@ -160,7 +165,7 @@ impl<D: Disk> Broker<D> {
             looked.bytes += seen.records.len() as u64;
             let estimate = fetching::estimate(&part, &seen, end, seen.records.len());
             looked.parts.push(Part {
-                asked: part,
+                request: part,
                 seen,
                 estimate,
                 settled: in_isr && !says && end.is_none(),
@@ -168,8 +173,8 @@ impl<D: Disk> Broker<D> {
         }
         if !room.reads.is_empty() {
             // A read is kept until the follower has moved on, since this response may not be sent.
-            for Part { asked, .. } in looked.parts.iter().filter(|part| !part.settled) {
-                unsent.extend(room.reads.remove_entry(&(asked.partition, asked.fetch.offset)));
+            for Part { request: requested, .. } in looked.parts.iter().filter(|part| !part.settled) {
+                unsent.extend(room.reads.remove_entry(&(requested.partition, requested.fetch.offset)));
             }
         }
         self.reads.keep_session(follower, unsent, &room.begun);
@@ -183,7 +188,7 @@ impl<D: Disk> Broker<D> {
         image: &Image,
         token: Token,
         follower: NodeId,
-        looked: Looked,
+        looked: SessionResponses,
     ) {
         let mut answers = Vec::with_capacity(looked.parts.len());
         for Part { seen, settled, .. } in looked.parts {
@@ -195,7 +200,7 @@ impl<D: Disk> Broker<D> {
                 self.sessions.put_last(follower, id);
             }
             let says = answer.error.is_some() || answer.diverging.is_some() || !records.is_empty();
-            if says || self.sessions.is_news(follower, id, &answer) {
+            if says || self.sessions.differs_from_last(follower, id, &answer) {
                 self.sessions.said(follower, id, &answer);
                 answers.push((id, answer, records));
             }

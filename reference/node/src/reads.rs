@@ -21,7 +21,7 @@ use crate::node::Node;
 use crate::offsets::Searches;
 use crate::ports::Fatal;
 use crate::room::FetchReads;
-use crate::waiting::Reading;
+use crate::waiting::DelayedFetch;
 
 /// A broker's queued reads, and what waits for them.
 #[derive(Debug, Default)]
@@ -45,7 +45,7 @@ enum Owner {
 #[derive(Debug)]
 pub(crate) enum Parked {
     /// A fetch, with the end of its maximum wait.
-    Fetch(Reading, Instant, FetchReads),
+    Fetch(DelayedFetch, Instant, FetchReads),
     ListOffsets(ListOffsets, Searches),
 }
 
@@ -70,14 +70,14 @@ impl Reads {
         self.of_sessions.remove(&follower).unwrap_or_default()
     }
 
-    /// Keeps the reads of a session for its next fetch. `begun` has the numbers and partitions of the new ones.
+    /// Keeps the reads of a session for its next fetch. `started` has the numbers and partitions of the new ones.
     pub(crate) fn keep_session(
         &mut self,
         follower: NodeId,
         reads: FetchReads,
-        begun: &[(u64, TopicPartition)],
+        started: &[(u64, TopicPartition)],
     ) {
-        self.owners.extend(begun.iter().map(|(number, id)| (*number, Owner::Session(follower, *id))));
+        self.owners.extend(started.iter().map(|(number, id)| (*number, Owner::Session(follower, *id))));
         if !reads.is_empty() {
             self.of_sessions.insert(follower, reads);
         }
@@ -119,12 +119,12 @@ impl<D: Disk> Node<D> {
                 Some(Parked::Fetch(reading, deadline, reads)) => {
                     broker.fetch_until(ports, config, &metadata.image, reading, deadline, reads)?;
                 }
-                Some(Parked::ListOffsets(asked, searches)) => {
-                    broker.list_offsets(ports, &metadata.image, token, asked, searches)?;
+                Some(Parked::ListOffsets(request, searches)) => {
+                    broker.list_offsets(ports, &metadata.image, token, request, searches)?;
                 }
                 None => {}
             },
-            Some(Owner::Session(follower, id)) => broker.sessions.stir(follower, id),
+            Some(Owner::Session(follower, id)) => broker.sessions.mark_changed(follower, id),
             Some(Owner::Truncation(id)) => broker.resume_truncation(ports, id, read.number())?,
             None => cleaner.has_read(ports),
         }

@@ -121,12 +121,12 @@ pub(crate) struct Sessions {
     by_follower: BTreeMap<NodeId, Session>,
     by_token: BTreeMap<Token, NodeId>,
     /// Partitions that changed while a fetch was waiting.
-    stirred: Vec<(NodeId, TopicPartition)>,
+    changed: Vec<(NodeId, TopicPartition)>,
 }
 
 /// The fetch parameters of a queued partition.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct InLine {
+pub(crate) struct QueuedFetch {
     /// Its position in the queue.
     pub(crate) place: u64,
     /// The partition.
@@ -219,7 +219,7 @@ impl Sessions {
         ports: &mut Ports,
     ) -> Option<Token> {
         let waited = self.end(follower, ports);
-        let mut session = Session::new(FetchSession::begun(id), fetch.broker_epoch, ports.now);
+        let mut session = Session::new(FetchSession::first_incremental(id), fetch.broker_epoch, ports.now);
         session.take(fetch);
         self.by_follower.insert(follower, session);
         waited
@@ -295,27 +295,32 @@ impl Sessions {
     // ---- the queue ----
 
     /// Queues a watched partition that has changed.
-    pub(crate) fn stir(&mut self, follower: NodeId, partition: TopicPartition) {
+    pub(crate) fn mark_changed(&mut self, follower: NodeId, partition: TopicPartition) {
         if let Some(session) = self.by_follower.get_mut(&follower) {
             session.put_in_line(partition);
             if session.waiting.is_some() {
-                self.stirred.push((follower, partition));
+                self.changed.push((follower, partition));
             }
         }
     }
 
     /// Pops a partition that changed while a fetch was waiting.
-    pub(crate) fn next_stirred(&mut self) -> Option<(NodeId, TopicPartition)> {
-        self.stirred.pop()
+    pub(crate) fn next_changed(&mut self) -> Option<(NodeId, TopicPartition)> {
+        self.changed.pop()
     }
 
     /// The next queued partition after position `behind`.
-    pub(crate) fn next_in_line(&self, follower: NodeId, behind: Option<u64>) -> Option<InLine> {
+    pub(crate) fn next_in_line(&self, follower: NodeId, behind: Option<u64>) -> Option<QueuedFetch> {
         let session = self.by_follower.get(&follower)?;
         let from = behind.map_or(0, |place| place + 1);
         let (place, partition) = session.line.range(from..).next()?;
         let held = session.held.get(partition)?;
-        Some(InLine { place: *place, partition: *partition, fetch: held.fetch, max_bytes: held.max_bytes })
+        Some(QueuedFetch {
+            place: *place,
+            partition: *partition,
+            fetch: held.fetch,
+            max_bytes: held.max_bytes,
+        })
     }
 
     /// The follower's fetch position for a partition.
@@ -324,7 +329,7 @@ impl Sessions {
     }
 
     /// Whether a response without records differs from the last one sent.
-    pub(crate) fn is_news(
+    pub(crate) fn differs_from_last(
         &self,
         follower: NodeId,
         partition: TopicPartition,

@@ -18,7 +18,7 @@ pub(super) struct Values {
     pub(super) findings: Findings,
     set: BTreeMap<&'static str, (String, Place)>,
     /// Keys that were set to an invalid value.
-    spoilt: Vec<&'static str>,
+    invalid_keys: Vec<&'static str>,
     /// The keys of the hosted coordination server, without their prefix.
     pub(super) hosted: Vec<(Place, String, String)>,
 }
@@ -28,7 +28,7 @@ impl Values {
         let mut values = Self {
             findings: Findings::of(file),
             set: BTreeMap::new(),
-            spoilt: Vec::new(),
+            invalid_keys: Vec::new(),
             hosted: Vec::new(),
         };
         let mut lines = values.findings.last_values(bytes, overrides, |key| key);
@@ -48,9 +48,9 @@ impl Values {
                 _ => match providers.resolve(&value) {
                     Ok(value) => values.take(place, &name, value.trim()),
                     Err(why) => {
-                        values.spoilt.extend(key.map(|key| key.name));
-                        let cure = "Correct the reference, or write the value directly.";
-                        values.findings.fault(place, &name, why, "a reference that can be resolved", cure);
+                        values.invalid_keys.extend(key.map(|key| key.name));
+                        let advice = "Correct the reference, or write the value directly.";
+                        values.findings.fault(place, &name, why, "a reference that can be resolved", advice);
                     }
                 },
             }
@@ -69,26 +69,26 @@ impl Values {
         }
         let Some(key) = table::find(name) else { return self.take_unknown(place, name) };
         if !key.kind.takes(value) {
-            self.spoilt.push(key.name);
-            let (cure, found) = match key.kind {
+            self.invalid_keys.push(key.name);
+            let (advice, found) = match key.kind {
                 Kind::Password => ("Correct it, or remove it.".to_owned(), "a secret".to_owned()),
-                _ => (default_cure(key), shown(value)),
+                _ => (default_advice(key), shown(value)),
             };
-            return self.findings.fault(place, name, found, key.kind.expected(), cure);
+            return self.findings.fault(place, name, found, key.kind.expected(), advice);
         }
         let is_default = match key.default {
             Some(default) => key.kind.is_same(value, default),
             None => value.is_empty() && !key.is_required,
         };
         match key.support {
-            Support::OnlyDefault(cure) if !is_default => {
-                self.spoilt.push(key.name);
+            Support::OnlyDefault(advice) if !is_default => {
+                self.invalid_keys.push(key.name);
                 let found = if key.kind == Kind::Password { "a secret".to_owned() } else { shown(value) };
                 let expected = match key.default {
                     None | Some("") => "no value".to_owned(),
                     Some(default) => format!("the default, {default}"),
                 };
-                return self.findings.fault(place, name, found, expected, cure);
+                return self.findings.fault(place, name, found, expected, advice);
             }
             Support::NoEffect(reason) if !is_default => {
                 self.warn(place, name, format!("has no effect: {reason}"));
@@ -125,9 +125,9 @@ impl Values {
         key: &'static str,
         found: impl Into<String>,
         expected: impl Into<String>,
-        cure: impl Into<String>,
+        advice: impl Into<String>,
     ) {
-        self.findings.fault(self.place(key), key, found, expected, cure);
+        self.findings.fault(self.place(key), key, found, expected, advice);
     }
 
     pub(super) fn warn(&mut self, place: Place, key: &str, message: impl Into<String>) {
@@ -141,7 +141,7 @@ impl Values {
 
     /// Whether this key is set, even if to an invalid value.
     pub(super) fn is_tried(&self, key: &str) -> bool {
-        self.set.contains_key(key) || self.spoilt.contains(&key)
+        self.set.contains_key(key) || self.invalid_keys.contains(&key)
     }
 
     /// The value this key is set to.
@@ -190,8 +190,8 @@ impl Values {
     pub(super) fn milliseconds(&mut self, key: &'static str, least: i64) -> Duration {
         let number = self.number(key);
         if number < least {
-            let cure = table::find(key).map(default_cure).unwrap_or_default();
-            self.refuse(key, number.to_string(), format!("{least} ms or more"), cure);
+            let advice = table::find(key).map(default_advice).unwrap_or_default();
+            self.refuse(key, number.to_string(), format!("{least} ms or more"), advice);
         }
         Duration::from_millis(u64::try_from(number).unwrap_or_default())
     }
@@ -208,7 +208,7 @@ impl Values {
 }
 
 /// The advice for an invalid value.
-fn default_cure(key: &table::Key) -> String {
+fn default_advice(key: &table::Key) -> String {
     match key.default {
         Some(default) if !default.is_empty() => {
             format!("Correct it, or remove it to use the default, {default}.")

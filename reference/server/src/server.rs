@@ -27,8 +27,8 @@ use crate::controllers::Controllers;
 use crate::peer::TcpPeers;
 use crate::runtime::{NodeHandle, NodeTask, spawn};
 use crate::stopping::nobody_answers;
-use crate::translate::{FETCH_OF_KAFKA_3, Speaker};
-use crate::zookeeper::{self, Dependencies, Ways};
+use crate::translate::{FETCH_OF_KAFKA_3, SenderInfo};
+use crate::zookeeper::{self, Dependencies, Routes};
 use crate::{directories, metrics, voters};
 
 /// How long connections may take to drain once the node has stopped.
@@ -273,8 +273,8 @@ impl Server {
         tracing::info!("stopping");
         // It may have stopped on its own.
         let _ = self.node.handle.tell(Input::ShutDown).await;
-        let patience = self.node.handle.look(|node| node.config().controlled_shutdown_timeout).await;
-        let patience = patience.unwrap_or_default() + STOP_MAX;
+        let time_limit = self.node.handle.look(|node| node.config().controlled_shutdown_timeout).await;
+        let time_limit = time_limit.unwrap_or_default() + STOP_MAX;
         let (node, config) = (self.node.handle.clone(), self.context.config.clone());
         let leave = async {
             tokio::select! {
@@ -286,8 +286,8 @@ impl Server {
                 }
             }
         };
-        let ended = timeout(patience, leave).await;
-        let ended = ended.unwrap_or_else(|_| Err(format!("the node did not stop within {patience:?}")));
+        let ended = timeout(time_limit, leave).await;
+        let ended = ended.unwrap_or_else(|_| Err(format!("the node did not stop within {time_limit:?}")));
         if let Some(zookeeper) = &self.context.zookeeper {
             zookeeper.stop().await;
         }
@@ -414,8 +414,8 @@ async fn open_node(
 ) -> Result<(NodeTask, Option<zookeeper::Handle>), StartError> {
     let origin = Instant::now();
     let node_config = NodeConfig { clock_origin_ms: wall_ms(), ..node_config };
-    let speaker = Speaker {
-        quorum: kafka::Speaker {
+    let sender_info = SenderInfo {
+        quorum: kafka::SenderInfo {
             cluster: node_config.cluster_id.clone().into(),
             name: format!("node-{}", node_config.node_id.0).into(),
             snapshot_bytes_max: i32::try_from(node_config.quorum_snapshot_chunk_bytes).unwrap_or(i32::MAX),
@@ -431,17 +431,17 @@ async fn open_node(
         (config.inter_broker_listener.clone(), config.limits.connection_setup_timeout);
     let timeouts = node_config.clone();
     let peers = |node: NodeHandle| {
-        TcpPeers::new(node, speaker.clone(), &timeouts, inter_broker.clone(), setup, running.clone())
+        TcpPeers::new(node, sender_info.clone(), &timeouts, inter_broker.clone(), setup, running.clone())
     };
     let agent = client.map(|client| (client, zookeeper::Handle::new()));
     let handle = agent.as_ref().map(|(_, (handle, _))| handle.clone());
-    let ways = |node: NodeHandle| Ways { tcp: peers(node), agent: handle.clone() };
+    let routes = |node: NodeHandle| Routes { tcp: peers(node), agent: handle.clone() };
     let directory = config.log_directory.display();
     let contacts = controllers.contacts();
     let open =
         move |now| Node::open_with_contacts(node_config, contacts, Rules::default(), disk, seed(), now);
     let trace_file = config.quorum_trace_file.clone();
-    let node = spawn(origin, config.limits.queued_requests_max, trace_file, controllers, open, ways)
+    let node = spawn(origin, config.limits.queued_requests_max, trace_file, controllers, open, routes)
         .await
         .map_err(|error| StartError(format!("in {directory}: {error}")))?;
     if let (Some((client, (handle, jobs))), Some(zookeeper)) = (agent, &config.zookeeper) {

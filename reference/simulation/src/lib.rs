@@ -7,7 +7,7 @@
 //! - [`run`] runs one [`Scenario`]; [`Scenario::from_seed`] draws one.
 //! - [`sweep`] runs many seeds on several threads. Its result does not depend on the number of threads.
 //! - [`shrink`] minimises a failing scenario while the same invariant stays violated.
-//! - [`pace`] injects one fault at a time, and measures what clients notice.
+//! - [`recovery_times`] injects one fault at a time, and measures what clients notice.
 //! - [`stage::Stage`] is a cluster without random faults, driven step by step.
 //! - [`Invariant`] lists what is checked; the checks are in `invariant/`.
 //!
@@ -25,14 +25,14 @@
 //! Transactions, consumer groups, voter changes and replica reassignment.
 //! A disk that loses only part of its flushed data; a network that corrupts messages.
 
-mod chance;
 mod history;
 mod invariant;
 pub mod kill;
 mod ledger;
 mod named;
 mod numbered;
-pub mod pace;
+mod random;
+pub mod recovery_times;
 pub mod report;
 mod rules;
 mod run;
@@ -48,6 +48,6 @@ pub use scenario::{Profile, Scenario, ScenarioOptions};
 pub use shrink::{Shrunk, shrink};
 pub use violation::{Invariant, Violation};
 
-// The former name.
+// The former names.
 #[doc(hidden)]
-pub use ScenarioOptions as Wishes;
+pub use {self::recovery_times as pace, ScenarioOptions as Wishes};

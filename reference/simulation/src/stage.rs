@@ -8,7 +8,7 @@
 //! Disk faults and clock jumps (seeded worlds have those), and holding individual quorum messages other than
 //! fetches.
 
-mod post;
+mod held_messages;
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -26,16 +26,16 @@ use crate::violation::Check;
 use crate::world::World;
 pub use crate::world::{Delivery, MessageKind, Moment, Monitor, Snapshot};
 
-// The former name.
+// The former names.
 #[doc(hidden)]
-pub use MessageKind as Letter;
+pub use {MessageKind as Letter, StageSetup as Cast};
 
 /// The downtime of a node that must not restart by itself.
 const NEVER_US: u64 = 1 << 60;
 
 /// The initial setup of a stage.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Cast {
+pub struct StageSetup {
     /// The nodes. All are brokers.
     pub nodes: Vec<i32>,
     /// The nodes that are also controllers.
@@ -81,9 +81,9 @@ impl Stage {
     ///
     /// # Errors
     /// See [`NoStage`].
-    pub fn new(cast: &Cast) -> Result<Self, NoStage> {
-        let rules = rules(cast.flaw.as_deref()).map_err(NoStage::Flaw)?;
-        let mut world = World::new(scenario(cast), rules, false);
+    pub fn new(setup: &StageSetup) -> Result<Self, NoStage> {
+        let rules = rules(setup.flaw.as_deref()).map_err(NoStage::Flaw)?;
+        let mut world = World::new(scenario(setup), rules, false);
         for running in &mut world.nodes {
             // Leaders move only on request.
             running.config.leader_rebalance_interval = None;
@@ -208,7 +208,7 @@ impl Stage {
     /// See [`Stage::pass`].
     pub fn ask(&mut self, node: i32, request: ClientRequest, within: Duration) -> Result<Reply, Violation> {
         let Some(node) = self.world.up(node) else { return Ok(Reply::NobodyListens) };
-        let answer = self.act(|world| world.ask_as_guest(node, request, micros(within)))?;
+        let answer = self.act(|world| world.send_external_request(node, request, micros(within)))?;
         Ok(answer.map_or(Reply::Silence, |response| Reply::Answer(Box::new(response))))
     }
 
@@ -271,9 +271,9 @@ fn micros(time: Duration) -> u64 {
 
 /// A world without random events. Session and lag timeouts match those used to test real clusters, and no
 /// request timeout exceeds a session.
-fn scenario(cast: &Cast) -> Scenario {
+fn scenario(setup: &StageSetup) -> Scenario {
     let mut shape =
-        Shape::plain("stage", cast.nodes.iter().map(|id| (*id, true, cast.controllers.contains(id))));
+        Shape::plain("stage", setup.nodes.iter().map(|id| (*id, true, setup.controllers.contains(id))));
     shape.timing = Timing {
         quorum_election_backoff_max: 500,
         quorum_request_timeout: 1_000,
@@ -288,10 +288,10 @@ fn scenario(cast: &Cast) -> Scenario {
         client_timeout: 3_000,
         ..shape.timing
     };
-    shape.topics.min_insync_replicas = cast.min_insync_replicas;
-    shape.topics.unclean = cast.unclean;
+    shape.topics.min_insync_replicas = setup.min_insync_replicas;
+    shape.topics.unclean = setup.unclean;
     let script = Some(Script::default());
-    Scenario { version: SCENARIO_VERSION, seed: cast.seed, flaw: cast.flaw.clone(), shape, script }
+    Scenario { version: SCENARIO_VERSION, seed: setup.seed, flaw: setup.flaw.clone(), shape, script }
 }
 
 impl std::fmt::Display for NoStage {
@@ -314,8 +314,9 @@ mod tests {
     /// Three brokers, of which these are controllers too.
     pub(super) fn stage(controllers: &[i32]) -> Stage {
         let (nodes, controllers) = (vec![1, 2, 3], controllers.to_vec());
-        let cast = Cast { nodes, controllers, seed: 1, flaw: None, min_insync_replicas: 1, unclean: false };
-        Stage::new(&cast).expect("a cluster")
+        let setup =
+            StageSetup { nodes, controllers, seed: 1, flaw: None, min_insync_replicas: 1, unclean: false };
+        Stage::new(&setup).expect("a cluster")
     }
 
     fn leader(stage: &Stage, at: i32) -> Option<NodeId> {

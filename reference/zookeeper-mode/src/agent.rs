@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use highwater_core::controller::{
-    BrokerStanding, ConfigKey, ControllerError, ControllerRequest, ControllerResponse, Heartbeat,
+    BrokerStatus, ConfigKey, ControllerError, ControllerRequest, ControllerResponse, Heartbeat,
     RegisterBroker,
 };
 use highwater_core::{Instant, NodeId, Rng, Token, Uuid};
@@ -12,11 +12,11 @@ use highwater_node::NodeConfig;
 use highwater_node::message::MetadataUpdate;
 use highwater_wire::{ErrorCode, Str};
 
+use crate::broker::Subject;
 use crate::elected::{Elected, not_controller};
-use crate::member::{self, Look, Seat};
-use crate::message::{Effect, Input, Node, Order, StillLed, Watched, ZkRequest, ZkResponse};
+use crate::member::{self, ControllerLookup, ControllerOwner};
+use crate::message::{Effect, Input, Node, Order, RemainingPartitions, Watched, ZkRequest, ZkResponse};
 use crate::rules::Rules;
-use crate::subject::Subject;
 use crate::tree;
 
 /// The delay before a retry.
@@ -39,7 +39,7 @@ pub(crate) struct Out {
     /// Orders that this broker, as the controller, sends to itself.
     pub(crate) own_orders: VecDeque<Order>,
     /// The response to its own controlled shutdown request.
-    own_still_led: Option<StillLed>,
+    own_still_led: Option<RemainingPartitions>,
 }
 
 impl Out {
@@ -59,7 +59,7 @@ impl Out {
     }
 
     /// Responds to a controlled shutdown request. Without a token, the request is this broker's own.
-    pub(crate) fn still_led(&mut self, token: Option<Token>, still_led: StillLed) {
+    pub(crate) fn still_led(&mut self, token: Option<Token>, still_led: RemainingPartitions) {
         match token {
             Some(token) => self.push(Effect::Shutdown { token, still_led }),
             None => self.own_still_led = Some(still_led),
@@ -97,11 +97,11 @@ pub struct Agent {
     rng: Rng,
     now: Instant,
     session: Option<i64>,
-    asked: BTreeMap<u64, Purpose>,
+    pending: BTreeMap<u64, Purpose>,
     /// The broker's details, from its last registration request.
     broker: tree::Broker,
     registered: Option<i64>,
-    seat: Seat,
+    controller_owner: ControllerOwner,
     elected: Option<Elected>,
     subject: Subject,
     orders: VecDeque<(Option<Token>, Order)>,
@@ -124,10 +124,10 @@ impl Agent {
             rng: Rng::new(seed),
             now,
             session: None,
-            asked: BTreeMap::new(),
+            pending: BTreeMap::new(),
             broker: tree::Broker::default(),
             registered: None,
-            seat: Seat::Unknown,
+            controller_owner: ControllerOwner::Unknown,
             elected: None,
             subject: Subject::default(),
             orders: VecDeque::new(),
@@ -208,7 +208,7 @@ impl Agent {
 
     /// Drops all state that belongs to the session (zk-controller/session/2).
     fn expire(&mut self) {
-        for (_, purpose) in std::mem::take(&mut self.asked) {
+        for (_, purpose) in std::mem::take(&mut self.pending) {
             if let Purpose::Register(token) | Purpose::SeeRegistration(token) = purpose {
                 let refusal = not_registered("the ZooKeeper session has ended");
                 self.out.push(registration(token, Err(refusal)));
@@ -220,7 +220,7 @@ impl Agent {
     }
 
     fn resign(&mut self) {
-        self.seat = Seat::Unknown;
+        self.controller_owner = ControllerOwner::Unknown;
         if let Some(elected) = self.elected.take() {
             self.out.report(format!("no longer the controller; was controller in epoch {}", elected.epoch()));
             elected.end(self.now, &mut self.out);
@@ -231,7 +231,7 @@ impl Agent {
 
     fn ask(&mut self, ask: ZkRequest, purpose: Purpose) -> u64 {
         let number = self.out.ask(ask);
-        self.asked.insert(number, purpose);
+        self.pending.insert(number, purpose);
         number
     }
 
@@ -241,7 +241,7 @@ impl Agent {
 
     fn answered(&mut self, number: u64, answer: ZkResponse) {
         let Some(session) = self.session else { return };
-        let Some(purpose) = self.asked.remove(&number) else {
+        let Some(purpose) = self.pending.remove(&number) else {
             if let Some(elected) = &mut self.elected
                 && elected.answer(self.now, number, answer, &self.config, &mut self.out).is_err()
             {
@@ -317,18 +317,18 @@ impl Agent {
     fn see_controller(&mut self, session: i64, answer: &ZkResponse) {
         let id = self.config.node.node_id;
         match member::looked(self.rules, id, session, self.timestamp_ms(), answer) {
-            Ok(Look::Won(win)) => {
-                if self.seat != Seat::Own {
-                    self.seat = Seat::Own;
+            Ok(ControllerLookup::Won(win)) => {
+                if self.controller_owner != ControllerOwner::Own {
+                    self.controller_owner = ControllerOwner::Own;
                     let rng = Rng::new(self.rng.roll());
                     self.elected = Some(Elected::new(self.rules, win, rng, &mut self.out));
                 }
             }
-            Ok(Look::Lost(other)) => {
+            Ok(ControllerLookup::Lost(other)) => {
                 self.resign();
-                self.seat = Seat::Of(other);
+                self.controller_owner = ControllerOwner::Of(other);
             }
-            Ok(Look::Try(ops)) => {
+            Ok(ControllerLookup::Try(ops)) => {
                 self.resign();
                 self.ask(ZkRequest::Write(vec![ops]), Purpose::Race);
             }
@@ -343,22 +343,22 @@ impl Agent {
 
     fn ask_for_node(&mut self, token: Token, request: ControllerRequest) {
         match request {
-            ControllerRequest::RegisterBroker(wish) => self.register(token, wish),
+            ControllerRequest::RegisterBroker(requested) => self.register(token, requested),
             ControllerRequest::Heartbeat(heartbeat) => self.heartbeat(token, heartbeat),
-            request => match self.seat {
-                Seat::Own => self.ask_controller(token, request),
-                Seat::Of(to) => self.out.push(Effect::Forward { token, to, request }),
-                Seat::Unknown => self.out.push(Effect::Reply { token, response: None }),
+            request => match self.controller_owner {
+                ControllerOwner::Own => self.ask_controller(token, request),
+                ControllerOwner::Of(to) => self.out.push(Effect::Forward { token, to, request }),
+                ControllerOwner::Unknown => self.out.push(Effect::Reply { token, response: None }),
             },
         }
     }
 
-    fn register(&mut self, token: Token, wish: RegisterBroker) {
+    fn register(&mut self, token: Token, request: RegisterBroker) {
         if self.session.is_none() {
             // The node will retry soon.
             return self.out.push(Effect::Reply { token, response: None });
         }
-        self.broker = tree::Broker { endpoints: wish.listeners, rack: wish.rack };
+        self.broker = tree::Broker { endpoints: request.listeners, rack: request.rack };
         let ask = member::register(self.config.node.node_id, &self.broker, self.timestamp_ms());
         self.ask(ask, Purpose::Register(token));
     }
@@ -371,15 +371,15 @@ impl Agent {
             return self.out.push(Effect::Reply { token, response });
         }
         if !heartbeat.want_shut_down {
-            return self.out.push(standing(token, heartbeat.want_fence, false));
+            return self.out.push(heartbeat_reply(token, heartbeat.want_fence, false));
         }
         self.stopping = Some(token);
-        match self.seat {
-            Seat::Own => self.stop_broker(None, self.config.node.node_id, heartbeat.broker_epoch),
-            Seat::Of(to) => {
+        match self.controller_owner {
+            ControllerOwner::Own => self.stop_broker(None, self.config.node.node_id, heartbeat.broker_epoch),
+            ControllerOwner::Of(to) => {
                 self.out.push(Effect::AskToStop { to, broker_epoch: heartbeat.broker_epoch });
             }
-            Seat::Unknown => self.out.own_still_led = Some(Err(ErrorCode::NOT_CONTROLLER)),
+            ControllerOwner::Unknown => self.out.own_still_led = Some(Err(ErrorCode::NOT_CONTROLLER)),
         }
     }
 
@@ -413,7 +413,7 @@ impl Agent {
             && let Some(token) = self.stopping.take()
         {
             let effect = match still_led {
-                Ok(led) => standing(token, false, led.is_empty()),
+                Ok(led) => heartbeat_reply(token, false, led.is_empty()),
                 Err(code) => {
                     let message = format!("the controller did not move its partition leaderships: {code}");
                     let refusal = ControllerError { code: ErrorCode::NOT_CONTROLLER.0, message };
@@ -434,8 +434,8 @@ impl Agent {
                 return self.orders.push_front((token, order));
             }
             let error = match self.subject.take(self.rules, self.registered, &order) {
-                Ok(told) => {
-                    self.out.push(Effect::Tell(told));
+                Ok(update) => {
+                    self.out.push(Effect::Tell(update));
                     ErrorCode::NONE
                 }
                 Err(error) => error,
@@ -540,7 +540,7 @@ fn registration(token: Token, registered: Result<i64, ControllerError>) -> Effec
     Effect::Reply { token, response: Some(ControllerResponse::RegisterBroker(registered)) }
 }
 
-fn standing(token: Token, fenced: bool, should_shut_down: bool) -> Effect {
-    let standing = BrokerStanding { caught_up: true, fenced, should_shut_down };
-    Effect::Reply { token, response: Some(ControllerResponse::Heartbeat(Ok(standing))) }
+fn heartbeat_reply(token: Token, fenced: bool, should_shut_down: bool) -> Effect {
+    let status = BrokerStatus { caught_up: true, fenced, should_shut_down };
+    Effect::Reply { token, response: Some(ControllerResponse::Heartbeat(Ok(status))) }
 }

@@ -7,7 +7,7 @@ use highwater_model::isr::state::{
 };
 
 use super::PartitionCores;
-use super::controller::{Register, Request, Standing};
+use super::controller::{Register, RegistrationState, Request};
 use super::message::{Body, CONTROLLER, Message};
 use super::properties::{self, StepViolations};
 use super::replica::{Event, Outcome, Replica, len, values_below};
@@ -155,10 +155,10 @@ impl PartitionCores {
     fn enabled_at(&self, state: &State, index: u8, free: usize, actions: &mut Vec<Action>) {
         let replica = self.replica(state, index);
         let register = self.register(state);
-        let standing = register.brokers[usize::from(index)];
+        let status = register.brokers[usize::from(index)];
         let mut add = |event| actions.push(Action::At { replica: index, event });
         let Some(core) = &replica.host.core else {
-            if standing.fenced {
+            if status.fenced {
                 add(Event::Start);
             } else {
                 actions.push(Action::Fence { broker: index });
@@ -191,7 +191,7 @@ impl PartitionCores {
         if self.may_learn(state, replica) {
             actions.push(Action::Learn { replica: index });
         }
-        if standing.fenced {
+        if status.fenced {
             actions.push(Action::Unfence { broker: index });
         } else if matters(register, index) || self.bounds.unfence == 1 && self.is_proposed(state, index) {
             actions.push(Action::Fence { broker: index });
@@ -215,13 +215,13 @@ impl PartitionCores {
             return true;
         }
         let Some(core) = replica.host.core.as_ref().filter(|_| replica.leads()) else { return false };
-        if !self.bounds.is_thrifty() {
+        if !self.bounds.is_reduced() {
             let name = state.replicas[usize::from(replica.index)];
             return self.learned(name, state.controller).replica != name;
         }
         // Learning late that a broker must not join is equivalent to never learning it.
-        let joins = |(index, (told, is)): (u8, (&Standing, &Standing))| {
-            told != is && !is.fenced && !core.isr().contains(&id_of(index))
+        let joins = |(index, (reported, is)): (u8, (&RegistrationState, &RegistrationState))| {
+            reported != is && !is.fenced && !core.isr().contains(&id_of(index))
         };
         partition.partition_epoch > core.state().partition_epoch
             || (0..).zip(replica.brokers.iter().zip(&register.brokers)).any(joins)
@@ -254,15 +254,16 @@ impl PartitionCores {
             self.replica(state, to).host.core.is_some() && {
                 let leader = state.replicas[usize::from(to)];
                 let served = self.arrive(leader, fetch);
-                let is_news =
-                    |response: &u64| self.answers(state, *response) && self.is_news(state, *response);
+                let is_news = |response: &u64| {
+                    self.answers(state, *response) && self.changes_receiver(state, *response)
+                };
                 served.replica != leader || served.sent.iter().any(is_news)
             }
         }
     }
 
     /// Whether delivering this response would change its receiver.
-    fn is_news(&self, state: &State, message: u64) -> bool {
+    fn changes_receiver(&self, state: &State, message: u64) -> bool {
         let to = state.replicas[usize::from(self.messages.value(message).to)];
         self.arrive(to, message).replica != to
     }
@@ -297,7 +298,7 @@ impl PartitionCores {
         self.tidy(state);
         if self.follows_at_once {
             course.followed =
-                (0..self.bounds.replicas).filter(|index| self.is_forsaken(state, *index)).collect();
+                (0..self.bounds.replicas).filter(|index| self.is_left_behind(state, *index)).collect();
             for &index in &course.followed {
                 let reaction = self.learned(state.replicas[usize::from(index)], state.controller);
                 self.react(state, index, reaction);
@@ -310,7 +311,7 @@ impl PartitionCores {
     }
 
     /// Whether a follower's only possible step is to learn of a newer leader epoch in which it is a follower.
-    fn is_forsaken(&self, state: &State, index: u8) -> bool {
+    fn is_left_behind(&self, state: &State, index: u8) -> bool {
         let replica = self.replica(state, index);
         let partition = &self.register(state).partition;
         let may_follow = partition.leader.is_some_and(|leader| leader != id_of(index));
@@ -440,10 +441,10 @@ impl PartitionCores {
 
     /// Sends the controller's response to a proposal, if the requesting process is still running.
     fn answer(&self, state: &mut State, request: &Message, decision: &Decision) {
-        if let (Body::Alter(asked_for), Some(result)) = (&request.body, &decision.altered)
+        if let (Body::Alter(requested), Some(result)) = (&request.body, &decision.altered)
             && self.awaits(state, request.from, request)
         {
-            let body = Body::Altered { request: asked_for.clone(), result: result.clone() };
+            let body = Body::Altered { request: requested.clone(), result: result.clone() };
             state.send(self.messages.name(Message { from: CONTROLLER, to: request.from, body }));
         }
     }
@@ -555,7 +556,7 @@ impl PartitionCores {
             (Body::Altered { .. }, Some(receiver)) => changes_nothing(receiver),
             (Body::Alter(request), _) => {
                 // The rejection only signals newer metadata, which the leader is waiting for anyway.
-                let thrifty = self.bounds.is_thrifty() || !self.awaits(state, message.from, message);
+                let thrifty = self.bounds.is_reduced() || !self.awaits(state, message.from, message);
                 let decision = self.decide(state.controller, Request::Alter(request), name);
                 let refused = matches!(&decision.altered, Some(Err(error)) if *error != PartitionError::IneligibleReplica);
                 thrifty && refused
@@ -584,7 +585,7 @@ impl PartitionCores {
     /// request.
     pub(crate) fn decide(&self, register: u64, request: Request<'_>, message: u64) -> &Decision {
         self.decisions.get_or((register, request.number().unwrap_or(message)), || {
-            let decided = self.office.decide(self.registers.value(register), request);
+            let decided = self.controller_config.decide(self.registers.value(register), request);
             Decision {
                 register: self.registers.name(decided.register),
                 altered: decided.altered,

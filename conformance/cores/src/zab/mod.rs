@@ -7,7 +7,7 @@
 //!
 //! # Possible events
 //! - **Elections.** Any set of looking servers can hold an election in one step, and a single looking server
-//!   may learn of an existing leader (`meeting.rs`). The core decides who is elected and whom the others
+//!   may learn of an existing leader (`election.rs`). The core decides who is elected and whom the others
 //!   follow.
 //! - **Links.** Packets arrive one at a time, in order. A link may break at any time, dropping the packets in
 //!   flight. Both ends notice immediately, for the reason given in the model.
@@ -32,7 +32,7 @@
 //! (the model's `full-election` granularity and simulated ensembles cover that), and time and hence liveness.
 
 mod bounds;
-mod meeting;
+mod election;
 mod properties;
 mod server;
 mod state;
@@ -64,7 +64,7 @@ pub struct ZabCores {
     ensemble: Ensemble,
     zab: Zab,
     model_properties: Vec<Held<Zab>>,
-    servers: Interner<Kept>,
+    servers: Interner<InternedServer>,
     messages: Interner<Message>,
     lines: Interner<Line>,
     /// Sets of servers that hold an election.
@@ -74,12 +74,12 @@ pub struct ZabCores {
     /// Memoized reactions with deferred and with immediate flushes, then the same two for leaders that must
     /// send a snapshot.
     reactions: [Memo<Box<Reaction>>; 4],
-    meetings: [Memo<Vec<(u8, Reaction)>>; 2],
+    elections: [Memo<Vec<(u8, Reaction)>>; 2],
 }
 
 /// A server with its derived data.
 #[derive(Debug)]
-struct Kept {
+struct InternedServer {
     server: Server,
     /// The corresponding server in the model.
     picture: Picture,
@@ -87,7 +87,7 @@ struct Kept {
     answer: Option<Notification>,
 }
 
-equal_by!(Kept, server);
+equal_by!(InternedServer, server);
 
 /// A learner's link and the packets in flight on it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -115,7 +115,7 @@ impl ZabCores {
             sets: Interner::new(),
             answers: Interner::new(),
             reactions: std::array::from_fn(|_| Memo::new()),
-            meetings: [Memo::new(), Memo::new()],
+            elections: [Memo::new(), Memo::new()],
         }
     }
 
@@ -141,8 +141,8 @@ impl ZabCores {
             delivered: server.delivered(),
             ..bytemuck::Zeroable::zeroed()
         };
-        let answer = meeting::answer(&self.ensemble, &server);
-        self.servers.name(Kept { server, picture, answer })
+        let answer = election::answer(&self.ensemble, &server);
+        self.servers.name(InternedServer { server, picture, answer })
     }
 
     /// Maps a state to a model state, filling in only what the properties read.

@@ -18,11 +18,11 @@ use highwater_conformance_suite::explore::domain::{Domain, Job, scenario};
 use highwater_conformance_suite::explore::quorum::{Quorums, head};
 use highwater_conformance_suite::explore::set::Set;
 use highwater_conformance_suite::play::Verdict;
-use highwater_conformance_suite::scenario::{Line, Member, Scenario, Step, Who};
+use highwater_conformance_suite::scenario::{Line, Member, NodeRef, Scenario, Step};
 use highwater_conformance_suite::targets::Builder;
 
 /// Exploration stops after this many schedules without a new class.
-const PATIENCE: usize = 2000;
+const IDLE_SCHEDULES_MAX: usize = 2000;
 /// Number of paths to each class that are kept as candidates for the cover.
 const CHOICES: usize = 4;
 
@@ -48,7 +48,7 @@ pub(crate) fn raft() -> Result<Set, String> {
 fn with_fifth_down((walk, classes): &Candidate) -> Candidate {
     let mut walk = walk.clone();
     walk.quorum.push(Member(5));
-    walk.steps.insert(0, Line { line: 0, step: Step::Kill { node: Who::Node(Member(5)) } });
+    walk.steps.insert(0, Line { line: 0, step: Step::Kill { node: NodeRef::Node(Member(5)) } });
     let sized = classes.iter().filter(|class| class.contains("among 4"));
     (walk, sized.map(|class| class.replace("among 4", "among 5")).collect())
 }
@@ -56,7 +56,7 @@ fn with_fifth_down((walk, classes): &Candidate) -> Candidate {
 fn explore(model: &mut dyn Builder, starts: &[Job]) -> Result<Vec<Candidate>, String> {
     let (mut archive, mut rng) = (Archive::default(), Rng::with_seed(1));
     let (mut candidates, mut counts, mut idle) = (Vec::new(), BTreeMap::<String, usize>::new(), 0);
-    while idle < PATIENCE {
+    while idle < IDLE_SCHEDULES_MAX {
         let job = archive.job(starts, &mut rng);
         let mut run = Quorums.run(&job, model, 1);
         match &run.verdict {

@@ -18,10 +18,12 @@ use crate::probes::{epoch, quorum_answer, quorum_request, records};
 use highwater_conformance_suite::scenario::Member;
 use highwater_conformance_suite::targets::Fault;
 use highwater_conformance_suite::targets::cluster::application::Position;
-use highwater_conformance_suite::targets::probe::{Edge, Landmark, ProbeRequest, ProbeResponse, Probes};
+use highwater_conformance_suite::targets::probe::{
+    Edge, ProbeParameter, ProbeRequest, ProbeResponse, Probes,
+};
 
 /// The timeout for a node's response.
-const PATIENCE: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum size of a fetch.
 const FETCH_BYTES: u32 = 1 << 20;
 
@@ -41,11 +43,11 @@ impl Probes for Cluster {
                 };
                 self.fetch_as(*reader, node, partition, fetch, broker_epoch.unwrap_or(-1))
             }
-            ProbeRequest::EndOffset { topic, epoch: asked, current } => {
+            ProbeRequest::EndOffset { topic, epoch: requested, current } => {
                 let query = EpochQuery {
                     partition: self.known(node, topic)?,
                     current_leader_epoch: epoch(current.unwrap_or(NO_EPOCH.into()))?,
-                    epoch: epoch(*asked)?,
+                    epoch: epoch(*requested)?,
                 };
                 match self.client(node, ClientRequest::OffsetsForLeaderEpoch(vec![query]))? {
                     ClientResponse::OffsetsForLeaderEpoch(results) => Ok(match only(node, results)?.1 {
@@ -89,10 +91,10 @@ impl Probes for Cluster {
                 }
             }
             ProbeRequest::DeleteRecords { topic, before } => {
-                let timeout_ms = u32::try_from(PATIENCE.as_millis()).unwrap_or(u32::MAX);
+                let timeout_ms = u32::try_from(RESPONSE_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
                 let partitions = vec![(self.known(node, topic)?, Some(*before))];
-                let asked = DeleteRecords { timeout_ms, partitions };
-                match self.client(node, ClientRequest::DeleteRecords(asked))? {
+                let requested = DeleteRecords { timeout_ms, partitions };
+                match self.client(node, ClientRequest::DeleteRecords(requested))? {
                     ClientResponse::DeleteRecords(results) => Ok(done(only(node, results)?.1)),
                     other => unexpected(node, &other),
                 }
@@ -145,41 +147,41 @@ impl Probes for Cluster {
         &mut self,
         node: Member,
         topic: Option<&str>,
-        landmark: &Landmark,
+        parameter: &ProbeParameter,
     ) -> Result<Option<i64>, Fault> {
-        if let Landmark::BrokerEpoch(member) = landmark {
+        if let ProbeParameter::BrokerEpoch(member) = parameter {
             return Ok(self.broker_epoch(node, *member));
         }
         let Some(known) = self.stage.node(node.0.into()) else { return Ok(None) };
         let Some(topic) = topic else {
             let view = known.metadata();
-            return Ok(match landmark {
-                Landmark::Epoch => Some(view.epoch.into()),
-                Landmark::Start => Some(view.log.start()),
-                Landmark::End => Some(view.log.end()),
+            return Ok(match parameter {
+                ProbeParameter::Epoch => Some(view.epoch.into()),
+                ProbeParameter::Start => Some(view.log.start()),
+                ProbeParameter::End => Some(view.log.end()),
                 _ => None,
             });
         };
         let Some(partition) = self.partition_of(node, topic) else { return Ok(None) };
         let state = known.image().partition(partition.topic, partition.partition);
-        match landmark {
-            Landmark::Epoch => return Ok(state.map(|state| state.leader_epoch.into())),
-            Landmark::PartitionEpoch => return Ok(state.map(|state| state.partition_epoch.into())),
+        match parameter {
+            ProbeParameter::Epoch => return Ok(state.map(|state| state.leader_epoch.into())),
+            ProbeParameter::PartitionEpoch => return Ok(state.map(|state| state.partition_epoch.into())),
             _ => {}
         }
         let Some(log) = known.replica(partition).map(|view| view.log) else { return Ok(None) };
-        let value = match landmark {
-            Landmark::Start => return Ok(Some(log.start())),
-            Landmark::End => return Ok(Some(log.end())),
-            Landmark::OffsetOf(value) | Landmark::EpochOf(value) => value,
+        let value = match parameter {
+            ProbeParameter::Start => return Ok(Some(log.start())),
+            ProbeParameter::End => return Ok(Some(log.end())),
+            ProbeParameter::OffsetOf(value) | ProbeParameter::EpochOf(value) => value,
             _ => return Ok(None),
         };
         let records = self.scan(Led { node, partition, epoch: NO_EPOCH }, |cluster, fetch| {
             cluster.fetch(node, partition, fetch, FetchReader::Debug)
         })?;
         let found = records.into_iter().find(|record| record.value == *value);
-        Ok(found.map(|found| match landmark {
-            Landmark::EpochOf(_) => found.epoch.into(),
+        Ok(found.map(|found| match parameter {
+            ProbeParameter::EpochOf(_) => found.epoch.into(),
             _ => found.offset,
         }))
     }
@@ -232,7 +234,7 @@ impl Cluster {
     }
 
     fn client(&mut self, node: Member, request: ClientRequest) -> Result<ClientResponse, Fault> {
-        self.request(node, request, PATIENCE, Fault::InDoubt)
+        self.request(node, request, RESPONSE_TIMEOUT, Fault::InDoubt)
     }
 
     pub(super) fn list_offset(
@@ -253,7 +255,8 @@ impl Cluster {
 
     /// Sends a peer request to a node and returns its response.
     fn peer(&mut self, from: Member, node: Member, request: PeerRequest) -> Result<PeerResponse, Fault> {
-        let answer = self.stage.ask_as(from.0.into(), node.0.into(), request, PATIENCE).map_err(violated)?;
+        let answer =
+            self.stage.ask_as(from.0.into(), node.0.into(), request, RESPONSE_TIMEOUT).map_err(violated)?;
         answer.ok_or_else(|| Fault::InDoubt(format!("{node} does not respond")))
     }
 
@@ -280,7 +283,7 @@ impl Cluster {
         broker_epoch: i64,
     ) -> Result<ProbeResponse, Fault> {
         let part = ReplicaFetchPartition { partition, fetch, log_start: 0, max_bytes: FETCH_BYTES };
-        let asked = ReplicaFetch {
+        let request = ReplicaFetch {
             broker_epoch,
             session: FetchSession::NONE,
             partitions: vec![part],
@@ -289,7 +292,7 @@ impl Cluster {
             min_bytes: 0,
             max_bytes: FETCH_BYTES,
         };
-        match self.peer(reader, node, PeerRequest::Fetch(asked))? {
+        match self.peer(reader, node, PeerRequest::Fetch(request))? {
             PeerResponse::Fetch(Err(error)) => {
                 Ok(ProbeResponse::Refused { error: errors::name(error as i16) })
             }

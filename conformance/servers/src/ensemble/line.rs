@@ -92,7 +92,7 @@ async fn connect(near: TcpStream, server: &str, state: &watch::Sender<State>) ->
     near.set_nodelay(true)?;
     let mut readers = JoinSet::new();
     let requests = Arc::new(Mutex::new(BTreeMap::new()));
-    let way = |from_service: bool| Way {
+    let way = |from_service: bool| Direction {
         state: state.clone(),
         requests: requests.clone(),
         from_service,
@@ -127,13 +127,13 @@ async fn read_frames(mut from: OwnedReadHalf, to: mpsc::UnboundedSender<Vec<u8>>
 }
 
 /// Waits until a held message is released or dropped. Returns whether it is dropped.
-async fn fate(states: &mut watch::Receiver<State>, call: Call) -> bool {
+async fn is_dropped(states: &mut watch::Receiver<State>, call: Call) -> bool {
     let is_decided = |state: &State| state.released.contains(&call) || state.lost.contains(&call);
     states.wait_for(is_decided).await.is_ok_and(|state| state.lost.contains(&call))
 }
 
 /// One direction of a connection.
-struct Way {
+struct Direction {
     state: watch::Sender<State>,
     /// The kind of each request, by xid.
     requests: Arc<Mutex<BTreeMap<i32, Call>>>,
@@ -142,7 +142,7 @@ struct Way {
     gone: Arc<AtomicBool>,
 }
 
-impl Way {
+impl Direction {
     /// Waits until the line is not isolated. Fails if the sender has disconnected in the meantime.
     async fn open(&self) -> io::Result<()> {
         if !self.state.borrow().isolated {
@@ -188,10 +188,10 @@ impl Way {
         let mut states = self.state.subscribe();
         loop {
             tokio::select! {
-                is_lost = fate(&mut states, call) => {
+                is_lost = is_dropped(&mut states, call) => {
                     self.state.send_modify(|state| {
-                        let fates = if is_lost { &mut state.lost } else { &mut state.released };
-                        fates.retain(|held| *held != call);
+                        let outcomes = if is_lost { &mut state.lost } else { &mut state.released };
+                        outcomes.retain(|held| *held != call);
                     });
                     return if is_lost { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(()) };
                 }

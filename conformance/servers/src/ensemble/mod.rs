@@ -11,10 +11,10 @@
 
 mod burst;
 mod client;
-mod edition;
 mod line;
 mod server;
 mod system;
+mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,7 +30,7 @@ use crate::settings::ClientSettings;
 use crate::starter::Starter;
 use crate::{Launch, Place, Product};
 use server::Server;
-use system::{Ensemble, Kept};
+use system::{Ensemble, ReusableNodes};
 
 /// The polling interval.
 const LOOK: Duration = Duration::from_millis(30);
@@ -40,7 +40,7 @@ const ATTEMPTS: usize = 9;
 /// Starts ensembles of a product on this machine: `launch:FILE`, `coordination-tcp` and `zookeeper-real`.
 pub struct StartedEnsemble {
     starter: Starter,
-    kept: Kept,
+    kept: ReusableNodes,
     /// The candidates' rules.
     rules: Rules,
 }
@@ -62,7 +62,7 @@ impl StartedEnsemble {
         if !launch.is_ensemble() {
             return Err(Fault::Unsupported(format!("{} as a coordination service", launch.name())));
         }
-        Ok(Self { starter: Starter::new(launch)?, kept: Kept::default(), rules: Rules::default() })
+        Ok(Self { starter: Starter::new(launch)?, kept: ReusableNodes::default(), rules: Rules::default() })
     }
 
     /// Starts the ensemble for the first scenario now, so that a product that does not start gives one error
@@ -117,7 +117,7 @@ impl StartedEnsemble {
         let former = self.kept.borrow_mut().take();
         if let Some(mut nodes) = former.filter(|nodes| nodes.are(ids, config) && (reuses || !nodes.is_used)) {
             // A failure here is not the next scenario's fault, so it gets new servers.
-            if nodes.mend().and_then(|()| serve(runtime, &mut nodes)).is_ok() {
+            if nodes.repair().and_then(|()| serve(runtime, &mut nodes)).is_ok() {
                 return Ok(nodes);
             }
         }
@@ -169,8 +169,8 @@ impl ReachedEnsemble {
                 Some(view) if view.role == Role::Leader => leader = Some(address.to_owned()),
                 Some(_) => others.push(address.to_owned()),
                 None => {
-                    let cure = "is a server running there, and does it respond to srvr?";
-                    return Err(Fault::Broken(format!("{address}: found no response; {cure}")));
+                    let advice = "is a server running there, and does it respond to srvr?";
+                    return Err(Fault::Broken(format!("{address}: found no response; {advice}")));
                 }
             }
         }
@@ -191,15 +191,22 @@ impl Builder for ReachedEnsemble {
 
     fn build(&mut self, setup: &Setup) -> Result<Box<dyn System>, Fault> {
         is_ensemble(setup)?;
-        let (asked, found) = (setup.ensemble.len(), self.addresses.len());
-        if asked != found {
-            return Err(Fault::Unsupported(format!("{asked} servers: the service has {found}")));
+        let (requested, found) = (setup.ensemble.len(), self.addresses.len());
+        if requested != found {
+            return Err(Fault::Unsupported(format!("{requested} servers: the service has {found}")));
         }
-        let clients = ClientSettings::of_guest(setup, "service")?;
+        let clients = ClientSettings::of_external_system(setup, "service")?;
         let mut names = setup.ensemble.clone();
         names.sort_unstable();
         let addresses = names.into_iter().zip(self.addresses.iter().cloned()).collect();
-        Ok(Box::new(Ensemble::new(runtime()?, addresses, None, Kept::default(), Rules::default(), clients)?))
+        Ok(Box::new(Ensemble::new(
+            runtime()?,
+            addresses,
+            None,
+            ReusableNodes::default(),
+            Rules::default(),
+            clients,
+        )?))
     }
 }
 
@@ -248,7 +255,7 @@ fn serve(runtime: &Runtime, nodes: &mut Nodes) -> Result<(), Fault> {
 
 /// Waits until all running servers serve, and returns the leader.
 pub(crate) fn wait_for_leader(runtime: &Runtime, nodes: &mut Nodes) -> Result<i32, Fault> {
-    let deadline = Instant::now() + nodes.patience();
+    let deadline = Instant::now() + nodes.ready_timeout();
     loop {
         nodes.check()?;
         let (mut leaders, mut missing) = (Vec::new(), Vec::new());

@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// The timeout for a server's response.
-const PATIENCE: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout of the session used for reads.
 const SESSION: Duration = Duration::from_secs(10);
 
@@ -34,7 +34,7 @@ impl Server {
 
     /// Returns the state that it reports, or `None` if it does not respond.
     pub(crate) async fn view(&self) -> Result<Option<ServerView>, Fault> {
-        match tokio::time::timeout(PATIENCE, srvr(&self.address)).await {
+        match tokio::time::timeout(RESPONSE_TIMEOUT, srvr(&self.address)).await {
             Ok(Ok(text)) => view(&self.address, &text),
             Ok(Err(_)) | Err(_) => Ok(None),
         }
@@ -42,12 +42,12 @@ impl Server {
 
     /// Returns its copy of a znode under `root`.
     pub(crate) async fn znode(&mut self, root: &str, path: &str) -> Result<Option<Znode>, Fault> {
-        let read = tokio::time::timeout(PATIENCE, self.read(root, path)).await;
+        let read = tokio::time::timeout(RESPONSE_TIMEOUT, self.read(root, path)).await;
         let cause = match read {
             Ok(Ok(znode)) => return Ok(Some(znode)),
             Ok(Err(Cause::NoNode)) => return Ok(None),
             Ok(Err(cause)) => cause.to_string(),
-            Err(_) => format!("no response within {} s", PATIENCE.as_secs()),
+            Err(_) => format!("no response within {} s", RESPONSE_TIMEOUT.as_secs()),
         };
         self.reader = None;
         Err(Fault::InDoubt(format!("{}: {cause}", self.address)))
@@ -87,8 +87,8 @@ async fn srvr(address: &str) -> io::Result<String> {
 fn view(address: &str, text: &str) -> Result<Option<ServerView>, Fault> {
     let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
     if text.contains("not in the whitelist") {
-        let cure = "set 4lw.commands.whitelist=srvr in its zoo.cfg";
-        return Err(Fault::Broken(format!("{address}: found no response to srvr, expected one; {cure}")));
+        let advice = "set 4lw.commands.whitelist=srvr in its zoo.cfg";
+        return Err(Fault::Broken(format!("{address}: found no response to srvr, expected one; {advice}")));
     }
     let role = match value("Mode:") {
         Some("leader" | "standalone") => Role::Leader,

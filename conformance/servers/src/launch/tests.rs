@@ -13,15 +13,15 @@ fn settings(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
 fn layout(settings: BTreeMap<String, String>) -> Layout {
     let site = |id: u16| {
         let port = |first: u16| BTreeMap::from([(CLIENT.to_owned(), first + id)]);
-        (Who::Node(id.into()), Site { ports: port(9000), proxies: port(8000), ..Site::default() })
+        (ProcessRef::Node(id.into()), Site { ports: port(9000), proxies: port(8000), ..Site::default() })
     };
     Layout { sites: (1..=3).map(site).collect(), settings, ..Layout::default() }
 }
 
 #[test]
-fn mistake_is_told_with_its_place_and_cure() {
+fn mistake_is_reported_with_its_place_and_cure() {
     let node = "[node]\ncommand = 'x'\n";
-    for (text, told) in [
+    for (text, reported) in [
         (String::new(), "x.toml: found no [node]"),
         (
             "[node]\ncomand = 'x'".into(),
@@ -58,7 +58,7 @@ fn mistake_is_told_with_its_place_and_cure() {
         ),
     ] {
         let found = parse(&text).expect_err(&text);
-        assert!(found.contains(told), "{text}\nfound {found}\nexpected {told}");
+        assert!(found.contains(reported), "{text}\nfound {found}\nexpected {reported}");
     }
 }
 
@@ -68,7 +68,8 @@ fn list_has_an_entry_for_each_node_and_another_for_its_own() {
                  [lists.others]\neach = '{{index}}'\nown = ''\nseparator = ' '";
     let (launch, layout) =
         (parse(&format!("[node]\ncommand = 'x'\n{lists}")).unwrap(), layout(settings(&[])));
-    let text = Scope::new(&launch, &layout, Who::Node(2)).word("{{list.all}} / {{list.others}} / {{nodes}}");
+    let text =
+        Scope::new(&launch, &layout, ProcessRef::Node(2)).word("{{list.all}} / {{list.others}} / {{nodes}}");
     assert_eq!(text.unwrap(), "1@8001,2@9002,3@8003 / 0 2 / 3");
 }
 
@@ -77,7 +78,7 @@ fn settings_replace_lines_and_reach_the_environment() {
     let rules = "[settings]\neach = '{{key}}: {{value}}'\nenv_prefix = 'K_'\nrename = { 'x.y' = 'a.b' }";
     let launch = parse(&format!("[node]\ncommand = 'x'\n{rules}")).unwrap();
     let layout = layout(launch.admit(3, settings(&[("x.y", "new"), ("c", "3")])).unwrap());
-    let scope = Scope::new(&launch, &layout, Who::Node(1));
+    let scope = Scope::new(&launch, &layout, ProcessRef::Node(1));
     assert_eq!(scope.file("a.b: old\na.bc: 2\n{{settings}}\n").unwrap(), "a.bc: 2\na.b: new\nc: 3\n");
     let command = scope.command(&launch.node.command).unwrap();
     assert!(command.get_envs().any(|(name, value)| name == "K_A_B" && value == Some("new".as_ref())));
@@ -85,13 +86,13 @@ fn settings_replace_lines_and_reach_the_environment() {
 
 #[test]
 fn case_that_the_product_cannot_have_is_skipped_with_the_line_to_add() {
-    for (text, told) in [
+    for (text, reported) in [
         ("[node]\ncommand = 'x'", "add the line {{settings}}"),
         ("[node]\ncommand = 'x {{settings}}'\n[settings]\nonly = ['b']", "add \"a\" to settings.only"),
         ("nodes = 1\n[node]\ncommand = 'x {{settings}}'", "3 nodes: x.toml has nodes = [1]"),
     ] {
         let found = parse(text).unwrap().admit(3, settings(&[("a", "1")]));
-        assert!(matches!(&found, Err(Fault::Unsupported(why)) if why.contains(told)), "{found:?}");
+        assert!(matches!(&found, Err(Fault::Unsupported(why)) if why.contains(reported)), "{found:?}");
     }
 }
 

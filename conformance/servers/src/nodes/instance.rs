@@ -16,8 +16,8 @@ use super::layout::label;
 use crate::Launch;
 use crate::launch::CLIENT;
 use crate::launch::file::{Ready, Script};
-use crate::launch::scope::{Layout, Scope, Who};
-use crate::launch::template::Mistake;
+use crate::launch::scope::{Layout, ProcessRef, Scope};
+use crate::launch::template::PlaceholderError;
 
 const CONNECTING: Duration = Duration::from_secs(1);
 
@@ -33,13 +33,13 @@ const LINES_MAX: usize = 20;
 pub(super) struct Instance<'a> {
     pub(super) launch: &'a Launch,
     pub(super) layout: &'a Layout,
-    pub(super) who: Who,
+    pub(super) who: ProcessRef,
     pub(super) logs: &'a Path,
     pub(super) network: Option<&'a Network>,
 }
 
-impl From<Mistake> for io::Error {
-    fn from(Mistake { written, why }: Mistake) -> Self {
+impl From<PlaceholderError> for io::Error {
+    fn from(PlaceholderError { written, why }: PlaceholderError) -> Self {
         Self::other(format!("{written} {why}"))
     }
 }
@@ -108,7 +108,7 @@ impl Instance<'_> {
         let directory = command.get_current_dir().unwrap_or(Path::new(".")).to_owned();
         let program = command.get_program().display().to_string();
         let mut spawn = || -> io::Result<Process> {
-            if let (Some(network), Who::Node(id)) = (self.network, self.who) {
+            if let (Some(network), ProcessRef::Node(id)) = (self.network, self.who) {
                 command = wrapped(&network.launcher(id)?, &command, &directory);
             }
             let log = OpenOptions::new().create(true).append(true).open(self.output())?;
@@ -116,8 +116,8 @@ impl Instance<'_> {
         };
         spawn().map_err(|error| {
             let key = if directory.is_dir() { key } else { "directory" };
-            let cure = self.check(key);
-            self.broken(format!("cannot run {program} in {}: {error}. {cure}", directory.display()))
+            let advice = self.check(key);
+            self.broken(format!("cannot run {program} in {}: {error}. {advice}", directory.display()))
         })
     }
 
@@ -133,7 +133,7 @@ impl Instance<'_> {
         match self.status(key, script, within)? {
             Some(status) if status.success() => Ok(()),
             Some(status) => {
-                Err(self.failure(&format!("failed in `{key}` ({status})"), &self.cure(key, status)))
+                Err(self.failure(&format!("failed in `{key}` ({status})"), &self.advice(key, status)))
             }
             None => {
                 let what = format!("did not finish `{key}` within {within:?}");
@@ -167,8 +167,8 @@ impl Instance<'_> {
                     None => Some("the `ready` command does not finish".to_owned()),
                 });
             }
-            (None, Who::Node(_)) => CLIENT,
-            (None, Who::Service(_)) => &program.ports[0],
+            (None, ProcessRef::Node(_)) => CLIENT,
+            (None, ProcessRef::Service(_)) => &program.ports[0],
         };
         let address = format!("{}:{}", scope.site().host, scope.site().ports[port]);
         let parsed: SocketAddr =
@@ -194,8 +194,8 @@ impl Instance<'_> {
 
     /// The error for an instance that exited unexpectedly.
     pub(super) fn died(&self, status: ExitStatus, is_starting: bool) -> Fault {
-        let cure = if is_starting { self.cure("command", status) } else { String::new() };
-        self.failure(&format!("exited unexpectedly ({status})"), &cure)
+        let advice = if is_starting { self.advice("command", status) } else { String::new() };
+        self.failure(&format!("exited unexpectedly ({status})"), &advice)
     }
 
     /// The error for an instance that did not stop when asked.
@@ -204,7 +204,7 @@ impl Instance<'_> {
         self.failure(&what, &format!("{} {}", self.check("stop_signal"), self.raise("stop_timeout")))
     }
 
-    fn cure(&self, key: &str, status: ExitStatus) -> String {
+    fn advice(&self, key: &str, status: ExitStatus) -> String {
         let hint = match status.code() {
             Some(127) => "A program was not found. Relative paths start at the launch file's directory. ",
             Some(126) => "A program is not executable: try chmod +x. ",
@@ -240,17 +240,19 @@ impl Instance<'_> {
     }
 
     /// Builds an error from the cause, its last log lines and the fix.
-    fn failure(&self, what: &str, cure: &str) -> Fault {
+    fn failure(&self, what: &str, advice: &str) -> Fault {
         let lines = self.last_lines();
         let said = if lines.is_empty() { "It printed nothing." } else { "Its last lines:" };
         let stop = if what.ends_with(['.', '?']) { "" } else { "." };
-        self.broken(format!("{what}{stop} {said}{lines}\n{cure}").trim_end())
+        self.broken(format!("{what}{stop} {said}{lines}\n{advice}").trim_end())
     }
 
     pub(super) fn broken(&self, what: impl Display) -> Fault {
         Fault::Broken(match (self.who, &self.launch.program(self.who).name) {
-            (Who::Node(id), _) => format!("n{id} {what}"),
-            (Who::Service(_), name) => format!("the service {} {what}", name.as_deref().unwrap_or_default()),
+            (ProcessRef::Node(id), _) => format!("n{id} {what}"),
+            (ProcessRef::Service(_), name) => {
+                format!("the service {} {what}", name.as_deref().unwrap_or_default())
+            }
         })
     }
 }

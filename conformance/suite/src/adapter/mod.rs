@@ -3,7 +3,7 @@
 //! | part | contents |
 //! |---|---|
 //! | [`protocol`] | the message types. `specs/adapter.md` gives their meaning, `specs/adapter.schema.json` their format |
-//! | `ground`, `live`, `voters`, `cluster`, `ensemble` | the acts for live libraries, voter changes, clusters and coordination services, each with its type, client side and server side |
+//! | `environment`, `live`, `voters`, `cluster`, `ensemble` | the acts for live libraries, voter changes, clusters and coordination services, each with its type, client side and server side |
 //! | `process` | the adapter process: requests with timeouts, and killing it with all its descendants |
 //! | [`check`](check()) | helps an adapter's author by trying each declared capability, step by step |
 //! | [`serve`](serve()) | the other side: serves one of the suite's targets over the protocol |
@@ -40,7 +40,7 @@ macro_rules! requests {
 mod check;
 mod cluster;
 mod ensemble;
-mod ground;
+mod environment;
 mod live;
 mod process;
 pub mod protocol;
@@ -58,7 +58,7 @@ use serde::de::DeserializeOwned;
 pub use check::{Finding, Report, Validity, check};
 pub use cluster::ClusterAct;
 pub use ensemble::{EnsembleAct, ReportedLeadership};
-pub use ground::GroundAct;
+pub use environment::EnvironmentAct;
 pub use live::LiveAct;
 use process::{Exchange, MisbehaviourKind, Process, lock, shown};
 pub use process::{Limits, Misbehaviour, end_all};
@@ -101,7 +101,7 @@ impl From<Error> for Fault {
 pub struct Adapter {
     command: String,
     limits: Limits,
-    greeting: Greeting,
+    greeting: AdapterInfo,
     session: Arc<Mutex<Session>>,
 }
 
@@ -175,21 +175,21 @@ impl Adapter {
             let came = format!("another hello after a new start, {:?}", greeting.hello);
             return Err(process.misbehaves("", came, &format!("the first one, {:?}", self.greeting.hello)));
         }
-        session.earlier = session.process.replace(process).and_then(|ended| ended.offence());
+        session.earlier = session.process.replace(process).and_then(|ended| ended.misbehaviour_kind());
         Ok(())
     }
 }
 
 /// An adapter's description of itself.
 #[derive(PartialEq)]
-struct Greeting {
+struct AdapterInfo {
     hello: Hello,
     /// Its differences from textbook Raft, if it declares them.
     declared: Option<BTreeSet<Quirk>>,
 }
 
 /// Starts an adapter and sends `hello`.
-fn greet(command: &str, limits: Limits) -> Result<(Process, Greeting), Misbehaviour> {
+fn greet(command: &str, limits: Limits) -> Result<(Process, AdapterInfo), Misbehaviour> {
     let mut process = Process::start(command, limits)?;
     let exchange = process.ask(Act::Hello { versions: vec![VERSION] })?;
     let greeting = hello_of(&exchange).map_err(|expected| process.rejects(&exchange, &expected))?;
@@ -200,7 +200,7 @@ fn greet(command: &str, limits: Limits) -> Result<(Process, Greeting), Misbehavi
 const NAME_MAX: usize = 60;
 
 /// Parses the response to `hello`. The error says what was expected.
-fn hello_of(exchange: &Exchange) -> Result<Greeting, String> {
+fn hello_of(exchange: &Exchange) -> Result<AdapterInfo, String> {
     let answer = exchange.answer.as_ref();
     let ok = answer.map_err(|error| format!("version {VERSION} to be spoken ({})", shown(&error.message)))?;
     let mut ok = ok.clone();
@@ -215,7 +215,7 @@ fn hello_of(exchange: &Exchange) -> Result<Greeting, String> {
     {
         return Err(format!("a name of 1 to {NAME_MAX} printable characters"));
     }
-    Ok(Greeting { hello, declared })
+    Ok(AdapterInfo { hello, declared })
 }
 
 /// Parses the result of an act. The error says what was expected.
@@ -255,10 +255,10 @@ impl Builder for Adapter {
 
     fn unusable(&self) -> Option<String> {
         let session = lock(&self.session);
-        let (offence, act) = session.process.as_ref()?.offence()?;
+        let (misbehaviour_kind, act) = session.process.as_ref()?.misbehaviour_kind()?;
         // A single exit may be a library assertion that only this case reaches.
-        let is_general = act.starts_with("build") || session.earlier == Some((offence, act));
-        match offence {
+        let is_general = act.starts_with("build") || session.earlier == Some((misbehaviour_kind, act));
+        match misbehaviour_kind {
             MisbehaviourKind::Noise => {
                 Some("the adapter writes something other than responses to standard output".to_owned())
             }
@@ -406,4 +406,4 @@ impl Events for Remote {
 
 // The former names.
 #[doc(hidden)]
-pub use {ReportedLeadership as Reign, Validity as Judgement};
+pub use {EnvironmentAct as GroundAct, ReportedLeadership as Reign, Validity as Judgement};

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeSet;
 
-use super::improvise::at_the_end;
+use super::online::at_the_end;
 use super::steps::is_same;
 use super::{Act, End, Player, Verdict, Views, caught};
-use crate::scenario::{Expectation, Kind, Member, Role, Step, Who};
+use crate::scenario::{Expectation, Kind, Member, NodeRef, Role, Step};
 use crate::targets::design::Quirk;
 use crate::targets::{Capability, Envelope, Fault};
 
@@ -26,20 +26,25 @@ pub(super) struct IdleDetector {
 impl Player {
     /// Whether each of these messages has had several turns without any effect. Always false for a textbook
     /// design, which must go quiet.
-    pub(super) fn is_lull(&mut self, lull: &mut IdleDetector, messages: &[Envelope]) -> Result<bool, End> {
+    pub(super) fn is_idle(
+        &mut self,
+        idle_detector: &mut IdleDetector,
+        messages: &[Envelope],
+    ) -> Result<bool, End> {
         if self.design.is_textbook() {
             return Ok(false);
         }
         let views = self.views()?;
-        lull.idle = if lull.views.as_ref() == Some(&views) { lull.idle + 1 } else { 0 };
+        idle_detector.idle =
+            if idle_detector.views.as_ref() == Some(&views) { idle_detector.idle + 1 } else { 0 };
         // A leader may search a follower's log entry by entry, which changes no view.
         let search = |envelope: &Envelope| match (&views[&envelope.from], &views[&envelope.to]) {
             (Some(from), Some(to)) if !is_same(from, to) => 2 * from.log.len().max(to.log.len()),
             _ => 0,
         };
         let turns = 4 + messages.iter().map(search).max().unwrap_or(0);
-        lull.views = Some(views);
-        Ok(lull.idle >= IDLE_MAX.min(turns * messages.len().max(2)))
+        idle_detector.views = Some(views);
+        Ok(idle_detector.idle >= IDLE_MAX.min(turns * messages.len().max(2)))
     }
 
     /// Whether any leader is connected to a node that has not caught up with it.
@@ -67,8 +72,8 @@ impl Player {
     }
 
     pub(super) fn restart(&mut self, node: Member) -> Result<(), End> {
-        self.perform_and_look(&Step::Kill { node: Who::Node(node) })?;
-        self.perform_and_look(&Step::Start { node: Who::Node(node) })
+        self.perform_and_look(&Step::Kill { node: NodeRef::Node(node) })?;
+        self.perform_and_look(&Step::Start { node: NodeRef::Node(node) })
     }
 
     /// Drops the vote requests that nodes sent at startup, before the case's own first election.
@@ -277,8 +282,9 @@ impl Player {
             Err(end) => return Err(end),
             Ok(()) => {
                 let Step::Start { node } = step else { return Ok(()) };
-                return self
-                    .lose_where(|envelope| envelope.kind == Kind::Vote && Who::Node(envelope.from) == *node);
+                return self.lose_where(|envelope| {
+                    envelope.kind == Kind::Vote && NodeRef::Node(envelope.from) == *node
+                });
             }
         };
         self.off_course = Some(format!("at `{step}`, {because}"));

@@ -19,14 +19,14 @@ mod audit;
 mod calibrate;
 pub mod cluster;
 pub mod ensemble;
+mod environment;
 mod expect;
-mod ground;
-mod improvise;
+mod held_messages;
 pub mod invariant;
 pub(crate) mod judge;
 pub(crate) mod live;
 mod needs;
-mod post;
+mod online;
 mod probe;
 mod recovery;
 pub(crate) mod scenes;
@@ -47,15 +47,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::admission::{Cause, Event, Recorder};
 pub(crate) use crate::checks::kraft::RECOVERY;
-use crate::scenario::{About, Judge, Line, Member, MessageSelector, Scenario, Step};
+use crate::scenario::{Judge, Line, Member, MessageSelector, Scenario, ScenarioKind, Step};
 use crate::targets::design::Design;
 use crate::targets::probe::{ProbeRequest, ProbeResponse};
 use crate::targets::{Builder, Capability, Envelope, Fault, NodeView, Setup, System};
 pub(crate) use calibrate::calibrate;
-pub use improvise::{Improvised, Situation, improvise};
 use invariant::{Broken, History};
 use judge::{Input, Ledger, StepJudge};
 pub use needs::needs;
+pub use online::{OnlineRun, Situation, play_online};
 pub(crate) use session::Session;
 
 /// The result of a scenario.
@@ -194,9 +194,9 @@ pub struct ProbeExchange {
     pub answer: ProbeResponse,
 }
 
-// The former name.
+// The former names.
 #[doc(hidden)]
-pub use ProbeExchange as Asked;
+pub use {OnlineRun as Improvised, ProbeExchange as Asked, play_online as improvise};
 
 /// The reason a step ended the run.
 enum End {
@@ -205,7 +205,7 @@ enum End {
         found: String,
         expected: String,
     },
-    /// An expectation is not met yet. `Grounded::wait` polls again, and gives up with `Wrong`.
+    /// An expectation is not met yet. `HasEnvironment::wait` polls again, and gives up with `Wrong`.
     NotYet {
         found: String,
         expected: String,
@@ -265,8 +265,8 @@ fn play_as(scenario: &Scenario, builder: &mut dyn Builder, seed: u64, is_built_i
     }
     let mut played = match open(scenario, builder, seed) {
         Err(verdict) => Played::new(verdict, Vec::new()),
-        Ok(system) if scenario.about() == About::Cluster => cluster::play(system, scenario),
-        Ok(system) if scenario.about() == About::Ensemble => ensemble::play(system, scenario),
+        Ok(system) if scenario.about() == ScenarioKind::Cluster => cluster::play(system, scenario),
+        Ok(system) if scenario.about() == ScenarioKind::Ensemble => ensemble::play(system, scenario),
         Ok(system) => {
             let mut player = Player::new(system, scenario, builder);
             player.adapts_case = is_built_in && !player.design.is_textbook();
@@ -489,7 +489,7 @@ impl Player {
 
     /// Records the scene of the final checks.
     fn record_last_scene(&mut self) {
-        self.record_scene(improvise::AT_THE_END.to_owned(), &Rc::clone(&self.checked));
+        self.record_scene(online::AT_THE_END.to_owned(), &Rc::clone(&self.checked));
     }
 
     fn record_scene(&mut self, step: String, views: &Views) {
@@ -536,8 +536,8 @@ impl Player {
             None => {}
             Some(written) => {
                 let events = written.events()?;
-                let told = self.recorder.told(events, &views);
-                told.map_err(|(found, expected)| End::Wrong { found, expected })?;
+                let reported = self.recorder.record_events(events, &views);
+                reported.map_err(|(found, expected)| End::Wrong { found, expected })?;
             }
         }
         if !Rc::ptr_eq(&views, &self.checked) {

@@ -6,7 +6,7 @@ use super::adapt::IdleDetector;
 use super::judge::Input;
 use super::{Act, End, Player, unsupported};
 use crate::checks::kraft::state::{entry_at, log_text};
-use crate::scenario::{Kind, Member, MessageSelector, Role, Step, Value, Who};
+use crate::scenario::{Kind, Member, MessageSelector, NodeRef, Role, Step, Value};
 use crate::targets::design::Quirk;
 use crate::targets::{Capability, Envelope, Fault, Lifecycle, Messages, NodeView, Quorum, Timers};
 
@@ -18,9 +18,9 @@ const EXCHANGE_MAX: usize = 300;
 /// Maximum number of messages for the quorum to settle.
 const SETTLING_MAX: usize = 3_000;
 /// Number of beats without any change after which two nodes count as stuck.
-const PATIENCE: usize = 4;
+const IDLE_BEATS_MAX: usize = 4;
 /// The same, for a non-textbook design, which may back off.
-const LONG_PATIENCE: usize = 16;
+const BACKOFF_IDLE_BEATS_MAX: usize = 16;
 
 impl Player {
     /// Performs a step.
@@ -77,27 +77,29 @@ impl Player {
             Step::Expire { node } => self.expire(*node),
             Step::Beat { node } => self.beat(*node),
             Step::Campaign { node, loses } => self.campaign(*node, *loses),
-            Step::Deliver(post) => {
+            Step::Deliver(selector) => {
                 // Searching for a message completes any flushes that are not held.
                 let pending = self.pending()?;
-                let flush = pending.iter().find(|one| one.kind == Kind::Flush && post_of(one) == *post);
-                let envelope = match flush.filter(|_| !self.holding.contains(post) && self.held.is_empty()) {
-                    Some(flush) => flush.clone(),
-                    None => self.find(*post)?,
-                };
+                let flush =
+                    pending.iter().find(|one| one.kind == Kind::Flush && selector_of(one) == *selector);
+                let envelope =
+                    match flush.filter(|_| !self.holding.contains(selector) && self.held.is_empty()) {
+                        Some(flush) => flush.clone(),
+                        None => self.find(*selector)?,
+                    };
                 self.deliver(envelope)
             }
-            Step::Bring(post) => self.bring(*post),
-            Step::Drop(post) => {
-                let envelope = self.find(*post)?;
+            Step::Bring(selector) => self.bring(*selector),
+            Step::Drop(selector) => {
+                let envelope = self.find(*selector)?;
                 self.lose(envelope)
             }
-            Step::Hold(post) => {
-                self.holding.push(*post);
+            Step::Hold(selector) => {
+                self.holding.push(*selector);
                 self.under_way().map(drop)
             }
-            Step::Copy(post) => {
-                self.copying.push(*post);
+            Step::Copy(selector) => {
+                self.copying.push(*selector);
                 Ok(())
             }
             Step::Exchange { one, other } => self.exchange(*one, *other),
@@ -166,7 +168,7 @@ impl Player {
 
     pub(super) fn deliver(&mut self, envelope: Envelope) -> Result<(), End> {
         let (id, touched) = (envelope.id, self.cache.judged.then_some([envelope.from, envelope.to]));
-        if let Some(place) = self.copying.iter().position(|post| *post == post_of(&envelope)) {
+        if let Some(place) = self.copying.iter().position(|selector| *selector == selector_of(&envelope)) {
             self.copying.swap_remove(place);
             self.messages()?.duplicate(id)?;
             self.held.insert(id);
@@ -251,7 +253,7 @@ impl Player {
             self.pending()?.iter().cloned().partition(|envelope| self.arrives(envelope));
         goes.into_iter().try_for_each(|envelope| self.lose(envelope))?;
         for envelope in &stays {
-            let place = self.holding.iter().position(|post| *post == post_of(envelope));
+            let place = self.holding.iter().position(|selector| *selector == selector_of(envelope));
             if let Some(place) = place.filter(|_| !self.held.contains(&envelope.id)) {
                 self.holding.swap_remove(place);
                 self.held.insert(envelope.id);
@@ -260,14 +262,15 @@ impl Player {
         Ok(stays)
     }
 
-    pub(super) fn find(&mut self, post: MessageSelector) -> Result<Envelope, End> {
+    pub(super) fn find(&mut self, selector: MessageSelector) -> Result<Envelope, End> {
         let mut under_way = self.all_under_way()?;
         under_way.sort_by_key(|envelope| !self.held.contains(&envelope.id));
-        let found = under_way.iter().find(|envelope| post_of(envelope) == post);
+        let found = under_way.iter().find(|envelope| selector_of(envelope) == selector);
         found.cloned().ok_or_else(|| {
-            let told: Vec<String> = under_way.iter().map(|envelope| post_of(envelope).to_string()).collect();
-            let told = if told.is_empty() { "nothing".to_owned() } else { told.join("; ") };
-            wrong(format!("{told} under way"), format!("{post}"))
+            let text: Vec<String> =
+                under_way.iter().map(|envelope| selector_of(envelope).to_string()).collect();
+            let text = if text.is_empty() { "nothing".to_owned() } else { text.join("; ") };
+            wrong(format!("{text} under way"), format!("{selector}"))
         })
     }
 
@@ -275,15 +278,15 @@ impl Player {
 
     /// Delivers the latest matching message, prompting a resend if there is none. The messages it overtakes
     /// are lost.
-    fn bring(&mut self, post: MessageSelector) -> Result<(), End> {
-        let is_it = |envelope: &Envelope| post_of(envelope) == post;
+    fn bring(&mut self, selector: MessageSelector) -> Result<(), End> {
+        let is_it = |envelope: &Envelope| selector_of(envelope) == selector;
         if !self.under_way()?.iter().any(is_it) {
-            self.beat(post.from)?;
+            self.beat(selector.from)?;
         }
         let mut all = self.under_way()?;
         all.retain(is_it);
         let latest = all.pop().ok_or_else(|| {
-            wrong(format!("{} with nothing of the kind to say", post.from), post.to_string())
+            wrong(format!("{} with nothing of the kind to say", selector.from), selector.to_string())
         })?;
         all.into_iter().try_for_each(|overtaken| self.lose(overtaken))?;
         self.deliver(latest)
@@ -292,20 +295,20 @@ impl Player {
     /// Returns the oldest wanted message, unless the wanted messages are only repeating themselves.
     fn next_of(
         &mut self,
-        lull: &mut IdleDetector,
+        idle_detector: &mut IdleDetector,
         wanted: impl Fn(&Envelope) -> bool,
     ) -> Result<Option<Envelope>, End> {
         let mut messages = self.under_way()?;
         messages.retain(wanted);
-        if messages.is_empty() || self.is_lull(lull, &messages)? {
-            *lull = IdleDetector::default();
+        if messages.is_empty() || self.is_idle(idle_detector, &messages)? {
+            *idle_detector = IdleDetector::default();
             return Ok(None);
         }
         Ok(messages.into_iter().next())
     }
 
-    fn patience(&self) -> usize {
-        if self.design.is_textbook() { PATIENCE } else { LONG_PATIENCE }
+    fn idle_beats_max(&self) -> usize {
+        if self.design.is_textbook() { IDLE_BEATS_MAX } else { BACKOFF_IDLE_BEATS_MAX }
     }
 
     /// Maximum number of messages in an exchange between two nodes.
@@ -341,7 +344,7 @@ impl Player {
 
     fn replicate(&mut self, leader: Member, follower: Member, until: Option<&Value>) -> Result<(), End> {
         let (mut idle, mut rested, mut before) = (0, None, None);
-        let mut lull = IdleDetector::default();
+        let mut idle_detector = IdleDetector::default();
         for _ in 0..self.exchange_max() {
             let (at, from) = (self.up(follower)?, self.up(leader)?);
             // Only rounds without progress count as idle, since some followers need a beat for every fetch.
@@ -353,7 +356,7 @@ impl Player {
             if until.is_some_and(|value| at.values().contains(value)) {
                 return self.acknowledge(leader, follower);
             }
-            let between = self.next_of(&mut lull, |envelope| {
+            let between = self.next_of(&mut idle_detector, |envelope| {
                 !matches!(envelope.kind, Kind::Vote | Kind::VoteAnswer)
                     && [(leader, follower), (follower, leader)].contains(&(envelope.from, envelope.to))
             })?;
@@ -369,7 +372,7 @@ impl Player {
             {
                 return Ok(());
             }
-            if idle == self.patience() {
+            if idle == self.idle_beats_max() {
                 break;
             }
             idle += 1;
@@ -389,9 +392,9 @@ impl Player {
     fn exchange(&mut self, one: Member, other: Member) -> Result<(), End> {
         let is_between =
             |envelope: &Envelope| [(one, other), (other, one)].contains(&(envelope.from, envelope.to));
-        let (mut rested, mut lull) = (None, IdleDetector::default());
+        let (mut rested, mut idle_detector) = (None, IdleDetector::default());
         for _ in 0..self.exchange_max() {
-            if let Some(envelope) = self.next_of(&mut lull, is_between)? {
+            if let Some(envelope) = self.next_of(&mut idle_detector, is_between)? {
                 self.deliver(envelope)?;
                 continue;
             }
@@ -416,8 +419,8 @@ impl Player {
     /// Delivers the follower's position to the leader.
     fn acknowledge(&mut self, leader: Member, follower: Member) -> Result<(), End> {
         let position = MessageSelector { kind: Kind::Position, from: follower, to: leader };
-        for _ in 0..PATIENCE {
-            let is_it = |envelope: &Envelope| post_of(envelope) == position;
+        for _ in 0..IDLE_BEATS_MAX {
+            let is_it = |envelope: &Envelope| selector_of(envelope) == position;
             let mut answers: Vec<Envelope> = self.under_way()?.into_iter().filter(is_it).collect();
             if self.design.is_textbook() {
                 answers.truncate(1);
@@ -444,8 +447,9 @@ impl Player {
             self.deliver_all(&mut left, |_| true, too_many)?;
             let after = self.views()?;
             idle = if after == before { idle + 1 } else { 0 };
-            let waits =
-                self.design.has(Quirk::SlowCatchUp) && idle < LONG_PATIENCE && self.somebody_lags()?;
+            let waits = self.design.has(Quirk::SlowCatchUp)
+                && idle < BACKOFF_IDLE_BEATS_MAX
+                && self.somebody_lags()?;
             if idle > 0 && !waits {
                 return Ok(());
             }
@@ -460,8 +464,8 @@ impl Player {
         wanted: impl Fn(&Envelope) -> bool,
         too_many: fn() -> End,
     ) -> Result<(), End> {
-        let mut lull = IdleDetector::default();
-        while let Some(envelope) = self.next_of(&mut lull, &wanted)? {
+        let mut idle_detector = IdleDetector::default();
+        while let Some(envelope) = self.next_of(&mut idle_detector, &wanted)? {
             *left = left.checked_sub(1).ok_or_else(too_many)?;
             self.deliver(envelope)?;
         }
@@ -475,7 +479,7 @@ impl Player {
 }
 
 /// Resolves a quorum node, which can only be referred to by name.
-fn named(who: Who) -> Result<Member, End> {
+fn named(who: NodeRef) -> Result<Member, End> {
     who.member().ok_or_else(of_clusters)
 }
 
@@ -491,7 +495,7 @@ pub(super) fn is_same(one: &NodeView, other: &NodeView) -> bool {
         && (start..one.log_end()).all(|offset| entry_at(one, offset) == entry_at(other, offset))
 }
 
-pub(super) fn post_of(envelope: &Envelope) -> MessageSelector {
+pub(super) fn selector_of(envelope: &Envelope) -> MessageSelector {
     MessageSelector { kind: envelope.kind, from: envelope.from, to: envelope.to }
 }
 

@@ -17,7 +17,7 @@ use crate::explore::cluster::steps::{TOPIC, cut, elect};
 use crate::play::Situation;
 use crate::scenario::shorthand::{isolate, resume, start};
 use crate::scenario::{
-    Expectation, ExpectedOutcome, Member, OfTopic, PartitionExpectation, Produce, Scenario, Step, Who,
+    Expectation, ExpectedOutcome, Member, NodeRef, OfTopic, PartitionExpectation, Produce, Scenario, Step,
 };
 use crate::targets::Capability;
 use crate::targets::cluster::{Acks, Election, Topic};
@@ -119,11 +119,11 @@ impl Resolver {
 
     fn step(&mut self, draw: Draw, at: &Situation) -> Option<Step> {
         let up = at.up();
-        let node = |pick: Pick| one(&up, pick).map(Who::Node);
+        let node = |pick: Pick| one(&up, pick).map(NodeRef::Node);
         Some(match draw {
             Draw::Heal(_) if at.cut.is_empty() => return None,
             Draw::Heal(node) => {
-                Step::Heal { node: node.and_then(|pick| one(&at.members, pick)).map(Who::Node) }
+                Step::Heal { node: node.and_then(|pick| one(&at.members, pick)).map(NodeRef::Node) }
             }
             Draw::Start(pick) => start(one(&at.down, pick)?),
             Draw::Resume(pick) => resume(one(&at.paused, pick)?),
@@ -136,14 +136,14 @@ impl Resolver {
                 Step::Produce(Produce { topic, to: None, acks, values, fate: ExpectedOutcome::Anyhow })
             }
             Draw::Mend => {
-                self.mend(at);
+                self.repair(at);
                 return self.more.pop_front();
             }
             Draw::Elect => elect(Election::Preferred),
             Draw::Kill(pick) => Step::Kill { node: node(pick)? },
             // Without an active controller, the step would wait a long time for nothing.
             Draw::KillController if up.len() < 2 || !at.cut.is_empty() => return None,
-            Draw::KillController => Step::Kill { node: Who::Controller },
+            Draw::KillController => Step::Kill { node: NodeRef::Controller },
             Draw::Stop(pick) => Step::Stop { node: node(pick)? },
             Draw::Crash(_) if self.crashed || up.len() < at.members.len() => return None,
             Draw::Crash(pick) => {
@@ -160,14 +160,14 @@ impl Resolver {
     }
 
     /// Queues steps that repair all faults and wait until all replicas are in sync.
-    fn mend(&mut self, at: &Situation) {
+    fn repair(&mut self, at: &Situation) {
         if !at.cut.is_empty() {
             self.more.push_back(Step::Heal { node: None });
         }
         self.more.extend(at.paused.iter().copied().map(resume));
         self.more.extend(at.down.iter().copied().map(start));
-        let sight = PartitionExpectation::Isr(at.members.clone());
-        let of = OfTopic { topic: TOPIC.to_owned(), sight, at: None, for_seconds: None };
+        let expectation = PartitionExpectation::Isr(at.members.clone());
+        let of = OfTopic { topic: TOPIC.to_owned(), sight: expectation, at: None, for_seconds: None };
         self.more.push_back(Step::Expect(Expectation::Topic(of)));
         self.crashed = false;
     }

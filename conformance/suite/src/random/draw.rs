@@ -12,7 +12,7 @@ use proptest::prelude::{Just, Strategy, any, prop_oneof};
 use crate::explore::cluster::steps::cut;
 use crate::play::Situation;
 use crate::scenario::shorthand::{fail, isolate, start};
-use crate::scenario::{Kind, Member, MessageSelector, Step, Who};
+use crate::scenario::{Kind, Member, MessageSelector, NodeRef, Step};
 use crate::targets::Capability;
 
 /// Maximum number of draws in a schedule.
@@ -154,13 +154,13 @@ impl Resolver {
             }
             if let Some((leader, other, left)) = self.talk.take() {
                 self.talk = (left > 1).then_some((leader, other, left - 1));
-                let between = |post: &&MessageSelector| {
-                    [(leader, other), (other, leader)].contains(&(post.from, post.to))
+                let between = |selector: &&MessageSelector| {
+                    [(leader, other), (other, leader)].contains(&(selector.from, selector.to))
                 };
                 let is_of_logs =
-                    |post: &&MessageSelector| matches!(post.kind, Kind::Records | Kind::Position);
+                    |selector: &&MessageSelector| matches!(selector.kind, Kind::Records | Kind::Position);
                 match at.under_way.iter().filter(is_of_logs).find(between) {
-                    Some(post) => return Some(Step::Deliver(*post)),
+                    Some(selector) => return Some(Step::Deliver(*selector)),
                     // Either side may start: the follower fetches, or the leader pushes.
                     None => {
                         self.more.push_back(Step::Beat { node: leader });
@@ -179,16 +179,16 @@ impl Resolver {
         let (up, leaders) = (at.up(), at.leaders());
         let node = |pick: Pick| one(&up, pick);
         // Flushes complete on their own unless they are held.
-        let posts = &at.under_way;
+        let selectors = &at.under_way;
         Some(match draw {
             Draw::Heal(_) if at.cut.is_empty() => return None,
             Draw::Heal(node) => {
-                Step::Heal { node: node.and_then(|pick| one(&at.members, pick)).map(Who::Node) }
+                Step::Heal { node: node.and_then(|pick| one(&at.members, pick)).map(NodeRef::Node) }
             }
             Draw::Start(pick) => start(one(&at.down, pick)?),
-            Draw::Deliver(pick) => Step::Deliver(one(posts, pick)?),
-            Draw::Drop(pick) => Step::Drop(one(posts, pick)?),
-            Draw::Copy(pick) => Step::Copy(one(posts, pick)?),
+            Draw::Deliver(pick) => Step::Deliver(one(selectors, pick)?),
+            Draw::Drop(pick) => Step::Drop(one(selectors, pick)?),
+            Draw::Copy(pick) => Step::Copy(one(selectors, pick)?),
             // Little else has any effect without a leader.
             Draw::Append(pick) | Draw::Talk(pick, ..) | Draw::Topple(pick, _) if leaders.is_empty() => {
                 Step::Campaign { node: node(pick)?, loses: true }

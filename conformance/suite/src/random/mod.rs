@@ -36,14 +36,14 @@ use std::sync::{Mutex, PoisonError};
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
-use crate::play::{Act, Improvised, Played, Situation, Verdict, caught_outside_steps, improvise, play};
+use crate::play::{Act, OnlineRun, Played, Situation, Verdict, caught_outside_steps, play, play_online};
 use crate::scenario::{self, Judge, Member, Role, Scenario, Step};
 use crate::suite::{Hits, Known, Target};
 use crate::targets::{Builder, Capability};
 
 /// The kind of system that schedules run on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Of {
+pub enum ScheduleKind {
     /// Quorums of three and five voters.
     Quorums,
     /// Clusters of three brokers.
@@ -54,7 +54,7 @@ pub enum Of {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     /// The kind of system.
-    pub of: Of,
+    pub of: ScheduleKind,
     /// The number of schedules.
     pub schedules: u32,
     /// The seed for all randomness, in both the draws and the systems.
@@ -85,7 +85,7 @@ pub struct Counts {
 /// The totals of schedules on quorums.
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.describe(Of::Quorums))
+        f.write_str(&self.describe(ScheduleKind::Quorums))
     }
 }
 
@@ -136,10 +136,13 @@ pub fn run_except(
     let first = target.builder()?;
     let can = first.capabilities();
     let needed: &[Capability] = match plan.of {
-        Of::Quorums => &[Capability::Quorum, Capability::Timers, Capability::Messages],
-        Of::Clusters => &[Capability::Cluster, Capability::Processes, Capability::Links],
+        ScheduleKind::Quorums => &[Capability::Quorum, Capability::Timers, Capability::Messages],
+        ScheduleKind::Clusters => &[Capability::Cluster, Capability::Processes, Capability::Links],
     };
-    if plan.of == Of::Quorums && !can.contains(&Capability::Quorum) && can.contains(&Capability::Live) {
+    if plan.of == ScheduleKind::Quorums
+        && !can.contains(&Capability::Quorum)
+        && can.contains(&Capability::Live)
+    {
         return Err("random schedules of a live library are the part search-quorums; run `search-quorums --schedules N`".to_owned());
     }
     if let Some(missing) = needed.iter().find(|one| !can.contains(one)) {
@@ -174,14 +177,14 @@ fn head(plan: &Plan, can: &BTreeSet<Capability>, number: u32) -> Scenario {
         ..Scenario::default()
     };
     match plan.of {
-        Of::Quorums => {
+        ScheduleKind::Quorums => {
             // One schedule in four of each mix has five voters.
             let voters = if number % 16 < 4 { 5 } else { 3 };
             scenario.quorum = (1..=voters).map(Member).collect();
             let chooses = can.contains(&Capability::PreVote) && can.contains(&Capability::NoPreVote);
             scenario.pre_vote = chooses.then_some(number.is_multiple_of(3));
         }
-        Of::Clusters => cluster::head(&mut scenario),
+        ScheduleKind::Clusters => cluster::head(&mut scenario),
     }
     scenario
 }
@@ -190,7 +193,7 @@ fn head(plan: &Plan, can: &BTreeSet<Capability>, number: u32) -> Scenario {
 struct Failed {
     number: u32,
     head: Scenario,
-    improvised: Improvised,
+    online_run: OnlineRun,
 }
 
 /// The draws of a schedule.
@@ -201,29 +204,29 @@ enum Drawn {
 }
 
 impl Drawn {
-    fn play(&self, head: &Scenario, builder: &mut dyn Builder, seed: u64) -> Improvised {
+    fn play(&self, head: &Scenario, builder: &mut dyn Builder, seed: u64) -> OnlineRun {
         match self {
             Self::Quorum(draws) => {
                 let mut resolver = draw::Resolver::new(draws);
-                improvised(head, builder, seed, &mut |at| resolver.next(at))
+                run_online(head, builder, seed, &mut |at| resolver.next(at))
             }
             Self::Cluster(draws) => {
                 let mut resolver = cluster::Resolver::new(draws);
-                improvised(head, builder, seed, &mut |at| resolver.next(at))
+                run_online(head, builder, seed, &mut |at| resolver.next(at))
             }
         }
     }
 }
 
 /// Plays a schedule, treating a panic outside any step as a failure of the target.
-fn improvised(
+fn run_online(
     head: &Scenario,
     builder: &mut dyn Builder,
     seed: u64,
     next: &mut dyn FnMut(&Situation) -> Option<Step>,
-) -> Improvised {
-    caught_outside_steps(|| improvise(head, builder, seed, next))
-        .unwrap_or_else(|because| Improvised::unplayed(Verdict::Inconclusive { because }))
+) -> OnlineRun {
+    caught_outside_steps(|| play_online(head, builder, seed, next))
+        .unwrap_or_else(|because| OnlineRun::unplayed(Verdict::Inconclusive { because }))
 }
 
 struct Shared<'a> {
@@ -264,20 +267,20 @@ impl Shared<'_> {
             }
             let tree = self.draw(number);
             let mut head = head(self.plan, &self.can, number);
-            let mut improvised = tree.current().play(&head, builder.as_mut(), self.plan.seed);
-            if matches!(improvised.played.verdict, Verdict::Skip { .. }) && head.quorum.len() > 3 {
+            let mut online_run = tree.current().play(&head, builder.as_mut(), self.plan.seed);
+            if matches!(online_run.played.verdict, Verdict::Skip { .. }) && head.quorum.len() > 3 {
                 // The target does not support five voters.
                 head.quorum.truncate(3);
-                improvised = tree.current().play(&head, builder.as_mut(), self.plan.seed);
+                online_run = tree.current().play(&head, builder.as_mut(), self.plan.seed);
             }
             let Tally { counts, failed, hits, incomplete } = &mut *tally();
-            counts.add(&improvised);
-            match &improvised.played.verdict {
+            counts.add(&online_run);
+            match &online_run.played.verdict {
                 Verdict::Pass => {}
                 Verdict::Fail(failure) => match self.known.matching(failure) {
                     Some(pattern) => *hits.entry(pattern.to_owned()).or_default() += 1,
                     None if number < self.least.fetch_min(number, Ordering::Relaxed) => {
-                        *failed = Some(Failed { number, head, improvised })
+                        *failed = Some(Failed { number, head, online_run })
                     }
                     None => {}
                 },
@@ -296,19 +299,21 @@ impl Shared<'_> {
         let config = Config { failure_persistence: None, ..Config::default() };
         let mut runner = TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &seed));
         let drawn = match self.plan.of {
-            Of::Quorums => draw::draws(&self.can, draw::Mix::of(number)).prop_map(Drawn::Quorum).boxed(),
-            Of::Clusters => cluster::draws(&self.can).prop_map(Drawn::Cluster).boxed(),
+            ScheduleKind::Quorums => {
+                draw::draws(&self.can, draw::Mix::of(number)).prop_map(Drawn::Quorum).boxed()
+            }
+            ScheduleKind::Clusters => cluster::draws(&self.can).prop_map(Drawn::Cluster).boxed(),
         };
         drawn.new_tree(&mut runner).expect("nothing is filtered out, so that there always is one")
     }
 
     /// Shrinks a failing schedule and replays it as written.
-    fn shrunk(&self, Failed { number, head, improvised }: Failed) -> Result<Found, String> {
-        let steps = improvised.taken.len();
-        let clause = improvised.played.verdict.failure().and_then(|failure| failure.invariant.clone());
+    fn shrunk(&self, Failed { number, head, online_run }: Failed) -> Result<Found, String> {
+        let steps = online_run.taken.len();
+        let clause = online_run.played.verdict.failure().and_then(|failure| failure.invariant.clone());
         let (builder, left) = (self.target.builder()?, self.plan.shrink_max);
         let mut shrinker = shrink::Shrinker { run: self, builder, left, clause };
-        let (head, taken) = shrinker.shrink(head, self.draw(number), improvised.taken)?;
+        let (head, taken) = shrinker.shrink(head, self.draw(number), online_run.taken)?;
         let plays = left - shrinker.left;
         let mut scenario = crate::explore::domain::scenario(&head, &taken);
         scenario.clauses.extend(shrinker.clause);
@@ -321,19 +326,19 @@ impl Shared<'_> {
 }
 
 impl Counts {
-    fn describe(&self, of: Of) -> String {
+    fn describe(&self, of: ScheduleKind) -> String {
         let Self { schedules, steps, passed_over, leaders, records, stops } = self;
-        let counted = if of == Of::Clusters { "records sent" } else { "leaders" };
+        let counted = if of == ScheduleKind::Clusters { "records sent" } else { "leaders" };
         format!(
             "{schedules} schedules, {steps} steps, {passed_over} more that were not possible; {leaders} {counted}, {records} records committed, {stops} nodes stopped"
         )
     }
-    fn add(&mut self, improvised: &Improvised) {
+    fn add(&mut self, online_run: &OnlineRun) {
         let mut leaders: BTreeSet<u64> = BTreeSet::new();
         let mut records: BTreeSet<&str> = BTreeSet::new();
         self.schedules += 1;
-        self.steps += improvised.taken.len() as u64;
-        for scene in &improvised.played.scenes {
+        self.steps += online_run.taken.len() as u64;
+        for scene in &online_run.played.scenes {
             for view in scene.views.values().flatten() {
                 if view.role == Role::Leader {
                     leaders.insert(view.epoch);
@@ -355,8 +360,12 @@ impl Counts {
             }
         }
         let stops = |step: &&Step| matches!(step, Step::Kill { .. } | Step::Crash { .. } | Step::Stop { .. });
-        self.stops += improvised.taken.iter().filter(stops).count() as u64;
+        self.stops += online_run.taken.iter().filter(stops).count() as u64;
         self.leaders += leaders.len() as u64;
         self.records += records.len() as u64;
     }
 }
+
+// The former name.
+#[doc(hidden)]
+pub use ScheduleKind as Of;

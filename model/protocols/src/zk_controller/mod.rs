@@ -91,11 +91,11 @@ mod tests;
 
 pub use action::Action;
 pub use readable::{
-    ReadableBroker, ReadableNode, ReadableOffice, ReadablePartition, ReadableRequest, ReadableState,
+    ReadableBroker, ReadableControllerState, ReadableNode, ReadablePartition, ReadableRequest, ReadableState,
 };
 pub use rules::{
-    Bounce, Bounds, Electorate, EpochSource, Expiry, LeaderEpoch, NodeOwner, OnNewSession, PartitionWrite,
-    Reelection, RequestFence, Rules, TreeFence, Win,
+    Bounce, Bounds, ElectableBrokers, EpochSource, Expiry, LeaderEpoch, NodeOwner, OnNewSession,
+    PartitionWrite, Reelection, RequestFence, Rules, TreeFence, Win,
 };
 pub use state::{
     BROKERS_CHANGED, Broker, Partition, PartitionState, Phase, REGISTERED, Request, RequestState, State,
@@ -220,3 +220,7 @@ impl Family for ZkController {
 
     forward_to_modules!();
 }
+
+// The former names.
+#[doc(hidden)]
+pub use {ElectableBrokers as Electorate, ReadableControllerState as ReadableOffice};

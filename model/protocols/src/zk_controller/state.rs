@@ -4,7 +4,7 @@ use std::hash::{Hash, Hasher};
 
 use bytemuck::{Pod, Zeroable};
 
-use crate::coordination::{Ephemeral, Link, Tie};
+use crate::coordination::{Ephemeral, Link, SessionOwner};
 use crate::orders::{Order, orders};
 
 use super::{BROKERS_MAX, PARTITIONS_MAX, REQUESTS_MAX};
@@ -121,12 +121,12 @@ impl Request {
 
     /// Packs the request.
     pub fn pack(request: RequestState) -> Self {
-        let RequestState { to, from, controller_epoch, reign, partition, state } = request;
+        let RequestState { to, from, controller_epoch, reign: win, partition, state } = request;
         Self(
             u32::from(to + 1)
                 | u32::from(from) << 2
                 | u32::from(controller_epoch) << 4
-                | u32::from(reign) << 7
+                | u32::from(win) << 7
                 | u32::from(partition) << 10
                 | u32::from(Partition::pack(state).0) << 16,
         )
@@ -188,7 +188,7 @@ pub struct Broker {
     pub alive: u8,
     /// As controller: the requests that it has yet to send, a bit for each partition and broker.
     pub owed: u8,
-    /// The largest controller epoch that it has accepted (low half). Ghost: the largest reign (high half).
+    /// The largest controller epoch that it has accepted (low half). Ghost: the latest controller win (high half).
     pub fence: u8,
     /// As controller: the partitions as it last read or wrote them.
     pub cache: [Partition; PARTITIONS_MAX],
@@ -287,7 +287,7 @@ impl State {
         for broker in 0..BROKERS_MAX {
             if broker < usize::from(brokers) {
                 state.brokers[broker].flags = REGISTERED;
-                state.ids[broker] = Ephemeral::of(broker as u8, Tie::Present);
+                state.ids[broker] = Ephemeral::of(broker as u8, SessionOwner::Present);
             } else {
                 state.brokers[broker].link = Link::DOWN;
             }
@@ -306,7 +306,7 @@ impl State {
     }
 
     /// Marks the znodes of `broker`'s current session as belonging to a `tie` session.
-    pub(super) fn age(&mut self, broker: u8, tie: Tie) {
+    pub(super) fn age(&mut self, broker: u8, tie: SessionOwner) {
         self.controller = self.controller.aged(broker, tie);
         let node = &mut self.ids[usize::from(broker)];
         *node = node.aged(broker, tie);

@@ -16,18 +16,19 @@ const SUM: &str = "crc32c ";
 #[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
 pub(super) struct Manifest {
     pub(super) format: u32,
-    pub(super) charter: SearchParameters,
+    #[serde(rename = "charter")]
+    pub(super) parameters: SearchParameters,
     /// The last completed level.
     pub(super) level: u32,
     pub(super) totals: Totals,
     /// The properties already decided.
-    pub(super) found: Vec<FoundBefore>,
+    pub(super) found: Vec<SavedDiscovery>,
     pub(super) files: Vec<File>,
 }
 
 /// A state that decided a property.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub(crate) struct FoundBefore {
+pub(crate) struct SavedDiscovery {
     pub(crate) claim: String,
     pub(crate) fingerprint: u64,
     pub(crate) level: u32,
@@ -54,13 +55,13 @@ pub(super) enum Holds {
 
 impl Manifest {
     pub(super) fn new(
-        charter: &SearchParameters,
+        parameters: &SearchParameters,
         level: u32,
         totals: &Totals,
-        found: Vec<FoundBefore>,
+        found: Vec<SavedDiscovery>,
         files: Vec<File>,
     ) -> Self {
-        Self { format: FORMAT, charter: charter.clone(), level, totals: totals.clone(), found, files }
+        Self { format: FORMAT, parameters: parameters.clone(), level, totals: totals.clone(), found, files }
     }
 
     pub(super) fn name(level: u32) -> String {

@@ -9,7 +9,7 @@ use super::super::exchange::Exchange;
 use super::super::levels::Levels;
 use super::super::options::Observer;
 use super::super::parameters::SearchParameters;
-use super::manifest::{self, FoundBefore, Holds, Manifest};
+use super::manifest::{self, Holds, Manifest, SavedDiscovery};
 use super::{Checkpoints, Saved};
 use crate::Payload;
 
@@ -19,7 +19,7 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// Writes one process's part of a search's checkpoints.
 pub(crate) struct Saver<'a> {
     checkpoints: Checkpoints<'a>,
-    charter: &'a SearchParameters,
+    parameters: &'a SearchParameters,
     observer: Option<&'a dyn Observer>,
     process: usize,
     saved: Instant,
@@ -36,13 +36,13 @@ pub(crate) struct Saver<'a> {
 impl<'a> Saver<'a> {
     pub(crate) fn new(
         checkpoints: Checkpoints<'a>,
-        charter: &'a SearchParameters,
+        parameters: &'a SearchParameters,
         observer: Option<&'a dyn Observer>,
         process: usize,
     ) -> Self {
         Self {
             checkpoints,
-            charter,
+            parameters,
             observer,
             process,
             saved: Instant::now(),
@@ -53,9 +53,9 @@ impl<'a> Saver<'a> {
         }
     }
 
-    /// The checkpoint settings and the charter.
+    /// The checkpoint settings and the search's parameters.
     pub(super) fn terms(&self) -> (Checkpoints<'a>, &'a SearchParameters) {
-        (self.checkpoints, self.charter)
+        (self.checkpoints, self.parameters)
     }
 
     /// Resumes from a checkpoint, whose fingerprints need not be written again.
@@ -74,7 +74,7 @@ impl<'a> Saver<'a> {
     pub(crate) fn between_levels(
         &mut self,
         sweep: &mut dyn Levels,
-        found: impl FnOnce() -> Vec<FoundBefore>,
+        found: impl FnOnce() -> Vec<SavedDiscovery>,
         exchange: &mut Exchange<'_>,
     ) {
         if self.failed {
@@ -136,7 +136,7 @@ impl<'a> Saver<'a> {
     fn save(
         &mut self,
         sweep: &mut dyn Levels,
-        found: Vec<FoundBefore>,
+        found: Vec<SavedDiscovery>,
         exchange: &mut Exchange<'_>,
     ) -> Option<Result<u64, String>> {
         let written = self.write_files(sweep);
@@ -151,7 +151,7 @@ impl<'a> Saver<'a> {
         }
         let mut files = std::mem::take(&mut self.files);
         files.extend(files_of(&said));
-        let manifest = Manifest::new(self.charter, sweep.level(), sweep.totals(), found, files);
+        let manifest = Manifest::new(self.parameters, sweep.level(), sweep.totals(), found, files);
         let complaint = first_complaint(
             exchange,
             write_manifest(self.checkpoints.directory, self.process, &manifest).err().unwrap_or_default(),

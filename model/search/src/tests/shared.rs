@@ -1,6 +1,6 @@
 //! A search split over processes, or resumed from a checkpoint, gets the same result as a plain one.
 //!
-//! The processes are threads here, and exchange parcels through in-memory queues.
+//! The processes are threads here, and exchange payloads through in-memory queues.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -21,8 +21,8 @@ use crate::{
 
 /// State shared by all processes.
 #[derive(Default)]
-struct Room {
-    /// Each process's queue of (step, sender, parcel).
+struct SharedQueues {
+    /// Each process's queue of (step, sender, payload).
     mail: Vec<Mutex<VecDeque<(u64, usize, Payload)>>>,
     notices: Vec<Mutex<VecDeque<(usize, Payload)>>>,
     /// Steps that each process has closed.
@@ -31,15 +31,15 @@ struct Room {
 }
 
 /// One process's view of the shared state.
-struct Seat {
-    room: Arc<Room>,
+struct ProcessView {
+    room: Arc<SharedQueues>,
     index: usize,
     step: u64,
 }
 
-impl Seat {
+impl ProcessView {
     fn all(count: usize) -> Vec<Self> {
-        let room = Arc::new(Room {
+        let room = Arc::new(SharedQueues {
             mail: (0..count).map(|_| Mutex::default()).collect(),
             notices: (0..count).map(|_| Mutex::default()).collect(),
             closed: (0..count).map(|_| AtomicU64::new(0)).collect(),
@@ -49,7 +49,7 @@ impl Seat {
     }
 }
 
-impl Peers for Seat {
+impl Peers for ProcessView {
     fn index(&self) -> usize {
         self.index
     }
@@ -91,8 +91,8 @@ impl Peers for Seat {
         self.room.notices[self.index].lock().unwrap().pop_front()
     }
 
-    fn turn(&mut self, patience: Duration) {
-        std::thread::sleep(patience.min(Duration::from_micros(50)));
+    fn turn(&mut self, timeout: Duration) {
+        std::thread::sleep(timeout.min(Duration::from_micros(50)));
     }
 
     fn is_broken(&self) -> bool {
@@ -118,15 +118,15 @@ pub(super) fn shared<M: Spec<State: Pod>>(
 where
     M::Action: Send,
 {
-    let charter = SearchParameters(vec![("the model".to_owned(), "the same".to_owned())]);
-    let run = |mut seat: Seat| {
-        let setting = Setting { charter: &charter, peers: Some(&mut seat), checkpoints };
+    let parameters = SearchParameters(vec![("the model".to_owned(), "the same".to_owned())]);
+    let run = |mut view: ProcessView| {
+        let setting = Setting { charter: &parameters, peers: Some(&mut view), checkpoints };
         search_in(model, options, setting)
     };
     let run = &run;
     std::thread::scope(|scope| {
         let threads: Vec<_> =
-            Seat::all(count).into_iter().map(|seat| scope.spawn(move || run(seat))).collect();
+            ProcessView::all(count).into_iter().map(|view| scope.spawn(move || run(view))).collect();
         threads.into_iter().map(|thread| thread.join().expect("no panic")).collect()
     })
 }
@@ -308,10 +308,10 @@ fn checkpoint_that_does_not_fit_into_memory_is_incomplete_and_stays() {
 fn checkpoint_of_another_search_is_refused_and_one_in_the_way_too() {
     let directory = scratch();
     interrupted(directory.path(), 1);
-    let charter = SearchParameters(vec![("the model".to_owned(), "another".to_owned())]);
+    let parameters = SearchParameters(vec![("the model".to_owned(), "another".to_owned())]);
     let refusal = |resume| {
         let checkpoints = Some(Checkpoints { resume, ..every_level(directory.path()) });
-        let setting = Setting { charter: &charter, peers: None, checkpoints };
+        let setting = Setting { charter: &parameters, peers: None, checkpoints };
         search_in(&Puzzle, &EXHAUSTED, setting).err().expect("a refusal")
     };
     assert!(refusal(true).contains("the model is the same there and another here"), "{}", refusal(true));
@@ -353,7 +353,7 @@ fn crash_at_any_moment_leaves_a_checkpoint_to_go_on_from() {
 }
 
 #[test]
-fn violation_found_before_the_checkpoint_is_told_after_it() {
+fn violation_found_before_the_checkpoint_is_reported_after_it() {
     let model = Counters { counters: 5, top: 8, forbidden_sum: Some(6) };
     let directory = scratch();
     let interrupter = Interrupter::at(20_000);

@@ -413,7 +413,8 @@ impl Group {
         let millis = |time: Duration| i32::try_from(time.as_millis()).unwrap_or(i32::MAX);
         let protocol = |assignor: &Assignor| {
             let is_sticky = *assignor == Assignor::Sticky && !previous.0.is_empty();
-            let user_data = is_sticky.then(|| encode_sticky(&assign::told(&previous.0), previous.1).into());
+            let user_data =
+                is_sticky.then(|| encode_sticky(&assign::member_partitions(&previous.0), previous.1).into());
             let mut topics: Vec<String> = topics.iter().map(|topic| topic.to_string()).collect();
             topics.sort();
             // With eager rebalancing, a member owns no partitions when it joins.
@@ -435,12 +436,12 @@ impl Group {
             reason: None,
         };
         let wait = self.config.max_poll_interval + JOIN_GRACE;
-        let asked = self.ask(&request, i16::MAX, wait, |answer| match ErrorCode(answer.error_code) {
+        let requested = self.ask(&request, i16::MAX, wait, |answer| match ErrorCode(answer.error_code) {
             // Checked below, after saving the member id from the response.
             ErrorCode::MEMBER_ID_REQUIRED => 0,
             code => code.0,
         });
-        let answer = asked.await?;
+        let answer = requested.await?;
         self.lock().member_id = answer.member_id.clone();
         check("JoinGroup", || format!("group {}", self.id), answer.error_code, None)?;
         Ok(answer)

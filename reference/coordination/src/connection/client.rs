@@ -58,14 +58,14 @@ pub(crate) struct Known {
     /// Response latency.
     pub(crate) latency: Latency,
     /// The last response, if there has been one since the counters were reset.
-    pub(crate) last: Option<Last>,
+    pub(crate) last: Option<LastResponse>,
     /// Whether it has asked a four-letter word.
     pub(crate) is_word: bool,
 }
 
 /// The last response to a client.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Last {
+pub(crate) struct LastResponse {
     /// The operation, or `None` for a resumed session or a write that the leader rejected.
     pub(crate) op: Option<OpCode>,
     /// The last xid that the client chose itself, or −1.
@@ -86,12 +86,12 @@ struct PendingRequest {
 #[derive(Debug, Default)]
 struct State {
     known: Known,
-    asked: VecDeque<PendingRequest>,
+    pending: VecDeque<PendingRequest>,
     /// Whether its first frame, the ConnectRequest, has arrived.
-    has_begun: bool,
+    has_connect_request: bool,
     /// When a request last arrived or was answered.
     active: Option<Instant>,
-    asked_bytes: usize,
+    pending_bytes: usize,
     /// The reader task, if it is waiting for room.
     reader: Option<Waker>,
     /// Why the server closed it.
@@ -111,7 +111,7 @@ impl Client {
     /// Its current statistics.
     pub(crate) fn known(&self) -> Known {
         let state = self.state();
-        Known { queued: state.asked.len(), ..state.known.clone() }
+        Known { queued: state.pending.len(), ..state.known.clone() }
     }
 
     /// Resets its counters.
@@ -142,7 +142,7 @@ impl Client {
     /// has not moved expires first. Waiting for a response is not silence.
     pub(crate) fn deadline(&self, tick: Duration) -> Instant {
         let state = self.state();
-        let since = state.active.filter(|_| state.asked.is_empty()).unwrap_or_else(Instant::now);
+        let since = state.active.filter(|_| state.pending.is_empty()).unwrap_or_else(Instant::now);
         match u64::try_from(state.known.timeout_ms) {
             Ok(timeout @ 1..) => since + Duration::from_millis(timeout) + tick,
             _ => since + SESSIONLESS_TIMEOUT,
@@ -154,20 +154,20 @@ impl Client {
         let bytes = frame.len();
         poll_fn(|context| {
             let mut state = self.state();
-            let is_full =
-                state.asked.len() >= PIPELINE_MAX || state.asked_bytes + self.outbox.waiting() > BYTES_MAX;
+            let is_full = state.pending.len() >= PIPELINE_MAX
+                || state.pending_bytes + self.outbox.waiting() > BYTES_MAX;
             if is_full {
                 state.reader = Some(context.waker().clone());
                 return Poll::Pending;
             }
-            let op = if std::mem::replace(&mut state.has_begun, true) {
+            let op = if std::mem::replace(&mut state.has_connect_request, true) {
                 RequestHeader::read(&mut &frame[..]).ok().and_then(|header| OpCode::from_number(header.op))
             } else {
                 let request = ConnectRequest::read(&mut &frame[..]);
                 request.is_ok_and(|request| request.session_id == 0).then_some(OpCode::CreateSession)
             };
-            state.asked.push_back(PendingRequest { at: Instant::now(), bytes, op });
-            state.asked_bytes += bytes;
+            state.pending.push_back(PendingRequest { at: Instant::now(), bytes, op });
+            state.pending_bytes += bytes;
             state.known.received += 1;
             Poll::Ready(())
         })
@@ -202,7 +202,7 @@ impl Client {
             let response = ConnectResponse::read(&mut frame).unwrap_or_default();
             (state.known.session, state.known.timeout_ms) = (response.session_id, response.timeout);
             // A resumed session stays at these until its first request.
-            state.known.last = Some(Last { op: None, cxid: 0, zxid: 0, at: now });
+            state.known.last = Some(LastResponse { op: None, cxid: 0, zxid: 0, at: now });
             ReplyHeader { xid: 0, zxid, err: 0 }
         } else {
             self.traffic.sizes().add(frame.len());
@@ -214,16 +214,16 @@ impl Client {
         if is_event {
             return;
         }
-        let Some(asked) = state.asked.pop_front() else { return };
-        state.asked_bytes -= asked.bytes;
+        let Some(requested) = state.pending.pop_front() else { return };
+        state.pending_bytes -= requested.bytes;
         state.active = Some(now);
-        let Some(op) = asked.op.filter(|op| !matches!(op, OpCode::Auth | OpCode::Sasl)) else { return };
-        let took = now.saturating_duration_since(asked.at);
+        let Some(op) = requested.op.filter(|op| !matches!(op, OpCode::Auth | OpCode::Sasl)) else { return };
+        let took = now.saturating_duration_since(requested.at);
         state.known.latency.add(took);
         self.traffic.answered(took);
         let cxid = if header.xid >= 0 { header.xid } else { state.known.last.map_or(-1, |last| last.cxid) };
         let op = Some(op).filter(|op| header.err == 0 || !is_write(*op));
-        state.known.last = Some(Last { op, cxid, zxid: header.zxid, at: now });
+        state.known.last = Some(LastResponse { op, cxid, zxid: header.zxid, at: now });
     }
 
     /// Closes the connection immediately, and records the reason.

@@ -12,7 +12,7 @@ use highwater_lab::transcript::{Args, Outcome, Script, check_folder};
 
 use crate::controller::invariants::{self, Before};
 use crate::controller::requests::{broker_epoch, registration};
-use crate::controller::tell;
+use crate::controller::show;
 use crate::controller::world::{Event, World, config, config_with_elr};
 
 /// Checks the invariants after every command.
@@ -66,7 +66,7 @@ impl Script for Session {
             self.before.clear();
         }
         invariants::check(&self.world, &mut self.before)?;
-        Ok(events.iter().map(|event| tell::event(self.world.image(), event)).collect())
+        Ok(events.iter().map(|event| show::event(self.world.image(), event)).collect())
     }
 }
 
@@ -151,7 +151,7 @@ impl Session {
             Ok((id, epoch.map_or(Ok(known(id)), str::parse)?))
         });
         let isr = isr.collect::<Outcome<Vec<_>>>()?;
-        let wish = AlterPartition {
+        let request = AlterPartition {
             leader,
             broker_epoch: args.key_or("broker-epoch", known(leader))?,
             leader_epoch: args.key_or("epoch", state.map_or(0, |state| state.leader_epoch))?,
@@ -163,7 +163,7 @@ impl Session {
                 LeaderRecovery::Recovered
             },
         };
-        Ok(self.world.ask(ControllerRequest::AlterPartitions(vec![(topic, index, wish)])))
+        Ok(self.world.ask(ControllerRequest::AlterPartitions(vec![(topic, index, request)])))
     }
 
     /// `elect preferred|unclean [t] [partition=0]`
@@ -243,7 +243,7 @@ impl Session {
         for topic in image.topics().values().filter(|topic| what.is_none_or(|name| name == topic.name)) {
             for (index, partition) in &topic.partitions {
                 let (replicas, state) =
-                    (tell::ids(&partition.state.replicas), tell::partition(&partition.state));
+                    (show::ids(&partition.state.replicas), show::partition(&partition.state));
                 text += &format!("{}-{index} replicas={replicas} {state}\n", topic.name);
             }
         }

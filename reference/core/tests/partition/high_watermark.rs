@@ -47,7 +47,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 /// The leader and its expected high watermark.
-struct Account {
+struct ExpectedLeader {
     core: Partition,
     state: PartitionState,
     proposal: Option<AlterPartition>,
@@ -61,7 +61,7 @@ struct Account {
     tokens: u64,
 }
 
-impl Account {
+impl ExpectedLeader {
     fn new() -> Self {
         let replicas: Vec<NodeId> = (1..=REPLICAS).map(NodeId).collect();
         let config = Config {
@@ -168,8 +168,8 @@ impl Account {
     fn check(&mut self) {
         let proposed = self.proposal.iter().flat_map(|request| request.isr.iter().map(|(id, _)| *id));
         let maximal: BTreeSet<NodeId> = self.state.isr.iter().copied().chain(proposed).collect();
-        let told: BTreeSet<NodeId> = self.core.maximal_isr().into_iter().collect();
-        assert_eq!(told, maximal);
+        let reported: BTreeSet<NodeId> = self.core.maximal_isr().into_iter().collect();
+        assert_eq!(reported, maximal);
         if self.state.isr.len() >= self.min_isr {
             let least = maximal.iter().map(|id| self.ends[id.0 as usize]).min().expect("the leader at least");
             self.high_watermark = self.high_watermark.max(least);
@@ -189,7 +189,7 @@ proptest! {
 
     #[test]
     fn high_watermark_is_least_end_of_maximal_isr(steps in steps()) {
-        let mut account = Account::new();
+        let mut account = ExpectedLeader::new();
         for step in &steps {
             account.step(step);
         }

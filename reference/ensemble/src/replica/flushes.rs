@@ -15,7 +15,7 @@ use crate::message::Output;
 /// Pending flushes, in the order in which they were requested from the driver.
 #[derive(Debug)]
 pub(super) struct Flushes<D: Disk> {
-    asked: VecDeque<Work<D>>,
+    pending: VecDeque<Work<D>>,
     /// The number of snapshot flushes requested or in progress.
     snapshots: usize,
     /// A durable snapshot that may get its name once the log is durable up to this transaction.
@@ -61,12 +61,12 @@ enum Work<D: Disk> {
 #[derive(Debug)]
 pub(super) struct SnapshotWork<D: Disk> {
     pub(super) writer: Writer<D>,
-    pub(super) wanted: For,
+    pub(super) wanted: SnapshotPurpose,
 }
 
 /// The purpose of a snapshot.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum For {
+pub(super) enum SnapshotPurpose {
     /// The server's own snapshot, which may include transactions up to `through`.
     Itself { through: Zxid },
     /// A snapshot received from the leader.
@@ -91,7 +91,7 @@ pub struct Flushed(Done);
 #[derive(Debug)]
 enum Done {
     Log(LogFlushed, u32),
-    Snapshot(Result<Finished, LogError>, For),
+    Snapshot(Result<Finished, LogError>, SnapshotPurpose),
     Publish(Result<Published, LogError>),
 }
 
@@ -113,7 +113,7 @@ impl<D: Disk> Flusher<D> {
 
 impl<D: Disk> Default for Flushes<D> {
     fn default() -> Self {
-        Self { asked: VecDeque::new(), snapshots: 0, unpublished: None, is_waiting_allowed: true }
+        Self { pending: VecDeque::new(), snapshots: 0, unpublished: None, is_waiting_allowed: true }
     }
 }
 
@@ -148,24 +148,24 @@ impl<D: Disk> Replica<D> {
         let flushed = self.log.flushed_through();
         if let Some((_, publishing)) = self.flushes.unpublished.take_if(|(through, _)| *through <= flushed) {
             self.flushes.snapshots += 1;
-            self.flushes.asked.push_back(Work::Publish(publishing));
+            self.flushes.pending.push_back(Work::Publish(publishing));
             self.outputs.push_back(Output::Flush);
         }
     }
 
     pub(super) fn ask_for_flush(&mut self, turn: u32) {
-        self.flushes.asked.push_back(Work::Log(turn));
+        self.flushes.pending.push_back(Work::Log(turn));
         self.outputs.push_back(Output::Flush);
     }
 
     pub(super) fn ask_for_snapshot_flush(&mut self, work: SnapshotWork<D>) {
         self.flushes.snapshots += 1;
-        self.flushes.asked.push_back(Work::Snapshot(work));
+        self.flushes.pending.push_back(Work::Snapshot(work));
         self.outputs.push_back(Output::Flush);
     }
 
     pub(super) fn next_flusher(&mut self) -> Result<Option<Flusher<D>>, LogError> {
-        match self.flushes.asked.pop_front() {
+        match self.flushes.pending.pop_front() {
             Some(Work::Log(turn)) => match self.log.flusher()? {
                 Some(flusher) => Ok(Some(Flusher(Job::Log(flusher, turn)))),
                 // A truncation or a log roll has already flushed it.
@@ -190,8 +190,8 @@ impl<D: Disk> Replica<D> {
             Done::Snapshot(file, wanted) => {
                 self.flushes.snapshots -= 1;
                 match wanted {
-                    For::Itself { through } => self.publish_snapshot(file?, through),
-                    For::Link(link) => self.receive_snapshot(file?, link),
+                    SnapshotPurpose::Itself { through } => self.publish_snapshot(file?, through),
+                    SnapshotPurpose::Link(link) => self.receive_snapshot(file?, link),
                 }
             }
         }

@@ -40,7 +40,7 @@ use self::clients::Clients;
 use self::flushes::Flushes;
 use self::leading::Leading;
 use self::links::LinkState;
-use self::snapshots::{Restoring, Taking};
+use self::snapshots::{Restoring, SnapshotInProgress};
 use crate::config::Config;
 use crate::files::{TransactionLog, epochs};
 use crate::message::{ClientId, Input, LinkId, Mode, Output, Status};
@@ -84,7 +84,7 @@ pub struct Replica<D: Disk> {
     clients: Clients,
     links: BTreeMap<Link, LinkState<D>>,
     flushes: Flushes<D>,
-    taking: Option<Taking<D>>,
+    taking: Option<SnapshotInProgress<D>>,
     restoring: Option<Restoring<D>>,
     /// The number of transactions applied since the last snapshot began.
     since_snapshot: u32,
@@ -94,7 +94,7 @@ pub struct Replica<D: Disk> {
     snapshot_bytes: u64,
     outputs: VecDeque<Output>,
     /// Whether anything has happened since the last [`Replica::say`].
-    has_news: bool,
+    has_updates: bool,
     /// A buffer for response bodies.
     scratch: Vec<u8>,
     metrics: Metrics,
@@ -142,13 +142,14 @@ impl<D: Disk> Replica<D> {
             Role::Leading(leading) => leading.deadline(&self.database),
             _ => None,
         };
-        let deadlines = [self.zab.deadline(), leading, self.taking.as_ref().map(Taking::deadline)];
+        let deadlines =
+            [self.zab.deadline(), leading, self.taking.as_ref().map(SnapshotInProgress::deadline)];
         deadlines.into_iter().flatten().min().filter(|_| !self.stopped)
     }
 
     /// Returns the next output.
     pub fn poll(&mut self) -> Option<Output> {
-        if self.outputs.is_empty() && std::mem::take(&mut self.has_news) {
+        if self.outputs.is_empty() && std::mem::take(&mut self.has_updates) {
             self.attempt(Self::say);
         }
         self.outputs.pop_front()
@@ -227,7 +228,7 @@ impl<D: Disk> Replica<D> {
 
     fn step(&mut self, now: Instant, act: impl FnOnce(&mut Self) -> Result<(), LogError>) {
         self.now = now;
-        self.has_news = true;
+        self.has_updates = true;
         self.attempt(|replica| {
             act(replica)?;
             replica.carry_out_all()

@@ -33,7 +33,8 @@ use crate::files::{epochs, restart};
 use crate::index::{Entry, Index, OffsetEntry, TimeEntry};
 use crate::scan::{Scan, ScanError};
 use crate::segment::{
-    LOG, Notes, OFFSET_INDEX, SCAN_CHUNK, SIZE_MAX, Segment, SegmentFile, TIME_INDEX, parse_name, stem,
+    LOG, OFFSET_INDEX, SCAN_CHUNK, SIZE_MAX, Segment, SegmentFile, SegmentSummary, TIME_INDEX, parse_name,
+    stem,
 };
 use crate::{Damage, LogError, METADATA};
 
@@ -85,7 +86,7 @@ struct Contents {
     /// The size of its prefix of valid batches.
     size: u64,
     end: Offset,
-    notes: Notes,
+    notes: SegmentSummary,
     offsets: Vec<OffsetEntry>,
     times: Vec<TimeEntry>,
     /// Where leader epochs begin in it.
@@ -118,7 +119,7 @@ pub(super) fn open<D: Disk>(
 ) -> Result<(Log<D>, Recovery), LogError> {
     let mut recovery = Recovery::default();
     let mut names = Names::of(disk, directory, &mut recovery)?;
-    let restart = restart::begun(disk, directory)?;
+    let restart = restart::unfinished(disk, directory)?;
     if restart.is_some() {
         names.drop_segments();
     }
@@ -139,7 +140,7 @@ pub(super) fn open<D: Disk>(
     }
     let epochs = looker.epochs(&found)?;
     // Nothing has been modified until this point.
-    mend(disk, directory, &names, &mut recovery)?;
+    clean_directory(disk, directory, &names, &mut recovery)?;
     let mut segments = Vec::with_capacity(found.len().max(1));
     let count = found.len();
     for (index, found) in found.into_iter().enumerate() {
@@ -251,9 +252,9 @@ impl<D: Disk> SegmentScanner<'_, D> {
         let file_size = file.size().map_err(LogError::io(&path, "read its size"))?;
         let log = SegmentFile::new(base, path, file);
         if file_size > SIZE_MAX {
-            let cure = "No broker writes a segment this large. Remove it.";
+            let advice = "No broker writes a segment this large. Remove it.";
             let found = format!("{file_size} bytes");
-            return Err(Damage::new(&log.path, found, "at most 2^31 - 1 bytes", cure).into());
+            return Err(Damage::new(&log.path, found, "at most 2^31 - 1 bytes", advice).into());
         }
         let indexes = (
             Index::open(self.disk, self.path(base, OFFSET_INDEX))?,
@@ -358,9 +359,9 @@ impl<D: Disk> SegmentScanner<'_, D> {
                 Err(error) => return Err(log.fault(error, position)),
             };
             if is_of_old_kafka(log, error, position, bounds.file_size)? {
-                let cure = "These records are intact, but only Kafka can read them. Copy them to a new topic with Kafka first.";
+                let advice = "These records are intact, but only Kafka can read them. Copy them to a new topic with Kafka first.";
                 let expected = "record batch format 2 with a leader epoch";
-                return Err(Damage::new(&log.path, error.to_string(), expected, cure).at(position).into());
+                return Err(Damage::new(&log.path, error.to_string(), expected, advice).at(position).into());
             }
             let is_tail = bounds.next_base.is_none();
             if self.recorded.clean || !is_tail || contents.end < self.recorded.recovery_point {
@@ -424,13 +425,13 @@ impl<D: Disk> SegmentScanner<'_, D> {
         let (base, found) = (header.base_offset, header.leader_epoch);
         match saved.epoch_at(base) {
             Some(expected) if expected != found && base < self.recorded.recovery_point => {
-                let cure = format!(
+                let advice = format!(
                     "One of the two is damaged. If it is {}, remove that file: it is rebuilt from the batches.",
                     self.path_of(epochs::NAME)
                 );
                 let (found, expected) =
                     (format!("leader epoch {found}"), format!("{expected}, according to the checkpoint"));
-                Err(Damage::new(&log.path, found, expected, cure).at(position).into())
+                Err(Damage::new(&log.path, found, expected, advice).at(position).into())
             }
             _ => Ok(()),
         }
@@ -640,7 +641,12 @@ fn sound_behind<D: Disk>(
 }
 
 /// Removes leftover files, and creates the directory if it does not exist.
-fn mend<D: Disk>(disk: &D, directory: &str, names: &Names, recovery: &mut Recovery) -> Result<(), LogError> {
+fn clean_directory<D: Disk>(
+    disk: &D,
+    directory: &str,
+    names: &Names,
+    recovery: &mut Recovery,
+) -> Result<(), LogError> {
     disk.create_directory(directory).map_err(LogError::io(directory, "create the directory"))?;
     for path in &names.leftovers {
         disk.remove(path).map_err(LogError::io(path, "remove it"))?;

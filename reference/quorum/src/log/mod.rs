@@ -31,7 +31,7 @@ pub use voters::{KRAFT_VERSION, voter, voter_history};
 
 /// An action left for the owner to carry out, in order.
 #[derive(Debug)]
-pub enum Left {
+pub enum OwnerAction {
     /// Send a request.
     Send(NodeId, quorum::Request),
     /// Respond to a request, with the payload.
@@ -92,12 +92,12 @@ pub struct QuorumLog<D: Disk> {
     incoming_voters: voters::History,
     /// The fetching replicas, while this node leads.
     followers: Followers,
-    flush_asked: bool,
+    flush_requested: bool,
     invalid: InvalidMessages,
     /// The responses that wait for a queued read.
     unread: Vec<(Token, payloads::Unread)>,
     unapplied: unapplied::Unapplied,
-    left: VecDeque<Left>,
+    left: VecDeque<OwnerAction>,
 }
 
 impl<D: Disk> QuorumLog<D> {
@@ -116,7 +116,7 @@ impl<D: Disk> QuorumLog<D> {
             incoming: Bytes::new(),
             incoming_voters: Vec::new(),
             followers: Followers::none(),
-            flush_asked: false,
+            flush_requested: false,
             invalid: InvalidMessages::default(),
             unread: Vec::new(),
             unapplied: Default::default(),
@@ -154,7 +154,7 @@ impl<D: Disk> QuorumLog<D> {
     }
 
     /// The next action for the owner.
-    pub fn poll(&mut self) -> Option<Left> {
+    pub fn poll(&mut self) -> Option<OwnerAction> {
         self.left.pop_front()
     }
 
@@ -240,7 +240,7 @@ impl<D: Disk> QuorumLog<D> {
     /// # Errors
     /// If the disk fails.
     pub fn flush(&mut self, now: Instant) -> Result<(), Fatal> {
-        self.flush_asked = false;
+        self.flush_requested = false;
         let through = self.log.flush()?;
         self.handle(now, quorum::Input::Flushed { through })
     }
@@ -252,7 +252,7 @@ impl<D: Disk> QuorumLog<D> {
     /// If the disk fails.
     pub fn flusher(&mut self) -> Result<Option<Flusher<D>>, Fatal> {
         let flusher = self.log.flusher()?;
-        self.flush_asked &= flusher.is_some();
+        self.flush_requested &= flusher.is_some();
         Ok(flusher)
     }
 
@@ -261,12 +261,12 @@ impl<D: Disk> QuorumLog<D> {
     /// # Errors
     /// If the disk failed.
     pub fn flushed(&mut self, now: Instant, flushed: Flushed) -> Result<(), Fatal> {
-        self.flush_asked = false;
+        self.flush_requested = false;
         let through = self.log.flushed(flushed)?;
         if through < self.log.view().end() {
             // Records appended in the meantime need a flush too.
-            self.flush_asked = true;
-            self.left.push_back(Left::Flush);
+            self.flush_requested = true;
+            self.left.push_back(OwnerAction::Flush);
         }
         self.handle(now, quorum::Input::Flushed { through })
     }
@@ -308,9 +308,9 @@ impl<D: Disk> QuorumLog<D> {
                 self.note_fetched_voters(now, end)?;
             }
             Effect::Flush { .. } => {
-                if !self.flush_asked {
-                    self.flush_asked = true;
-                    self.left.push_back(Left::Flush);
+                if !self.flush_requested {
+                    self.flush_requested = true;
+                    self.left.push_back(OwnerAction::Flush);
                 }
             }
             Effect::WriteSnapshot { snapshot, position, complete } => {
@@ -323,16 +323,16 @@ impl<D: Disk> QuorumLog<D> {
                 delete_other_snapshots(&self.disk, snapshot)?;
                 self.grown = 0;
                 self.committed = self.committed.max(snapshot.end);
-                self.left.push_back(Left::Restarted(snapshot));
+                self.left.push_back(OwnerAction::Restarted(snapshot));
             }
-            Effect::Send { to, request } => self.left.push_back(Left::Send(to, request)),
+            Effect::Send { to, request } => self.left.push_back(OwnerAction::Send(to, request)),
             Effect::Reply { token, response } => self.reply(token, response)?,
             Effect::Committed { high_watermark } => {
                 self.committed = self.committed.max(high_watermark);
-                self.left.push_back(Left::Committed);
+                self.left.push_back(OwnerAction::Committed);
             }
-            Effect::Lead { epoch, start } => self.left.push_back(Left::Lead { epoch, start }),
-            Effect::Unlead { .. } => self.left.push_back(Left::Unlead),
+            Effect::Lead { epoch, start } => self.left.push_back(OwnerAction::Lead { epoch, start }),
+            Effect::Unlead { .. } => self.left.push_back(OwnerAction::Unlead),
         }
         Ok(())
     }
@@ -434,19 +434,19 @@ fn delete_other_snapshots<D: Disk>(disk: &D, kept: SnapshotId) -> Result<(), Fat
 }
 
 /// Validates a response's payload before the core sees it, and fills in the fields that describe it.
-fn checked(asked: &quorum::Request, response: &mut quorum::Response, bytes: &Bytes) -> Result<(), String> {
-    match (asked, response) {
-        (quorum::Request::Fetch(asked), quorum::Response::Fetch(fetch)) => {
-            fetch.records = records::check(bytes, asked.offset).map_err(|error| error.to_string())?;
+fn checked(request: &quorum::Request, response: &mut quorum::Response, bytes: &Bytes) -> Result<(), String> {
+    match (request, response) {
+        (quorum::Request::Fetch(request), quorum::Response::Fetch(fetch)) => {
+            fetch.records = records::check(bytes, request.offset).map_err(|error| error.to_string())?;
         }
-        (quorum::Request::FetchSnapshot(asked), quorum::Response::FetchSnapshot(part)) => {
+        (quorum::Request::FetchSnapshot(request), quorum::Response::FetchSnapshot(part)) => {
             let length = bytes.len() as u64;
             let fits = part.position.checked_add(length).is_some_and(|end| end <= part.size);
-            let other = part.snapshot != asked.snapshot || part.position != asked.position;
+            let other = part.snapshot != request.snapshot || part.position != request.position;
             if part.error.is_none() && (other || !fits) {
                 return Err(format!(
                     "{length} bytes at {} of {} of a snapshot, where {} was asked for",
-                    part.position, part.size, asked.position
+                    part.position, part.size, request.position
                 ));
             }
             part.length = length;
@@ -458,3 +458,7 @@ fn checked(asked: &quorum::Request, response: &mut quorum::Response, bytes: &Byt
     }
     Ok(())
 }
+
+// The former name.
+#[doc(hidden)]
+pub use OwnerAction as Left;

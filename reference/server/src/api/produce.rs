@@ -56,7 +56,7 @@ struct OpenTopic {
 /// The outcome for a partition.
 enum Outcome {
     /// Sent to the node, which responds in request order.
-    Asked(Sent),
+    Submitted(Sent),
     /// Rejected without asking the node.
     Refused(ErrorCode, &'static str),
 }
@@ -101,7 +101,7 @@ pub(super) async fn begin(
     };
     let ids = topic_ids(context, header.version, &request.topic_data).await?;
     let catalog = context.node.catalog();
-    let mut asked = Vec::new();
+    let mut requested = Vec::new();
     let topics = request.topic_data.into_iter().zip(ids).map(|(topic, id)| {
         let partitions = topic.partition_data.into_iter().map(|partition| {
             let outcome = match check(header.version, id, partition.records) {
@@ -111,8 +111,8 @@ pub(super) async fn begin(
                 ),
                 Ok(records) => {
                     let sent = Sent::of(&records);
-                    asked.push((TopicPartition { topic: id, partition: partition.index }, records));
-                    Outcome::Asked(sent)
+                    requested.push((TopicPartition { topic: id, partition: partition.index }, records));
+                    Outcome::Submitted(sent)
                 }
                 Err((error, message)) => Outcome::Refused(error, message),
             };
@@ -127,7 +127,7 @@ pub(super) async fn begin(
     });
     let topics = topics.collect();
     let timeout_ms = request.timeout_ms.max(0).unsigned_abs();
-    let produce = Produce { acks, timeout_ms, partitions: asked };
+    let produce = Produce { acks, timeout_ms, partitions: requested };
     let pending = context.node.submit(ClientRequest::Produce(produce)).await?;
     let (context, listener) = (context.clone(), client.listener.clone());
     let open = Open { context, header: header.clone(), listener, acks, topics };
@@ -217,7 +217,7 @@ impl Open {
             for (index, outcome) in &topic.partitions {
                 let response = match outcome {
                     Outcome::Refused(error, message) => refused(*index, *error, Some(message)),
-                    Outcome::Asked(sent) => match results.next() {
+                    Outcome::Submitted(sent) => match results.next() {
                         Some(Ok(produced)) => {
                             sent.count(&self.context.metrics);
                             appended(*index, produced)
@@ -253,7 +253,7 @@ impl Open {
         let refused =
             self.topics.iter().flat_map(|topic| &topic.partitions).find_map(|(_, outcome)| match outcome {
                 Outcome::Refused(error, message) => Some(format!("{error}: {message}")),
-                Outcome::Asked(_) => None,
+                Outcome::Submitted(_) => None,
             });
         let failed = results.iter().find_map(|(_, result)| result.as_ref().err());
         let failed = failed.map(|refusal| {

@@ -49,7 +49,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::config::ServerConfig;
-use crate::runtime::{Leads, NodeHandle, Stopped};
+use crate::runtime::{LedPartitions, NodeHandle, Stopped};
 use coordinator::{Coordinator, Job};
 use topics::Topics;
 
@@ -62,7 +62,7 @@ const TOPICS_INTERVAL: Duration = Duration::from_millis(500);
 /// A handle to this broker's coordinators.
 #[derive(Debug)]
 pub(crate) struct Coordinators {
-    leads: watch::Receiver<Leads>,
+    leads: watch::Receiver<LedPartitions>,
     routes: Arc<Routes>,
     /// Asks the keeper to check for deleted topics now, and to signal when it has.
     checks: mpsc::Sender<oneshot::Sender<()>>,
@@ -102,8 +102,8 @@ impl Coordinators {
             commit_timeout: config.groups.commit_timeout,
             origin: Instant::now(),
         };
-        let (checks, asked) = mpsc::channel(QUEUE);
-        highwater_net::spawn(keeper.run(asked));
+        let (checks, receiver) = mpsc::channel(QUEUE);
+        highwater_net::spawn(keeper.run(receiver));
         Self { leads, routes, checks }
     }
 
@@ -143,7 +143,7 @@ impl Coordinators {
 /// Starts coordinators for the partitions this broker leads, and checks for deleted topics.
 struct CoordinatorManager {
     node: NodeHandle,
-    leads: watch::Receiver<Leads>,
+    leads: watch::Receiver<LedPartitions>,
     routes: Arc<Routes>,
     core: Config,
     commit_timeout: Duration,
@@ -152,7 +152,7 @@ struct CoordinatorManager {
 
 impl CoordinatorManager {
     /// Runs until the node stops.
-    async fn run(mut self, mut asked: mpsc::Receiver<oneshot::Sender<()>>) {
+    async fn run(mut self, mut receiver: mpsc::Receiver<oneshot::Sender<()>>) {
         let mut ticks = interval(TOPICS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut topics = Topics::default();
@@ -163,7 +163,7 @@ impl CoordinatorManager {
                 let _ = done.send(());
             }
             tokio::select! {
-                count = asked.recv_many(&mut waiting, QUEUE) => if count == 0 {
+                count = receiver.recv_many(&mut waiting, QUEUE) => if count == 0 {
                     return;
                 },
                 changed = self.leads.changed() => if changed.is_err() {

@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 use highwater_core::controller::{
-    BrokerStanding, ControllerError, ControllerRequest, ControllerResponse, Endpoint, Heartbeat,
-    RegisterBroker,
+    BrokerStatus, ControllerError, ControllerRequest, ControllerResponse, Endpoint, Heartbeat, RegisterBroker,
 };
 use highwater_core::partition::{
     AlterPartition, LeaderRecovery, PartitionError, PartitionFetch, PartitionFetched, PartitionState,
@@ -28,13 +27,13 @@ use proptest::option;
 use proptest::prelude::*;
 
 use super::quorum::QUORUM_ERRORS;
-use super::{PARTITION_ERRORS, Speaker, brokers, decode, encode, fetch, quorum};
+use super::{PARTITION_ERRORS, SenderInfo, brokers, decode, encode, fetch, quorum};
 
 const CORRELATION: i32 = 7;
 
-fn speaker() -> Speaker {
-    Speaker {
-        quorum: kafka::Speaker {
+fn sender_info() -> SenderInfo {
+    SenderInfo {
+        quorum: kafka::SenderInfo {
             cluster: "cluster".into(),
             name: "node-4".into(),
             snapshot_bytes_max: 1 << 20,
@@ -47,7 +46,7 @@ fn speaker() -> Speaker {
 
 /// Encodes a request and decodes it again.
 pub(super) fn over_the_wire<R: Request>(request: &PeerRequest) -> R {
-    let frame = encode(request, &speaker(), CORRELATION).expect("a frame").to_bytes();
+    let frame = encode(request, &sender_info(), CORRELATION).expect("a frame").to_bytes();
     let (header, body) = RequestHeader::decode(Bytes::from(frame).slice(4..)).expect("a header");
     assert_eq!((header.api, header.version, header.correlation), (R::API, *R::VERSIONS.end(), CORRELATION));
     R::decode(header.version, body).expect("the request")
@@ -297,10 +296,10 @@ fn refused<T>(result: &Result<T, ControllerError>) -> Option<i16> {
 
 proptest! {
     #[test]
-    fn votes_come_out_as_they_went_in(asked in vote(), granted in any::<bool>(), known in epoch_response()) {
-        let request = QuorumRequest::Vote(asked.clone());
-        let decoded = quorum::vote_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
-        prop_assert_eq!(decoded, Ok(asked));
+    fn votes_come_out_as_they_went_in(requested in vote(), granted in any::<bool>(), known in epoch_response()) {
+        let request = QuorumRequest::Vote(requested.clone());
+        let decoded = quorum::parse_vote(over_the_wire(&PeerRequest::Quorum(request.clone())));
+        prop_assert_eq!(decoded, Ok(requested));
         let EpochResponse { error, epoch, leader } = known;
         let answer = VoteResponse { error, epoch, leader, granted };
         let decoded = back_of_quorum::<wire::VoteRequest>(request, &quorum::vote_answer(&answer));
@@ -308,30 +307,30 @@ proptest! {
     }
 
     #[test]
-    fn begins_of_epochs_come_out_as_they_went_in(asked in begin(), answer in epoch_response()) {
-        let request = QuorumRequest::BeginQuorumEpoch(asked.clone());
-        let decoded = quorum::begin_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
-        prop_assert_eq!(decoded, Ok(asked));
+    fn begins_of_epochs_come_out_as_they_went_in(requested in begin(), answer in epoch_response()) {
+        let request = QuorumRequest::BeginQuorumEpoch(requested.clone());
+        let decoded = quorum::parse_begin(over_the_wire(&PeerRequest::Quorum(request.clone())));
+        prop_assert_eq!(decoded, Ok(requested));
         let decoded = back_of_quorum::<wire::BeginQuorumEpochRequest>(request, &quorum::begin_answer(&answer));
         prop_assert_eq!(decoded.0, QuorumResponse::BeginQuorumEpoch(answer));
     }
 
     #[test]
-    fn ends_of_epochs_come_out_as_they_went_in(asked in end(), answer in epoch_response()) {
-        let request = QuorumRequest::EndQuorumEpoch(asked.clone());
-        let decoded = quorum::end_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
-        prop_assert_eq!(decoded, Ok(asked));
+    fn ends_of_epochs_come_out_as_they_went_in(requested in end(), answer in epoch_response()) {
+        let request = QuorumRequest::EndQuorumEpoch(requested.clone());
+        let decoded = quorum::parse_end(over_the_wire(&PeerRequest::Quorum(request.clone())));
+        prop_assert_eq!(decoded, Ok(requested));
         let decoded = back_of_quorum::<wire::EndQuorumEpochRequest>(request, &quorum::end_answer(&answer));
         prop_assert_eq!(decoded.0, QuorumResponse::EndQuorumEpoch(answer));
     }
 
     #[test]
     fn fetches_of_the_metadata_log_come_out_as_they_went_in(
-        asked in quorum_fetch(), answer in quorum_fetched(), records in bytes(),
+        requested in quorum_fetch(), answer in quorum_fetched(), records in bytes(),
     ) {
-        let request = QuorumRequest::Fetch(asked.clone());
-        let decoded = kafka::fetch::quorum_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
-        prop_assert_eq!(decoded, Ok(asked));
+        let request = QuorumRequest::Fetch(requested.clone());
+        let decoded = kafka::fetch::parse_quorum(over_the_wire(&PeerRequest::Quorum(request.clone())));
+        prop_assert_eq!(decoded, Ok(requested));
         let response = kafka::fetch::quorum_answer(&answer, records.clone());
         let decoded = back_of_quorum::<wire::FetchRequest>(request, &response);
         prop_assert_eq!(decoded, (QuorumResponse::Fetch(answer), records));
@@ -339,12 +338,12 @@ proptest! {
 
     #[test]
     fn parts_of_snapshots_come_out_as_they_went_in(
-        asked in snapshot_part(), known in epoch_response(), size in 0..i64::MAX as u64, part in bytes(),
+        requested in snapshot_part(), known in epoch_response(), size in 0..i64::MAX as u64, part in bytes(),
     ) {
-        let request = QuorumRequest::FetchSnapshot(asked.clone());
-        let decoded = kafka::fetch::snapshot_asked(over_the_wire(&PeerRequest::Quorum(request.clone())));
-        prop_assert_eq!(decoded, Ok(asked.clone()));
-        let FetchSnapshotRequest { snapshot, position, .. } = asked;
+        let request = QuorumRequest::FetchSnapshot(requested.clone());
+        let decoded = kafka::fetch::parse_snapshot(over_the_wire(&PeerRequest::Quorum(request.clone())));
+        prop_assert_eq!(decoded, Ok(requested.clone()));
+        let FetchSnapshotRequest { snapshot, position, .. } = requested;
         let EpochResponse { error, epoch, leader } = known;
         let length = part.len() as u64;
         let answer = FetchSnapshotResponse { error, epoch, leader, snapshot, size, position, length };
@@ -355,15 +354,15 @@ proptest! {
 
     #[test]
     fn fetches_of_followers_come_out_as_they_went_in(
-        asked in replica_fetch(), session in any::<i32>(),
+        requested in replica_fetch(), session in any::<i32>(),
         answers in vec((topic_partition(), fetched(), bytes()), 0..8),
     ) {
-        let request = PeerRequest::Fetch(asked.clone());
-        let (from, decoded) = fetch::replica_asked(over_the_wire(&request)).expect("a fetch");
-        prop_assert_eq!((from, decoded.broker_epoch, decoded.partitions), (NodeId(4), asked.broker_epoch, asked.partitions));
-        let limits = (asked.max_wait_ms, asked.min_bytes, asked.max_bytes);
+        let request = PeerRequest::Fetch(requested.clone());
+        let (from, decoded) = fetch::parse_replica(over_the_wire(&request)).expect("a fetch");
+        prop_assert_eq!((from, decoded.broker_epoch, decoded.partitions), (NodeId(4), requested.broker_epoch, requested.partitions));
+        let limits = (requested.max_wait_ms, requested.min_bytes, requested.max_bytes);
         prop_assert_eq!((decoded.max_wait_ms, decoded.min_bytes, decoded.max_bytes), limits);
-        prop_assert_eq!((decoded.session, decoded.forgotten), (asked.session, asked.forgotten));
+        prop_assert_eq!((decoded.session, decoded.forgotten), (requested.session, requested.forgotten));
         let lost = [FetchSessionError::NotFound, FetchSessionError::InvalidEpoch].map(Err);
         for answered in [Ok(ReplicaFetched { session, answers })].into_iter().chain(lost) {
             let response = fetch::replica_answer(answered.clone());
@@ -375,10 +374,10 @@ proptest! {
     }
 
     #[test]
-    fn registrations_come_out_as_they_went_in(asked in register(), broker_epoch in any::<i64>(), code in 1..100_i16) {
-        let request = ControllerRequest::RegisterBroker(asked.clone());
-        let decoded = brokers::register_asked(over_the_wire(&PeerRequest::Controller(request.clone())));
-        prop_assert_eq!(decoded, asked);
+    fn registrations_come_out_as_they_went_in(requested in register(), broker_epoch in any::<i64>(), code in 1..100_i16) {
+        let request = ControllerRequest::RegisterBroker(requested.clone());
+        let decoded = brokers::parse_register(over_the_wire(&PeerRequest::Controller(request.clone())));
+        prop_assert_eq!(decoded, requested);
         let answer = ControllerResponse::RegisterBroker(Ok(broker_epoch));
         let response = brokers::register_answer(&answer);
         prop_assert_eq!(back_of_controller::<wire::BrokerRegistrationRequest>(&request, &response), answer);
@@ -395,11 +394,11 @@ proptest! {
         id in node(), broker_epoch in any::<i64>(), metadata_offset in offset(), flags in any::<[bool; 5]>(), code in 1..100_i16,
     ) {
         let [want_fence, want_shut_down, caught_up, fenced, should_shut_down] = flags;
-        let asked = Heartbeat { id, broker_epoch, metadata_offset, want_fence, want_shut_down };
-        let request = ControllerRequest::Heartbeat(asked);
-        let decoded = brokers::heartbeat_asked(&over_the_wire(&PeerRequest::Controller(request.clone())));
-        prop_assert_eq!(decoded, asked);
-        let answer = ControllerResponse::Heartbeat(Ok(BrokerStanding { caught_up, fenced, should_shut_down }));
+        let requested = Heartbeat { id, broker_epoch, metadata_offset, want_fence, want_shut_down };
+        let request = ControllerRequest::Heartbeat(requested);
+        let decoded = brokers::parse_heartbeat(&over_the_wire(&PeerRequest::Controller(request.clone())));
+        prop_assert_eq!(decoded, requested);
+        let answer = ControllerResponse::Heartbeat(Ok(BrokerStatus { caught_up, fenced, should_shut_down }));
         let response = brokers::heartbeat_answer(&answer);
         prop_assert_eq!(back_of_controller::<wire::BrokerHeartbeatRequest>(&request, &response), answer);
         let refusal = request.refused(ControllerError { code, message: String::new() });
@@ -410,11 +409,11 @@ proptest! {
     }
 
     #[test]
-    fn changes_of_isrs_come_out_as_they_went_in(asked in alterations(), results in vec(altered(), 20)) {
-        let request = ControllerRequest::AlterPartitions(asked.clone());
-        let decoded = brokers::alter_partitions_asked(over_the_wire(&PeerRequest::Controller(request.clone())));
-        prop_assert_eq!(decoded, Ok(asked.clone()));
-        let results = asked.iter().zip(results).map(|((topic, index, _), result)| (*topic, *index, result)).collect();
+    fn changes_of_isrs_come_out_as_they_went_in(requested in alterations(), results in vec(altered(), 20)) {
+        let request = ControllerRequest::AlterPartitions(requested.clone());
+        let decoded = brokers::parse_alter_partitions(over_the_wire(&PeerRequest::Controller(request.clone())));
+        prop_assert_eq!(decoded, Ok(requested.clone()));
+        let results = requested.iter().zip(results).map(|((topic, index, _), result)| (*topic, *index, result)).collect();
         let answer = ControllerResponse::AlterPartitions(Ok(results));
         let response = brokers::alter_partitions_answer(&answer);
         prop_assert_eq!(back_of_controller::<wire::AlterPartitionRequest>(&request, &response), answer);
@@ -462,11 +461,11 @@ fn alterations_of_two_broker_epochs_send_the_newest_and_answer_the_others_stale(
         isr: vec![(NodeId(4), broker_epoch)],
         recovery: LeaderRecovery::Recovered,
     };
-    let asked = vec![(Uuid(1), 0, ask(10)), (Uuid(1), 1, ask(11)), (Uuid(2), 0, ask(10))];
-    let request = PeerRequest::Controller(ControllerRequest::AlterPartitions(asked));
+    let requested = vec![(Uuid(1), 0, ask(10)), (Uuid(1), 1, ask(11)), (Uuid(2), 0, ask(10))];
+    let request = PeerRequest::Controller(ControllerRequest::AlterPartitions(requested));
     let decoded: wire::AlterPartitionRequest = over_the_wire(&request);
     assert_eq!(decoded.broker_epoch, 11);
-    let decoded = brokers::alter_partitions_asked(decoded).expect("what was asked");
+    let decoded = brokers::parse_alter_partitions(decoded).expect("what was asked");
     assert_eq!(decoded, vec![(Uuid(1), 1, ask(11))]);
     let answer =
         ControllerResponse::AlterPartitions(Ok(vec![(Uuid(1), 1, Err(PartitionError::IneligibleReplica))]));
@@ -506,5 +505,5 @@ fn response_refused_as_a_whole_is_no_answer() {
 fn message_about_another_topic_is_refused() {
     let topic = wire::vote::request::TopicData { topic_name: "other".into(), ..Default::default() };
     let request = wire::VoteRequest { topics: vec![topic], ..Default::default() };
-    assert!(quorum::vote_asked(request).is_err());
+    assert!(quorum::parse_vote(request).is_err());
 }

@@ -8,14 +8,14 @@ use highwater_node::message::{Input as ToNode, PeerRequest, PeerResponse};
 use highwater_wire::ErrorCode;
 use highwater_wire::messages::ControlledShutdownRequest;
 use highwater_zookeeper_mode::{
-    Agent, Config, Effect, Input, Op, Rules, StillLed, Watched, ZkRequest, ZkResponse, tree,
+    Agent, Config, Effect, Input, Op, RemainingPartitions, Rules, Watched, ZkRequest, ZkResponse, tree,
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::sleep_until;
 use zookeeper_client::Client;
 
-use super::orders::{self, ControllerChannelManager};
+use super::channel::{self, ControllerChannelManager};
 use super::{Handle, Job, client, open};
 use crate::config::ZooKeeper;
 use crate::peer::TcpPeers;
@@ -46,12 +46,12 @@ pub(crate) struct Dependencies {
 pub(crate) fn start(surroundings: Dependencies, handle: &Handle, jobs: mpsc::UnboundedReceiver<Job>) {
     let Dependencies { config, zookeeper, client, origin, node, peers, .. } = surroundings;
     let (setup, answer) = (surroundings.connection_setup_timeout, surroundings.request_timeout);
-    let patience = orders::RequestTimeouts { setup, answer };
+    let timeouts = channel::RequestTimeouts { setup, answer };
     let me = config.node.node_id;
-    let (asked, answers) = mpsc::unbounded_channel();
+    let (pending, answers) = mpsc::unbounded_channel();
     highwater_net::spawn(wait_for_answers(answers, handle.jobs.clone()));
     let driver = Driver {
-        asked,
+        pending_responses: pending,
         agent: Agent::new(config.clone(), Rules::default(), crate::server::seed(), now(origin)),
         me,
         listener: config.inter_broker_listener,
@@ -60,8 +60,8 @@ pub(crate) fn start(surroundings: Dependencies, handle: &Handle, jobs: mpsc::Unb
         peers,
         jobs: handle.jobs.clone(),
         client: None,
-        orders: ControllerChannelManager::new(me, patience),
-        patience,
+        orders: ControllerChannelManager::new(me, timeouts),
+        timeouts,
         obeyed: HashMap::new(),
         stopping: HashMap::new(),
         next: 0,
@@ -79,23 +79,23 @@ struct Driver {
     jobs: mpsc::UnboundedSender<Job>,
     client: Option<Client>,
     /// Feeds the task that awaits ZooKeeper's responses.
-    asked: mpsc::UnboundedSender<(u64, client::PendingResponse)>,
+    pending_responses: mpsc::UnboundedSender<(u64, client::PendingResponse)>,
     orders: ControllerChannelManager,
-    patience: orders::RequestTimeouts,
+    timeouts: channel::RequestTimeouts,
     /// Controller requests awaiting a response.
     obeyed: HashMap<Token, oneshot::Sender<ErrorCode>>,
     /// Controlled shutdown requests awaiting a response.
-    stopping: HashMap<Token, oneshot::Sender<StillLed>>,
+    stopping: HashMap<Token, oneshot::Sender<RemainingPartitions>>,
     next: Token,
 }
 
 /// Forwards ZooKeeper's responses in request order, so that an older state is never mistaken for a newer one.
 async fn wait_for_answers(
-    mut asked: mpsc::UnboundedReceiver<(u64, client::PendingResponse)>,
+    mut pending: mpsc::UnboundedReceiver<(u64, client::PendingResponse)>,
     jobs: mpsc::UnboundedSender<Job>,
 ) {
-    while let Some((number, asked)) = asked.recv().await {
-        let answer = asked.await;
+    while let Some((number, pending)) = pending.recv().await {
+        let answer = pending.await;
         if jobs.send(Job::Input(Input::Answer { number, answer })).is_err() {
             return;
         }
@@ -208,7 +208,7 @@ impl Driver {
         while let Some(effect) = self.agent.poll() {
             match effect {
                 Effect::Ask { number, ask } => self.ask(number, ask).await,
-                Effect::Tell(told) => self.tell_node(ToNode::Told(Box::new(told))).await,
+                Effect::Tell(update) => self.tell_node(ToNode::Told(Box::new(update))).await,
                 Effect::Reply { token: correlation, response } => {
                     let input = match response {
                         Some(response) => {
@@ -248,17 +248,17 @@ impl Driver {
     }
 
     async fn ask(&mut self, number: u64, ask: ZkRequest) {
-        let asked = match &self.client {
+        let pending = match &self.client {
             Some(client) => client::ask(client, ask).await,
             None => Box::pin(std::future::ready(ZkResponse::Lost)),
         };
         // The receiver only ends with this task.
-        let _ = self.asked.send((number, asked));
+        let _ = self.pending_responses.send((number, pending));
     }
 
     fn ask_to_stop(&self, to: NodeId, broker_epoch: i64) {
         let (node, listener, jobs) = (self.node.clone(), self.listener.clone(), self.jobs.clone());
-        let (me, patience) = (self.me, self.patience);
+        let (me, timeouts) = (self.me, self.timeouts);
         highwater_net::spawn(async move {
             let address = node.look(move |node| {
                 let broker = node.image().broker(to)?;
@@ -267,7 +267,7 @@ impl Driver {
             });
             let request = ControlledShutdownRequest { broker_id: me.0, broker_epoch };
             let still_led = match address.await {
-                Ok(Some(address)) => match orders::ask_once(&address, &request, me, patience).await {
+                Ok(Some(address)) => match channel::ask_once(&address, &request, me, timeouts).await {
                     Ok(response) if response.error_code == 0 => Ok(response
                         .remaining_partitions
                         .into_iter()

@@ -31,7 +31,7 @@ pub(crate) const METADATA: LogIndex = 0;
 pub(crate) struct Ledger {
     pub(crate) ids: Vec<NodeId>,
     pub(crate) nodes: Vec<Member>,
-    pub(crate) logs: Vec<LogBook>,
+    pub(crate) logs: Vec<LogState>,
     index: FxHashMap<TopicPartition, LogIndex>,
     /// The committed metadata.
     pub(crate) image: Image,
@@ -75,7 +75,7 @@ pub(crate) struct Replica {
 
 /// The state of a log across all its replicas.
 #[derive(Debug, Default)]
-pub(crate) struct LogBook {
+pub(crate) struct LogState {
     /// `None` for the metadata log.
     pub(crate) partition: Option<TopicPartition>,
     /// Every batch that any node ever held, by base offset and epoch.
@@ -134,7 +134,7 @@ pub(crate) enum Loss {
 impl Ledger {
     pub(crate) fn new(ids: Vec<NodeId>, voters: NodeSet, min_isr: usize, elr: bool) -> Self {
         let nodes = ids.iter().map(|_| Member::default()).collect();
-        Self { ids, nodes, logs: vec![LogBook::default()], voters, min_isr, elr, ..Self::default() }
+        Self { ids, nodes, logs: vec![LogState::default()], voters, min_isr, elr, ..Self::default() }
     }
 
     /// The index of a log, assigning one if needed.
@@ -148,7 +148,7 @@ impl Ledger {
     /// The index of a partition's log, assigning one if needed.
     pub(crate) fn partition(&mut self, partition: TopicPartition) -> LogIndex {
         *self.index.entry(partition).or_insert_with(|| {
-            self.logs.push(LogBook { partition: Some(partition), ..LogBook::default() });
+            self.logs.push(LogState { partition: Some(partition), ..LogState::default() });
             self.logs.len() - 1
         })
     }
@@ -233,7 +233,7 @@ impl Ledger {
     /// Whether a partition in state `was` may legitimately have no eligible replica left: all of its ISR and
     /// ELR crashed, and lose their eligibility when they register again. That requires either more crashes
     /// than replication tolerates, or that nothing was committed and so nothing can be lost.
-    pub(crate) fn is_forsaken(&self, log: LogIndex, was: &PartitionState) -> bool {
+    pub(crate) fn may_lack_eligible_replica(&self, log: LogIndex, was: &PartitionState) -> bool {
         let book = &self.logs[log];
         let eligible = self.set(&was.isr) | self.set(&was.elr);
         let crashed = book.crashed.iter().fold(0, |set, one| set | 1 << one.node);
@@ -245,7 +245,8 @@ impl Ledger {
     pub(crate) fn awaits_operator(&self, log: LogIndex, state: &PartitionState) -> bool {
         let last_is_gone =
             members(self.set(&state.last_known_elr)).all(|node| self.is_on_lost_disk(node, log));
-        let nobody_is_eligible = state.isr.is_empty() && state.elr.is_empty() && self.is_forsaken(log, state);
+        let nobody_is_eligible =
+            state.isr.is_empty() && state.elr.is_empty() && self.may_lack_eligible_replica(log, state);
         self.logs[log].tainted.is_some() || nobody_is_eligible && last_is_gone
     }
 
@@ -314,7 +315,7 @@ impl Ledger {
     }
 }
 
-impl LogBook {
+impl LogState {
     /// Whether it is a partition that exists and has had no allowed loss, so that all invariants apply.
     pub(crate) fn is_intact_partition(&self) -> bool {
         self.state.is_some() && self.tainted.is_none()

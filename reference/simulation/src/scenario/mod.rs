@@ -5,13 +5,15 @@
 //! fault ([`Script`]), so that the list can be shrunk and still run.
 
 mod draw;
-mod happening;
 mod rates;
+mod script;
 mod shape;
 
 pub(crate) use draw::Drawing;
 pub use draw::Profile;
-pub use happening::{Fault, FaultKind, MessageFault, MessageFaultKind, Operation, ScriptEntry, Tail, What};
+pub use script::{
+    Fault, FaultKind, MessageFault, MessageFaultKind, Operation, ScriptAction, ScriptEntry, Tail,
+};
 pub(crate) use shape::bound_us;
 pub use shape::{Disk, Limits, Network, NodeSetup, Rates, Shape, Timing, Topics};
 
@@ -65,9 +67,9 @@ pub struct ScenarioOptions {
 
 impl Scenario {
     /// Draws a scenario from a seed.
-    pub fn from_seed(seed: u64, wishes: &ScenarioOptions) -> Self {
-        let shape = draw::shape(seed, wishes);
-        Self { version: SCENARIO_VERSION, seed, flaw: wishes.flaw.clone(), shape, script: None }
+    pub fn from_seed(seed: u64, options: &ScenarioOptions) -> Self {
+        let shape = draw::shape(seed, options);
+        Self { version: SCENARIO_VERSION, seed, flaw: options.flaw.clone(), shape, script: None }
     }
 
     /// The same world with these events.
@@ -105,5 +107,5 @@ impl Scenario {
 #[doc(hidden)]
 pub use {
     MessageFault as Mischief, MessageFaultKind as MischiefKind, ScenarioOptions as Wishes,
-    ScriptEntry as Happening,
+    ScriptAction as What, ScriptEntry as Happening,
 };

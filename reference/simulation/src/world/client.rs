@@ -18,11 +18,11 @@ use highwater_node::message::{
 use rustc_hash::FxHashMap;
 
 use super::event::Event;
-use super::guest::GUEST;
+use super::external_client::EXTERNAL_CLIENT;
 use super::idempotent::Producer;
 use super::{Part, World};
-use crate::chance::{Draw, Purpose, keyed};
 use crate::ledger::{Batch, LogIndex};
+use crate::random::{Draw, Purpose, keyed};
 use crate::scenario::Operation;
 use crate::violation::Check;
 use crate::{Invariant, Violation, invariant};
@@ -165,10 +165,14 @@ impl World {
         let (id, number) = (client.id, client.number);
         let waits = !matches!(wants, ClientGoal::Append { acks: 0, .. });
         client.asking = waits.then_some(InFlightRequest { number, since_us: self.lab.now.0, wants });
-        self.send_client(id, number, Event::Asked { to: node, client: id, number, request: request.into() });
+        self.send_client(
+            id,
+            number,
+            Event::Requested { to: node, client: id, number, request: request.into() },
+        );
         if waits {
-            let patience = self.scenario.shape.timing.client_timeout * 1_000;
-            self.lab.schedule_in(patience, Event::GivesUp { client: id, number });
+            let timeout = self.scenario.shape.timing.client_timeout * 1_000;
+            self.lab.schedule_in(timeout, Event::GivesUp { client: id, number });
         }
     }
 
@@ -243,8 +247,9 @@ impl World {
         let partitions = vec![FetchPartition { partition, fetch, max_bytes: FETCH_BYTES }];
         let reader = FetchReader::Consumer;
         // When latency is being measured, a consumer waits for new records.
-        let calm = self.scenario.shape.limits.answer_us.is_some() || self.watch.is_some();
-        let max_wait_ms = if calm { self.scenario.shape.timing.client_timeout as u32 / 2 } else { 20 };
+        let is_fault_free = self.scenario.shape.limits.answer_us.is_some() || self.watch.is_some();
+        let max_wait_ms =
+            if is_fault_free { self.scenario.shape.timing.client_timeout as u32 / 2 } else { 20 };
         let fetch = Fetch { reader, max_wait_ms, min_bytes: 1, max_bytes: FETCH_BYTES, partitions };
         let request = ClientRequest::Fetch(fetch);
         self.ask(index, leader, request, ClientGoal::Records { log, from });
@@ -305,8 +310,8 @@ impl World {
         number: u64,
         response: &ClientResponse,
     ) -> Check {
-        if client == GUEST {
-            return self.answering_guest(node, number, response);
+        if client == EXTERNAL_CLIENT {
+            return self.check_external_response(node, number, response);
         }
         let asking = self.clients[client as usize].asking.as_ref().filter(|asking| asking.number == number);
         match (asking.map(|asking| &asking.wants), response) {
@@ -340,8 +345,8 @@ impl World {
 
     /// Handles a response that arrives at a client.
     pub(super) fn answered(&mut self, client: u32, number: u64, response: ClientResponse) -> Check {
-        if client == GUEST {
-            self.guest.answers.insert(number, response);
+        if client == EXTERNAL_CLIENT {
+            self.external_client.answers.insert(number, response);
             return Ok(());
         }
         let index = client as usize;
@@ -421,7 +426,7 @@ impl World {
         let index = client as usize;
         let waiting = self.clients[index].asking.take_if(|asking| asking.number == number);
         if waiting.is_some() {
-            self.expect_patience(client)?;
+            self.check_request_timeout(client)?;
             self.clients[index].view = None;
             self.rest(index);
             if self.part != Part::Over {

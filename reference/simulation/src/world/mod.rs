@@ -6,18 +6,18 @@
 //! 2. **Faults**: the scenario runs for its number of steps. After each step the invariants are checked on what changed.
 //! 3. **Settling**: all faults are healed, and the cluster must converge and serve within a time limit.
 
-mod calm;
 mod client;
 mod event;
+mod external_client;
+mod fault_free;
 mod faults;
-mod guest;
 mod idempotent;
 mod machine;
 mod monitor;
 mod network;
 mod node;
 mod observe;
-mod pace;
+mod recovery_times;
 mod settle;
 
 use std::iter::Peekable;
@@ -39,10 +39,10 @@ use crate::{Invariant, Violation};
 use client::Client;
 use event::{Event, Message};
 pub use monitor::{Moment, Monitor, Snapshot};
-pub(crate) use network::Way;
+pub(crate) use network::Channel;
 pub use network::{Delivery, MessageKind};
 use node::Running;
-pub(crate) use pace::{Seen, Standing};
+pub(crate) use recovery_times::{ClusterRoles, Seen};
 
 /// How long a cluster may take to form, in microseconds.
 const FORMING_US: u64 = 60_000_000;
@@ -74,11 +74,11 @@ pub(crate) struct World {
     /// Whether unclean elections are allowed.
     pub(crate) unclean_allowed: bool,
     /// The client of a stage.
-    guest: guest::ExternalClient,
+    external_client: external_client::ExternalClient,
     /// Held messages between nodes.
-    pub(crate) holds: Holds<Way, Message>,
+    pub(crate) holds: Holds<Channel, Message>,
     /// Latency measurements, if requested.
-    watch: Option<pace::Watch>,
+    watch: Option<recovery_times::Watch>,
     monitored: Option<monitor::Monitored>,
 }
 
@@ -155,7 +155,7 @@ impl World {
             settling: settle::Settling::default(),
             counts: Counts { worlds: 1, ..Counts::default() },
             unclean_allowed: shape.topics.unclean || shape.loss_is_legal,
-            guest: guest::ExternalClient::default(),
+            external_client: external_client::ExternalClient::default(),
             holds: Holds::default(),
             watch: None,
             monitored: None,
@@ -193,9 +193,9 @@ impl World {
     fn run_until(&mut self, done: impl Fn(&World) -> bool) -> Check {
         while !done(self) {
             self.part_ends()?;
-            if let Some((at_us, happening)) = self.next_happening() {
+            if let Some((at_us, entry)) = self.next_script_entry() {
                 self.lab.now.0 = self.lab.now.0.max(at_us);
-                self.receive(Event::Happens(Box::new(happening)));
+                self.receive(Event::Happens(Box::new(entry)));
             } else if !self.step() {
                 break;
             }
@@ -205,7 +205,7 @@ impl World {
     }
 
     /// The scenario's next fault or operation, unless a queued event is earlier.
-    fn next_happening(&mut self) -> Option<(u64, ScriptEntry)> {
+    fn next_script_entry(&mut self) -> Option<(u64, ScriptEntry)> {
         if self.part != Part::Faults {
             return None;
         }
@@ -258,7 +258,7 @@ impl World {
     pub(crate) fn outcome(&mut self, result: Check) -> Outcome {
         let script = match &self.scenario.script {
             Some(script) => script.clone(),
-            None => Script { happenings: self.done.clone(), mischief: self.drawn_mischief() },
+            None => Script { happenings: self.done.clone(), mischief: self.drawn_message_faults() },
         };
         self.counts.acknowledged = self.history.acknowledged;
         self.counts.read = self.history.records_read;

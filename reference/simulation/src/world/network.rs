@@ -12,7 +12,7 @@ use highwater_node::message::{PeerRequest, PeerResponse};
 use super::World;
 use super::event::{Body, Event, Message};
 use crate::Violation;
-use crate::chance::{Draw, Purpose, keyed};
+use crate::random::{Draw, Purpose, keyed};
 use crate::scenario::{MessageFault, MessageFaultKind, Rates, bound_us};
 
 /// The kind of a message between nodes.
@@ -54,7 +54,7 @@ pub enum Delivery {
 }
 
 /// A kind of message, with the indices of its sender and receiver.
-pub(crate) type Way = (MessageKind, usize, usize);
+pub(crate) type Channel = (MessageKind, usize, usize);
 
 impl World {
     /// Enables message faults, and restarts message numbering.
@@ -70,7 +70,7 @@ impl World {
     }
 
     /// The message faults drawn so far.
-    pub(super) fn drawn_mischief(&self) -> Vec<MessageFault> {
+    pub(super) fn drawn_message_faults(&self) -> Vec<MessageFault> {
         let id = |node: usize| self.ledger.ids[node].0;
         let mischief = |&((from, to, number), fault)| MessageFault {
             from: id(from),
@@ -84,12 +84,13 @@ impl World {
     /// Sends a message on the network.
     pub(super) fn send(&mut self, message: Message) {
         let rates = &self.scenario.shape.rates;
-        let fate = self.network.fate(message.from, message.to, |rng| draw_fault(rng, rates, message.kind()));
-        if let Some(fault) = fate.fault {
+        let transmission =
+            self.network.transmission(message.from, message.to, |rng| draw_fault(rng, rates, message.kind()));
+        if let Some(fault) = transmission.fault {
             self.counts.fault(MessageFaultKind::of(fault).fault().1);
         }
         if self.lab.reaches(message.from, message.to) {
-            self.lab.transmit(message, fate, Message::failure);
+            self.lab.transmit(message, transmission, Message::failure);
         }
     }
 
@@ -121,7 +122,7 @@ impl World {
     }
 
     /// Delivers the oldest such held message.
-    pub(crate) fn deliver_held(&mut self, way: Way) -> Result<Delivery, Violation> {
+    pub(crate) fn deliver_held(&mut self, way: Channel) -> Result<Delivery, Violation> {
         let Some(message) = self.holds.release(&way) else { return Ok(Delivery::NoneKept) };
         if matches!(message.body, Body::Response(_)) && !self.lab.lives(message.to, message.life) {
             return Ok(Delivery::NobodyAsks);

@@ -11,9 +11,9 @@ use rustc_hash::FxHashMap;
 
 use super::event::{Body, Event, Message};
 use super::{Part, World};
-use crate::chance::{Draw, Purpose, keyed};
 use crate::ledger;
-use crate::scenario::{Scenario, What};
+use crate::random::{Draw, Purpose, keyed};
+use crate::scenario::{Scenario, ScriptAction};
 use crate::violation::Check;
 use crate::{Invariant, Violation};
 
@@ -151,11 +151,11 @@ impl World {
             | Event::Reads { node, life, .. }
             | Event::Killed { node, life, .. }
                 if !self.lab.lives(node, life) => {}
-            Event::Asked { to, .. } | Event::Probed { to, .. } if !self.nodes[to].is_up() => {}
+            Event::Requested { to, .. } | Event::Probed { to, .. } if !self.nodes[to].is_up() => {}
             Event::Start { node } => self.start(node)?,
             Event::Message(message) => self.arrive(message)?,
             Event::Failed { to, correlation, .. } => self.input(to, Input::Failed { correlation })?,
-            Event::Asked { to, client, number, request } => {
+            Event::Requested { to, client, number, request } => {
                 let token = self.token(to, Requester::Client { client, number });
                 self.input(to, Input::Client { token, request: *request })?;
             }
@@ -182,12 +182,12 @@ impl World {
                 self.restart_in(node, down_us);
             }
             Event::Look => self.look()?,
-            Event::Happens(happening) => {
+            Event::Happens(entry) => {
                 self.count();
-                self.done.push((*happening).clone());
-                match happening.what {
-                    What::Fault(fault) => self.fault(fault)?,
-                    What::Operation { client, wants } => self.operate(client, wants),
+                self.done.push((*entry).clone());
+                match entry.what {
+                    ScriptAction::Fault(fault) => self.fault(fault)?,
+                    ScriptAction::Operation { client, wants } => self.operate(client, wants),
                 }
             }
         }
@@ -330,7 +330,9 @@ impl World {
                     let body = Body::Response(response.into());
                     self.send(Message { from: index, to, life, correlation, body });
                 }
-                Some(Requester::Probe { number }) => drop(self.guest.replies.insert(number, response)),
+                Some(Requester::Probe { number }) => {
+                    drop(self.external_client.replies.insert(number, response))
+                }
                 Some(Requester::Client { .. }) | None => {}
             },
             Output::Answer { token, response } => {

@@ -20,7 +20,7 @@ use highwater_core::controller::{
 use highwater_core::partition::{LeaderRecovery, PartitionState};
 use highwater_core::{NodeId, Rng, Uuid};
 
-use super::write::Notes;
+use super::write::UntrackedZnodes;
 use super::{Live, registration};
 use crate::agent::Out;
 use crate::message::{Mode, Node, Op, ZkRequest, ZkResponse};
@@ -37,7 +37,7 @@ type Named = (String, i32);
 /// A restore in progress. The default has sent no requests, and waits to be restarted.
 #[derive(Debug, Default)]
 pub(crate) struct Restore {
-    asked: BTreeSet<u64>,
+    pending: BTreeSet<u64>,
     got: Vec<ZkResponse>,
     found: Option<Found>,
     missing: Vec<Named>,
@@ -50,7 +50,7 @@ struct Found {
     configs: Vec<(ConfigKey, BTreeMap<String, String>)>,
     next_producer_id: i64,
     deletions: Vec<String>,
-    notes: Notes,
+    notes: UntrackedZnodes,
 }
 
 #[derive(Debug)]
@@ -66,7 +66,7 @@ pub(crate) struct Restored {
     pub(crate) live: BTreeMap<NodeId, Live>,
     /// Dead brokers that lead partitions or are in their ISRs.
     pub(crate) gone: Vec<NodeId>,
-    pub(crate) notes: Notes,
+    pub(crate) notes: UntrackedZnodes,
     /// Operations that add what is missing from the tree.
     pub(crate) repairs: Vec<Op>,
     /// Topics marked for deletion.
@@ -85,8 +85,8 @@ impl Restore {
             ZkRequest::Get(vec![tree::PRODUCER_IDS.to_owned()]),
             ZkRequest::Names(tree::DELETE_TOPICS.to_owned()),
         ];
-        let asked = asks.into_iter().map(|ask| out.ask(ask)).collect_tree();
-        Self { asked, ..Self::default() }
+        let requested = asks.into_iter().map(|ask| out.ask(ask)).collect_tree();
+        Self { pending: requested, ..Self::default() }
     }
 
     /// Handles the next response. Returns the restored state once it is complete.
@@ -100,21 +100,21 @@ impl Restore {
         rng: &mut Rng,
         out: &mut Out,
     ) -> Result<Option<Restored>, String> {
-        if !self.asked.remove(&number) {
+        if !self.pending.remove(&number) {
             return Ok(None);
         }
         if answer == ZkResponse::Lost {
             return Err("the connection to ZooKeeper was lost".to_owned());
         }
         self.got.push(answer);
-        if !self.asked.is_empty() {
+        if !self.pending.is_empty() {
             return Ok(None);
         }
         let got = std::mem::take(&mut self.got);
         let Some(mut found) = self.found.take() else {
             let found = first_stage(got)?;
             let states = found.partitions().map(|(name, index)| tree::state(&name, index)).collect();
-            self.asked.insert(out.ask(ZkRequest::Get(states)));
+            self.pending.insert(out.ask(ZkRequest::Get(states)));
             self.found = Some(found);
             return Ok(None);
         };
@@ -128,7 +128,7 @@ impl Restore {
             return restored(found, &[], &[], rng).map(Some);
         }
         let above = |(name, index): &Named| [tree::partitions(name), tree::partition(name, *index)];
-        self.asked.insert(out.ask(ZkRequest::Get(self.missing.iter().flat_map(above).collect())));
+        self.pending.insert(out.ask(ZkRequest::Get(self.missing.iter().flat_map(above).collect())));
         self.found = Some(found);
         Ok(None)
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_conformance_suite::checks::Outcome;
 use highwater_conformance_suite::{checks, ensure};
-use highwater_core::controller::{BrokerStanding, Controller, Heartbeat, Image};
+use highwater_core::controller::{BrokerStatus, Controller, Heartbeat, Image};
 use highwater_core::partition::{PartitionState, Role};
 use highwater_core::{Instant, NodeId, Offset};
 
@@ -174,7 +174,7 @@ pub(crate) struct ReceivedHeartbeat {
 pub(crate) struct HeartbeatResult {
     pub(crate) heartbeat: ReceivedHeartbeat,
     /// `None` for an error.
-    pub(crate) response: Option<BrokerStanding>,
+    pub(crate) response: Option<BrokerStatus>,
     pub(crate) is_fenced: bool,
 }
 
@@ -185,7 +185,7 @@ fn unfences_only_caught_up_brokers(
     let is_current = request.broker_epoch == registered_epoch;
     let leaves = request.want_fence || request.want_shut_down;
     let stays_fenced = was_fenced && (!is_current || leaves || request.metadata_offset <= registered_epoch);
-    let shuts_down = response.is_some_and(|standing| standing.should_shut_down);
+    let shuts_down = response.is_some_and(|status| status.should_shut_down);
     ensure!(
         (is_current || response.is_none()) && (is_fenced || !stays_fenced && !shuts_down),
         "only a registered broker that has caught up and stays to be unfenced",

@@ -114,7 +114,11 @@ impl Watch {
                 });
             }
         }
-        self.asked.push((node, token, PendingRequest::Follower { from, incarnation, since: at.now, parts }));
+        self.pending.push((
+            node,
+            token,
+            PendingRequest::Follower { from, incarnation, since: at.now, parts },
+        ));
     }
 
     pub(super) fn follower_is_answered(
@@ -123,9 +127,9 @@ impl Watch {
         token: Token,
         fetched: Option<&ReplicaFetched>,
     ) -> Check {
-        let asked = answered(&mut self.asked, token);
+        let requested = answered(&mut self.pending, token);
         let (Some(PendingRequest::Follower { from, incarnation, since, parts }), Some(fetched)) =
-            (asked, fetched)
+            (requested, fetched)
         else {
             return Ok(());
         };
@@ -167,7 +171,7 @@ impl Watch {
             let deletable = self.deletable.entry(id).or_default();
             *deletable = delete.before.max(*deletable);
         }
-        self.asked.push((at.node.id(), token, PendingRequest::Client(id, query)));
+        self.pending.push((at.node.id(), token, PendingRequest::Client(id, query)));
     }
 
     fn query(&self, at: &Moment<'_>, request: &ClientRequest) -> Option<(TopicPartition, Query)> {
@@ -192,14 +196,14 @@ impl Watch {
             ClientRequest::Fetch(fetch) => {
                 fetch.partitions.first().map(|part| (part.partition, Query::Read(fetch.reader, part.fetch)))
             }
-            ClientRequest::ListOffsets(asked) => {
-                asked.partitions.first().map(|query| (query.partition, Query::Offset(*query)))
+            ClientRequest::ListOffsets(requested) => {
+                requested.partitions.first().map(|query| (query.partition, Query::Offset(*query)))
             }
-            ClientRequest::OffsetsForLeaderEpoch(asked) => {
-                asked.first().map(|query| (query.partition, Query::EpochEnd(*query)))
+            ClientRequest::OffsetsForLeaderEpoch(requested) => {
+                requested.first().map(|query| (query.partition, Query::EpochEnd(*query)))
             }
-            ClientRequest::DeleteRecords(asked) => {
-                let (id, before) = *asked.partitions.first()?;
+            ClientRequest::DeleteRecords(requested) => {
+                let (id, before) = *requested.partitions.first()?;
                 let own = &self.replica(at, id)?.now;
                 let (was_leader, high_watermark) = (own.role == Role::Leader, own.high_watermark);
                 let before = before.unwrap_or(high_watermark);
@@ -211,8 +215,8 @@ impl Watch {
 
     /// Checks the produce requests that a node has left pending.
     pub(super) fn producers_wait(&self, at: &Moment<'_>) -> Check {
-        for (node, _, asked) in &self.asked {
-            if let PendingRequest::Client(id, Query::Produce(produce)) = asked
+        for (node, _, requested) in &self.pending {
+            if let PendingRequest::Client(id, Query::Produce(produce)) = requested
                 && *node == at.node.id()
                 && let Some(replica) = self.replica(at, *id)
             {
@@ -231,7 +235,9 @@ impl Watch {
         token: Token,
         response: &ClientResponse,
     ) -> Check {
-        let Some(PendingRequest::Client(id, query)) = answered(&mut self.asked, token) else { return Ok(()) };
+        let Some(PendingRequest::Client(id, query)) = answered(&mut self.pending, token) else {
+            return Ok(());
+        };
         let Some(replica) = self.replica(at, id) else { return Ok(()) };
         let (node, own) = (replica.node, replica.current());
         match (query, response) {

@@ -32,8 +32,8 @@ fn remember<T>(latest: &mut Vec<T>, item: T) {
 impl Run<'_> {
     pub(super) fn step(&mut self, step: &Step) -> CheckResult {
         let (role, before) = (self.model.role, self.model.high_watermark);
-        self.chance.step(format_args!("{role:?} at {} ms: {step:?}", self.model.now.0 / 1000));
-        let (token, log) = (self.chance.steps as Token, self.model.log.clone());
+        self.random.step(format_args!("{role:?} at {} ms: {step:?}", self.model.now.0 / 1000));
+        let (token, log) = (self.random.steps as Token, self.model.log.clone());
         let mut required = Required { log, high_watermark: before, proposal: None, ends_role: false };
         self.give(step, token, &mut required)?;
         while let Some(effect) = self.core.poll() {
@@ -141,10 +141,12 @@ impl Run<'_> {
                 core.followed_until(id, at);
                 model.leader.followers.get_mut(&id).into_iter().for_each(|it| it.repeats_its_fetch(at));
             }
-            Step::Fetched(leader, asked, ref response) => self.take(leader, asked, response, required)?,
-            Step::Altered(ref asked, ref result) => {
-                core.altered(now, asked, result.clone());
-                model.altered(asked, result.as_ref(), required);
+            Step::Fetched(leader, requested, ref response) => {
+                self.take(leader, requested, response, required)?
+            }
+            Step::Altered(ref requested, ref result) => {
+                core.altered(now, requested, result.clone());
+                model.altered(requested, result.as_ref(), required);
             }
             Step::Flushed(through) => {
                 core.flushed(through);
@@ -195,15 +197,15 @@ impl Run<'_> {
     fn take(
         &mut self,
         leader: NodeId,
-        asked: PartitionFetch,
+        request: PartitionFetch,
         response: &PartitionFetched,
         required: &mut Required,
     ) -> CheckResult {
-        self.core.fetched(self.model.now, leader, &asked, response);
+        self.core.fetched(self.model.now, leader, &request, response);
         let step = FollowerStep {
             before: self.model.replica(),
             response: Some(response),
-            request: Some((leader, asked)),
+            request: Some((leader, request)),
             log_end: self.core.log().end(),
             high_watermark: self.core.high_watermark(),
         };
@@ -240,7 +242,7 @@ impl Run<'_> {
             Effect::AlterPartition(ref proposal) => self.propose(proposal, required)?,
             Effect::Produced { token, result } => self.respond(token, result, required)?,
             Effect::Wake { token } => {
-                Wake { model, token, is_new: token == self.chance.steps as Token }.check()?;
+                Wake { model, token, is_new: token == self.random.steps as Token }.check()?;
                 model.waiting.retain(|waiting| waiting.0 != token);
             }
             Effect::HighWatermark(offset) => model.high_watermark = offset,

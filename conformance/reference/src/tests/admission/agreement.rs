@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::*;
 use crate::tests::changed;
-use highwater_conformance_suite::play::improvise;
+use highwater_conformance_suite::play::play_online;
 use highwater_conformance_suite::random::draw::{Mix, Resolver, draws};
 
 #[cfg(feature = "flaws")]
@@ -40,8 +40,8 @@ fn assert_sound(trace: &Trace) {
     let without = |omit: fn(u64, &mut PartialState)| {
         let mut partial = trace.clone();
         for event in &mut partial.events {
-            if let Seen::Up(glimpse) | Seen::Started(glimpse) = &mut event.seen {
-                omit(event.number, glimpse);
+            if let Seen::Up(partial_state) | Seen::Started(partial_state) = &mut event.seen {
+                omit(event.number, partial_state);
             }
         }
         partial
@@ -51,9 +51,11 @@ fn assert_sound(trace: &Trace) {
     let variants = [
         trace.clone(),
         unwatched,
-        without(|number, glimpse| glimpse.log = glimpse.log.take().filter(|_| number % 3 != 0)),
-        without(|number, glimpse| {
-            glimpse.high_watermark = glimpse.high_watermark.filter(|_| number % 3 != 0)
+        without(|number, partial_state| {
+            partial_state.log = partial_state.log.take().filter(|_| number % 3 != 0)
+        }),
+        without(|number, partial_state| {
+            partial_state.high_watermark = partial_state.high_watermark.filter(|_| number % 3 != 0)
         }),
     ];
     for variant in variants.iter().filter(|variant| !variant.events.is_empty()) {
@@ -74,7 +76,7 @@ fn random_traces(count: u8) -> impl Iterator<Item = Trace> {
         let drawn: Vec<_> =
             (0..4).flat_map(|_| strategy.new_tree(&mut runner).expect("draws").current()).collect();
         let mut resolver = Resolver::new(&drawn);
-        let played = improvise(&head, &mut builder, 1, &mut |at| resolver.next(at)).played;
+        let played = play_online(&head, &mut builder, 1, &mut |at| resolver.next(at)).played;
         assert_eq!(played.verdict, Verdict::Pass);
         Trace { quorum: head.quorum, pre_vote, events: played.events, ..Trace::default() }
     })

@@ -8,7 +8,7 @@ use highwater_core::quorum::{
 };
 use highwater_core::{Epoch, Extent, Instant, Offset};
 
-use super::{Check, CoreCopy, STRANGER, reformatted};
+use super::{Check, CoreCopy, NON_MEMBER, reformatted};
 use crate::checks::kraft::commit::{Append, FetchesCounted, LeaderCommit};
 use crate::checks::kraft::epoch::ResignationRetry;
 use crate::checks::kraft::fetch::{Answered, FetchExchange, Server};
@@ -40,7 +40,7 @@ impl CoreCopy {
     fn observe_append(&mut self, epoch: Epoch, led_epoch: Option<Epoch>) -> Check {
         let base = self.core.log().end();
         let appended = self.core.append(self.now, epoch, 1).ok();
-        Ok(Append { node: self, led_epoch, asked: Extent { epoch, base, end: base + 1 }, appended }
+        Ok(Append { node: self, led_epoch, requested: Extent { epoch, base, end: base + 1 }, appended }
             .check()?)
     }
 
@@ -92,7 +92,7 @@ type Change = fn(&mut FetchRequest);
 /// Fetches that do not even show that a follower is alive.
 const FOREIGN: [(Change, &str); 3] = [
     (|fetch| fetch.epoch += 1, "fetches from a later epoch"),
-    (|fetch| fetch.replica = STRANGER, "fetches from an observer"),
+    (|fetch| fetch.replica = NON_MEMBER, "fetches from an observer"),
     (|fetch| fetch.replica = reformatted(fetch.replica), "fetches from other disks"),
 ];
 const DIVERGING: [Change; 2] = [|fetch| fetch.last_epoch -= 1, |fetch| fetch.offset += 1];
@@ -140,7 +140,7 @@ pub(super) fn serves_snapshots(mut copy: CoreCopy, replica: ReplicaKey) -> Check
     copy.give(Input::Snapshot(snapshot));
     copy.give(Input::Snapshot(uncommitted));
     let (before, start) = (copy.core.log().start(), copy.core.forget_before(batch.end));
-    LogStart { node: &copy, before, asked: batch.end, snapshot: Some(snapshot), after: start }.check()?;
+    LogStart { node: &copy, before, requested: batch.end, snapshot: Some(snapshot), after: start }.check()?;
     let behind = &FetchRequest { offset: start - 1, ..copy.fetch_by(replica) };
     let request = Request::Fetch(behind.clone());
     let response = copy.ask(request.clone());
@@ -150,8 +150,9 @@ pub(super) fn serves_snapshots(mut copy: CoreCopy, replica: ReplicaKey) -> Check
         FetchExchange { node: &copy, server: copy.server(snapshot), request: behind, response, when }
             .check()?;
     }
-    for (asked_in, asked) in [(epoch - 1, snapshot), (epoch + 1, snapshot), (epoch, uncommitted)] {
-        let request = &FetchSnapshotRequest { replica, epoch: asked_in, snapshot: asked, position: 0 };
+    for (request_epoch, requested) in [(epoch - 1, snapshot), (epoch + 1, snapshot), (epoch, uncommitted)] {
+        let request =
+            &FetchSnapshotRequest { replica, epoch: request_epoch, snapshot: requested, position: 0 };
         if let Some(Response::FetchSnapshot(response)) = &copy.ask(Request::FetchSnapshot(request.clone())) {
             SnapshotExchange { node: &copy, server: copy.server(snapshot), request, response }.check()?;
         }

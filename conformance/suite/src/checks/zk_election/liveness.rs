@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 
 use crate::checks::Outcome;
 use crate::scenario::Client;
-use crate::targets::ensemble::Standing;
+use crate::targets::ensemble::CandidateStatus;
 use crate::wording::names_or;
 use crate::{checks, ensure};
 
 /// The standing of every candidate.
-pub(crate) struct Standings<'a>(pub(crate) &'a BTreeMap<Client, Standing>);
+pub(crate) struct Standings<'a>(pub(crate) &'a BTreeMap<Client, CandidateStatus>);
 
-fn one_leads_and_the_others_wait(Standings(standings): &Standings<'_>) -> Outcome {
+fn one_leads_and_the_others_wait(Standings(statuses): &Standings<'_>) -> Outcome {
     let (mut leading, mut waiting, mut without) = (Vec::new(), 0, Vec::new());
-    for (client, standing) in *standings {
-        match (standing.offers, standing.leads) {
+    for (client, status) in *statuses {
+        match (status.offers, status.leads) {
             (_, Some(_)) => leading.push(client),
             (true, None) => waiting += 1,
             (false, None) => without.push(client),

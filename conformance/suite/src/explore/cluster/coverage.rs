@@ -1,14 +1,14 @@
 //! The abstract states and transition classes that a schedule reaches.
 
-use super::class::{Class, Standing};
+use super::class::{Class, ReplicaStatus};
 use super::topic::TopicState;
 use crate::explore::domain::{Run, hash};
-use crate::scenario::{Step, Who};
+use crate::scenario::{NodeRef, Step};
 
 #[derive(Default)]
 pub(super) struct Coverage {
     /// Each replica's standing when last observed.
-    standings: Vec<Standing>,
+    statuses: Vec<ReplicaStatus>,
     epoch: u64,
 }
 
@@ -22,19 +22,19 @@ impl Coverage {
         if at.known(at.controller).is_none() || at.newest.leader_epoch < self.epoch {
             return;
         }
-        let now: Vec<Standing> = at.topic.replicas.iter().map(|node| at.standing(*node)).collect();
-        for (from, &to) in std::mem::take(&mut self.standings).into_iter().zip(&now) {
+        let now: Vec<ReplicaStatus> = at.topic.replicas.iter().map(|node| at.replica_status(*node)).collect();
+        for (from, &to) in std::mem::take(&mut self.statuses).into_iter().zip(&now) {
             if from != to {
                 run.reach_class(Class::Move { from, to, size: at.newest.isr.len().cmp(&at.min_isr) }, steps);
             }
         }
-        (self.standings, self.epoch) = (now, at.newest.leader_epoch);
+        (self.statuses, self.epoch) = (now, at.newest.leader_epoch);
     }
 }
 
 /// The class of a step that is about to be played.
 pub(super) fn class_of(at: &TopicState<'_>, step: &Step) -> Option<Class> {
-    let replica = |who: &Who| who.member().filter(|node| at.topic.replicas.contains(node));
+    let replica = |who: &NodeRef| who.member().filter(|node| at.topic.replicas.contains(node));
     match step {
         Step::Produce(produce) => {
             let node = produce.to.as_ref().map_or(at.newest.leader, replica)?;
@@ -43,11 +43,12 @@ pub(super) fn class_of(at: &TopicState<'_>, step: &Step) -> Option<Class> {
         Step::Kill { node } | Step::Crash { node } | Step::Stop { node } => {
             let (node, clean) = (replica(node)?, matches!(step, Step::Stop { .. }));
             let (committed, end) = at.offsets(node)?;
-            Some(Class::End { standing: at.standing(node), clean, uncommitted: committed < end })
+            Some(Class::End { standing: at.replica_status(node), clean, uncommitted: committed < end })
         }
-        Step::Start { node } => {
-            Some(Class::Start { standing: at.standing(replica(node)?), led: at.newest.leader.is_some() })
-        }
+        Step::Start { node } => Some(Class::Start {
+            standing: at.replica_status(replica(node)?),
+            led: at.newest.leader.is_some(),
+        }),
         _ => None,
     }
 }
@@ -59,9 +60,9 @@ fn abstract_state(at: &TopicState<'_>) -> u64 {
     let replica = |&node| {
         let log =
             at.offsets(node).map(|(committed, end)| (committed < end, leader_end.map(|it| end.cmp(&it))));
-        (at.standing(node), at.role(node), log)
+        (at.replica_status(node), at.role(node), log)
     };
     let mut replicas: Vec<_> = at.topic.replicas.iter().map(replica).collect();
     replicas.sort_unstable();
-    hash(&(replicas, at.min_isr, at.may_lose(), at.held.iter().map(|post| post.kind).min()))
+    hash(&(replicas, at.min_isr, at.may_lose(), at.held.iter().map(|selector| selector.kind).min()))
 }

@@ -7,7 +7,7 @@ use super::class::Role;
 use super::steps::{cut, elect, produce};
 use super::topic::TopicState;
 use crate::scenario::shorthand::{isolate, revive};
-use crate::scenario::{Base, Kind, Member, MessageSelector, ProbeStep, Step, Term, Who};
+use crate::scenario::{Base, Kind, Member, MessageSelector, NodeRef, ProbeStep, Step, Term};
 use crate::targets::cluster::{Acks, Election, Topic};
 use crate::targets::probe::{ProbeRequest, ProbeResponse};
 
@@ -17,7 +17,7 @@ pub(super) fn basic(at: &TopicState<'_>) -> Vec<Step> {
     if at.newest.leader != at.topic.replicas.first().copied() {
         steps.push(elect(Election::Preferred));
     }
-    for node in at.topic.replicas.iter().copied().map(Who::Node) {
+    for node in at.topic.replicas.iter().copied().map(NodeRef::Node) {
         steps.extend([
             Step::Stop { node },
             Step::Kill { node },
@@ -52,7 +52,7 @@ impl Moves<'_> {
                 64..76 => self.release(),
                 76..79 => self.fail_controller(),
                 79..87 => self.administer(),
-                _ => self.mend(),
+                _ => self.repair(),
             };
             if let Some(steps) = chosen {
                 return steps;
@@ -154,13 +154,13 @@ impl Moves<'_> {
 
     /// Holds a message, possibly with its retries, or keeps a copy of it.
     fn catch(&mut self, [request, answer]: [Kind; 2], from: Member, to: Member) -> Vec<Step> {
-        let post = match self.rng.u8(..5) {
+        let selector = match self.rng.u8(..5) {
             0..3 => MessageSelector { kind: request, from, to },
             _ => MessageSelector { kind: answer, from: to, to: from },
         };
         match self.rng.usize(..4) {
-            0 => vec![Step::Copy(post)],
-            count => vec![Step::Hold(post); count],
+            0 => vec![Step::Copy(selector)],
+            count => vec![Step::Hold(selector); count],
         }
     }
 
@@ -205,8 +205,8 @@ impl Moves<'_> {
     }
 
     fn release(&mut self) -> Move {
-        let post = *self.rng.choice(self.at.held)?;
-        Some(vec![if self.rng.u8(..8) == 0 { Step::Drop(post) } else { Step::Deliver(post) }])
+        let selector = *self.rng.choice(self.at.held)?;
+        Some(vec![if self.rng.u8(..8) == 0 { Step::Drop(selector) } else { Step::Deliver(selector) }])
     }
 
     /// Fails the controller, and possibly some brokers.
@@ -252,7 +252,7 @@ impl Moves<'_> {
     }
 
     /// Repairs one fault, or all of them.
-    fn mend(&mut self) -> Move {
+    fn repair(&mut self) -> Move {
         let view = self.at.view;
         let mut steps = revive(&view.down, &view.paused);
         if let Some((from, _)) = self.rng.choice(&view.cut) {

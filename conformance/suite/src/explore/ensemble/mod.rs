@@ -78,12 +78,12 @@ impl Domain for Ensembles {
         job.before.iter().for_each(|step| walk.take(step.clone()));
         // Candidates rely on timing that server faults can break, so their scenarios are not extended.
         if !job.head.needs.contains(&Capability::Candidates) {
-            let mut mover = StepGenerator::new(&job.head, builder.capabilities(), job.seed);
-            for _ in 0..job.extend.moves(&mut mover.rng) {
-                mover.choose(&walk.schedule, &walk.held).into_iter().for_each(|step| walk.take(step));
+            let mut generator = StepGenerator::new(&job.head, builder.capabilities(), job.seed);
+            for _ in 0..job.extend.moves(&mut generator.rng) {
+                generator.choose(&walk.schedule, &walk.held).into_iter().for_each(|step| walk.take(step));
             }
             if job.extend == Extend::No {
-                walk.run.next = mover.all(&walk.schedule, &walk.held);
+                walk.run.next = generator.all(&walk.schedule, &walk.held);
             }
         }
         job.after.iter().for_each(|step| walk.take(step.clone()));
@@ -107,7 +107,7 @@ struct Walk<'a> {
 
 impl Walk<'_> {
     fn take(&mut self, step: Step) {
-        let (before, standings) = (self.schedule.taken.len(), self.schedule.view.candidates.clone());
+        let (before, statuses) = (self.schedule.taken.len(), self.schedule.view.candidates.clone());
         let line = Line { line: 0, step };
         self.schedule.take(&line);
         let steps = self.schedule.taken.len();
@@ -121,7 +121,7 @@ impl Walk<'_> {
                 self.brokers.class(&line.step, &changed.told)
             }
             _ if self.head.needs.contains(&Capability::Candidates) => {
-                self.candidates.class(&line.step, &standings)
+                self.candidates.class(&line.step, &statuses)
             }
             _ => self.brokers.class(&line.step, ""),
         };

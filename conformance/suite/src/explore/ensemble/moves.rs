@@ -11,7 +11,7 @@ use crate::play::needs;
 use crate::scenario::shorthand::{fail, revive, start};
 use crate::scenario::{
     Base, Change, Changes, Client, ClientAction, Expectation, ExpectedOutcome, ForgedNotification, Kind,
-    Member, MessageSelector, Role, Scenario, State, Step, Term, Who,
+    Member, MessageSelector, NodeRef, Role, Scenario, State, Step, Term,
 };
 use crate::targets::Capability;
 use crate::targets::ensemble::tree::Tree;
@@ -77,8 +77,8 @@ fn write(client: Client, changes: Vec<Change>) -> Step {
 }
 
 impl<'a> StepGenerator<'a> {
-    pub(super) fn new(head: &'a Scenario, can: BTreeSet<Capability>, dice: u64) -> Self {
-        let mut rng = Rng::with_seed(dice);
+    pub(super) fn new(head: &'a Scenario, can: BTreeSet<Capability>, seed: u64) -> Self {
+        let mut rng = Rng::with_seed(seed);
         let moves =
             MOVES.iter().flat_map(|(weight, one)| vec![*one; weight * [1, 1, 4][rng.usize(..3)]]).collect();
         Self { head, can, rng, moves, guess: Default::default() }
@@ -113,13 +113,13 @@ impl<'a> StepGenerator<'a> {
     /// Returns the steps for the exhaustive search to try.
     pub(super) fn all(&self, schedule: &Schedule, held: &[MessageSelector]) -> Vec<Step> {
         let mut steps = vec![write(ROAMING, vec![writes::fresh(schedule.taken.len(), false)])];
-        steps.extend(held.iter().map(|post| Step::Deliver(*post)));
+        steps.extend(held.iter().map(|selector| Step::Deliver(*selector)));
         for member in &self.head.ensemble {
             let (is_down, flush) =
                 (schedule.view.down.contains(member), between(Kind::Flush, *member, *member));
             let crashes = self.can.contains(&Capability::LostTails);
             steps.push(if is_down { start(*member) } else { fail(*member, crashes) });
-            steps.extend((!schedule.posts.contains(&flush)).then_some(Step::Hold(flush)));
+            steps.extend((!schedule.selectors.contains(&flush)).then_some(Step::Hold(flush)));
         }
         steps.retain(|step| self.is_supported(std::slice::from_ref(step)));
         steps
@@ -176,24 +176,24 @@ impl Draft<'_> {
         Some(*voters.max_by_key(|(node, zab)| (zab.elected == Some(**node), zab.current, zab.logged))?.0)
     }
 
-    fn hold(&mut self, post: MessageSelector) {
-        if !self.held.contains(&post) && (post.from != post.to || post.kind == Kind::Flush) {
-            self.steps.push(Step::Hold(post));
+    fn hold(&mut self, selector: MessageSelector) {
+        if !self.held.contains(&selector) && (selector.from != selector.to || selector.kind == Kind::Flush) {
+            self.steps.push(Step::Hold(selector));
         }
     }
 
     /// Holds the next message of a kind, and then releases the oldest.
-    fn let_one_pass(&mut self, post: MessageSelector) {
-        self.steps.extend([Step::Hold(post), Step::Deliver(post)]);
+    fn let_one_pass(&mut self, selector: MessageSelector) {
+        self.steps.extend([Step::Hold(selector), Step::Deliver(selector)]);
     }
 
     /// Returns a server's client, connecting it if necessary.
     fn client(&mut self, server: Member) -> Client {
         let client = Client(server.0);
-        let connect = Step::Client(ClientAction::Connect { client, to: Some(Who::Node(server)) });
+        let connect = Step::Client(ClientAction::Connect { client, to: Some(NodeRef::Node(server)) });
         let decides = |step: &&Step| {
             **step == connect
-                || matches!(step, Step::Kill { node } | Step::Stop { node } if *node == Who::Client(client))
+                || matches!(step, Step::Kill { node } | Step::Stop { node } if *node == NodeRef::Client(client))
         };
         if self.schedule.taken.iter().chain(&self.steps).rfind(decides) != Some(&connect) {
             self.steps.push(connect);
@@ -266,7 +266,7 @@ impl Draft<'_> {
             let Some(at) = self.rng.choice(0..clients.len()) else { break };
             self.write(clients[at], 3);
             match self.rng.u8(..4) {
-                0 => self.steps.push(Step::Stop { node: Who::Client(clients.remove(at)) }),
+                0 => self.steps.push(Step::Stop { node: NodeRef::Client(clients.remove(at)) }),
                 1 => flushes.iter().for_each(|flush| self.let_one_pass(*flush)),
                 _ => {}
             }
@@ -316,14 +316,14 @@ impl Draft<'_> {
         let next = self.favourite(Some(leader))?;
         let kind = self.rng.choice([Kind::LeaderInfo, Kind::LeaderInfo, Kind::AckEpoch])?;
         let others = self.running().into_iter().filter(|node| ![leader, next].contains(node));
-        let posts: Vec<MessageSelector> = others.map(|node| between(kind, next, node)).collect();
+        let selectors: Vec<MessageSelector> = others.map(|node| between(kind, next, node)).collect();
         for failing in [leader, next] {
-            self.steps.extend(posts.iter().copied().map(Step::Hold));
+            self.steps.extend(selectors.iter().copied().map(Step::Hold));
             self.steps.push(fail(failing, false));
         }
-        self.steps.extend(posts.iter().copied().map(Step::Drop));
+        self.steps.extend(selectors.iter().copied().map(Step::Drop));
         self.steps.extend([start(next), fail(next, false)]);
-        self.steps.extend(posts.into_iter().map(Step::Drop));
+        self.steps.extend(selectors.into_iter().map(Step::Drop));
         self.steps.push(start(leader));
         Some(())
     }
@@ -339,12 +339,12 @@ impl Draft<'_> {
             self.steps.push(if holds {
                 Step::Hold(between(Kind::Proposal, leader, *node))
             } else {
-                Step::Pause { node: Who::Node(*node) }
+                Step::Pause { node: NodeRef::Node(*node) }
             });
         }
         self.write(client, 2);
         if self.rng.bool() {
-            self.steps.push(Step::Pause { node: Who::Node(leader) });
+            self.steps.push(Step::Pause { node: NodeRef::Node(leader) });
         } else {
             self.bring_down(leader);
         }
@@ -379,23 +379,23 @@ impl Draft<'_> {
                 self.hold(between(kind, next, node));
             }
         }
-        self.steps.push(Step::Kill { node: Who::Node(leader) });
+        self.steps.push(Step::Kill { node: NodeRef::Node(leader) });
         Some(())
     }
 
     /// A held message is delivered or dropped, or its sender or receiver fails first.
     fn release(&mut self) -> Option<()> {
-        let post = *self.rng.choice(self.held)?;
+        let selector = *self.rng.choice(self.held)?;
         match self.rng.u8(..10) {
-            0 => self.restart(post.to),
-            1 => self.bring_down(post.from),
-            2..=4 if post.kind != Kind::Flush => self.steps.push(Step::Drop(post)),
+            0 => self.restart(selector.to),
+            1 => self.bring_down(selector.from),
+            2..=4 if selector.kind != Kind::Flush => self.steps.push(Step::Drop(selector)),
             2 | 3 => {
-                let leader = self.favourite(None).filter(|leader| *leader != post.to)?;
-                self.disconnect(leader, post.to);
+                let leader = self.favourite(None).filter(|leader| *leader != selector.to)?;
+                self.disconnect(leader, selector.to);
             }
-            5 | 6 if BROADCAST.contains(&post.kind) => self.let_one_pass(post),
-            _ => self.steps.push(Step::Deliver(post)),
+            5 | 6 if BROADCAST.contains(&selector.kind) => self.let_one_pass(selector),
+            _ => self.steps.push(Step::Deliver(selector)),
         }
         Some(())
     }
@@ -411,9 +411,9 @@ impl Draft<'_> {
     fn fail_server(&mut self) -> Option<()> {
         let server = if self.one_in(3) { self.favourite(None)? } else { self.rng.choice(self.running())? };
         match self.rng.u8(..6) {
-            0 => self.steps.push(Step::Pause { node: Who::Node(server) }),
+            0 => self.steps.push(Step::Pause { node: NodeRef::Node(server) }),
             1 if self.head.observers.contains(&server) => {
-                self.steps.push(Step::Wipe { node: Who::Node(server) })
+                self.steps.push(Step::Wipe { node: NodeRef::Node(server) })
             }
             1 | 2 => self.restart(server),
             _ => self.bring_down(server),
@@ -432,7 +432,7 @@ impl Draft<'_> {
 
     fn partition(&mut self) -> Option<()> {
         let from = self.rng.choice(self.running())?;
-        let (from, to) = (Who::Node(from), Who::Node(self.any(|node| node != from)?));
+        let (from, to) = (NodeRef::Node(from), NodeRef::Node(self.any(|node| node != from)?));
         self.steps.push(if self.rng.bool() { Step::Cut { from, to } } else { Step::Isolate { node: from } });
         if self.rng.bool() { self.wait() } else { Some(()) }
     }
@@ -490,13 +490,13 @@ impl Draft<'_> {
 
     fn end_session(&mut self) -> Option<()> {
         let client = self.any_client()?;
-        let (node, is_whole) = (Who::Client(client), self.running().len() == self.head.ensemble.len());
+        let (node, is_whole) = (NodeRef::Client(client), self.running().len() == self.head.ensemble.len());
         if self.one_in(3) {
             self.steps.push(write(client, vec![writes::fresh(self.rng.usize(..1000), true)]));
         }
         self.steps.push(match self.rng.u8(..4) {
             // This step waits for every server.
-            0 if is_whole && self.schedule.posts.is_empty() && self.schedule.view.cut.is_empty() => {
+            0 if is_whole && self.schedule.selectors.is_empty() && self.schedule.view.cut.is_empty() => {
                 Step::Client(ClientAction::Expire { client })
             }
             1 => Step::Kill { node },

@@ -11,7 +11,7 @@ use crate::explore::domain::{Extend, Job, Run, hash};
 use crate::play::Verdict;
 use crate::play::live::Player;
 use crate::scenario::shorthand::{fail, revive};
-use crate::scenario::{ExpectedOutcome, Line, Member, Produce, Scenario, Step, Who};
+use crate::scenario::{ExpectedOutcome, Line, Member, NodeRef, Produce, Scenario, Step};
 use crate::targets::{Builder, Capability};
 
 /// Enough consecutive records to make a library with a short log compact it.
@@ -39,34 +39,40 @@ pub(super) fn run(job: &Job, builder: &mut dyn Builder, seed: u64) -> Run {
         Err(verdict) => return Run::empty(verdict),
     };
     let mut run = Run { committed: true, ..Run::empty(Verdict::Pass) };
-    let mut mover =
+    let mut generator =
         StepGenerator { rng: Rng::with_seed(job.seed), can: builder.capabilities(), nodes: given.quorum };
     let moves = match job.extend {
         Extend::No => 0,
-        Extend::Little => mover.rng.usize(2..=4),
-        Extend::Much => mover.rng.usize(8..=14),
+        Extend::Little => generator.rng.usize(2..=4),
+        Extend::Much => generator.rng.usize(8..=14),
     };
     // Schedules are cheap in simulated time, so some do nothing but wait for a stall that the next election
     // would otherwise clear.
-    let is_gentle = player.is_simulated() && mover.rng.u8(..4) == 0;
+    let is_gentle = player.is_simulated() && generator.rng.u8(..4) == 0;
     // Not drawn from the mover's RNG, so that the other schedules are the same whether or not a target
     // supports these moves.
-    let is_challenge = job.seed.is_multiple_of(3) && RaceGenerator::applies(&player, &mover.can);
+    let is_challenge = job.seed.is_multiple_of(3) && RaceGenerator::applies(&player, &generator.can);
     let mut play = || {
         take(&mut player, &mut run, job.before.clone())?;
         if is_challenge {
-            let mut challenger =
-                RaceGenerator { rng: &mut mover.rng, can: &mover.can, nodes: mover.nodes.clone() };
+            let mut race_generator = RaceGenerator {
+                rng: &mut generator.rng,
+                can: &generator.can,
+                nodes: generator.nodes.clone(),
+            };
             for moves in
                 [RaceGenerator::repair, RaceGenerator::challenge].into_iter().cycle().take(moves / 2 * 2)
             {
-                let steps = moves(&mut challenger, &player);
+                let steps = moves(&mut race_generator, &player);
                 take(&mut player, &mut run, steps)?;
             }
         } else {
             for _ in 0..if is_gentle { moves / 3 } else { moves } {
-                let steps =
-                    if is_gentle { mover.outage() } else { [mover.fault(&player), mover.load()].concat() };
+                let steps = if is_gentle {
+                    generator.outage()
+                } else {
+                    [generator.fault(&player), generator.load()].concat()
+                };
                 take(&mut player, &mut run, steps)?;
             }
         }
@@ -96,8 +102,8 @@ fn take(player: &mut Player, run: &mut Run, steps: Vec<Step>) -> Result<(), Verd
     Ok(())
 }
 
-fn propose(count: usize, to: Option<Who>, fate: ExpectedOutcome) -> Step {
-    Step::Produce(Produce::proposal(to, vec![String::new(); count], fate))
+fn propose(count: usize, to: Option<NodeRef>, expected: ExpectedOutcome) -> Step {
+    Step::Produce(Produce::proposal(to, vec![String::new(); count], expected))
 }
 
 struct StepGenerator {
@@ -119,13 +125,13 @@ impl StepGenerator {
         }
     }
 
-    fn stop(&mut self, node: Who) -> Step {
+    fn stop(&mut self, node: NodeRef) -> Step {
         fail(node, self.can.contains(&Capability::LostTails) && self.rng.bool())
     }
 
     /// One node misses some records, comes back, and must catch up before anything else happens.
     fn outage(&mut self) -> Vec<Step> {
-        let node = Who::Node(self.nodes[self.rng.usize(..self.nodes.len())]);
+        let node = NodeRef::Node(self.nodes[self.rng.usize(..self.nodes.len())]);
         let (fault, repair) = match self.rng.u8(..4) {
             0 if self.can.contains(&Capability::Pauses) => (Step::Pause { node }, Step::Resume { node }),
             0..3 if self.can.contains(&Capability::Links) => {
@@ -141,9 +147,9 @@ impl StepGenerator {
     /// A paused follower is sent records that only it and the leader have, then the next leader's. It handles
     /// both before its next write.
     fn backlog(&mut self, leader: Member) -> Vec<Step> {
-        let others: Vec<Who> =
-            self.nodes.iter().copied().filter(|node| *node != leader).map(Who::Node).collect();
-        let (leader, node) = (Who::Node(leader), others[0]);
+        let others: Vec<NodeRef> =
+            self.nodes.iter().copied().filter(|node| *node != leader).map(NodeRef::Node).collect();
+        let (leader, node) = (NodeRef::Node(leader), others[0]);
         let cuts = others[1..].iter().map(|to| Step::Cut { from: leader, to: *to }).collect();
         let mut phases =
             vec![vec![propose(self.rng.usize(1..=3), None, ExpectedOutcome::Acknowledged)], cuts];
@@ -160,7 +166,7 @@ impl StepGenerator {
     fn fault(&mut self, at: &Player) -> Vec<Step> {
         use Capability as C;
         self.rng.shuffle(&mut self.nodes);
-        let nodes: Vec<Who> = self.nodes.iter().copied().map(Who::Node).collect();
+        let nodes: Vec<NodeRef> = self.nodes.iter().copied().map(NodeRef::Node).collect();
         let [stops, links, pauses] = [C::Processes, C::Links, C::Pauses].map(|one| self.can.contains(&one));
         let cuts = links && nodes.len() > 1;
         if self.rng.u8(..10) < if at.majority().is_some() { 2 } else { 8 } {
@@ -175,8 +181,9 @@ impl StepGenerator {
         {
             return self.backlog(leader);
         }
-        let (victim, again) = if self.rng.bool() { (Who::Leader, Who::Former) } else { (nodes[0], nodes[0]) };
-        let stranded = propose(self.rng.usize(1..=3), Some(Who::Former), ExpectedOutcome::Anyhow);
+        let (victim, again) =
+            if self.rng.bool() { (NodeRef::Leader, NodeRef::Former) } else { (nodes[0], nodes[0]) };
+        let stranded = propose(self.rng.usize(1..=3), Some(NodeRef::Former), ExpectedOutcome::Anyhow);
         for _ in 0..20 {
             return match self.rng.u8(..12) {
                 0 | 1 if stops => vec![self.stop(victim)],
@@ -189,7 +196,7 @@ impl StepGenerator {
                 5 if cuts => vec![Step::Isolate { node: victim }],
                 // The isolated node returns just as the leader is cut off.
                 6..9 if cuts => {
-                    vec![Step::Heal { node: None }, Step::Isolate { node: Who::Leader }, stranded]
+                    vec![Step::Heal { node: None }, Step::Isolate { node: NodeRef::Leader }, stranded]
                 }
                 9 if cuts => {
                     let (minority, rest) = self.nodes.split_at(nodes.len() / 2);

@@ -10,7 +10,7 @@ use fastrand::Rng;
 use crate::explore::domain::Extend;
 use crate::play::Session;
 use crate::scenario::shorthand::{append, fail, isolate, start};
-use crate::scenario::{Base, Forged, Kind, Member, MessageSelector, Role, Step, Term, Who};
+use crate::scenario::{Base, Forged, Kind, Member, MessageSelector, NodeRef, Role, Step, Term};
 use crate::targets::Capability;
 
 #[derive(Clone, Copy)]
@@ -130,7 +130,7 @@ fn stop(at: &Session, node: Member, hard: bool) -> Step {
 /// Returns the steps for the exhaustive search: deliveries, timeouts, appends, crashes and starts.
 pub(super) fn all(at: &Session) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
-    for step in at.in_flight().iter().map(|one| Step::Deliver(one.post)) {
+    for step in at.in_flight().iter().map(|one| Step::Deliver(one.selector)) {
         if !steps.contains(&step) {
             steps.push(step);
         }
@@ -164,8 +164,8 @@ fn overtake(at: &Session, one: Member, mut followers: Vec<Member>) -> Option<Vec
 }
 
 impl StepGenerator {
-    pub(super) fn new(dice: u64, extend: Extend) -> Self {
-        let mut rng = Rng::with_seed(dice);
+    pub(super) fn new(seed: u64, extend: Extend) -> Self {
+        let mut rng = Rng::with_seed(seed);
         let (moves, faults) = match extend {
             Extend::No => (0, 0),
             Extend::Little => (rng.u32(1..=3), u32::MAX),
@@ -244,7 +244,7 @@ impl StepGenerator {
         self.rng.shuffle(&mut nodes);
         let node = *nodes.first()?;
         let leader = nodes.iter().copied().find(|node| leads(at, *node));
-        let challenger = nodes.iter().copied().find(|node| !leads(at, *node));
+        let rival = nodes.iter().copied().find(|node| !leads(at, *node));
         let others = |one: Member| nodes.iter().copied().filter(move |other| *other != one);
         // Usually the same followers keep up and the same ones lag.
         let mut followers: Vec<Member> = others(leader.unwrap_or(node)).collect();
@@ -254,13 +254,14 @@ impl StepGenerator {
         let half = at.members().len() / 2;
         let mut flying = at.in_flight();
         self.rng.shuffle(&mut flying);
-        let held = flying.iter().find(|one| one.held).map(|one| one.post);
-        let free = flying.iter().find(|one| !one.held && one.post.kind != Kind::Flush).map(|one| one.post);
+        let held = flying.iter().find(|one| one.held).map(|one| one.selector);
+        let free =
+            flying.iter().find(|one| !one.held && one.selector.kind != Kind::Flush).map(|one| one.selector);
         match (chosen, leader) {
             (Move::Deliver, _) => self.steps([Step::Deliver(free?)]),
             (Move::Release, _) => self.steps([Step::Deliver(held.or(free)?)]),
             (Move::ReleaseAll, _) => {
-                self.steps(flying.iter().filter(|one| one.held).map(|one| Step::Deliver(one.post)))
+                self.steps(flying.iter().filter(|one| one.held).map(|one| Step::Deliver(one.selector)))
             }
             (Move::Replicate, Some(one)) => {
                 let left = self.rng.u8(1..=8);
@@ -273,7 +274,7 @@ impl StepGenerator {
             }
             (Move::Append, Some(one)) => self.steps([append(one)]),
             (Move::Canvass | Move::Replicate | Move::Commit | Move::Append, _) => {
-                let one = challenger?;
+                let one = rival?;
                 let count = if self.rng.u8(..5) == 0 { self.rng.usize(..=half + 1) } else { half };
                 self.steps([Step::Expire { node: one }]);
                 // One round for pre-votes, and one for votes.
@@ -284,7 +285,7 @@ impl StepGenerator {
                 }
             }
             (Move::Term, _) => self.term(at, &nodes)?,
-            (Move::Campaign, _) => self.steps([Step::Campaign { node: challenger?, loses: true }]),
+            (Move::Campaign, _) => self.steps([Step::Campaign { node: rival?, loses: true }]),
             (Move::Expire, _) => self.steps([Step::Expire { node }]),
             (Move::Beat, _) => self.steps([Step::Beat { node }]),
             (Move::Hold, _) => self.steps([Step::Hold(free?)]),
@@ -295,8 +296,10 @@ impl StepGenerator {
                 self.steps([Step::Hold(MessageSelector { kind: Kind::Flush, from: node, to: node })])
             }
             (Move::Restart, _) => {
-                let node =
-                    flying.iter().find(|one| one.post.kind == Kind::Flush).map_or(node, |one| one.post.to);
+                let node = flying
+                    .iter()
+                    .find(|one| one.selector.kind == Kind::Flush)
+                    .map_or(node, |one| one.selector.to);
                 let hard = self.rng.u8(..4) > 0;
                 self.steps([stop(at, node, hard), start(node)]);
             }
@@ -305,9 +308,9 @@ impl StepGenerator {
             }
             (Move::Isolate, _) => self.steps([isolate(node)]),
             (Move::Resign, _) => self.steps([Step::Resign { node: leader? }]),
-            (Move::Wipe, _) => self.steps([Step::Wipe { node: Who::Node(node) }]),
+            (Move::Wipe, _) => self.steps([Step::Wipe { node: NodeRef::Node(node) }]),
             (Move::RunAhead, _) => {
-                let from = challenger?;
+                let from = rival?;
                 for _ in 0..3 {
                     self.steps([Step::Expire { node: from }]);
                     for to in others(from).filter(|to| Some(*to) != leader).take(half) {
@@ -320,8 +323,9 @@ impl StepGenerator {
                 }
             }
             (Move::LaterBatch, _) => {
-                let mut posts = flying.iter().map(|one| one.post);
-                let fetch = posts.find(|post| post.kind == Kind::Position && Some(post.to) == leader)?;
+                let mut selectors = flying.iter().map(|one| one.selector);
+                let fetch = selectors
+                    .find(|selector| selector.kind == Kind::Position && Some(selector.to) == leader)?;
                 let records =
                     vec![Forged { value: "later".to_owned(), epoch: Term { base: Base::Current, plus: 1 } }];
                 self.steps([Step::Forge { leader: fetch.to, follower: fetch.from, records }]);
@@ -346,8 +350,9 @@ impl StepGenerator {
         let records = [0, 0, 1, 2][self.rng.usize(..4)];
         self.steps((0..records).map(|_| append(one)));
         if self.rng.bool() {
-            let late = at.in_flight().into_iter().filter(|message| message.held && message.post.to == one);
-            self.steps(late.map(|message| Step::Deliver(message.post)));
+            let late =
+                at.in_flight().into_iter().filter(|message| message.held && message.selector.to == one);
+            self.steps(late.map(|message| Step::Deliver(message.selector)));
         }
         if self.rng.bool() {
             followers.sort_by_key(|node| !has_led(node));
@@ -394,24 +399,24 @@ impl StepGenerator {
     fn talk(&mut self, at: &Session, (one, other): (Member, Member), votes: bool, left: u8) {
         let flying = at.in_flight();
         let next = flying.iter().find(|message| {
-            let MessageSelector { kind, from, to } = message.post;
+            let MessageSelector { kind, from, to } = message.selector;
             !message.held
                 && (from == one || from == other)
                 && (to == one || to == other)
                 && (kind == Kind::Flush || matches!(kind, Kind::Vote | Kind::VoteAnswer) == votes)
         });
-        let steps = match next.map(|message| message.post) {
+        let steps = match next.map(|message| message.selector) {
             None if votes => return,
             None => vec![Step::Beat { node: other }, Step::Beat { node: one }],
-            Some(post) => {
+            Some(selector) => {
                 // `deliver` would take the held one.
-                let overtakes = flying.iter().any(|message| message.held && message.post == post);
-                let arrives = if overtakes { Step::Bring(post) } else { Step::Deliver(post) };
+                let overtakes = flying.iter().any(|message| message.held && message.selector == selector);
+                let arrives = if overtakes { Step::Bring(selector) } else { Step::Deliver(selector) };
                 match self.rng.u8(..12) {
                     _ if self.by_terms && votes => vec![arrives],
-                    0 if self.copies > 0 => vec![Step::Hold(post)],
-                    drawn @ 1.. if drawn <= self.copies && post.kind != Kind::Flush => {
-                        vec![Step::Copy(post), arrives]
+                    0 if self.copies > 0 => vec![Step::Hold(selector)],
+                    drawn @ 1.. if drawn <= self.copies && selector.kind != Kind::Flush => {
+                        vec![Step::Copy(selector), arrives]
                     }
                     _ => vec![arrives],
                 }

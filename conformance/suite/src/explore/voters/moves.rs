@@ -7,7 +7,7 @@ use crate::play::Session;
 use crate::play::judge::{Membership, NodeState};
 use crate::scenario::shorthand::{append, isolate, restart, start};
 use crate::scenario::{
-    ExpectedOutcome, Kind, Member, MessageSelector, Role, Step, VoterRequest, VoterStep, Who,
+    ExpectedOutcome, Kind, Member, MessageSelector, NodeRef, Role, Step, VoterRequest, VoterStep,
 };
 
 /// Returns the steps of one move. The move does nothing if it has no node to act on.
@@ -16,9 +16,9 @@ pub(in crate::explore) fn next_move(at: &Session, rng: &mut Rng) -> Vec<Step> {
     rng.shuffle(&mut up);
     let up = up.into_iter().filter_map(|node| Node::of(at, node)).collect();
     let steps = down.into_iter().map(start).collect();
-    let mut mover = StepGenerator { rng, has_pre_vote: at.judge().has_pre_vote(), up, steps };
-    mover.choose();
-    mover.steps
+    let mut generator = StepGenerator { rng, has_pre_vote: at.judge().has_pre_vote(), up, steps };
+    generator.choose();
+    generator.steps
 }
 
 #[derive(Clone, Copy)]
@@ -66,7 +66,7 @@ impl<'a> StepGenerator<'a> {
                 VoterStep::Snapshot(leader.filter(|_| self.rng.bool()).map_or(any, |node| node.name)).into(),
             ),
             (3..6, _) => self.steps.extend(restart(any)),
-            (6, _) => self.steps.push(Step::Wipe { node: Who::Node(any) }),
+            (6, _) => self.steps.push(Step::Wipe { node: NodeRef::Node(any) }),
             (7..13, _) | (_, None) => self.elect()?,
             (13..21, Some(leader)) => self.change(leader, any),
             (21..24, Some(leader)) => self.steps.push(append(leader.name)),
@@ -124,9 +124,9 @@ impl<'a> StepGenerator<'a> {
 
     /// Plays one fetch, which acknowledges the records from the previous one.
     fn fetch_once(&mut self, leader: Node<'_>, follower: Member) {
-        let post = |kind, from, to| Step::Bring(MessageSelector { kind, from, to });
-        self.steps.push(post(Kind::Position, follower, leader.name));
-        self.steps.extend(self.rng.bool().then(|| post(Kind::Records, leader.name, follower)));
+        let selector = |kind, from, to| Step::Bring(MessageSelector { kind, from, to });
+        self.steps.push(selector(Kind::Position, follower, leader.name));
+        self.steps.extend(self.rng.bool().then(|| selector(Kind::Records, leader.name, follower)));
     }
 
     /// Adds or removes a node. The others usually fetch first, so that the leader accepts the change.
@@ -140,7 +140,7 @@ impl<'a> StepGenerator<'a> {
             }
         }
         let request =
-            VoterRequest { voter: Who::Node(node), at: Some(leader.name), fate: ExpectedOutcome::Anyhow };
+            VoterRequest { voter: NodeRef::Node(node), at: Some(leader.name), fate: ExpectedOutcome::Anyhow };
         self.steps.push(if adds { VoterStep::Add(request) } else { VoterStep::Remove(request) }.into());
     }
 }

@@ -19,7 +19,7 @@ use crate::play::{Act, End, ProbeExchange};
 use crate::scenario::Member;
 use crate::targets::Fault;
 use crate::targets::cluster::PartitionView;
-use crate::targets::probe::{Edge, Landmark, ProbeRequest, ProbeResponse};
+use crate::targets::probe::{Edge, ProbeParameter, ProbeRequest, ProbeResponse};
 
 /// No schedule gets this many epochs ahead.
 const FAR_AHEAD: i64 = 100_000;
@@ -30,7 +30,7 @@ const PROBES: usize = 3;
 #[derive(Default)]
 pub(super) struct Audit {
     /// What each replica reported when it was last probed.
-    asked: BTreeMap<(String, Member), PartitionReport>,
+    last_reports: BTreeMap<(String, Member), PartitionReport>,
     /// The last ListOffsets(latest) result, by topic and leader epoch.
     latest: BTreeMap<String, BTreeMap<i64, i64>>,
 }
@@ -83,7 +83,7 @@ impl Player {
         for (topic, nodes) in &self.seen.topics {
             for (node, said) in nodes.iter().filter(|(_, said)| said.replica.is_some()) {
                 let key = (topic.clone(), *node);
-                if self.audit.asked.get(&key) != Some(said) {
+                if self.audit.last_reports.get(&key) != Some(said) {
                     changed.push((key, said.clone()));
                 }
             }
@@ -96,7 +96,7 @@ impl Player {
             if let (Some(view), Some(end)) = (&said.partition, said.replica.and_then(|it| it.log_end)) {
                 self.audit_replica(&topic, node, view, end.cast_signed())?;
             }
-            self.audit.asked.insert((topic, node), said);
+            self.audit.last_reports.insert((topic, node), said);
         }
         Ok(any)
     }
@@ -110,12 +110,12 @@ impl Player {
     ) -> Result<(), End> {
         let (epoch, leads) = (view.leader_epoch.cast_signed(), view.leader == Some(node));
         // The same state gets the same requests, so a failure survives the removal of unrelated steps.
-        let state = (node, epoch, end, &view.isr, &view.elr, &self.ground.cut, &self.ground.down);
+        let state = (node, epoch, end, &view.isr, &view.elr, &self.environment.cut, &self.environment.down);
         let rng = &mut Rng::with_seed(highwater_model::check::fingerprint(&state));
         let replicas = self.topics.iter().filter(|it| it.name == topic).flat_map(|it| &it.replicas);
         let peer = rng.choice(replicas.copied().filter(|other| *other != node).collect::<Vec<_>>());
         let subject = Subject { topic, node, view, epoch, end, peer };
-        if self.ground.system.probes().is_some() {
+        if self.environment.system.probes().is_some() {
             let confirmed = leads && self.latest_offset(&subject)?;
             if self.is_simulated && confirmed {
                 (0..PROBES).try_for_each(|_| self.probe_leader(&subject, rng))?;
@@ -140,13 +140,13 @@ impl Player {
         question: ProbeRequest,
         observe: impl FnOnce(&mut Self, Exchange<'_>) -> Result<(), End>,
     ) -> Result<Option<ProbeResponse>, End> {
-        let answer = if_answered(probes(self.ground.system.as_mut())?.ask(node, &question))?;
+        let answer = if_answered(probes(self.environment.system.as_mut())?.ask(node, &question))?;
         let Some(answer) = answer else { return Ok(None) };
         if !matches!(answer, ProbeResponse::Refused { .. })
             && let Err(end) = observe(self, Exchange { node, request: &question, response: &answer })
         {
             if matches!(end, End::Broken(_)) {
-                self.ground.acts.push(Act::Asked(ProbeExchange { node, question, answer }));
+                self.environment.acts.push(Act::Asked(ProbeExchange { node, question, answer }));
             }
             return Err(end);
         }
@@ -172,8 +172,9 @@ impl Player {
     fn latest_offset(&mut self, leader: &Subject<'_>) -> Result<bool, End> {
         let Subject { topic, node, epoch, .. } = *leader;
         let since = if self.history.may_lose(topic) { epoch } else { 0 };
-        let told = self.audit.latest.get(topic).into_iter().flat_map(|told| told.range(since..=epoch));
-        let least = told.map(|(_, offset)| *offset).max().unwrap_or(0);
+        let reported =
+            self.audit.latest.get(topic).into_iter().flat_map(|reported| reported.range(since..=epoch));
+        let least = reported.map(|(_, offset)| *offset).max().unwrap_or(0);
         let answer = self.probe(node, leader.list(Edge::Latest, epoch), |player, exchange| {
             let may_have_lost_records = player.partitions()?.lost_by_right(topic).is_some();
             let high_watermark = player.high_watermark(leader)?;
@@ -228,18 +229,18 @@ impl Player {
 
     /// OffsetForLeaderEpoch and a diverging fetch must agree on where an epoch ends.
     fn probe_epoch_end(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
-        let (asked, current) = (rng.i64(0..=leader.epoch + 1), leader.epoch);
-        let answer = self.probe(leader.node, leader.end_of(asked, current), |_, exchange| {
-            Ok(EpochEnd { exchange, asked, leader_epoch: current, log_end: leader.end }.check()?)
+        let (requested, current) = (rng.i64(0..=leader.epoch + 1), leader.epoch);
+        let answer = self.probe(leader.node, leader.end_of(requested, current), |_, exchange| {
+            Ok(EpochEnd { exchange, requested, leader_epoch: current, log_end: leader.end }.check()?)
         })?;
         let Some(ProbeResponse::EpochEnd { epoch, end }) = answer else { return Ok(()) };
-        if asked >= current || end < 0 {
+        if requested >= current || end < 0 {
             return Ok(());
         }
-        let offset = if epoch < asked { rng.i64(end.min(1)..=end + 1) } else { end + 1 };
-        let question = leader.fetch(leader.peer, current, offset.max(1), Some(asked));
+        let offset = if epoch < requested { rng.i64(end.min(1)..=end + 1) } else { end + 1 };
+        let question = leader.fetch(leader.peer, current, offset.max(1), Some(requested));
         let observe = |_: &mut Self, exchange: Exchange<'_>| {
-            Ok(DivergingFetch { exchange, last_epoch: asked, epoch_end: end }.check()?)
+            Ok(DivergingFetch { exchange, last_epoch: requested, epoch_end: end }.check()?)
         };
         self.probe(leader.node, question, observe).map(drop)
     }
@@ -248,7 +249,7 @@ impl Player {
     /// served but cannot diverge.
     fn probe_as_member(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
         let Some(member) = leader.peer.filter(|peer| leader.view.isr.contains(peer)) else { return Ok(()) };
-        let registered = self.landmark(leader.node, leader.topic, &Landmark::BrokerEpoch(member))?;
+        let registered = self.landmark(leader.node, leader.topic, &ProbeParameter::BrokerEpoch(member))?;
         let Some(registered) = registered.filter(|registered| *registered > 0) else { return Ok(()) };
         let (epoch, stated) =
             if rng.bool() { (None, registered) } else { (Some(leader.epoch), registered - 1) };
@@ -258,25 +259,34 @@ impl Player {
         self.probe(leader.node, question, |_, exchange| Ok(FetchFromEmptyLog(exchange).check()?)).map(drop)
     }
 
-    fn landmark(&mut self, node: Member, topic: &str, landmark: &Landmark) -> Result<Option<i64>, End> {
-        Ok(if_answered(probes(self.ground.system.as_mut())?.landmark(node, Some(topic), landmark))?.flatten())
+    fn landmark(
+        &mut self,
+        node: Member,
+        topic: &str,
+        parameter: &ProbeParameter,
+    ) -> Result<Option<i64>, End> {
+        Ok(if_answered(probes(self.environment.system.as_mut())?.landmark(node, Some(topic), parameter))?
+            .flatten())
     }
 
     /// Sends an AlterPartition with one defect.
     fn probe_controller(&mut self, leader: &Subject<'_>, rng: &mut Rng) -> Result<(), End> {
         // A controller without a majority would keep the probe waiting.
         let runs = |node| self.seen.controller.contains_key(node);
-        if !self.controllers.iter().all(runs) || self.controllers.len() > 1 && !self.ground.cut.is_empty() {
+        if !self.controllers.iter().all(runs)
+            || self.controllers.len() > 1 && !self.environment.cut.is_empty()
+        {
             return Ok(());
         }
         let Some(&Some(controller)) = self.seen.controller.get(&leader.node) else { return Ok(()) };
-        let version = self.landmark(controller, leader.topic, &Landmark::PartitionEpoch)?;
-        let registered = self.landmark(controller, leader.topic, &Landmark::BrokerEpoch(leader.node))?;
+        let version = self.landmark(controller, leader.topic, &ProbeParameter::PartitionEpoch)?;
+        let registered =
+            self.landmark(controller, leader.topic, &ProbeParameter::BrokerEpoch(leader.node))?;
         let (Some(mut partition_epoch), Some(mut stated)) = (version, registered) else { return Ok(()) };
         let (mut from, mut leader_epoch, mut isr) = (leader.node, leader.epoch, leader.view.isr.clone());
         let replicas = self.topics.iter().find(|it| it.name == leader.topic).map(|it| &it.replicas);
         let stranger =
-            self.ground.members.iter().find(|node| replicas.is_some_and(|all| !all.contains(node)));
+            self.environment.members.iter().find(|node| replicas.is_some_and(|all| !all.contains(node)));
         let defect = rng.u8(..9);
         match (defect, leader.peer, stranger) {
             (0, ..) if partition_epoch > 0 => partition_epoch -= 1,

@@ -1,10 +1,10 @@
 //! Checks expectations about a cluster.
 
 use super::{Player, REQUEST};
-use crate::play::ground::{Grounded, met, not_yet, retried};
-use crate::play::post::HoldsMessages;
+use crate::play::environment::{HasEnvironment, met, not_yet, retried};
+use crate::play::held_messages::HoldsMessages;
 use crate::play::{Act, End};
-use crate::scenario::{Content, Expectation, Member, PartitionExpectation, Who};
+use crate::scenario::{Content, Expectation, Member, NodeRef, PartitionExpectation};
 use crate::targets::cluster::PartitionView;
 use crate::wording::{names, names_or, prefixed, when};
 
@@ -15,16 +15,16 @@ impl Player {
     pub(super) fn expect(&mut self, expectation: &Expectation) -> Result<(), End> {
         match expectation {
             Expectation::Topic(of) => {
-                let sight = match &of.sight {
+                let condition = match &of.sight {
                     PartitionExpectation::Leader(who) => {
-                        PartitionExpectation::Leader(Who::Node(self.resolve(*who)?))
+                        PartitionExpectation::Leader(NodeRef::Node(self.resolve(*who)?))
                     }
                     PartitionExpectation::LeaderNot(who) => {
-                        PartitionExpectation::LeaderNot(Who::Node(self.resolve(*who)?))
+                        PartitionExpectation::LeaderNot(NodeRef::Node(self.resolve(*who)?))
                     }
                     other => other.clone(),
                 };
-                self.wait_and_watch(of.for_seconds, |player| player.look_at(&of.topic, &sight, of.at))
+                self.wait_and_watch(of.for_seconds, |player| player.look_at(&of.topic, &condition, of.at))
             }
             Expectation::Controller { node, not } => {
                 let node = node.map(|node| self.resolve(node)).transpose()?;
@@ -35,8 +35,10 @@ impl Player {
                     met(holds, format!("{found} the active controller"), &expected)
                 })
             }
-            Expectation::Held(post) => self.expect_held(post),
-            Expectation::NotHeld { post, for_seconds } => self.expect_not_held(post, *for_seconds),
+            Expectation::Held(selector) => self.expect_held(selector),
+            Expectation::NotHeld { post: selector, for_seconds } => {
+                self.expect_not_held(selector, *for_seconds)
+            }
             _ => Err(super::super::steps::wrong("an expectation of quorums", "one of clusters")),
         }
     }
@@ -45,10 +47,10 @@ impl Player {
     pub(super) fn look_at(
         &mut self,
         topic: &str,
-        sight: &PartitionExpectation,
+        expectation: &PartitionExpectation,
         at: Option<Member>,
     ) -> Result<(), End> {
-        match sight {
+        match expectation {
             PartitionExpectation::Reads(content) => {
                 self.consume(topic, at)?;
                 let values = self.history.last_read(topic);
@@ -65,16 +67,16 @@ impl Player {
             }
             PartitionExpectation::LogEnd(offset) => self.look_at_replica(topic, "log end", *offset, at),
             _ => {
-                let nodes = self.ground.one_or_in_touch(at);
+                let nodes = self.environment.one_or_in_touch(at);
                 if nodes.is_empty() {
-                    return Err(not_yet("no node that runs", format!("{topic} {sight}")));
+                    return Err(not_yet("no node that runs", format!("{topic} {expectation}")));
                 }
                 for node in nodes {
                     let view = self.partitions()?.partition(node, topic)?;
-                    if !view.as_ref().is_some_and(|view| self.is_like(view, sight)) {
+                    if !view.as_ref().is_some_and(|view| self.is_like(view, expectation)) {
                         return Err(not_yet(
                             partition_text(node, topic, view.as_ref()),
-                            format!("{topic} {sight}"),
+                            format!("{topic} {expectation}"),
                         ));
                     }
                 }
@@ -105,7 +107,7 @@ impl Player {
     /// Returns the leader of the newest epoch known to any node that reaches a majority.
     pub(super) fn leader_now(&mut self, topic: &str) -> Result<Option<Member>, End> {
         let mut newest: Option<PartitionView> = None;
-        for node in self.ground.in_touch() {
+        for node in self.environment.in_touch() {
             let view = self.partitions()?.partition(node, topic)?;
             if let Some(view) = view
                 && newest.as_ref().is_none_or(|known| known.leader_epoch < view.leader_epoch)
@@ -116,16 +118,16 @@ impl Player {
         Ok(newest.and_then(|view| view.leader))
     }
 
-    fn is_like(&self, view: &PartitionView, sight: &PartitionExpectation) -> bool {
+    fn is_like(&self, view: &PartitionView, expectation: &PartitionExpectation) -> bool {
         let same = |one: &[Member], other: &[Member]| {
             one.len() == other.len() && one.iter().all(|node| other.contains(node))
         };
-        match sight {
+        match expectation {
             PartitionExpectation::Leader(who) => view.leader.is_some() && view.leader == who.member(),
             PartitionExpectation::LeaderNot(who) => view.leader.is_some() && view.leader != who.member(),
             PartitionExpectation::NoLeader => view.leader.is_none(),
             PartitionExpectation::Led => {
-                view.leader.is_some_and(|leader| self.ground.in_touch().contains(&leader))
+                view.leader.is_some_and(|leader| self.environment.in_touch().contains(&leader))
             }
             PartitionExpectation::Isr(nodes) => same(&view.isr, nodes),
             PartitionExpectation::IsrLacks(node) => !view.isr.contains(node),
@@ -139,7 +141,7 @@ impl Player {
     /// Returns the active controller, if all nodes that reach a majority agree on one among them.
     pub(super) fn agreed_controller(&mut self) -> Result<Member, End> {
         const EXPECTED: &str = "one active controller, named by all nodes that reach a majority";
-        let nodes = self.ground.in_touch();
+        let nodes = self.environment.in_touch();
         let mut agreed = None;
         for node in &nodes {
             let none = || not_yet(format!("{node}, which knows of no active controller"), EXPECTED);
@@ -162,7 +164,7 @@ impl Player {
         let records = retried(answer, &context, "one that is given records")?;
         let consumed = Consumed { topic: topic.to_owned(), at, records };
         let judged = self.history.consumed(&consumed);
-        self.ground.note_once(Act::Consumed(consumed));
+        self.environment.note_once(Act::Consumed(consumed));
         Ok(judged?)
     }
 }

@@ -6,8 +6,8 @@ use super::Player;
 use crate::checks::Observation;
 use crate::checks::isr::liveness::ReplicaOffsets;
 use crate::play::End;
-use crate::play::ground::{Grounded, not_yet};
-use crate::play::post::HoldsMessages;
+use crate::play::environment::{HasEnvironment, not_yet};
+use crate::play::held_messages::HoldsMessages;
 use crate::scenario::{Expectation, Member, MessageSelector, OfTopic, PartitionExpectation, Step};
 use crate::targets::Fault;
 use crate::targets::cluster::{PartitionView, Topic};
@@ -19,10 +19,10 @@ const PAUSES: [u64; 8] = [50, 250, 400, 700, 1100, 500, 500, 500];
 impl Player {
     /// Lets time pass until a node reports a different leader, ISR or ELR, or a message is caught.
     pub(super) fn settle(&mut self) -> Result<(), End> {
-        let running = self.ground.running();
+        let running = self.environment.running();
         let before = (self.reports(&running)?, self.held()?);
         for pause in PAUSES {
-            self.ground.clock()?.pass(Duration::from_millis(pause))?;
+            self.environment.clock()?.pass(Duration::from_millis(pause))?;
             let now = self.reports(&running)?;
             // A node merely catching up with the others does not count as a change.
             if now.iter().any(|view| !before.0.contains(view)) || self.held()? != before.1 {
@@ -47,8 +47,8 @@ impl Player {
     /// Returns one entry for each held message.
     pub(super) fn held(&mut self) -> Result<Vec<MessageSelector>, End> {
         let mut held = Vec::new();
-        for post in self.watched.clone() {
-            held.extend(std::iter::repeat_n(post, self.letters()?.held(&post)?));
+        for selector in self.watched.clone() {
+            held.extend(std::iter::repeat_n(selector, self.letters()?.held(&selector)?));
         }
         Ok(held)
     }

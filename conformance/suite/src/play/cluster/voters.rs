@@ -2,7 +2,7 @@
 
 use super::Player;
 use crate::play::End;
-use crate::play::ground::{Grounded, not_yet, retried};
+use crate::play::environment::{HasEnvironment, not_yet, retried};
 use crate::play::steps::wrong;
 use crate::play::voters::{mismatch, voters_of};
 use crate::scenario::{ExpectedOutcome, Member, VoterRequest, VoterStep};
@@ -21,7 +21,7 @@ impl Player {
     /// Retries until the change succeeds or is refused as expected.
     fn change_voters(
         &mut self,
-        VoterRequest { voter, fate, .. }: &VoterRequest,
+        VoterRequest { voter, fate: expected_outcome, .. }: &VoterRequest,
         adds: bool,
     ) -> Result<(), End> {
         let voter = self.resolve(*voter)?;
@@ -29,16 +29,16 @@ impl Player {
         let (verb, repeated) =
             if adds { ("added", "DUPLICATE_VOTER") } else { ("removed", "VOTER_NOT_FOUND") };
         let mut is_in_doubt = false;
-        let expected = match fate {
+        let expected = match expected_outcome {
             ExpectedOutcome::Refused(name) => name.as_deref().unwrap_or("a refusal").to_owned(),
             _ => format!("{voter} to be {verb}"),
         };
         self.wait(|player| {
             let at = player.agreed_controller()?;
-            let system = voters_of(player.ground.system.as_mut())?;
+            let system = voters_of(player.environment.system.as_mut())?;
             let response = if adds { system.add(at, voter) } else { system.remove(at, voter) };
             is_in_doubt |= matches!(response, Err(Fault::InDoubt(_)));
-            let is_as_required = match (&response, fate) {
+            let is_as_required = match (&response, expected_outcome) {
                 (Ok(()), ExpectedOutcome::Refused(_)) => {
                     return Err(wrong(format!("{voter} {verb}"), &expected));
                 }
@@ -57,9 +57,9 @@ impl Player {
     }
 
     fn has_voters(&mut self, voters: &[Member]) -> Result<(), End> {
-        for node in self.ground.in_touch() {
+        for node in self.environment.in_touch() {
             let silent = || not_yet(format!("{node}, which cannot describe the quorum"), "its voters");
-            let view = voters_of(self.ground.system.as_mut())?.voters(node)?.ok_or_else(silent)?;
+            let view = voters_of(self.environment.system.as_mut())?.voters(node)?.ok_or_else(silent)?;
             if let Some((found, expected)) = mismatch(node, view, voters) {
                 return Err(not_yet(found, expected));
             }

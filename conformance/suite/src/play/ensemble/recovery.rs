@@ -7,9 +7,9 @@ use super::{Outcome, REQUEST};
 use crate::checks::Observation;
 use crate::checks::zab::liveness::NewWrite;
 use crate::checks::zab::safety::TreeRead;
-use crate::play::ground::{Grounded, LOOK};
+use crate::play::environment::{HasEnvironment, LOOK};
+use crate::play::held_messages::HoldsMessages;
 use crate::play::invariant::Broken;
-use crate::play::post::HoldsMessages;
 use crate::play::{Act, End};
 use crate::scenario::{Change, Changes, Client, ClientAction, ExpectedOutcome, Step};
 
@@ -22,11 +22,11 @@ const SIMULATED_FACTOR: u32 = 3;
 impl Schedule {
     pub(super) fn recover(&mut self) -> Result<(), End> {
         self.player.epochs.thaw();
-        self.player.mend()?;
+        self.player.repair()?;
         for client in std::mem::take(&mut self.isolated) {
             self.player.lines()?.heal(client)?;
         }
-        if self.player.ground.system.servers().is_some() {
+        if self.player.environment.system.servers().is_some() {
             let mut attempts = 0;
             self.eventually(|schedule| schedule.commits(&mut attempts))?;
             self.eventually(|Self { player, .. }| match player.compare_trees() {
@@ -43,26 +43,27 @@ impl Schedule {
 
     /// Keeps delivering held messages until `look` succeeds or times out.
     fn eventually(&mut self, mut look: impl FnMut(&mut Self) -> Polled) -> Result<(), End> {
-        let within = self.player.ground.within * if self.player.is_simulated { SIMULATED_FACTOR } else { 1 };
-        let (until, mut pause) = (self.player.ground.now()? + within, self.pace().1);
+        let within =
+            self.player.environment.within * if self.player.is_simulated { SIMULATED_FACTOR } else { 1 };
+        let (until, mut pause) = (self.player.environment.now()? + within, self.pace().1);
         loop {
-            for post in self.try_held()? {
-                if self.player.letters()?.held(&post)? > 0 {
-                    self.player.letters()?.deliver(&post)?;
-                    remove_one(&mut self.posts, &post);
+            for selector in self.try_held()? {
+                if self.player.letters()?.held(&selector)? > 0 {
+                    self.player.letters()?.deliver(&selector)?;
+                    remove_one(&mut self.selectors, &selector);
                 }
             }
-            for letter in &self.letters {
-                if self.player.lines()?.is_held(*letter)? {
-                    self.player.lines()?.deliver(*letter)?;
+            for message in &self.letters {
+                if self.player.lines()?.is_held(*message)? {
+                    self.player.lines()?.deliver(*message)?;
                 }
             }
             let Err(broken) = look(self)? else { return Ok(()) };
-            if self.player.ground.now()? >= until {
+            if self.player.environment.now()? >= until {
                 let expected = format!("{}, within {} s", broken.expected, within.as_secs());
                 return Err(Broken { expected, ..broken }.into());
             }
-            self.player.ground.clock()?.pass(pause)?;
+            self.player.environment.clock()?.pass(pause)?;
             pause = (pause * 2).min(LOOK * 10);
         }
     }
@@ -77,8 +78,9 @@ impl Schedule {
         let changes = vec![Change::Create { path, value, ephemeral: false, sequential: false }];
         let write = Changes { client: LAST, changes, fate: ExpectedOutcome::Anyhow };
         self.player.perform(&Step::Client(ClientAction::Change(write)))?;
-        self.player.patience = self.player.patience.map(|patience| REQUEST.min(patience * 2));
-        let Some(Act::Changed(changed)) = self.player.ground.acts.last() else { return Ok(Ok(())) };
+        self.player.write_timeout =
+            self.player.write_timeout.map(|write_timeout| REQUEST.min(write_timeout * 2));
+        let Some(Act::Changed(changed)) = self.player.environment.acts.last() else { return Ok(Ok(())) };
         let zxid = if let Outcome::Acknowledged { zxid } = changed.outcome { Some(zxid) } else { None };
         Ok(NewWrite { zxid, outcome: &changed.outcome, message: &changed.told }.check())
     }
@@ -88,8 +90,8 @@ impl Schedule {
         if let Err(broken) = self.player.one_leads()? {
             return Ok(Err(broken));
         }
-        for (client, standing) in self.player.view()?.candidates {
-            if standing.leads.is_some() {
+        for (client, status) in self.player.view()?.candidates {
+            if status.leads.is_some() {
                 self.player.candidates.remove(&client);
                 self.player.sessions()?.close(client)?;
             }

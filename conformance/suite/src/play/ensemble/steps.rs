@@ -2,12 +2,13 @@
 
 use super::history::{Changed, Outcome};
 use super::{Player, REQUEST};
-use crate::play::ground::{Grounded, LOOK, met};
-use crate::play::post::HoldsMessages;
+use crate::play::environment::{HasEnvironment, LOOK, met};
+use crate::play::held_messages::HoldsMessages;
 use crate::play::steps::wrong;
 use crate::play::{Act, End};
 use crate::scenario::{
-    Base, Changes, Client, ClientAction, ClientMessage, ExpectedOutcome, ForgedNotification, Step, Term, Who,
+    Base, Changes, Client, ClientAction, ClientMessage, ExpectedOutcome, ForgedNotification, NodeRef, Step,
+    Term,
 };
 use crate::targets::Fault;
 use crate::targets::ensemble::{Notice, ZabView};
@@ -32,33 +33,33 @@ impl Player {
             return self.expect(expectation);
         }
         self.candidates =
-            self.standings()?.into_iter().map(|(client, standing)| (client, standing.events)).collect();
+            self.statuses()?.into_iter().map(|(client, status)| (client, status.events)).collect();
         self.epochs.before(step);
-        self.oracle.is_calm &= matches!(
+        self.oracle.is_fault_free &= matches!(
             step,
             Step::Client(
                 ClientAction::Connect { .. } | ClientAction::Change(_) | ClientAction::Expire { .. }
-            ) | Step::Kill { node: Who::Client(_) }
-                | Step::Stop { node: Who::Client(_) }
+            ) | Step::Kill { node: NodeRef::Client(_) }
+                | Step::Stop { node: NodeRef::Client(_) }
         );
         match step {
-            Step::Kill { node: Who::Client(client) } => {
+            Step::Kill { node: NodeRef::Client(client) } => {
                 self.candidates.remove(client);
                 self.sessions()?.kill(*client)?;
                 self.oracle.leaves(*client, false);
                 Ok(())
             }
-            Step::Stop { node: Who::Client(client) } => {
+            Step::Stop { node: NodeRef::Client(client) } => {
                 self.candidates.remove(client);
                 self.sessions()?.close(*client)?;
                 self.oracle.leaves(*client, true);
                 Ok(())
             }
-            Step::Isolate { node: Who::Client(client) } => Ok(self.lines()?.isolate(*client)?),
-            Step::Heal { node: Some(Who::Client(client)) } => Ok(self.lines()?.heal(*client)?),
+            Step::Isolate { node: NodeRef::Client(client) } => Ok(self.lines()?.isolate(*client)?),
+            Step::Heal { node: Some(NodeRef::Client(client)) } => Ok(self.lines()?.heal(*client)?),
             Step::ForgeNotification(notification) => self.spread(notification),
-            Step::Client(deed) => self.client(deed),
-            step if self.perform_on_ground(step)? || self.perform_on_post(step)? => Ok(()),
+            Step::Client(action) => self.client(action),
+            step if self.perform_on_environment(step)? || self.perform_on_messages(step)? => Ok(()),
             _ => Err(wrong("a step of others", "one of ensembles")),
         }
     }
@@ -66,15 +67,15 @@ impl Player {
     /// Sends a server a forged notification, with numbers relative to its own.
     fn spread(&mut self, notification: &ForgedNotification) -> Result<(), End> {
         let to = notification.to;
-        self.ground.is_up(to)?;
+        self.environment.is_up(to)?;
         let silent = || wrong(format!("{to}, which does not respond"), "a server that takes messages");
         let own = self.servers()?.zab(to)?.ok_or_else(silent)?;
         Ok(self.servers()?.notify(&notice(notification, &own))?)
     }
 
-    fn client(&mut self, deed: &ClientAction) -> Result<(), End> {
-        let within = self.ground.within;
-        match deed {
+    fn client(&mut self, action: &ClientAction) -> Result<(), End> {
+        let within = self.environment.within;
+        match action {
             ClientAction::Connect { client, to } => {
                 let to = to.map(|to| self.resolve(to)).transpose()?;
                 self.oracle.leaves(*client, false);
@@ -86,33 +87,33 @@ impl Player {
                 Ok(self.candidates()?.resign(*client, within)?)
             }
             ClientAction::Expire { client } => {
-                if let Some(candidates) = self.ground.system.candidates() {
+                if let Some(candidates) = self.environment.system.candidates() {
                     self.history.expires(*client, &candidates.beliefs()?);
                 }
                 let expired = self.sessions()?.expire(*client);
                 // Under faults, the session may survive the attempt.
-                self.oracle.is_calm &= expired.is_ok();
-                if self.oracle.is_calm {
+                self.oracle.is_fault_free &= expired.is_ok();
+                if self.oracle.is_fault_free {
                     self.oracle.leaves(*client, true);
                 }
                 Ok(expired?)
             }
             ClientAction::Change(changes) => self.change(changes),
-            ClientAction::Hold(letter) => Ok(self.lines()?.hold(*letter)?),
-            ClientAction::Deliver(letter) => {
-                self.wait(|player| player.is_held(*letter))?;
-                Ok(self.lines()?.deliver(*letter)?)
+            ClientAction::Hold(message) => Ok(self.lines()?.hold(*message)?),
+            ClientAction::Deliver(message) => {
+                self.wait(|player| player.is_held(*message))?;
+                Ok(self.lines()?.deliver(*message)?)
             }
-            ClientAction::Drop(letter) => {
-                self.wait(|player| player.is_held(*letter))?;
-                Ok(self.lines()?.lose(*letter)?)
+            ClientAction::Drop(message) => {
+                self.wait(|player| player.is_held(*message))?;
+                Ok(self.lines()?.lose(*message)?)
             }
         }
     }
 
-    pub(super) fn is_held(&mut self, letter: ClientMessage) -> Result<(), End> {
-        let expected = format!("{letter}; add a `hold` step before it is sent");
-        met(self.lines()?.is_held(letter)?, "nothing of the kind held back", expected)
+    pub(super) fn is_held(&mut self, message: ClientMessage) -> Result<(), End> {
+        let expected = format!("{message}; add a `hold` step before it is sent");
+        met(self.lines()?.is_held(message)?, "nothing of the kind held back", expected)
     }
 
     /// Makes a client a candidate. Waits for its offer if a majority of servers could accept it and none of
@@ -120,7 +121,7 @@ impl Player {
     fn offer(&mut self, client: Client) -> Result<(), End> {
         self.candidates()?.offer(client)?;
         self.candidates.insert(client, 0);
-        if 2 * self.ground.running().len() <= self.ground.members.len() {
+        if 2 * self.environment.running().len() <= self.environment.members.len() {
             return Ok(());
         }
         self.wait(|player| {
@@ -130,7 +131,7 @@ impl Player {
     }
 
     fn holds_any(&mut self, client: Client) -> Result<bool, End> {
-        let Some(lines) = self.ground.system.lines() else { return Ok(false) };
+        let Some(lines) = self.environment.system.lines() else { return Ok(false) };
         for kind in crate::scenario::Call::ALL {
             if lines.is_held(ClientMessage { kind, client })? {
                 return Ok(true);
@@ -142,42 +143,42 @@ impl Player {
     // ---- writes ----
 
     fn change(&mut self, changes: &Changes) -> Result<(), End> {
-        let Changes { client, changes, fate } = changes;
-        let within = match fate {
-            ExpectedOutcome::Acknowledged if self.patience.is_none() => self.ground.within,
-            ExpectedOutcome::Anyhow => self.patience.unwrap_or(REQUEST),
+        let Changes { client, changes, fate: expected_outcome } = changes;
+        let within = match expected_outcome {
+            ExpectedOutcome::Acknowledged if self.write_timeout.is_none() => self.environment.within,
+            ExpectedOutcome::Anyhow => self.write_timeout.unwrap_or(REQUEST),
             _ => REQUEST,
         };
-        let (outcome, told) = match self.servers()?.change(*client, changes, within) {
+        let (outcome, message) = match self.servers()?.change(*client, changes, within) {
             Ok(zxid) => (Outcome::Acknowledged { zxid }, String::new()),
             Err(Fault::Refused(why)) => (Outcome::Refused, why),
             Err(Fault::InDoubt(why)) => (Outcome::InDoubt, why),
             Err(fault) => return Err(fault.into()),
         };
-        let changed = Changed { client: *client, changes: changes.clone(), outcome, told: told.clone() };
+        let changed = Changed { client: *client, changes: changes.clone(), outcome, told: message.clone() };
         let judged = self.history.changed(&changed).and_then(|()| self.oracle.changed(&changed));
-        self.ground.acts.push(Act::Changed(changed));
+        self.environment.acts.push(Act::Changed(changed));
         judged?;
-        let is_as_said = match (fate, outcome) {
+        let is_as_said = match (expected_outcome, outcome) {
             (ExpectedOutcome::Anyhow, _)
             | (ExpectedOutcome::Acknowledged, Outcome::Acknowledged { .. })
             | (ExpectedOutcome::Fails, Outcome::Refused | Outcome::InDoubt)
             | (ExpectedOutcome::Refused(None), Outcome::Refused) => true,
-            (ExpectedOutcome::Refused(Some(name)), Outcome::Refused) => told.starts_with(name.as_str()),
+            (ExpectedOutcome::Refused(Some(name)), Outcome::Refused) => message.starts_with(name.as_str()),
             _ => false,
         };
         if is_as_said {
             // Wait so that the next step sees what the service has sent by then. In a simulated schedule, the
             // next step should overlap it instead.
-            let overlaps = self.is_simulated && self.patience.is_some();
-            return Ok(self.ground.clock()?.pass(LOOK / if overlaps { 100 } else { 10 })?);
+            let overlaps = self.is_simulated && self.write_timeout.is_some();
+            return Ok(self.environment.clock()?.pass(LOOK / if overlaps { 100 } else { 10 })?);
         }
-        let expected = match fate {
+        let expected = match expected_outcome {
             ExpectedOutcome::Refused(Some(name)) => name,
             ExpectedOutcome::Refused(None) => "a refusal",
             ExpectedOutcome::Fails => "no acknowledgement",
             ExpectedOutcome::Acknowledged | ExpectedOutcome::Anyhow => "its acknowledgement",
         };
-        Err(wrong(format!("it {outcome} {told}").trim_end().to_owned(), expected))
+        Err(wrong(format!("it {outcome} {message}").trim_end().to_owned(), expected))
     }
 }

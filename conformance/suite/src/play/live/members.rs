@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use super::{LOOK, Player, answered};
 use crate::checks::live::progress::Awaited;
 use crate::play::End;
-use crate::play::ground::Grounded;
+use crate::play::environment::HasEnvironment;
 use crate::play::steps::wrong;
-use crate::scenario::{Member, Who};
+use crate::scenario::{Member, NodeRef};
 use crate::wording::names;
 
 impl Player {
     /// Sends one request to one node. After this, the suite cannot know who the voters are.
-    pub(super) fn request_voters(&mut self, at: Who, voters: &[Member]) -> Result<(), End> {
+    pub(super) fn request_voters(&mut self, at: NodeRef, voters: &[Member]) -> Result<(), End> {
         let node = self.running_node(at)?;
         self.voters = None;
         answered(self.live()?.reconfigure(node, voters))?;
@@ -21,7 +21,7 @@ impl Player {
 
     /// Retries at the leader until all nodes have these voters.
     pub(super) fn reconfigure(&mut self, voters: &[Member]) -> Result<(), End> {
-        let all = self.ground.members.clone();
+        let all = self.environment.members.clone();
         if self.majority().as_ref() != Some(&all) {
             let found = "a node that is down, paused or cut off".to_owned();
             return Err(wrong(found, "all nodes running and connected, or `reconfigure … at NODE`"));
@@ -29,7 +29,7 @@ impl Player {
         let since = self.now;
         loop {
             let leader = self.await_leader()?;
-            self.request_voters(Who::Node(leader), voters)?;
+            self.request_voters(NodeRef::Node(leader), voters)?;
             self.commit(&all, "s")?;
             if self.other_voters(voters)?.is_none() {
                 // Once every node has applied a later record, no log holds a change that could still take effect.
@@ -46,13 +46,13 @@ impl Player {
 
     /// Makes all nodes voters again.
     pub(super) fn restore_voters(&mut self) -> Result<(), End> {
-        let all = self.ground.members.clone();
+        let all = self.environment.members.clone();
         if self.voters.as_ref() == Some(&all) { Ok(()) } else { self.reconfigure(&all) }
     }
 
     /// Describes a node whose voters differ from `voters`, if there is one.
     fn other_voters(&mut self, voters: &[Member]) -> Result<Option<String>, End> {
-        for node in self.ground.members.clone() {
+        for node in self.environment.members.clone() {
             match answered(self.live()?.members(node))?.flatten() {
                 Some(found) if BTreeSet::from_iter(&found) == BTreeSet::from_iter(voters) => {}
                 Some(found) => return Ok(Some(format!("{node} with the voters {}", names(&found)))),
@@ -62,7 +62,7 @@ impl Player {
         Ok(None)
     }
 
-    pub(super) fn request_transfer(&mut self, from: Who, to: Member) -> Result<(), End> {
+    pub(super) fn request_transfer(&mut self, from: NodeRef, to: Member) -> Result<(), End> {
         let from = self.running_node(from)?;
         answered(self.live()?.transfer(from, to))?;
         Ok(())
@@ -83,14 +83,14 @@ impl Player {
                 return Ok(());
             }
             self.still_awaits(Awaited::TransferTo(node), since)?;
-            self.request_transfer(Who::Node(leader), node)?;
+            self.request_transfer(NodeRef::Node(leader), node)?;
             self.pass(4 * LOOK)?;
         }
     }
 
-    pub(super) fn running_node(&mut self, who: Who) -> Result<Member, End> {
+    pub(super) fn running_node(&mut self, who: NodeRef) -> Result<Member, End> {
         let node = self.resolve(who)?;
-        if !self.ground.running().contains(&node) {
+        if !self.environment.running().contains(&node) {
             return Err(wrong(format!("{node} down or paused"), "a node that runs"));
         }
         Ok(node)

@@ -25,7 +25,8 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Draft> {
         // If the cluster could no longer be observed, reuse the previous view.
         let after = scene.cluster.clone().unwrap_or_else(|| before.clone());
         let states = |view: &View| (view.down.clone(), view.paused.clone(), view.cut.clone());
-        let mut events = fates(members, step.map(|line| &line.step), &states(&before), &states(&after));
+        let mut events =
+            fault_events(members, step.map(|line| &line.step), &states(&before), &states(&after));
         events.extend(step.and_then(|line| late(members, &line.step)));
         events.extend(scene.acts.iter().filter_map(|act| client(members, act)));
         for member in members {
@@ -49,7 +50,12 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Draft> {
 type States = (BTreeSet<Member>, BTreeSet<Member>, BTreeSet<(Member, Member)>);
 
 /// Returns events for nodes that fail or come back, and links that are cut or healed.
-pub(super) fn fates(members: &[Member], step: Option<&Does>, before: &States, after: &States) -> Vec<Event> {
+pub(super) fn fault_events(
+    members: &[Member],
+    step: Option<&Does>,
+    before: &States,
+    after: &States,
+) -> Vec<Event> {
     let mut events = Vec::new();
     for (lane, member) in members.iter().enumerate() {
         let mut note = |mark: Mark, text: &str| events.push(super::note(lane, mark, text));
@@ -82,13 +88,13 @@ pub(super) fn fates(members: &[Member], step: Option<&Does>, before: &States, af
 
 /// Returns the event for delivering or dropping a held message.
 fn late(members: &[Member], step: &Does) -> Option<Event> {
-    let (post, fate) = match step {
-        Does::Deliver(post) => (post, "arrives late"),
-        Does::Drop(post) => (post, "is lost"),
+    let (selector, expected) = match step {
+        Does::Deliver(selector) => (selector, "arrives late"),
+        Does::Drop(selector) => (selector, "is lost"),
         _ => return None,
     };
-    let text = format!("{} of {} {fate}", post.kind.word().replace('-', " "), post.from);
-    Some(Event::Note { lane: lane_of(members, post.to), mark: Mark::Plain, text })
+    let text = format!("{} of {} {expected}", selector.kind.word().replace('-', " "), selector.from);
+    Some(Event::Note { lane: lane_of(members, selector.to), mark: Mark::Plain, text })
 }
 
 /// Returns the event for a client's request and its response.
@@ -101,8 +107,11 @@ fn client(members: &[Member], act: &Act) -> Option<Event> {
                 Outcome::Sent => Mark::Append,
                 Outcome::Refused | Outcome::InDoubt => Mark::Plain,
             };
-            let (to, told) = (prefixed(" to ", produced.to), bracketed(&produced.told));
-            note(mark, format!("{} in {}{to}: {}{told}", produced.value, produced.topic, produced.outcome))
+            let (to, reported) = (prefixed(" to ", produced.to), bracketed(&produced.told));
+            note(
+                mark,
+                format!("{} in {}{to}: {}{reported}", produced.value, produced.topic, produced.outcome),
+            )
         }
         Act::Consumed(consumed) => {
             let values = names_or(consumed.records.iter().map(|(_, value)| value), "nothing");
@@ -111,7 +120,7 @@ fn client(members: &[Member], act: &Act) -> Option<Event> {
                 format!("read {values} from {}{}", consumed.topic, prefixed(" at ", consumed.at)),
             )
         }
-        Act::Asked(asked) => note(Mark::Plain, format!("{} {}", asked.node, super::probe(asked))),
+        Act::Asked(exchange) => note(Mark::Plain, format!("{} {}", exchange.node, super::probe(exchange))),
         _ => None,
     }
 }

@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 
 use highwater_model::trace::{LaneView, Mark};
 
-use super::cluster::fates;
+use super::cluster::fault_events;
 use super::{Draft, bracketed, lane_of, lane_view, note};
 use crate::play::ensemble::{Outcome, View};
 use crate::play::{Act, Played};
 use crate::scenario::{
-    Client, EnsembleExpectation, Expectation, Member, OfEnsemble, Role, Scenario, Step as Does, Who,
+    Client, EnsembleExpectation, Expectation, Member, NodeRef, OfEnsemble, Role, Scenario, Step as Does,
 };
 
 /// Returns the clients that a scenario names, sorted by name.
@@ -23,11 +23,11 @@ pub(super) fn clients(scenario: &Scenario) -> Vec<Client> {
 
 fn client_of(step: &Does) -> Option<Client> {
     match step {
-        Does::Client(deed) => Some(deed.client()),
-        Does::Kill { node: Who::Client(client) }
-        | Does::Stop { node: Who::Client(client) }
-        | Does::Isolate { node: Who::Client(client) }
-        | Does::Heal { node: Some(Who::Client(client)) }
+        Does::Client(action) => Some(action.client()),
+        Does::Kill { node: NodeRef::Client(client) }
+        | Does::Stop { node: NodeRef::Client(client) }
+        | Does::Isolate { node: NodeRef::Client(client) }
+        | Does::Heal { node: Some(NodeRef::Client(client)) }
         | Does::Expect(Expectation::Ensemble(OfEnsemble {
             prospect: EnsembleExpectation::Leads(client) | EnsembleExpectation::Waits(client),
             ..
@@ -47,7 +47,7 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Draft> {
         // If the ensemble could no longer be observed, reuse the previous view.
         let after = scene.ensemble.clone().unwrap_or_else(|| before.clone());
         let states = |view: &View| (view.down.clone(), view.paused.clone(), view.cut.clone());
-        let mut events = fates(members, step, &states(&before), &states(&after));
+        let mut events = fault_events(members, step, &states(&before), &states(&after));
         for act in &scene.acts {
             if let Act::Changed(changed) = act {
                 let is_done = matches!(changed.outcome, Outcome::Acknowledged { .. });
@@ -103,19 +103,19 @@ fn lanes(members: &[Member], clients: &[Client], view: &View) -> Vec<LaneView> {
             view.zab.get(member).and_then(|zab| zab.elected).filter(|_| server.role == Role::Unattached);
         let role =
             elected.map_or_else(|| server.role.word().to_owned(), |leader| format!("elected {leader}"));
-        let mut told = lane_view(true, &role);
-        told.fields.push(("epoch".to_owned(), server.epoch().to_string()));
-        told.fields.push(("zxid".to_owned(), format!("{:#x}", server.zxid)));
+        let mut shown = lane_view(true, &role);
+        shown.fields.push(("epoch".to_owned(), server.epoch().to_string()));
+        shown.fields.push(("zxid".to_owned(), format!("{:#x}", server.zxid)));
         if let Some(zab) = view.zab.get(member) {
-            told.fields.push(("accepted".to_owned(), zab.accepted.to_string()));
-            told.fields.push(("current".to_owned(), zab.current.to_string()));
+            shown.fields.push(("accepted".to_owned(), zab.accepted.to_string()));
+            shown.fields.push(("current".to_owned(), zab.current.to_string()));
         }
-        told
+        shown
     };
     let client = |client: &Client| match view.candidates.get(client) {
         None => lane_view(true, ""),
-        Some(standing) if standing.leads.is_some() => lane_view(true, "leading"),
-        Some(standing) if standing.offers => lane_view(true, "waiting"),
+        Some(status) if status.leads.is_some() => lane_view(true, "leading"),
+        Some(status) if status.offers => lane_view(true, "waiting"),
         Some(_) => lane_view(true, "without an offer"),
     };
     members.iter().map(server).chain(clients.iter().map(client)).collect()

@@ -9,7 +9,7 @@ use highwater_model::trace::{Event, LaneView, LogView, Mark, RecordView};
 
 use super::{Draft, lane_of, lane_view, note};
 use crate::play::{Act, Played};
-use crate::scenario::{Line, LiveStep, Member, Role, Scenario, Step as Does, VoterStep, Who};
+use crate::scenario::{Line, LiveStep, Member, NodeRef, Role, Scenario, Step as Does, VoterStep};
 use crate::targets::{Entry, Envelope, NodeView};
 use crate::wording::names;
 
@@ -26,7 +26,7 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Draft> {
     for (scene, line) in played.scenes.iter().zip(scenario.steps.iter().chain([&end])) {
         // If the quorum could no longer be observed, reuse the previous views.
         let after = if scene.views.is_empty() { before.clone() } else { scene.views.clone() };
-        let mut events = deeds(members, &line.step);
+        let mut events = step_events(members, &line.step);
         events.extend(messages(members, &scene.acts));
         for (lane, member) in members.iter().enumerate() {
             let seen = |views: &BTreeMap<Member, Option<NodeView>>| views.get(member).cloned().flatten();
@@ -45,17 +45,17 @@ pub(super) fn steps(scenario: &Scenario, played: &Played) -> Vec<Draft> {
 }
 
 /// Returns events for what the step itself does to a node.
-fn deeds(members: &[Member], step: &Does) -> Vec<Event> {
+fn step_events(members: &[Member], step: &Does) -> Vec<Event> {
     if let Does::Heal { node: None } = step {
         return (0..members.len()).map(|lane| note(lane, Mark::Plain, "is reached again")).collect();
     }
-    let event =
-        deed(step).and_then(|(who, mark, text)| Some(note(lane_of(members, who.member()?), mark, text)));
+    let event = node_change(step)
+        .and_then(|(who, mark, text)| Some(note(lane_of(members, who.member()?), mark, text)));
     event.into_iter().collect()
 }
 
 /// Returns the one node that a step acts on, and what it does to it.
-fn deed(step: &Does) -> Option<(Who, Mark, String)> {
+fn node_change(step: &Does) -> Option<(NodeRef, Mark, String)> {
     Some(match step {
         Does::Kill { node } => (*node, Mark::Crash, "is killed".to_owned()),
         Does::Crash { node } => (*node, Mark::Crash, "crashes, and loses what it has not flushed".to_owned()),
@@ -65,12 +65,12 @@ fn deed(step: &Does) -> Option<(Who, Mark, String)> {
         Does::Isolate { node } => (*node, Mark::Plain, "is cut off".to_owned()),
         Does::Heal { node } => ((*node)?, Mark::Plain, "is reached again".to_owned()),
         Does::Append { node, value, refused: false } => {
-            (Who::Node(*node), Mark::Append, format!("is given {value}"))
+            (NodeRef::Node(*node), Mark::Append, format!("is given {value}"))
         }
         Does::Append { node, value, refused: true } => {
-            (Who::Node(*node), Mark::Plain, format!("is given {value}, and must refuse it"))
+            (NodeRef::Node(*node), Mark::Plain, format!("is given {value}, and must refuse it"))
         }
-        Does::Resign { node } => (Who::Node(*node), Mark::Plain, "is asked to resign".to_owned()),
+        Does::Resign { node } => (NodeRef::Node(*node), Mark::Plain, "is asked to resign".to_owned()),
         Does::Live(LiveStep::Reconfigure { voters, at }) => {
             ((*at)?, Mark::Append, format!("is asked for the voters {}", names(voters)))
         }
@@ -104,7 +104,7 @@ fn messages(members: &[Member], acts: &[Act]) -> Vec<Event> {
             })
         }
         Act::Expired(node) => Some(note(lane(*node), Mark::Timeout, "its timer runs out")),
-        Act::Asked(asked) => Some(note(lane(asked.node), Mark::Plain, super::probe(asked))),
+        Act::Asked(exchange) => Some(note(lane(exchange.node), Mark::Plain, super::probe(exchange))),
         _ => None,
     };
     let omitted = format!("and {} more messages that change nothing", idle.len());

@@ -3,11 +3,11 @@
 use std::fmt;
 
 use super::super::{
-    About, Call, Change, Changes, ClientAction, ClientMessage, EnsembleExpectation, Expectation,
-    ForgedNotification, Kind, OfEnsemble, State, Step,
+    Call, Change, Changes, ClientAction, ClientMessage, EnsembleExpectation, Expectation, ForgedNotification,
+    Kind, OfEnsemble, ScenarioKind, State, Step,
 };
 use super::cluster;
-use super::words::{FATES, Words};
+use super::words::{OUTCOME_KEYWORDS, Words};
 use super::write::duration;
 use crate::wording::{join, prefixed, when};
 
@@ -16,7 +16,7 @@ const AND: &str = "&";
 
 /// Parses an ensemble-only step. Returns `None` if the verb means the same in other kinds of scenario.
 pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, String> {
-    let deed = match verb {
+    let action = match verb {
         "connect" => {
             let client = words.client()?;
             ClientAction::Connect { client, to: words.flag("to").then(|| words.who()).transpose()? }
@@ -29,7 +29,7 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, St
             ClientAction::Change(Changes {
                 client,
                 changes: vec![change(verb, words)?],
-                fate: words.fate(&FATES),
+                fate: words.expected_outcome(&OUTCOME_KEYWORDS),
             })
         }
         "multi" => {
@@ -38,10 +38,10 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, St
             while changes.is_empty() || words.flag(AND) {
                 changes.push(change(words.word("create, set, delete or check")?, words)?);
             }
-            ClientAction::Change(Changes { client, changes, fate: words.fate(&FATES) })
+            ClientAction::Change(Changes { client, changes, fate: words.expected_outcome(&OUTCOME_KEYWORDS) })
         }
         // Messages between servers are parsed as in a cluster.
-        "hold" | "deliver" | "drop" if is_post(words) => return Ok(None),
+        "hold" | "deliver" | "drop" if is_server_message(words) => return Ok(None),
         "hold" => ClientAction::Hold(letter(words)?),
         "deliver" => ClientAction::Deliver(letter(words)?),
         "drop" => ClientAction::Drop(letter(words)?),
@@ -51,7 +51,7 @@ pub(super) fn step(verb: &str, words: &mut Words<'_>) -> Result<Option<Step>, St
         "expect" => return expectation(words).map(|expectation| Some(Step::Expect(expectation))),
         _ => return Ok(None),
     };
-    Ok(Some(Step::Client(deed)))
+    Ok(Some(Step::Client(action)))
 }
 
 /// `/a VALUE…`, depending on the verb.
@@ -117,8 +117,8 @@ fn notification(words: &mut Words<'_>) -> Result<ForgedNotification, String> {
 }
 
 /// Whether the next word is the kind of a message between servers.
-fn is_post(words: &Words<'_>) -> bool {
-    let kinds = Kind::ALL.into_iter().filter(|kind| kind.is_of(About::Ensemble));
+fn is_server_message(words: &Words<'_>) -> bool {
+    let kinds = Kind::ALL.into_iter().filter(|kind| kind.is_of(ScenarioKind::Ensemble));
     words.peek().is_some_and(|word| kinds.into_iter().any(|kind| kind.word() == word))
 }
 
@@ -127,9 +127,13 @@ fn letter(words: &mut Words<'_>) -> Result<ClientMessage, String> {
     let word = words.word("a message kind")?;
     let kind = Call::ALL.into_iter().find(|kind| kind.word() == word).ok_or_else(|| {
         let calls = join(Call::ALL.map(Call::word), ", ");
-        let posts =
-            join(Kind::ALL.into_iter().filter(|kind| kind.is_of(About::Ensemble)).map(Kind::word), ", ");
-        format!("found {word:?}, expected a client message kind: {calls}, or a server message kind: {posts}")
+        let selectors = join(
+            Kind::ALL.into_iter().filter(|kind| kind.is_of(ScenarioKind::Ensemble)).map(Kind::word),
+            ", ",
+        );
+        format!(
+            "found {word:?}, expected a client message kind: {calls}, or a server message kind: {selectors}"
+        )
     })?;
     Ok(ClientMessage { kind, client: words.client()? })
 }
@@ -138,7 +142,7 @@ fn letter(words: &mut Words<'_>) -> Result<ClientMessage, String> {
 fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {
     const ENDS: [&str; 2] = ["at", "for"];
     let start = words.clone();
-    let prospect = match words.maybe().unwrap_or_default() {
+    let expectation = match words.maybe().unwrap_or_default() {
         word if word.starts_with('/') => {
             let path = path(word)?;
             match words.word("is, missing or children")? {
@@ -151,8 +155,10 @@ fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {
         "trees" => words.exactly("agree").map(|()| EnsembleExpectation::TreesAgree)?,
         "one" => words.exactly("leads").map(|()| EnsembleExpectation::OneLeads)?,
         "nobody" => words.exactly("leads").map(|()| EnsembleExpectation::NobodyLeads)?,
-        "not" => return cluster::not_held(words, About::Ensemble),
-        "held" if is_post(words) => return super::steps::post(words, About::Ensemble).map(Expectation::Held),
+        "not" => return cluster::not_held(words, ScenarioKind::Ensemble),
+        "held" if is_server_message(words) => {
+            return super::steps::selector(words, ScenarioKind::Ensemble).map(Expectation::Held);
+        }
         "held" => EnsembleExpectation::Held(letter(words)?),
         "accepted-epoch" => EnsembleExpectation::Accepted(words.number("an epoch number")?),
         "current-epoch" => EnsembleExpectation::Current(words.number("an epoch number")?),
@@ -173,7 +179,11 @@ fn expectation(words: &mut Words<'_>) -> Result<Expectation, String> {
         }
     };
     let at = words.flag("at").then(|| words.who()).transpose()?;
-    Ok(Expectation::Ensemble(OfEnsemble { prospect, at, for_seconds: cluster::how_long(words)? }))
+    Ok(Expectation::Ensemble(OfEnsemble {
+        prospect: expectation,
+        at,
+        for_seconds: cluster::how_long(words)?,
+    }))
 }
 
 impl fmt::Display for ClientAction {
@@ -184,9 +194,9 @@ impl fmt::Display for ClientAction {
             Self::Resign { client } => write!(f, "resign {client}"),
             Self::Expire { client } => write!(f, "expire {client}"),
             Self::Change(changes) => write!(f, "{changes}"),
-            Self::Hold(letter) => write!(f, "hold {letter}"),
-            Self::Deliver(letter) => write!(f, "deliver {letter}"),
-            Self::Drop(letter) => write!(f, "drop {letter}"),
+            Self::Hold(message) => write!(f, "hold {message}"),
+            Self::Deliver(message) => write!(f, "deliver {message}"),
+            Self::Drop(message) => write!(f, "drop {message}"),
         }
     }
 }
@@ -208,13 +218,13 @@ impl fmt::Display for ClientMessage {
 
 impl fmt::Display for Changes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { client, changes, fate } = self;
+        let Self { client, changes, fate: expected } = self;
         let words = changes.iter().map(Change::words);
         match &words.collect::<Vec<_>>()[..] {
-            [(verb, rest)] if *verb != "check" => write!(f, "{verb} {client} {rest}{fate}"),
+            [(verb, rest)] if *verb != "check" => write!(f, "{verb} {client} {rest}{expected}"),
             all => {
                 let all = join(all.iter().map(|(verb, rest)| format!(" {verb} {rest}")), " &");
-                write!(f, "multi {client}{all}{fate}")
+                write!(f, "multi {client}{all}{expected}")
             }
         }
     }
@@ -252,7 +262,7 @@ impl fmt::Display for EnsembleExpectation {
             Self::Waits(client) => write!(f, "{client} waits"),
             Self::OneLeads => write!(f, "one leads"),
             Self::NobodyLeads => write!(f, "nobody leads"),
-            Self::Held(letter) => write!(f, "held {letter}"),
+            Self::Held(message) => write!(f, "held {message}"),
             Self::Woken(clients) => write!(f, "woken{}", prefixed(" ", clients)),
             Self::Is { path, value } => write!(f, "{path} is {value}"),
             Self::Missing(path) => write!(f, "{path} missing"),

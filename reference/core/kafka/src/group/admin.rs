@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::context::{CoordinatorContext, Then, Write};
+use super::context::{AfterWrite, CoordinatorContext, Write};
 use super::message::{
     Blob, DescribedGroup, DescribedMember, GroupError, GroupResponse, ListGroups, ListGroupsResponse,
     ListedGroup,
@@ -58,7 +58,7 @@ pub(super) fn delete(
             Some(group) => match group.state {
                 State::Dead { .. } => Some(GroupError::GroupIdNotFound),
                 State::Empty => {
-                    let (of_group, keys) = group.bury_all(number);
+                    let (of_group, keys) = group.all_tombstones(number);
                     records.extend(of_group);
                     offsets.extend(keys);
                     deletes.push(id.clone());
@@ -73,7 +73,7 @@ pub(super) fn delete(
     if records.is_empty() {
         context.reply(token, response);
     } else {
-        context.append(now, records, Write { offsets, deletes, then: Then::Reply { token, response } });
+        context.append(now, records, Write { offsets, deletes, then: AfterWrite::Reply { token, response } });
     }
 }
 

@@ -3,7 +3,7 @@
 use alloc::collections::BTreeSet;
 use alloc::string::String;
 
-use super::context::{InDoubtWrite, Then};
+use super::context::{AfterWrite, InDoubtWrite};
 use super::message::GroupError;
 use super::state::State;
 use super::{Groups, offsets};
@@ -28,7 +28,7 @@ impl Groups {
     pub fn written(&mut self, now: Instant, write: u64, result: Result<Offset, PartitionError>) {
         // Ignore writes from before the last `unlead`.
         let Some(what) = self.context.writes.remove(&write) else { return };
-        let fate = match result {
+        let outcome = match result {
             // With this error the high watermark has passed the write, and the ISR has merely shrunk.
             Ok(_) | Err(PartitionError::NotEnoughReplicasAfterAppend) => WriteOutcome::Committed,
             Err(PartitionError::RequestTimedOut) => WriteOutcome::Appended,
@@ -37,7 +37,7 @@ impl Groups {
         let error = result.err().map(error_of_write);
         let mut touched: BTreeSet<String> = BTreeSet::new();
         let doubt = InDoubtWrite { offsets: what.offsets, deletes: what.deletes };
-        match fate {
+        match outcome {
             WriteOutcome::Committed => {
                 // This also commits everything before it in the log.
                 let later = self.context.doubtful.split_off(&write);
@@ -53,21 +53,21 @@ impl Groups {
         }
         let context = &mut self.context;
         match what.then {
-            Then::Nothing => {}
-            Then::Reply { token, response } => {
+            AfterWrite::Nothing => {}
+            AfterWrite::Reply { token, response } => {
                 let response = match error {
                     Some(error) => response.refused(error),
                     None => response,
                 };
                 context.reply(token, response);
             }
-            Then::Assign { group: id, generation, assignments } => {
+            AfterWrite::Assign { group: id, generation, assignments } => {
                 if let Some(group) = self.groups.get_mut(id.as_str()) {
                     group.assigned(context, now, write, generation, assignments, error);
                     touched.insert(id);
                 }
             }
-            Then::Replaced(replaced) => {
+            AfterWrite::Replaced(replaced) => {
                 if let Some(group) = self.groups.get_mut(replaced.group.as_str()) {
                     touched.insert(replaced.group.clone());
                     group.replaced(context, now, replaced, error);

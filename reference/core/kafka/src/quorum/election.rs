@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::role::{Ballots, Electable, ElectionTimer, GaveUp, Leader, Role, Search};
+use super::role::{Ballots, Electable, ElectionTimer, Leader, PreviousRole, Role, Search};
 use super::voters::{VoterSet, is_same};
 use super::{
     BeginQuorum, BeginQuorumEpochRequest, Candidates, CheckQuorum, Effect, EndQuorumEpochRequest,
@@ -419,10 +419,10 @@ impl Quorum {
         let search = self.search_from(now);
         let Role::Prospective(prospective) = &self.role else { return };
         let role = match prospective.give_up(me, now, fetch, election_timer, search) {
-            GaveUp::Unattached(unattached) => Role::Unattached(unattached),
-            GaveUp::Voted(voted) => Role::Voted(voted),
-            GaveUp::Follower(follower) => Role::Follower(follower),
-            GaveUp::Resigned(resigned) => Role::Resigned(resigned),
+            PreviousRole::Unattached(unattached) => Role::Unattached(unattached),
+            PreviousRole::Voted(voted) => Role::Voted(voted),
+            PreviousRole::Follower(follower) => Role::Follower(follower),
+            PreviousRole::Resigned(resigned) => Role::Resigned(resigned),
         };
         self.become_role(role);
         self.pull(now);
@@ -527,10 +527,10 @@ impl Quorum {
     /// Sends EndQuorumEpoch to the voters that have not acknowledged it.
     pub(super) fn say_resigned(&mut self) {
         let Role::Resigned(resigned) = &self.role else { return };
-        let (told, epoch, leader) = (resigned.told, self.epoch, self.me().id);
+        let (acknowledged, epoch, leader) = (resigned.acknowledged, self.epoch, self.me().id);
         let request = EndQuorumEpochRequest { epoch, leader, successors: resigned.successors.clone() };
         for index in 0..self.voters().count() {
-            if Some(index) != self.own() && !told.contains(index) {
+            if Some(index) != self.own() && !acknowledged.contains(index) {
                 let to = self.voters().keys()[index].id;
                 self.send(to, Request::EndQuorumEpoch(request.clone()));
             }
@@ -541,7 +541,7 @@ impl Quorum {
         if let Role::Resigned(resigned) = &mut self.role
             && request.epoch == self.epoch
         {
-            resigned.told.insert(voter);
+            resigned.acknowledged.insert(voter);
         }
     }
 

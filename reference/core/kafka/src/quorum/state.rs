@@ -369,7 +369,7 @@ impl Quorum {
     pub fn is_fetching(&self) -> bool {
         match &self.role {
             Role::Follower(Follower { pull, .. }) | Role::Observer(Observer::Following { pull, .. }) => {
-                matches!(pull.asked, InFlightRequest::Records | InFlightRequest::Snapshot { .. })
+                matches!(pull.in_flight, InFlightRequest::Records | InFlightRequest::Snapshot { .. })
             }
             _ => false,
         }
@@ -596,7 +596,7 @@ impl Quorum {
 
     fn handle_flushed(&mut self, now: Instant, through: Offset) {
         self.log.flush_to(through);
-        if self.flushing.is_some_and(|asked| asked <= through) {
+        if self.flushing.is_some_and(|requested| requested <= through) {
             self.flushing = None;
         }
         if self.may_be_counted() {

@@ -48,8 +48,9 @@ impl Quorum {
             (Timer::Retry, Role::Prospective(prospective)) => self.has_others().then_some(prospective.retry),
             (Timer::Retry, Role::Candidate(candidate)) => self.has_others().then_some(candidate.retry),
             (Timer::Retry, Role::Resigned(resigned)) => {
-                let told = resigned.told.count() + usize::from(self.is_voter()) >= self.voters().count();
-                (!told).then_some(resigned.retry)
+                let acknowledged =
+                    resigned.acknowledged.count() + usize::from(self.is_voter()) >= self.voters().count();
+                (!acknowledged).then_some(resigned.retry)
             }
             (
                 Timer::Retry,
@@ -145,12 +146,12 @@ impl Quorum {
         if flushing {
             return;
         }
-        let asked = search.next % count;
-        search.next = (asked + 1) % count;
+        let index = search.next % count;
+        search.next = (index + 1) % count;
         if Some(search.next) == own {
             search.next = (search.next + 1) % count;
         }
-        if let Some(to) = self.peer(asked) {
+        if let Some(to) = self.peer(index) {
             self.send(to, self.fetch_request(0));
         }
     }

@@ -53,7 +53,7 @@ pub(super) struct Looking {
     /// maximum.
     pub(super) repeats: u8,
     /// Learners that finished their election first and already see this server as their leader, sorted by id.
-    pub(super) early: Vec<Early>,
+    pub(super) early: Vec<EarlyLearner>,
     seal: Seal,
 }
 
@@ -68,7 +68,7 @@ pub(super) struct Ballot {
 
 /// A learner that connected before its leader knew it was elected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct Early {
+pub(super) struct EarlyLearner {
     pub(super) link: Link,
     pub(super) from: ServerId,
     pub(super) observer: bool,
@@ -87,7 +87,7 @@ pub(super) struct Learning {
     /// The number of failed connection attempts.
     pub(super) refused: u8,
     /// When to give up if nothing arrives from the leader.
-    pub(super) patience: Instant,
+    pub(super) deadline: Instant,
     /// The last zxid in this server's log that the leader is known to have committed.
     pub(super) committed: Zxid,
     /// The last proposal it has acknowledged.
@@ -179,7 +179,7 @@ pub(super) enum Step {
     /// It has yet to be sent the epoch.
     Introduced,
     /// It has been sent the epoch.
-    Told,
+    EpochSent,
     /// It has responded with the end of its history, and has yet to be synchronised.
     Answered { last: Zxid },
     /// It has been sent everything it lacks.
@@ -212,14 +212,14 @@ impl Looking {
     }
 
     /// Starts following the leader that a quorum has elected or already follows.
-    pub(super) fn learn(&self, leader: ServerId, patience: Instant) -> Learning {
+    pub(super) fn learn(&self, leader: ServerId, deadline: Instant) -> Learning {
         Learning {
             leader,
             link: None,
             stage: Stage::Connecting,
             retry: None,
             refused: 0,
-            patience,
+            deadline,
             committed: Zxid::ZERO,
             acked: Zxid::ZERO,
             seal: Seal,
@@ -329,7 +329,7 @@ impl Learner {
     /// once it has acknowledged that.
     pub(super) fn gets(&self, since_ack: bool) -> bool {
         match self.step {
-            Step::Introduced | Step::Told | Step::Answered { .. } => false,
+            Step::Introduced | Step::EpochSent | Step::Answered { .. } => false,
             Step::Synchronising => !since_ack,
             Step::Synchronised | Step::Serving => true,
         }

@@ -15,7 +15,7 @@ use highwater_node::{Node, NodeConfig, OpenError, Role, Rules};
 use super::requests::create_request;
 
 /// Selects a request, given its sender.
-type IsMeant = Box<dyn Fn(NodeId, &PeerRequest) -> bool>;
+type RequestFilter = Box<dyn Fn(NodeId, &PeerRequest) -> bool>;
 
 /// Modifies a response in flight between two nodes. Returning false drops it.
 type Tamper = Box<dyn FnMut(NodeId, NodeId, &mut PeerResponse) -> bool>;
@@ -37,7 +37,7 @@ pub(crate) struct Cluster<D: Disk> {
     pub(crate) stopped: BTreeMap<NodeId, Option<String>>,
     pub(crate) tamper: Option<Tamper>,
     /// Drops the next request that matches.
-    pub(crate) lost_request: Option<IsMeant>,
+    pub(crate) lost_request: Option<RequestFilter>,
     /// Whether flushes run outside the node, through a flusher.
     pub(crate) flushes_elsewhere: bool,
     /// The node whose metadata log is never flushed.
@@ -60,7 +60,7 @@ pub(crate) struct Cluster<D: Disk> {
     disk_work: BTreeMap<NodeId, Vec<(Instant, DiskWork<D>)>>,
     pub(super) answers: BTreeMap<u64, ClientResponse>,
     /// Unanswered requests: maps receiver and token to sender and correlation id.
-    asked: BTreeMap<(NodeId, u64), (NodeId, u64)>,
+    pending: BTreeMap<(NodeId, u64), (NodeId, u64)>,
     starts: u64,
 }
 
@@ -77,7 +77,7 @@ impl<D: Disk> Driver for Cluster<D> {
         if self.nodes.contains_key(&id) {
             self.act(id, |node, now| node.handle(now, input));
         } else if let Input::Request { token, .. } = input {
-            let (sender, correlation) = self.asked.remove(&(id, token)).expect("a sender");
+            let (sender, correlation) = self.pending.remove(&(id, token)).expect("a sender");
             self.lab.send((sender, Input::Failed { correlation }));
         }
     }
@@ -131,7 +131,7 @@ impl<D: Disk> Cluster<D> {
             stalled: None,
             disk_work: BTreeMap::new(),
             answers: BTreeMap::new(),
-            asked: BTreeMap::new(),
+            pending: BTreeMap::new(),
             starts: 0,
         }
     }
@@ -223,7 +223,7 @@ impl<D: Disk> Cluster<D> {
         match output {
             Output::Send { to, correlation, request } => {
                 let token = self.lab.token();
-                self.asked.insert((to, token), (id, correlation));
+                self.pending.insert((to, token), (id, correlation));
                 self.requests.extend(self.keeps_requests.then(|| (id, to, request.clone())));
                 if self.lost_request.as_ref().is_some_and(|is_meant| is_meant(id, &request)) {
                     self.lost_request = None;
@@ -233,7 +233,7 @@ impl<D: Disk> Cluster<D> {
             }
             Output::Reply { token, mut response } => {
                 // Nobody waits for the response to a request from before a restart.
-                let Some((to, correlation)) = self.asked.remove(&(id, token)) else { return };
+                let Some((to, correlation)) = self.pending.remove(&(id, token)) else { return };
                 let arrives = self.tamper.as_mut().is_none_or(|tamper| tamper(id, to, &mut response));
                 if arrives {
                     self.lab.send((to, Input::Response { correlation, response }));

@@ -25,7 +25,7 @@ use highwater_wire::messages::fetch::response::{
 };
 use highwater_wire::messages::{FetchRequest, FetchResponse};
 use highwater_wire::{ErrorCode, Str, Uuid};
-use session::{Key, NO_SESSION, Scope, Wanted};
+use session::{CachedPartition, Key, NO_SESSION, Scope};
 
 pub(crate) use session::Sessions;
 
@@ -54,7 +54,7 @@ struct Open {
     scope: Scope,
     read_committed: bool,
     /// Each with its topic id, if the topic exists.
-    partitions: Vec<(Key, Wanted, Uuid)>,
+    partitions: Vec<(Key, CachedPartition, Uuid)>,
 }
 
 /// Hands a request to the node.
@@ -77,35 +77,42 @@ pub(super) async fn begin(
     };
     let session = (request.session_id, request.session_epoch);
     let sessions = &context.state.sessions;
-    let begun =
+    let fetch_context =
         sessions.begin(session, uses_ids, request.topics, request.forgotten_topics_data, Instant::now());
-    let begun = match begun {
-        Ok(begun) => begun,
+    let fetch_context = match fetch_context {
+        Ok(fetch_context) => fetch_context,
         Err(error) => {
             let response = FetchResponse { error_code: error.0, ..Default::default() };
             return ready::<FetchRequest>(header, &response);
         }
     };
-    let ids = topic_ids(context, uses_ids, &begun.partitions).await?;
-    let partitions: Vec<(Key, Wanted, Uuid)> =
-        begun.partitions.into_iter().zip(ids).map(|((key, wanted), id)| (key, wanted, id)).collect();
+    let ids = topic_ids(context, uses_ids, &fetch_context.partitions).await?;
+    let partitions: Vec<(Key, CachedPartition, Uuid)> =
+        fetch_context.partitions.into_iter().zip(ids).map(|((key, wanted), id)| (key, wanted, id)).collect();
     let known = partitions.iter().filter(|(_, _, id)| *id != Uuid::ZERO);
-    let asked: Vec<FetchPartition> = known.map(|(key, wanted, id)| asked(key, wanted, *id)).collect();
+    let requested: Vec<FetchPartition> =
+        known.map(|(key, wanted, id)| fetch_partition(key, wanted, *id)).collect();
     // Respond at once if the request names an unknown topic.
-    let waits = asked.len() == partitions.len();
+    let waits = requested.len() == partitions.len();
     let bytes_max = i32::try_from(context.config.topics.fetch_bytes_max).unwrap_or(i32::MAX);
     let fetch = Fetch {
         reader,
         max_wait_ms: if waits { request.max_wait_ms.max(0).unsigned_abs() } else { 0 },
         min_bytes: request.min_bytes.clamp(0, bytes_max).unsigned_abs(),
         max_bytes: request.max_bytes.clamp(0, bytes_max).unsigned_abs(),
-        partitions: asked,
+        partitions: requested,
     };
     let pending = context.node.submit_fetch(fetch, files.is_some()).await?;
     let (context, listener) = (context.clone(), client.listener.clone());
     let read_committed = request.isolation_level == READ_COMMITTED;
-    let open =
-        Open { context, read_committed, header: header.clone(), listener, scope: begun.scope, partitions };
+    let open = Open {
+        context,
+        read_committed,
+        header: header.clone(),
+        listener,
+        scope: fetch_context.scope,
+        partitions,
+    };
     let later: Later = Box::pin(open.answer(pending, files));
     Ok(ResponseAction::Later(later))
 }
@@ -114,7 +121,7 @@ pub(super) async fn begin(
 async fn topic_ids(
     context: &Context,
     uses_ids: bool,
-    partitions: &[(Key, Wanted)],
+    partitions: &[(Key, CachedPartition)],
 ) -> Result<Vec<Uuid>, Stopped> {
     if uses_ids {
         return Ok(partitions.iter().map(|(key, _)| key.topic).collect());
@@ -127,7 +134,7 @@ async fn topic_ids(
     Ok(partitions.iter().map(|(key, _)| by_name.get(&key.name).copied().unwrap_or(Uuid::ZERO)).collect())
 }
 
-fn asked(key: &Key, wanted: &Wanted, topic: Uuid) -> FetchPartition {
+fn fetch_partition(key: &Key, wanted: &CachedPartition, topic: Uuid) -> FetchPartition {
     FetchPartition {
         partition: TopicPartition { topic, partition: key.partition },
         fetch: PartitionFetch {
@@ -192,7 +199,7 @@ impl Open {
             let bytes = data.records.as_ref().map_or(0, |records| records.len() as u64);
             self.context.metrics.bytes_out.inc_by(bytes);
             if wants_session {
-                kept.push((key.clone(), wanted.told(&data)));
+                kept.push((key.clone(), wanted.with_response(&data)));
             }
             answers.push((key, data));
         }

@@ -7,7 +7,7 @@ use super::isr::BrokerChange;
 use super::{Decision, listed};
 use crate::controller::directory_id;
 use crate::controller::image::BrokerRegistration;
-use crate::controller::message::{BrokerStanding, ControllerError, Heartbeat, RegisterBroker};
+use crate::controller::message::{BrokerStatus, ControllerError, Heartbeat, RegisterBroker};
 use crate::controller::record::{
     BrokerRegistrationChangeRecord, MetadataVersion, RegisterBrokerRecord, SupportedFeature,
     UnregisterBrokerRecord,
@@ -17,7 +17,7 @@ use crate::{NodeId, Offset};
 
 /// What the active controller knows about a broker that is not in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::controller) struct Standing {
+pub(in crate::controller) struct BrokerHeartbeatState {
     /// The lowest end offset of applied metadata among the active brokers.
     pub(in crate::controller) lowest_applied: Offset,
     /// The end offset of the records that moved the broker's leaderships away.
@@ -80,11 +80,11 @@ impl Decision<'_> {
     fn begin_anew(&mut self, broker: NodeId, was_clean: bool) {
         let hosted: Vec<_> = self.image.hosted_by(broker).collect();
         let loses = self.has_elr() && !was_clean;
-        let fate = match self.rules.unclean_registration() {
+        let change = match self.rules.unclean_registration() {
             UncleanRegistration::LeavesElr if loses => BrokerChange::LostRecords(broker),
             _ => BrokerChange::Goes(broker),
         };
-        self.update_partitions(hosted, Some(fate));
+        self.update_partitions(hosted, Some(change));
     }
 
     /// The offset that this decision's next record will get. It follows the earlier records, and the record
@@ -169,8 +169,8 @@ impl Decision<'_> {
     pub(in crate::controller) fn heartbeat(
         &mut self,
         request: Heartbeat,
-        standing: Standing,
-    ) -> Result<BrokerStanding, ControllerError> {
+        status: BrokerHeartbeatState,
+    ) -> Result<BrokerStatus, ControllerError> {
         self.check_broker_epoch(request.id, request.broker_epoch)?;
         let Some(broker) = self.image.broker(request.id) else {
             return Err(ControllerError::not_registered(request.id));
@@ -184,7 +184,7 @@ impl Decision<'_> {
             }
             request.want_shut_down
         } else if in_controlled_shutdown {
-            standing.moved_by <= standing.lowest_applied && !self.leads_anything(request.id)
+            status.moved_by <= status.lowest_applied && !self.leads_anything(request.id)
         } else if request.want_shut_down && !request.want_fence && self.leads_anything(request.id) {
             self.enter_controlled_shutdown(request.id);
             false
@@ -195,7 +195,7 @@ impl Decision<'_> {
             self.fence(request.id);
         }
         let fenced = self.image.broker(request.id).is_some_and(|broker| broker.fenced);
-        Ok(BrokerStanding { caught_up, fenced, should_shut_down })
+        Ok(BrokerStatus { caught_up, fenced, should_shut_down })
     }
 
     fn leads_anything(&self, broker: NodeId) -> bool {
@@ -210,7 +210,7 @@ impl Decision<'_> {
     pub(in crate::controller) fn fence(&mut self, broker: NodeId) {
         let hosted: Vec<_> = self.image.hosted_by(broker).collect();
         self.update_partitions(hosted, Some(BrokerChange::Goes(broker)));
-        self.change_standing(broker, 1, 0);
+        self.change_broker_status(broker, 1, 0);
     }
 
     /// Fences several brokers, each as if the others were still active, so that one's records undo another's.
@@ -226,18 +226,18 @@ impl Decision<'_> {
 
     /// Unfences the broker, and elects it for partitions that have no leader.
     fn unfence(&mut self, broker: NodeId) {
-        self.change_standing(broker, -1, 0);
+        self.change_broker_status(broker, -1, 0);
         self.elect_leaderless();
     }
 
     /// Removes the broker from its leaderships and ISRs, while it keeps running for a time (KIP-841).
     fn enter_controlled_shutdown(&mut self, broker: NodeId) {
-        self.change_standing(broker, 0, 1);
+        self.change_broker_status(broker, 0, 1);
         let hosted: Vec<_> = self.image.hosted_by(broker).collect();
         self.update_partitions(hosted, Some(BrokerChange::Goes(broker)));
     }
 
-    fn change_standing(&mut self, broker: NodeId, fenced: i8, in_controlled_shutdown: i8) {
+    fn change_broker_status(&mut self, broker: NodeId, fenced: i8, in_controlled_shutdown: i8) {
         let Some(broker_epoch) = self.image.broker(broker).map(|broker| broker.epoch) else { return };
         self.record(BrokerRegistrationChangeRecord {
             broker,

@@ -14,9 +14,9 @@ use crate::Violation;
 use crate::numbered::numbered;
 use crate::scenario::{
     Fault, Limits, MessageFault, MessageFaultKind, Operation, Rates, SCENARIO_VERSION, Scenario, Script,
-    ScriptEntry, Shape, Tail, Timing, Topics, What,
+    ScriptAction, ScriptEntry, Shape, Tail, Timing, Topics,
 };
-use crate::world::{Seen, Standing, World};
+use crate::world::{ClusterRoles, Seen, World};
 
 /// The number of worlds per trouble.
 const WORLDS: usize = 20;
@@ -35,41 +35,41 @@ const SECOND_US: u64 = 1_000_000;
 pub struct FaultScenario {
     /// Its description.
     pub name: &'static str,
-    faults: fn(&Standing) -> Vec<Fault>,
+    faults: fn(&ClusterRoles) -> Vec<Fault>,
     /// The fault applied to every hundredth message, optionally only between controllers.
-    mischief: Option<(MessageFaultKind, Among)>,
+    mischief: Option<(MessageFaultKind, FaultScope)>,
     controllers: i32,
     /// Changes to Kafka's default timing.
     timing: fn(&mut Timing),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Among {
+enum FaultScope {
     Controllers,
     All,
 }
 
-const fn trouble(name: &'static str, faults: fn(&Standing) -> Vec<Fault>) -> FaultScenario {
+const fn fault_scenario(name: &'static str, faults: fn(&ClusterRoles) -> Vec<Fault>) -> FaultScenario {
     FaultScenario { name, faults, mischief: None, controllers: 3, timing: |_| {} }
 }
 
-const fn without_pre_votes(faults: fn(&Standing) -> Vec<Fault>) -> FaultScenario {
+const fn without_pre_votes(faults: fn(&ClusterRoles) -> Vec<Fault>) -> FaultScenario {
     FaultScenario {
         timing: |timing| timing.quorum_pre_vote = false,
-        ..trouble("the same, without pre-votes", faults)
+        ..fault_scenario("the same, without pre-votes", faults)
     }
 }
 
 /// The failure scenarios, in table order.
-pub const TROUBLES: &[FaultScenario] = &[
-    trouble("nothing", |_| Vec::new()),
-    FaultScenario { controllers: 1, ..trouble("nothing, with a single controller", |_| Vec::new()) },
-    trouble("the active controller is killed", |it| vec![killed(it.controller, 10)]),
+pub const FAULT_SCENARIOS: &[FaultScenario] = &[
+    fault_scenario("nothing", |_| Vec::new()),
+    FaultScenario { controllers: 1, ..fault_scenario("nothing, with a single controller", |_| Vec::new()) },
+    fault_scenario("the active controller is killed", |it| vec![killed(it.controller, 10)]),
     without_pre_votes(|it| vec![killed(it.controller, 10)]),
-    trouble("the active controller shuts down cleanly", |it| vec![stopped(it.controller, 10)]),
+    fault_scenario("the active controller shuts down cleanly", |it| vec![stopped(it.controller, 10)]),
     FaultScenario {
         controllers: 5,
-        ..trouble(
+        ..fault_scenario(
             "the active one of five controllers shuts down cleanly, and another is paused for 10 s",
             |it| {
                 let pause = Fault::Pause { node: it.voters[0], for_us: 10 * SECOND_US };
@@ -77,37 +77,37 @@ pub const TROUBLES: &[FaultScenario] = &[
             },
         )
     },
-    trouble("the active controller receives nothing for 10 s", |it| {
+    fault_scenario("the active controller receives nothing for 10 s", |it| {
         let (from, to) = (it.voters.clone(), vec![it.controller]);
         vec![Fault::Cut { from, to, both_ways: false, for_us: 10 * SECOND_US }]
     }),
-    trouble("a controller is cut off for 15 s, and misses that a follower is killed", cut_off),
+    fault_scenario("a controller is cut off for 15 s, and misses that a follower is killed", cut_off),
     without_pre_votes(cut_off),
-    trouble("only one of three controllers runs for 10 s", |it| {
+    fault_scenario("only one of three controllers runs for 10 s", |it| {
         vec![killed(it.controller, 10), killed(it.voters[0], 10)]
     }),
-    trouble("all controllers are killed, and restart after 1 s", all_controllers_killed),
+    fault_scenario("all controllers are killed, and restart after 1 s", all_controllers_killed),
     without_pre_votes(all_controllers_killed),
     FaultScenario {
-        mischief: Some((MessageFaultKind::Lost, Among::Controllers)),
-        ..trouble("1% of the messages between controllers are lost", |_| Vec::new())
+        mischief: Some((MessageFaultKind::Lost, FaultScope::Controllers)),
+        ..fault_scenario("1% of the messages between controllers are lost", |_| Vec::new())
     },
-    trouble("the partition's leader is killed", |it| vec![killed(it.leader, 20)]),
-    trouble("the partition's leader shuts down cleanly", |it| vec![stopped(it.leader, 10)]),
-    trouble("a follower is killed", |it| vec![killed(it.followers[0], 20)]),
-    trouble("a follower cannot reach its leader for 40 s", |it| {
+    fault_scenario("the partition's leader is killed", |it| vec![killed(it.leader, 20)]),
+    fault_scenario("the partition's leader shuts down cleanly", |it| vec![stopped(it.leader, 10)]),
+    fault_scenario("a follower is killed", |it| vec![killed(it.followers[0], 20)]),
+    fault_scenario("a follower cannot reach its leader for 40 s", |it| {
         let (from, to) = (vec![it.followers[0]], vec![it.leader]);
         vec![Fault::Cut { from, to, both_ways: true, for_us: 40 * SECOND_US }]
     }),
     FaultScenario {
         timing: |timing| timing.replica_lag_time_max = 1_000,
-        ..trouble("a follower is paused for 3 s, `replica.lag.time.max.ms` is 1 s", |it| {
+        ..fault_scenario("a follower is paused for 3 s, `replica.lag.time.max.ms` is 1 s", |it| {
             vec![Fault::Pause { node: it.followers[0], for_us: 3 * SECOND_US }]
         })
     },
     FaultScenario {
-        mischief: Some((MessageFaultKind::Broken, Among::All)),
-        ..trouble("1% of the messages break their connection", |_| Vec::new())
+        mischief: Some((MessageFaultKind::Broken, FaultScope::All)),
+        ..fault_scenario("1% of the messages break their connection", |_| Vec::new())
     },
 ];
 
@@ -120,16 +120,15 @@ fn stopped(node: i32, seconds: u64) -> Fault {
 }
 
 /// The controller comes back with a log that is too short for it to be elected.
-fn cut_off(standing: &Standing) -> Vec<Fault> {
-    let others = standing.voters.iter().skip(1).chain([&standing.controller]).copied().collect();
-    let cut =
-        Fault::Cut { from: vec![standing.voters[0]], to: others, both_ways: true, for_us: 15 * SECOND_US };
-    vec![cut, killed(standing.followers[0], 20)]
+fn cut_off(roles: &ClusterRoles) -> Vec<Fault> {
+    let others = roles.voters.iter().skip(1).chain([&roles.controller]).copied().collect();
+    let cut = Fault::Cut { from: vec![roles.voters[0]], to: others, both_ways: true, for_us: 15 * SECOND_US };
+    vec![cut, killed(roles.followers[0], 20)]
 }
 
-fn all_controllers_killed(standing: &Standing) -> Vec<Fault> {
-    let others = standing.voters.iter().map(|&voter| killed(voter, 1));
-    others.chain([killed(standing.controller, 1)]).collect()
+fn all_controllers_killed(roles: &ClusterRoles) -> Vec<Fault> {
+    let others = roles.voters.iter().map(|&voter| killed(voter, 1));
+    others.chain([killed(roles.controller, 1)]).collect()
 }
 
 /// The observations of a trouble across all its worlds.
@@ -146,10 +145,11 @@ pub struct Row {
 /// The violation, and the trouble in which it occurred.
 pub fn measure(threads: usize) -> Result<Vec<Row>, (&'static str, Violation)> {
     let played = numbered(threads, |number| {
-        let trouble = TROUBLES.get(number as usize / WORLDS)?;
-        Some(play(trouble, number % WORLDS as u64))
+        let fault_scenario = FAULT_SCENARIOS.get(number as usize / WORLDS)?;
+        Some(play(fault_scenario, number % WORLDS as u64))
     });
-    let mut rows: Vec<Row> = TROUBLES.iter().map(|it| Row { name: it.name, seen: Vec::new() }).collect();
+    let mut rows: Vec<Row> =
+        FAULT_SCENARIOS.iter().map(|it| Row { name: it.name, seen: Vec::new() }).collect();
     for (number, seen) in played {
         let row = &mut rows[number as usize / WORLDS];
         row.seen.push(seen.map_err(|violation| (row.name, violation))?);
@@ -157,26 +157,27 @@ pub fn measure(threads: usize) -> Result<Vec<Row>, (&'static str, Violation)> {
     Ok(rows)
 }
 
-fn play(trouble: &FaultScenario, seed: u64) -> Result<Seen, Violation> {
-    let mut shape = shape(trouble.controllers);
-    (trouble.timing)(&mut shape.timing);
-    let script = Some(Script { happenings: Vec::new(), mischief: mischief(trouble, &shape, seed) });
+fn play(fault_scenario: &FaultScenario, seed: u64) -> Result<Seen, Violation> {
+    let mut shape = shape(fault_scenario.controllers);
+    (fault_scenario.timing)(&mut shape.timing);
+    let script =
+        Some(Script { happenings: Vec::new(), mischief: message_faults(fault_scenario, &shape, seed) });
     let scenario = Scenario { version: SCENARIO_VERSION, seed, flaw: None, shape, script };
     let mut world = World::new(scenario, Rules::default(), false);
-    world.watch(WRONG_MS * 1_000, |standing| {
-        let faults = (trouble.faults)(standing).into_iter().map(What::Fault);
+    world.watch(WRONG_MS * 1_000, |roles| {
+        let faults = (fault_scenario.faults)(roles).into_iter().map(ScriptAction::Fault);
         let faults = faults.map(|what| ScriptEntry { at_us: WRONG_MS * 1_000, what });
-        let mut happenings: Vec<ScriptEntry> = faults.chain(operations()).collect();
-        happenings.sort_by_key(|happening| happening.at_us);
-        happenings
+        let mut entries: Vec<ScriptEntry> = faults.chain(operations()).collect();
+        entries.sort_by_key(|entry| entry.at_us);
+        entries
     })
 }
 
 /// Applies the fault to every hundredth message, at a different offset in each world.
-fn mischief(trouble: &FaultScenario, shape: &Shape, seed: u64) -> Vec<MessageFault> {
-    let Some((kind, among)) = trouble.mischief else { return Vec::new() };
+fn message_faults(fault_scenario: &FaultScenario, shape: &Shape, seed: u64) -> Vec<MessageFault> {
+    let Some((kind, among)) = fault_scenario.mischief else { return Vec::new() };
     let nodes =
-        || shape.nodes.iter().filter(|node| among == Among::All || node.controller).map(|node| node.id);
+        || shape.nodes.iter().filter(|node| among == FaultScope::All || node.controller).map(|node| node.id);
     let ways = nodes().flat_map(|from| nodes().map(move |to| (from, to))).filter(|(from, to)| from != to);
     let numbers = (seed * 7 % 100..MESSAGES).step_by(100);
     ways.flat_map(|(from, to)| numbers.clone().map(move |number| MessageFault { from, to, number, kind }))
@@ -190,7 +191,7 @@ fn operations() -> impl Iterator<Item = ScriptEntry> {
         let consume = Operation::Consume { partition: 0, from_start: false };
         [(0, produce), (1, consume)].map(|(client, wants)| ScriptEntry {
             at_us: at_ms * 1_000,
-            what: What::Operation { client, wants },
+            what: ScriptAction::Operation { client, wants },
         })
     })
 }
@@ -238,9 +239,9 @@ fn spread(mut times_us: Vec<u64>) -> String {
     }
 }
 
-// The former name.
+// The former names.
 #[doc(hidden)]
-pub use FaultScenario as Trouble;
+pub use {FAULT_SCENARIOS as TROUBLES, FaultScenario as Trouble};
 
 #[cfg(test)]
 mod tests {
@@ -248,8 +249,9 @@ mod tests {
 
     /// Runs the first world of a trouble.
     fn seen(name: &str) -> Seen {
-        let trouble = TROUBLES.iter().find(|trouble| trouble.name == name).expect("a trouble");
-        play(trouble, 0).unwrap_or_else(|violation| panic!("{name}: {violation}"))
+        let fault_scenario =
+            FAULT_SCENARIOS.iter().find(|fault_scenario| fault_scenario.name == name).expect("a trouble");
+        play(fault_scenario, 0).unwrap_or_else(|violation| panic!("{name}: {violation}"))
     }
 
     #[test]

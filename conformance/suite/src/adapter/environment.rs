@@ -16,7 +16,8 @@ use crate::targets::{Capability, Fault, System};
 /// Acts on machines and the network between them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "do", rename_all = "kebab-case")]
-pub enum GroundAct {
+#[schemars(rename = "GroundAct")]
+pub enum EnvironmentAct {
     /// Lets time pass, on the wall clock or only in the system.
     Pass {
         /// Milliseconds.
@@ -60,7 +61,7 @@ pub enum GroundAct {
     Discard(MessageSelector),
 }
 
-impl GroundAct {
+impl EnvironmentAct {
     /// The act's name in `do`, and the capabilities that each imply support for it.
     pub(super) fn promise(&self) -> (&'static str, &'static [Capability]) {
         use Capability as C;
@@ -98,24 +99,24 @@ impl GroundAct {
             Self::Heal { from, to } => json(system.links().ok_or_else(missing)?.heal(from, to)),
             Self::Pause { node } => json(system.pauses().ok_or_else(missing)?.pause(node)),
             Self::Resume { node } => json(system.pauses().ok_or_else(missing)?.resume(node)),
-            Self::Hold(post) => json(system.letters().ok_or_else(missing)?.hold(&post)),
-            Self::Copy(post) => json(system.letters().ok_or_else(missing)?.copy(&post)),
-            Self::Held(post) => json(system.letters().ok_or_else(missing)?.held(&post)),
-            Self::Release(post) | Self::Discard(post) => {
+            Self::Hold(selector) => json(system.letters().ok_or_else(missing)?.hold(&selector)),
+            Self::Copy(selector) => json(system.letters().ok_or_else(missing)?.copy(&selector)),
+            Self::Held(selector) => json(system.letters().ok_or_else(missing)?.held(&selector)),
+            Self::Release(selector) | Self::Discard(selector) => {
                 let letters = system.letters().ok_or_else(missing)?;
-                if letters.held(&post)? == 0 {
-                    let MessageSelector { kind, from, to } = post;
+                if letters.held(&selector)? == 0 {
+                    let MessageSelector { kind, from, to } = selector;
                     let why = format!("no {} from {from} to {to} is held back", kind.word());
                     return Err(Fault::Refused(why));
                 }
-                json(if word == "release" { letters.deliver(&post) } else { letters.lose(&post) })
+                json(if word == "release" { letters.deliver(&selector) } else { letters.lose(&selector) })
             }
         }
     }
 }
 
-impl From<GroundAct> for Act {
-    fn from(act: GroundAct) -> Self {
+impl From<EnvironmentAct> for Act {
+    fn from(act: EnvironmentAct) -> Self {
         Self::Ground(act)
     }
 }
@@ -123,7 +124,7 @@ impl From<GroundAct> for Act {
 impl Clock for Remote {
     fn pass(&mut self, time: Duration) -> Result<(), Fault> {
         if !self.sleeps {
-            match self.ask(GroundAct::Pass { ms: millis(time) }) {
+            match self.ask(EnvironmentAct::Pass { ms: millis(time) }) {
                 Err(Fault::Unsupported(_)) if self.is_live() => self.sleeps = true,
                 passed => return passed,
             }
@@ -137,7 +138,7 @@ impl Clock for Remote {
             return None;
         }
         // An unresponsive adapter will fail the next act anyway.
-        let elapsed: Option<u64> = self.ask(GroundAct::Elapsed).ok().flatten();
+        let elapsed: Option<u64> = self.ask(EnvironmentAct::Elapsed).ok().flatten();
         self.is_on_wall_time = elapsed.is_none();
         elapsed.map(Duration::from_millis)
     }
@@ -145,24 +146,24 @@ impl Clock for Remote {
 
 impl Links for Remote {
     requests! {
-        fn cut(from: Member, to: Member) = GroundAct::Cut { from, to };
-        fn heal(from: Member, to: Member) = GroundAct::Heal { from, to };
+        fn cut(from: Member, to: Member) = EnvironmentAct::Cut { from, to };
+        fn heal(from: Member, to: Member) = EnvironmentAct::Heal { from, to };
     }
 }
 
 impl Pauses for Remote {
     requests! {
-        fn pause(node: Member) = GroundAct::Pause { node };
-        fn resume(node: Member) = GroundAct::Resume { node };
+        fn pause(node: Member) = EnvironmentAct::Pause { node };
+        fn resume(node: Member) = EnvironmentAct::Resume { node };
     }
 }
 
 impl HeldMessages for Remote {
     requests! {
-        fn hold(post: &MessageSelector) = GroundAct::Hold(*post);
-        fn copy(post: &MessageSelector) = GroundAct::Copy(*post);
-        fn held(post: &MessageSelector) -> usize = GroundAct::Held(*post);
-        fn deliver(post: &MessageSelector) = GroundAct::Release(*post);
-        fn lose(post: &MessageSelector) = GroundAct::Discard(*post);
+        fn hold(selector: &MessageSelector) = EnvironmentAct::Hold(*selector);
+        fn copy(selector: &MessageSelector) = EnvironmentAct::Copy(*selector);
+        fn held(selector: &MessageSelector) -> usize = EnvironmentAct::Held(*selector);
+        fn deliver(selector: &MessageSelector) = EnvironmentAct::Release(*selector);
+        fn lose(selector: &MessageSelector) = EnvironmentAct::Discard(*selector);
     }
 }
