@@ -223,7 +223,7 @@ fn sample_of_an_unsynced_roll_ends_at_the_lost_records() {
 fn indexes_of_an_unsynced_roll_are_not_trusted_below_the_recovery_point() {
     let disk = SimulatedDisk::new(1);
     let config = LogConfig { segment_bytes: 1, ..small() };
-    let (mut log, _) = Log::open(&disk, NAME, config, Default::default()).expect("opened");
+    let (mut log, _) = Log::open(&disk, NAME, config.clone(), Default::default()).expect("opened");
     (0..2).for_each(|base| log.append(&batch(base, 0, 1, 10)).expect("appended"));
     drop(log);
     for suffix in ["timeindex", "unsynced"] {
