@@ -62,7 +62,7 @@ fn progress_is_demanded_only_of_a_majority_of_known_voters() {
 
 #[test]
 fn read_at_a_deposed_leader_fails_only_if_it_answers() {
-    let steps = "campaign n1; propose a; isolate n1; pass 2000; read n1; propose b; read n1";
+    let steps = "campaign n1; propose a; isolate n1; pass 2000; propose to leader b; read n1";
     assert_eq!(failure(steps), "Pass");
     assert_eq!(failure("kill n2; read n2"), "n2 down or paused");
     let scenario = parse(&format!("title: t\nneeds: live\nquorum: n1 n2 n3\n{steps}\n")).unwrap();
