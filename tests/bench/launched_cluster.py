@@ -13,7 +13,7 @@ from launched import Launched, toml
 # The commands that format and run a node.
 Commands = tuple[list[str], list[str]]
 OURS: Commands = (["{{highwater}}", "storage"], ["{{highwater}}", "broker"])
-PATIENCE_S = 120
+WAIT_TIMEOUT_S = 120
 
 # The rest of the launch file, after [node]'s commands.
 NODE = """\
@@ -104,7 +104,7 @@ class LaunchedCluster(Launched):
         """Waits for a node that has just been started."""
         while True:
             try:
-                connection = kafka_wire.Node(self.ports[node], PATIENCE_S)
+                connection = kafka_wire.Node(self.ports[node], WAIT_TIMEOUT_S)
                 connection.metadata([])
                 return connection
             except OSError as error:
@@ -120,7 +120,7 @@ class LaunchedCluster(Launched):
             states = [state for topic in topics for state in found[topic].values()]
             return len(states) == sum(topics.values()) and all(leader > 0 and len(isr) >= live for leader, isr in states)
 
-        deadline = time.monotonic() + 3 * PATIENCE_S
+        deadline = time.monotonic() + 3 * WAIT_TIMEOUT_S
         for node in self.pids:
             connection = self.connect(node, deadline)
             while not is_there(connection):
@@ -150,7 +150,7 @@ class Probe:
     def acknowledged(self, topics: dict[str, int], create: bool = False) -> bool:
         """Returns whether every partition accepted a record in time. `topics` maps each topic to its partition count."""
         left = {(topic, index) for topic, count in topics.items() for index in range(count)}
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + WAIT_TIMEOUT_S
         while left and time.monotonic() < deadline:
             taken = self.round(left, create)
             left.difference_update(taken)
@@ -159,7 +159,7 @@ class Probe:
         for node in list(self.connections):
             self.drop(node)
         if left:
-            note(f"{self.cluster.name}: {len(left)} partitions took no record within {PATIENCE_S} s")
+            note(f"{self.cluster.name}: {len(left)} partitions took no record within {WAIT_TIMEOUT_S} s")
         return not left
 
     def round(self, left: set[tuple[str, int]], create: bool) -> list[tuple[str, int]]:

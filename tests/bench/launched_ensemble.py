@@ -29,7 +29,7 @@ admin.enableServer=false
 each = "server.{{id}}={{host}}:{{port.quorum}}:{{port.election}}"
 separator = "\\n"
 """
-PATIENCE_S = 60
+WAIT_TIMEOUT_S = 60
 
 
 class LaunchedEnsemble(Launched):
@@ -53,11 +53,11 @@ class LaunchedEnsemble(Launched):
 
     def leader(self) -> int:
         """Waits until one server leads and all other running servers follow."""
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + WAIT_TIMEOUT_S
         while time.monotonic() < deadline:
             answers = {server: self.word(server, "srvr") for server in self.pids}
             others = [server for server, answer in answers.items() if "Mode: follower" not in answer]
             if len(others) == 1 and "Mode: leader" in answers[others[0]]:
                 return others[0]
             time.sleep(0.002)
-        raise SystemExit(f"FAILED: the servers have no leader within {PATIENCE_S} s")
+        raise SystemExit(f"FAILED: the servers have no leader within {WAIT_TIMEOUT_S} s")

@@ -15,7 +15,7 @@ import tempfile
 import time
 from pathlib import Path
 
-PATIENCE_S = 300
+WAIT_TIMEOUT_S = 300
 GRACE_S = 30
 OURS_ALONE = ["3", "kafka", "--kafka-option=--only=highwater", "--kafka-option=--parts=fail-over"]
 
@@ -45,7 +45,7 @@ def servers(pid: int) -> int:
 def survivors(number: signal.Signals, wanted: int, arguments: list[str]) -> list[str]:
     with tempfile.TemporaryDirectory() as work, tempfile.TemporaryFile("w+") as log:
         run = subprocess.Popen([sys.executable, Path(__file__).with_name("run.py"), "--work", work, *arguments], stdout=log, stderr=log)
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + WAIT_TIMEOUT_S
         while servers(run.pid) < wanted:
             if run.poll() is not None or time.monotonic() > deadline:
                 run.kill()

@@ -17,7 +17,7 @@ from kafka.structs import OffsetAndMetadata
 BOOTSTRAP = sys.argv[1].split(",")
 RUN = uuid.uuid4().hex[:8]
 CODECS = [None, "gzip", "snappy", "lz4", "zstd"]
-PATIENCE_S = 60
+WAIT_TIMEOUT_S = 60
 # The poll timeout of a group member. This client learns a topic's partitions 100 ms after it asks, usually after it has joined its group,
 # and then rejoins. If the poll that starts the rejoin ends first, the response is lost for good: the next poll sees no reason to join,
 # since the leader's metadata snapshot is already the new one, so it never reads its assignment and sends no heartbeats (3.0.12,
@@ -34,7 +34,7 @@ def say(what):
     print(f"kafka-python: {what}", flush=True)
 
 
-def wait_for(what, condition, seconds=PATIENCE_S):
+def wait_for(what, condition, seconds=WAIT_TIMEOUT_S):
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
         found = condition()
@@ -49,7 +49,7 @@ def read_all(topic, count, partitions):
     consumer = KafkaConsumer(bootstrap_servers=BOOTSTRAP, auto_offset_reset="earliest", enable_auto_commit=False)
     consumer.assign([TopicPartition(topic, partition) for partition in range(partitions)])
     found = []
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + WAIT_TIMEOUT_S
     while len(found) < count and time.monotonic() < deadline:
         for records in consumer.poll(timeout_ms=500).values():
             found.extend(records)
@@ -84,9 +84,9 @@ def produce(name):
                 headers = [("number", str(number).encode())]
                 value = f"{label}-{number}-{'x' * 100}".encode()
                 sends.append(producer.send(name, value, key=label.encode(), headers=headers))
-            producer.flush(timeout=PATIENCE_S)
+            producer.flush(timeout=WAIT_TIMEOUT_S)
             if acks != 0:
-                offsets = [send.get(timeout=PATIENCE_S).offset for send in sends]
+                offsets = [send.get(timeout=WAIT_TIMEOUT_S).offset for send in sends]
                 check(offsets == list(range(offsets[0], offsets[0] + 50)), f"{label}: offsets in a row: {offsets}")
             producer.close()
             sent += 50
@@ -169,10 +169,10 @@ def groups(admin, name, sent):
     second = start("second")
     wait_for("two members share", lambda: owned["second"] and len(owned["first"]) + len(owned["second"]) == 3)
     stop["first"].set()
-    first.join(PATIENCE_S)
+    first.join(WAIT_TIMEOUT_S)
     wait_for("the second has all", lambda: len(owned["second"]) == 3)
     stop["second"].set()
-    second.join(PATIENCE_S)
+    second.join(WAIT_TIMEOUT_S)
     check(all(len(labels) == 1 for labels in seen.values()), "committed records were read again")
 
     check(group in [found["group_id"] if isinstance(found, dict) else found[0] for found in listed(admin)], "the group is listed")
@@ -219,7 +219,7 @@ def idempotent():
     producer = KafkaProducer(bootstrap_servers=BOOTSTRAP, enable_idempotence=True, acks="all")
     for number in range(200):
         producer.send(name, str(number).encode(), partition=0)
-    producer.flush(timeout=PATIENCE_S)
+    producer.flush(timeout=WAIT_TIMEOUT_S)
     producer.close()
     found = read_all(name, 200, 1)
     check([int(record.value) for record in found] == list(range(200)), "an idempotent producer's order")
