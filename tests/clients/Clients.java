@@ -19,7 +19,7 @@ import org.apache.kafka.common.serialization.*;
  * cluster meanwhile, then reads them all back. `transactions` expects transactions to be refused at once, with a reason.
  */
 public class Clients {
-    static final long PATIENCE_MS = 60_000;
+    static final long WAIT_TIMEOUT_MS = 60_000;
     static String bootstrap;
     static short replication;
     static final String run = UUID.randomUUID().toString().substring(0, 8);
@@ -78,13 +78,13 @@ public class Clients {
     }
 
     static <T> T await(String what, Callable<T> look) throws Exception {
-        long deadline = System.currentTimeMillis() + PATIENCE_MS;
+        long deadline = System.currentTimeMillis() + WAIT_TIMEOUT_MS;
         while (System.currentTimeMillis() < deadline) {
             T found = look.call();
             if (found != null && !Boolean.FALSE.equals(found)) return found;
             Thread.sleep(20);
         }
-        throw new AssertionError(what + ": not within " + PATIENCE_MS + " ms");
+        throw new AssertionError(what + ": not within " + WAIT_TIMEOUT_MS + " ms");
     }
 
     static <E extends Throwable> void refused(Class<E> expected, String what, Callable<?> attempt) throws Exception {
@@ -160,7 +160,7 @@ public class Clients {
                     }
                     long before = -1;
                     for (Future<RecordMetadata> send : sends) {
-                        RecordMetadata metadata = send.get(PATIENCE_MS, TimeUnit.MILLISECONDS);
+                        RecordMetadata metadata = send.get(WAIT_TIMEOUT_MS, TimeUnit.MILLISECONDS);
                         if (acks.equals("0")) continue;
                         check(before < 0 || metadata.offset() == before + 1, label + ": offsets in a row, " + before + ", " + metadata);
                         before = metadata.offset();
@@ -179,7 +179,7 @@ public class Clients {
             consumer.assign(partitions);
             consumer.seekToBeginning(partitions);
             List<ConsumerRecord<String, String>> found = new ArrayList<>();
-            long deadline = System.currentTimeMillis() + PATIENCE_MS;
+            long deadline = System.currentTimeMillis() + WAIT_TIMEOUT_MS;
             while (found.size() < count && System.currentTimeMillis() < deadline) {
                 consumer.poll(Duration.ofMillis(200)).forEach(found::add);
             }
@@ -260,8 +260,8 @@ public class Clients {
         first.stopped = true;
         await("the second has all", () -> second.owned.size() == 3);
         second.stopped = true;
-        first.join(PATIENCE_MS);
-        second.join(PATIENCE_MS);
+        first.join(WAIT_TIMEOUT_MS);
+        second.join(WAIT_TIMEOUT_MS);
         check(seen.values().stream().allMatch(times -> times.get() == 1), "committed records were read again");
         long committed = admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata().get().values().stream()
             .mapToLong(OffsetAndMetadata::offset).sum();
@@ -280,7 +280,7 @@ public class Clients {
             try (var consumer = consumer(Map.of("group.id", group, "group.instance.id", "one", "session.timeout.ms", 10_000,
                     "partition.assignment.strategy", RangeAssignor.class.getName()))) {
                 consumer.subscribe(List.of(topic));
-                long deadline = System.currentTimeMillis() + PATIENCE_MS;
+                long deadline = System.currentTimeMillis() + WAIT_TIMEOUT_MS;
                 int found = 0;
                 while (System.currentTimeMillis() < deadline && (consumer.assignment().size() < 3 || (time == 0 && found < sent))) {
                     found += consumer.poll(Duration.ofMillis(100)).count();

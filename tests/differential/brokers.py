@@ -17,7 +17,7 @@ from ports import free_ports
 
 CLUSTER_ID = "ZGlmZmVyZW50aWFsLXRlcw"
 RELEASE = "4.0-IV3"
-PATIENCE_SECONDS = 180
+WAIT_TIMEOUT_SECONDS = 180
 BROKER, CONTROLLER = "PLAINTEXT", "CONTROLLER"
 
 # A node's id and the name of one of its listeners.
@@ -48,7 +48,7 @@ class Jvm:
         assert self.process.stdin and self.process.stdout
         if self.process.poll() is None:
             self.process.stdin.write("\t".join(map(str, words)).encode() + b"\n")
-        if not select.select([self.process.stdout], [], [], PATIENCE_SECONDS)[0] or self.process.stdout.readline() != b"done\n":
+        if not select.select([self.process.stdout], [], [], WAIT_TIMEOUT_SECONDS)[0] or self.process.stdout.readline() != b"done\n":
             raise failure("Kafka's JVM", f"did not finish {words}", self.log)
 
     def start_zookeeper(self, work: Path) -> str:
@@ -57,7 +57,7 @@ class Jvm:
         file = work / "zoo.cfg"
         file.write_text(f"tickTime=3000\ndataDir={work}/zookeeper-data\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n")
         self.do("zookeeper", file)
-        deadline = time.monotonic() + PATIENCE_SECONDS
+        deadline = time.monotonic() + WAIT_TIMEOUT_SECONDS
         while time.monotonic() < deadline and self.process.poll() is None:
             with socket.socket() as probe:
                 if probe.connect_ex(("127.0.0.1", port)) == 0:
@@ -169,7 +169,7 @@ class Cluster:
             raise
 
     def wait_until(self, what: str, condition: Callable[[], object]) -> None:
-        deadline, pause, last = time.monotonic() + PATIENCE_SECONDS, 0.001, ""
+        deadline, pause, last = time.monotonic() + WAIT_TIMEOUT_SECONDS, 0.001, ""
         while time.monotonic() < deadline:
             try:
                 if condition():
@@ -224,7 +224,7 @@ class Highwater(Cluster):
         process = self.by_node.pop(node)
         process.kill() if kill else process.terminate()
         try:
-            process.wait(PATIENCE_SECONDS)
+            process.wait(WAIT_TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired as error:
             process.kill()
             raise self.failure(f"did not stop node {node}") from error

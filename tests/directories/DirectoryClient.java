@@ -14,7 +14,7 @@ import org.apache.kafka.common.serialization.*;
 
 /** Kafka's own clients, for take_over.py. Reads a command per line, and answers each with lines and then "done". */
 public class DirectoryClient {
-    static final int PATIENCE_MS = 240_000;
+    static final int WAIT_TIMEOUT_MS = 240_000;
     static final int PARTITIONS = 4;
     static String address;
 
@@ -42,7 +42,7 @@ public class DirectoryClient {
 
     static Map<String, Object> settings(String... more) {
         var all = new HashMap<String, Object>(Map.of(
-            "bootstrap.servers", address, "default.api.timeout.ms", PATIENCE_MS, "max.block.ms", PATIENCE_MS));
+            "bootstrap.servers", address, "default.api.timeout.ms", WAIT_TIMEOUT_MS, "max.block.ms", WAIT_TIMEOUT_MS));
         for (int at = 0; at < more.length; at += 2) all.put(more[at], more[at + 1]);
         return all;
     }
@@ -128,7 +128,7 @@ public class DirectoryClient {
 
     /** Prints the latest record of each key. */
     static void records(Admin admin, String isolation) throws Exception {
-        long deadline = System.nanoTime() + PATIENCE_MS * 1_000_000L;
+        long deadline = System.nanoTime() + WAIT_TIMEOUT_MS * 1_000_000L;
         var latest = new TreeMap<String, String>();
         var partitions = new ArrayList<TopicPartition>();
         for (var topic : admin.describeTopics(admin.listTopics().names().get()).allTopicNames().get().values()) {
