@@ -6,7 +6,6 @@ use std::time::Duration;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum, value_parser};
 use highwater_conformance_suite::selection;
-use highwater_conformance_suite::suite;
 use highwater_simulation::Profile;
 
 pub(super) const SIMULATE_EXAMPLES: &str = "\

@@ -7,7 +7,7 @@ use highwater_conformance_suite::explore::{Explored, PARTS, Part, Plan};
 use highwater_conformance_suite::results::{CaseReport, Report};
 use highwater_conformance_suite::scenario::Scenario;
 use highwater_conformance_suite::selection;
-use highwater_conformance_suite::suite::{self, Item, Known};
+use highwater_conformance_suite::suite::{Item, Known};
 use highwater_model::trace::layout::Frame;
 use highwater_model::trace::svg;
 
