@@ -43,7 +43,7 @@ REFERENCE = Subject(
         "reference/core/zookeeper/src/zab/": "ensembles",
     },
     stages=("quorums", "voters", "clusters", "ensembles"),
-    excluded_files=r"/(flaws|rules|error|config|configs|topic_config)\.rs$|/record/",
+    excluded_files=r"/(flaws|rules|invariants|error|config|configs|topic_config)\.rs$|/record/",
     variable="HIGHWATER_MUTANT",
 )
 

@@ -85,10 +85,12 @@ impl ByteBudget {
         mut limits: ReadLimits,
     ) -> Result<Option<Records>, LogError> {
         let (key, is_first) = ((part.partition, part.fetch.offset), self.total == 0 && self.reserved == 0);
+        // A response has room for many partitions that lag a little. If the guess is too low, a read waits for the next response.
+        let expected = || log.bytes_expected(from).max(1).min(part.max_bytes.max(1) as usize);
         if let Some((earlier, read)) = self.reads.get(&key).filter(|(earlier, _)| earlier.end <= limits.end) {
             match read.state(log)? {
                 ReadState::Running => {
-                    self.reserved += earlier.bytes_max;
+                    self.reserved += earlier.bytes_max.min(expected());
                     return Ok(None);
                 }
                 // If its batch was too large to follow others and may now go first, it is read again.
@@ -104,11 +106,11 @@ impl ByteBudget {
             return Ok(Some(records));
         }
         // Behind a read that has not ended, the limit is known only if there is room for both.
-        let knows_limit = self.reserved == 0 || self.reserved + part.max_bytes as usize <= self.left;
+        let knows_limit = self.reserved == 0 || self.reserved + expected() <= self.left;
         if knows_limit && (self.reads.len() < READS_MAX && self.misses < MISSES_MAX || is_first) {
             limits.at_least_one = is_first;
             let read = log.queue_records(from, limits);
-            self.reserved += limits.bytes_max;
+            self.reserved += limits.bytes_max.min(expected());
             self.begun.push((read.number(), part.partition));
             self.reads.insert(key, (limits, read));
         }

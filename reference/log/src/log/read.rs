@@ -76,6 +76,17 @@ impl<D: Disk> Log<D> {
         self.queue_at(from, move |log| log.records(Access::Blocking, from, limits))
     }
 
+    /// A generous guess at how many bytes a read from `from` can return, made without reading.
+    pub fn bytes_expected(&self, from: Offset) -> usize {
+        let segment = self.segments.get(self.segments.partition_point(|segment| segment.end <= from));
+        let bytes = segment.map_or(0, |segment| {
+            let (all, read) = (segment.end.abs_diff(segment.base()), segment.end.abs_diff(from));
+            // Twice the segment's average, since records differ in size.
+            segment.size.min(segment.size.div_ceil(all.max(1)).saturating_mul(2 * read))
+        });
+        usize::try_from(bytes).unwrap_or(usize::MAX)
+    }
+
     fn trying<T>(&self, read: impl FnOnce(Access) -> Result<T, LogError>) -> Result<Option<T>, LogError> {
         if !self.queues_reads() {
             return read(Access::Blocking).map(Some);

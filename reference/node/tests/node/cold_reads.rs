@@ -122,6 +122,25 @@ fn fetch_of_many_partitions_gets_what_it_would_get_from_the_page_cache() {
 }
 
 #[test]
+fn small_reads_of_many_partitions_run_together_whatever_their_limit() {
+    let mut cluster = cluster(1, |_| {});
+    let partitions = cluster.create_topic_with(1, "t", &[&[1][..]; 20], &[]);
+    partitions.iter().for_each(|partition| cluster.commit(1, *partition, "a"));
+    cluster.run_for(SECOND);
+    evict(&cluster, 1);
+    let ClientRequest::Fetch(mut fetch) = fetch_request(partitions[0], 0, 0) else { panic!() };
+    (fetch.max_bytes, fetch.partitions) = (1 << 20, vec![fetch.partitions[0]; partitions.len()]);
+    for (part, partition) in fetch.partitions.iter_mut().zip(&partitions) {
+        (part.partition, part.max_bytes) = (*partition, 1 << 20);
+    }
+    let before = cluster.disks[&NodeId(1)].cold_reads();
+    cluster.unread = Some((1, "t-0"));
+    cluster.send(1, ClientRequest::Fetch(fetch));
+    cluster.run_for(SECOND);
+    assert!(cluster.disks[&NodeId(1)].cold_reads() - before >= 19, "they wait for the first partition");
+}
+
+#[test]
 fn fetch_waits_for_its_minimum_of_bytes() {
     let (mut cluster, partition) = evicted(&[]);
     let ClientRequest::Fetch(mut fetch) = fetch_request(partition, 0, 30_000) else { panic!() };

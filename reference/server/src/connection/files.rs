@@ -20,14 +20,21 @@ use highwater_node::FetchRanges;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::spawn_blocking;
 
 /// Limits the threads that send, so that a stalled disk leaves enough for the other disks' work.
-static SENDERS: Semaphore = Semaphore::const_new(128);
+static SENDERS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(crate::runtime::readers_max()));
 
-/// A part of a range that another thread is sending. It yields the rest of the range.
-pub(super) type Sending = Pin<Box<dyn Future<Output = io::Result<FileRange>> + Send>>;
+/// The wait for another thread, or for the part of a range that it sends.
+pub(super) type Sending = Pin<Box<dyn Future<Output = io::Result<Progress>> + Send>>;
+
+pub(super) enum Progress {
+    /// A thread is free.
+    Permitted(SemaphorePermit<'static>),
+    /// It has sent a part, and this is the rest.
+    Sent(FileRange),
+}
 
 /// Every placeholder is a prefix of this. Nothing touches these pages, so they take no memory.
 static PLACEHOLDER: LazyLock<Bytes> = LazyLock::new(|| vec![0; FileRange::MAX].into());
@@ -86,7 +93,12 @@ impl Files {
                             _ => {}
                         }
                     }
-                    rest => *range = rest?,
+                    Ok(Progress::Permitted(permit)) => {
+                        *sending =
+                            Some(Box::pin(send(permit, range.clone(), socket.as_fd().try_clone_to_owned()?)));
+                    }
+                    Ok(Progress::Sent(rest)) => *range = rest,
+                    Err(error) => return Poll::Ready(Err(error)),
                 }
                 continue;
             }
@@ -94,7 +106,9 @@ impl Files {
             match socket.try_io(Interest::WRITABLE, || range.send_cached_to(socket.as_fd())) {
                 Ok(Some(_)) => {}
                 Ok(None) => {
-                    *sending = Some(Box::pin(send(range.clone(), socket.as_fd().try_clone_to_owned()?)))
+                    *sending = Some(Box::pin(async {
+                        SENDERS.acquire().await.map(Progress::Permitted).map_err(io::Error::other)
+                    }));
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) => return Poll::Ready(Err(error)),
@@ -110,11 +124,14 @@ impl Files {
 
 /// Sends a part of a range from another thread. That has its own descriptor of the socket, since it may outlive the
 /// connection.
-async fn send(mut range: FileRange, socket: OwnedFd) -> io::Result<FileRange> {
-    let permit = SENDERS.acquire().await.map_err(io::Error::other)?;
+async fn send(
+    permit: SemaphorePermit<'static>,
+    mut range: FileRange,
+    socket: OwnedFd,
+) -> io::Result<Progress> {
     let sent = spawn_blocking(move || {
         let _permit = permit;
-        range.send_to(socket.as_fd()).map(|_| range)
+        range.send_to(socket.as_fd()).map(|_| Progress::Sent(range))
     });
     sent.await?
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use highwater_log::METADATA;
 use highwater_log::disk::{DiskRead, DiskWork, RealDisk};
+use rustix::process::{Resource, getrlimit};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinError, JoinSet, spawn_blocking};
 use tokio::time::timeout;
@@ -22,9 +23,15 @@ const TURNS: usize = 4;
 /// How long a turn lasts at most.
 const TURN: Duration = Duration::from_millis(20);
 
-/// How many reads of partitions run at once, and how many of one log. The runtime has 512 threads for blocking calls.
-const READS_MAX: usize = 128;
+/// How many reads of one log run at once.
 const READS_OF_LOG_MAX: usize = 8;
+
+/// How many reads of partitions run at once, and how many sends from files. The runtime has 512 threads for blocking calls.
+/// Each may hold a file descriptor, and connections leave only an eighth of those.
+pub(crate) fn readers_max() -> usize {
+    let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    (descriptors / 32).clamp(2, 128) as usize
+}
 
 type Work = DiskWork<RealDisk>;
 
@@ -47,7 +54,7 @@ impl Workers {
     pub(super) fn new() -> Self {
         Self {
             turns: Arc::new(Semaphore::new(TURNS)),
-            reads: Arc::new(Semaphore::new(READS_MAX)),
+            reads: Arc::new(Semaphore::new(readers_max())),
             reads_of_logs: HashMap::new(),
             running: JoinSet::new(),
         }

@@ -26,6 +26,7 @@ mod panics;
 mod task;
 mod trace;
 
+pub(crate) use disk::readers_max;
 pub use handle::{NodeHandle, Pending, Stopped};
 pub(crate) use leads::{LedPartitions, OFFSETS_TOPIC, Term};
 pub use task::{NodeTask, Peers};
