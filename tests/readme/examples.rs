@@ -93,7 +93,7 @@ fn examples_of(page: &str) -> Vec<Example> {
             block = (block.is_none()).then_some(language);
             fresh = true;
             assert!(
-                matches!(block, None | Some("console" | "yaml" | "rust")),
+                matches!(block, None | Some("console" | "yaml" | "rust" | "diff")),
                 "{page} line {}: a block of {language:?}, which no test runs; make it one of console",
                 index + 1
             );

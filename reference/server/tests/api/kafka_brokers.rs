@@ -73,7 +73,7 @@ fn envelope_holds_only_requests_that_brokers_forward() {
             (cut(whole.request_data.len() - 3), ErrorCode::UNSUPPORTED_VERSION),
             (
                 EnvelopeRequest { request_data: Bytes::from(nested).slice(4..), ..whole.clone() },
-                ErrorCode::UNSUPPORTED_VERSION,
+                ErrorCode::INVALID_REQUEST,
             ),
         ] {
             assert_eq!(error(ask(&mut connection, &request).await.error_code), expected);
