@@ -26,7 +26,7 @@ pub fn play_caught(
 ) -> (Played, Option<Box<dyn Builder>>) {
     match suite::suite::try_play(&scenario.current(), &mut AsCurrent(builder.as_mut()), seed) {
         Ok(played) => (played, Some(builder)),
-        Err(panicked) => (panicked, None),
+        Err(panicked) => (*panicked, None),
     }
 }
 

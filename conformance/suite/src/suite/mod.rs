@@ -284,8 +284,9 @@ pub fn play_caught(
 ///
 /// # Errors
 /// The failure, if the builder panicked outside a step. It must not be used again.
-pub fn try_play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Played, Played> {
-    catch_unwind(AssertUnwindSafe(|| play(scenario, builder, seed))).map_err(|panic| panicked(panic.as_ref()))
+pub fn try_play(scenario: &Scenario, builder: &mut dyn Builder, seed: u64) -> Result<Played, Box<Played>> {
+    catch_unwind(AssertUnwindSafe(|| play(scenario, builder, seed)))
+        .map_err(|panic| Box::new(panicked(panic.as_ref())))
 }
 
 fn caught(
