@@ -105,7 +105,7 @@ fn cluster_is_reported_by_who_leads_and_what_clients_were_told() {
         scene("produce t a", vec![produced], view(n2, 1, &[n1], 1)),
         scene("expect t reads is a", Vec::new(), view(n2, 1, &[n1], 1)),
     ];
-    let played = Played { verdict: Verdict::Fail(failure), scenes: scenes, events: Vec::new() };
+    let played = Played { verdict: Verdict::Fail(failure), scenes, events: Vec::new() };
     let target = crate::registry().open("model", None).expect("a target");
     let story = tell(&target.subject("T-02", &scenario, "again"), &played);
     let transcript = text::render(&story, &TextStyle::default());
