@@ -1,4 +1,4 @@
-//! Checks of observations that only the reference shows. They add to [the suite's](highwater_conformance_suite::checks).
+//! Checks of observations that only the reference shows. They add to [the suite's](mod@highwater_conformance_suite::checks).
 
 pub(crate) mod controller;
 pub(crate) mod coordination;

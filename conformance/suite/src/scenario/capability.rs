@@ -7,6 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 #[cfg(doc)]
+use super::Kind;
+#[cfg(doc)]
 use crate::targets::*;
 
 /// Defines the enum from the table of names.

@@ -2,7 +2,7 @@
 //!
 //! To test a system, implement [`Builder`], which creates a fresh [`System`] for each scenario, and whichever
 //! of the traits below the system supports. Other languages do the same over standard input and output
-//! ([`exec`]). The suite builds everything else from these, from elections to invariants.
+//! ([`adapter`](crate::adapter)). The suite builds everything else from these, from elections to invariants.
 //!
 //! | trait | acts |
 //! |---|---|
@@ -58,7 +58,7 @@ pub enum Fault {
     /// An invariant that the system checks itself does not hold. Holds the invariant, what was found and what
     /// was expected.
     Violated(String),
-    /// The target is an adapter that broke the protocol, which fails the scenario ([`exec`]).
+    /// The target is an adapter that broke the protocol, which fails the scenario ([`adapter`](crate::adapter)).
     Misbehaved {
         /// What was sent and what came back.
         found: String,
