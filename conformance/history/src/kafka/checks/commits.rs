@@ -1,0 +1,137 @@
+//! Committed offsets.
+
+use std::collections::BTreeMap;
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use crate::anomaly::{Checked, ensure};
+use crate::kafka::index::{GroupOperations, Index, Register, Seen, ok};
+use crate::kafka::{Commit, words};
+use crate::operation::{NEVER, Node, Time};
+
+/// A node cannot be deposed, catch up and become the coordinator again within this time.
+const SECOND: Time = 1_000_000;
+
+type Value<'a> = Option<(i64, &'a str)>;
+
+fn value(commit: &Commit) -> Value<'_> {
+    commit.offset.map(|offset| (offset, commit.metadata.as_str()))
+}
+
+/// A deposed coordinator returns old offsets until it hears of its successor. These reads were not from one: the same
+/// client committed at the same node at once. By position, each with that commit.
+fn confirmed(group: &GroupOperations<'_>) -> FxHashMap<usize, usize> {
+    let mut commits: FxHashMap<&str, Vec<&Seen<'_, Commit>>> = FxHashMap::default();
+    group.commits.iter().for_each(|commit| commits.entry(&commit.client).or_default().push(commit));
+    let confirm = |read: Seen<'_, Commit>| {
+        let own = commits.get(read.client.as_str())?;
+        let next = own.get(own.partition_point(|commit| commit.start < read.ended()))?;
+        let is_at_once = next.is_ok()
+            && read.node.is_some()
+            && next.node == read.node
+            && next.ended() - read.start < SECOND;
+        is_at_once.then_some((read.at, next.at))
+    };
+    group.registers.values().flat_map(|register| ok(&register.reads)).filter_map(confirm).collect()
+}
+
+pub(super) fn latest_commit_is_returned(index: &Index<'_>, group: &GroupOperations<'_>) -> Checked {
+    let confirmed = confirmed(group);
+    // Offsets are deleted with their topic.
+    let deleted: FxHashSet<&str> =
+        index.topics.iter().filter(|(_, topic)| !topic.deletions.is_empty()).map(|(name, _)| *name).collect();
+    let mut registers = group.registers.iter().filter(|((topic, _), _)| !deleted.contains(topic));
+    registers.try_for_each(|(_, register)| check(index, register, &confirmed))
+}
+
+/// Shows that a write had taken effect by `time`.
+#[derive(Clone, Copy)]
+struct Effect<'a> {
+    time: Time,
+    node: Option<Node>,
+    write: Seen<'a, Commit>,
+    witness: usize,
+}
+
+fn check<'a>(index: &Index<'_>, register: &Register<'a>, confirmed: &FxHashMap<usize, usize>) -> Checked {
+    let mut by_value: FxHashMap<Value<'_>, Vec<Seen<'a, Commit>>> = FxHashMap::default();
+    for write in register.writes.iter().filter(|write| !write.is_failed()) {
+        by_value.entry(value(write.op)).or_default().push(*write);
+    }
+    let effect = |write: Seen<'a, Commit>, seen: Seen<'a, Commit>| Effect {
+        time: seen.ended(),
+        node: seen.node,
+        write,
+        witness: seen.at,
+    };
+    let mut effects: Vec<Effect<'a>> = ok(&register.writes).map(|write| effect(write, write)).collect();
+    for read in ok(&register.reads).filter(|read| read.op.offset.is_some()) {
+        if let Some(&[write]) = by_value.get(&value(read.op)).map(Vec::as_slice) {
+            effects.push(effect(write, read));
+        }
+    }
+    effects.sort_by_key(|effect| effect.time);
+    let done: FxHashMap<usize, Effect<'a>> =
+        effects.iter().rev().map(|effect| (effect.write.at, *effect)).collect();
+    let done_by = |write: &Seen<'a, Commit>| done.get(&write.at).map_or(NEVER, |effect| effect.time);
+    // Replace each write by the one so far that may have taken effect last. The starts stay in order.
+    let last_of = |writes: Vec<Seen<'a, Commit>>| {
+        let mut last = writes[0];
+        let step = |write: Seen<'a, Commit>| {
+            last = std::cmp::max_by_key(last, write, done_by);
+            (write.start, last)
+        };
+        writes.into_iter().map(step).collect::<Vec<_>>()
+    };
+    let by_value: FxHashMap<_, _> =
+        by_value.into_iter().map(|(value, writes)| (value, last_of(writes))).collect();
+
+    // The write that started last among those known to have taken effect: at each node, and under `None` anywhere.
+    let mut newest: BTreeMap<Option<Node>, Effect<'a>> = BTreeMap::new();
+    let mut effects = effects.into_iter().peekable();
+    for read in ok(&register.reads) {
+        while let Some(effect) = effects.next_if(|effect| effect.time < read.start) {
+            for key in [None, effect.node] {
+                let known = newest.entry(key).or_insert(effect);
+                *known = std::cmp::max_by_key(effect, *known, |effect| effect.write.start);
+            }
+        }
+        let Commit { group, topic, partition, .. } = read.op;
+        let writes = by_value.get(&value(read.op)).map_or(&[][..], Vec::as_slice);
+        let source = writes[..writes.partition_point(|(start, _)| *start <= read.ended())]
+            .last()
+            .map(|(_, write)| *write);
+        ensure!(
+            source.is_some() || read.op.offset.is_none(),
+            [register.writes.iter().find(|write| value(write.op) == value(read.op)).copied(), read],
+            "an offset that was committed",
+            "{} returned {} for {topic}-{partition} in {group}, which was refused or never committed",
+            read.place(),
+            words::committed(read.op)
+        );
+        let confirmation = confirmed.get(&read.at).copied();
+        let is_current = confirmation.is_some() || index.faults.is_recovered(read.start);
+        let Some(newer) =
+            (if is_current { newest.get(&None) } else { read.node.and_then(|node| newest.get(&Some(node))) })
+        else {
+            continue;
+        };
+        ensure!(
+            source.is_some_and(|source| done_by(&source) >= newer.write.start),
+            [
+                source,
+                source.and_then(|source| done.get(&source.at)).map(|effect| effect.witness),
+                newer.write,
+                newer.witness,
+                read,
+                confirmation
+            ],
+            "the latest committed offset, or a retriable error",
+            "{} returned {} for {topic}-{partition} in {group}, after {} had replaced that",
+            read.place(),
+            words::committed(read.op),
+            words::committed(newer.write.op)
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,134 @@
+//! Leaders, topics and settings, as the nodes describe them.
+
+use std::collections::BTreeMap;
+
+use crate::anomaly::{Checked, ensure};
+use crate::kafka::index::{Index, Seen, ok};
+use crate::kafka::log::Log;
+use crate::kafka::{ListTopics, Metadata, Topic};
+use crate::operation::{NEVER, Node};
+
+pub(super) fn epoch_has_one_leader(log: &Log<'_>) -> Checked {
+    for view in ok(&log.operations.metadata) {
+        let Metadata { leader: Some(leader), leader_epoch: Some(epoch), isr, .. } = view.op else { continue };
+        let Some(first) = log.leaders.get(epoch) else { continue };
+        ensure!(
+            first.op.leader == Some(*leader),
+            [*first, view],
+            "one leader in each leader epoch",
+            "{} names n{leader} as the leader of {log} in epoch {epoch}, and {} named n{}",
+            view.place(),
+            first.place(),
+            first.op.leader.unwrap_or_default()
+        );
+        ensure!(
+            isr.is_empty() || isr.contains(leader),
+            [view],
+            "a leader from the ISR",
+            "{} names n{leader} as the leader of {log}, with the ISR {isr:?}",
+            view.place()
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn epochs_never_decrease(log: &Log<'_>) -> Checked {
+    let mut last: BTreeMap<Option<Node>, (i32, Seen<'_, Metadata>)> = BTreeMap::new();
+    // With ZooKeeper, Kafka gives no epoch for a partition without a leader.
+    for view in ok(&log.operations.metadata).filter(|view| view.op.leader.is_some()) {
+        let Some(epoch) = view.op.leader_epoch else { continue };
+        let Some((before, earlier)) = last.insert(view.node, (epoch, view)) else { continue };
+        ensure!(
+            epoch >= before
+                || earlier.ended() >= view.start
+                || log.faults.may_restart(view.node, earlier.start, view.ended()),
+            [earlier, view],
+            "that a running node never goes back to an older leader epoch",
+            "{} gives epoch {epoch} for {log}, after epoch {before}",
+            view.place()
+        );
+    }
+    Ok(())
+}
+
+/// The creation that started last among those of the listed topics. Nodes apply changes in one order, so the listing's node has
+/// applied every change that was acknowledged before that.
+fn newest_creation<'a>(index: &Index<'a>, listing: Seen<'a, ListTopics>) -> Option<Seen<'a, Topic>> {
+    let creations =
+        listing.op.topics.keys().filter_map(|topic| index.topics.get(topic.as_str())?.creations.first());
+    creations.max_by_key(|creation| creation.start).copied()
+}
+
+pub(super) fn topic_changes_stay(index: &Index<'_>) -> Checked {
+    for listing in ok(&index.listings) {
+        let Some(newest) = newest_creation(index, listing) else { continue };
+        let is_applied = |change: &Seen<'_, Topic>| change.ended() < newest.start;
+        let (node, later) = (listing.place(), &newest.op.topic);
+        for (name, topic) in &index.topics {
+            let count = listing.op.topics.get(*name).copied();
+            if let Some(deletion) = ok(&topic.deletions).find(is_applied) {
+                ensure!(
+                    count.is_none()
+                        || topic.creations.iter().any(|one| !one.is_ok() || one.ended() >= deletion.start),
+                    [deletion, newest, listing],
+                    "that a deleted topic stays deleted",
+                    "{node} lists {name}, and also {later}, which was created after {name} was deleted"
+                );
+            }
+            if topic.deletions.iter().any(|deletion| deletion.start <= listing.ended()) {
+                continue;
+            }
+            for change in ok(&topic.creations).chain(ok(&topic.extensions)).filter(is_applied) {
+                let wanted = change.op.partitions.unwrap_or(0);
+                ensure!(
+                    count >= Some(wanted),
+                    [change, newest, listing],
+                    "that an acknowledged topic or partition is never lost",
+                    "{node} lists {later}, but {} of the {wanted} partitions of {name} that were created before it",
+                    count.unwrap_or(0)
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn settings_stay(index: &Index<'_>) -> Checked {
+    for (name, topic) in &index.topics {
+        for description in ok(&topic.descriptions) {
+            let earlier = index.listings
+                [..index.listings.partition_point(|one| one.start < description.start)]
+                .iter()
+                .rev();
+            let mut earlier = earlier
+                .filter(|one| one.is_ok() && one.node == description.node && one.ended() < description.start);
+            let Some(&listing) = earlier
+                .next()
+                .filter(|one| !index.faults.may_restart(one.node, one.start, description.ended()))
+            else {
+                continue;
+            };
+            let Some(newest) = newest_creation(index, listing) else { continue };
+            for (key, value) in &description.op.config {
+                let changes = || {
+                    topic.creations.iter().chain(&topic.changes).filter(|one| one.op.config.contains_key(key))
+                };
+                let applied = changes()
+                    .filter(|one| one.is_ok() && one.ended() < newest.start)
+                    .max_by_key(|one| one.start);
+                let Some(&applied) = applied else { continue };
+                let may_follow =
+                    |one: &Seen<'_, Topic>| (if one.is_ok() { one.ended() } else { NEVER }) >= applied.start;
+                ensure!(
+                    changes().any(|one| one.op.config[key] == *value && may_follow(one)),
+                    [applied, newest, listing, description],
+                    "that an acknowledged setting is never lost",
+                    "{} gives {key}={value} for {name}, after it was set to {}",
+                    description.place(),
+                    applied.op.config[key]
+                );
+            }
+        }
+    }
+    Ok(())
+}

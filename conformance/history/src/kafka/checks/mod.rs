@@ -1,0 +1,112 @@
+//! The checks of a Kafka history, by clause.
+
+mod commits;
+mod groups;
+mod metadata;
+mod offsets;
+mod producers;
+mod records;
+
+use super::Op;
+use super::index::{GroupOperations, Index};
+use super::log::Log;
+use crate::anomaly::{Checked, Table, table};
+use crate::operation::{Operation, Protocol};
+use crate::{Anomaly, Check, Findings};
+
+const OF_PARTITIONS: Table<fn(&Log<'_>) -> Checked> = table![
+    "isr/safety/3" => records::acknowledged_records_keep_their_offsets,
+    "isr/safety/5" => records::reads_agree,
+    "clients/records/1" => records::only_sent_records_are_read,
+    "clients/producer/1" => producers::records_are_stored_once,
+    "isr/safety/3" => records::no_record_is_skipped,
+    "isr/safety/3" => records::acknowledged_batches_are_in_the_log,
+    "clients/records/3" => records::compaction_keeps_the_latest_records,
+    "clients/records/2" => records::fetches_are_in_order,
+    "clients/records/2" => producers::batches_are_whole,
+    "clients/records/2" => producers::later_batches_get_higher_offsets,
+    "isr/produce/5" => producers::sequences_have_no_gaps,
+    "isr/produce/2" => producers::acknowledgements_need_enough_replicas,
+    "isr/read/1" => records::reads_are_below_the_high_watermark,
+    "clients/offsets/4" => offsets::only_deleted_records_are_gone,
+    "clients/offsets/1" => offsets::end_offset_never_decreases,
+    "clients/offsets/4" => offsets::committed_offsets_are_in_range,
+    "isr/truncate/5" => offsets::deleted_records_stay_deleted,
+    "clients/producer/2" => producers::leader_knows_the_producer,
+    "clients/offsets/2" => offsets::records_keep_their_timestamps,
+    "clients/offsets/2" => offsets::lookups_find_the_first_record,
+    "clients/offsets/2" => offsets::largest_timestamp_is_found,
+    "clients/offsets/3" => offsets::leader_epochs_follow_the_log,
+    "clients/offsets/3" => offsets::epochs_end_after_their_last_record,
+    "clients/metadata/2" => metadata::epoch_has_one_leader,
+    "clients/metadata/2" => metadata::epochs_never_decrease,
+];
+
+const OF_GROUPS: Table<fn(&Index<'_>, &GroupOperations<'_>) -> Checked> = table![
+    "clients/group/3" => groups::partition_has_one_owner,
+    "clients/group/3" => groups::members_get_what_the_leader_assigned,
+    "clients/group/4" => groups::older_generations_cannot_commit,
+    "clients/group/4" => groups::only_members_can_commit,
+    "clients/group/4" => groups::replaced_static_members_cannot_commit,
+    "clients/group/1" => commits::latest_commit_is_returned,
+    "clients/group/5" => groups::generations_never_decrease,
+];
+
+const OF_CLUSTERS: Table<fn(&Index<'_>) -> Checked> = table![
+    "isr/produce/5" => producers::producer_ids_are_unique,
+    "clients/metadata/3" => metadata::topic_changes_stay,
+    "clients/metadata/3" => metadata::settings_stay,
+];
+
+pub(crate) fn all() -> impl Iterator<Item = Check> {
+    let of_partitions = OF_PARTITIONS.iter().map(|(check, _)| *check);
+    of_partitions
+        .chain(OF_GROUPS.iter().map(|(check, _)| *check))
+        .chain(OF_CLUSTERS.iter().map(|(check, _)| *check))
+}
+
+pub(crate) fn run(operations: &[Operation<Op>]) -> Findings {
+    let index = Index::of(operations);
+    let (mut found, mut unverified) = (Vec::new(), Vec::new());
+    let mut add = |check: &Check, checked: Checked, context: &dyn Fn() -> Vec<usize>| {
+        if let Err(anomaly) = checked {
+            let rank = all().position(|one| one == *check);
+            let last = anomaly.operations.iter().map(|at| operations[*at].end).max();
+            found.push(((rank, last), Anomaly { clause: check.clause, context: context(), ..*anomaly }));
+        }
+    };
+    for (name, of_partition) in &index.partitions {
+        let log = Log::new(&index, *name, of_partition);
+        OF_PARTITIONS
+            .iter()
+            .for_each(|(check, function)| add(check, function(&log), &|| context(&index, &log)));
+        let unread = log.unread();
+        if unread > 0 {
+            unverified.push(format!("{unread} acknowledged records of {log} were never read; read each partition to its end after the last write"));
+        }
+    }
+    for group in index.groups.values() {
+        OF_GROUPS.iter().for_each(|(check, function)| add(check, function(&index, group), &Vec::new));
+    }
+    OF_CLUSTERS.iter().for_each(|(check, function)| add(check, function(&index), &Vec::new));
+    if !operations.iter().any(|operation| operation.is_ok() && operation.op.as_fault().is_none()) {
+        unverified.push("no operation succeeded".to_owned());
+    }
+    found.sort_by_key(|(order, _)| *order);
+    Findings { anomalies: found.into_iter().map(|(_, anomaly)| anomaly).collect(), unverified }
+}
+
+/// The topic's settings, the partition's leaders, and its deletions.
+fn context(index: &Index<'_>, log: &Log<'_>) -> Vec<usize> {
+    let settings = index
+        .topics
+        .get(log.topic())
+        .into_iter()
+        .flat_map(|topic| topic.creations.iter().chain(&topic.changes));
+    let leaders = log.leaders.values().map(|one| one.at);
+    settings
+        .map(|one| one.at)
+        .chain(leaders)
+        .chain(log.operations.deletions.iter().map(|one| one.at))
+        .collect()
+}

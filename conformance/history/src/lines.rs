@@ -1,0 +1,103 @@
+//! Reads and writes histories as JSON Lines.
+
+use std::io::{self, Write};
+
+use serde::{Deserialize, Serialize};
+
+use crate::operation::{Operation, Protocol};
+use crate::{History, Operations, kafka, zookeeper};
+
+const VERSION: u32 = 1;
+const FIRST_LINES: &str = r#"{"history":"kafka"} or {"history":"zookeeper"}"#;
+
+/// The first line.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Header {
+    history: String,
+    #[serde(default = "version")]
+    version: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) description: Option<String>,
+    /// The clause whose anomaly the history was cut to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) only: Option<String>,
+}
+
+fn version() -> u32 {
+    VERSION
+}
+
+impl Header {
+    pub(crate) fn new(protocol: &str) -> Self {
+        Self { history: protocol.to_owned(), version: VERSION, description: None, only: None }
+    }
+}
+
+pub(crate) fn parse(text: &str) -> Result<History, String> {
+    // Files that were joined may have a byte-order mark on any line.
+    let lines = (1..).zip(text.lines().map(|line| line.trim_start_matches('\u{feff}').trim()));
+    let mut lines = lines.filter(|(_, line)| !line.is_empty());
+    let (number, first) = lines.next().ok_or_else(|| format!("found no lines; begin with {FIRST_LINES}"))?;
+    let header: Header = serde_json::from_str(first)
+        .map_err(|error| format!("{}; begin with {FIRST_LINES}", invalid(number, &error)))?;
+    if header.version > VERSION {
+        return Err(format!(
+            "line {number}: found version {}, expected {VERSION}; use a newer Highwater",
+            header.version
+        ));
+    }
+    // Each client's file may begin with the same line.
+    let lines = lines.filter(|(_, line)| *line != first);
+    let operations = match header.history.as_str() {
+        kafka::Op::NAME => Operations::Kafka(lines.map(operation).collect::<Result<_, _>>()?),
+        zookeeper::Op::NAME => Operations::ZooKeeper(lines.map(operation).collect::<Result<_, _>>()?),
+        other => return Err(format!("line {number}: found {other:?}; begin with {FIRST_LINES}")),
+    };
+    Ok(History { header, operations })
+}
+
+fn operation<T: Protocol>((number, line): (usize, &str)) -> Result<Operation<T>, String> {
+    let operation: Operation<T> = serde_json::from_str(line).map_err(|error| invalid(number, &error))?;
+    let is_fault = operation.op.as_fault().is_some();
+    let checked = match operation.end {
+        Some(end) if end < operation.start => {
+            Err("`end` is before `start`; take both from one monotonic clock".to_owned())
+        }
+        None if operation.is_ok() && !is_fault => {
+            Err("it is `ok`, but has no `end`; add the time of its response".to_owned())
+        }
+        _ if operation.client.is_empty() && !is_fault => {
+            Err("it has no `client`; add the sender's name".to_owned())
+        }
+        _ => operation.op.validate(operation.outcome),
+    };
+    checked.map(|()| operation).map_err(|why| format!("line {number}: {why}"))
+}
+
+fn invalid(number: usize, error: &serde_json::Error) -> String {
+    let text = error.to_string();
+    let text = text.rsplit_once(" at line ").map_or(text.as_str(), |(message, _)| message);
+    let advice = match text {
+        _ if error.is_eof() => "; write each operation whole on one line, and remove a line that was cut off",
+        _ if text.ends_with("expected u64") => "; times are whole microseconds",
+        _ => "",
+    };
+    format!("line {number}: {}{advice}", text.replace("unknown variant", "found"))
+}
+
+pub(crate) fn write<T: Protocol>(
+    header: &Header,
+    operations: &[Operation<T>],
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    let mut line = serde_json::to_vec(header)?;
+    for operation in operations {
+        line.push(b'\n');
+        out.write_all(&line)?;
+        line.clear();
+        serde_json::to_writer(&mut line, operation)?;
+    }
+    line.push(b'\n');
+    out.write_all(&line)
+}
