@@ -91,6 +91,10 @@ pub(crate) enum Subcommand {
     #[cfg(feature = "suite")]
     #[command(alias = "admit", after_help = VALIDATE_EXAMPLES)]
     Validate(ValidateArguments),
+    /// Check what Kafka's or ZooKeeper's clients saw
+    #[cfg(feature = "full")]
+    #[command(after_help = HISTORY_EXAMPLES)]
+    History(HistoryArguments),
     /// Check your adapter, or serve a target as one
     #[cfg(feature = "suite")]
     Adapter {

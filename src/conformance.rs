@@ -281,7 +281,7 @@ fn list(items: &[Item], parts: &[Part]) -> String {
     let parts = if ids.is_empty() {
         String::new()
     } else {
-        format!("generated tests, searches and fuzzing: {}\n", ids.join(" "))
+        format!("generated tests, searches, workloads and fuzzing: {}\n", ids.join(" "))
     };
     format!("{table}\n{parts}{count} {cases}; `highwater conformance --target TARGET ID` plays one\n")
 }

@@ -12,7 +12,7 @@ const GROUPS: [(&str, Option<Feature>, &[&str]); 5] = [
     (
         "Implementers: test a system",
         Some(Feature::Suite),
-        &["conformance", "replay", "validate", "adapter", "simulate"],
+        &["conformance", "replay", "validate", "history", "adapter", "simulate"],
     ),
     (
         "Operators: run a cluster",
@@ -55,6 +55,8 @@ pub(crate) fn first_steps() -> String {
 pub(crate) fn missing_feature(subcommand: &str) -> Option<Feature> {
     let subcommand = if subcommand == "admit" { "validate" } else { subcommand };
     let (_, feature, _) = GROUPS.iter().find(|(_, _, names)| names.contains(&subcommand))?;
+    // Of its group, only `history` needs the full build.
+    let feature = if subcommand == "history" { Some(Feature::Full) } else { *feature };
     feature.filter(|feature| !feature.is_built())
 }
 

@@ -24,6 +24,8 @@ mod explore;
 mod features;
 mod flaws;
 mod help;
+#[cfg(feature = "full")]
+mod history;
 mod input;
 #[cfg(feature = "full")]
 mod launch;
@@ -89,6 +91,8 @@ fn main() -> ExitCode {
         Subcommand::Validate(arguments) => validate::run(arguments),
         #[cfg(feature = "suite")]
         Subcommand::Adapter { subcommand } => adapter::run(subcommand),
+        #[cfg(feature = "full")]
+        Subcommand::History(arguments) => history::run(arguments),
         #[cfg(feature = "full")]
         Subcommand::Launch(arguments) => launch::run(arguments),
         #[cfg(feature = "full")]

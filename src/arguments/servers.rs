@@ -154,3 +154,30 @@ pub(crate) struct ComparisonArguments {
     #[arg(long, value_name = "FILE")]
     pub(crate) svg: Option<PathBuf>,
 }
+
+pub(super) const HISTORY_EXAMPLES: &str = "\
+Examples:
+  highwater history highwater-kafka-seed-1.jsonl --svg anomaly.svg
+  cat client-*.jsonl | highwater history -
+
+specs/histories.md describes the format. Exit codes: 1 if there is an anomaly; 3 if the history is too short to decide.";
+
+/// The history to check, and where the evidence goes.
+#[derive(Debug, Args)]
+pub(crate) struct HistoryArguments {
+    /// The history, as JSON Lines; `-` is standard input
+    #[arg(value_name = "HISTORY")]
+    pub(crate) history: PathBuf,
+    /// Write all anomalies as JSON; to standard output without FILE or with `-`
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
+    pub(crate) json: Option<PathBuf>,
+    /// Write only the operations that show the first anomaly, as a history
+    #[arg(long, value_name = "FILE")]
+    pub(crate) cut: Option<PathBuf>,
+    /// Draw those operations as an SVG space-time diagram
+    #[arg(long, value_name = "FILE")]
+    pub(crate) svg: Option<PathBuf>,
+    /// Write those operations as one self-contained HTML page
+    #[arg(long, value_name = "FILE")]
+    pub(crate) html: Option<PathBuf>,
+}

@@ -84,6 +84,7 @@ Examples:
   highwater conformance --target reference           written cases, generated tests and a short search
   highwater conformance --target reference written   only the written cases
   highwater conformance --target exec:./adapter --search-time 20m --corpus raft.scenarios --svg failure.svg
+  highwater conformance --target launch:my-broker.toml workload --workload-time 30m   concurrent clients under faults
   highwater conformance --target reference KH        a group; also one case (KH-01) or a clause (kraft/commit)
   highwater conformance --target model --json m.json --junit m.xml
   highwater conformance --target reference --html matrix.html --with m.json   one page, two targets
@@ -101,7 +102,7 @@ reached; 3 if a case is inconclusive or nothing was played.";
 pub(crate) struct ConformanceArguments {
     #[command(subcommand)]
     pub(crate) subcommand: Option<ConformanceSubcommand>,
-    /// Cases by id (KH-01), by group (KH), or by clause (kraft/commit); or `written`, `generated`, `search`. All by default
+    /// Cases by id (KH-01), by group (KH), or by clause (kraft/commit); or `written`, `generated`, `search`, `workload`. All by default
     #[arg(value_name = "CASE")]
     pub(crate) cases: Vec<String>,
     /// The same as CASE; may be repeated
@@ -131,6 +132,15 @@ pub(crate) struct ConformanceArguments {
     /// Start the search from the schedules in this file, and store the best ones there afterwards
     #[arg(long, value_name = "FILE", requires = "target", conflicts_with = "random")]
     pub(crate) corpus: Option<PathBuf>,
+    /// Inject faults under the workload for this long, such as 30m
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration, requires = "target", conflicts_with = "random")]
+    pub(crate) workload_time: Option<Duration>,
+    /// The size of the workload's clusters; by default the seed decides
+    #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..=9), requires = "target", conflicts_with = "random")]
+    pub(crate) nodes: Option<u8>,
+    /// Save all of the workload's histories here. By default only a failure's is saved, in the working directory
+    #[arg(long, value_name = "DIR", requires = "target", conflicts_with = "random")]
+    pub(crate) histories: Option<PathBuf>,
     /// Write which transition classes of each model were reached and which were not, as JSON
     #[arg(long, value_name = "FILE", requires = "target", conflicts_with = "random")]
     pub(crate) coverage: Option<PathBuf>,

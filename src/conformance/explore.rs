@@ -66,7 +66,23 @@ pub(super) fn plan(arguments: &ConformanceArguments, parts: Vec<Part>) -> Result
             return Err(Failure::usage(format!("{flag}: no search is selected; add `search` to the cases")));
         }
     }
+    for (flag, is_given) in [
+        ("--workload-time", arguments.workload_time.is_some()),
+        ("--nodes", arguments.nodes.is_some()),
+        ("--histories", arguments.histories.is_some()),
+    ] {
+        if is_given && !parts.iter().any(Part::is_workload) {
+            return Err(Failure::usage(format!(
+                "{flag}: no workload is selected; add `workload` to the cases"
+            )));
+        }
+    }
+    if let Some(directory) = &arguments.histories {
+        std::fs::create_dir_all(directory).map_err(|error| Failure::output(directory, &error))?;
+    }
     let mut plan = Plan::default();
+    (plan.workload.time, plan.workload.nodes) = (arguments.workload_time, arguments.nodes);
+    plan.workload.histories.clone_from(&arguments.histories);
     plan.parts = parts;
     plan.time = arguments.search_time;
     plan.schedules = arguments.schedules.map(|count| count as usize);
@@ -103,8 +119,11 @@ fn read_corpus(path: &Path) -> Result<Vec<Scenario>, Failure> {
 
 /// The failure to write and draw. It is the shortest one, and unexpected failures take priority.
 pub(super) fn shortest_failure(report: &Report) -> Option<&CaseReport> {
-    let failed = report.cases.iter().filter(|case| case.failure.is_some() && !case.scenario.is_empty());
-    failed.min_by_key(|case| (!case.violates, case.scenario.len()))
+    let failed = report
+        .cases
+        .iter()
+        .filter(|case| case.failure.is_some() && (!case.scenario.is_empty() || case.story.is_some()));
+    failed.min_by_key(|case| (!case.violates, case.scenario.is_empty(), case.scenario.len()))
 }
 
 /// The files that only a run on a target writes.
@@ -137,6 +156,9 @@ impl Files {
 
     pub(super) fn write_failure(&self, shortest: Option<&CaseReport>) -> Result<(), Failure> {
         match (&self.scenario, shortest) {
+            (Some(sink), Some(case)) if case.scenario.is_empty() => {
+                sink.leave("a workload's failure has a history, and no scenario")?
+            }
             (Some(sink), Some(case)) => sink.write(&case.scenario)?,
             (Some(sink), None) => sink.leave("no schedule fails, so there is no scenario")?,
             (None, _) => {}

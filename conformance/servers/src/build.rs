@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_client::{ClientError, ClusterConfig, Connection};
-use highwater_conformance_suite::scenario::Member;
+use highwater_conformance_suite::scenario::{Member, ScenarioKind};
 use highwater_conformance_suite::targets::cluster::{Acks, Clients, Partitions, Topic};
+use highwater_conformance_suite::targets::workload::{WorkloadReport, WorkloadRequest};
 use highwater_conformance_suite::targets::{Builder, Capability, Fault, Lifecycle, Setup, System};
 use highwater_wire::Str;
 use highwater_wire::messages::describe_quorum::response::Node;
@@ -17,6 +18,7 @@ use crate::settings::ClientSettings;
 use crate::starter::Starter;
 use crate::system::{Cluster, ReusableNodes, runtime};
 use crate::wire::{Wire, connection_config, describe_quorum};
+use crate::workload::{self, Clusters};
 use crate::{Launch, Place, Product};
 
 /// The timeout for the warm-up record while classes are being recorded.
@@ -127,6 +129,15 @@ impl Builder for Started {
         self.starter.launch.name().to_owned()
     }
 
+    fn workload(
+        &mut self,
+        about: ScenarioKind,
+        request: &WorkloadRequest<'_>,
+    ) -> Result<WorkloadReport, Fault> {
+        self.kept.borrow_mut().take();
+        workload::run(&Clusters::Launched(self.starter.launch.clone()), about, request)
+    }
+
     fn capabilities(&self) -> BTreeSet<Capability> {
         let mut all = self.starter.capabilities();
         all.extend([Capability::Cluster, Capability::Probes]);
@@ -231,6 +242,15 @@ async fn controllers(connection: &Connection) -> Result<Vec<Node>, ClientError> 
 impl Builder for Reached {
     fn name(&self) -> String {
         format!("kafka:{}", self.bootstrap)
+    }
+
+    fn workload(
+        &mut self,
+        about: ScenarioKind,
+        request: &WorkloadRequest<'_>,
+    ) -> Result<WorkloadReport, Fault> {
+        let addresses = self.places.iter().map(|(id, place)| (*id, place.broker_address()));
+        workload::run(&Clusters::Brokers(addresses.collect()), about, request)
     }
 
     fn capabilities(&self) -> BTreeSet<Capability> {

@@ -66,6 +66,7 @@ mod system;
 mod trailing;
 mod voters;
 mod wire;
+mod workload;
 
 pub use adapted::Adapted;
 pub use build::{Reached, Started};

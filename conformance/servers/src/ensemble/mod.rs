@@ -20,7 +20,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use highwater_conformance_suite::scenario::{Member, Role};
+use highwater_conformance_suite::scenario::{Member, Role, ScenarioKind};
+use highwater_conformance_suite::targets::workload::{WorkloadReport, WorkloadRequest};
 use highwater_conformance_suite::targets::{Builder, Capability, Fault, Setup, System};
 use highwater_election::Rules;
 use tokio::runtime::Runtime;
@@ -28,6 +29,7 @@ use tokio::runtime::Runtime;
 use crate::nodes::Nodes;
 use crate::settings::ClientSettings;
 use crate::starter::Starter;
+use crate::workload::{self, Clusters};
 use crate::{Launch, Place, Product};
 use server::Server;
 use system::{Ensemble, ReusableNodes};
@@ -131,6 +133,15 @@ impl Builder for StartedEnsemble {
         self.starter.launch.name().to_owned()
     }
 
+    fn workload(
+        &mut self,
+        about: ScenarioKind,
+        request: &WorkloadRequest<'_>,
+    ) -> Result<WorkloadReport, Fault> {
+        self.kept.borrow_mut().take();
+        workload::run(&Clusters::Launched(self.starter.launch.clone()), about, request)
+    }
+
     fn capabilities(&self) -> BTreeSet<Capability> {
         &of_services() | &self.starter.capabilities()
     }
@@ -183,6 +194,14 @@ impl ReachedEnsemble {
 impl Builder for ReachedEnsemble {
     fn name(&self) -> String {
         format!("zookeeper:{}", self.addresses.join(","))
+    }
+
+    fn workload(
+        &mut self,
+        about: ScenarioKind,
+        request: &WorkloadRequest<'_>,
+    ) -> Result<WorkloadReport, Fault> {
+        workload::run(&Clusters::Servers(self.addresses.clone()), about, request)
     }
 
     fn capabilities(&self) -> BTreeSet<Capability> {

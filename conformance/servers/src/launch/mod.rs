@@ -134,7 +134,12 @@ impl Launch {
 
     /// The node ids of the cluster size that most cases need.
     pub(crate) fn usual_ids(&self) -> Vec<i32> {
-        (1..).take(self.sizes().into_iter().min_by_key(|size| size.abs_diff(3)).unwrap_or(1)).collect()
+        (1..).take(self.nearest_size(3)).collect()
+    }
+
+    /// The supported cluster size that is nearest to this one.
+    pub(crate) fn nearest_size(&self, wanted: usize) -> usize {
+        self.sizes().into_iter().min_by_key(|size| size.abs_diff(wanted)).unwrap_or(1)
     }
 
     /// The node ids of its smallest cluster.
@@ -169,10 +174,8 @@ impl Launch {
         }
         let mut obstacles = Vec::new();
         for &method in self.file.cuts.as_deref().unwrap_or(&[Method::Proxies, Method::Namespaces]) {
-            let advertises =
-                self.used.iter().any(|name| name.starts_with("advertised.") || name == "proxy_host");
             obstacles.push(match method {
-                Method::Proxies if advertises => return Ok(method),
+                Method::Proxies if self.advertises() => return Ok(method),
                 Method::Proxies => {
                     "for proxies, let nodes reach each other at {{advertised.PORT}}".to_owned()
                 }
@@ -186,6 +189,16 @@ impl Launch {
             });
         }
         Err(if obstacles.is_empty() { "`cuts` is empty".to_owned() } else { obstacles.join("; ") })
+    }
+
+    fn advertises(&self) -> bool {
+        self.used.iter().any(|name| name.starts_with("advertised.") || name == "proxy_host")
+    }
+
+    /// Proxies if the file allows them, and otherwise this method.
+    pub(crate) fn proxies_or(&self, method: Method) -> Method {
+        let is_allowed = self.file.cuts.as_ref().is_none_or(|cuts| cuts.contains(&Method::Proxies));
+        if is_allowed && self.advertises() { Method::Proxies } else { method }
     }
 
     /// Translates a case's settings to the product's names.

@@ -286,11 +286,16 @@ impl Nodes {
     }
 
     pub(crate) fn stop(&mut self, id: i32) -> Result<(), Fault> {
-        let (signal, within) = (self.launch.node.stop_signal.into(), self.launch.node.stop_timeout.0);
-        match self.end(id, |process| process.stop(signal, within))? {
+        match self.stop_within(id, self.launch.node.stop_timeout.0)? {
             true => Ok(()),
             false => Err(self.instance(ProcessRef::Node(id)).never_stopped()),
         }
+    }
+
+    /// Returns whether the node stopped in time. If not, it is killed.
+    pub(crate) fn stop_within(&mut self, id: i32, time: Duration) -> Result<bool, Fault> {
+        let signal = self.launch.node.stop_signal.into();
+        self.end(id, |process| process.stop(signal, time))
     }
 
     fn wipe(&mut self, id: i32) -> Result<(), Fault> {

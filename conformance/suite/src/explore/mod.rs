@@ -18,6 +18,7 @@ mod search;
 pub mod set;
 mod shrink;
 pub mod voters;
+mod workload;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -29,6 +30,7 @@ pub use runner::run;
 use crate::results::{CaseReport, Report};
 use crate::scenario::Scenario;
 use crate::suite::Known;
+use crate::targets::workload::WorkloadOptions;
 
 /// What to play, and for how long.
 #[derive(Debug, Clone)]
@@ -46,6 +48,8 @@ pub struct Plan {
     pub shrink_runs: u32,
     /// Known failures, which end only their own schedule.
     pub known: Known,
+    /// How to run the workloads.
+    pub workload: WorkloadOptions,
 }
 
 impl Plan {
@@ -62,6 +66,7 @@ impl Default for Plan {
             corpus: Vec::new(),
             shrink_runs: 2000,
             known: Known::default(),
+            workload: WorkloadOptions::default(),
         }
     }
 }

@@ -5,7 +5,7 @@ use super::set::Set;
 use super::{cluster, ensemble, quorum, voters};
 use crate::scenario::ScenarioKind;
 
-/// One model's generated tests, the search of one kind of system, or the fuzzing of one core. A report shows
+/// One model's generated tests, the search of one kind of system, a workload, or the fuzzing of one core. A report shows
 /// each part as one case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Part {
@@ -55,6 +55,8 @@ pub static PARTS: &[Part] = &[
     search("search-voters", ScenarioKind::Quorum),
     search("search-clusters", ScenarioKind::Cluster),
     search("search-ensembles", ScenarioKind::Ensemble),
+    search("workload-kafka", ScenarioKind::Cluster),
+    search("workload-zookeeper", ScenarioKind::Ensemble),
     fuzz("fuzz-quorum", ScenarioKind::Quorum, 3000),
     fuzz("fuzz-voters", ScenarioKind::Quorum, 1500),
     fuzz("fuzz-partition", ScenarioKind::Cluster, 2000),
@@ -63,14 +65,23 @@ pub static PARTS: &[Part] = &[
 ];
 
 impl Part {
-    /// Whether `word` is its id or its group: `generated`, `search` or `fuzz`.
+    /// Whether `word` is its id or its group: `generated`, `search`, `workload` or `fuzz`.
     pub fn is_named(&self, word: &str) -> bool {
         self.id.eq_ignore_ascii_case(word) || crate::results::group(self.id).eq_ignore_ascii_case(word)
     }
 
     /// Whether it searches schedules.
     pub fn is_search(&self) -> bool {
-        self.generated.is_none() && self.fuzzed.is_none()
+        self.generated.is_none() && self.plays_scenarios()
+    }
+
+    /// Whether it runs concurrent clients on real servers.
+    pub fn is_workload(&self) -> bool {
+        self.id.starts_with("workload-")
+    }
+
+    pub(super) fn plays_scenarios(&self) -> bool {
+        self.fuzzed.is_none() && !self.is_workload()
     }
 
     /// Whether it is for quorums whose voters change.

@@ -64,7 +64,12 @@ pub fn unfinished(target: &Target, plan: &Plan, options: &Options, part: &Part, 
 /// command names those too.
 fn repeat(target: &Target, plan: &Plan, options: &Options, part: &Part) -> String {
     let mut words = vec![format!("highwater conformance {}", target.flags(options.seed))];
-    words.extend(plan.time.map(|time| format!("--search-time {}s", time.as_secs().max(1))));
+    if part.is_workload() {
+        words.extend(plan.workload.time.map(|time| format!("--workload-time {}s", time.as_secs().max(1))));
+        words.extend(plan.workload.nodes.map(|nodes| format!("--nodes {nodes}")));
+    } else {
+        words.extend(plan.time.map(|time| format!("--search-time {}s", time.as_secs().max(1))));
+    }
     let schedules = plan.schedules.filter(|_| part.is_search());
     words.extend(schedules.map(|count| format!("--schedules {count}")));
     let needed = |other: &&Part| {

@@ -65,10 +65,26 @@ pub fn run(
             }
         }
     }
+    let workloads: Vec<&Part> = plan.parts.iter().filter(|part| part.is_workload()).collect();
+    let mut skipped = Vec::new();
+    for part in &workloads {
+        let has_failed = options.fail_fast && explored.cases.iter().any(|case| case.violates);
+        let case = if has_failed {
+            runner.unfinished(part, "not started: an earlier case failed")
+        } else {
+            runner.workload(part)?
+        };
+        observer.explored(&case);
+        if case.verdict == Verdict::Skip { &mut skipped } else { &mut explored.cases }.push(case);
+    }
+    // A target has at most one of the two protocols, so report a skip only if nothing else was requested.
+    if skipped.len() == plan.parts.len() {
+        explored.cases.append(&mut skipped);
+    }
     // The verdict of a default run must not depend on how busy the machine is.
     let end = Instant::now() + plan.time.unwrap_or(CENTURY).min(CENTURY);
     let kinds: BTreeSet<Kind> =
-        plan.parts.iter().filter(|part| part.fuzzed.is_none()).map(Part::kind).collect();
+        plan.parts.iter().filter(|part| part.plays_scenarios()).map(Part::kind).collect();
     let is_searchable = |kind: Kind| runner.heads(kind).is_ok();
     for kind in &kinds {
         let later = kinds.iter().filter(|other| *other > kind && is_searchable(**other));
@@ -111,7 +127,7 @@ impl Runner<'_> {
             .plan
             .parts
             .iter()
-            .filter(|part| part.kind() == kind && part.fuzzed.is_none())
+            .filter(|part| part.kind() == kind && part.plays_scenarios())
             // Few targets run in simulated time, so report the skip only if this part runs alone.
             .filter(|part| part.id != SEARCH_LIVE || self.is_simulated || self.plan.parts.len() == 1)
             .copied()

@@ -234,7 +234,7 @@ impl CaseReport {
 
     /// Whether it represents generated tests, a search or random schedules rather than a written case.
     pub(crate) fn is_explored(&self) -> bool {
-        matches!(group(&self.id), "generated" | "search" | "fuzz" | "random")
+        matches!(group(&self.id), "generated" | "search" | "workload" | "fuzz" | "random")
     }
 
     /// The label shown beside its verdict if the case is not a MUST, and otherwise empty.

@@ -31,6 +31,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("ZR", "requests of ZooKeeper's clients"),
     ("generated", "tests generated from the models"),
     ("search", "search guided by model coverage"),
+    ("workload", "concurrent clients under faults"),
     ("fuzz", "random inputs to single cores"),
 ];
 

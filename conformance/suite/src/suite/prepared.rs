@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use crate::play::calibrate;
+use crate::scenario::ScenarioKind;
 use crate::targets::design::Design;
+use crate::targets::workload::{WorkloadReport, WorkloadRequest};
 use crate::targets::{Builder, Capability, Fault, Setup, System};
 
 #[derive(Default)]
@@ -80,6 +82,14 @@ impl Builder for Prepared {
 
     fn fuzz(&mut self, core: &str, seed: u64) -> Result<(), Fault> {
         self.builder.fuzz(core, seed)
+    }
+
+    fn workload(
+        &mut self,
+        about: ScenarioKind,
+        request: &WorkloadRequest<'_>,
+    ) -> Result<WorkloadReport, Fault> {
+        self.builder.workload(about, request)
     }
 
     fn design(&self) -> Design {

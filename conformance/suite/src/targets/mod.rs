@@ -31,6 +31,7 @@ pub mod events;
 pub mod live;
 pub mod probe;
 pub mod voters;
+pub mod workload;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -40,7 +41,7 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::scenario::Capability;
 
-use crate::scenario::{Kind, Member, Role, Value};
+use crate::scenario::{Kind, Member, Role, ScenarioKind, Value};
 use events::Event;
 
 /// Why an act failed.
@@ -181,6 +182,18 @@ pub trait Builder {
     /// [`Fault::Unsupported`] by default.
     fn fuzz(&mut self, _core: &str, _seed: u64) -> Result<(), Fault> {
         Err(Fault::Unsupported("cores that can be fuzzed".to_owned()))
+    }
+
+    /// Runs concurrent clients on this kind of system while faults are injected, and checks their history.
+    ///
+    /// # Errors
+    /// If no system can be built. [`Fault::Unsupported`] by default.
+    fn workload(
+        &mut self,
+        _about: ScenarioKind,
+        _request: &workload::WorkloadRequest<'_>,
+    ) -> Result<workload::WorkloadReport, Fault> {
+        Err(Fault::Unsupported("servers that the suite's clients can connect to".to_owned()))
     }
 }
 

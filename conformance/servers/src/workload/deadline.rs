@@ -1,0 +1,90 @@
+//! A time limit that does not count the time in which the machine was overloaded.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+/// The polling interval.
+pub(super) const POLL: Duration = Duration::from_millis(40);
+
+/// A wait ends at the latest after this many times its limit.
+const SLOWDOWN_MAX: u32 = 3;
+
+/// One look at the machine's load stands for at most this long.
+const SAMPLE_MAX: Duration = Duration::from_secs(3);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Expiry {
+    /// The servers had all of their time.
+    Due,
+    /// The machine was too slow to give it to them.
+    Overloaded,
+}
+
+#[derive(Debug)]
+pub(super) struct Deadline {
+    limit: Duration,
+    began: Instant,
+    counted: Duration,
+    sampled: Instant,
+}
+
+impl Deadline {
+    pub(super) fn new(limit: Duration) -> Self {
+        Self { limit, began: Instant::now(), counted: Duration::ZERO, sampled: Instant::now() }
+    }
+
+    pub(super) fn elapsed(&self) -> Duration {
+        self.began.elapsed()
+    }
+
+    /// Waits for one polling interval.
+    pub(super) async fn wait(&mut self) -> Result<(), Expiry> {
+        let before = Instant::now();
+        sleep(POLL).await;
+        // A late timer also shows a CPU quota or a suspended machine, which the load does not.
+        let slowdown = load().max(before.elapsed().div_duration_f64(POLL));
+        let passed = std::mem::replace(&mut self.sampled, Instant::now()).elapsed();
+        self.count(passed, slowdown, self.elapsed())
+    }
+
+    fn count(&mut self, passed: Duration, slowdown: f64, elapsed: Duration) -> Result<(), Expiry> {
+        self.counted += passed.min(SAMPLE_MAX).div_f64(slowdown.max(1.0));
+        match self.counted >= self.limit {
+            true => Err(Expiry::Due),
+            false if elapsed >= self.limit * SLOWDOWN_MAX => Err(Expiry::Overloaded),
+            false => Ok(()),
+        }
+    }
+}
+
+/// How many other threads per core want a core, plus how many wait for a disk. 0 without Linux's `/proc`.
+fn load() -> f64 {
+    let text = std::fs::read_to_string("/proc/stat").unwrap_or_default();
+    let count = |name: &str| {
+        text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap_or(0.0)
+    };
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    (count("procs_running") - 1.0) / cores as f64 + count("procs_blocked")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limit_stretches_with_the_load_until_the_machine_is_called_too_slow() {
+        let end = |slowdown: f64| {
+            let mut deadline = Deadline::new(Duration::from_secs(60));
+            (1..).find_map(|second| {
+                Some((
+                    second,
+                    deadline.count(Duration::from_secs(1), slowdown, Duration::from_secs(second)).err()?,
+                ))
+            })
+        };
+        assert_eq!(end(0.5), Some((60, Expiry::Due)));
+        assert_eq!(end(2.0), Some((120, Expiry::Due)));
+        assert_eq!(end(10.0), Some((180, Expiry::Overloaded)));
+    }
+}

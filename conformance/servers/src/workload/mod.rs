@@ -1,0 +1,136 @@
+//! Workloads: clients that run concurrently while faults are injected, judged by their history (`specs/workloads.md`).
+//!
+//! ```text
+//! rounds ──► round ──► Workload: clients ──► recorder ──► history ──► checks
+//!              └─────► schedule ──► nemesis ──► nodes
+//! ```
+//! The clients are tasks on a runtime of their own. The nemesis runs on the calling thread, because starting and stopping processes blocks.
+//!
+//! # Invariants
+//! - Every request that may have left is in the history, also one that was still waiting when the round ended.
+//! - Every wait ends. Time in which the machine was overloaded does not count against a server.
+
+mod deadline;
+mod kafka;
+mod nemesis;
+mod recorder;
+mod round;
+mod rounds;
+mod schedule;
+mod status;
+mod zookeeper;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use fastrand::Rng;
+use highwater_conformance_history::operation::{Node, Protocol};
+use highwater_conformance_suite::scenario::ScenarioKind;
+use highwater_conformance_suite::targets::Fault;
+use highwater_conformance_suite::targets::workload::{WorkloadReport, WorkloadRequest};
+
+use crate::Launch;
+use nemesis::Nemesis;
+use recorder::Recorder;
+use status::Statuses;
+
+/// The clusters that a workload runs on.
+pub(crate) enum Clusters {
+    /// A new one for each round.
+    Launched(Arc<Launch>),
+    /// Kafka's brokers, by id, which get no faults.
+    Brokers(BTreeMap<Node, String>),
+    /// ZooKeeper's servers, which get no faults.
+    Servers(Vec<String>),
+}
+
+/// Runs the workload for this kind of system, if the clusters are of that kind.
+pub(crate) fn run(
+    clusters: &Clusters,
+    about: ScenarioKind,
+    request: &WorkloadRequest<'_>,
+) -> Result<WorkloadReport, Fault> {
+    let is_ensemble = match clusters {
+        Clusters::Launched(launch) => launch.is_ensemble(),
+        Clusters::Brokers(_) => false,
+        Clusters::Servers(_) => true,
+    };
+    match (about, is_ensemble) {
+        (ScenarioKind::Cluster, false) => rounds::run::<kafka::Kafka>(clusters, request),
+        (ScenarioKind::Ensemble, true) => rounds::run::<zookeeper::ZooKeeper>(clusters, request),
+        (_, true) => Err(Fault::Unsupported("brokers".to_owned())),
+        (_, false) => Err(Fault::Unsupported("ZooKeeper servers".to_owned())),
+    }
+}
+
+/// Why a round ends early.
+#[derive(Debug, Clone)]
+enum Stop {
+    /// The cluster does not serve, although the machine is fast enough and no fault is left.
+    NoRecovery(String),
+    /// A node exited by itself.
+    Exit(String),
+    /// There is no verdict.
+    Inconclusive(String),
+}
+
+/// What the clients of a round share. Clones share it too.
+#[derive(Debug, Clone)]
+struct Context<T> {
+    recorder: Recorder<T>,
+    statuses: Statuses,
+    /// Where clients reach each node, without proxies.
+    addresses: Arc<BTreeMap<Node, String>>,
+    /// Each node's id in Kafka's protocol.
+    ids: Arc<BTreeMap<Node, i32>>,
+    /// The settings that the nodes were given.
+    settings: Arc<BTreeMap<String, String>>,
+    /// Unique to the round. All topics, groups or znodes begin with it.
+    prefix: String,
+    /// Whether the cluster is someone else's, so that the workload must remove what it made.
+    is_shared: bool,
+    /// Whether nodes may lose their disks in this round.
+    has_wipes: bool,
+    /// Clients wait this many times longer between requests, for servers that need much CPU time.
+    slowdown: u32,
+}
+
+impl<T> Context<T> {
+    fn nodes(&self) -> Vec<Node> {
+        self.addresses.keys().copied().collect()
+    }
+
+    /// Waits between two requests, for up to this many milliseconds.
+    async fn pause(&self, rng: &mut Rng, at_most_ms: u64) {
+        tokio::time::sleep(Duration::from_millis(rng.u64(1..=at_most_ms)) * self.slowdown).await;
+    }
+}
+
+/// The clients of one protocol. They run as tasks until the round's runtime is dropped.
+trait Workload: Sized {
+    type Op: Protocol;
+
+    /// Draws the settings for a cluster of this size. Those that the launch file does not admit are left out.
+    fn settings(rng: &mut Rng, nodes: usize) -> Vec<(&'static str, String)>;
+
+    /// Creates the topics or znodes, and starts the clients.
+    async fn start(
+        context: Context<Self::Op>,
+        rng: Rng,
+        nemesis: &mut Nemesis<'_, Self::Op>,
+    ) -> Result<Self, Stop>;
+
+    /// The node that has each role, such as the leader of a partition, as far as clients know. Faults aim at these.
+    fn leaders(&self) -> BTreeMap<String, Node>;
+
+    /// Whether all nodes serve and are in sync, by what they say now.
+    async fn health(&self) -> Result<(), String>;
+
+    /// Moves leaders without a fault, if the protocol can.
+    async fn move_leaders(&self) {}
+
+    /// Called once all faults have ended and each client has succeeded again. Stops the clients, records `recovered`, makes every
+    /// node lead in turn, and reads everything from each.
+    async fn finish(self, nemesis: &mut Nemesis<'_, Self::Op>) -> Result<(), Stop>;
+}

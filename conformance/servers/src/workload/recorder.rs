@@ -1,0 +1,114 @@
+//! Collects the operations of a round's clients.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use highwater_conformance_history::operation::{Node, Operation, Outcome, Time};
+use tokio::time::Instant;
+
+/// A round ends once its history holds about this many bytes, so that a server that floods cannot exhaust the memory.
+const BYTES_MAX: usize = 1 << 30;
+
+/// About what an operation takes, without the records or data that it read.
+const OPERATION_BYTES: usize = 400;
+
+#[derive(Debug)]
+struct Recorded<T> {
+    operations: Vec<Operation<T>>,
+    bytes: usize,
+}
+
+/// Clones share the history.
+#[derive(Debug)]
+pub(super) struct Recorder<T> {
+    origin: Instant,
+    recorded: Arc<Mutex<Recorded<T>>>,
+}
+
+impl<T> Clone for Recorder<T> {
+    fn clone(&self) -> Self {
+        Self { origin: self.origin, recorded: Arc::clone(&self.recorded) }
+    }
+}
+
+/// Locks a mutex. A client that panicked is reported through its status.
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl<T> Recorder<T> {
+    pub(super) fn new() -> Self {
+        Self {
+            origin: Instant::now(),
+            recorded: Arc::new(Mutex::new(Recorded { operations: Vec::new(), bytes: 0 })),
+        }
+    }
+
+    pub(super) fn now(&self) -> Time {
+        u64::try_from(self.origin.elapsed().as_micros()).unwrap_or(Time::MAX)
+    }
+
+    /// Call this before sending the request.
+    pub(super) fn begin(&self, client: &str, node: Option<Node>, op: T) -> Pending<T> {
+        let (client, start) = (client.to_owned(), self.now());
+        let operation =
+            Operation { client, start, end: None, node, outcome: Outcome::Unknown, error: None, op };
+        Pending { recorder: self.clone(), operation: Some(operation) }
+    }
+
+    /// Adds an operation that has ended.
+    pub(super) fn add(&self, operation: Operation<T>) {
+        let mut recorded = lock(&self.recorded);
+        recorded.bytes += OPERATION_BYTES;
+        recorded.operations.push(operation);
+    }
+
+    /// Counts the size of something that a server returned, and that an operation keeps.
+    pub(super) fn count(&self, bytes: usize) {
+        lock(&self.recorded).bytes += bytes;
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        lock(&self.recorded).bytes > BYTES_MAX
+    }
+
+    /// The history so far, in the order of the starts.
+    pub(super) fn take(&self) -> Vec<Operation<T>> {
+        let mut operations = std::mem::take(&mut lock(&self.recorded).operations);
+        operations.sort_by_key(|operation| operation.start);
+        operations
+    }
+}
+
+/// An operation that has begun. If it is dropped, its outcome is recorded as unknown.
+#[derive(Debug)]
+pub(super) struct Pending<T> {
+    recorder: Recorder<T>,
+    operation: Option<Operation<T>>,
+}
+
+impl<T> Pending<T> {
+    /// Records its end. `respond` fills the response's fields in.
+    pub(super) fn end(mut self, outcome: Outcome, error: Option<String>, respond: impl FnOnce(&mut T)) {
+        if let Some(operation) = &mut self.operation {
+            (operation.end, operation.outcome, operation.error) = (Some(self.recorder.now()), outcome, error);
+            respond(&mut operation.op);
+        }
+    }
+
+    pub(super) fn ok(self, respond: impl FnOnce(&mut T)) {
+        self.end(Outcome::Ok, None, respond);
+    }
+
+    /// Leaves it out of the history. Only for a request that was never sent, or a read that shows nothing.
+    pub(super) fn discard(mut self) {
+        self.operation = None;
+    }
+}
+
+impl<T> Drop for Pending<T> {
+    fn drop(&mut self) {
+        if let Some(operation) = self.operation.take() {
+            self.recorder.add(operation);
+        }
+    }
+}

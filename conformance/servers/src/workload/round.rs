@@ -1,0 +1,206 @@
+//! One round of a workload: one cluster, from its start to its history.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use fastrand::Rng;
+use highwater_conformance_history::History;
+use highwater_conformance_history::operation::{Node, Protocol};
+use highwater_conformance_suite::targets::{Capability, Fault};
+use tokio::runtime::{Builder, Runtime};
+use tokio::time::Instant;
+
+use super::{Clusters, Context, Nemesis, Recorder, Statuses, Stop, Workload, schedule};
+use crate::Launch;
+use crate::ensemble::wait_for_leader;
+use crate::nodes::{Nodes, Plan};
+use crate::ready::wait_for_brokers;
+use crate::starter::Starter;
+use crate::wire::Wire;
+
+/// The cluster sizes of consecutive seeds. Seed 1 has three nodes.
+const SIZES: [usize; 12] = [3, 3, 1, 4, 3, 5, 2, 3, 4, 3, 5, 6];
+
+/// How long the clients may take to succeed for the first time, before the faults begin anyway.
+const WARM_UP: Duration = Duration::from_secs(30);
+
+/// How much longer than its faults a round may take.
+const OVERTIME: Duration = Duration::from_secs(600);
+
+/// What to run.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Round {
+    pub(super) seed: u64,
+    pub(super) nodes: Option<u8>,
+    /// How long faults are injected.
+    pub(super) time: Duration,
+    /// See [`Context::slowdown`].
+    pub(super) slowdown: u32,
+}
+
+/// What happened.
+pub(super) struct Played {
+    pub(super) nodes: usize,
+    pub(super) history: History,
+    pub(super) faults: usize,
+    /// The last faults, for a failure that no operation shows.
+    pub(super) last_faults: Vec<String>,
+    pub(super) stop: Option<Stop>,
+    pub(super) left_out: BTreeSet<String>,
+}
+
+#[derive(Default)]
+struct Cluster {
+    nodes: Option<Nodes>,
+    can: BTreeSet<Capability>,
+    addresses: BTreeMap<Node, String>,
+    ids: BTreeMap<Node, i32>,
+    settings: BTreeMap<String, String>,
+}
+
+pub(super) fn play<W: Workload>(
+    clusters: &Clusters,
+    round: Round,
+    goes_on: &dyn Fn() -> bool,
+) -> Result<Played, Fault> {
+    let (mut rng, statuses) = (Rng::with_seed(round.seed), Statuses::default());
+    let runtime =
+        crate::system::runtime(Builder::new_multi_thread().worker_threads(1).max_blocking_threads(4))?;
+    let Cluster { nodes, can, addresses, ids, settings } = match clusters {
+        Clusters::Launched(launch) => launch_cluster::<W>(&runtime, launch, round, &mut rng, &statuses)?,
+        Clusters::Brokers(addresses) => Cluster {
+            ids: addresses.keys().map(|id| (*id, *id)).collect(),
+            addresses: addresses.clone(),
+            ..Cluster::default()
+        },
+        Clusters::Servers(addresses) => {
+            Cluster { addresses: (1..).zip(addresses.iter().cloned()).collect(), ..Cluster::default() }
+        }
+    };
+    let (size, shown) =
+        (addresses.len(), settings.iter().map(|(key, value)| format!(" {key}={value}")).collect::<String>());
+    let context = Context {
+        recorder: Recorder::new(),
+        statuses: statuses.clone(),
+        addresses: Arc::new(addresses),
+        ids: Arc::new(ids),
+        settings: Arc::new(settings),
+        prefix: match &nodes {
+            Some(nodes) => nodes.topic_prefix().to_owned(),
+            None => format!("highwater-{:08x}-", fastrand::u32(..)),
+        },
+        is_shared: nodes.is_none(),
+        has_wipes: size >= 3 && can.contains(&Capability::LostDisks) && rng.bool(),
+        slowdown: round.slowdown,
+    };
+    let recorder = context.recorder.clone();
+    let mut nemesis =
+        Nemesis::new(context.clone(), nodes, can, goes_on, Instant::now() + round.time + OVERTIME);
+    let stop = runtime.block_on(drive::<W>(context, &mut nemesis, rng, round.time)).err();
+    // This drops the clients, which records the requests that still wait.
+    drop(runtime);
+    drop(nemesis);
+
+    let operations = recorder.take();
+    let line = |one: &highwater_conformance_history::operation::Operation<W::Op>| {
+        Some(format!("{:>8.3} {}", Duration::from_micros(one.start).as_secs_f64(), one.op.as_fault()?))
+    };
+    let mut faults: Vec<String> = operations.iter().filter_map(line).collect();
+    Ok(Played {
+        nodes: size,
+        faults: faults.len(),
+        last_faults: faults.split_off(faults.len().saturating_sub(10)),
+        history: W::Op::history(operations).described(format!("seed {}, {size} nodes{shown}", round.seed)),
+        stop,
+        left_out: statuses.left_out(),
+    })
+}
+
+async fn drive<W: Workload>(
+    context: Context<W::Op>,
+    nemesis: &mut Nemesis<'_, W::Op>,
+    mut rng: Rng,
+    time: Duration,
+) -> Result<(), Stop> {
+    let statuses = context.statuses.clone();
+    // Without a fault so far, there is nothing to recover from.
+    let before_faults = |stop| if let Stop::NoRecovery(why) = stop { Stop::Inconclusive(why) } else { stop };
+    let workload = W::start(context, rng.fork(), nemesis).await.map_err(before_faults)?;
+    nemesis.until("the new cluster", async || workload.health().await).await.map_err(before_faults)?;
+    nemesis.wait_for(WARM_UP, async || statuses.never_served().is_none()).await?;
+
+    schedule::run(&workload, nemesis, rng.fork(), Instant::now() + time).await?;
+
+    nemesis.until("the cluster to recover", async || workload.health().await).await?;
+    let since = Instant::now();
+    nemesis
+        .until("all clients to be served again", async || statuses.stalled_since(since).map_or(Ok(()), Err))
+        .await?;
+    let never_served = statuses.never_served();
+    workload.finish(nemesis).await?;
+    never_served.map_or(Ok(()), |client| {
+        Err(Stop::Inconclusive(format!("a client was never served, even without faults. {client}")))
+    })
+}
+
+fn launch_cluster<W: Workload>(
+    runtime: &Runtime,
+    launch: &Arc<Launch>,
+    round: Round,
+    rng: &mut Rng,
+    statuses: &Statuses,
+) -> Result<Cluster, Fault> {
+    let drawn = SIZES[(round.seed % SIZES.len() as u64) as usize];
+    let size = round.nodes.map_or_else(|| launch.nearest_size(drawn), usize::from);
+    launch.admit(size, BTreeMap::new())?;
+    let mut settings = BTreeMap::new();
+    for (key, value) in W::settings(rng, size) {
+        match launch.admit(size, [(key.to_owned(), value)].into()) {
+            Ok(admitted) => settings.extend(admitted),
+            Err(_) => statuses.leave_out(format!(
+                "settings that {} does not pass on, such as sizes of segments and snapshots",
+                launch.origin
+            )),
+        }
+    }
+    let (starter, ids) = (Starter::new(Arc::clone(launch))?, (1..).take(size).collect::<Vec<i32>>());
+    let start = |settings: &BTreeMap<String, String>| {
+        // Only proxies can hold single messages.
+        let plan = starter.plan(&ids, settings);
+        let plan = Plan { method: plan.method.map(|method| launch.proxies_or(method)), ..plan };
+        starter.start_as(&plan, |nodes| serving(runtime, launch, nodes))
+    };
+    let cluster = match start(&settings) {
+        Ok(cluster) => Cluster { settings, ..cluster },
+        Err(fault) if settings.is_empty() => return Err(fault),
+        Err(fault) => {
+            let cluster = start(&BTreeMap::new())?;
+            let cause = fault.to_string();
+            statuses.leave_out(format!(
+                "the drawn settings, with which {}",
+                cause.lines().next().unwrap_or_default()
+            ));
+            cluster
+        }
+    };
+    let mut can = starter.capabilities();
+    can.retain(|capability| size > 1 || *capability != Capability::Links);
+    Ok(Cluster { can, ..cluster })
+}
+
+fn serving(runtime: &Runtime, launch: &Launch, mut nodes: Nodes) -> Result<Cluster, Fault> {
+    let (places, mut ids) = (nodes.places(), BTreeMap::new());
+    if launch.is_ensemble() {
+        wait_for_leader(runtime, &mut nodes)?;
+    } else {
+        let mut wire = Wire::new(&places);
+        wait_for_brokers(runtime, &mut wire, &mut nodes)?;
+        for member in wire.members() {
+            ids.insert(member.0.into(), wire.broker_id(member)?);
+        }
+    }
+    nodes.is_used = true;
+    let addresses = places.iter().map(|(node, place)| (*node, place.broker_address())).collect();
+    Ok(Cluster { nodes: Some(nodes), addresses, ids, ..Cluster::default() })
+}

@@ -1,0 +1,233 @@
+//! Plays the rounds of a workload, several at once, checks their histories and keeps the evidence.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use highwater_conformance_history::operation::Protocol;
+use highwater_conformance_history::{Anomaly, History};
+use highwater_conformance_suite::targets::Fault;
+use highwater_conformance_suite::targets::workload::{WorkloadFailure, WorkloadReport, WorkloadRequest};
+
+use super::recorder::lock;
+use super::round::{self, Played, Round};
+use super::{Clusters, Stop, Workload};
+
+/// How long faults are injected by default.
+const TIME: Duration = Duration::from_secs(80);
+
+/// The longest round where several clusters run at once, and where a cluster is costly.
+const ROUND: Duration = Duration::from_secs(40);
+const LONG_ROUND: Duration = Duration::from_secs(180);
+
+/// How long someone else's cluster is under load by default.
+const SHARED_TIME: Duration = Duration::from_secs(15);
+
+/// More clusters at once would be starved on a small machine.
+const AT_ONCE_MAX: usize = 3;
+
+/// What all rounds found.
+#[derive(Default)]
+struct Totals {
+    report: WorkloadReport,
+    sizes: Vec<(u64, usize)>,
+    operations: usize,
+    faults: usize,
+    left_out: BTreeSet<String>,
+    /// Why a cluster did not start.
+    fault: Option<Fault>,
+}
+
+pub(super) fn run<W: Workload>(
+    clusters: &Clusters,
+    request: &WorkloadRequest<'_>,
+) -> Result<WorkloadReport, Fault> {
+    let (name, time, at_once) = match clusters {
+        Clusters::Launched(launch) => (launch.name(), TIME, request.at_once.min(AT_ONCE_MAX)),
+        _ => (W::Op::NAME, SHARED_TIME, 1),
+    };
+    let time = request.options.time.unwrap_or(time);
+    let in_turn = time.div_duration_f64(if at_once > 1 { ROUND } else { LONG_ROUND }).ceil().max(1.0);
+    let round = Round {
+        seed: request.seed,
+        nodes: request.options.nodes,
+        time: time.div_f64(in_turn),
+        slowdown: if at_once > 1 { 1 } else { 2 },
+    };
+    let (count, next) = ((in_turn as u64).saturating_mul(at_once as u64), AtomicU64::new(0));
+
+    let (totals, has_failed) = (Mutex::new(Totals::default()), AtomicBool::new(false));
+    let goes_on = || request.observer.goes_on() && !has_failed.load(Relaxed);
+    let work = || {
+        while let Some(number) =
+            Some(next.fetch_add(1, Relaxed)).filter(|number| *number < count && goes_on())
+        {
+            request.observer.progress(&format!("cluster {} of {count}", number + 1));
+            let seed = request.seed.wrapping_add(number);
+            let played = round::play::<W>(clusters, Round { seed, ..round }, &goes_on);
+            let judged = played
+                .map(|played| (Judge { request, name, protocol: W::Op::NAME, seed }.judge(&played), played));
+            let mut totals = lock(&totals);
+            match judged {
+                Ok((report, played)) => totals.add(seed, report, played),
+                Err(fault) => totals.fault = totals.fault.take().or(Some(fault)),
+            }
+            has_failed.store(
+                totals.report.failure.is_some()
+                    || totals.report.inconclusive.is_some()
+                    || totals.fault.is_some(),
+                Relaxed,
+            );
+        }
+    };
+    let panicked = std::thread::scope(|scope| {
+        let threads: Vec<_> = (0..at_once).map(|_| scope.spawn(work)).collect();
+        threads.into_iter().filter_map(|thread| thread.join().err()).count()
+    });
+    let mut totals = std::mem::take(&mut *lock(&totals));
+    if totals.sizes.len() as u64 != count {
+        let why = if panicked > 0 { "the suite itself failed" } else { "the run was interrupted" };
+        totals.fault.get_or_insert(Fault::Broken(why.to_owned()));
+    }
+    totals.finish()
+}
+
+impl Totals {
+    fn add(&mut self, seed: u64, report: WorkloadReport, played: Played) {
+        self.sizes.push((seed, played.nodes));
+        self.operations += played.history.len() - played.faults;
+        self.faults += played.faults;
+        self.left_out.extend(played.left_out);
+        // The first failure ends the other rounds, which then have nothing to add.
+        if self.report.failure.is_none() && (report.failure.is_some() || self.report.inconclusive.is_none()) {
+            self.report = report;
+        }
+    }
+
+    fn finish(mut self) -> Result<WorkloadReport, Fault> {
+        match self.fault {
+            Some(fault) if self.sizes.is_empty() => return Err(fault),
+            Some(Fault::Broken(why)) => _ = self.report.inconclusive.get_or_insert(why),
+            Some(fault) => _ = self.report.inconclusive.get_or_insert(fault.to_string()),
+            None => {}
+        }
+        self.sizes.sort_unstable();
+        let sizes: Vec<String> = self.sizes.iter().map(|(_, size)| size.to_string()).collect();
+        let clusters = match sizes.len() {
+            1 => format!("a cluster of {}", sizes[0]),
+            2..=8 => format!("clusters of {}", sizes.join(", ")),
+            count => format!("{count} clusters"),
+        };
+        self.report.title =
+            format!("{} operations, {} faults and repairs, on {clusters}", self.operations, self.faults);
+        self.report.notes.extend(self.left_out.iter().map(|what| format!("left out: {what}")));
+        Ok(self.report)
+    }
+}
+
+/// Turns one round into a verdict.
+struct Judge<'a> {
+    request: &'a WorkloadRequest<'a>,
+    name: &'a str,
+    protocol: &'a str,
+    seed: u64,
+}
+
+impl Judge<'_> {
+    fn judge(&self, played: &Played) -> WorkloadReport {
+        let (observer, findings) = (self.request.observer, played.history.check());
+        let mut report = WorkloadReport::default();
+        let anomaly =
+            findings.anomalies.iter().find(|anomaly| !observer.is_known(anomaly.clause, &anomaly.found));
+        let violated = |clause: &str, found: &str, expected: &str| {
+            let mut failure = WorkloadFailure::default();
+            (failure.seed, failure.clause, failure.found, failure.expected) =
+                (self.seed, clause.into(), found.into(), expected.into());
+            failure.operations = played.last_faults.join("\n");
+            (!observer.is_known(clause, found)).then_some(failure)
+        };
+        match (anomaly, &played.stop) {
+            (Some(anomaly), _) => {
+                report.failure =
+                    violated(anomaly.clause, &anomaly.found, &anomaly.expected).map(|mut failure| {
+                        failure.operations = played.history.listing(anomaly);
+                        failure.story =
+                            Some(played.history.story(anomaly, self.name, &observer.repeat(self.seed)));
+                        failure
+                    });
+            }
+            (None, Some(Stop::NoRecovery(found))) => {
+                report.failure = violated(
+                    "clients/recovery/1",
+                    found,
+                    "that the cluster serves again once all faults have ended",
+                );
+            }
+            (None, Some(Stop::Exit(found))) => {
+                report.failure = violated("clients/recovery/2", found, "that a node exits only when told to")
+            }
+            (None, Some(Stop::Inconclusive(why))) => {
+                report.inconclusive = Some(format!("seed {}: {why}", self.seed))
+            }
+            // A known anomaly may keep records from being read.
+            (None, None) if findings.anomalies.is_empty() => {
+                report.inconclusive = findings.unverified.first().cloned()
+            }
+            (None, None) => {}
+        }
+        // A round that another's failure ended shows nothing.
+        let is_cut_short = report.inconclusive.as_ref().is_some_and(|why| why.ends_with("interrupted"))
+            && observer.goes_on();
+        let is_wanted = (report.failure.is_some() || report.inconclusive.is_some()) && !is_cut_short;
+        if is_wanted || self.request.options.histories.is_some() {
+            match self.save(&played.history, anomaly) {
+                Ok(note) => report.notes.extend(is_wanted.then_some(note)),
+                Err(why) if is_wanted => report.notes.push(why),
+                Err(why) => report.inconclusive = Some(why),
+            }
+        }
+        report
+    }
+
+    /// Writes the history, and the one that is cut to the anomaly. Says where they are.
+    fn save(&self, history: &History, anomaly: Option<&Anomaly>) -> Result<String, String> {
+        let directory = self.request.options.histories.clone().unwrap_or_default();
+        let failed = |error| {
+            format!(
+                "cannot save the history in {}: {error}; name another directory with --histories",
+                Path::new(".").join(&directory).display()
+            )
+        };
+        let (path, file) = self.create(&directory).map_err(failed)?;
+        write(history, file).map_err(failed)?;
+        let Some(anomaly) = anomaly else { return Ok(format!("the history is in {}", path.display())) };
+        let cut = path.with_extension("cut.jsonl");
+        File::create(&cut).and_then(|file| write(&history.cut(anomaly), file)).map_err(failed)?;
+        Ok(format!("the history is in {}, and cut to this anomaly in {}", path.display(), cut.display()))
+    }
+
+    /// A run does not repeat exactly, so an earlier history is never overwritten.
+    fn create(&self, directory: &Path) -> io::Result<(PathBuf, File)> {
+        fs::create_dir_all(directory)?;
+        let mut number = 1;
+        loop {
+            let suffix = if number > 1 { format!("-{number}") } else { String::new() };
+            let path =
+                directory.join(format!("highwater-{}-seed-{}{suffix}.jsonl", self.protocol, self.seed));
+            match File::create_new(&path) {
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => number += 1,
+                created => return Ok((path, created?)),
+            }
+        }
+    }
+}
+
+fn write(history: &History, file: File) -> io::Result<()> {
+    let mut out = BufWriter::new(file);
+    history.write(&mut out)?;
+    out.flush()
+}

@@ -1,0 +1,288 @@
+//! Draws sequences of faults. Most aim at a leader, and wait for the cluster's own reaction, so they suit any timeouts.
+
+use std::time::Duration;
+
+use fastrand::Rng;
+use highwater_conformance_history::operation::Node;
+use highwater_conformance_suite::targets::Capability;
+use highwater_conformance_suite::targets::Capability::{GracefulStop, Links, LostDisks, Pauses, Processes};
+use tokio::time::Instant;
+
+use super::{Nemesis, Stop, Workload};
+
+/// How long a sequence waits for a new leader, or for a node to be missed. Kafka's default session lasts 9 s.
+const FAILOVER: Duration = Duration::from_secs(12);
+
+/// How long the schedule waits for the cluster to recover between two sequences.
+const RECOVERY: Duration = Duration::from_secs(25);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Sequence {
+    /// A node comes back before anyone misses it.
+    QuickRestart,
+    /// The leader is away until another is elected.
+    Failover,
+    /// The leader is cut off, and its clients are not.
+    DeposedLeader,
+    /// The leader dies with writes that it has not replicated.
+    UnreplicatedTail,
+    /// Each new leader is lost as soon as it is elected, and the one before it returns.
+    RepeatedFailover,
+    /// A follower falls behind, and the leader is lost as it returns.
+    LaggingFollower,
+    /// A follower misses the last writes, and the leader is lost before anyone notices.
+    SilentFollower,
+    /// The followers go first and the leader last, and they return in the same order.
+    LastReplica,
+    /// All nodes die at once.
+    Outage,
+    /// Random links are cut.
+    Partition,
+    /// A node stops cleanly.
+    CleanRestart,
+    /// A node of a healthy cluster loses its disk.
+    LostDisk,
+    /// Leaders move without a fault.
+    Election,
+}
+
+/// Each sequence, the fewest nodes and the capabilities that it needs, and its weight.
+const SEQUENCES: &[(Sequence, usize, &[Capability], usize)] = &[
+    (Sequence::QuickRestart, 1, &[Processes], 1),
+    (Sequence::Failover, 1, &[], 1),
+    (Sequence::DeposedLeader, 2, &[Links], 3),
+    (Sequence::UnreplicatedTail, 2, &[Processes], 2),
+    (Sequence::RepeatedFailover, 3, &[], 2),
+    (Sequence::LaggingFollower, 2, &[], 2),
+    (Sequence::SilentFollower, 2, &[], 1),
+    (Sequence::LastReplica, 2, &[Processes], 1),
+    (Sequence::Outage, 1, &[Processes], 1),
+    (Sequence::Partition, 2, &[Links], 2),
+    (Sequence::CleanRestart, 1, &[GracefulStop], 1),
+    (Sequence::LostDisk, 3, &[LostDisks], 1),
+    (Sequence::Election, 2, &[], 1),
+];
+
+struct Schedule<'a, 'n, W: Workload> {
+    workload: &'a W,
+    nemesis: &'a mut Nemesis<'n, W::Op>,
+    rng: Rng,
+}
+
+/// Injects faults until `end`, and leaves none in effect.
+pub(super) async fn run<W: Workload>(
+    workload: &W,
+    nemesis: &mut Nemesis<'_, W::Op>,
+    rng: Rng,
+    end: Instant,
+) -> Result<(), Stop> {
+    let size = nemesis.all().len();
+    let possible = SEQUENCES
+        .iter()
+        .filter(|(_, nodes, needs, _)| size >= *nodes && needs.iter().all(|need| nemesis.can(*need)));
+    let possible: Vec<Sequence> =
+        possible.flat_map(|&(sequence, _, _, weight)| vec![sequence; weight]).collect();
+    let (mut schedule, mut next) = (Schedule { workload, nemesis, rng }, Vec::new());
+    while Instant::now() < end {
+        // Drawing without replacement gives a short round every kind of sequence.
+        if next.is_empty() {
+            next.clone_from(&possible);
+            schedule.rng.shuffle(&mut next);
+        }
+        if let Some(sequence) = next.pop() {
+            schedule.play(sequence).await?;
+        }
+        schedule.nemesis.repair()?;
+        if schedule.rng.u8(..4) > 0 {
+            schedule.await_health().await?;
+        }
+        schedule.wait(400).await?;
+    }
+    Ok(())
+}
+
+impl<W: Workload> Schedule<'_, '_, W> {
+    /// Waits for up to this many milliseconds.
+    async fn wait(&mut self, at_most_ms: u64) -> Result<(), Stop> {
+        self.nemesis.sleep(Duration::from_millis(self.rng.u64(..=at_most_ms))).await
+    }
+
+    async fn await_health(&mut self) -> Result<bool, Stop> {
+        self.nemesis.wait_for(RECOVERY, async || self.workload.health().await.is_ok()).await
+    }
+
+    /// Waits until another node has the role, if the others are a majority. Returns that node.
+    async fn await_failover(&mut self, role: &str, from: Node) -> Result<Option<Node>, Stop> {
+        let successor = || self.workload.leaders().get(role).copied().filter(|leader| *leader != from);
+        match self.nemesis.all().len() >= 3 && !role.is_empty() {
+            true => drop(self.nemesis.wait_for(FAILOVER, async || successor().is_some()).await?),
+            false => self.wait(2500).await?,
+        }
+        Ok(successor())
+    }
+
+    fn any(&mut self, nodes: &[Node]) -> Node {
+        self.rng.choice(nodes).copied().unwrap_or(1)
+    }
+
+    /// Takes nodes away in one of these ways, if any is possible.
+    fn remove(&mut self, nodes: &[Node], ways: &[Capability]) -> Result<(), Stop> {
+        let ways: Vec<_> = ways.iter().filter(|way| self.nemesis.can(**way)).collect();
+        match self.rng.choice(ways) {
+            Some(Processes) => self.nemesis.kill(nodes),
+            Some(Pauses) => self.nemesis.pause(nodes),
+            Some(Links) => self.nemesis.isolate(nodes),
+            _ => Ok(()),
+        }
+    }
+
+    async fn play(&mut self, sequence: Sequence) -> Result<(), Stop> {
+        const ANY: &[Capability] = &[Processes, Pauses, Links];
+        let all = self.nemesis.all();
+        let (role, leader) =
+            self.rng.choice(self.workload.leaders()).unwrap_or_else(|| (String::new(), self.any(&all)));
+        let followers = self.nemesis.others(leader);
+        let follower = self.any(&followers);
+        match sequence {
+            Sequence::QuickRestart => {
+                let node = self.any(&all);
+                self.nemesis.kill(&[node])?;
+                self.nemesis.start(&[node])?;
+                // A second kill may interrupt its recovery.
+                if self.rng.bool() {
+                    self.wait(300).await?;
+                    self.nemesis.kill(&[node])?;
+                }
+            }
+            Sequence::Failover => {
+                self.remove(&[leader], &[Processes, Pauses, Pauses])?;
+                self.await_failover(&role, leader).await?;
+                self.wait(1000).await?;
+            }
+            Sequence::DeposedLeader => {
+                match self.rng.u8(..4) {
+                    0 => self.nemesis.cut(&followers.iter().map(|to| (leader, *to)).collect::<Vec<_>>())?,
+                    1 => {
+                        self.nemesis.cut(&followers.iter().map(|from| (*from, leader)).collect::<Vec<_>>())?
+                    }
+                    _ => self.nemesis.isolate(&[leader])?,
+                }
+                self.await_failover(&role, leader).await?;
+                self.wait(1200).await?;
+                // The deposed leader may be needed again before it has caught up.
+                if let Some(&successor) = self.workload.leaders().get(&role).filter(|_| self.rng.u8(..3) == 0)
+                {
+                    self.nemesis.heal()?;
+                    self.wait(400).await?;
+                    self.remove(&[successor], ANY)?;
+                    self.await_failover(&role, successor).await?;
+                }
+            }
+            Sequence::UnreplicatedTail => {
+                // A paused follower would find the writes in its socket.
+                self.remove(&followers, &[if self.nemesis.can(Links) { Links } else { Processes }])?;
+                self.nemesis.sleep(Duration::from_millis(self.rng.u64(150..600))).await?;
+                self.nemesis.kill(&[leader])?;
+                self.nemesis.heal()?;
+                self.nemesis.start(&followers)?;
+                self.await_failover(&role, leader).await?;
+                self.wait(600).await?;
+            }
+            Sequence::RepeatedFailover => {
+                let mut leader = leader;
+                for _ in 0..self.rng.u8(2..=3) {
+                    self.remove(&[leader], ANY)?;
+                    let Some(successor) = self.await_failover(&role, leader).await? else { break };
+                    leader = successor;
+                    self.nemesis.repair()?;
+                    self.wait(200).await?;
+                }
+            }
+            Sequence::LaggingFollower => {
+                self.remove(&[follower], ANY)?;
+                self.nemesis.sleep(Duration::from_millis(self.rng.u64(1500..4000))).await?;
+                self.nemesis.repair()?;
+                match self.rng.bool() {
+                    true => self.wait(500).await?,
+                    false => drop(self.await_health().await?),
+                }
+                self.remove(&[leader], ANY)?;
+                self.await_failover(&role, leader).await?;
+            }
+            Sequence::SilentFollower => {
+                self.remove(&[follower], &[Links, Links, Processes])?;
+                self.nemesis.sleep(Duration::from_millis(self.rng.u64(200..900))).await?;
+                self.remove(&[leader], &[Processes])?;
+                self.nemesis.heal()?;
+                self.nemesis.start(&[follower])?;
+                self.await_failover(&role, leader).await?;
+                self.wait(500).await?;
+            }
+            Sequence::LastReplica => {
+                for &node in &followers {
+                    match self.nemesis.can(GracefulStop)
+                        && node == followers[0]
+                        && self.workload.health().await.is_ok()
+                    {
+                        true => self.nemesis.stop(node)?,
+                        false => self.nemesis.kill(&[node])?,
+                    }
+                    self.wait(1500).await?;
+                }
+                self.nemesis.kill(&[leader])?;
+                self.nemesis.start(&followers)?;
+                self.await_failover("", leader).await?;
+                self.wait(2000).await?;
+            }
+            Sequence::Outage => {
+                self.nemesis.kill(&all)?;
+                let mut order = all;
+                self.rng.shuffle(&mut order);
+                for node in order {
+                    self.wait(400).await?;
+                    self.nemesis.start(&[node])?;
+                }
+            }
+            Sequence::Partition => {
+                match self.rng.u8(..3) {
+                    0 => self.nemesis.cut(&[(leader, follower), (follower, leader)])?,
+                    1 if all.len() > 3 => self.nemesis.isolate(&[leader, follower])?,
+                    _ => {
+                        let links = all.iter().flat_map(|from| all.iter().map(move |to| (*from, *to)));
+                        self.nemesis.cut(
+                            &links
+                                .filter(|(from, to)| from != to && self.rng.u8(..3) == 0)
+                                .collect::<Vec<_>>(),
+                        )?;
+                    }
+                }
+                self.nemesis.sleep(Duration::from_millis(self.rng.u64(1500..4000))).await?;
+                if self.rng.bool() {
+                    self.remove(&[leader], &[Processes])?;
+                    self.nemesis.heal()?;
+                    self.await_failover(&role, leader).await?;
+                }
+            }
+            // A clean shutdown waits for the quorum.
+            Sequence::CleanRestart if self.await_health().await? => {
+                self.nemesis.stop(leader)?;
+                self.wait(1000).await?;
+            }
+            // The node's promises are gone with its disk, so nothing else may fail until it has caught up.
+            Sequence::LostDisk if self.await_health().await? => {
+                self.nemesis.sleep(Duration::from_secs(1)).await?;
+                if self.workload.health().await.is_ok() {
+                    self.nemesis.wipe(follower)?;
+                    self.nemesis.sleep(Duration::from_secs(1)).await?;
+                    let workload = self.workload;
+                    self.nemesis
+                        .until("a node with an empty disk to catch up", async || workload.health().await)
+                        .await?;
+                }
+            }
+            Sequence::CleanRestart | Sequence::LostDisk => {}
+            Sequence::Election => self.workload.move_leaders().await,
+        }
+        Ok(())
+    }
+}

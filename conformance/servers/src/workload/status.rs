@@ -1,0 +1,86 @@
+//! When each client last succeeded, and what has kept it from succeeding since.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+
+use tokio::task::AbortHandle;
+use tokio::time::Instant;
+
+use super::recorder::lock;
+
+#[derive(Debug, Default)]
+struct Status {
+    succeeded: Option<Instant>,
+    error: Option<String>,
+}
+
+#[derive(Debug, Default)]
+struct Shared {
+    clients: BTreeMap<String, Status>,
+    left_out: BTreeSet<String>,
+    panic: Option<String>,
+}
+
+/// Clones share it.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Statuses(Arc<Mutex<Shared>>);
+
+impl Statuses {
+    /// Starts a client. Until it ends, it must succeed again after the faults.
+    pub(super) fn spawn(&self, client: &str, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+        lock(&self.0).clients.insert(client.to_owned(), Status::default());
+        let (task, shared, client) = (tokio::spawn(task), Arc::clone(&self.0), client.to_owned());
+        let handle = task.abort_handle();
+        tokio::spawn(async move {
+            let panic = task.await.err().filter(tokio::task::JoinError::is_panic);
+            let mut shared = lock(&shared);
+            shared.clients.remove(&client);
+            shared.panic = shared
+                .panic
+                .take()
+                .or(panic.map(|panic| format!("the suite's client {client} failed: {panic}")));
+        });
+        handle
+    }
+
+    pub(super) fn succeeded(&self, client: &str) {
+        if let Some(status) = lock(&self.0).clients.get_mut(client) {
+            *status = Status { succeeded: Some(Instant::now()), error: None };
+        }
+    }
+
+    pub(super) fn failed(&self, client: &str, error: String) {
+        if let Some(status) = lock(&self.0).clients.get_mut(client) {
+            status.error = Some(error);
+        }
+    }
+
+    /// Notes something that the workload does without, such as `groups: the broker has no JoinGroup`.
+    pub(super) fn leave_out(&self, what: String) {
+        lock(&self.0).left_out.insert(what);
+    }
+
+    pub(super) fn left_out(&self) -> BTreeSet<String> {
+        lock(&self.0).left_out.clone()
+    }
+
+    pub(super) fn panic(&self) -> Option<String> {
+        lock(&self.0).panic.clone()
+    }
+
+    /// Describes the first client that has succeeded before this time, but not since.
+    pub(super) fn stalled_since(&self, time: Instant) -> Option<String> {
+        self.first(|succeeded| succeeded.is_some_and(|last| last < time))
+    }
+
+    /// Describes the first client that has never succeeded.
+    pub(super) fn never_served(&self) -> Option<String> {
+        self.first(|succeeded| succeeded.is_none())
+    }
+
+    fn first(&self, is_so: impl Fn(Option<Instant>) -> bool) -> Option<String> {
+        let shared = lock(&self.0);
+        let (client, status) = shared.clients.iter().find(|(_, status)| is_so(status.succeeded))?;
+        Some(format!("{client}: {}", status.error.as_deref().unwrap_or("no response")))
+    }
+}
