@@ -27,9 +27,9 @@ use crate::system::Cluster;
 use crate::wire::{CONSUMER, LATEST, Listener, Wire};
 
 /// The newest versions that address a single group, and identify topics by name.
-const FIND_ONE_COORDINATOR: i16 = 3;
-const FETCH_ONE_GROUP: i16 = 7;
-const COMMIT_BY_NAME: i16 = 9;
+pub(crate) const FIND_ONE_COORDINATOR: i16 = 3;
+pub(crate) const FETCH_ONE_GROUP: i16 = 7;
+pub(crate) const COMMIT_BY_NAME: i16 = 9;
 
 /// The member sends no heartbeats between steps, so its session must outlast any case. Brokers allow at least
 /// five minutes by default.
@@ -41,8 +41,8 @@ const REBALANCE_MS: i32 = 5_000;
 /// The response timeout, which is longer than a rebalance or the replication of a commit.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-const PROTOCOL_TYPE: Str = Str::from_static("consumer");
-const ASSIGNOR: Str = Str::from_static("range");
+pub(crate) const PROTOCOL_TYPE: Str = Str::from_static("consumer");
+pub(crate) const ASSIGNOR: Str = Str::from_static("range");
 
 fn check(code: i16) -> Result<(), Fault> {
     match ErrorCode(code) {
@@ -60,12 +60,13 @@ fn no_partition() -> Fault {
     Fault::InDoubt("the response names no partition".to_owned())
 }
 
-/// Version 0 of the consumer protocol: a subscription to one topic, or with `is_assignment` the assignment of its partition 0.
-fn consumer_protocol(topic: &str, is_assignment: bool) -> Bytes {
+/// Version 0 of the consumer protocol: a subscription to one topic, or an assignment of these of its partitions.
+pub(crate) fn consumer_protocol(topic: &str, assigned: Option<&[i32]>) -> Bytes {
     let length = i16::try_from(topic.len()).unwrap_or(i16::MAX).to_be_bytes();
-    let partitions: &[u8] = if is_assignment { &[0, 0, 0, 1, 0, 0, 0, 0] } else { &[] };
+    let counted = assigned.iter().flat_map(|all| [all.len() as i32].into_iter().chain(all.iter().copied()));
+    let partitions: Vec<u8> = counted.flat_map(i32::to_be_bytes).collect();
     // Starts with the version and a count of one, and ends with empty user data.
-    [&[0, 0, 0, 0, 0, 1], &length[..], topic.as_bytes(), partitions, &[0; 4]].concat().into()
+    [&[0, 0, 0, 0, 0, 1], &length[..], topic.as_bytes(), &partitions, &[0; 4]].concat().into()
 }
 
 impl Cluster {
@@ -231,7 +232,7 @@ impl Groups for Cluster {
             protocol_type: PROTOCOL_TYPE,
             protocols: vec![JoinGroupRequestProtocol {
                 name: ASSIGNOR,
-                metadata: consumer_protocol(&topic, false),
+                metadata: consumer_protocol(&topic, None),
             }],
             ..Default::default()
         };
@@ -242,7 +243,7 @@ impl Groups for Cluster {
         }
         check(answer.error_code)?;
         let member = Membership { id: answer.member_id.to_string(), generation: answer.generation_id };
-        self.sync(node, group, &member, Some(consumer_protocol(&topic, true)))?;
+        self.sync(node, group, &member, Some(consumer_protocol(&topic, Some(&[0]))))?;
         Ok(member)
     }
 

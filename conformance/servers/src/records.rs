@@ -1,7 +1,7 @@
 //! Records in all three of Kafka's formats: message sets (v0 and v1, before Kafka 0.11) and batches (v2), compressed or not.
 
 use highwater_client::codec::{self, DECOMPRESSED_MAX};
-use highwater_core::batch::{BatchBuilder, Codec, RecordBatch, Records};
+use highwater_core::batch::{BatchBuilder, Codec, Record, RecordBatch, Records};
 
 /// The key of records that only pad a batch.
 const PADDING: &[u8] = b"padding";
@@ -24,6 +24,23 @@ pub(crate) struct Stored {
     pub(crate) time: i64,
     pub(crate) value: String,
 }
+
+/// A record as it was fetched.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Decoded<'a> {
+    pub(crate) offset: i64,
+    /// The leader epoch, or -1 in a message set.
+    pub(crate) epoch: i32,
+    /// The timestamp, or -1 in v0.
+    pub(crate) time: i64,
+    pub(crate) key: Option<&'a [u8]>,
+    pub(crate) value: Option<&'a [u8]>,
+    /// The value of its first header.
+    pub(crate) header: Option<&'a [u8]>,
+}
+
+/// Takes each record. An error ends the decoding.
+type Visit<'v> = &'v mut dyn FnMut(Decoded<'_>) -> Result<(), String>;
 
 /// A record to be sent.
 #[derive(Debug)]
@@ -66,7 +83,7 @@ impl Draft<'_> {
 }
 
 /// Encodes a v1 message, or a v0 message if there is no timestamp.
-fn message(
+pub(crate) fn message(
     offset: i64,
     attributes: u8,
     time: Option<i64>,
@@ -87,15 +104,25 @@ fn message(
 /// Returns the client records in fetched bytes, and the offset after the last complete batch. A truncated
 /// last batch is ignored.
 pub(crate) fn read(bytes: &[u8]) -> Result<(Vec<Stored>, Option<i64>), String> {
-    let (mut found, mut next) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let next = decode(bytes, &mut |Decoded { offset, epoch, time, key, value, .. }| {
+        found.extend((key != Some(PADDING)).then(|| Stored { offset, epoch, time, value: text(key, value) }));
+        Ok(())
+    })?;
+    Ok((found, next))
+}
+
+/// Like [`read`], but hands over each record whole.
+pub(crate) fn decode(bytes: &[u8], visit: Visit<'_>) -> Result<Option<i64>, String> {
+    let mut next = None;
     for entry in entries(bytes) {
         let entry = entry?;
         next = Some(match entry.get(MAGIC_AT) {
-            Some(0 | 1) => read_message(entry, &mut found)?,
-            _ => read_batch(entry, &mut found)?,
+            Some(0 | 1) => read_message(entry, visit)?,
+            _ => read_batch(entry, visit)?,
         });
     }
-    Ok((found, next))
+    Ok(next)
 }
 
 /// The complete batches or messages.
@@ -119,17 +146,16 @@ fn text(key: Option<&[u8]>, value: Option<&[u8]>) -> String {
     }
 }
 
-fn read_batch(bytes: &[u8], found: &mut Vec<Stored>) -> Result<i64, String> {
+fn read_batch(bytes: &[u8], visit: Visit<'_>) -> Result<i64, String> {
     let batch = RecordBatch::parse(bytes).map_err(|error| error.to_string())?;
     let header = batch.header();
     if !header.is_control() {
         let payload = codec::decompress(header.codec(), batch.payload(), DECOMPRESSED_MAX);
         for record in Records::new(header, &payload.map_err(|error| error.to_string())?) {
             let record = record.map_err(|error| error.to_string())?;
-            if record.key != Some(PADDING) {
-                let (offset, time, value) = (record.offset, record.timestamp, text(record.key, record.value));
-                found.push(Stored { offset, epoch: header.leader_epoch, time, value });
-            }
+            let Record { offset, timestamp: time, key, value, .. } = record;
+            let first_header = record.headers.iter().next().and_then(|header| header.value);
+            visit(Decoded { offset, epoch: header.leader_epoch, time, key, value, header: first_header })?;
         }
     }
     Ok(header.end_offset())
@@ -171,23 +197,18 @@ impl<'a> Message<'a> {
         Some((Self { offset, attributes, time, key, value }, crc))
     }
 
-    fn stored(&self) -> Option<Stored> {
-        let time = self.time.unwrap_or(-1);
-        (self.key != Some(PADDING)).then(|| Stored {
-            offset: self.offset,
-            epoch: -1,
-            time,
-            value: text(self.key, self.value),
-        })
+    fn decoded(&self) -> Decoded<'a> {
+        let Self { offset, time, key, value, .. } = *self;
+        Decoded { offset, epoch: -1, time: time.unwrap_or(-1), key, value, header: None }
     }
 }
 
-fn read_message(bytes: &[u8], found: &mut Vec<Stored>) -> Result<i64, String> {
+fn read_message(bytes: &[u8], visit: Visit<'_>) -> Result<i64, String> {
     let outer = Message::parse(bytes)?;
     let next = outer.offset.saturating_add(1);
     let codec = match outer.attributes & CODEC_MASK {
         0 => {
-            found.extend(outer.stored());
+            visit(outer.decoded())?;
             return Ok(next);
         }
         1 => Codec::Gzip,
@@ -203,7 +224,7 @@ fn read_message(bytes: &[u8], found: &mut Vec<Stored>) -> Result<i64, String> {
     let shift = inner.last().map_or(0, |last| outer.offset.saturating_sub(last.offset));
     for message in inner {
         let time = if outer.attributes & LOG_APPEND_TIME == 0 { message.time } else { outer.time };
-        found.extend(Message { offset: message.offset.saturating_add(shift), time, ..message }.stored());
+        visit(Message { offset: message.offset.saturating_add(shift), time, ..message }.decoded())?;
     }
     Ok(next)
 }

@@ -69,6 +69,11 @@ impl<'a, T: Protocol> Nemesis<'a, T> {
         self.can.contains(&capability) && (capability != Capability::LostDisks || self.context.has_wipes)
     }
 
+    /// Rules wipes out, for a cluster that keeps something on one node only.
+    pub(super) fn keep_disks(&mut self) {
+        self.can.remove(&Capability::LostDisks);
+    }
+
     fn record(&self, action: Action, nodes: Vec<Node>, links: Vec<Link>) -> super::recorder::Pending<T> {
         self.context.recorder.begin("", None, T::from_fault(Fault { action, nodes, links, text: None }))
     }

@@ -17,6 +17,8 @@ struct Status {
 #[derive(Debug, Default)]
 struct Shared {
     clients: BTreeMap<String, Status>,
+    /// The clients that have ever succeeded, also those that have ended.
+    served: BTreeSet<String>,
     left_out: BTreeSet<String>,
     panic: Option<String>,
 }
@@ -44,9 +46,18 @@ impl Statuses {
     }
 
     pub(super) fn succeeded(&self, client: &str) {
-        if let Some(status) = lock(&self.0).clients.get_mut(client) {
-            *status = Status { succeeded: Some(Instant::now()), error: None };
+        let mut shared = lock(&self.0);
+        let Some(status) = shared.clients.get_mut(client) else { return };
+        if std::mem::replace(status, Status { succeeded: Some(Instant::now()), error: None })
+            .succeeded
+            .is_none()
+        {
+            shared.served.insert(client.to_owned());
         }
+    }
+
+    pub(super) fn was_served(&self, client: &str) -> bool {
+        lock(&self.0).served.contains(client)
     }
 
     pub(super) fn failed(&self, client: &str, error: String) {

@@ -1,35 +1,186 @@
 //! The clients of Kafka's protocol.
+//!
+//! They do not use `highwater-client`'s producer and consumer, which hide retries and errors. Each request is an operation.
+
+mod admin;
+mod batches;
+mod client;
+mod commits;
+mod ending;
+mod lookups;
+mod members;
+mod producers;
+mod readers;
+mod topics;
+mod view;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 
 use fastrand::Rng;
 use highwater_conformance_history::kafka::Op;
 use highwater_conformance_history::operation::Node;
+use highwater_wire::Uuid;
+use tokio::task::AbortHandle;
 
+use super::recorder::lock;
 use super::{Context, Nemesis, Stop, Workload};
+use client::Client;
+use topics::{Partition, Policy};
+use view::View;
 
-pub(super) struct Kafka;
+/// How many consumer groups there are, and members in each.
+const GROUPS: usize = 2;
+const MEMBERS: usize = 3;
+
+/// How many groups without members commit offsets.
+const STANDALONE_GROUPS: usize = 3;
+
+/// What the clients know together.
+#[derive(Debug)]
+struct Shared {
+    context: Context<Op>,
+    view: Mutex<View>,
+    /// For each topic name that was used more than once, the ids that it had.
+    incarnations: Mutex<BTreeMap<String, Vec<Uuid>>>,
+    /// The generation and the assignment of each group member that has one.
+    assignments: Mutex<BTreeMap<String, (i32, Vec<String>)>>,
+    /// Set after the faults. From then on group members neither leave nor fall silent.
+    is_ending: AtomicBool,
+}
+
+impl Shared {
+    fn is_ending(&self) -> bool {
+        self.is_ending.load(Relaxed)
+    }
+}
+
+pub(super) struct Kafka {
+    shared: Arc<Shared>,
+    partitions: Arc<[Partition]>,
+    rng: Rng,
+    /// The clients that write, and those that only read.
+    writers: BTreeMap<String, AbortHandle>,
+    readers: BTreeMap<String, AbortHandle>,
+}
+
+impl Kafka {
+    fn client(&self, name: &str) -> Client {
+        Client::new(name, &self.shared, Rng::with_seed(self.rng.get_seed()))
+    }
+
+    fn spawn<F: Future<Output = ()> + Send + 'static>(
+        &mut self,
+        name: String,
+        is_writer: bool,
+        run: impl FnOnce(Client) -> F,
+    ) {
+        let task =
+            self.shared.context.statuses.spawn(&name, run(Client::new(&name, &self.shared, self.rng.fork())));
+        if is_writer { &mut self.writers } else { &mut self.readers }.insert(name, task);
+    }
+
+    fn spawn_clients(&mut self) {
+        let all = Arc::clone(&self.partitions);
+        for (number, partition) in
+            (1..).zip(all.iter().filter(|partition| partition.policy != Policy::Unclean))
+        {
+            self.spawn(format!("producer-{number}"), true, |client| {
+                producers::idempotent(client, partition.clone())
+            });
+        }
+        for node in self.shared.context.nodes() {
+            self.spawn(format!("writer-{node}"), true, |client| {
+                producers::plain(client, node, Arc::clone(&all))
+            });
+            self.spawn(format!("reader-{node}"), false, |client| {
+                readers::follow(client, node, Arc::clone(&all))
+            });
+            self.spawn(format!("lookup-{node}"), false, |client| {
+                lookups::watch_ends(client, node, Arc::clone(&all))
+            });
+        }
+        self.spawn("seeker".to_owned(), false, |client| readers::seek(client, Arc::clone(&all)));
+        self.spawn("deleter".to_owned(), true, |client| lookups::delete_records(client, Arc::clone(&all)));
+        self.spawn("admin".to_owned(), true, admin::run);
+        let subscribed: Arc<[Partition]> =
+            all.iter().filter(|partition| partition.topic == all[0].topic).cloned().collect();
+        for (group, number) in (1..=GROUPS).flat_map(|group| (1..=MEMBERS).map(move |number| (group, number)))
+        {
+            let is_static = (group, number) == (GROUPS, 1);
+            self.spawn(members::name(group, number), true, |client| {
+                members::run(client, group, is_static, Arc::clone(&subscribed))
+            });
+        }
+        for group in 1..=STANDALONE_GROUPS {
+            self.spawn(format!("committer-{group}"), true, |client| {
+                commits::standalone(client, group, Arc::clone(&subscribed))
+            });
+        }
+    }
+}
 
 impl Workload for Kafka {
     type Op = Op;
 
-    fn settings(_: &mut Rng, _: usize) -> Vec<(&'static str, String)> {
-        Vec::new()
+    fn settings(rng: &mut Rng, nodes: usize) -> Vec<(&'static str, String)> {
+        let mut one_of = |values: &[u32]| rng.choice(values).map(u32::to_string).unwrap_or_default();
+        vec![
+            ("offsets.topic.num.partitions", "3".to_owned()),
+            ("offsets.topic.replication.factor", nodes.min(3).to_string()),
+            ("group.min.session.timeout.ms", "500".to_owned()),
+            ("log.initial.task.delay.ms", "500".to_owned()),
+            ("log.retention.check.interval.ms", "500".to_owned()),
+            ("log.cleaner.backoff.ms", "500".to_owned()),
+            ("log.cleaner.min.cleanable.ratio", "0.05".to_owned()),
+            ("log.roll.ms", one_of(&[4000, 10_000])),
+            ("log.index.interval.bytes", one_of(&[64, 1024, 4096])),
+            ("log.flush.offset.checkpoint.interval.ms", one_of(&[1000, 60_000])),
+            ("replica.high.watermark.checkpoint.interval.ms", one_of(&[500, 5000])),
+            ("replica.fetch.max.bytes", one_of(&[4096, 1 << 20, 1 << 20])),
+            ("metadata.log.max.record.bytes.between.snapshots", one_of(&[2048, 8192, 32_768])),
+            ("controller.quorum.fetch.snapshot.max.bytes", one_of(&[1024, 1 << 20])),
+        ]
     }
 
-    async fn start(_: Context<Op>, _: Rng, _: &mut Nemesis<'_, Op>) -> Result<Self, Stop> {
-        Err(Stop::Inconclusive("the workload has no clients for Kafka".to_owned()))
+    async fn start(context: Context<Op>, rng: Rng, nemesis: &mut Nemesis<'_, Op>) -> Result<Self, Stop> {
+        let shared = Shared {
+            context,
+            view: Mutex::default(),
+            incarnations: Mutex::default(),
+            assignments: Mutex::default(),
+            is_ending: AtomicBool::new(false),
+        };
+        let mut kafka = Self {
+            shared: Arc::new(shared),
+            partitions: Arc::new([]),
+            rng,
+            writers: BTreeMap::new(),
+            readers: BTreeMap::new(),
+        };
+        for node in kafka.shared.context.nodes() {
+            kafka.spawn(format!("metadata-{node}"), false, |client| view::poll(client, node));
+        }
+        kafka.partitions = topics::create(&mut kafka.client("admin"), nemesis).await?.into();
+        nemesis.until("the new topics", async || kafka.health().await).await?;
+        kafka.spawn_clients();
+        Ok(kafka)
     }
 
     fn leaders(&self) -> BTreeMap<String, Node> {
-        BTreeMap::new()
+        lock(&self.shared.view).leaders(&self.partitions)
     }
 
     async fn health(&self) -> Result<(), String> {
-        Ok(())
+        view::health(&self.shared).await
     }
 
-    async fn finish(self, _: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
-        Ok(())
+    async fn move_leaders(&self) {
+        admin::elect_preferred_leaders(&mut self.client("admin")).await;
+    }
+
+    async fn finish(self, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+        ending::run(self, nemesis).await
     }
 }

@@ -1,0 +1,295 @@
+//! Topics that come and go, with changes of their partitions and settings. This is the load on the controller.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use highwater_conformance_history::kafka::{Op, Topic};
+use highwater_conformance_history::operation::Node;
+use highwater_wire::messages::create_partitions::request::CreatePartitionsTopic;
+use highwater_wire::messages::delete_topics::request::DeleteTopicState;
+use highwater_wire::messages::describe_configs::request::DescribeConfigsResource;
+use highwater_wire::messages::elect_leaders::request::TopicPartitions;
+use highwater_wire::messages::incremental_alter_configs::request::{AlterConfigsResource, AlterableConfig};
+use highwater_wire::messages::{
+    CreatePartitionsRequest, DeleteTopicsRequest, DescribeConfigsRequest, ElectLeadersRequest, FetchRequest,
+    IncrementalAlterConfigsRequest, ProduceRequest,
+};
+use highwater_wire::{Str, Uuid};
+
+use super::client::{Client, Failure, TIMEOUT, check, record, record_read};
+use super::producers::{Batch, produce};
+use super::readers::{Position, fetch};
+use super::topics::{ADMIN_TIMEOUT, ADMIN_TIMEOUT_MS, NewTopic, Partition, Policy, create_topic, in_history};
+use crate::workload::recorder::lock;
+
+/// The names of these topics contain this.
+pub(super) const TEMPORARY: &str = "temporary-";
+
+/// How many of them exist at once, and how many partitions each gets.
+const TOPICS_MAX: usize = 3;
+const PARTITIONS_MAX: i32 = 2;
+
+/// The first version of Produce and of Fetch that identifies topics by id, and the last of DeleteTopics that does not.
+const BY_ID: i16 = 13;
+const DELETE_BY_NAME: i16 = 5;
+
+/// A setting that can take many values without any effect.
+const SETTING: &str = "max.message.bytes";
+const SETTING_FROM: u32 = 2_000_000;
+
+/// The type of a topic in requests about settings.
+const TOPIC: i8 = 2;
+
+struct Admin {
+    client: Client,
+    /// The oldest first. Each has its first partition.
+    topics: VecDeque<(NewTopic, Partition)>,
+    /// A topic that was deleted for sure, whose name can be used again.
+    deleted: Option<NewTopic>,
+    /// The names that are not used again.
+    retired: BTreeSet<String>,
+    /// Makes names and values unique.
+    count: u32,
+    /// The node that last made a change. With ZooKeeper only the controller can.
+    node: Node,
+}
+
+pub(super) async fn run(mut client: Client) {
+    let node = client.any_node();
+    let mut admin =
+        Admin { client, topics: VecDeque::new(), deleted: None, retired: BTreeSet::new(), count: 0, node };
+    loop {
+        admin.client.pause(400).await;
+        admin.count += 1;
+        let (what, result) = match admin.client.rng.u8(..8) {
+            _ if admin.topics.is_empty() => ("CreateTopics", admin.create().await),
+            0 | 1 if admin.topics.len() < TOPICS_MAX => ("CreateTopics", admin.create().await),
+            0 | 1 => ("DeleteTopics", admin.delete().await),
+            2 => ("CreatePartitions", admin.extend().await),
+            3 | 4 => ("IncrementalAlterConfigs", admin.configure().await),
+            _ => {
+                admin.exercise().await;
+                continue;
+            }
+        };
+        match &result {
+            Err(failure) if failure.is_unsupported() && what.ends_with("Topics") => {
+                return admin.client.leave_out("topics that come and go", failure);
+            }
+            Err(failure) if failure.is_unsupported() => admin.client.leave_out(what, failure),
+            Ok(()) if what != "CreateTopics" => {}
+            _ => admin.client.report(admin.node, what, &result),
+        }
+        if result.is_err() {
+            admin.node = admin.client.any_node();
+        }
+    }
+}
+
+impl Admin {
+    fn any(&mut self) -> &mut (NewTopic, Partition) {
+        let place = self.client.rng.usize(..self.topics.len());
+        &mut self.topics[place]
+    }
+
+    /// A topic whose creation has an unknown outcome is left alone for good, since the request may still arrive.
+    async fn create(&mut self) -> Result<(), Failure> {
+        let (node, client) = (self.node, &mut self.client);
+        let has_ids = client.version::<ProduceRequest>(node, BY_ID).await? == BY_ID
+            && client.version::<FetchRequest>(node, BY_ID).await? == BY_ID;
+        let replicas = lock(&client.shared.view).replication_factor();
+        let config = BTreeMap::from([(SETTING.to_owned(), (SETTING_FROM + self.count).to_string())]);
+        let (name, incarnation) = match self.deleted.take().filter(|_| has_ids) {
+            Some(deleted) => (deleted.name, deleted.incarnation + 1),
+            None => (format!("{}{TEMPORARY}{}", client.shared.context.prefix, self.count), 0),
+        };
+        let topic = NewTopic { name, incarnation, partitions: 1, replicas, config };
+        let id = create_topic(client, node, &topic).await?;
+        if id != Uuid::default() {
+            lock(&client.shared.incarnations).entry(topic.name.clone()).or_default().push(id);
+        }
+        let partition = Partition::new(&topic.name, incarnation, id, 0, Policy::Nothing);
+        self.topics.push_back((topic, partition));
+        Ok(())
+    }
+
+    async fn delete(&mut self) -> Result<(), Failure> {
+        let Some((topic, partition)) = self.topics.pop_front() else { return Ok(()) };
+        delete_topic(&mut self.client, self.node, &partition).await?;
+        self.deleted =
+            (partition.id != Uuid::default() && !self.retired.contains(&topic.name)).then_some(topic);
+        Ok(())
+    }
+
+    /// A request by name that arrives late would change a later topic with that name, so after an unknown outcome the name is not used again.
+    fn retire_unless(&mut self, name: &str, result: &Result<(), Failure>) {
+        if result.as_ref().is_err_and(|failure| !failure.is_definite()) {
+            self.retired.insert(name.to_owned());
+        }
+    }
+
+    async fn extend(&mut self) -> Result<(), Failure> {
+        let (topic, _) = self.any();
+        if topic.partitions == PARTITIONS_MAX {
+            return Ok(());
+        }
+        topic.partitions += 1;
+        let topic = topic.clone();
+        let one = CreatePartitionsTopic {
+            name: topic.name.as_str().into(),
+            count: topic.partitions,
+            assignments: None,
+        };
+        let op = Topic {
+            topic: in_history(&topic.name, topic.incarnation),
+            partitions: Some(topic.partitions),
+            ..Topic::default()
+        };
+        let pending = self.client.begin(self.node, Op::CreatePartitions(op));
+        let request =
+            CreatePartitionsRequest { topics: vec![one], timeout_ms: ADMIN_TIMEOUT_MS, validate_only: false };
+        let result = self.client.ask(self.node, request, i16::MAX, ADMIN_TIMEOUT).await;
+        let result = result.and_then(|response| {
+            check(response.results.first().ok_or_else(|| Failure::missing("topic"))?.error_code)
+        });
+        record(pending, &result, |_, ()| {});
+        self.retire_unless(&topic.name, &result);
+        result
+    }
+
+    async fn configure(&mut self) -> Result<(), Failure> {
+        let (partition, value) = (self.any().1.clone(), (SETTING_FROM + self.count).to_string());
+        let configs = vec![AlterableConfig {
+            name: SETTING.into(),
+            config_operation: 0,
+            value: Some(value.as_str().into()),
+        }];
+        let resources = vec![AlterConfigsResource {
+            resource_type: TOPIC,
+            resource_name: partition.name.clone(),
+            configs,
+        }];
+        let op =
+            Topic { topic: partition.topic, partitions: None, config: [(SETTING.to_owned(), value)].into() };
+        let pending = self.client.begin(self.node, Op::AlterConfigs(op));
+        let result = self
+            .client
+            .ask(
+                self.node,
+                IncrementalAlterConfigsRequest { resources, validate_only: false },
+                i16::MAX,
+                ADMIN_TIMEOUT,
+            )
+            .await;
+        let result = result.and_then(|response| {
+            check(response.responses.first().ok_or_else(|| Failure::missing("topic"))?.error_code)
+        });
+        record(pending, &result, |_, ()| {});
+        self.retire_unless(&partition.name, &result);
+        result
+    }
+
+    /// Writes to a topic, and reads its records and its setting from any replica. The history has the outcomes.
+    async fn exercise(&mut self) {
+        let partition = self.any().1.clone();
+        let Some(view) = partition.newest(&self.client) else { return };
+        let (Some(leader), Some(&replica)) = (view.leader, self.client.rng.choice(&view.replicas)) else {
+            return;
+        };
+        let batch = Batch::draw(&mut self.client, &partition, view.epoch);
+        drop(produce(&mut self.client, leader, batch).await);
+        drop(
+            fetch(
+                &mut self.client,
+                replica,
+                &partition,
+                Position { offset: 0, epoch: view.epoch, bytes: 1 << 20 },
+            )
+            .await,
+        );
+        // A node that lists this topic cannot describe an earlier one with its name.
+        if lock(&self.client.shared.view).at(replica, &partition).is_some() {
+            describe(&mut self.client, replica, &partition).await;
+        }
+    }
+}
+
+async fn describe(client: &mut Client, node: Node, partition: &Partition) {
+    let resource = DescribeConfigsResource {
+        resource_type: TOPIC,
+        resource_name: partition.name.clone(),
+        configuration_keys: Some(vec![SETTING.into()]),
+    };
+    let op = Topic { topic: partition.topic.clone(), ..Topic::default() };
+    let pending = client.begin(node, Op::DescribeConfigs(op.clone()));
+    let result = client
+        .ask(
+            node,
+            DescribeConfigsRequest { resources: vec![resource], ..Default::default() },
+            i16::MAX,
+            TIMEOUT,
+        )
+        .await
+        .and_then(|response| {
+            let result = response.results.into_iter().next().ok_or_else(|| Failure::missing("topic"))?;
+            check(result.error_code)?;
+            result
+                .configs
+                .into_iter()
+                .find(|config| config.name == SETTING)
+                .and_then(|config| config.value)
+                .ok_or_else(|| Failure::missing("setting"))
+        });
+    record_read(pending, &result, |recorded, value| {
+        *recorded = Op::DescribeConfigs(Topic {
+            config: [(SETTING.to_owned(), value.chars().take(40).collect())].into(),
+            ..op
+        });
+    });
+}
+
+pub(super) async fn delete_topic(
+    client: &mut Client,
+    node: Node,
+    partition: &Partition,
+) -> Result<(), Failure> {
+    let topics = vec![DeleteTopicState { name: None, topic_id: partition.id }];
+    let request = DeleteTopicsRequest {
+        topics,
+        topic_names: vec![partition.name.clone()],
+        timeout_ms: ADMIN_TIMEOUT_MS,
+    };
+    let pending =
+        client.begin(node, Op::DeleteTopic(Topic { topic: partition.topic.clone(), ..Topic::default() }));
+    let result = client.ask(node, request, partition.highest(DELETE_BY_NAME), ADMIN_TIMEOUT).await;
+    let result = result.and_then(|response| {
+        check(response.responses.first().ok_or_else(|| Failure::missing("topic"))?.error_code)
+    });
+    record(pending, &result, |_, ()| {});
+    result
+}
+
+/// Asks each node in turn until one has passed the request on. The history shows the new leaders.
+pub(super) async fn elect_preferred_leaders(client: &mut Client) {
+    let topic_partitions = client.shared.context.is_shared.then(|| {
+        let view = lock(&client.shared.view);
+        let own = |name: String| {
+            let partitions = view.topic(&name)?.partitions.keys().copied().collect();
+            Some(TopicPartitions { topic: Str::from(name), partitions })
+        };
+        view.topics().into_iter().filter_map(own).collect()
+    });
+    let request = ElectLeadersRequest { election_type: 0, topic_partitions, timeout_ms: 2000 };
+    for node in client.shared.context.nodes() {
+        match client
+            .ask(node, request.clone(), i16::MAX, TIMEOUT)
+            .await
+            .and_then(|response| check(response.error_code))
+        {
+            Ok(()) => return,
+            Err(failure) if failure.is_unsupported() => {
+                return client.leave_out("elections of preferred leaders", &failure);
+            }
+            Err(_) => {}
+        }
+    }
+}

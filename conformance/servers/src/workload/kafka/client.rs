@@ -1,0 +1,260 @@
+//! One client's connections, and what an error says about the outcome of a request.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use fastrand::Rng;
+use highwater_client::connection::PendingResponse;
+use highwater_client::{ClientError, Connection, ConnectionConfig};
+use highwater_conformance_history::kafka::Op;
+use highwater_conformance_history::operation::{Node, Outcome};
+use highwater_wire::{ApiRequest, ErrorCode};
+
+use super::Shared;
+use crate::compat::AllVersions;
+use crate::workload::recorder::Pending;
+
+/// The timeout for connecting, and for a request that waits for nothing.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// No response to these clients is nearly as large.
+const RESPONSE_BYTES_MAX: usize = 32 << 20;
+
+/// The errors that a broker returns only before it has changed anything. After any other, a write may still take effect.
+const REFUSALS: &[ErrorCode] = &[
+    ErrorCode::NOT_ENOUGH_REPLICAS,
+    ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+    ErrorCode::INVALID_PRODUCER_EPOCH,
+    ErrorCode::UNKNOWN_PRODUCER_ID,
+    ErrorCode::INVALID_RECORD,
+    ErrorCode::MESSAGE_TOO_LARGE,
+    ErrorCode::RECORD_LIST_TOO_LARGE,
+    ErrorCode::UNSUPPORTED_COMPRESSION_TYPE,
+    ErrorCode::OFFSET_OUT_OF_RANGE,
+    ErrorCode::ILLEGAL_GENERATION,
+    ErrorCode::UNKNOWN_MEMBER_ID,
+    ErrorCode::FENCED_INSTANCE_ID,
+    ErrorCode::REBALANCE_IN_PROGRESS,
+    ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
+    ErrorCode::INVALID_CONFIG,
+    ErrorCode::INVALID_REPLICATION_FACTOR,
+];
+
+/// Why a request did not succeed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Failure {
+    Code(ErrorCode),
+    /// The broker lacks the API.
+    Unsupported(&'static str),
+    Unsent(String),
+    NoResponse(String),
+}
+
+impl Failure {
+    pub(super) fn is(&self, code: ErrorCode) -> bool {
+        *self == Self::Code(code)
+    }
+
+    pub(super) fn is_unsupported(&self) -> bool {
+        matches!(
+            self,
+            Self::Unsupported(_)
+                | Self::Code(ErrorCode::UNSUPPORTED_VERSION | ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT)
+        )
+    }
+
+    /// Whether the request surely had no effect.
+    pub(super) fn is_definite(&self) -> bool {
+        match self {
+            Self::Code(code) => REFUSALS.contains(code),
+            Self::Unsupported(_) | Self::Unsent(_) => true,
+            Self::NoResponse(_) => false,
+        }
+    }
+
+    pub(super) fn missing(what: &str) -> Self {
+        Self::NoResponse(format!("the response lacks the {what}"))
+    }
+}
+
+impl std::fmt::Display for Failure {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Code(code) => {
+                f.write_str(&code.name().map_or_else(|| format!("ERROR_{}", code.0), str::to_owned))
+            }
+            Self::Unsupported(api) => write!(f, "the broker has no {api}"),
+            Self::Unsent(why) | Self::NoResponse(why) => f.write_str(why),
+        }
+    }
+}
+
+impl From<ClientError> for Failure {
+    fn from(error: ClientError) -> Self {
+        match error {
+            ClientError::Unsupported { api, .. } => Self::Unsupported(api),
+            ClientError::Unreachable { because, .. } | ClientError::Unsent { because, .. } => {
+                Self::Unsent(because)
+            }
+            ClientError::InDoubt { because, .. } => Self::NoResponse(because),
+            other => Self::NoResponse(other.to_string()),
+        }
+    }
+}
+
+pub(super) fn check(code: i16) -> Result<(), Failure> {
+    ErrorCode(code).check().map_err(Failure::Code)
+}
+
+/// Ends an operation with this result. `respond` fills a successful response in.
+pub(super) fn record<T>(
+    pending: Pending<Op>,
+    result: &Result<T, Failure>,
+    respond: impl FnOnce(&mut Op, &T),
+) {
+    match result {
+        Ok(response) => pending.ok(|op| respond(op, response)),
+        Err(Failure::Unsent(_) | Failure::Unsupported(_)) => pending.discard(),
+        Err(failure) => {
+            let outcome = if failure.is_definite() { Outcome::Failed } else { Outcome::Unknown };
+            pending.end(outcome, Some(failure.to_string()), |_| {});
+        }
+    }
+}
+
+/// Like [`record`], for a read. One that failed shows nothing.
+pub(super) fn record_read<T>(
+    pending: Pending<Op>,
+    result: &Result<T, Failure>,
+    respond: impl FnOnce(&mut Op, &T),
+) {
+    if result.is_ok() { record(pending, result, respond) } else { pending.discard() }
+}
+
+/// A request that is on its way.
+pub(super) struct InFlight<R>(PendingResponse<AllVersions<R>>);
+
+impl<R: ApiRequest> InFlight<R> {
+    pub(super) async fn response(self, wait: Duration) -> Result<R::Response, Failure> {
+        Ok(self.0.within(wait).await?.0)
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Client {
+    pub(super) name: String,
+    pub(super) shared: Arc<Shared>,
+    pub(super) rng: Rng,
+    connections: BTreeMap<Node, Connection>,
+    /// How many values it has made.
+    values: u64,
+}
+
+impl Client {
+    pub(super) fn new(name: &str, shared: &Arc<Shared>, rng: Rng) -> Self {
+        Self {
+            name: name.to_owned(),
+            shared: Arc::clone(shared),
+            rng,
+            connections: BTreeMap::new(),
+            values: 0,
+        }
+    }
+
+    /// A value that no other write has.
+    pub(super) fn unique(&mut self) -> String {
+        self.values += 1;
+        let number = self.name.trim_start_matches(|c: char| !c.is_ascii_digit());
+        format!("{}{number}.{}", &self.name[..1], self.values)
+    }
+
+    pub(super) fn any_node(&mut self) -> Node {
+        self.rng.choice(self.shared.context.nodes()).unwrap_or_default()
+    }
+
+    /// The node with this id in Kafka's protocol.
+    pub(super) fn node_of(&self, id: i32) -> Option<Node> {
+        self.shared.context.ids.iter().find(|(_, other)| **other == id).map(|(node, _)| *node)
+    }
+
+    pub(super) async fn pause(&mut self, at_most_ms: u64) {
+        self.shared.context.pause(&mut self.rng, at_most_ms).await;
+    }
+
+    pub(super) fn begin(&self, node: Node, op: Op) -> Pending<Op> {
+        self.shared.context.recorder.begin(&self.name, Some(node), op)
+    }
+
+    /// Updates the client's status. `what` names the request.
+    pub(super) fn report<T>(&self, node: Node, what: &str, result: &Result<T, Failure>) {
+        match result {
+            Ok(_) => self.shared.context.statuses.succeeded(&self.name),
+            Err(failure) => self.report_failure(node, what, failure),
+        }
+    }
+
+    pub(super) fn report_failure(&self, node: Node, what: &str, failure: &Failure) {
+        self.shared.context.statuses.failed(&self.name, format!("{what} at n{node}: {failure}"));
+    }
+
+    /// Notes that the workload does without something, because of this failure.
+    pub(super) fn leave_out(&self, what: &str, failure: &Failure) {
+        self.shared.context.statuses.leave_out(format!("{what} ({failure})"));
+    }
+
+    pub(super) async fn connect(&mut self, node: Node) -> Result<Connection, Failure> {
+        if let Some(open) = self.connections.get(&node).filter(|connection| !connection.is_closed()) {
+            return Ok(open.clone());
+        }
+        let address = self
+            .shared
+            .context
+            .addresses
+            .get(&node)
+            .ok_or_else(|| Failure::Unsent("no such node".to_owned()))?;
+        let client_id = self.name.as_str().into();
+        let config = ConnectionConfig {
+            client_id,
+            connect_timeout: TIMEOUT,
+            request_timeout: TIMEOUT,
+            frame_bytes_max: RESPONSE_BYTES_MAX,
+        };
+        let connection = Connection::open(address, &config).await?;
+        self.connections.insert(node, connection.clone());
+        Ok(connection)
+    }
+
+    /// Closes a connection. Responses that are on their way are lost.
+    pub(super) fn disconnect(&mut self, node: Node) {
+        self.connections.remove(&node).inspect(|connection| connection.close());
+    }
+
+    /// The newest version up to `highest` that a node supports.
+    pub(super) async fn version<R: ApiRequest>(&mut self, node: Node, highest: i16) -> Result<i16, Failure> {
+        Ok(self.connect(node).await?.version::<AllVersions<R>>(highest)?)
+    }
+
+    /// Sends a request without waiting for its response.
+    pub(super) async fn send<R: ApiRequest>(
+        &mut self,
+        node: Node,
+        request: R,
+        highest: i16,
+    ) -> Result<InFlight<R>, Failure> {
+        let connection = self.connect(node).await?;
+        Ok(InFlight(
+            connection.submit(&AllVersions(request), connection.version::<AllVersions<R>>(highest)?).await?,
+        ))
+    }
+
+    pub(super) async fn ask<R: ApiRequest>(
+        &mut self,
+        node: Node,
+        request: R,
+        highest: i16,
+        wait: Duration,
+    ) -> Result<R::Response, Failure> {
+        self.send(node, request, highest).await?.response(wait).await
+    }
+}

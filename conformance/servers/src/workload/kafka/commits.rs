@@ -1,0 +1,241 @@
+//! Finds coordinators, and commits, fetches and deletes offsets.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use highwater_conformance_history::kafka::{Commit, Membership, Op};
+use highwater_conformance_history::operation::Node;
+use highwater_wire::messages::offset_commit::request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use highwater_wire::messages::offset_delete::request::{
+    OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
+};
+use highwater_wire::messages::offset_fetch::request::OffsetFetchRequestTopic;
+use highwater_wire::messages::{
+    FindCoordinatorRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
+};
+use highwater_wire::{ErrorCode, Str};
+
+use super::client::{Client, Failure, TIMEOUT, check, record, record_read};
+use super::topics::Partition;
+use crate::application::{COMMIT_BY_NAME, FETCH_ONE_GROUP, FIND_ONE_COORDINATOR};
+use crate::workload::recorder::lock;
+
+/// Longer than Kafka's `offsets.commit.timeout.ms`.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(7);
+
+pub(super) fn standalone_group(client: &Client, number: usize) -> String {
+    format!("{}offsets-{number}", client.shared.context.prefix)
+}
+
+/// Whether the client should look for its coordinator again.
+pub(super) fn loses_coordinator(failure: &Failure) -> bool {
+    !matches!(failure, Failure::Code(code) if ![ErrorCode::NOT_COORDINATOR, ErrorCode::COORDINATOR_NOT_AVAILABLE, ErrorCode::REQUEST_TIMED_OUT].contains(code))
+}
+
+/// Asks a random node that responds.
+pub(super) async fn coordinator(client: &mut Client, group: &str) -> Result<Node, Failure> {
+    let mut nodes = client.shared.context.nodes();
+    nodes.retain(|node| !lock(&client.shared.view).is_silent(*node));
+    let node = client.rng.choice(nodes).unwrap_or_else(|| client.any_node());
+    let result = client
+        .ask(
+            node,
+            FindCoordinatorRequest { key: group.into(), ..Default::default() },
+            FIND_ONE_COORDINATOR,
+            TIMEOUT,
+        )
+        .await;
+    let result = result.and_then(|response| {
+        check(response.error_code)?;
+        // A single broker may give itself another id here than in Metadata.
+        let only = (client.shared.context.ids.len() == 1).then_some(node);
+        client.node_of(response.node_id).or(only).ok_or(Failure::Code(ErrorCode::COORDINATOR_NOT_AVAILABLE))
+    });
+    result.inspect_err(|failure| client.report_failure(node, "FindCoordinator", failure))
+}
+
+fn operation(group: &str, partition: &Partition) -> Commit {
+    Commit {
+        group: group.to_owned(),
+        topic: partition.topic.clone(),
+        partition: partition.index,
+        ..Commit::default()
+    }
+}
+
+/// Commits a random offset, which its metadata makes unique.
+pub(super) async fn commit(
+    client: &mut Client,
+    node: Node,
+    from: &Membership,
+    partition: &Partition,
+) -> Result<(), Failure> {
+    let Membership { group, member, instance, generation, .. } = from.clone();
+    let (offset, metadata) = (client.rng.i64(0..=partition.end()), client.unique());
+    let one = OffsetCommitRequestPartition {
+        partition_index: partition.index,
+        committed_offset: offset,
+        committed_metadata: Some(metadata.as_str().into()),
+        ..Default::default()
+    };
+    let request = OffsetCommitRequest {
+        group_id: group.as_str().into(),
+        generation_id_or_member_epoch: generation.unwrap_or(-1),
+        member_id: member.as_str().into(),
+        group_instance_id: instance.as_deref().map(Str::from),
+        topics: vec![OffsetCommitRequestTopic {
+            name: partition.name.clone(),
+            partitions: vec![one],
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let op = Commit {
+        member,
+        instance,
+        generation: generation.or(Some(-1)),
+        offset: Some(offset),
+        metadata,
+        ..operation(&group, partition)
+    };
+    let pending = client.begin(node, Op::OffsetCommit(op));
+    let result = client.ask(node, request, COMMIT_BY_NAME, COMMIT_TIMEOUT).await.and_then(|response| {
+        check(
+            response
+                .topics
+                .iter()
+                .flat_map(|topic| &topic.partitions)
+                .next()
+                .ok_or_else(|| Failure::missing("partition"))?
+                .error_code,
+        )
+    });
+    record(pending, &result, |_, ()| {});
+    result
+}
+
+/// Fetches the offsets of partitions of one topic.
+pub(super) async fn fetch_offsets(
+    client: &mut Client,
+    node: Node,
+    group: &str,
+    partitions: &[Partition],
+) -> Result<(), Failure> {
+    let Some(first) = partitions.first() else { return Ok(()) };
+    let topic = OffsetFetchRequestTopic {
+        name: first.name.clone(),
+        partition_indexes: partitions.iter().map(|one| one.index).collect(),
+    };
+    // As Kafka's consumer does. Without it, a new coordinator may return what was committed at its high watermark.
+    let request = OffsetFetchRequest {
+        group_id: group.into(),
+        topics: Some(vec![topic]),
+        require_stable: true,
+        ..Default::default()
+    };
+    let pending: Vec<_> = partitions
+        .iter()
+        .map(|one| (one, client.begin(node, Op::OffsetFetch(operation(group, one)))))
+        .collect();
+    let response = client.ask(node, request, FETCH_ONE_GROUP, COMMIT_TIMEOUT).await;
+    let mut all = Ok(());
+    for (partition, pending) in pending {
+        let result = response.as_ref().map_err(Failure::clone).and_then(|response| {
+            check(response.error_code)?;
+            let found = response
+                .topics
+                .iter()
+                .flat_map(|topic| &topic.partitions)
+                .find(|one| one.partition_index == partition.index);
+            found.map_or(Ok(()), |found| check(found.error_code))?;
+            Ok(found.filter(|found| found.committed_offset >= 0))
+        });
+        record_read(pending, &result, |op, found| {
+            if let (Op::OffsetFetch(op), Some(found)) = (op, found) {
+                (op.offset, op.metadata) = (
+                    Some(found.committed_offset),
+                    found.metadata.as_deref().unwrap_or_default().chars().take(40).collect(),
+                );
+            }
+        });
+        all = all.and(result.map(drop));
+    }
+    all
+}
+
+async fn delete_offset(
+    client: &mut Client,
+    node: Node,
+    group: &str,
+    partition: &Partition,
+) -> Result<(), Failure> {
+    let topic = OffsetDeleteRequestTopic {
+        name: partition.name.clone(),
+        partitions: vec![OffsetDeleteRequestPartition { partition_index: partition.index }],
+    };
+    let pending = client.begin(node, Op::OffsetDelete(operation(group, partition)));
+    let result = client
+        .ask(
+            node,
+            OffsetDeleteRequest { group_id: group.into(), topics: vec![topic] },
+            i16::MAX,
+            COMMIT_TIMEOUT,
+        )
+        .await
+        .and_then(|response| {
+            check(response.error_code)?;
+            check(
+                response
+                    .topics
+                    .iter()
+                    .flat_map(|topic| &topic.partitions)
+                    .next()
+                    .ok_or_else(|| Failure::missing("partition"))?
+                    .error_code,
+            )
+        });
+    record(pending, &result, |_, ()| {});
+    result
+}
+
+/// A consumer that assigns its own partitions. It reads the group's offsets before each commit, which shows that the node was the coordinator.
+/// Most commits go to one partition, so that the others keep their offsets across failovers and compaction.
+pub(super) async fn standalone(mut client: Client, number: usize, partitions: Arc<[Partition]>) {
+    let from = Membership { group: standalone_group(&client, number), ..Membership::default() };
+    let mut known = None;
+    loop {
+        client.pause(if known.is_some() { 200 } else { 30 }).await;
+        let result = async {
+            let node = match known {
+                Some(node) => node,
+                None => *known.insert(coordinator(&mut client, &from.group).await?),
+            };
+            let partition = client
+                .rng
+                .choice(&*partitions)
+                .filter(|_| client.rng.u8(..12) == 0)
+                .unwrap_or(&partitions[0]);
+            let result = async {
+                fetch_offsets(&mut client, node, &from.group, &partitions).await?;
+                commit(&mut client, node, &from, partition).await
+            }
+            .await;
+            client.report(node, &format!("committing in {}", from.group), &result);
+            if result.is_ok() && partition.index != partitions[0].index && client.rng.u8(..3) == 0 {
+                // The history has its outcome, and the next commit finds a new coordinator.
+                drop(delete_offset(&mut client, node, &from.group, partition).await);
+            }
+            result
+        }
+        .await;
+        match result {
+            Err(failure) if failure.is_unsupported() => {
+                return client.leave_out("committed offsets", &failure);
+            }
+            Err(failure) if loses_coordinator(&failure) => known = None,
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,323 @@
+//! The end of a round: the groups settle, every node leads in turn, and everything is read from each.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering::Relaxed;
+
+use highwater_conformance_history::kafka::{EARLIEST, LATEST, MAX_TIMESTAMP, Op};
+use highwater_conformance_history::operation::Node;
+use highwater_conformance_suite::targets::Capability;
+use highwater_wire::messages::{DeleteGroupsRequest, FetchRequest, ListOffsetsRequest};
+
+use super::client::{Client, Failure, TIMEOUT};
+use super::lookups::{WITH_MAX_TIMESTAMP, end_of_epoch, list_offset};
+use super::producers::{Batch, produce};
+use super::readers::{FROM_FOLLOWERS, Position, fetch};
+use super::topics::{Partition, Policy};
+use super::{GROUPS, Kafka, MEMBERS, STANDALONE_GROUPS, admin, commits, members};
+use crate::workload::recorder::lock;
+use crate::workload::{Nemesis, Stop, Workload};
+
+/// How many of a partition's last leader epochs each leader is asked about.
+const EPOCHS_MAX: i32 = 30;
+
+/// How many lookups by time each leader gets for each partition.
+const LOOKUPS: usize = 8;
+
+struct Ending<'a, 'n> {
+    kafka: Kafka,
+    nemesis: &'a mut Nemesis<'n, Op>,
+    client: Client,
+    partitions: Vec<Partition>,
+    /// The partitions, by their places, that were read from a node while it led them.
+    led: BTreeSet<(usize, Node)>,
+}
+
+pub(super) async fn run(kafka: Kafka, nemesis: &mut Nemesis<'_, Op>) -> Result<(), Stop> {
+    let (client, partitions) = (kafka.client("final"), kafka.partitions.to_vec());
+    let mut ending = Ending { kafka, nemesis, client, partitions, led: BTreeSet::new() };
+    ending.settle_groups().await?;
+    ending.kafka.writers.values().for_each(tokio::task::AbortHandle::abort);
+    ending
+        .kafka
+        .readers
+        .iter()
+        .filter(|(name, _)| !name.starts_with("metadata"))
+        .for_each(|(_, task)| task.abort());
+    ending.await_health().await?;
+    ending.add_temporary_topics();
+    ending.nemesis.recovered();
+    ending.write_last_records().await?;
+    ending.read_from_leaders().await?;
+    ending.read_from_followers().await?;
+    for node in ending.nemesis.all() {
+        ending.let_lead(node).await?;
+    }
+    if ending.client.shared.context.is_shared {
+        ending.clean_up().await?;
+    }
+    Ok(())
+}
+
+impl Ending<'_, '_> {
+    async fn await_health(&mut self) -> Result<(), Stop> {
+        self.nemesis.until("the cluster to recover", async || self.kafka.health().await).await
+    }
+
+    /// One member of each group dies without leaving. The others must end up with all partitions.
+    async fn settle_groups(&mut self) -> Result<(), Stop> {
+        let shared = &self.kafka.shared;
+        shared.is_ending.store(true, Relaxed);
+        let all: BTreeSet<String> = self
+            .partitions
+            .iter()
+            .filter(|one| one.topic == self.partitions[0].topic)
+            .map(Partition::to_string)
+            .collect();
+        let mut groups = Vec::new();
+        for group in 1..=GROUPS {
+            let mut names: Vec<String> = (1..=MEMBERS).map(|number| members::name(group, number)).collect();
+            names.retain(|name| shared.context.statuses.was_served(name));
+            let place = self.client.rng.usize(..MEMBERS);
+            if names.len() == MEMBERS {
+                self.kafka.writers[&names.swap_remove(place)].abort();
+                groups.push((members::group_name(&self.client, group), names));
+            }
+        }
+        for (group, names) in groups {
+            let settled = async || {
+                let assignments = lock(&shared.assignments);
+                let own: BTreeMap<_, _> = names.iter().map(|name| (name, assignments.get(name))).collect();
+                let generations: BTreeSet<_> =
+                    own.values().map(|one| one.map(|(generation, _)| generation)).collect();
+                let owned: BTreeSet<String> =
+                    own.values().flatten().flat_map(|(_, partitions)| partitions.clone()).collect();
+                (generations.len() == 1 && owned == all)
+                    .then_some(())
+                    .ok_or_else(|| format!("their generations and assignments are {own:?}"))
+            };
+            self.nemesis
+                .until(&format!("the living members of {group} to own all partitions"), settled)
+                .await?;
+        }
+        Ok(())
+    }
+
+    fn add_temporary_topics(&mut self) {
+        let view = lock(&self.kafka.shared.view);
+        for topic in view.topics().into_iter().filter(|topic| topic.contains(admin::TEMPORARY)) {
+            let (name, id) =
+                (topic.split('#').next().unwrap_or_default(), view.topic(&topic).map(|topic| topic.id));
+            self.partitions.push(Partition {
+                topic: topic.clone(),
+                ..Partition::new(name, 0, id.unwrap_or_default(), 0, Policy::Nothing)
+            });
+        }
+    }
+
+    /// A lost tail then shows as two records at one offset. Temporary topics are left out, since a deletion may still be on its way.
+    async fn write_last_records(&mut self) -> Result<(), Stop> {
+        for partition in self.kafka.partitions.iter() {
+            let client = &mut self.client;
+            let write = async || {
+                let (node, epoch) = partition.leader(client).ok_or("it has no leader")?;
+                let batch = Batch::draw(client, partition, epoch);
+                produce(client, node, batch).await.map_err(|failure| format!("Produce at n{node}: {failure}"))
+            };
+            self.nemesis.until(&format!("a write to {partition}"), write).await?;
+        }
+        Ok(())
+    }
+
+    /// Reads each partition from its leader, unless that node has been read as its leader, and all committed offsets.
+    async fn read_from_leaders(&mut self) -> Result<(), Stop> {
+        for (place, partition) in self.partitions.iter().enumerate() {
+            let (client, led) = (&mut self.client, &mut self.led);
+            let read = async || {
+                let Some(view) = partition.newest(client) else { return is_temporary(partition) };
+                let node = view.leader.ok_or("it has no leader")?;
+                if !led.contains(&(place, node)) {
+                    read_as_leader(client, node, partition, view.epoch)
+                        .await
+                        .map_err(|failure| format!("n{node}: {failure}"))?;
+                    led.insert((place, node));
+                }
+                Ok(())
+            };
+            self.nemesis.until(&format!("the leader of {partition} to return its records"), read).await?;
+        }
+        let statuses = &self.kafka.shared.context.statuses;
+        let of_members = (1..=GROUPS)
+            .filter(|group| statuses.was_served(&members::name(*group, 1)))
+            .map(|group| members::group_name(&self.client, group));
+        let standalone =
+            (1..=STANDALONE_GROUPS).filter(|group| statuses.was_served(&format!("committer-{group}")));
+        let groups: Vec<String> = of_members
+            .chain(standalone.map(|group| commits::standalone_group(&self.client, group)))
+            .collect();
+        let subscribed: Vec<Partition> =
+            self.partitions.iter().filter(|one| one.topic == self.partitions[0].topic).cloned().collect();
+        for group in groups {
+            let client = &mut self.client;
+            let read = async || {
+                let node = commits::coordinator(client, &group)
+                    .await
+                    .map_err(|failure| format!("FindCoordinator: {failure}"))?;
+                commits::fetch_offsets(client, node, &group, &subscribed)
+                    .await
+                    .map_err(|failure| format!("OffsetFetch at n{node}: {failure}"))
+            };
+            self.nemesis.until(&format!("the offsets of {group}"), read).await?;
+        }
+        Ok(())
+    }
+
+    async fn read_from_followers(&mut self) -> Result<(), Stop> {
+        for partition in &self.partitions {
+            let Some(view) = partition.newest(&self.client) else { continue };
+            for &node in view.replicas.iter().filter(|node| Some(**node) != view.leader) {
+                let client = &mut self.client;
+                let read = async || {
+                    if partition.newest(client).is_none() {
+                        return is_temporary(partition);
+                    }
+                    let result = match client.version::<FetchRequest>(node, i16::MAX).await {
+                        Ok(FROM_FOLLOWERS..) => read_all(client, node, partition, None).await,
+                        other => other.map(drop),
+                    };
+                    match result {
+                        // A broker need not serve consumers as a follower. Its copy is read when it leads.
+                        Err(Failure::Code(highwater_wire::ErrorCode::NOT_LEADER_OR_FOLLOWER)) => Ok(()),
+                        result => result.map_err(|failure| failure.to_string()),
+                    }
+                };
+                self.nemesis
+                    .until(&format!("the follower n{node} to return the records of {partition}"), read)
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops the other replicas of a partition that the node has not led, one by one, and starts them again.
+    async fn let_lead(&mut self, node: Node) -> Result<(), Stop> {
+        let unled =
+            self.kafka.partitions.iter().enumerate().filter(|(place, _)| !self.led.contains(&(*place, node)));
+        let views: Vec<_> = unled
+            .filter_map(|(_, partition)| partition.newest(&self.client))
+            .filter(|view| view.replicas.contains(&node))
+            .collect();
+        // A majority must be left to record the last stop.
+        let at_most = self.nemesis.all().len().div_ceil(2);
+        let Some(view) = views
+            .iter()
+            .max_by_key(|view| view.replicas.len().min(at_most + 1))
+            .filter(|_| self.nemesis.can(Capability::GracefulStop))
+        else {
+            return Ok(());
+        };
+        // The first replica that is in sync is elected, so those after the node may stay.
+        let ahead = view
+            .replicas
+            .iter()
+            .copied()
+            .take_while(|other| *other != node)
+            .filter(|other| Some(*other) != view.leader);
+        let others: Vec<Node> = ahead.take(at_most - 1).chain(view.leader).collect();
+        others.iter().try_for_each(|other| self.nemesis.stop(*other))?;
+        self.nemesis.start(&others)?;
+        self.await_health().await?;
+        self.read_from_leaders().await
+    }
+
+    async fn clean_up(&mut self) -> Result<(), Stop> {
+        let groups = (1..=GROUPS).map(|group| members::group_name(&self.client, group));
+        let groups: Vec<String> = groups
+            .chain((1..=STANDALONE_GROUPS).map(|group| commits::standalone_group(&self.client, group)))
+            .collect();
+        for partition in self.partitions.iter().filter(|partition| partition.index == 0) {
+            let mut result = Ok(());
+            for node in self.nemesis.all() {
+                result = admin::delete_topic(&mut self.client, node, partition).await;
+                if result.is_ok() {
+                    break;
+                }
+            }
+            result.unwrap_or_else(|failure| {
+                self.client.leave_out(&format!("deleting the topic {}", partition.name), &failure)
+            });
+        }
+        // A group whose members' sessions still last is refused. It has no offsets left, so the broker removes it later.
+        for node in self.nemesis.all() {
+            let request = DeleteGroupsRequest {
+                groups_names: groups.iter().map(|group| group.as_str().into()).collect(),
+            };
+            drop(self.client.ask(node, request, i16::MAX, TIMEOUT).await);
+        }
+        Ok(())
+    }
+}
+
+/// For a partition that no node lists.
+fn is_temporary(partition: &Partition) -> Result<(), String> {
+    partition.topic.contains(admin::TEMPORARY).then_some(()).ok_or_else(|| "no node lists it".to_owned())
+}
+
+/// Reads a node's replica, from the leader's log start offset to the leader's end offset.
+async fn read_all(
+    client: &mut Client,
+    node: Node,
+    partition: &Partition,
+    epoch: Option<i32>,
+) -> Result<(), Failure> {
+    let (leader, leader_epoch) =
+        partition.leader(client).ok_or_else(|| Failure::Unsent("it has no leader".to_owned()))?;
+    let end = list_offset(client, leader, partition, LATEST, leader_epoch).await?.unwrap_or(0);
+    let mut offset = list_offset(client, leader, partition, EARLIEST, leader_epoch).await?.unwrap_or(0);
+    // A DeleteRecords that timed out may have reached only this replica.
+    if node != leader {
+        offset = offset.max(partition.start());
+    }
+    while offset < end {
+        let bytes = client.rng.choice([8192, 65_536, 1 << 20]).unwrap_or_default();
+        let progress = fetch(client, node, partition, Position { offset, epoch, bytes }).await?;
+        if progress.next == offset {
+            let high_watermark = progress.high_watermark;
+            return Err(Failure::NoResponse(format!(
+                "Fetch from offset {offset} returns no records and a high watermark of {high_watermark}, but the log ends at {end}"
+            )));
+        }
+        offset = progress.next;
+    }
+    Ok(())
+}
+
+async fn read_as_leader(
+    client: &mut Client,
+    node: Node,
+    partition: &Partition,
+    epoch: Option<i32>,
+) -> Result<(), Failure> {
+    read_all(client, node, partition, epoch).await?;
+    if partition.topic.contains(admin::TEMPORARY) {
+        return Ok(());
+    }
+    let (now, age_ms) =
+        (crate::client::now(), i64::try_from(client.shared.context.recorder.now() / 1000).unwrap_or(0));
+    for _ in 0..LOOKUPS {
+        let time = now - client.rng.i64(0..=age_ms);
+        list_offset(client, node, partition, time, epoch).await?;
+    }
+    if client.version::<ListOffsetsRequest>(node, i16::MAX).await? >= WITH_MAX_TIMESTAMP {
+        list_offset(client, node, partition, MAX_TIMESTAMP, epoch).await?;
+    }
+    let epoch = epoch.unwrap_or(0);
+    for earlier in (epoch - EPOCHS_MAX).max(0)..epoch {
+        match end_of_epoch(client, node, partition, earlier).await {
+            Err(failure) if failure.is_unsupported() => {
+                return Ok(client.leave_out("OffsetForLeaderEpoch", &failure));
+            }
+            result => result?,
+        }
+    }
+    Ok(())
+}

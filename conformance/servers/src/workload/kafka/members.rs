@@ -1,0 +1,303 @@
+//! Members of consumer groups. They join, leave, fall silent and commit, also when they no longer may.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Buf, Bytes};
+use highwater_conformance_history::kafka::{Membership, Op};
+use highwater_conformance_history::operation::Node;
+use highwater_wire::messages::join_group::request::JoinGroupRequestProtocol;
+use highwater_wire::messages::leave_group::request::MemberIdentity;
+use highwater_wire::messages::sync_group::request::SyncGroupRequestAssignment;
+use highwater_wire::messages::{
+    HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
+};
+use highwater_wire::{ErrorCode, Str};
+
+use super::client::{Client, Failure, TIMEOUT, check, record, record_read};
+use super::commits::{commit, coordinator, fetch_offsets, loses_coordinator};
+use super::topics::Partition;
+use crate::application::{ASSIGNOR, PROTOCOL_TYPE, consumer_protocol};
+use crate::workload::recorder::lock;
+
+/// The session timeouts to try. Kafka's default minimum is 6 s.
+const SESSIONS_MS: [i32; 3] = [2000, 6000, 30_000];
+
+/// The first version of JoinGroup with static members (KIP-345).
+const WITH_INSTANCES: i16 = 5;
+
+pub(super) fn name(group: usize, number: usize) -> String {
+    format!("member-{group}{number}")
+}
+
+pub(super) fn group_name(client: &Client, number: usize) -> String {
+    format!("{}group-{number}", client.shared.context.prefix)
+}
+
+/// The partitions in an assignment of the consumer protocol, as `TOPIC-INDEX`.
+fn assigned(mut bytes: Bytes) -> Option<Vec<String>> {
+    let mut all = Vec::new();
+    if !bytes.is_empty() {
+        bytes.try_get_i16().ok()?;
+        for _ in 0..bytes.try_get_i32().ok()? {
+            let length = usize::from(bytes.try_get_u16().ok()?);
+            let topic =
+                String::from_utf8_lossy(bytes.get(..length).filter(|name| name.len() < 256)?).into_owned();
+            bytes.advance(length);
+            for _ in 0..bytes.try_get_i32().ok().filter(|count| all.len() < 1000 && *count < 1000)? {
+                all.push(format!("{topic}-{}", bytes.try_get_i32().ok()?));
+            }
+        }
+    }
+    Some(all)
+}
+
+struct Member {
+    client: Client,
+    partitions: Arc<[Partition]>,
+    is_static: bool,
+    /// Indexes `SESSIONS_MS`.
+    session: usize,
+    /// Has a generation only while it has that generation's assignment.
+    own: Membership,
+    /// What it was before its last rebalance.
+    former: Option<Membership>,
+}
+
+pub(super) async fn run(client: Client, group: usize, is_static: bool, partitions: Arc<[Partition]>) {
+    let own = Membership { group: group_name(&client, group), ..Membership::default() };
+    let (mut member, mut known) =
+        (Member { client, partitions, is_static, session: 0, own, former: None }, None);
+    loop {
+        member.client.pause(200).await;
+        let result = async {
+            let node = match known {
+                Some(node) => node,
+                None => *known.insert(coordinator(&mut member.client, &member.own.group).await?),
+            };
+            let result = if member.own.generation.is_some() {
+                member.work(node).await
+            } else {
+                member.rebalance(node).await
+            };
+            result.inspect_err(|failure| {
+                member.client.report_failure(node, &format!("a member of {}", member.own.group), failure)
+            })
+        }
+        .await;
+        match result {
+            Ok(()) => {}
+            Err(failure) if failure.is_unsupported() => {
+                return member.client.leave_out("consumer groups", &failure);
+            }
+            Err(failure) if loses_coordinator(&failure) => known = None,
+            Err(Failure::Code(
+                ErrorCode::COORDINATOR_LOAD_IN_PROGRESS | ErrorCode::UNSTABLE_OFFSET_COMMIT,
+            )) => {}
+            Err(Failure::Code(ErrorCode::INVALID_SESSION_TIMEOUT)) => {
+                member.session = (member.session + 1) % SESSIONS_MS.len()
+            }
+            Err(Failure::Code(ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::FENCED_INSTANCE_ID)) => {
+                member.revoke(true)
+            }
+            Err(_) => member.revoke(false),
+        }
+    }
+}
+
+impl Member {
+    /// Gives its assignment up, and with `forgets_id` its member id too.
+    fn revoke(&mut self, forgets_id: bool) {
+        lock(&self.client.shared.assignments).remove(&self.client.name);
+        if self.own.generation.is_some() {
+            self.former = Some(self.own.clone());
+        }
+        (self.own.generation, self.own.assignment) = (None, Vec::new());
+        if forgets_id {
+            self.own.member.clear();
+        }
+    }
+
+    async fn join(&mut self, node: Node) -> Result<JoinGroupResponse, Failure> {
+        let version = self.client.version::<JoinGroupRequest>(node, i16::MAX).await?;
+        self.own.instance = (self.is_static && version >= WITH_INSTANCES).then(|| self.client.name.clone());
+        let session_timeout_ms = SESSIONS_MS[self.session];
+        let request = JoinGroupRequest {
+            group_id: self.own.group.as_str().into(),
+            session_timeout_ms,
+            rebalance_timeout_ms: session_timeout_ms,
+            member_id: self.own.member.as_str().into(),
+            group_instance_id: self.own.instance.as_deref().map(Str::from),
+            protocol_type: PROTOCOL_TYPE,
+            protocols: vec![JoinGroupRequestProtocol {
+                name: ASSIGNOR,
+                metadata: consumer_protocol(&self.partitions[0].name, None),
+            }],
+            reason: None,
+        };
+        let pending = self.client.begin(node, Op::JoinGroup(self.own.clone()));
+        let result =
+            self.client.ask(node, request, version, self.rebalance_timeout()).await.and_then(|response| {
+                if matches!(ErrorCode(response.error_code), ErrorCode::NONE | ErrorCode::MEMBER_ID_REQUIRED) {
+                    self.own.member = response.member_id.chars().take(200).collect();
+                }
+                check(response.error_code)?;
+                if self.own.member.is_empty() { Err(Failure::missing("member id")) } else { Ok(response) }
+            });
+        record(pending, &result, |op, response| {
+            *op = Op::JoinGroup(Membership { generation: Some(response.generation_id), ..self.own.clone() })
+        });
+        result
+    }
+
+    fn rebalance_timeout(&self) -> Duration {
+        Duration::from_millis(SESSIONS_MS[self.session].unsigned_abs().into()) + 2 * TIMEOUT
+    }
+
+    /// The leader assigns at random, so that an assignment from another generation shows.
+    async fn rebalance(&mut self, node: Node) -> Result<(), Failure> {
+        let joined = self.join(node).await?;
+        let mut indexes: BTreeMap<&Str, Vec<i32>> =
+            joined.members.iter().take(100).map(|member| (&member.member_id, Vec::new())).collect();
+        indexes.retain(|_, _| !joined.skip_assignment);
+        for partition in self.partitions.iter() {
+            self.client
+                .rng
+                .choice(indexes.values_mut())
+                .into_iter()
+                .for_each(|indexes| indexes.push(partition.index));
+        }
+        let topic = &self.partitions[0].name;
+        let encoded = |(id, indexes): (&&Str, &Vec<i32>)| SyncGroupRequestAssignment {
+            member_id: (*id).clone(),
+            assignment: consumer_protocol(topic, Some(indexes)),
+        };
+        let named = |(id, indexes): (&&Str, &Vec<i32>)| {
+            (id.to_string(), indexes.iter().map(|index| format!("{topic}-{index}")).collect())
+        };
+        let request = SyncGroupRequest {
+            group_id: self.own.group.as_str().into(),
+            generation_id: joined.generation_id,
+            member_id: self.own.member.as_str().into(),
+            group_instance_id: self.own.instance.as_deref().map(Str::from),
+            protocol_type: Some(PROTOCOL_TYPE),
+            protocol_name: Some(ASSIGNOR),
+            assignments: indexes.iter().map(encoded).collect(),
+        };
+        let op = Membership {
+            generation: Some(joined.generation_id),
+            assignments: indexes.iter().map(named).collect(),
+            ..self.own.clone()
+        };
+        // A slow member lets the next rebalance begin before its SyncGroup arrives.
+        if !self.client.shared.is_ending() && self.client.rng.u8(..6) == 0 {
+            self.client.pause(500).await;
+        }
+        let pending = self.client.begin(node, Op::SyncGroup(op.clone()));
+        let result =
+            self.client.ask(node, request, i16::MAX, self.rebalance_timeout()).await.and_then(|response| {
+                check(response.error_code).map(|()| {
+                    assigned(response.assignment)
+                        .unwrap_or_else(|| vec!["bytes that cannot be decoded".to_owned()])
+                })
+            });
+        record(pending, &result, |recorded, assignment| {
+            *recorded = Op::SyncGroup(Membership { assignment: assignment.clone(), ..op })
+        });
+        (self.own.assignment, self.own.generation) = (result?, Some(joined.generation_id));
+        self.probe(node).await;
+        Ok(())
+    }
+
+    async fn heartbeat(&mut self, node: Node, from: &Membership) -> Result<(), Failure> {
+        let request = HeartbeatRequest {
+            group_id: from.group.as_str().into(),
+            generation_id: from.generation.unwrap_or(-1),
+            member_id: from.member.as_str().into(),
+            group_instance_id: from.instance.as_deref().map(Str::from),
+        };
+        let pending =
+            self.client.begin(node, Op::Heartbeat(Membership { assignment: Vec::new(), ..from.clone() }));
+        let result = self
+            .client
+            .ask(node, request, i16::MAX, TIMEOUT)
+            .await
+            .and_then(|response| check(response.error_code));
+        record_read(pending, &result, |_, ()| {});
+        result
+    }
+
+    /// Sends a request that the coordinator must refuse. The history has the outcome.
+    async fn probe(&mut self, node: Node) {
+        let outsider = Membership { group: self.own.group.clone(), ..Membership::default() };
+        let from = match (self.client.rng.u8(..8), self.former.clone()) {
+            (0, _) => outsider,
+            (1, _) => {
+                Membership { member: "stranger".to_owned(), generation: self.own.generation, ..outsider }
+            }
+            (2, Some(former)) => return drop(self.heartbeat(node, &former).await),
+            (3, Some(former)) => Membership { generation: former.generation, ..self.own.clone() },
+            (4, Some(former)) => Membership { generation: self.own.generation, ..former },
+            (_, Some(former)) => former,
+            (_, None) => return,
+        };
+        let partition = &self.partitions[self.client.rng.usize(..self.partitions.len())];
+        drop(commit(&mut self.client, node, &from, partition).await);
+    }
+
+    async fn work(&mut self, node: Node) -> Result<(), Failure> {
+        let own = self.own.clone();
+        let heartbeat = self.heartbeat(node, &own).await;
+        // Kafka's consumer commits before it rejoins.
+        if heartbeat.as_ref().is_err_and(|failure| !failure.is(ErrorCode::REBALANCE_IN_PROGRESS)) {
+            return heartbeat;
+        }
+        let owned: Vec<Partition> =
+            self.partitions.iter().filter(|one| own.assignment.contains(&one.to_string())).cloned().collect();
+        if let Some(partition) = self.client.rng.choice(&owned).filter(|_| self.client.rng.bool()) {
+            fetch_offsets(&mut self.client, node, &own.group, &owned).await?;
+            commit(&mut self.client, node, &own, partition).await?;
+        }
+        heartbeat?;
+        self.client.report(node, "Heartbeat", &Ok(()));
+        lock(&self.client.shared.assignments)
+            .insert(self.client.name.clone(), (own.generation.unwrap_or(-1), own.assignment.clone()));
+        match self.client.rng.u8(..120) {
+            _ if self.client.shared.is_ending() => {}
+            0 => self.leave(node).await,
+            // It restarts, or asks for a rebalance.
+            1 | 2 => self.revoke(self.is_static),
+            // It stalls beyond its session, and then goes on as if nothing had happened.
+            3 => {
+                tokio::time::sleep(self.rebalance_timeout() - 2 * TIMEOUT + Duration::from_secs(1)).await;
+                commit(&mut self.client, node, &own, &self.partitions[0]).await?;
+            }
+            4..=12 => self.probe(node).await,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    async fn leave(&mut self, node: Node) {
+        let member_id = Str::from(self.own.member.as_str());
+        let identity = MemberIdentity {
+            member_id: member_id.clone(),
+            group_instance_id: self.own.instance.as_deref().map(Str::from),
+            reason: None,
+        };
+        let request = LeaveGroupRequest {
+            group_id: self.own.group.as_str().into(),
+            member_id,
+            members: vec![identity],
+        };
+        let pending = self.client.begin(node, Op::LeaveGroup(self.own.clone()));
+        let result = self.client.ask(node, request, i16::MAX, TIMEOUT).await.and_then(|response| {
+            check(response.error_code)
+                .and_then(|()| response.members.iter().try_for_each(|member| check(member.error_code)))
+        });
+        record(pending, &result, |_, ()| {});
+        self.revoke(true);
+        self.client.pause(1000).await;
+    }
+}

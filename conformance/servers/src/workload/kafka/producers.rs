@@ -1,0 +1,349 @@
+//! Producers: idempotent ones that pipeline and retry, and plain ones that never retry.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use highwater_conformance_history::kafka::{ALL, InitProducerId, Op, Produce, Producer, Record};
+use highwater_conformance_history::operation::Node;
+use highwater_wire::ErrorCode;
+use highwater_wire::messages::produce::request::{PartitionProduceData, TopicProduceData};
+use highwater_wire::messages::{InitProducerIdRequest, ProduceRequest};
+
+use super::batches;
+use super::client::{Client, Failure, InFlight, TIMEOUT, check, record};
+use super::topics::{Partition, Policy};
+use crate::compat::AllVersions;
+use crate::workload::recorder::{Pending, lock};
+
+/// The newest version of Produce that names topics.
+const BY_NAME: i16 = 12;
+
+/// `max.in.flight.requests.per.connection`.
+const IN_FLIGHT_MAX: usize = 5;
+
+/// How long a leader may wait for its followers. The long one outlasts the leader's deposition.
+const TIMEOUTS_MS: [i32; 4] = [300, 1500, 20_000, 20_000];
+
+#[derive(Debug, Clone)]
+pub(super) struct Batch {
+    partition: Partition,
+    records: Vec<Record>,
+    producer: Option<Producer>,
+    /// The epoch in which the client takes the node to lead.
+    leader_epoch: Option<i32>,
+}
+
+impl Batch {
+    pub(super) fn draw(client: &mut Client, partition: &Partition, leader_epoch: Option<i32>) -> Self {
+        Self {
+            partition: partition.clone(),
+            records: batches::draw(client, partition.policy),
+            producer: None,
+            leader_epoch,
+        }
+    }
+}
+
+/// A Produce request that is on its way.
+struct Sent {
+    batches: Vec<(Partition, Pending<Op>)>,
+    /// `None` with `acks=0`.
+    request: Result<Option<InFlight<ProduceRequest>>, Failure>,
+    wait: Duration,
+}
+
+/// Sends one request. The batches of a topic must be adjacent.
+async fn send(
+    client: &mut Client,
+    node: Node,
+    batches: &[Batch],
+    acks: i16,
+    timeout_ms: i32,
+) -> Result<Sent, Failure> {
+    let highest = batches.iter().map(|batch| batch.partition.highest(BY_NAME)).min().unwrap_or(BY_NAME);
+    let version = client.version::<ProduceRequest>(node, highest).await?;
+    let mut request = ProduceRequest { transactional_id: None, acks, timeout_ms, topic_data: Vec::new() };
+    for Batch { partition, records, producer, .. } in batches {
+        let records = Some(batches::encode(client, records, producer.as_ref(), version)?.into());
+        if request.topic_data.last().is_none_or(|topic| topic.name != partition.name) {
+            request.topic_data.push(TopicProduceData {
+                name: partition.name.clone(),
+                topic_id: partition.id,
+                partition_data: Vec::new(),
+            });
+        }
+        if let Some(topic) = request.topic_data.last_mut() {
+            topic.partition_data.push(PartitionProduceData { index: partition.index, records });
+        }
+    }
+    let begin = |batch: &Batch| {
+        let Batch { partition, records, producer, leader_epoch } = batch.clone();
+        let (topic, acks) = (partition.topic.clone(), (acks != ALL).then_some(acks));
+        let op = Produce {
+            topic,
+            partition: partition.index,
+            records,
+            acks,
+            producer,
+            leader_epoch,
+            offset: None,
+        };
+        (partition, client.begin(node, Op::Produce(op)))
+    };
+    let batches = batches.iter().map(begin).collect();
+    let request = match acks {
+        0 => client
+            .connect(node)
+            .await?
+            .send_without_response(&AllVersions(request), version)
+            .await
+            .map(|()| None)
+            .map_err(Failure::from),
+        _ => client.send(node, request, version).await.map(Some),
+    };
+    Ok(Sent { batches, request, wait: Duration::from_millis(timeout_ms.unsigned_abs().into()) + TIMEOUT })
+}
+
+impl Sent {
+    /// Records the outcome of each batch.
+    async fn results(self) -> Vec<Result<(), Failure>> {
+        let response = match self.request {
+            Ok(Some(request)) => request.response(self.wait).await,
+            Ok(None) => Err(Failure::NoResponse("no response to acks=0".to_owned())),
+            Err(failure) => Err(failure),
+        };
+        let result = |(partition, pending): (Partition, Pending<Op>)| {
+            let result = response.as_ref().map_err(Failure::clone).and_then(|response| {
+                let mut all = response
+                    .responses
+                    .iter()
+                    .flat_map(|topic| topic.partition_responses.iter().map(move |one| (topic, one)));
+                let found = all.find(|(topic, one)| partition.is(&topic.name, topic.topic_id, one.index));
+                match found.ok_or_else(|| Failure::missing("partition"))?.1 {
+                    one if one.error_code == ErrorCode::DUPLICATE_SEQUENCE_NUMBER.0 => Ok(None),
+                    one => check(one.error_code)
+                        .map(|()| (0..1 << 62).contains(&one.base_offset).then_some(one.base_offset)),
+                }
+            });
+            record(pending, &result, |op, offset| {
+                if let Op::Produce(produce) = op {
+                    produce.offset = *offset;
+                }
+            });
+            result.map(|offset| _ = partition.range.end.fetch_max(offset.unwrap_or(0), Relaxed))
+        };
+        self.batches.into_iter().map(result).collect()
+    }
+}
+
+/// Sends one batch with `acks=all`, and waits for the response.
+pub(super) async fn produce(client: &mut Client, node: Node, batch: Batch) -> Result<(), Failure> {
+    send(client, node, &[batch], ALL, 2000).await?.results().await.into_iter().collect()
+}
+
+/// Writes to all partitions that one node says it leads, in one request, with any `acks`.
+pub(super) async fn plain(mut client: Client, node: Node, partitions: Arc<[Partition]>) {
+    loop {
+        client.pause(120).await;
+        let led = |partition: &Partition| {
+            let view = lock(&client.shared.view).at(node, partition).cloned()?;
+            (view.leader == Some(node)).then(|| (partition.clone(), view.epoch))
+        };
+        let mut led: Vec<_> = partitions.iter().filter_map(led).collect();
+        if led.is_empty() {
+            client.report(node, "Produce", &Ok(()));
+        }
+        led.retain(|(partition, _)| partition.policy == Policy::Unclean || client.rng.u8(..3) == 0);
+        let batches: Vec<Batch> =
+            led.iter().map(|(partition, epoch)| Batch::draw(&mut client, partition, *epoch)).collect();
+        let acks = client.rng.choice([ALL, ALL, ALL, ALL, 1, 1, 1, 0]).unwrap_or(ALL);
+        let timeout_ms = client.rng.choice([100, 300, 300, 1500, 20_000]).unwrap_or_default();
+        if !batches.is_empty() {
+            let result = async {
+                send(&mut client, node, &batches, acks, timeout_ms)
+                    .await?
+                    .results()
+                    .await
+                    .into_iter()
+                    .collect::<Result<(), _>>()
+            }
+            .await;
+            client.report(node, "Produce", &result);
+        }
+    }
+}
+
+async fn new_producer(client: &mut Client) -> Result<Producer, Failure> {
+    let (node, request) = (
+        client.any_node(),
+        InitProducerIdRequest {
+            transactional_id: None,
+            transaction_timeout_ms: 60_000,
+            ..Default::default()
+        },
+    );
+    let pending = client.begin(node, Op::InitProducerId(InitProducerId::default()));
+    let result = client.ask(node, request, i16::MAX, TIMEOUT).await.and_then(|response| {
+        check(response.error_code).map(|()| Producer {
+            id: response.producer_id,
+            epoch: response.producer_epoch,
+            sequence: 0,
+        })
+    });
+    super::client::record_read(pending, &result, |op, producer| {
+        *op = Op::InitProducerId(InitProducerId { producer_id: Some(producer.id) })
+    });
+    result.inspect_err(|failure| client.report_failure(node, "InitProducerId", failure))
+}
+
+/// An idempotent producer in one epoch.
+struct Session {
+    partition: Partition,
+    /// Has the next sequence number.
+    producer: Producer,
+    /// The last batches, each with whether it was acknowledged. None before them still waits.
+    window: VecDeque<(Batch, bool)>,
+    /// Whether any batch was acknowledged. Until then a leader accepts any sequence, so batches go one at a time.
+    is_known: bool,
+    /// The next batch of its previous epoch, which a leader must refuse.
+    fenced: Option<Producer>,
+}
+
+impl Session {
+    fn new(partition: &Partition, producer: Producer, fenced: Option<Producer>) -> Self {
+        Self { partition: partition.clone(), producer, window: VecDeque::new(), is_known: false, fenced }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.is_known && self.window.iter().all(|(_, is_acknowledged)| *is_acknowledged)
+    }
+
+    fn add_batches(&mut self, client: &mut Client) {
+        let count = if self.is_known {
+            client.rng.choice([1, 1, 1, 2, 3, IN_FLIGHT_MAX]).unwrap_or(1)
+        } else {
+            usize::from(self.window.is_empty())
+        };
+        for _ in 0..count {
+            if self.window.len() == IN_FLIGHT_MAX && !self.window[0].1 {
+                return;
+            }
+            self.window.drain(..(self.window.len() + 1).saturating_sub(IN_FLIGHT_MAX));
+            let batch =
+                Batch { producer: Some(self.producer.clone()), ..Batch::draw(client, &self.partition, None) };
+            self.producer.sequence += batch.records.len() as i32;
+            self.window.push_back((batch, false));
+        }
+    }
+
+    /// Sends all waiting batches without waiting in between. With `repeats`, some that were acknowledged go first.
+    /// Returns the first failure of a waiting batch.
+    async fn flush(
+        &mut self,
+        client: &mut Client,
+        (node, leader_epoch): (Node, Option<i32>),
+        repeats: bool,
+    ) -> Result<(), Failure> {
+        let timeout_ms = client.rng.choice(TIMEOUTS_MS).unwrap_or_default();
+        let (from, mut sent) = (
+            if repeats { client.rng.usize(..=self.window.len()).saturating_sub(1) } else { usize::MAX },
+            Vec::new(),
+        );
+        for (place, (batch, _)) in self
+            .window
+            .iter()
+            .enumerate()
+            .filter(|(place, (_, is_acknowledged))| !is_acknowledged || *place >= from)
+        {
+            sent.push((
+                place,
+                send(client, node, &[Batch { leader_epoch, ..batch.clone() }], ALL, timeout_ms).await?,
+            ));
+        }
+        if client.rng.u8(..40) == 0 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            client.disconnect(node);
+        }
+        let mut first = Ok(());
+        for (place, request) in sent {
+            let (result, is_acknowledged) =
+                (request.results().await.into_iter().collect::<Result<(), _>>(), &mut self.window[place].1);
+            if !*is_acknowledged {
+                *is_acknowledged = result.is_ok();
+                self.is_known |= result.is_ok();
+                first = first.and(result);
+            }
+        }
+        first
+    }
+
+    /// Sends a batch that the leader must refuse: one after a gap, or one from the previous epoch. Returns whether it surely had no effect.
+    async fn probe(&mut self, client: &mut Client, (node, leader_epoch): (Node, Option<i32>)) -> bool {
+        let after_gap =
+            Producer { sequence: self.producer.sequence + client.rng.i32(1..4), ..self.producer.clone() };
+        let batch = Batch {
+            producer: self.fenced.take().or(Some(after_gap)),
+            ..Batch::draw(client, &self.partition, leader_epoch)
+        };
+        produce(client, node, batch).await.is_err_and(|failure| failure.is_definite())
+    }
+
+    fn next_epoch(&self) -> Option<Self> {
+        let producer = Producer { epoch: self.producer.epoch.checked_add(1)?, sequence: 0, ..self.producer };
+        Some(Self::new(&self.partition, producer, Some(self.producer.clone())))
+    }
+}
+
+/// Writes to one partition. It stays with a leader until that fails it, as Kafka's producer does.
+pub(super) async fn idempotent(mut client: Client, partition: Partition) {
+    let (mut session, mut leader, mut last_leader) = (None, None, None);
+    loop {
+        client.pause(160).await;
+        let mut current = match session.take() {
+            Some(current) => current,
+            None => match new_producer(&mut client).await {
+                Ok(producer) => Session::new(&partition, producer, None),
+                Err(failure) if failure.is_unsupported() => {
+                    return client.leave_out("idempotent producers", &failure);
+                }
+                Err(_) => continue,
+            },
+        };
+        let Some(to) = leader.take().or_else(|| partition.leader(&client)) else {
+            session = Some(current);
+            continue;
+        };
+        // A new leader must recognise what its predecessor acknowledged.
+        let repeats = last_leader != Some(to) || client.rng.u8(..12) == 0;
+        if !repeats || current.window.is_empty() {
+            current.add_batches(&mut client);
+        }
+        let result = current.flush(&mut client, to, repeats).await;
+        client.report(to.0, &format!("Produce to {partition}"), &result);
+        session = match result {
+            Ok(()) => {
+                (leader, last_leader) = (Some(to), Some(to));
+                match client.rng.u8(..80) {
+                    0 => None,
+                    1 => current.next_epoch(),
+                    2..=4 if current.is_idle() && partition.policy == Policy::Nothing => {
+                        current.probe(&mut client, to).await.then_some(current)
+                    }
+                    _ => Some(current),
+                }
+            }
+            Err(failure) if failure.is_unsupported() => {
+                return client.leave_out("idempotent producers", &failure);
+            }
+            // The waiting batches are given up, as Kafka's producer does before it starts a new epoch.
+            Err(Failure::Code(
+                ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER
+                | ErrorCode::UNKNOWN_PRODUCER_ID
+                | ErrorCode::INVALID_PRODUCER_EPOCH,
+            )) => None,
+            Err(_) => Some(current),
+        };
+    }
+}

@@ -1,0 +1,243 @@
+//! The topics that last for a whole round.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use std::time::Duration;
+
+use highwater_conformance_history::kafka::{Op, Topic};
+use highwater_conformance_history::operation::Node;
+use highwater_wire::messages::create_topics::request::{CreatableTopic, CreatableTopicConfig};
+use highwater_wire::messages::metadata::request::MetadataRequestTopic;
+use highwater_wire::messages::{CreateTopicsRequest, MetadataRequest};
+use highwater_wire::{ErrorCode, Str, Uuid};
+
+use super::client::{Client, Failure, TIMEOUT, check, record};
+use super::view::PartitionView;
+use crate::workload::recorder::lock;
+use crate::workload::{Nemesis, Stop};
+
+/// How long a broker may wait for the controller.
+pub(super) const ADMIN_TIMEOUT_MS: i32 = 4000;
+pub(super) const ADMIN_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// What may remove a partition's records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Policy {
+    Nothing,
+    Compacted,
+    /// DeleteRecords.
+    Deleted,
+    /// An unclean election.
+    Unclean,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Partition {
+    /// The topic's name in the history.
+    pub(super) topic: String,
+    pub(super) name: Str,
+    pub(super) id: Uuid,
+    pub(super) index: i32,
+    pub(super) policy: Policy,
+    pub(super) range: Arc<Range>,
+}
+
+/// The highest log start offset and end offset that clients have seen. They only guide where to read.
+#[derive(Debug, Default)]
+pub(super) struct Range {
+    pub(super) start: AtomicI64,
+    pub(super) end: AtomicI64,
+}
+
+impl Partition {
+    pub(super) fn new(name: &str, incarnation: usize, id: Uuid, index: i32, policy: Policy) -> Self {
+        Self {
+            topic: in_history(name, incarnation),
+            name: name.into(),
+            id,
+            index,
+            policy,
+            range: Arc::default(),
+        }
+    }
+
+    pub(super) fn start(&self) -> i64 {
+        self.range.start.load(Relaxed)
+    }
+
+    pub(super) fn end(&self) -> i64 {
+        self.range.end.load(Relaxed)
+    }
+
+    /// Whether a response with this topic name or id, and this index, is about it.
+    pub(super) fn is(&self, name: &str, id: Uuid, index: i32) -> bool {
+        index == self.index && if name.is_empty() { id == self.id } else { *name == *self.name }
+    }
+
+    /// The highest version of a request that can name it, given the last that takes a topic's name.
+    pub(super) fn highest(&self, by_name: i16) -> i16 {
+        if self.id == Uuid::default() { by_name } else { i16::MAX }
+    }
+
+    pub(super) fn newest(&self, client: &Client) -> Option<PartitionView> {
+        lock(&client.shared.view).newest(&self.topic, self.index).cloned()
+    }
+
+    /// Its leader and leader epoch in the newest Metadata.
+    pub(super) fn leader(&self, client: &Client) -> Option<(Node, Option<i32>)> {
+        self.newest(client).and_then(|view| Some((view.leader?, view.epoch)))
+    }
+}
+
+impl std::fmt::Display for Partition {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}-{}", self.topic, self.index)
+    }
+}
+
+/// A topic that was deleted and created again is another topic.
+pub(super) fn in_history(name: &str, incarnation: usize) -> String {
+    if incarnation == 0 { name.to_owned() } else { format!("{name}#{}", incarnation + 1) }
+}
+
+/// A topic to create.
+#[derive(Debug, Clone)]
+pub(super) struct NewTopic {
+    pub(super) name: String,
+    pub(super) incarnation: usize,
+    pub(super) partitions: i32,
+    pub(super) replicas: usize,
+    pub(super) config: BTreeMap<String, String>,
+}
+
+/// Returns the topic's id, if the broker gives one.
+pub(super) async fn create_topic(client: &mut Client, node: Node, topic: &NewTopic) -> Result<Uuid, Failure> {
+    let config = |(key, value): (&String, &String)| CreatableTopicConfig {
+        name: key.as_str().into(),
+        value: Some(value.as_str().into()),
+    };
+    let creatable = CreatableTopic {
+        name: topic.name.as_str().into(),
+        num_partitions: topic.partitions,
+        replication_factor: topic.replicas as i16,
+        assignments: Vec::new(),
+        configs: topic.config.iter().map(config).collect(),
+    };
+    let request =
+        CreateTopicsRequest { topics: vec![creatable], timeout_ms: ADMIN_TIMEOUT_MS, validate_only: false };
+    let op = Topic {
+        topic: in_history(&topic.name, topic.incarnation),
+        partitions: Some(topic.partitions),
+        config: topic.config.clone(),
+    };
+    let pending = client.begin(node, Op::CreateTopic(op));
+    let result = client.ask(node, request, i16::MAX, ADMIN_TIMEOUT).await.and_then(|response| {
+        let created = response.topics.first().ok_or_else(|| Failure::missing("topic"))?;
+        check(created.error_code).map(|()| created.topic_id)
+    });
+    record(pending, &result, |_, _| {});
+    result
+}
+
+/// Creates a topic with as many of its replicas and settings as the brokers accept. Fails if they refuse `needed`.
+async fn create_somehow(
+    client: &mut Client,
+    topic: &mut NewTopic,
+    needed: Option<&str>,
+) -> Result<bool, Failure> {
+    loop {
+        let node = client.any_node();
+        let failure = match create_topic(client, node, topic).await {
+            Ok(_) | Err(Failure::Code(ErrorCode::TOPIC_ALREADY_EXISTS)) => return Ok(true),
+            Err(failure) => failure,
+        };
+        if failure.is_unsupported() && needed.is_none() {
+            let topics = Some(vec![MetadataRequestTopic {
+                name: Some(topic.name.as_str().into()),
+                ..Default::default()
+            }]);
+            return client
+                .ask(node, MetadataRequest { topics, ..Default::default() }, i16::MAX, TIMEOUT)
+                .await
+                .map(|_| true);
+        } else if failure.is(ErrorCode::INVALID_REPLICATION_FACTOR) && topic.replicas > 1 {
+            client.leave_out("replicas", &failure);
+            topic.replicas = 1;
+            topic.config.remove("min.insync.replicas");
+        } else if !failure.is(ErrorCode::INVALID_CONFIG) && !failure.is_unsupported() {
+            return Err(failure);
+        } else if let Some(bytes) = topic.config.remove("internal.segment.bytes") {
+            // Before 4.1, Kafka accepts small segments under the usual name.
+            topic.config.insert("segment.bytes".to_owned(), bytes);
+        } else if topic.config.remove("segment.bytes").is_none() {
+            let Some(key) = topic.config.keys().find(|key| Some(key.as_str()) != needed).cloned() else {
+                client.leave_out(&format!("a topic with {}", needed.unwrap_or("any setting")), &failure);
+                return Ok(false);
+            };
+            client.leave_out(&format!("the topic setting {key}"), &failure);
+            topic.config.remove(&key);
+        }
+    }
+}
+
+/// Creates the round's topics, and returns their partitions.
+pub(super) async fn create(
+    client: &mut Client,
+    nemesis: &mut Nemesis<'_, Op>,
+) -> Result<Vec<Partition>, Stop> {
+    let shared = Arc::clone(&client.shared);
+    let (context, size) = (&shared.context, shared.context.ids.len());
+    let (most, spread) = (size.min(3), size.clamp(2, 3) as i32);
+    let quorum = if size > 2 { 2 } else { client.rng.usize(1..=size) };
+    let mut wanted = vec![
+        ("plain", spread, if client.rng.bool() { most } else { size.min(5) }, quorum, Policy::Nothing, None),
+        ("compacted", 2, most, quorum, Policy::Compacted, Some(("cleanup.policy", "compact"))),
+        ("deleted", 2, most, quorum, Policy::Deleted, None),
+    ];
+    if size > 1 {
+        wanted.push(("min-isr-1", 2, most, 1, Policy::Nothing, None));
+        wanted.push(("unclean", 2, 2, 1, Policy::Unclean, Some(("unclean.leader.election.enable", "true"))));
+    }
+    if size > 1 && !context.has_wipes {
+        wanted.push(("single", 1, 1, 1, Policy::Nothing, None));
+    }
+    let mut all = Vec::new();
+    for (name, partitions, replicas, min_isr, policy, needed) in wanted {
+        let segment_bytes = client.rng.choice([16_384, 32_768, 131_072]).unwrap_or_default().to_string();
+        let config =
+            [("min.insync.replicas", min_isr.to_string()), ("internal.segment.bytes", segment_bytes)];
+        let config = config.into_iter().chain(needed.map(|(key, value)| (key, value.to_owned())));
+        let config = config.map(|(key, value)| (key.to_owned(), value)).collect();
+        let mut topic = NewTopic {
+            name: format!("{}{name}", context.prefix),
+            incarnation: 0,
+            partitions,
+            replicas,
+            config,
+        };
+        let what = format!("the topic {}", topic.name);
+        let create = async || {
+            create_somehow(client, &mut topic, needed.map(|(key, _)| key))
+                .await
+                .map_err(|failure| format!("CreateTopics: {failure}"))
+        };
+        if !nemesis.until(&what, create).await? {
+            continue;
+        }
+        let listed =
+            || lock(&shared.view).topic(&topic.name).filter(|view| !view.partitions.is_empty()).cloned();
+        let view =
+            nemesis.until(&what, async || listed().ok_or_else(|| "no node lists it".to_owned())).await?;
+        if view.partitions.values().any(|partition| partition.replicas.len() < 2) {
+            nemesis.keep_disks();
+        }
+        all.extend(
+            view.partitions.keys().map(|index| Partition::new(&topic.name, 0, view.id, *index, policy)),
+        );
+    }
+    match all.is_empty() {
+        true => Err(Stop::Inconclusive("the brokers refuse to create any topic".to_owned())),
+        false => Ok(all),
+    }
+}

@@ -1,0 +1,264 @@
+//! What each node's Metadata says, and whether that is a healthy cluster.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use highwater_conformance_history::kafka::{ListTopics, Metadata, Op};
+use highwater_conformance_history::operation::{Node, Operation, Outcome, Time};
+use highwater_wire::messages::{MetadataRequest, MetadataResponse};
+use highwater_wire::{ErrorCode, Uuid};
+use tokio::time::sleep;
+
+use super::Shared;
+use super::client::{Client, Failure, TIMEOUT};
+use super::topics::Partition;
+use crate::workload::recorder::lock;
+
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// The interval between two Metadata requests to a node.
+const POLL: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct PartitionView {
+    pub(super) leader: Option<Node>,
+    pub(super) epoch: Option<i32>,
+    pub(super) replicas: Vec<Node>,
+    isr: Vec<Node>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct TopicView {
+    pub(super) id: Uuid,
+    pub(super) partitions: BTreeMap<i32, PartitionView>,
+}
+
+#[derive(Debug, Default)]
+struct NodeView {
+    /// When the last request that has ended was sent.
+    asked: Time,
+    /// Why that request failed. The rest is then from an earlier one.
+    failure: Option<Failure>,
+    brokers: usize,
+    /// By their names in the history.
+    topics: BTreeMap<String, TopicView>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct View(BTreeMap<Node, NodeView>);
+
+impl View {
+    /// A partition as one node last described it.
+    pub(super) fn at(&self, node: Node, partition: &Partition) -> Option<&PartitionView> {
+        self.0.get(&node)?.topics.get(&partition.topic)?.partitions.get(&partition.index)
+    }
+
+    /// Whether a node failed to respond to the last request.
+    pub(super) fn is_silent(&self, node: Node) -> bool {
+        self.0.get(&node).is_none_or(|view| view.failure.is_some())
+    }
+
+    /// The description with the newest leader epoch. Without epochs, the one that most responding nodes give.
+    pub(super) fn newest(&self, topic: &str, index: i32) -> Option<&PartitionView> {
+        let all = || {
+            self.0.values().filter_map(|node| Some((node, node.topics.get(topic)?.partitions.get(&index)?)))
+        };
+        let agreeing = |view: &PartitionView| {
+            all().filter(|(node, other)| node.failure.is_none() && other.leader == view.leader).count()
+        };
+        all().map(|(_, view)| view).max_by_key(|view| (view.epoch, agreeing(view)))
+    }
+
+    pub(super) fn topic(&self, topic: &str) -> Option<&TopicView> {
+        self.0.values().filter_map(|node| node.topics.get(topic)).max_by_key(|topic| topic.partitions.len())
+    }
+
+    pub(super) fn topics(&self) -> Vec<String> {
+        self.0
+            .values()
+            .next()
+            .map(|node| node.topics.keys().filter(|topic| *topic != OFFSETS_TOPIC).cloned().collect())
+            .unwrap_or_default()
+    }
+
+    /// The most replicas that any partition has, up to three.
+    pub(super) fn replication_factor(&self) -> usize {
+        let all =
+            self.0.values().flat_map(|node| node.topics.values()).flat_map(|topic| topic.partitions.values());
+        all.map(|partition| partition.replicas.len()).max().unwrap_or(1).clamp(1, 3)
+    }
+
+    /// The leaders of these partitions, and the groups' coordinators.
+    pub(super) fn leaders(&self, partitions: &[Partition]) -> BTreeMap<String, Node> {
+        let offsets = self.topic(OFFSETS_TOPIC).into_iter().flat_map(|topic| topic.partitions.keys().take(3));
+        let all = partitions
+            .iter()
+            .map(|one| (one.topic.as_str(), one.index))
+            .chain(offsets.map(|index| (OFFSETS_TOPIC, *index)));
+        let leader = |(topic, index): (&str, i32)| {
+            // A fault waits for a successor, which a partition with fewer replicas may never get.
+            let view = self.newest(topic, index).filter(|view| view.replicas.len() >= self.0.len().min(3))?;
+            Some((format!("{topic}-{index}"), view.leader?))
+        };
+        all.filter_map(leader).collect()
+    }
+
+    fn problem(&self, nodes: &[Node]) -> Result<(), String> {
+        let mut first: BTreeMap<(&str, i32), (Node, &PartitionView)> = BTreeMap::new();
+        for (node, view) in &self.0 {
+            if let Some(failure) = &view.failure {
+                return Err(format!("Metadata at n{node}: {failure}"));
+            }
+            if view.brokers != nodes.len() {
+                return Err(format!("n{node} lists {} of {} brokers", view.brokers, nodes.len()));
+            }
+            for (name, index, partition) in view
+                .topics
+                .iter()
+                .flat_map(|(name, topic)| topic.partitions.iter().map(move |(index, one)| (name, index, one)))
+            {
+                let (other, its) = *first.entry((name, *index)).or_insert((*node, partition));
+                let PartitionView { leader, replicas, isr, .. } = partition;
+                match leader {
+                    None => return Err(format!("n{node} knows no leader of {name}-{index}")),
+                    _ if isr.len() < replicas.len() => {
+                        return Err(format!(
+                            "n{node} has the ISR {isr:?} for {name}-{index}, whose replicas are {replicas:?}"
+                        ));
+                    }
+                    _ if (leader, partition.epoch) != (&its.leader, its.epoch) => {
+                        return Err(format!(
+                            "n{node} and n{other} disagree about the leader of {name}-{index} or its epoch"
+                        ));
+                    }
+                    _ => {}
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Waits for a new response from each node. All must name the same leaders, with all replicas in sync.
+pub(super) async fn health(shared: &Shared) -> Result<(), String> {
+    let (since, nodes) = (shared.context.recorder.now(), shared.context.nodes());
+    while nodes.iter().any(|node| lock(&shared.view).0.get(node).is_none_or(|view| view.asked < since)) {
+        sleep(POLL / 4).await;
+    }
+    lock(&shared.view).problem(&nodes)
+}
+
+/// Keeps one node's view up to date, and records its changes.
+pub(super) async fn poll(mut client: Client, node: Node) {
+    let shared = std::sync::Arc::clone(&client.shared);
+    loop {
+        let asked = shared.context.recorder.now();
+        let result = metadata(&mut client, node).await;
+        client.report(node, "Metadata", &result);
+        {
+            let mut all = lock(&shared.view);
+            let view = all.0.entry(node).or_default();
+            (view.asked, view.failure) = (asked, result.as_ref().err().cloned());
+            if let Ok(response) = result {
+                let topics = topics(&client, &response);
+                record_changes(&client, node, asked, &view.topics, &topics);
+                (view.brokers, view.topics) = (response.brokers.len(), topics);
+            }
+        }
+        sleep(POLL * if shared.context.is_shared { 5 } else { shared.context.slowdown }).await;
+    }
+}
+
+async fn metadata(client: &mut Client, node: Node) -> Result<MetadataResponse, Failure> {
+    // Naming a topic may create it. In version 0 an empty list stands for all.
+    let topics = (client.version::<MetadataRequest>(node, i16::MAX).await? == 0).then(Vec::new);
+    client
+        .ask(
+            node,
+            MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() },
+            i16::MAX,
+            TIMEOUT,
+        )
+        .await
+}
+
+/// The workload's own topics, and the one for offsets.
+fn topics(client: &Client, response: &MetadataResponse) -> BTreeMap<String, TopicView> {
+    let (context, incarnations) = (&client.shared.context, lock(&client.shared.incarnations));
+    let nodes = |ids: &[i32]| ids.iter().filter_map(|id| client.node_of(*id)).collect::<Vec<_>>();
+    let mut topics = BTreeMap::new();
+    for topic in
+        response.topics.iter().filter(|topic| topic.error_code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.0)
+    {
+        let Some(name) = topic.name.as_deref() else { continue };
+        let is_own = if name.starts_with("__") {
+            name == OFFSETS_TOPIC && !context.is_shared
+        } else {
+            name.starts_with(&context.prefix)
+        };
+        // The admin client may not have the response with this id yet.
+        let incarnation =
+            incarnations.get(name).map_or(Some(0), |ids| ids.iter().position(|id| *id == topic.topic_id));
+        let Some(incarnation) = incarnation.filter(|_| is_own) else { continue };
+        let partitions = topic.partitions.iter().map(|partition| {
+            let (replicas, mut isr) = (nodes(&partition.replica_nodes), nodes(&partition.isr_nodes));
+            isr.sort_unstable();
+            let epoch = (partition.leader_epoch >= 0).then_some(partition.leader_epoch);
+            (
+                partition.partition_index,
+                PartitionView { leader: client.node_of(partition.leader_id), epoch, replicas, isr },
+            )
+        });
+        topics.insert(
+            super::topics::in_history(name, incarnation),
+            TopicView { id: topic.topic_id, partitions: partitions.collect() },
+        );
+    }
+    topics
+}
+
+fn record_changes(
+    client: &Client,
+    node: Node,
+    start: Time,
+    before: &BTreeMap<String, TopicView>,
+    after: &BTreeMap<String, TopicView>,
+) {
+    let recorder = &client.shared.context.recorder;
+    let add = |op: Op| {
+        let (client, end) = (client.name.clone(), Some(recorder.now()));
+        recorder.add(Operation {
+            client,
+            start,
+            end,
+            node: Some(node),
+            outcome: Outcome::Ok,
+            error: None,
+            op,
+        });
+    };
+    if before == after {
+        return;
+    }
+    let counts = |topics: &BTreeMap<String, TopicView>| -> BTreeMap<String, i32> {
+        topics.iter().map(|(name, topic)| (name.clone(), topic.partitions.len() as i32)).collect()
+    };
+    if counts(before) != counts(after) {
+        add(Op::ListTopics(ListTopics { topics: counts(after) }));
+    }
+    for (name, topic) in after {
+        for (&partition, view) in &topic.partitions {
+            if before.get(name).and_then(|topic| topic.partitions.get(&partition)) != Some(view) {
+                let PartitionView { leader, epoch, replicas, isr } = view.clone();
+                add(Op::Metadata(Metadata {
+                    topic: name.clone(),
+                    partition,
+                    leader,
+                    leader_epoch: epoch,
+                    replicas,
+                    isr,
+                }));
+            }
+        }
+    }
+}
